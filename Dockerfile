@@ -8,9 +8,9 @@ COPY . .
 ARG VERSION=dev
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/kbroker/kbroker/cmd/kbroker/version.Linked=$VERSION" -o /kbroker ./cmd/kbroker && mkdir /data
 
-# With a shell, Kafka's tools, and the start scripts, users and folders of those images; image/install says which.
+# With a shell, Kafka's tools, and the start scripts, users and folders of those images; packaging/image/install says which.
 FROM alpine:3.22 AS kafka
-COPY image /usr/libexec/kbroker
+COPY packaging/image /usr/libexec/kbroker
 RUN apk add --no-cache bash && /usr/libexec/kbroker/install
 COPY --from=build /kbroker /usr/bin/kbroker
 WORKDIR /home/appuser

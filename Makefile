@@ -26,10 +26,10 @@ run: build ## build and run a broker on localhost:9092, data in ./kbroker-data
 	./$(BIN)
 
 cluster: build ## build and run three brokers that are one cluster on this machine, data in ./kbroker-cluster
-	KBROKER_BIN=$(CURDIR)/$(BIN) scripts/cluster.sh up
+	KBROKER_BIN=$(CURDIR)/$(BIN) packaging/cluster.sh up
 
 cluster-down: ## stop the three brokers of make cluster; their data stay
-	scripts/cluster.sh down
+	packaging/cluster.sh down
 
 build: ## build the static binary into bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/kbroker
@@ -47,27 +47,27 @@ unit: ## vet and the tests of every package, without external clients
 	$(GO) test -p 3 -timeout 10m $$($(GO) list ./... | grep -v /compat-tests/)
 
 cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
-	$(GO) run ./internal/cross $(SYSTEMS) ./cmd/kbroker
+	$(GO) run ./internal/testutil/cross $(SYSTEMS) ./cmd/kbroker
 	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/} $(GO) vet ./storage/vfs; done
 
 race: ## the unit tests under the race detector
 	$(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v /compat-tests/)
 
 sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link and of a cluster (SIMSEEDS), from SIMSEED on
-	$(GO) test -count=1 -timeout 60m ./sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./sim/sharing -run 'TestSharing$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./follow -run 'TestCopy' -seeds $(SIMSEEDS)
-	$(GO) test -count=1 -timeout 60m ./sim/disks -run 'TestDisks$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/sim/sharing -run 'TestSharing$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/clusterlink -run 'TestCopy' -seeds $(SIMSEEDS)
+	$(GO) test -count=1 -timeout 60m ./internal/sim/disks -run 'TestDisks$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
 	@half=$$(( $(SIMSEEDS) / 2 )); \
-	$(GO) test -count=1 -timeout 60m ./sim/brokers -run 'TestBrokers$$' -seeds $$half -seed $(SIMSEED) -v & first=$$!; \
-	$(GO) test -count=1 -timeout 60m ./sim/brokers -run 'TestBrokers$$' -seeds $$(( $(SIMSEEDS) - half )) -seed $$(( $(SIMSEED) + half )) -v; second=$$?; \
+	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$half -seed $(SIMSEED) -v & first=$$!; \
+	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$(( $(SIMSEEDS) - half )) -seed $$(( $(SIMSEED) + half )) -v; second=$$?; \
 	wait $$first && exit $$second
 
 # The linter caches findings with their paths. From another checkout's cache it would report what is excluded here.
 lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.cache/golangci-lint
 lint: ## golangci-lint with the linters of .golangci.yml, shellcheck, ruff, mypy, oxlint, tsc and javac
 	$(GOLANGCI) run ./...
-	scripts/lint.sh $(GOLANGCI)
+	.ci/lint.sh $(GOLANGCI)
 
 fuzz: ## every fuzz target for FUZZTIME (20s)
 	@set -e; for f in $$(grep -rl --include='*_test.go' '^func Fuzz' . | sort); do d=$$(dirname $$f); \
@@ -106,7 +106,7 @@ chaos: build ## an hour: CHAOSTIME (20m) each of kill -9 under load, of that wit
 
 docs: ## write the generated pages again: configuration reference, compatibility table, description of the control API
 	$(GO) run ./cmd/kbroker docs --out docs
-	$(GO) run ./control/openapi >control/openapi.json.new && mv control/openapi.json.new control/openapi.json
+	$(GO) run ./internal/control/openapi >internal/control/openapi.json.new && mv internal/control/openapi.json.new internal/control/openapi.json
 
 docker: ## build the container images: kbroker:latest with the broker alone, kbroker:kafka in the place of Kafka's images
 	docker build --build-arg VERSION=$(VERSION) --target kafka -t kbroker:$(VERSION)-kafka -t kbroker:kafka .

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kbroker/kbroker/clock"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 )
 

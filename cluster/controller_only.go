@@ -8,7 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // A node with process.roles=controller takes part in the metadata quorum and does nothing else: it has no partitions,

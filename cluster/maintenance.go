@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/clock"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/internal/timeheap"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/base/timeheap"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // Kafka has these intervals as internal settings with the same defaults.

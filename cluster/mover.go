@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 )

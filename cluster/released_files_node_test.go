@@ -3,8 +3,8 @@ package cluster
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/released"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/released"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/coordtest"
 	"github.com/kbroker/kbroker/groupcoord/modern/moderntest"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/coordtest"
 	"github.com/kbroker/kbroker/groupcoord/consumer"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/coordtest"
 	"github.com/kbroker/kbroker/groupcoord/consumer"
 	"github.com/kbroker/kbroker/groupcoord/modern"
-	"github.com/kbroker/kbroker/internal/scenario"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

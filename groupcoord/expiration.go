@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // expire deletes offsets that have expired or whose topic is deleted, and empty groups without offsets (OFFS-13 to

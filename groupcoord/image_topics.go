@@ -2,7 +2,7 @@ package groupcoord
 
 import (
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // ImageTopics returns a Topics that looks up topics and settings in the newest metadata image, for a node with these

@@ -1,6 +1,6 @@
 package groupcoord
 
-import "github.com/kbroker/kbroker/coord"
+import "github.com/kbroker/kbroker/internal/coord"
 
 // javaBucket returns the bucket of a key in a java.util.HashMap with 16 buckets.
 func javaBucket(s string) int {

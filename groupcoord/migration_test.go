@@ -3,8 +3,8 @@ package groupcoord
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/consumer"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // A broker that doesn't know consumer groups may coordinate one for a while, during an upgrade of the cluster. To it

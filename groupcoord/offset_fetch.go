@@ -1,7 +1,7 @@
 package groupcoord
 
 import (
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

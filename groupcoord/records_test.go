@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

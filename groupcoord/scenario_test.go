@@ -11,12 +11,12 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/coordtest"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/groupcoord/modern/moderntest"
-	"github.com/kbroker/kbroker/internal/scenario"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

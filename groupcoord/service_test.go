@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/schema"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 

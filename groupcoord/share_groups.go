@@ -3,9 +3,9 @@ package groupcoord
 import (
 	"time"
 
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/groupcoord/share"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/share"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"

@@ -2,8 +2,8 @@ package handlers
 
 import (
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
-	"github.com/kbroker/kbroker/txncoord"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

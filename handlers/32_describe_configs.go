@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/logger"
+	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/logger"
+	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

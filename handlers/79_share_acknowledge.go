@@ -1,7 +1,7 @@
 package handlers
 
 import (
-	"github.com/kbroker/kbroker/share"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

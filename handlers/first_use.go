@@ -4,8 +4,8 @@ import (
 	"crypto/rand"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/quota"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/quota"
 )
 
 // createFor creates topics that a client needs but didn't ask for, within its quota of changes (QUOTA-09). A topic for

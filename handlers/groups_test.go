@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func TestGroupCaller_addresses_are_written_as_in_Java(t *testing.T) {

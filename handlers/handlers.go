@@ -13,11 +13,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/quota"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/txncoord"
+	"github.com/kbroker/kbroker/internal/auth/quota"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

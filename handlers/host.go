@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // Host gives the handlers their timers and goroutines, so that a simulation can run them from one seed.

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 

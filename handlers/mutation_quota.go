@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/quota"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/quota"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // parking is the waiting place of a request that isn't answered at once. Its wait ends once: when the request has what

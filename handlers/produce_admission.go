@@ -3,8 +3,8 @@ package handlers
 import (
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
-	"github.com/kbroker/kbroker/txncoord"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

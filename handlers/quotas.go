@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/quota"
-	"github.com/kbroker/kbroker/auth/quota/rate"
+	"github.com/kbroker/kbroker/internal/auth/quota"
+	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

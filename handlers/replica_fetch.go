@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

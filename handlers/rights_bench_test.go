@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/acl"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

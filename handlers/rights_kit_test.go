@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/kbroker/kbroker/auth"
+	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

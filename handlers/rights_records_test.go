@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage/batch"
-	"github.com/kbroker/kbroker/txncoord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -3,9 +3,9 @@ package handlers
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
-	"github.com/kbroker/kbroker/txncoord"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/auth/sasl"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
 func upsertScram(user string, mechanism int8, iterations int32) *kmsg.AlterUserSCRAMCredentialsRequest {

@@ -2,7 +2,7 @@ package handlers
 
 import (
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/share"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

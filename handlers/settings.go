@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // settings are the settings that requests need, parsed at the start or when they change.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/kbroker/kbroker/share"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
 )

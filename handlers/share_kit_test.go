@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/share"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -6,7 +6,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/share"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -1,7 +1,7 @@
 package handlers
 
 import (
-	"github.com/kbroker/kbroker/sharecoord"
+	"github.com/kbroker/kbroker/internal/share/sharecoord"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -3,8 +3,8 @@ package handlers
 import (
 	"strings"
 
-	"github.com/kbroker/kbroker/auth"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

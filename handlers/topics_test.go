@@ -5,8 +5,8 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/clock"
-	"github.com/kbroker/kbroker/control"
-	"github.com/kbroker/kbroker/control/rest"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
 // Clock is the time that a broker, or a cluster, goes by for everything that users set a time for: sessions,

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/control"
-	"github.com/kbroker/kbroker/fleet"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
 // clusterStartTime bounds how long the brokers of a cluster may take to start.
@@ -19,7 +19,7 @@ const clusterStartTime = 30 * time.Second
 type Cluster struct {
 	*Control
 	t testing.TB
-	c *fleet.Cluster
+	c *localcluster.Cluster
 
 	mu      sync.Mutex
 	brokers []*Broker // those that were started last
@@ -37,7 +37,7 @@ func StartCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTime)
 	defer cancel()
 	var err error
-	if c.c, err = fleet.Start(ctx, spec); err != nil {
+	if c.c, err = localcluster.Start(ctx, spec); err != nil {
 		t.Fatalf("kbrokertest: %v", err)
 	}
 	c.Control = steer(c.c)

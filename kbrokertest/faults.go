@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/kbroker/kbroker/control/faults"
+	"github.com/kbroker/kbroker/internal/control/faults"
 )
 
 // Fault says which requests fail, and how. What isn't given doesn't matter. It hits one request, unless Times says

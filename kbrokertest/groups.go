@@ -3,8 +3,8 @@ package kbrokertest
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/control"
-	"github.com/kbroker/kbroker/control/rest"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
 type (

@@ -18,20 +18,20 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/kbroker/kbroker/broker"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/fleet"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
 // DefaultMemoryBudget is how much memory a broker's records may take, in bytes. Requests may take another quarter of
 // it.
-const DefaultMemoryBudget = fleet.DefaultMemoryBudget
+const DefaultMemoryBudget = localcluster.DefaultMemoryBudget
 
 // Broker is a running broker.
 type Broker struct {
 	*Control
 	b  *broker.Broker
-	in *fleet.Cluster
+	in *localcluster.Cluster
 	id int
 }
 
@@ -39,7 +39,7 @@ type options struct {
 	given   config.Given
 	log     *slog.Logger
 	noPort  bool
-	schemas []fleet.Schema
+	schemas []localcluster.Schema
 }
 
 // Option changes how a broker starts.
@@ -103,7 +103,7 @@ func Start(t testing.TB, opts ...Option) *Broker {
 func start(t testing.TB, opts ...Option) (*Broker, error) {
 	spec := specOf(slog.NewTextHandler(testWriter{t}, warnings), opts)
 	spec.Plain = true
-	c, err := fleet.Start(context.Background(), spec)
+	c, err := localcluster.Start(context.Background(), spec)
 	if err != nil {
 		return nil, err
 	}
@@ -114,12 +114,12 @@ func start(t testing.TB, opts ...Option) (*Broker, error) {
 var warnings = &slog.HandlerOptions{Level: slog.LevelWarn}
 
 // specOf returns what the options ask for. lines gets the log lines, unless there is a Logger.
-func specOf(lines slog.Handler, opts []Option) fleet.Spec {
+func specOf(lines slog.Handler, opts []Option) localcluster.Spec {
 	o := options{given: config.Given{Own: map[string][]string{}, Kafka: map[string]string{}}, log: slog.New(lines)}
 	for _, opt := range opts {
 		opt(&o)
 	}
-	return fleet.Spec{Flags: o.given.Own, Settings: o.given.Kafka, InProcess: o.noPort, Logger: o.log,
+	return localcluster.Spec{Flags: o.given.Own, Settings: o.given.Kafka, InProcess: o.noPort, Logger: o.log,
 		Schemas: o.schemas}
 }
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/kbroker/kbroker/fleet"
+	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
 // Main runs a package's tests with one broker for all of them. *b is set before the first test:
@@ -36,17 +36,17 @@ func MainCluster(m interface{ Run() int }, c **Cluster, n int, opts ...Option) {
 	m.Run()
 }
 
-func startMain(spec fleet.Spec) *fleet.Cluster {
+func startMain(spec localcluster.Spec) *localcluster.Cluster {
 	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTime)
 	defer cancel()
-	c, err := fleet.Start(ctx, spec)
+	c, err := localcluster.Start(ctx, spec)
 	if err != nil {
 		exit(err)
 	}
 	return c
 }
 
-func stopMain(c *fleet.Cluster) {
+func stopMain(c *localcluster.Cluster) {
 	if err := c.Close(); err != nil {
 		exit(err)
 	}

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kbroker/kbroker/fleet"
-	"github.com/kbroker/kbroker/internal/text"
-	"github.com/kbroker/kbroker/registry/catalog"
-	"github.com/kbroker/kbroker/registry/schema"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
 // RegistryURL returns the URL of the schema registry, for schema.registry.url. The first call opens a free port of
@@ -35,7 +35,7 @@ func Schema(subject, content string, references ...SchemaReference) Option {
 	if decoded, err := text.Decode([]byte(content)); err == nil { // it may be an embedded file
 		content = decoded
 	}
-	s := fleet.Schema{Subject: subject, Content: catalog.Content{Type: languageOf(content), Text: content}}
+	s := localcluster.Schema{Subject: subject, Content: catalog.Content{Type: languageOf(content), Text: content}}
 	for _, r := range references {
 		s.References = append(s.References, catalog.Reference{Name: r.Name, Subject: r.Subject, Version: catalog.Latest})
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/kbroker/kbroker/control/rest"
+	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
 // Report says how things are: the groups' lag, the faults with their hits, and the last 20 requests.

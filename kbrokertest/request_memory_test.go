@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/handlers"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 	"github.com/kbroker/kbroker/wire/guard"
 	"github.com/twmb/franz-go/pkg/kmsg"

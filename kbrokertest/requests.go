@@ -3,9 +3,9 @@ package kbrokertest
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/control"
-	"github.com/kbroker/kbroker/control/journal"
-	"github.com/kbroker/kbroker/control/rest"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/journal"
+	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
 // RequestFilter says which requests are wanted: those for which all that is given holds. API and Error are names or

@@ -3,7 +3,7 @@ package kbrokertest
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/control"
+	"github.com/kbroker/kbroker/internal/control"
 )
 
 // What Reset can leave as it is.

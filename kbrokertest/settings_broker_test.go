@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -421,7 +421,7 @@ func TestBrokerSettings_all_that_change_at_run_time_are_tried(t *testing.T) {
 		"log.cleaner.io.buffer.size", "log.cleaner.io.max.bytes.per.second", "log.cleaner.max.compaction.lag.ms",
 		"log.cleaner.min.cleanable.ratio",
 		"log.cleaner.min.compaction.lag.ms", "log.cleaner.threads", "unclean.leader.election.enable")
-	tried = append(tried, // tested in auth/tlskeys and broker, which have keys
+	tried = append(tried, // tested in internal/auth/tlskeys and broker, which have keys
 		"ssl.cipher.suites", "ssl.client.auth", "ssl.enabled.protocols", "ssl.key.password", "ssl.keystore.certificate.chain",
 		"ssl.keystore.key", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type",
 		"ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type")

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/kbroker/kbroker/fleet"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
@@ -55,8 +55,8 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 	file := testkit.TempFile(t, "state", snapshot)
 	for n, want := range map[int]string{1: "of a cluster of 3 brokers, and this is a broker alone",
 		2: "of a cluster of 3 brokers, and this is a cluster of 2 brokers"} {
-		spec := fleet.Spec{Brokers: n, InProcess: true}
-		small, err := fleet.Start(t.Context(), spec)
+		spec := localcluster.Spec{Brokers: n, InProcess: true}
+		small, err := localcluster.Start(t.Context(), spec)
 		testkit.Check(t, err)
 		if err := small.Restore(t.Context(), snapshot); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d brokers: %v", n, err)
@@ -65,7 +65,7 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 			t.Error(err)
 		}
 		spec.Flags = map[string][]string{"restore": {file}}
-		if _, err := fleet.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "alone") {
+		if _, err := localcluster.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "alone") {
 			t.Errorf("%d brokers with --restore: %v", n, err)
 		}
 	}

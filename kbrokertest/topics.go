@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/kbroker/kbroker/control"
+	"github.com/kbroker/kbroker/internal/control"
 )
 
 type (

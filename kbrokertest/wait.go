@@ -7,21 +7,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/control"
-	"github.com/kbroker/kbroker/control/rest"
-	"github.com/kbroker/kbroker/fleet"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
 // Control steers a broker, or all brokers of a cluster. Brokers and clusters have its methods. If a call can't do what
 // it is for, the test that is given to it fails at once.
 type Control struct {
 	c  *control.Control
-	in *fleet.Cluster
+	in *localcluster.Cluster
 	// reporting has the names of the tests that get a report if they fail.
 	reporting sync.Map
 }
 
-func steer(c *fleet.Cluster) *Control { return &Control{c: c.Control(), in: c} }
+func steer(c *localcluster.Cluster) *Control { return &Control{c: c.Control(), in: c} }
 
 // Condition is something that Wait waits for. Its methods return a condition that is narrower, so that they can be
 // written one behind the other: Group("billing").Members(2).CaughtUp().

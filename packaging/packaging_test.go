@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/testkit"
-	"github.com/kbroker/kbroker/tools/kafka"
+	"github.com/kbroker/kbroker/internal/cli/kafka"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // content is a file of the packages.

@@ -3,7 +3,7 @@ package storage
 import (
 	"fmt"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"syscall"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 

@@ -3,7 +3,7 @@ package storage
 import (
 	"os"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 )
 
 // beginLater begins an empty log whose folder doesn't exist. The first write makes it (makeFolder), so thousands of new

@@ -5,7 +5,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // idem returns a batch of an idempotent producer.

@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 )
 
 // TruncateTo removes everything from offset on, with the whole batch that contains offset. If the log ends before, it

@@ -10,10 +10,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/kbroker/kbroker/auth"
-	"github.com/kbroker/kbroker/auth/quota/rate"
-	"github.com/kbroker/kbroker/internal/held"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/quota/rate"
+	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // accept accepts the connections of a listener until the server stops. If descriptors or memory run out, it tries again

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/quota/rate"
+	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
 func TestAccept_CONN_18_connections_beyond_the_most_wait(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/kbroker/kbroker/auth"
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/base/held"
 )
 
 // Conn is one connection. Its reader, the only goroutine it always has, owns the input, calls the handler, and closes

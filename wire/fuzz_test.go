@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/wire/guard"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

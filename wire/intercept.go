@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 

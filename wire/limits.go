@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/quota/rate"
+	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
 // None, as a limit of connections, lets in none at all.

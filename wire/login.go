@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/kbroker/kbroker/auth"
-	"github.com/kbroker/kbroker/auth/sasl"
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"

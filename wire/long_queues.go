@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 )
 
 // longQueues knows how much memory the queues of all connections take together, leaving out short ones. Small requests

@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/sasl"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kbroker/kbroker/auth"
+	"github.com/kbroker/kbroker/internal/auth"
 )
 
 const (

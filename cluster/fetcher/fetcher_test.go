@@ -10,7 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/internal/scenario"
+	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/kbroker/kbroker/storage"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/released"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/released"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 

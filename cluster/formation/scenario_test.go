@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/scenario"
+	"github.com/kbroker/kbroker/internal/testutil/scenario"
 )
 
 // TestScenarios runs the scripts in testdata. A node's name is a letter, which is also its address; NODES are letters

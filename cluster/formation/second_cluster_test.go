@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/gossip"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )

@@ -33,7 +33,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (

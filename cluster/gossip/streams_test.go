@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // listening returns a transport from which only the test takes streams.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/kbroker/kbroker/internal/released"
+	"github.com/kbroker/kbroker/internal/testutil/released"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // formatted returns a cluster of this many brokers with the min.insync.replicas that it was formatted with.

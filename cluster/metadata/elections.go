@@ -3,7 +3,7 @@ package metadata
 import (
 	"slices"
 
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 const uncleanElection = "unclean.leader.election.enable"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // partitionOf parses a partition from text like "1,2,3 isr 1,2 leader 1 e4", which may go on with elr, known, adding,

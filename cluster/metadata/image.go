@@ -44,7 +44,7 @@ type BrokerInfo struct {
 	// Internal is the address for other brokers, HOST:PORT; empty for a node that is alone.
 	Internal string
 	// Directory is the id of its metadata directory. If a broker comes back with another one, it has lost its data or
-	// is another broker. Clients must not learn it: salts are made of it (broker/own_users.go).
+	// is another broker. Clients must not learn it: salts are made of it (internal/broker/own_users.go).
 	Directory TopicID
 	// Incarnation is a random id, new at each start of the process.
 	Incarnation TopicID

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func testID(n int) TopicID { return TopicID{0: 1, 7: byte(n * 31), 14: byte(n >> 8), 15: byte(n)} }

@@ -3,7 +3,7 @@ package metadata
 import (
 	"strconv"
 
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // InternalTopic returns an internal topic as it is created on first use. Partitions, replicas and settings come from

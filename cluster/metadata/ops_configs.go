@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // ConfigOp is what an incremental alteration does to a setting, with Kafka's numbers.

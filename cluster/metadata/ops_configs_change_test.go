@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestAlterConfigs_CFGAPI_12_changes_that_a_broker_refuses: each value would be valid at the start, or by itself.

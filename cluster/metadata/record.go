@@ -1,6 +1,6 @@
 package metadata
 
-import "github.com/kbroker/kbroker/config"
+import "github.com/kbroker/kbroker/internal/config"
 
 // Record is one fact in the metadata log. Every node applies them in the same order. The kinds follow Kafka's metadata
 // records. Records that belong together form a batch, which is one Raft entry and is applied as a whole.

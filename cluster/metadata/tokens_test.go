@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/kbroker/kbroker/internal/released"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/released"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func tokenEnv(nowMillis int64) Env {

@@ -14,7 +14,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/text"
+	"github.com/kbroker/kbroker/internal/base/text"
 )
 
 // alpn is the protocol's name in TLS. caName is the common name of a CA that is derived from a cluster key.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // link sends Raft messages to one node: it keeps a connection open, and queues messages while it connects.

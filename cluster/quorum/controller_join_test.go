@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // snapshot makes a node take a snapshot and drop all entries before it.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // newestPatience is how long AwaitNewest waits for an answer, in milliseconds: about as long as a lease lasts without

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // hasteOf runs a voter's peerNews from 1000 to 4000, after the loss of its controller, 3, at 1000. It returns when the

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // Times of the active controller, in milliseconds.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
-	"github.com/kbroker/kbroker/internal/scenario"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/scenario"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // supervised is a cluster around a supervisor, with a clock that the test moves. The command method has the commands of

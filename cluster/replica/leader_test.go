@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/scenario"
+	"github.com/kbroker/kbroker/internal/testutil/scenario"
 )
 
 // TestScenarios runs the scripts in testdata on the core of broker 1, which leads. They play the log, the followers and

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
 

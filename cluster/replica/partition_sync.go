@@ -3,7 +3,7 @@ package replica
 import (
 	"errors"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
 )
 

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/fetcher"
+	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/interbroker"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
 

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/auth/sasl"
-	"github.com/kbroker/kbroker/auth/tlskeys"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/httpapi"
-	"github.com/kbroker/kbroker/tools/connect"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 const (
@@ -65,18 +65,18 @@ func isDefault(cfg *config.Config, name string) bool {
 
 // read reads the settings of Kafka's clients. Those that have nothing to do with access don't count.
 func (a *access) read(file string) error {
-	values, err := connect.ReadProperties(file)
+	values, err := kafkaclient.ReadProperties(file)
 	if err != nil {
 		return err
 	}
-	if err := a.use(connect.Settings{Properties: values}); err != nil {
+	if err := a.use(kafkaclient.Settings{Properties: values}); err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	return nil
 }
 
 // use takes the properties of Kafka's clients.
-func (a *access) use(s connect.Settings) error {
+func (a *access) use(s kafkaclient.Settings) error {
 	protocol, known := config.ParseProtocol(strings.ToUpper(s.Property("security.protocol")))
 	if !known {
 		return fmt.Errorf("security.protocol: %q is not allowed (allowed: PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL)",

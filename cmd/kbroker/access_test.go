@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/auth/tlskeys"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/httpapi"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 

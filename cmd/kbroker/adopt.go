@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kbroker/kbroker/adopt"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/progress"
-	"github.com/kbroker/kbroker/internal/text"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/offline/adopt"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kbroker/kbroker/backup"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/progress"
-	"github.com/kbroker/kbroker/tools/connect"
+	"github.com/kbroker/kbroker/internal/backup"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // streamPlace stands for standard output or input.
@@ -91,7 +91,7 @@ func (p program) backup(cmd *cobra.Command, place string, f backupFlags) error {
 	switch {
 	case cmd.Flags().Changed("keep") && (f.keep < 1 || place == streamPlace):
 		return usageError{fmt.Errorf("keep: %d (allowed: 1 or more, for a folder or a bucket)", f.keep)}
-	case place == streamPlace && connect.IsTerminal(p.out):
+	case place == streamPlace && kafkaclient.IsTerminal(p.out):
 		return usageError{errors.New("a backup isn't written to a terminal (allowed: > FILE, or a pipe)")}
 	case place == streamPlace:
 		o.To, report = backup.NewStream(p.out), p.errOut

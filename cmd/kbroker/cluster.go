@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/httpapi"
-	"github.com/kbroker/kbroker/internal/text"
-	"github.com/kbroker/kbroker/tools/connect"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // maxStatusBytes bounds a broker's answer about the cluster's status.
@@ -182,8 +182,8 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 		if p.Leader >= 0 {
 			leader = strconv.Itoa(int(p.Leader))
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", text.Printable(p.Topic), p.Partition, leader, connect.IDs(p.Replicas),
-			orDash(connect.IDs(p.ISR)), trouble(p))
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", text.Printable(p.Topic), p.Partition, leader, kafkaclient.IDs(p.Replicas),
+			orDash(kafkaclient.IDs(p.ISR)), trouble(p))
 	}
 	if left := len(s.Troubled) - len(shown) + s.TroubledLeftOut; left > 0 {
 		fmt.Fprintf(w, "and %d more\n", left)

@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/interbroker"
-	"github.com/kbroker/kbroker/internal/progress"
-	"github.com/kbroker/kbroker/internal/wake"
-	"github.com/kbroker/kbroker/spread"
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/cli/spread"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/httpapi"
+	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
 // serveCluster starts a server that answers /cluster, and returns the flag that names it.

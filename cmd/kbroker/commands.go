@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/cmd/kbroker/version"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/text"
-	"github.com/kbroker/kbroker/logger"
-	"github.com/kbroker/kbroker/tools/people"
+	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/cli/native"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // brokerFunc runs a broker until its context ends.
@@ -67,7 +67,7 @@ func (p program) root() *cobra.Command {
 	config.AddFlags(ofBroker)
 	root.Flags().AddFlagSet(ofBroker)
 	settings := p.configCommand()
-	commands, ofConfig := people.Commands(os.Stdin, p.out)
+	commands, ofConfig := native.Commands(os.Stdin, p.out)
 	settings.AddCommand(ofConfig...)
 	root.AddCommand(commands...)
 	root.AddCommand(p.versionCommand(), settings, p.healthCommand(), p.adoptCommand(), p.docsCommand(),

@@ -17,10 +17,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/follow"
-	"github.com/kbroker/kbroker/internal/text"
-	"github.com/kbroker/kbroker/tools/connect"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/clusterlink"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 func (p program) followCommand() *cobra.Command {
@@ -38,11 +38,11 @@ func (p program) followCommand() *cobra.Command {
 }
 
 func (p program) followStartCommand() *cobra.Command {
-	var a follow.Start
+	var a clusterlink.Start
 	var file string
 	cmd := p.linkCommand("start", "Start a link", http.MethodPut, "", func() (_ any, err error) {
 		if file != "" {
-			a.Properties, err = connect.ReadProperties(file)
+			a.Properties, err = kafkaclient.ReadProperties(file)
 		} else if len(a.From) == 0 {
 			err = errors.New("--from is missing: the address of the Kafka to follow")
 		}
@@ -56,7 +56,7 @@ func (p program) followStartCommand() *cobra.Command {
 	f.StringArrayVar(&a.Exclude, "exclude", nil, "a `REGEXP` for topics to leave out")
 	f.StringVar(&a.Since, "since", "", "the age of the first records as a `TIME`, such as 24h or 7d; by default all")
 	f.StringVar(&a.Rate, "rate", "", "the most that is copied in a second, as a `SIZE` such as 50MiB")
-	f.StringVar(&a.Interval, "interval", follow.DefaultInterval.String(),
+	f.StringVar(&a.Interval, "interval", clusterlink.DefaultInterval.String(),
 		"the `TIME` between two looks at topics, settings, groups and rights")
 	f.BoolVar(&a.NoGroups, "no-groups", false, "copy no offsets of groups")
 	f.BoolVar(&a.NoRights, "no-rights", false, "copy no ACLs and quotas")
@@ -66,7 +66,7 @@ func (p program) followStartCommand() *cobra.Command {
 }
 
 func (p program) followPromoteCommand() *cobra.Command {
-	var a follow.Promote
+	var a clusterlink.Promote
 	cmd := p.linkCommand("promote", "Wait for the source's end, then make the topics writable here", http.MethodPost,
 		"/promote", func() (any, error) { return a, nil })
 	cmd.Long = "Waits until nobody writes at the source any more and the copies have everything, then makes them this " +
@@ -74,9 +74,9 @@ func (p program) followPromoteCommand() *cobra.Command {
 		"If that isn't reached in time, the topics are followed as before, and the exit code is 1."
 	f := cmd.Flags()
 	f.StringSliceVar(&a.Topics, "topic", nil, "the `NAME` of a topic to promote; by default all")
-	f.StringVar(&a.Wait, "wait", follow.DefaultWait.String(), "the `TIME` after which it is given up")
+	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "the `TIME` after which it is given up")
 	f.StringVar(&a.Quiet, "quiet", "", "the `TIME` for which nobody may have written at the source (default "+
-		follow.DefaultQuiet.String()+"; 1s if the link forwards)")
+		clusterlink.DefaultQuiet.String()+"; 1s if the link forwards)")
 	f.BoolVar(&a.Force, "force", false, "take what is here, for a source that is gone; it says what lacks")
 	return cmd
 }
@@ -99,7 +99,7 @@ func (p program) linkCommand(name, short, method, path string, body func() (any,
 					return usageError{err}
 				}
 			}
-			var s follow.Status
+			var s clusterlink.Status
 			raw, err := callFollow(cmd, method, "/"+url.PathEscape(args[0])+path, argument, &s)
 			switch {
 			case err != nil:
@@ -123,7 +123,7 @@ func (p program) followStatusCommand() *cobra.Command {
 		Use: "status [LINK]", Short: "Show how far links are; exit with 0 if all is well, else with 1",
 		Args: func(cmd *cobra.Command, args []string) error { return noArguments(cmd, args[min(len(args), 1):]) },
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all := make([]follow.Status, 1)
+			all := make([]clusterlink.Status, 1)
 			path, into := "", any(&all)
 			if len(args) > 0 {
 				path, into = "/"+url.PathEscape(args[0]), &all[0]
@@ -181,7 +181,7 @@ func callFollow(cmd *cobra.Command, method, path string, argument, result any) (
 	if err != nil {
 		return nil, err
 	}
-	var problem follow.Problem
+	var problem clusterlink.Problem
 	switch {
 	case status == http.StatusUnauthorized:
 		return nil, errors.New("this needs one of the broker's users: --user NAME:PASSWORD, or --user-file")
@@ -194,7 +194,7 @@ func callFollow(cmd *cobra.Command, method, path string, argument, result any) (
 }
 
 // printLink prints a link's status as text.
-func printLink(out io.Writer, s follow.Status) error {
+func printLink(out io.Writer, s clusterlink.Status) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	line := func(cells ...string) {
 		for i := range cells {

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/kbroker/kbroker/broker"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/fleet"
-	"github.com/kbroker/kbroker/logger"
+	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
 // testGreeting is the one line that "kbroker for-tests" prints. The packages in sdk/ read it, so its names stay.
@@ -60,7 +60,7 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		defer stop()
 		log := newLogger(cfg, p.errOut)
 		// By themselves, clusters would warn of each broker that a test kills.
-		clusters := &fleet.Host{Address: hostOf(cfg), Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)}
+		clusters := &localcluster.Host{Address: hostOf(cfg), Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)}
 		b, err := broker.StartWith(ctx, cfg, log, broker.Options{Surroundings: broker.Surroundings{Clusters: clusters}})
 		if err != nil {
 			return refuse(err)

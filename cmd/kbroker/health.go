@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/text"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // oneAddress accepts at most one argument: the HOST:PORT where a broker serves HTTP.

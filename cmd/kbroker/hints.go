@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/tools/kafka"
+	"github.com/kbroker/kbroker/internal/cli/kafka"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // commandHints suggest a command to people who type one from Kafka, Redpanda, Docker or kcat that kbroker doesn't have.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kbroker/kbroker/inspect"
+	"github.com/kbroker/kbroker/internal/offline/inspect"
 )
 
 // errFindings says that log verify found problems. They are listed on standard output.

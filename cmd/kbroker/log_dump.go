@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kbroker/kbroker/inspect"
+	"github.com/kbroker/kbroker/internal/offline/inspect"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 

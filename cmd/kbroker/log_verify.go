@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kbroker/kbroker/inspect"
-	"github.com/kbroker/kbroker/internal/progress"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/offline/inspect"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 

@@ -18,13 +18,13 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/kbroker/kbroker/broker"
 	"github.com/kbroker/kbroker/cmd/kbroker/version"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/fleet"
-	"github.com/kbroker/kbroker/internal/text"
-	"github.com/kbroker/kbroker/tools/kafka"
-	"github.com/kbroker/kbroker/tools/rpk"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/cli/kafka"
+	"github.com/kbroker/kbroker/internal/cli/rpk"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
 // programVersion returns the version to show.
@@ -56,7 +56,7 @@ func main() {
 				defer runtime.KeepAlive(ballast)
 				go whenIdle(ctx, releaseMemory)
 			}
-			clusters := &fleet.Host{Address: hostOf(cfg), Logger: log}
+			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log}
 			defer func() { _ = clusters.CloseAll() }() // the process ends anyway
 			ready := func(b *broker.Broker) {
 				announce(cfg, b, log, os.Stdout)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/config"
 	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // pages returns the generated documentation pages, by file name.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // addresses are those of a broker that is ready.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/broker"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // systemd returns the socket at which a service manager hears from its services.

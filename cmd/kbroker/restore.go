@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kbroker/kbroker/backup"
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/progress"
-	"github.com/kbroker/kbroker/internal/text"
-	"github.com/kbroker/kbroker/tools/connect"
+	"github.com/kbroker/kbroker/internal/backup"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // restoreFlags are the flags of kbroker restore, in addition to the broker's.
@@ -76,7 +76,7 @@ func (p program) restore(cmd *cobra.Command, place string, f restoreFlags) error
 		}
 	case f.list:
 		return usageError{errors.New("list: a stream has one backup (allowed: a folder or a bucket)")}
-	case connect.IsTerminal(os.Stdin):
+	case kafkaclient.IsTerminal(os.Stdin):
 		return usageError{errors.New("a backup isn't read from a terminal (allowed: < FILE, or a pipe)")}
 	}
 	if f.list {

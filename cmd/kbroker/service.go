@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/internal/text"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // serviceFolder is where the packages keep the settings of the systemd service. Tests have another.

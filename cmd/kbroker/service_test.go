@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/httpapi"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // Whatever this machine has installed, tests see no service but their own.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/httpapi"
+	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
 func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {

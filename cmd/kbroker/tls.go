@@ -7,8 +7,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/kbroker/kbroker/auth/tlskeys"
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 const plainHTTP, encryptedHTTP = "http://", "https://"

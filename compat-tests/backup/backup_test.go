@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func TestMain(m *testing.M) { proc.Main(m) }

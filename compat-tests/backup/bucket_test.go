@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/kbroker/kbroker/backup"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/backup"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // weed returns the program of SeaweedFS: $KBROKER_WEED, or one that the first run installs in the user's cache.

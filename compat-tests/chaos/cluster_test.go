@@ -11,7 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/compat-tests/netproxy"
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // gate stands between a client and the network. Cutting it looks to the broker as if the client's process had been

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // deprived is a failure in which a node loses its replicas of all partitions, also of the coordinators' ones, and gets

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/chaos/history"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"

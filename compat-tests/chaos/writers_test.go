@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/chaos/history"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 

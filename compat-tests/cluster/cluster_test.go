@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/httpapi"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // patience is how long tests wait for anything.

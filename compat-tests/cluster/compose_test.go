@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // service has the fields of a container in docker-compose.yml that the test needs.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestComposeUp builds and starts the brokers of docker-compose.yml. It kills them one after the other, while clients

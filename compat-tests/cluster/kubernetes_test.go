@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // manifest has the fields of a resource in docs/kubernetes.md that the test needs.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // rounds is how many brokers a test kills. KBROKER_FOLLOW_ROUNDS asks for more.

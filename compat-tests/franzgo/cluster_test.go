@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // clusterRecords is how many records kgo's big tests write to a cluster in CI. $KGO_TEST_RECORDS overrides it.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/tools/kafka"
+	"github.com/kbroker/kbroker/internal/cli/kafka"
 )
 
 // TestStart starts the broker by the scripts of every original, and by what Redpanda's and Quarkus' modules call.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/httpapi"
+	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
 // clusterPatience is how long tests wait for a cluster.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestOwnTools compares kbroker's tools with Kafka's where one plain broker isn't enough: the scripts of testdata/own,

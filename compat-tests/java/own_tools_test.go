@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/tools/kafka"
+	"github.com/kbroker/kbroker/internal/cli/kafka"
 )
 
 // startOwn starts a broker of its own for kbroker's tools. Kafka's tools do what kbroker has no tool for.

@@ -18,7 +18,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // scratchVariable names the folder for the containers' roots. It is set only in the namespaces.
@@ -108,11 +108,11 @@ func newEngine(t *testing.T) *engine {
 	e.add(t, "bash", "/bin/sh")
 	e.add(t, "true", "/usr/bin/chown") // there is only one user
 	e.add(t, proc.Binary(t), "/usr/bin/kbroker")
-	testkit.Check(t, run(t, "", "cp", "-a", "../../image", e.image+"/usr/libexec/kbroker"))
+	testkit.Check(t, run(t, "", "cp", "-a", "../../packaging/image", e.image+"/usr/libexec/kbroker"))
 	install := exec.CommandContext(t.Context(), "/usr/libexec/kbroker/install")
 	install.SysProcAttr, install.Dir, install.Env = &syscall.SysProcAttr{Chroot: e.image}, "/", []string{path}
 	if out, err := install.CombinedOutput(); err != nil {
-		t.Fatalf("image/install: %v\n%s", err, out)
+		t.Fatalf("packaging/image/install: %v\n%s", err, out)
 	}
 	e.readDockerfile(t)
 	return e

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/netproxy"
-	"github.com/kbroker/kbroker/httpapi"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // Clients is the place of all clients in a cluster's network. Each node's place is its Place.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // kafkaSh is the script that runs Apache Kafka, as seen from the packages below compat-tests.

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/netproxy"
-	"github.com/kbroker/kbroker/internal/freeport"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/freeport"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // startLimit is how long a broker may take to answer on its port. One that takes longer is broken.

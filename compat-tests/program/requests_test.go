@@ -3,7 +3,7 @@ package program
 import (
 	"time"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

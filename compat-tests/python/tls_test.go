@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/auth/tlskeys"
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestTLS runs tls.py: librdkafka on a listener with TLS, and on one that wants a certificate.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestTransactions_ACC_02 runs transactions.py: commits, aborts, offsets in transactions, a fenced producer, a timeout,

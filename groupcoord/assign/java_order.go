@@ -6,7 +6,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // Java's hash tables list their keys by bucket, and within a bucket by when they came. Kafka's assignors go through

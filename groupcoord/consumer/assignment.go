@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/kbroker/kbroker/config"
 	"github.com/kbroker/kbroker/groupcoord/assign"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // Assignors lists the assignors that clients may ask for. The first one is used where no member does.

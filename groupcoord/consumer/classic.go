@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/assign"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // Group is a consumer group. Its shard calls it, one call at a time.

@@ -1,8 +1,8 @@
 package consumer
 
 import (
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // memberState says how far a member is on its way to its target. The numbers are Kafka's.

@@ -6,9 +6,9 @@ import (
 	"regexp/syntax"
 	"slices"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 const (

@@ -3,9 +3,9 @@ package consumer
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/coord/schema"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/groupcoord/modern/moderntest"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
 // TestRecords_are_Kafkas reads records that Kafka wrote, and writes the same bytes.

@@ -3,8 +3,8 @@ package modern
 import (
 	"log/slog"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 

@@ -3,8 +3,8 @@ package modern
 import (
 	"fmt"
 
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/schema"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
 // The kinds of records that modern groups have in __consumer_offsets. The numbers are Kafka's.

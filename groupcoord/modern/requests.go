@@ -3,7 +3,7 @@ package modern
 import (
 	"strings"
 
-	"github.com/kbroker/kbroker/coord"
+	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 

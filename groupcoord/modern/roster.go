@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/schema"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
 // Epochs in requests and records that stand for something else.

@@ -1,7 +1,7 @@
 package modern
 
 import (
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // setting is a number that each group may have set for itself, within limits that the broker has.

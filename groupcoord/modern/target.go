@@ -1,8 +1,8 @@
 package modern
 
 import (
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/schema"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
 // Target says for which of the group's epochs an assignment was made, and when. It is the value of Kafka's

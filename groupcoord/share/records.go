@@ -3,10 +3,10 @@ package share
 import (
 	"slices"
 
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/schema"
 	"github.com/kbroker/kbroker/groupcoord/assign"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
 // The values of a share group's records, as in Kafka's schemas.

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/coordtest"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/groupcoord/modern/moderntest"
 	"github.com/kbroker/kbroker/groupcoord/share"
-	"github.com/kbroker/kbroker/internal/scenario"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/scenario"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -4,9 +4,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/kbroker/kbroker/config"
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // Group is a streams group. Its shard calls it, one call at a time.

@@ -3,8 +3,8 @@ package streams
 import (
 	"slices"
 
-	"github.com/kbroker/kbroker/coord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord"
 )
 
 // memberState says how far a member is on its way to its target. The numbers are Kafka's.

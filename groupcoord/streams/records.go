@@ -1,9 +1,9 @@
 package streams
 
 import (
-	"github.com/kbroker/kbroker/coord"
-	"github.com/kbroker/kbroker/coord/schema"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -3,9 +3,9 @@ package streams
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/coord/schema"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/groupcoord/modern/moderntest"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
 // TestRecords_are_Kafkas has a group replay records that Kafka wrote, and writes the same bytes.

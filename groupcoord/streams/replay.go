@@ -1,8 +1,8 @@
 package streams
 
 import (
-	"github.com/kbroker/kbroker/coord/schema"
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
 // Replay is part of modern.Group. After compaction the records of a member may come in any order.

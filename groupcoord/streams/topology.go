@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/coord/schema"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

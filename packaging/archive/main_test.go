@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // pack archives a folder that has a program and a text.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // seeds returns valid batches of each codec.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 const now = 1_700_000_000_000

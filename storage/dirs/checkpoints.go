@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )

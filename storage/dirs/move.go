@@ -4,7 +4,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
 

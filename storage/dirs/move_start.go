@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kbroker/kbroker/internal/held"
-	"github.com/kbroker/kbroker/internal/wake"
+	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // systems runs test with each implementation that has to behave like the others. dir is an empty folder.

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 )
 
 // ErrBudget says that a write would exceed the in-memory file system's budget. Nothing was written. Removing or

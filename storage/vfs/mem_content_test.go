@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // Bytes that are written again as they are may be read meanwhile. The race detector says whether they may.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/held"
+	"github.com/kbroker/kbroker/internal/base/held"
 )
 
 // overlayPage is the unit in bytes in which changed parts of files are stored.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func readWhole(t *testing.T, fsys FS, name string) []byte {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func TestSnapshots_on_a_full_disk(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
-	"github.com/kbroker/kbroker/control"
-	"github.com/kbroker/kbroker/internal/testkit"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestSnapshots_of_a_cluster takes and restores one over HTTP.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/compat-tests/kdiff/diff"
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
-	"github.com/kbroker/kbroker/config"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 const (

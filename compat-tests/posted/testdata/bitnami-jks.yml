@@ -4,8 +4,8 @@ services:
     image: kbroker:kafka
     ports: ["9092:9092"]
     volumes:
-      - ../../../auth/tlskeys/testdata/keytool.p12:/opt/bitnami/kafka/config/certs/kafka.keystore.jks
-      - ../../../auth/tlskeys/testdata/trust.jks:/opt/bitnami/kafka/config/certs/kafka.truststore.jks
+      - ../../../internal/auth/tlskeys/testdata/keytool.p12:/opt/bitnami/kafka/config/certs/kafka.keystore.jks
+      - ../../../internal/auth/tlskeys/testdata/trust.jks:/opt/bitnami/kafka/config/certs/kafka.truststore.jks
     environment:
       - KAFKA_CFG_NODE_ID=0
       - KAFKA_CFG_PROCESS_ROLES=controller,broker

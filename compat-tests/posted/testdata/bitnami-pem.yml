@@ -4,9 +4,9 @@ services:
     image: kbroker:kafka
     ports: ["9092:9092"]
     volumes:
-      - ../../../auth/tlskeys/testdata/key.pem:/bitnami/kafka/config/certs/kafka.keystore.key
-      - ../../../auth/tlskeys/testdata/certificate.pem:/bitnami/kafka/config/certs/kafka.keystore.pem
-      - ../../../auth/tlskeys/testdata/ca.pem:/bitnami/kafka/config/certs/kafka.truststore.pem
+      - ../../../internal/auth/tlskeys/testdata/key.pem:/bitnami/kafka/config/certs/kafka.keystore.key
+      - ../../../internal/auth/tlskeys/testdata/certificate.pem:/bitnami/kafka/config/certs/kafka.keystore.pem
+      - ../../../internal/auth/tlskeys/testdata/ca.pem:/bitnami/kafka/config/certs/kafka.truststore.pem
     environment:
       - KAFKA_CFG_NODE_ID=0
       - KAFKA_CFG_PROCESS_ROLES=controller,broker

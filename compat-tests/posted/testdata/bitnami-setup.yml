@@ -3,7 +3,7 @@ services:
   kafka:
     image: kbroker:kafka
     command: [bash, -c, "/opt/bitnami/scripts/kafka/setup.sh && /run.sh"]
-    volumes: ["../../../auth/tlskeys/testdata/keytool.p12:/certs/kafka.jks"]
+    volumes: ["../../../internal/auth/tlskeys/testdata/keytool.p12:/certs/kafka.jks"]
     environment:
       - KAFKA_CFG_LISTENERS=SSL://:9092
       - KAFKA_CFG_SSL_KEYSTORE_LOCATION=/certs/kafka.jks

@@ -4,7 +4,7 @@ services:
     image: kbroker:kafka
     ports: ["9093:9093"]
     volumes:
-      - ../../../auth/tlskeys/testdata/mixed.p12:/etc/kafka/secrets/kafka.jks
+      - ../../../internal/auth/tlskeys/testdata/mixed.p12:/etc/kafka/secrets/kafka.jks
       - ./files/store-password:/etc/kafka/secrets/credentials
       - ./files/jaas.conf:/etc/kafka/secrets/jaas.conf
     environment:

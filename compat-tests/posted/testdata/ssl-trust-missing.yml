@@ -3,7 +3,7 @@ services:
   kafka:
     image: kbroker:kafka
     volumes:
-      - ../../../auth/tlskeys/testdata/keytool.p12:/etc/kafka/secrets/kafka.jks
+      - ../../../internal/auth/tlskeys/testdata/keytool.p12:/etc/kafka/secrets/kafka.jks
       - ./files/store-password:/etc/kafka/secrets/credentials
     environment:
       KAFKA_ADVERTISED_LISTENERS: SSL://kafka:9093

@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# The linters of what isn't in the main Go module: other modules, shell, Python, JavaScript and Java. It installs what it
+# can, and says what it leaves out.
+#
+#   .ci/lint.sh GOLANGCI...    the command that runs golangci-lint, as in the Makefile
+set -euo pipefail
+cd "$(dirname "$0")/.."
+root=$PWD
+
+git ls-files '*/go.mod' | while read -r mod; do
+  (cd "$(dirname "$mod")" && "$@" run --config "$root/.golangci.yml" ./...)
+done
+
+if ! command -v shellcheck >/dev/null && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
+  { apt-get update && apt-get install -y shellcheck; } >/dev/null 2>&1 || true
+fi
+if command -v shellcheck >/dev/null; then
+  git grep -lzE '^#!.*\b(ba)?sh$' | xargs -0 shellcheck -S warning
+else
+  echo "shell scripts aren't checked: there is no shellcheck"
+fi
+
+if command -v python3 >/dev/null; then
+  sdk/setup.sh python
+  tools=$root/.cache/sdk-python/bin
+  git ls-files -z '*.py' | xargs -0 "$tools/ruff" check --quiet
+  (cd sdk/python && "$tools/ruff" format --quiet --check . && "$tools/mypy" --no-error-summary) # strict: pyproject.toml
+else
+  echo "Python isn't checked: there is no python3"
+fi
+
+if command -v npx >/dev/null; then
+  git ls-files -z '*.js' '*.mjs' | xargs -0 npx --yes oxlint@1 --quiet
+  git ls-files -z 'sdk/*.ts' 'sdk/*.cts' | xargs -0 npx --yes oxlint@1 --deny-warnings
+  sdk/setup.sh node # tsc
+  compat-tests/console/check.sh
+else
+  echo "JavaScript isn't checked: there is no npx"
+fi
+
+if command -v mvn >/dev/null; then
+  # With -Xlint:all -Werror, from its pom.xml. Its tests then find it compiled.
+  MAVEN_OPTS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' mvn --batch-mode --quiet --file sdk/java -Dexec.skip test-compile
+else
+  echo "Java isn't checked: there is no mvn"
+fi

@@ -1,0 +1,177 @@
+package interbroker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// call is a request under way.
+type call struct {
+	request  kmsg.Request
+	done     func(kmsg.Response, error)
+	deadline time.Time
+}
+
+// link is one connection to a broker, from the first request until it ends.
+type link struct {
+	c    *Client
+	node int32
+	// more signals that there are requests to write.
+	more chan struct{}
+	// served has the versions that the broker serves of each request, by key; nil if the client doesn't check them.
+	served map[int16]kmsg.ApiVersionsResponseApiKey
+
+	mu      sync.Mutex
+	calls   []call // those without an answer, in order
+	written int    // how many of calls are written
+}
+
+// take adds a call. It returns false if there is no room.
+func (l *link) take(x call) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.calls) >= l.c.cfg.MaxRequests {
+		return false
+	}
+	l.calls = append(l.calls, x)
+	wake.Signal(l.more)
+	return true
+}
+
+// underWay returns how many requests wait for an answer.
+func (l *link) underWay() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.calls)
+}
+
+// run connects, and sends requests until the connection ends. Then it fails the calls that are left.
+func (l *link) run() {
+	err := l.serve()
+	l.c.forget(l) // nobody adds a call any more
+	if l.c.ctx.Err() != nil {
+		err = errClosed
+	}
+	for _, x := range l.calls {
+		x.done(nil, brokerError(l.node, err))
+	}
+}
+
+func (l *link) serve() error {
+	ctx, cancel := context.WithTimeout(l.c.ctx, l.c.cfg.Timeout)
+	nc, err := l.c.cfg.Dial(ctx, l.node)
+	timedOut := ctx.Err() != nil
+	cancel()
+	if err != nil {
+		if timedOut {
+			return errors.Join(errTimeout, err)
+		}
+		return err
+	}
+	conn := NewConn(nc, l.c.cfg.ClientID, maxAnswerBytes)
+	defer context.AfterFunc(l.c.ctx, conn.Close)()
+	if l.c.cfg.ChecksVersions {
+		if err := l.askVersions(conn); err != nil {
+			conn.Close()
+			return timeoutOr(err)
+		}
+	}
+	ended := make(chan error, 1)
+	go func() {
+		err := l.read(conn)
+		conn.Close() // unblocks a write
+		ended <- err
+	}()
+	err = l.write(conn, ended)
+	conn.Close()
+	readErr := <-ended
+	// If a deadline has passed, whichever goroutine notices first closes the connection. The other one then only sees
+	// that it is closed.
+	if readErr = timeoutOr(readErr); err == nil || errors.Is(readErr, errTimeout) {
+		return readErr
+	}
+	return timeoutOr(err)
+}
+
+// timeoutOr returns errTimeout for a deadline that has passed, and err for anything else.
+func timeoutOr(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return errTimeout
+	}
+	return err
+}
+
+// write sends requests as they come. It returns nil if the reader has ended.
+func (l *link) write(conn *Conn, ended chan error) error {
+	for {
+		select {
+		case <-l.more:
+		case err := <-ended:
+			ended <- err
+			return nil
+		}
+		l.mu.Lock()
+		refused := l.refuse()
+		calls := slices.Clone(l.calls[l.written:]) // the reader removes those that are answered
+		l.written = len(l.calls)
+		l.expectAnswer(conn)
+		l.mu.Unlock()
+		for _, x := range refused {
+			x.done(nil, brokerError(l.node, ErrNotServed))
+		}
+		if len(calls) == 0 {
+			continue
+		}
+		for _, x := range calls {
+			conn.Add(x.request)
+		}
+		if err := conn.Flush(l.c.cfg.Timeout); err != nil {
+			return err
+		}
+	}
+}
+
+// expectAnswer sets the read deadline to the deadline of the oldest request. mu is held.
+func (l *link) expectAnswer(conn *Conn) {
+	var deadline time.Time
+	if l.written > 0 {
+		deadline = l.calls[0].deadline
+	}
+	_ = conn.nc.SetReadDeadline(deadline) // an error means that the connection has ended, which the reader notices
+}
+
+// read delivers answers until the connection ends. It always returns an error.
+func (l *link) read(conn *Conn) error {
+	for {
+		body, err := conn.Next()
+		if err != nil {
+			return err
+		}
+		l.mu.Lock()
+		if l.written == 0 {
+			l.mu.Unlock()
+			return errors.New("an answer that nobody asked for")
+		}
+		x := l.calls[0]
+		l.mu.Unlock()
+		resp := x.request.ResponseKind()
+		if err := resp.ReadFrom(slices.Clone(body)); err != nil { // the answer may keep parts of its bytes
+			return fmt.Errorf("an answer to %s: %w", kmsg.NameForKey(x.request.Key()), err)
+		}
+		l.mu.Lock()
+		l.calls[0] = call{} // the array stays in memory
+		l.calls = l.calls[1:]
+		l.written--
+		l.expectAnswer(conn)
+		l.mu.Unlock()
+		x.done(resp, nil)
+	}
+}

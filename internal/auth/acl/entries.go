@@ -1,0 +1,190 @@
+package acl
+
+import (
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth"
+)
+
+// operations is a set of Kafka's operations: a bit for each, at its number.
+type operations uint32
+
+// bit returns the set of one operation, empty for a number that Kafka has no operation for.
+func bit(op kmsg.ACLOperation) operations {
+	if op < 0 {
+		return 0
+	}
+	return 1 << op
+}
+
+// covered returns the operations that an entry is about. Only permissions include others: who may read may also
+// describe, but who must not read may still describe.
+func covered(e metadata.ACLEntry) operations {
+	op := kmsg.ACLOperation(e.Operation)
+	switch {
+	case op == kmsg.ACLOperationAll:
+		return ^operations(0)
+	case e.Permission == metadata.ACLDeny:
+	case op == kmsg.ACLOperationRead, op == kmsg.ACLOperationWrite, op == kmsg.ACLOperationDelete,
+		op == kmsg.ACLOperationAlter:
+		return bit(op) | bit(kmsg.ACLOperationDescribe)
+	case op == kmsg.ACLOperationAlterConfigs:
+		return bit(op) | bit(kmsg.ACLOperationDescribeConfigs)
+	}
+	return bit(op)
+}
+
+// everyone is the principal whose entries are about all clients.
+var everyone = auth.User("*")
+
+// entries are all entries for one pattern of names.
+type entries struct {
+	everyone *rules // nil: none
+	principals[*rules]
+}
+
+// principals is a map by principal. Most are users, which are found faster by their name alone.
+type principals[V any] struct {
+	users  map[string]V
+	others map[auth.Principal]V
+}
+
+func (m *principals[V]) get(p auth.Principal) (v V) {
+	if p.Type == auth.UserType {
+		return m.users[p.Name]
+	}
+	return m.others[p]
+}
+
+func (m *principals[V]) set(p auth.Principal, v V) {
+	if m.users == nil {
+		m.users, m.others = map[string]V{}, map[auth.Principal]V{}
+	}
+	if p.Type == auth.UserType {
+		m.users[p.Name] = v
+	} else {
+		m.others[p] = v
+	}
+}
+
+// newEntries returns nil if there are none.
+func newEntries(of iter.Seq[metadata.ACLEntry]) *entries {
+	var e *entries
+	for entry := range of {
+		if e == nil {
+			e = &entries{}
+		}
+		kind, name, _ := strings.Cut(entry.Principal, ":")
+		p := auth.Principal{Type: kind, Name: name}
+		r := e.everyone
+		if p != everyone {
+			r = e.get(p)
+		}
+		if r == nil {
+			r = &rules{}
+			if p == everyone {
+				e.everyone = r
+			} else {
+				e.set(p, r)
+			}
+		}
+		r.add(entry)
+	}
+	return e
+}
+
+// answer adds what the entries say to the answer.
+func (e *entries) answer(q *question) {
+	if e == nil {
+		return
+	}
+	q.found = true
+	if e.everyone != nil {
+		e.everyone.answer(q)
+	}
+	if r := e.get(q.principal); r != nil {
+		r.answer(q)
+	}
+}
+
+// rules say what a principal may do and must not do, depending on the client's address.
+type rules struct {
+	anywhere rule
+	ranges   map[netip.Prefix]rule
+	// lengths has the different lengths of ranges. There are at most 33 for IPv4 and 129 for IPv6.
+	lengths []rangeLength
+	// ranged has all operations that ranges is about.
+	ranged operations
+}
+
+type rule struct{ allowed, denied operations }
+
+type rangeLength struct {
+	ipv4 bool
+	bits int
+}
+
+func (r *rules) add(e metadata.ACLEntry) {
+	if e.Host == "*" {
+		r.anywhere = r.anywhere.with(e)
+		return
+	}
+	hosts, ok := hostRange(e.Host)
+	if !ok {
+		return // as in Kafka, names of hosts are accepted but never match
+	}
+	if r.ranges == nil {
+		r.ranges = map[netip.Prefix]rule{}
+	}
+	r.ranges[hosts] = r.ranges[hosts].with(e)
+	r.ranged |= covered(e)
+	if length := (rangeLength{hosts.Addr().Is4(), hosts.Bits()}); !slices.Contains(r.lengths, length) {
+		r.lengths = append(r.lengths, length)
+	}
+}
+
+// hostRange returns the addresses that an entry is about. A single one is a range, too.
+func hostRange(host string) (netip.Prefix, bool) {
+	if strings.Contains(host, "/") {
+		p, err := metadata.ParseHostRange(host)
+		return p, err == nil
+	}
+	a, err := netip.ParseAddr(host)
+	a = a.Unmap().WithZone("")
+	return netip.PrefixFrom(a, a.BitLen()), err == nil
+}
+
+func (r rule) with(e metadata.ACLEntry) rule {
+	if e.Permission == metadata.ACLDeny {
+		r.denied |= covered(e)
+	} else {
+		r.allowed |= covered(e)
+	}
+	return r
+}
+
+func (r *rules) answer(q *question) {
+	r.anywhere.answer(q)
+	if r.ranged&q.op == 0 {
+		return
+	}
+	for _, length := range r.lengths {
+		if length.ipv4 != q.host.Is4() {
+			continue
+		}
+		if hosts, err := q.host.Prefix(length.bits); err == nil {
+			r.ranges[hosts].answer(q)
+		}
+	}
+}
+
+func (r rule) answer(q *question) {
+	q.allowed = q.allowed || r.allowed&q.op != 0
+	q.denied = q.denied || r.denied&q.op != 0
+}

@@ -1,0 +1,107 @@
+package acl
+
+import (
+	"net/netip"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth"
+)
+
+// numKinds is above every type of resource.
+const numKinds = int(kmsg.ACLResourceTypeUser) + 1
+
+// index has all ACLs. It is immutable.
+type index struct {
+	kinds [numKinds]kindIndex
+	// onAny remembers answers of allowsAny.
+	onAny *anyAnswers
+}
+
+// kindIndex has the ACLs for one type of resource.
+type kindIndex struct {
+	// every has the entries for the literal name *, nil if there are none.
+	every *entries
+	// literal has the entries for all other literal names.
+	literal  metadata.ShardMap[string, *entries]
+	prefixes prefixes
+}
+
+// question is what a client wants to do.
+type question struct {
+	principal auth.Principal
+	host      netip.Addr
+	op        operations
+
+	// found says that there is an entry for the resource, whoever it is about.
+	found           bool
+	allowed, denied bool
+}
+
+func newQuestion(s *auth.Session, op kmsg.ACLOperation) question {
+	return question{principal: s.Principal, host: s.Host.Unmap(), op: bit(op)}
+}
+
+// ask has the entries for a resource answer a question.
+func (x *index) ask(q *question, kind kmsg.ACLResourceType, name string) {
+	if kind < 0 || int(kind) >= numKinds {
+		return
+	}
+	k := &x.kinds[kind]
+	k.every.answer(q)
+	if e, ok := k.literal.Get(shardOf(name), name); ok {
+		e.answer(q)
+	}
+	k.prefixes.answer(q, k.prefixes.longestOf(name))
+}
+
+// with returns the index after the entries for these patterns have changed.
+func (x *index) with(changed []metadata.ACLPattern, img *metadata.Image) *index {
+	next := &index{kinds: x.kinds, onAny: &anyAnswers{}}
+	var literal [numKinds]map[string]*entries
+	var prefixed [numKinds]map[string]*entries
+	for _, p := range changed {
+		e := newEntries(img.ACLEntries(p))
+		of := &literal
+		switch {
+		case p.PatternType == metadata.ACLPatternPrefixed:
+			of = &prefixed
+		case p.Name == metadata.AnyACLName:
+			next.kinds[p.ResourceType].every = e
+			continue
+		}
+		if of[p.ResourceType] == nil {
+			of[p.ResourceType] = map[string]*entries{}
+		}
+		of[p.ResourceType][p.Name] = e
+	}
+	for i := range next.kinds {
+		k := &next.kinds[i]
+		if len(prefixed[i]) > 0 {
+			k.prefixes = k.prefixes.with(prefixed[i])
+		}
+		if len(literal[i]) == 0 {
+			continue
+		}
+		edit := metadata.EditShards(k.literal)
+		for name, e := range literal[i] {
+			if e == nil {
+				edit.Remove(shardOf(name), name)
+			} else {
+				edit.Set(shardOf(name), name, e)
+			}
+		}
+		k.literal = edit.M
+	}
+	return next
+}
+
+// shardOf chooses a part of a ShardMap from a few of a name's bytes, in a time that doesn't depend on its length.
+func shardOf(name string) uint8 {
+	h, step := uint32(len(name)), len(name)/8+1
+	for i := len(name) - 1; i >= 0; i -= step {
+		h = (h ^ uint32(name[i])) * 16777619
+	}
+	return uint8(h ^ h>>8 ^ h>>16 ^ h>>24)
+}

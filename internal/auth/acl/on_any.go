@@ -1,0 +1,72 @@
+package acl
+
+import (
+	"net/netip"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/auth"
+)
+
+// maxAnyAnswers is how many answers of allowsAny are remembered.
+const maxAnyAnswers = 10_000
+
+// anyAnswers remembers answers of allowsAny, because finding one takes a look at all entries.
+type anyAnswers struct {
+	mu      sync.Mutex
+	answers map[anyQuestion]bool
+}
+
+type anyQuestion struct {
+	principal auth.Principal
+	host      netip.Addr
+	op        operations
+	kind      kmsg.ACLResourceType
+}
+
+// allowsAny reports whether there is an entry that allows a client op on some names of which no other entry denies all.
+func (x *index) allowsAny(q question, kind kmsg.ACLResourceType) bool {
+	if x.onAny == nil || kind < 0 || int(kind) >= numKinds {
+		return false
+	}
+	key := anyQuestion{q.principal, q.host, q.op, kind}
+	a := x.onAny
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	answer, known := a.answers[key]
+	if !known {
+		answer = x.kinds[kind].allowsAny(q)
+		if len(a.answers) >= maxAnyAnswers || a.answers == nil {
+			a.answers = map[anyQuestion]bool{}
+		}
+		a.answers[key] = answer
+	}
+	return answer
+}
+
+func (k *kindIndex) allowsAny(q question) bool {
+	k.every.answer(&q)
+	if q.allowed || q.denied {
+		return !q.denied
+	}
+	for i, p := range k.prefixes.list {
+		here := q
+		p.entries.answer(&here)
+		if here.allowed {
+			if k.prefixes.answer(&here, i); !here.denied {
+				return true
+			}
+		}
+	}
+	for name, e := range k.literal.All() {
+		here := q
+		e.answer(&here)
+		if here.allowed {
+			if k.prefixes.answer(&here, k.prefixes.longestOf(name)); !here.denied {
+				return true
+			}
+		}
+	}
+	return false
+}

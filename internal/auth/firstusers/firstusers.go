@@ -1,0 +1,145 @@
+// Package firstusers keeps users who are made before a broker's first start, so that clients can log in from its first
+// moment. kafka-storage format --add-scram leaves them in the metadata directory, and the next start takes them over.
+//
+// The file fileName is a JSON array of User, with bytes in base64. It has no passwords, only what SCRAM needs to check
+// them.
+package firstusers
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+)
+
+// fileName is the name of the file with the users.
+const fileName = "first-users.json"
+
+// maxFile bounds the size of the file, in bytes.
+const maxFile = 1 << 20
+
+// Kafka's bounds for the number of iterations.
+const minIterations, maxIterations = 4096, 16384
+
+// User is a user's credential for one SCRAM mechanism.
+type User struct {
+	Name       string `json:"name"`
+	Mechanism  string `json:"mechanism"`
+	Salt       []byte `json:"salt"`
+	StoredKey  []byte `json:"storedKey"`
+	ServerKey  []byte `json:"serverKey"`
+	Iterations int    `json:"iterations"`
+}
+
+// Parse reads a user as kafka-storage --add-scram takes it, such as SCRAM-SHA-512=[name=alice,password=secret] (Kafka's
+// ScramParser). newSalt makes a salt where the text has none. No error has any part of a password.
+func Parse(text string, newSalt func() []byte) (User, error) {
+	mechanism, list, _ := strings.Cut(strings.TrimSpace(text), "=")
+	u := User{Mechanism: strings.TrimSpace(mechanism), Iterations: sasl.ScramIterations}
+	list, opened := strings.CutPrefix(strings.TrimSpace(list), "[")
+	list, closed := strings.CutSuffix(list, "]")
+	if u.Mechanism != sasl.ScramSHA256 && u.Mechanism != sasl.ScramSHA512 {
+		return User{}, fmt.Errorf("there is no mechanism %s (allowed: %s, %s)", u.Mechanism, sasl.ScramSHA256,
+			sasl.ScramSHA512)
+	}
+	if !opened || !closed {
+		return User{}, errors.New("no list of a user's properties (allowed: " + u.Mechanism +
+			"=[name=NAME,password=PASSWORD])")
+	}
+	var password, salted string
+	for part := range strings.SplitSeq(list, ",") {
+		name, value, _ := strings.Cut(part, "=")
+		if len(value) > 1 && strings.HasPrefix(value, `"`) && strings.HasSuffix(value, `"`) {
+			value = value[1 : len(value)-1]
+		}
+		var err error
+		switch name = strings.TrimSpace(name); name {
+		case "name":
+			u.Name = value
+		case "password":
+			password = value
+		case "saltedpassword":
+			salted = value
+		case "salt":
+			u.Salt, err = base64.StdEncoding.DecodeString(value)
+		case "iterations":
+			if u.Iterations, err = strconv.Atoi(value); u.Iterations < minIterations || u.Iterations > maxIterations {
+				err = errors.New("out of range")
+			}
+		default:
+			err = errors.New("unknown")
+		}
+		if err != nil {
+			return User{}, fmt.Errorf(
+				"a user's %s isn't usable (allowed: name, password or saltedpassword, salt and saltedpassword in "+
+					"base64, iterations from %d to %d)", name, minIterations, maxIterations)
+		}
+	}
+	switch {
+	case u.Name == "":
+		return User{}, errors.New("a user has no name")
+	case (password == "") == (salted == ""):
+		return User{}, fmt.Errorf("user %s: give either a password or a saltedpassword", u.Name)
+	case salted != "" && len(u.Salt) == 0:
+		return User{}, fmt.Errorf("user %s: a saltedpassword needs its salt", u.Name)
+	}
+	if len(u.Salt) == 0 {
+		u.Salt = newSalt()
+	}
+	key, err := base64.StdEncoding.DecodeString(salted)
+	if password != "" {
+		key, err = sasl.SaltedPassword(u.Mechanism, password, u.Salt, u.Iterations)
+	}
+	if err != nil {
+		return User{}, fmt.Errorf("user %s: the password isn't usable", u.Name)
+	}
+	c := sasl.NewCredential(u.Mechanism, key, u.Salt, u.Iterations)
+	u.StoredKey, u.ServerKey = c.StoredKey, c.ServerKey
+	return u, nil
+}
+
+// Save writes the users into a metadata directory, which it makes if necessary. They replace those that are there.
+func Save(dir string, users []User) error {
+	content, err := json.Marshal(users)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	name := filepath.Join(dir, fileName)
+	if err := os.WriteFile(name+".new", content, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(name+".new", name)
+}
+
+// Read returns the users that a metadata directory has.
+func Read(dir string) (users []User, err error) {
+	name := filepath.Join(dir, fileName)
+	info, err := os.Stat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil && info.Size() > maxFile {
+		return nil, fmt.Errorf("%s has more than %d MiB", name, maxFile>>20)
+	}
+	content, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(content, &users); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return users, nil
+}
+
+// Remove forgets the users of a metadata directory.
+func Remove(dir string) error { return os.Remove(filepath.Join(dir, fileName)) }

@@ -1,0 +1,73 @@
+package firstusers
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+)
+
+func salt() []byte { return []byte("salt") }
+
+func TestParse(t *testing.T) {
+	want, err := sasl.PasswordCredential(sasl.ScramSHA512, "it's=secret", salt())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{
+		"SCRAM-SHA-512=[name=alice,password=it's=secret]",
+		`SCRAM-SHA-512=[name="alice",password="it's=secret",iterations=4096,salt="c2FsdA=="]`,
+	} {
+		u, err := Parse(text, salt)
+		got := sasl.Credential{Salt: u.Salt, StoredKey: u.StoredKey, ServerKey: u.ServerKey, Iterations: u.Iterations}
+		if err != nil || u.Name != "alice" || u.Mechanism != sasl.ScramSHA512 || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, %v", text, u, err)
+		}
+	}
+}
+
+func TestParse_refuses_what_makes_no_user_and_shows_no_password(t *testing.T) {
+	for text, want := range map[string]string{
+		"PLAIN=[name=a,password=hush]":                            "allowed: SCRAM-SHA-256",
+		"SCRAM-SHA-256=name=a,password=hush":                      "allowed: SCRAM-SHA-256=[name",
+		"SCRAM-SHA-256=[password=hush]":                           "no name",
+		"SCRAM-SHA-256=[name=a]":                                  "either a password",
+		"SCRAM-SHA-256=[name=a,password=hush,iterations=1]":       "from 4096 to 16384",
+		"SCRAM-SHA-256=[name=a,saltedpassword=aHVzaA==]":          "needs its salt",
+		"SCRAM-SHA-256=[name=a,password=hush,salt=!]":             "in base64",
+		"SCRAM-SHA-256=[name=a,password=hush,colour=blue]":        "colour isn't usable",
+		"SCRAM-SHA-256=[name=a,saltedpassword=hush!,salt=c2Fs]":   "isn't usable",
+		"SCRAM-SHA-256=[name=a,password=hush,saltedpassword=aHU]": "either a password",
+	} {
+		if _, err := Parse(text, salt); err == nil || !strings.Contains(err.Error(), want) ||
+			strings.Contains(err.Error(), "hush") {
+			t.Errorf("%s: %v doesn't say %q", text, err, want)
+		}
+	}
+}
+
+func TestSave(t *testing.T) {
+	dir := t.TempDir() + "/new"
+	if users, err := Read(dir); err != nil || len(users) > 0 {
+		t.Fatalf("%v, %v", users, err)
+	}
+	u, err := Parse("SCRAM-SHA-256=[name=ann,password=x]", salt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // as often as one likes
+		if err := Save(dir, []User{u}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if users, err := Read(dir); err != nil || !reflect.DeepEqual(users, []User{u}) {
+		t.Errorf("%v, %v", users, err)
+	}
+	if err := Remove(dir); err != nil {
+		t.Error(err)
+	}
+	if users, err := Read(dir); err != nil || len(users) > 0 {
+		t.Errorf("%v, %v", users, err)
+	}
+}

@@ -1,0 +1,91 @@
+package sasl
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// logIn carries the tokens of a client to a server and back.
+func logIn(t *testing.T, p Password, m Mechanism) (*Login, error) {
+	t.Helper()
+	next, server := p.Begin(m.Name()), m.Begin()
+	var answer []byte
+	var login *Login
+	for {
+		token, err := next(answer)
+		if err != nil || len(token) == 0 {
+			return login, err
+		}
+		if login != nil {
+			t.Fatal("the client goes on after its login")
+		}
+		if answer, login, err = server.Next(token, time.Time{}); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func TestPassword_logs_in_by_every_mechanism(t *testing.T) {
+	const user, secret = "al,i=ce", "pass wörd\u00aa" // stringprep would change the last letter
+	users := passwords{user: secret}
+	for _, m := range []Mechanism{NewPlain(map[string]string{user: secret}), NewScram(ScramSHA256, users),
+		NewScram(ScramSHA512, users)} {
+		if l, err := logIn(t, Password{User: user, Password: secret}, m); err != nil || l == nil ||
+			l.Principal.Name != user {
+			t.Errorf("%s: %v, %v", m.Name(), l, err)
+		}
+		if l, err := logIn(t, Password{User: user, Password: "other"}, m); err == nil {
+			t.Errorf("%s lets %v in with another password", m.Name(), l)
+		}
+	}
+}
+
+func TestPassword_SCRAM_server_that_does_not_know_the_password(t *testing.T) {
+	for _, answers := range [][]string{
+		{"r=other,s=c2FsdA==,i=4096"}, {"r=NONCE,s=?,i=4096"}, {"r=NONCE,s=c2FsdA==,i=4095"},
+		{"r=NONCE,s=c2FsdA==,i=2000000000"}, {"e=unknown-user"}, {"r=NONCE,s=c2FsdA==,i=4096", "v=AAAA"},
+		{"r=NONCE,s=c2FsdA==,i=4096", "e=invalid-proof"}, {"r=NONCE,s=c2FsdA==,i=4096", ""},
+	} {
+		next := Password{User: "alice", Password: "secret"}.Begin(ScramSHA256)
+		first, err := next(nil)
+		testkit.Check(t, err)
+		_, nonce, _ := strings.Cut(string(first), ",r=")
+		for i, answer := range answers {
+			_, err = next([]byte(strings.Replace(answer, "NONCE", nonce+"x", 1)))
+			if (err != nil) != (i == len(answers)-1) {
+				t.Errorf("%q: %v", answers[:i+1], err)
+			}
+		}
+	}
+}
+
+func TestClientPassword(t *testing.T) {
+	for _, c := range []struct{ module, options, mechanism, want string }{
+		{PlainModule, `username="a" password="xyzzy"`, "", PLAIN},
+		{PlainModule, `username="a" password="xyzzy"`, PLAIN, PLAIN},
+		{ScramModule, `username="a" password="xyzzy"`, "", "SCRAM-SHA-256,SCRAM-SHA-512"},
+		{ScramModule, `username="a" password="xyzzy"`, ScramSHA512, ScramSHA512},
+		{ScramModule, `username="a" password="xyzzy"`, PLAIN, "isn't for PLAIN"},
+		{PlainModule, `username="a" password="xyzzy"`, ScramSHA256, "isn't for SCRAM-SHA-256"},
+		{ScramModule, `password="xyzzy"`, "", "the user or the password is missing"},
+		{ScramModule, `username="a" password="xyzzy" tokenauth="true"`, "", "delegation tokens"},
+		{"org.x.Module", `username="a" password="xyzzy"`, "", "another login module"},
+	} {
+		entries, err := ParseJAAS(c.module + " required " + c.options + ";")
+		testkit.Check(t, err)
+		p, err := ClientPassword(entries[0], c.mechanism)
+		if err != nil {
+			if !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "xyzzy") {
+				t.Errorf("%v: %v", c, err)
+			}
+			continue
+		}
+		if !slices.Equal(p.Mechanisms, strings.Split(c.want, ",")) || p.User != "a" || p.Password != "xyzzy" {
+			t.Errorf("%v: %v", c, p)
+		}
+	}
+}

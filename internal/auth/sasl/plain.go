@@ -1,0 +1,72 @@
+package sasl
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/subtle"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth"
+)
+
+// PLAIN is the name of the mechanism in which clients send their password (RFC 4616).
+const PLAIN = "PLAIN"
+
+// plain is PLAIN with a fixed set of users.
+type plain struct {
+	// users has a hash of each password, so that comparing takes the same time for passwords of any length.
+	users map[string][sha256.Size]byte
+}
+
+// NewPlain returns PLAIN for users with these passwords.
+func NewPlain(passwords map[string]string) Mechanism {
+	p := plain{users: make(map[string][sha256.Size]byte, len(passwords))}
+	for user, password := range passwords {
+		p.users[user] = sha256.Sum256([]byte(password))
+	}
+	return p
+}
+
+func (p plain) Name() string { return PLAIN }
+
+// Begin returns p, since there is only one token.
+func (p plain) Begin() Exchange { return p }
+
+// Next checks [AUTHORIZATION ID] NUL USER NUL PASSWORD.
+func (p plain) Next(token []byte, _ time.Time) ([]byte, *Login, error) {
+	parts := bytes.SplitN(token, []byte{0}, 4)
+	if len(parts) != 3 {
+		return nil, nil, Refuse("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(parts))
+	}
+	as, user, password := parts[0], string(parts[1]), parts[2]
+	if user == "" {
+		return nil, nil, Refuse("Authentication failed: username not specified")
+	}
+	if len(password) == 0 {
+		return nil, nil, Refuse("Authentication failed: password not specified")
+	}
+	want, known := p.users[user]
+	got := sha256.Sum256(password)
+	if same := subtle.ConstantTimeCompare(got[:], want[:]) == 1; !same || !known {
+		return nil, nil, Refuse("Authentication failed: Invalid username or password")
+	}
+	if len(as) > 0 && string(as) != user {
+		return nil, nil, Refuse(
+			"Authentication failed: Client requested an authorization id that is different from username")
+	}
+	return nil, &Login{Principal: auth.User(user)}, nil
+}
+
+// userOption begins the options of a JAAS entry that have the users of PLAIN: user_NAME="PASSWORD".
+const userOption = "user_"
+
+// Users returns the users of PLAIN in a JAAS entry, with their passwords.
+func (j JAAS) Users() map[string]string {
+	users := map[string]string{}
+	for name, value := range j.Options {
+		if len(name) > len(userOption) && name[:len(userOption)] == userOption {
+			users[name[len(userOption):]] = value
+		}
+	}
+	return users
+}

@@ -1,0 +1,124 @@
+package tlskeys
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// made returns the settings of a certificate for some names that Make made in a new folder.
+func made(t *testing.T, names ...string) (map[string]string, Settings) {
+	t.Helper()
+	m, err := Make(t.TempDir(), names, time.Now())
+	testkit.Check(t, err)
+	settings := map[string]string{CertificateFile: m.Certificate, KeyFile: m.Key}
+	return settings, func(name string) string { return settings[name] }
+}
+
+func TestKeeper_TLS_01_reads_files_again_that_have_changed(t *testing.T) {
+	settings, s := made(t, "localhost")
+	k, err := NewKeeper(s)
+	testkit.Check(t, err)
+	first := k.Certificate()
+	if changed, err := k.Refresh(); changed || err != nil {
+		t.Fatalf("changed %v, %v", changed, err)
+	}
+
+	next, _ := made(t, "localhost", "broker")
+	for _, name := range []string{CertificateFile, KeyFile} {
+		content, err := os.ReadFile(next[name])
+		testkit.Check(t, err)
+		testkit.Check(t, os.WriteFile(settings[name], content, 0o600))
+		changed, err := k.Refresh()
+		if half := name == CertificateFile; !changed || (err != nil) != half || k.Certificate().Equal(first) != half {
+			t.Fatalf("%s: changed %v, %v", name, changed, err) // a certificate without its key changes nothing
+		}
+	}
+	if changed, err := k.Refresh(); changed || err != nil {
+		t.Errorf("changed %v, %v", changed, err)
+	}
+}
+
+func TestKeeper_TLS_01_refuses_a_certificate_for_somebody_else(t *testing.T) {
+	_, s := made(t, "localhost", "127.0.0.1")
+	k, err := NewKeeper(s)
+	testkit.Check(t, err)
+	other := []string{KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret"}
+	if err := k.Replace(given(other...)); err == nil || !strings.HasPrefix(err.Error(), KeystoreLocation) ||
+		!strings.Contains(err.Error(), `"CN=broker", the current one for "CN=kbroker"`) {
+		t.Errorf("another subject: %v", err)
+	}
+	if err := k.Replace(given(append(other, allowNameChanges, "true")...)); err == nil || !strings.Contains(err.Error(),
+		"isn't for localhost") {
+		t.Errorf("fewer names: %v", err)
+	}
+	if k.Certificate().Subject.CommonName != "kbroker" {
+		t.Error("the refused certificate is in use")
+	}
+	all := given(append(other, allowNameChanges, "true", allowAltNameChanges, "true")...)
+	if err := k.Check(all); err != nil || k.Certificate().Subject.CommonName != "kbroker" {
+		t.Errorf("checking: %v", err)
+	}
+	if err := k.Replace(all); err != nil || k.Certificate().Subject.CommonName != "broker" {
+		t.Errorf("with both allowed: %v", err)
+	}
+}
+
+func TestMake_keeps_its_certificate_until_it_ends_soon(t *testing.T) {
+	dir, now := filepath.Join(t.TempDir(), "data"), time.Now()
+	serial := func(names []string, now time.Time) (authority, own string) {
+		t.Helper()
+		m, err := Make(dir, names, now)
+		testkit.Check(t, err)
+		for _, path := range []string{m.Authority, m.Certificate} {
+			certs, err := pemCertificates(path, file(t, path))
+			testkit.Check(t, err)
+			authority, own = own, certs[0].SerialNumber.String()
+		}
+		return authority, own
+	}
+	names := []string{"localhost", "::1", "0:0::1"}
+	authority, own := serial(names, now)
+	for what, c := range map[string]struct {
+		names                   []string
+		after                   time.Duration
+		sameAuthority, sameCert bool
+	}{
+		"at once":          {names, 0, true, true},
+		"with fewer names": {names[:1], time.Hour, true, true},
+	} {
+		if a, o := serial(c.names, now.Add(c.after)); (a == authority) != c.sameAuthority || (o == own) != c.sameCert {
+			t.Errorf("%s: authority %v, certificate %v", what, a == authority, o == own)
+		}
+	}
+	if a, o := serial([]string{"localhost", "new"}, now); a != authority || o == own {
+		t.Errorf("with another name: authority %v, certificate %v", a == authority, o == own)
+	}
+	_, own = serial(names, now)
+	if a, o := serial(names, now.Add(certificateLife-renewBefore+time.Hour)); a != authority || o == own {
+		t.Errorf("near its end: authority %v, certificate %v", a == authority, o == own)
+	}
+	if a, _ := serial(names, now.Add(authorityLife)); a == authority {
+		t.Error("an authority that has ended keeps its certificate")
+	}
+	if info, err := os.Stat(filepath.Join(dir, authorityKeyFile)); err != nil || info.Mode().Perm()&0o077 != 0 {
+		t.Errorf("the authority's key: %v, %v", info.Mode(), err)
+	}
+}
+
+func TestWarning_begins_two_weeks_before_the_end(t *testing.T) {
+	_, s := made(t, "localhost")
+	k, err := NewKeeper(s)
+	testkit.Check(t, err)
+	c := k.Certificate()
+	for want, now := range map[string]time.Time{"": c.NotAfter.Add(-soon), "ends": c.NotAfter.Add(-soon + time.Second),
+		"ended": c.NotAfter.Add(time.Second), "only from": c.NotBefore.Add(-time.Second)} {
+		if got := Warning(c, now); (want == "") != (got == "") || !strings.Contains(got, want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

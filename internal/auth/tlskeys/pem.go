@@ -1,0 +1,159 @@
+package tlskeys
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+
+	saved "github.com/kbroker/kbroker/internal/base/text"
+)
+
+// pemBlock is a PEM block, such as CERTIFICATE.
+type pemBlock struct {
+	kind string
+	der  []byte
+}
+
+const (
+	pemBegin, pemEnd = "-----BEGIN ", "-----END "
+	pemDashes        = "-----"
+	certificateBlock = "CERTIFICATE"
+	keyBlock         = "PRIVATE KEY"
+)
+
+// pemBlocks reads PEM text. Like Kafka, it doesn't mind where lines end: in settings they are often all one line, with
+// spaces or a written \n in between.
+func pemBlocks(text string) (blocks []pemBlock, err error) {
+	if decoded, err := saved.Decode([]byte(text)); err == nil { // else no block is found
+		text = decoded
+	}
+	text = strings.NewReplacer(`\r`, "\n", `\n`, "\n").Replace(text)
+	for {
+		_, rest, found := strings.Cut(text, pemBegin)
+		if !found {
+			return blocks, nil
+		}
+		kind, rest, found := strings.Cut(rest, pemDashes)
+		if !found {
+			return nil, errors.New("a PEM block has no end")
+		}
+		body, rest, found := strings.Cut(rest, pemEnd+kind+pemDashes)
+		if !found {
+			return nil, fmt.Errorf("the PEM block %s has no end", kind)
+		}
+		if strings.Contains(body, "Proc-Type:") {
+			return nil, errors.New("the key is encrypted in OpenSSL's own old form (allowed: PKCS#8, which `openssl pkcs8 " +
+				"-topk8` makes of it)")
+		}
+		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(body), ""))
+		if err != nil {
+			return nil, fmt.Errorf("the PEM block %s isn't base64", kind)
+		}
+		blocks, text = append(blocks, pemBlock{kind, der}), rest
+	}
+}
+
+// pemCertificates reads the certificates in a PEM text that setting has or names.
+func pemCertificates(setting, text string) (certs []*x509.Certificate, err error) {
+	blocks, err := pemBlocks(text)
+	if err != nil {
+		return nil, &SettingError{setting, err}
+	}
+	for _, b := range blocks {
+		if b.kind != certificateBlock && b.kind != "TRUSTED CERTIFICATE" && b.kind != "X509 CERTIFICATE" {
+			continue
+		}
+		c, err := x509.ParseCertificate(b.der)
+		if err != nil {
+			return nil, wrong(setting, "certificate %d can't be read: %w", len(certs)+1, err)
+		}
+		certs = append(certs, c)
+	}
+	if len(certs) == 0 {
+		return nil, wrong(setting, "there is no certificate in it (allowed: PEM text with CERTIFICATE blocks)")
+	}
+	return certs, nil
+}
+
+// pemPair reads a key and its certificates. keySetting and chainSetting say where they come from.
+func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]tls.Certificate, error) {
+	certs, err := pemCertificates(chainSetting, chainText)
+	if err != nil {
+		return nil, err
+	}
+	blocks, err := pemBlocks(keyText)
+	if err != nil {
+		return nil, &SettingError{keySetting, err}
+	}
+	for _, b := range blocks {
+		var key any
+		switch b.kind {
+		case keyBlock:
+			key, err = x509.ParsePKCS8PrivateKey(b.der)
+		case "ENCRYPTED PRIVATE KEY":
+			if password == "" {
+				return nil, wrong(KeyPassword, "it isn't set, but the key of %s is encrypted (allowed: the key's password)",
+					keySetting)
+			}
+			if key, err = decryptKey(b.der, password); errors.Is(err, errPassword) {
+				return nil, wrong(KeyPassword, "it doesn't fit the key of %s", keySetting)
+			}
+		case "RSA PRIVATE KEY":
+			key, err = x509.ParsePKCS1PrivateKey(b.der)
+		case "EC PRIVATE KEY":
+			key, err = x509.ParseECPrivateKey(b.der)
+		default:
+			continue
+		}
+		if err != nil {
+			return nil, wrong(keySetting, "the private key can't be read: %w", err)
+		}
+		pair, err := newPair(keySetting, key, certs)
+		if err != nil {
+			return nil, err
+		}
+		return []tls.Certificate{pair}, nil
+	}
+	return nil, wrong(keySetting, "there is no private key in it (allowed: PEM text with a PRIVATE KEY block)")
+}
+
+// newPair joins a key and its certificates: first its own, then the chain of those who signed it.
+func newPair(setting string, key any, certs []*x509.Certificate) (tls.Certificate, error) {
+	signer, ok := key.(crypto.Signer)
+	if !ok {
+		return tls.Certificate{}, wrong(setting, "a key of type %T can't be used for TLS (allowed: RSA, EC, Ed25519)", key)
+	}
+	public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
+	if !ok {
+		return tls.Certificate{}, wrong(setting, "a key of type %T can't be used for TLS (allowed: RSA, EC, Ed25519)", key)
+	}
+	for _, own := range certs {
+		if !public.Equal(own.PublicKey) {
+			continue
+		}
+		pair := tls.Certificate{PrivateKey: key, Leaf: own}
+		for at := own; at != nil && len(pair.Certificate) <= len(certs); at = issuerOf(at, certs) {
+			pair.Certificate = append(pair.Certificate, at.Raw)
+		}
+		return pair, nil
+	}
+	return tls.Certificate{}, wrong(setting, "no certificate belongs to the private key")
+}
+
+// issuerOf finds the certificate that signed c; nil if c is its own issuer or the issuer isn't there.
+func issuerOf(c *x509.Certificate, certs []*x509.Certificate) *x509.Certificate {
+	if bytes.Equal(c.RawIssuer, c.RawSubject) {
+		return nil
+	}
+	for _, issuer := range certs {
+		if bytes.Equal(c.RawIssuer, issuer.RawSubject) && c.CheckSignatureFrom(issuer) == nil {
+			return issuer
+		}
+	}
+	return nil
+}

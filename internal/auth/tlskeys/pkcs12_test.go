@@ -1,0 +1,64 @@
+package tlskeys
+
+import (
+	"crypto/x509"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func commonNames(certs []*x509.Certificate) string {
+	var names []string
+	for _, c := range certs {
+		names = append(names, c.Subject.CommonName)
+	}
+	slices.Sort(names)
+	return strings.Join(names, " ")
+}
+
+func TestPKCS12_with_two_keys_and_a_trusted_certificate(t *testing.T) {
+	for _, path := range []string{"testdata/mixed.p12", "testdata/mixed-old.p12"} {
+		s := given(KeystoreLocation, path, KeystorePassword, "store-secret", TruststoreLocation, path,
+			TruststorePassword, "store-secret")
+		server, err := Server(s)
+		testkit.Check(t, err)
+		trusted, err := trustStore(s)
+		if got := commonNames(trusted); err != nil || got != "authority broker second" {
+			t.Errorf("%s: trusted are %s, %v", path, got, err)
+		}
+		var own []*x509.Certificate
+		for _, pair := range server.Certificates {
+			own = append(own, pair.Leaf)
+		}
+		if got := commonNames(own); got != "broker second" {
+			t.Errorf("%s: the keys are for %s", path, got)
+		}
+		if _, err := Server(given(KeystoreLocation, path, KeystorePassword, "other")); err == nil ||
+			!strings.HasPrefix(err.Error(), KeystorePassword) {
+			t.Errorf("%s with a wrong password: %v", path, err)
+		}
+	}
+}
+
+func TestPKCS12_a_key_makes_its_own_certificate_trusted_but_not_its_authority(t *testing.T) {
+	trusted, err := trustStore(given(TruststoreLocation, "testdata/keytool.p12", TruststorePassword, "store-secret"))
+	if got := commonNames(trusted); err != nil || got != "broker" {
+		t.Errorf("trusted are %s, %v", got, err)
+	}
+}
+
+func FuzzPKCS12(f *testing.F) {
+	for _, path := range []string{"testdata/mixed.p12", "testdata/mixed-old.p12"} {
+		content, err := os.ReadFile(path)
+		testkit.Check(f, err)
+		f.Add(content)
+	}
+	f.Fuzz(func(t *testing.T, content []byte) {
+		if c, err := readPKCS12(content, "store-secret"); err == nil && len(c.trusted) > len(c.certs) {
+			t.Errorf("%d of %d certificates are trusted", len(c.trusted), len(c.certs))
+		}
+	})
+}

@@ -1,0 +1,144 @@
+package clock
+
+import (
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/timeheap"
+)
+
+// Timer calls a function once.
+type Timer struct {
+	c  *Clock
+	f  func()
+	in *timerHeap
+	// at is when it fires, on the clock's monotonic time.
+	at    time.Duration
+	entry timeheap.Entry[*Timer]
+	// rounds is nil for an ordinary timer.
+	rounds *Rounds
+}
+
+// AfterFunc calls f after d, in another goroutine than the caller's. f must not wait for anything but locks: an advance
+// goes on when it has returned.
+func (c *Clock) AfterFunc(d time.Duration, f func()) *Timer {
+	t := &Timer{c: c, f: f, in: &c.timers}
+	t.Reset(d)
+	return t
+}
+
+// Stop prevents the call. It returns false if it has begun already, or was stopped.
+func (t *Timer) Stop() bool {
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
+	was := t.entry.Queued()
+	t.c.take(t)
+	t.c.arm()
+	return was
+}
+
+// Reset makes the call come after d from now on. It returns whether the timer was set.
+func (t *Timer) Reset(d time.Duration) bool {
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
+	was := t.entry.Queued()
+	t.c.take(t)
+	t.c.seq++
+	t.at, t.entry.Order = t.c.Elapsed()+max(d, 0), t.c.seq
+	if t.rounds != nil {
+		t.c.changes++
+	}
+	t.c.put(t)
+	t.c.arm()
+	return was
+}
+
+// put adds a timer to its heap. The caller holds mu.
+func (c *Clock) put(t *Timer) {
+	t.entry.At, t.entry.Value = int64(t.at), t
+	t.in.Put(&t.entry)
+}
+
+// deadline returns when the timer fires, or has fired.
+func (t *Timer) deadline() time.Duration {
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
+	return t.at
+}
+
+// take removes a timer from its heap, if it is there. The caller holds mu.
+func (c *Clock) take(t *Timer) { t.in.Remove(&t.entry) }
+
+// earliest returns the timer that fires next; nil: none. The caller holds mu.
+func (c *Clock) earliest() *Timer {
+	switch {
+	case len(c.timers) == 0 && len(c.rounds) == 0:
+		return nil
+	case len(c.rounds) == 0 || len(c.timers) > 0 && c.timers[0].Before(c.rounds[0]):
+		return c.timers[0].Value
+	default:
+		return c.rounds[0].Value
+	}
+}
+
+// arm sets the machine's timer for the earliest deadline. If that deadline has moved to a later time, the alarm stays
+// and rings once for nothing. The caller holds mu.
+func (c *Clock) arm() {
+	t := c.earliest()
+	if s := c.shift.Load(); t == nil || s != nil && !s.stopped.IsZero() {
+		if c.alarmAt != 0 {
+			c.alarm.Stop()
+			c.alarmAt = 0
+		}
+		return
+	}
+	if c.alarmAt != 0 && c.alarmAt <= t.at {
+		return
+	}
+	c.alarmAt = max(t.at, 1)
+	wait := t.at - c.Elapsed()
+	if c.alarm == nil {
+		c.alarm = time.AfterFunc(wait, c.ring)
+	} else {
+		c.alarm.Reset(wait)
+	}
+}
+
+// ring fires the timers that are due.
+func (c *Clock) ring() {
+	c.mu.Lock()
+	c.alarmAt = 0
+	var due []firing
+	if s := c.shift.Load(); s == nil || s.stopped.IsZero() {
+		now := c.Elapsed()
+		for t := c.earliest(); t != nil && t.at <= now; t = c.earliest() {
+			c.take(t)
+			due = append(due, firing{t, c.Hold()})
+		}
+	}
+	c.arm()
+	c.mu.Unlock()
+	for i, f := range due {
+		if i < len(due)-1 {
+			go f.run()
+		} else {
+			f.run()
+		}
+	}
+}
+
+// firing is a timer whose function is about to be called. An advance waits for its end.
+type firing struct {
+	t    *Timer
+	hold Hold
+}
+
+func (f firing) run() {
+	if f.t.rounds != nil {
+		f.t.rounds.begin(f.hold)
+		return
+	}
+	defer f.hold.Release()
+	f.t.f()
+}
+
+type timerHeap = timeheap.Heap[*Timer]

@@ -1,0 +1,193 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+const (
+	// routeTime bounds the search for this machine's address on the way to the other brokers.
+	routeTime = time.Second
+	// nameTime is how long a broker waits until its own name can be resolved. In orchestrators, names often appear
+	// later than the machines.
+	nameTime = time.Minute
+	// namePause is the time between two lookups.
+	namePause = 500 * time.Millisecond
+)
+
+// findAddresses finds out at which addresses other brokers reach this one's gossip and its internal port.
+func (d *gossipDiscovery) findAddresses(ctx context.Context) error {
+	internalHost, _, _ := net.SplitHostPort(d.cfg.Internal)
+	gossipHost, _, _ := net.SplitHostPort(d.cfg.Gossip)
+	ip, err := d.hostIP(ctx, cmp.Or(d.cfg.Advertise, reachableHost(gossipHost)))
+	if err != nil {
+		return fmt.Errorf("cluster-advertise: %w (allowed: a host that has an address)", err)
+	}
+	if !ip.IsValid() {
+		ip = ownAddress(ctx, d.cfg.Join)
+	}
+	host := cmp.Or(d.cfg.Advertise, reachableHost(internalHost), ip.String())
+	d.internalAddress = net.JoinHostPort(host, strconv.Itoa(d.internalPort))
+	d.gossipAddress = netip.AddrPortFrom(ip, uint16(d.sockets.Port()))
+	return nil
+}
+
+// reachableHost returns the host of a listen address as others can use it; empty for all interfaces.
+func reachableHost(host string) string {
+	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
+		return ""
+	}
+	return host
+}
+
+// hostIP returns an address of a host, preferably IPv4. For an empty host it returns the zero address.
+func (d *gossipDiscovery) hostIP(ctx context.Context, host string) (netip.Addr, error) {
+	if host == "" {
+		return netip.Addr{}, nil
+	}
+	if a, err := netip.ParseAddr(host); err == nil {
+		return a.Unmap().WithZone(""), nil
+	}
+	resolver := d.resolver
+	if resolver == nil {
+		resolver = net.DefaultResolver
+	}
+	for began, told := time.Now(), false; ; told = true {
+		found, err := resolver.LookupIPAddr(ctx, host)
+		if len(found) > 0 {
+			slices.SortStableFunc(found,
+				func(a, b net.IPAddr) int { return cmp.Compare(len(shortIP(a.IP)), len(shortIP(b.IP))) })
+			ip, _ := netip.AddrFromSlice(shortIP(found[0].IP))
+			return ip, nil
+		}
+		if err == nil {
+			err = fmt.Errorf("%s has no address", host)
+		}
+		if time.Since(began) >= nameTime {
+			return netip.Addr{}, err
+		}
+		if !told {
+			d.log.Warn("this broker's name has no address yet; it is looked up again", "host", host, "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return netip.Addr{}, context.Cause(ctx)
+		case <-time.After(namePause):
+		}
+	}
+}
+
+// shortIP returns an IPv4 address in four bytes, and other addresses unchanged.
+func shortIP(ip net.IP) net.IP {
+	if v4 := ip.To4(); v4 != nil {
+		return v4
+	}
+	return ip
+}
+
+// ownAddress returns the address from which this machine reaches the brokers to join. If there is none, it returns the
+// first address of an interface that isn't loopback, or else loopback.
+func ownAddress(ctx context.Context, join []string) netip.Addr {
+	ctx, cancel := context.WithTimeout(ctx, routeTime)
+	defer cancel()
+	for _, name := range join {
+		c, err := (&net.Dialer{}).DialContext(ctx, "udp", name) // UDP: no packet is sent
+		if err != nil {
+			continue
+		}
+		local, err := netip.ParseAddrPort(c.LocalAddr().String())
+		_ = c.Close()
+		if err == nil && !local.Addr().IsLoopback() && !local.Addr().IsUnspecified() {
+			return local.Addr().Unmap().WithZone("")
+		}
+	}
+	best := netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	addresses, _ := net.InterfaceAddrs() // on an error, best stays loopback
+	for _, a := range addresses {
+		p, err := netip.ParsePrefix(a.String())
+		if err != nil {
+			continue
+		}
+		ip := p.Addr().Unmap()
+		switch {
+		case ip.IsLoopback() || ip.IsLinkLocalUnicast() || !ip.IsGlobalUnicast():
+		case best.IsLoopback() || ip.Is4() && !best.Is4():
+			best = ip.WithZone("")
+		}
+	}
+	return best
+}
+
+// dialFrom returns a function that connects to other brokers. If this broker's internal port is at a loopback address,
+// connections come from that address, so that a proxy between several brokers on one machine can tell them apart.
+// Otherwise dialFrom returns nil, and the system chooses the address.
+func dialFrom(internal string) func(ctx context.Context, network, address string) (net.Conn, error) {
+	host, _, _ := net.SplitHostPort(internal)
+	a, err := netip.ParseAddr(host)
+	if err != nil || !a.IsLoopback() {
+		return nil
+	}
+	return (&net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0))}).DialContext
+}
+
+// registeredEndpoints returns the addresses at which clients of other brokers can reach this one. For each listener
+// that is the advertised address, or else the host that it listens on, or else the host for other brokers.
+func (b *state) registeredEndpoints() []metadata.Endpoint {
+	var list []metadata.Endpoint
+	for _, l := range b.cfg.Listeners {
+		e := metadata.Endpoint{Listener: l.Name, Host: l.AdvertisedHost, Port: l.AdvertisedPort}
+		if e.Host == "" {
+			host, port, err := net.SplitHostPort(l.Addresses[0])
+			if err != nil {
+				continue
+			}
+			e.Host = cmp.Or(reachableHost(host), b.membership.host)
+			n, _ := strconv.Atoi(port)
+			e.Port = int32(n)
+			if bound := b.boundPort(l); bound > 0 {
+				e.Port = int32(bound)
+			}
+		}
+		list = append(list, e)
+	}
+	return list
+}
+
+// boundPort returns the port of a listener's first address; 0: it isn't known.
+func (b *Broker) boundPort(l config.Listener) int {
+	for _, r := range b.reserved {
+		if bound := r.port(); r.name == l.Name && r.address == l.Addresses[0] && bound > 0 {
+			return bound
+		}
+	}
+	for _, open := range b.listeners { // the broker runs, and only its state begins anew
+		if at, err := netip.ParseAddrPort(open.Net.Addr().String()); err == nil && open.Name == l.Name {
+			return int(at.Port())
+		}
+	}
+	return 0
+}
+
+// localListeners names the listeners that only clients on this machine can reach, although other machines' brokers,
+// which reach this one at host, send their clients there, too.
+func localListeners(listeners []config.Listener, host string) (names []string) {
+	if config.IsLoopback(host) {
+		return nil
+	}
+	for _, l := range listeners {
+		at, _, _ := net.SplitHostPort(l.Addresses[0])
+		if l.AdvertisedHost == "" && config.IsLoopback(at) {
+			names = append(names, l.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,25 @@
+package broker
+
+import (
+	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/acl"
+)
+
+// newAuthorizer returns what decides about access by the cluster's access control lists; nil if the settings restrict
+// nobody.
+func (b *state) newAuthorizer() handlers.Authorizer {
+	set := b.cfg.Static.Authorizer()
+	if set == nil {
+		return nil
+	}
+	cfg := acl.Config{OpenWithoutACL: set.OpenWithoutACL}
+	for _, name := range set.SuperUsers {
+		if p, err := auth.ParsePrincipal(name); err == nil { // config has checked it
+			cfg.SuperUsers = append(cfg.SuperUsers, p)
+		}
+	}
+	a := acl.New(cfg)
+	b.node.Subscribe(a.Follow)
+	return a
+}

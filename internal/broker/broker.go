@@ -1,0 +1,363 @@
+// Package broker puts the parts together. Start brings a broker up in this order; each part needs the ones before it:
+//
+//  1. Bind the addresses, so that a port in use is reported before anything is written.
+//  2. Open HTTP. The broker is live, but not ready.
+//  3. Refuse data directories that don't fit the metadata (data_dirs.go), and those that Apache Kafka wrote, or take
+//     these over (kafka_dirs.go).
+//  4. In a cluster: start gossip and the port between brokers, and find out which node this is (membership.go).
+//  5. Lock the data directories and read their checkpoints. After a crash, recover the logs.
+//  6. Start the controller. It learns the cluster's metadata and opens the partitions.
+//  7. Load the coordinators' partitions. In a cluster, wait until the controller lets this broker lead. Create the
+//     seeded topics.
+//  8. Open the Kafka port. From then on a produce succeeds.
+//
+// Stop works in the opposite direction, so that no answer is sent for anything that could still be lost:
+//
+//  1. The broker is no longer ready. In a cluster, other brokers take over the partitions that it leads.
+//  2. It reads no new requests, and waits until appended records are committed and their producers answered.
+//  3. It answers parked requests: fetches with the records there are, joins with NOT_COORDINATOR.
+//  4. It unloads the coordinators' shards, those of transactions first.
+//  5. It closes the connections, then stops the controller.
+//  6. It flushes the logs and marks the directories as cleanly closed.
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/wire"
+)
+
+const (
+	// drainTime bounds how long Stop waits until slow clients have received their answers.
+	drainTime = 5 * time.Second
+	// commitTime bounds the part of drainTime in which Stop waits for appended records to be committed.
+	commitTime = 2 * time.Second
+	// togetherTime is commitTime when all brokers of a cluster stop together.
+	togetherTime = 100 * time.Millisecond
+)
+
+// Broker is a running broker. What it holds itself lives as long as the process: addresses, connections, keys and HTTP.
+// Data, metadata and coordinators are in its state.
+type Broker struct {
+	cfg        *config.Config
+	options    Options
+	loggers    *logger.Set
+	log        *slog.Logger
+	endpoints  *endpoints
+	server     *wire.Server
+	http       *httpapi.Server
+	reserved   []reservation // bound addresses, until the Kafka port opens
+	listeners  []wire.Listener
+	logins     map[string]*sasl.Server // by listener; none where clients needn't log in
+	encryption *encryption
+	httpAddr   net.Addr // nil if HTTP is off
+	registry   schemaRegistry
+	limitedBy  []string
+	view       *clusterView
+	control    *control.Control
+	operator   *operator // nil unless the broker is alone, and has a Control of its own
+	current    atomic.Pointer[state]
+	// answer handles clients' requests: the current state, or, while it is replaced, a pause.
+	answer atomic.Pointer[func(*wire.Request)]
+	// turn is held by whoever replaces or ends the state.
+	turn  chan struct{}
+	up    atomic.Bool // all parts exist, so metrics may read them
+	ready atomic.Bool
+
+	startErr error           // why Start failed
+	parts    *errgroup.Group // all running parts
+	failed   context.Context // ends when the first part fails
+	stopWire context.CancelFunc
+	stopHTTP context.CancelFunc
+	stopOnce sync.Once
+	stopErr  error
+}
+
+// Options are what a program that has the broker inside may hand in. The zero value is what a process of its own has.
+type Options struct {
+	// Resolver finds the names of other brokers and the broker's own; nil uses the machine's resolver.
+	Resolver gossip.Resolver
+	// Clock is the time for what users see: sessions, retention, expiry, timestamps. Brokers of one cluster share it. nil:
+	// the broker gets one of its own, which shows the machine's time until it is moved.
+	Clock *clock.Clock
+	// Ready is called once, as soon as clients can connect and a produce succeeds. It must return soon. May be nil.
+	Ready func(*Broker)
+	Surroundings
+}
+
+// partLoggers names the loggers besides root: one for each part that logs, named after its package.
+var partLoggers = []string{"broker", "cluster", "groupcoord", "handlers", "httpapi", "peers", "sharecoord", "storage",
+	"txncoord", "wire"}
+
+// Run runs a broker until ctx ends or a part fails. If ctx ends, even during the start, that is no error. log must let
+// through every level that may ever be wanted: the broker filters by the configured level, which can be changed while
+// it runs.
+func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options) error {
+	b, err := StartWith(ctx, cfg, log, options)
+	if err != nil {
+		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+			logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root).Info("stopped before it was ready")
+			return nil
+		}
+		return err
+	}
+	log = b.log
+	select {
+	case <-ctx.Done():
+		log.Info("stopping")
+	case <-b.failed.Done():
+	}
+	if err := b.Stop(); err != nil {
+		return err
+	}
+	log.Info("stopped")
+	return nil
+}
+
+// Start brings a broker up and returns once it is ready. If it fails, nothing is left running.
+func Start(ctx context.Context, cfg *config.Config, log *slog.Logger) (*Broker, error) {
+	return StartWith(ctx, cfg, log, Options{})
+}
+
+// StartWith is Start with options.
+func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options) (*Broker, error) {
+	if options.Clock == nil {
+		options.Clock = clock.New()
+	}
+	loggers := logger.New(log.Handler(), cfg.LogLevel, partLoggers...)
+	b := &Broker{cfg: cfg, options: options, loggers: loggers, log: loggers.Logger("broker"), view: &clusterView{cfg: cfg},
+		turn: make(chan struct{}, 1), stopWire: func() {}, stopHTTP: func() {}}
+	// The parts run on after ctx, which is only for the start, has ended. Stop ends them.
+	b.parts, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
+	b.view.memorySpent = b.memorySpent
+	first := newState(b)
+	first.rely()
+	b.current.Store(first)
+	if b.control = options.Control; b.control == nil {
+		b.control = control.New(control.Config{Brokers: b.steered, States: b, Clusters: options.Clusters,
+			Operator: b.ownOperator(), Logger: loggers.Logger("httpapi")})
+	}
+	if b.startErr = b.start(ctx); b.startErr != nil {
+		return nil, errors.Join(b.startErr, b.Stop())
+	}
+	return b, nil
+}
+
+func (b *Broker) start(ctx context.Context) (err error) {
+	began := time.Now()
+	b.logSettings()
+	if err := checkLogins(b.cfg); err != nil {
+		return err
+	}
+	if b.reserved, err = b.options.reserve(ctx, listenerSpecs(b.cfg)); err != nil {
+		return err
+	}
+	if err := b.startEncryption(); err != nil {
+		return err
+	}
+	if err := keepAddresses(b.reserved); err != nil {
+		return err
+	}
+	s := b.current.Load()
+	if err := s.bindMembership(ctx); err != nil {
+		return err
+	}
+	b.endpoints = newEndpoints(b.cfg)
+	if err := b.startHTTP(ctx); err != nil {
+		return err
+	}
+	if err := s.open(ctx); err != nil {
+		return err
+	}
+	if len(b.cfg.Listeners) > 0 { // a controller alone serves no clients
+		if err := b.openToClients(ctx, s); err != nil {
+			return err
+		}
+	}
+	b.ready.Store(true)
+	attrs := []any{"listen", strings.Join(b.Addrs(), ",")}
+	if b.httpAddr != nil {
+		attrs = append(attrs, "http", b.httpAddr.String())
+	}
+	if url := b.RegistryURL(); url != "" {
+		attrs = append(attrs, "registry", url)
+	}
+	b.log.Info("ready", append(attrs, "data", s.dataName(), "profile", b.cfg.Profile, "durability", b.cfg.Durability,
+		"cluster", s.node.Image().ClusterID, "node", b.cfg.NodeID, "took", time.Since(began).Round(100*time.Microsecond))...)
+	if b.options.Ready != nil {
+		b.options.Ready(b)
+	}
+	return nil
+}
+
+// openToClients starts all that serves clients, and the Kafka port last.
+func (b *Broker) openToClients(ctx context.Context, s *state) (err error) {
+	if err := b.finishEncryption(s.node.Image()); err != nil {
+		return err
+	}
+	s.newHandlers()
+	if b.logins, err = b.newLogins(); err != nil { // what the settings name may be gone by now
+		return err
+	}
+	if err := s.serve(ctx); err != nil {
+		return err
+	}
+	if err := s.vacateRestored(ctx); err != nil {
+		return err
+	}
+	if err := s.addFirstUsers(ctx); err != nil {
+		return fmt.Errorf("users of kafka-storage format: %w", err)
+	}
+	return b.startWire(ctx)
+}
+
+func (b *Broker) startWire(ctx context.Context) error {
+	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
+	if err != nil {
+		return err
+	}
+	b.server = wire.New(wire.Config{
+		APIs: handlers.WireAPIs(), Handle: b.handle, Limits: limits, Logger: b.loggers.Logger("wire"),
+		Observe: b.http.Observe, Admit: b.admit,
+	})
+	s := b.current.Load()
+	b.use(s)
+	b.follow(s.node)
+	b.up.Store(true)
+	reserved := b.reserved
+	b.reserved = nil
+	openUp(reserved)
+	bound, err := open(reserved)
+	if err != nil {
+		return err
+	}
+	for i := range bound {
+		bound[i].SASL = b.logins[bound[i].Name]
+		bound[i].Net = b.encryption.encrypt(bound[i].Name, bound[i].Net)
+	}
+	b.listeners = bound
+	wireCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	b.stopWire = stop
+	b.runLogins(wireCtx)
+	b.obeyFaults(wireCtx)
+	b.parts.Go(func() error { return b.encryption.run(wireCtx) })
+	b.parts.Go(func() error {
+		err := b.server.Serve(wireCtx, bound)
+		if errors.Is(err, wire.ErrServed) { // Stop was faster than Serve
+			return nil
+		}
+		return err
+	})
+	return nil
+}
+
+// live returns the current state, nil until all of its parts exist.
+func (b *Broker) live() *state {
+	if !b.up.Load() {
+		return nil
+	}
+	return b.current.Load()
+}
+
+// handle answers a client's request.
+func (b *Broker) handle(r *wire.Request) { (*b.answer.Load())(r) }
+
+// use makes s the state that clients work with.
+func (b *Broker) use(s *state) {
+	b.current.Store(s)
+	answer := s.answerer()
+	b.answer.Store(&answer)
+}
+
+// admit says for how long a client's new connection must wait before it is closed.
+func (b *Broker) admit(address netip.Addr) time.Duration {
+	return b.current.Load().handlers.Admit(address)
+}
+
+// follow applies settings that change at run time.
+func (b *Broker) follow(node *cluster.Node) {
+	node.Settings().OnChange(b.applySettings)
+	b.record(node)
+}
+
+// applySettings hands broker settings to what outlives states: the limits of connections, and the listeners' keys.
+func (b *Broker) applySettings(l config.Layers) {
+	b.changeLimits(l)
+	b.encryption.follow(l)
+}
+
+// Addrs lists the addresses of the Kafka listeners.
+func (b *Broker) Addrs() []string {
+	var addrs []string
+	for _, l := range b.listeners {
+		addrs = append(addrs, l.Net.Addr().String())
+	}
+	return addrs
+}
+
+// HTTPAddr returns the address that HTTP is served at; nil if HTTP is off.
+func (b *Broker) HTTPAddr() net.Addr { return b.httpAddr }
+
+// Failed is closed when a part of the broker fails while it runs. Stop then returns the reason.
+func (b *Broker) Failed() <-chan struct{} { return b.failed.Done() }
+
+// Stop stops the broker in order, and returns when all of its parts have ended. Its error names the first part that
+// failed.
+func (b *Broker) Stop() error {
+	b.stopOnce.Do(func() { b.stopErr = b.stop() })
+	return b.stopErr
+}
+
+func (b *Broker) stop() error {
+	b.operator.leave()
+	b.ready.Store(false)
+	b.turn <- struct{}{} // for good: nobody replaces the state any more
+	release(b.reserved)
+	s := b.current.Load()
+	if b.server != nil && b.failed.Err() == nil {
+		s.handOver()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
+	defer cancel()
+	if b.server != nil {
+		committed, cancel := context.WithTimeout(ctx, commitTime)
+		b.server.Drain(committed)
+		s.awaitCommits(committed)
+		cancel()
+	}
+	s.answerParked()
+	var err error
+	if b.server != nil {
+		if e := b.server.Shutdown(ctx); e != nil && !errors.Is(e, context.DeadlineExceeded) {
+			err = e
+		}
+	}
+	b.stopWire()
+	b.stopHTTP()
+	s.end()
+	if e := b.parts.Wait(); !errors.Is(b.startErr, e) { // otherwise Start returns it
+		err = errors.Join(err, e)
+	}
+	b.encryption.close()
+	return errors.Join(err, s.close())
+}

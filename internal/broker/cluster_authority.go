@@ -1,0 +1,96 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+)
+
+// Each broker with --tls makes a certificate authority before it knows its cluster. The first one that reaches the
+// metadata becomes the cluster's, and the others take it over before clients can connect.
+
+const (
+	// controllerFirst is how long a broker waits for the controller's authority before it offers its own. When one
+	// broker becomes three, the first is the controller, and its clients know its authority.
+	controllerFirst = 3 * time.Second
+	// shareTime bounds the wait for the controller's answer.
+	shareTime = 10 * time.Second
+)
+
+// sharesAuthority reports whether the broker's certificate is one of the cluster's authority.
+func (e *encryption) sharesAuthority() bool { return e.made != nil && e.cfg.Cluster != nil }
+
+// awaitAuthority gives the controller time to share its authority.
+func awaitAuthority(ctx context.Context, node *cluster.Node) {
+	ctx, cancel := context.WithTimeout(ctx, controllerFirst)
+	defer cancel()
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	for ctx.Err() == nil && node.Quorum().LeaderID != node.NodeID() {
+		if certificate, _ := node.Image().Authority(); certificate != "" {
+			return
+		}
+		<-ticker.C
+	}
+}
+
+// shareAuthority takes over the cluster's authority, or gives the cluster this broker's. If that fails, as with a
+// controller of an older version, the broker goes on with its own and tries again later. One goroutine calls it at a
+// time.
+func (e *encryption) shareAuthority(ctx context.Context, node *cluster.Node) {
+	ctx, cancel := context.WithTimeout(ctx, shareTime)
+	defer cancel()
+	err := e.agreeOnAuthority(ctx, node)
+	if err != nil && !e.sharingFailed && !errors.Is(ctx.Err(), context.Canceled) {
+		e.log.Warn("this broker can't share a certificate authority with the others yet, and goes on with its own",
+			"file", e.made.Authority, "error", err)
+	}
+	e.sharingFailed = err != nil
+}
+
+func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) error {
+	stored := func() (s tlskeys.Shared) {
+		s.Certificate, s.SealedKey = node.Image().Authority()
+		return s
+	}
+	clusterKey := string(e.cfg.Cluster.Key)
+	// offer shares this broker's key, with the certificate that is stored if there is one.
+	offer := func(certificate string) error {
+		own, err := e.made.Share(clusterKey)
+		if err != nil {
+			return err
+		}
+		if certificate != "" {
+			own.Certificate = certificate
+		}
+		_, err = node.Do(ctx, metadata.ShareAuthority{Certificate: own.Certificate, SealedKey: own.SealedKey})
+		return err
+	}
+	if stored().Certificate == "" {
+		if err := offer(""); err != nil {
+			return err
+		}
+	}
+	shared := stored()
+	if shared == e.shared {
+		return nil
+	}
+	replaced, err := e.made.Adopt(shared, clusterKey)
+	if errors.Is(err, tlskeys.ErrSealed) && e.made.Has(shared) {
+		return offer(shared.Certificate)
+	}
+	if err != nil {
+		return err
+	}
+	if e.shared = shared; replaced {
+		e.log.Info("took over the cluster's certificate authority", "file", e.made.Authority)
+		e.renewed = time.Time{}
+		e.renew(time.Now())
+		e.refresh(time.Now())
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package broker
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// wantTrusted checks that a client accepts the certificates of some brokers.
+func (c *testCluster) wantTrusted(client *tls.Config, which ...int) {
+	c.t.Helper()
+	for _, i := range which {
+		if shown(c.t, c.brokers[i].Addrs()[0], client) == nil {
+			c.t.Errorf("the client doesn't trust broker %d", i)
+		}
+	}
+}
+
+func TestAuthority_a_client_of_one_broker_goes_on_when_it_becomes_three(t *testing.T) {
+	c := newTestCluster(t, 3, testKey)
+	alone, _ := started(t, map[string]string{"tls": "true", "data-dir": c.dirs[0]})
+	first := trusting(t, tlskeys.AuthorityIn(c.dirs[0]))
+	testkit.Check(t, alone.Stop())
+	c.mustStart(map[string]string{"tls": "true"}, 0, 1, 2)
+	c.wantTrusted(first, 0, 1, 2)
+	cl := testkit.ClientOf(t, c.brokers[2].Addrs()[0], kgo.DialTLSConfig(first), kgo.AllowAutoTopicCreation())
+	if err := cl.ProduceSync(testkit.Within(t, time.Minute), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+		t.Error(err)
+	}
+	if former, _ := filepath.Glob(filepath.Join(c.dirs[1], "former-*")); len(former) > 0 {
+		t.Errorf("an authority that no client has seen is kept: %v", former)
+	}
+}
+
+func TestAuthority_brokers_that_had_one_each_agree_also_after_the_key_has_changed(t *testing.T) {
+	c := newTestCluster(t, 3, testKey)
+	for _, dir := range c.dirs[:2] {
+		if _, err := tlskeys.Make(dir, []string{"localhost"}, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	settings := map[string]string{"tls": "true", "bootstrap-expect": "2"}
+	c.mustStart(settings, 0, 1)
+	trust := trusting(t, tlskeys.AuthorityIn(c.dirs[1]))
+	c.wantTrusted(trust, 0, 1)
+	former, _ := filepath.Glob(filepath.Join(c.dirs[0], "former-*"))
+	other, _ := filepath.Glob(filepath.Join(c.dirs[1], "former-*"))
+	if len(former)+len(other) != 2 {
+		t.Errorf("of the replaced authority, %v and %v are kept", former, other)
+	}
+	key, err := os.ReadFile(filepath.Join(c.dirs[0], "tls-authority-key.pem"))
+	if _, sealed := c.brokers[0].current.Load().node.Image().Authority(); err != nil ||
+		strings.Contains(sealed, strings.Split(string(key), "\n")[2]) {
+		t.Errorf("the metadata show the key, or %v", err)
+	}
+
+	c.brokers[0].Kill()
+	c.brokers[1].Kill()
+	c.key = "another-key-that-is-long-enough"
+	c.mustStart(settings, 0, 1)
+	c.mustStart(map[string]string{"tls": "true"}, 2)
+	c.wantTrusted(trust, 0, 1, 2)
+}
+
+func TestOwnCertificate_is_renewed_while_the_broker_runs(t *testing.T) {
+	dir := t.TempDir()
+	e, err := newEncryption(given(t, map[string]string{"tls": "true", "data-dir": dir}), slog.New(slog.DiscardHandler),
+		config.Layers{})
+	testkit.Check(t, err)
+	trust := trusting(t, tlskeys.AuthorityIn(dir))
+	before := e.keepers["SSL"].Certificate()
+	for _, c := range []struct {
+		days    int
+		renewed bool
+	}{{300, false}, {310, true}, {3400, true}} { // the last is in the authority's last year
+		now := time.Now().AddDate(0, 0, c.days)
+		e.renew(now)
+		e.refresh(now)
+		after := e.keepers["SSL"].Certificate()
+		if after.Equal(before) == c.renewed {
+			t.Errorf("after %d days the certificate ends on %s", c.days, after.NotAfter)
+		}
+		_, err := after.Verify(x509.VerifyOptions{Roots: trust.RootCAs, DNSName: "localhost", CurrentTime: now})
+		if err != nil {
+			t.Errorf("after %d days a client with the first authority's file: %v", c.days, err)
+		}
+		before = after
+	}
+	if authority, err := tlskeys.Certificates("", tlskeys.AuthorityIn(dir)); err != nil ||
+		authority[0].NotAfter.Before(time.Now().AddDate(15, 0, 0)) {
+		t.Errorf("the authority isn't prolonged: %v", err)
+	}
+}

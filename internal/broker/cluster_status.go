@@ -1,0 +1,257 @@
+package broker
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+// quorumSilence is how long a node of the metadata quorum may be silent before it is reported as a problem.
+const quorumSilence = 5 * time.Second
+
+// statusMaker describes a cluster from its metadata.
+type statusMaker struct {
+	img    *metadata.Image
+	quorum quorum.Quorum
+	static *config.Static
+	self   int32
+	// full says that this broker's disk is full. The metadata say that only of brokers that can hand over their
+	// partitions.
+	full bool
+	// memorySpent says the same of its memory budget, if it keeps records in memory.
+	memorySpent bool
+	nowMillis   int64
+	// most is how many troubled partitions are listed.
+	most     int
+	versions map[int32]string // of the other nodes that are up; nil if unknown
+}
+
+// partitionState says what is wrong with a partition.
+type partitionState struct{ underReplicated, underMinISR, offline bool }
+
+// each calls fn for every partition, sorted by topic and number.
+func (m statusMaker) each(fn func(topic string, number int, p *metadata.PartitionInfo, s partitionState)) {
+	for _, name := range m.img.TopicNames() {
+		topic := m.img.Topic(name)
+		minISR := m.img.Layers(m.static, m.self, name).Int(config.Topic, "min.insync.replicas")
+		for i, p := range topic.Partitions {
+			leader := m.img.Broker(p.Leader)
+			fn(name, i, p, partitionState{
+				underReplicated: len(p.ISR) < len(p.Replicas)-len(p.Adding),
+				underMinISR:     len(p.ISR) < p.EffectiveMinISR(minISR),
+				offline:         leader == nil || leader.Fenced,
+			})
+		}
+	}
+}
+
+func (m statusMaker) status() httpapi.ClusterStatus {
+	s := httpapi.ClusterStatus{
+		ClusterID: m.img.ClusterID, Node: m.self, Problems: []string{}, Controller: m.quorum.LeaderID,
+		Nodes: []httpapi.NodeStatus{}, Troubled: []httpapi.PartitionStatus{},
+		Quorum: httpapi.QuorumStatus{
+			LeaderEpoch: m.quorum.LeaderEpoch, HighWatermark: m.quorum.HighWatermark, LogEndOffset: m.quorum.LogEndOffset,
+			AppliedOffset: int64(m.img.Index),
+			Voters:        m.members(m.quorum.Voters), Observers: m.members(m.quorum.Learners),
+		},
+	}
+	leaders, replicas := map[int32]int{}, map[int32]int{}
+	m.each(func(topic string, number int, p *metadata.PartitionInfo, state partitionState) {
+		leaders[p.Leader]++
+		for _, id := range p.Replicas {
+			replicas[id]++
+		}
+		s.Partitions.Total++
+		s.Partitions.UnderReplicated += one(state.underReplicated)
+		s.Partitions.UnderMinISR += one(state.underMinISR)
+		s.Partitions.Offline += one(state.offline)
+		if state == (partitionState{}) {
+			return
+		}
+		if len(s.Troubled) == m.most {
+			s.TroubledLeftOut++
+			return
+		}
+		s.Troubled = append(s.Troubled, httpapi.PartitionStatus{
+			Topic: topic, Partition: int32(number), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR,
+			UnderReplicated: state.underReplicated, UnderMinISR: state.underMinISR, Offline: state.offline,
+		})
+	})
+	for _, b := range m.img.Brokers() {
+		n := httpapi.NodeStatus{
+			ID: b.ID, State: httpapi.NodeActive, Role: m.role(b.ID), Version: m.versions[b.ID], Endpoints: []string{},
+			Internal: b.Internal,
+			Leaders:  leaders[b.ID], Replicas: replicas[b.ID],
+		}
+		if b.Rack != nil {
+			n.Rack = *b.Rack
+		}
+		_, there := m.versions[b.ID]
+		switch {
+		case b.Fenced:
+			n.State = httpapi.NodeFenced
+		case m.quorum.LeaderID < 0 && m.versions != nil && !there && b.ID != m.self:
+			n.State = httpapi.NodeMissing
+		case b.Draining:
+			n.State = httpapi.NodeDraining
+		case b.Full || (m.full || m.memorySpent) && b.ID == m.self:
+			n.State = httpapi.NodeFull
+		}
+		for _, e := range b.Endpoints {
+			n.Endpoints = append(n.Endpoints, e.Listener+"://"+net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
+		}
+		s.Nodes = append(s.Nodes, n)
+	}
+	for _, c := range m.img.Controllers() {
+		n := httpapi.NodeStatus{ID: c.ID, ControllerOnly: true, State: httpapi.NodeActive, Role: m.role(c.ID),
+			Version: m.versions[c.ID], Endpoints: []string{}, Internal: c.Internal}
+		if _, there := m.versions[c.ID]; m.versions != nil && !there && c.ID != m.self {
+			n.State = httpapi.NodeMissing
+		}
+		s.Nodes = append(s.Nodes, n)
+	}
+	s.Problems = append(s.Problems, m.problems(&s)...)
+	s.Healthy = len(s.Problems) == 0
+	return s
+}
+
+// problems lists what is wrong, the most serious problem last.
+func (m statusMaker) problems(s *httpapi.ClusterStatus) (all []string) {
+	for _, n := range s.Nodes {
+		switch n.State {
+		case httpapi.NodeFenced:
+			all = append(all, fmt.Sprintf("broker %d is fenced", n.ID))
+		case httpapi.NodeMissing:
+			all = append(all, fmt.Sprintf("%s %d is missing", kindOf(n), n.ID))
+		case httpapi.NodeFull:
+			problem := "the disk of broker %d is full"
+			if m.memorySpent && n.ID == m.self {
+				problem = "the memory budget of broker %d is spent"
+			}
+			all = append(all, fmt.Sprintf(problem, n.ID))
+		}
+	}
+	for _, r := range slices.Concat(s.Quorum.Voters, s.Quorum.Observers) {
+		if r.SilentMillis != nil && *r.SilentMillis > quorumSilence.Milliseconds() {
+			all = append(all, fmt.Sprintf("node %d of the quorum has been silent for %s", r.ID,
+				(time.Duration(*r.SilentMillis)*time.Millisecond).Round(time.Second)))
+		}
+	}
+	for _, p := range []struct {
+		n    int
+		what string
+	}{{s.Partitions.UnderReplicated, "under-replicated"}, {s.Partitions.UnderMinISR, "under min.insync.replicas"},
+		{s.Partitions.Offline, "offline"}} {
+		switch {
+		case p.n == 1:
+			all = append(all, "1 partition is "+p.what)
+		case p.n > 1:
+			all = append(all, fmt.Sprintf("%d partitions are %s", p.n, p.what))
+		}
+	}
+	if n := len(m.quorum.Voters); n < wantedVoters(s.Nodes) {
+		all = append(all, fmt.Sprintf("the metadata quorum has %d of the %d voters that it is to have", n,
+			wantedVoters(s.Nodes)))
+	}
+	if s.Controller < 0 {
+		all = append(all, noController)
+	}
+	return all
+}
+
+func kindOf(n httpapi.NodeStatus) string {
+	if n.ControllerOnly {
+		return "controller"
+	}
+	return "broker"
+}
+
+// wantedVoters returns how many voters the nodes that are up should have. A node that came back without its data
+// becomes a voter again only after a while. Until then, the loss of one more may cost the quorum its majority.
+func wantedVoters(nodes []httpapi.NodeStatus) int {
+	there, controllers := 0, 0
+	for _, n := range nodes {
+		up := n.State != httpapi.NodeFenced && (!n.ControllerOnly || n.State != httpapi.NodeMissing)
+		there += one(up)
+		controllers += one(up && n.ControllerOnly)
+	}
+	return max(1, quorum.WantedVoters(there, controllers))
+}
+
+func (m statusMaker) role(id int32) string {
+	switch {
+	case id == m.quorum.LeaderID:
+		return httpapi.RoleController
+	case slices.Contains(m.quorum.Voters, id):
+		return httpapi.RoleVoter
+	case slices.Contains(m.quorum.Learners, id):
+		return httpapi.RoleObserver
+	}
+	return httpapi.RoleNone
+}
+
+// members describes nodes of the quorum. Only the controller knows how far behind each one is.
+func (m statusMaker) members(ids []int32) []httpapi.QuorumReplica {
+	all := make([]httpapi.QuorumReplica, 0, len(ids))
+	for _, id := range slices.Sorted(slices.Values(ids)) {
+		r := httpapi.QuorumReplica{ID: id}
+		lag, silent := int64(0), int64(0)
+		p, known := m.quorum.Progress[id]
+		switch {
+		case id == m.quorum.LeaderID && m.quorum.Progress != nil:
+			r.Lag, r.SilentMillis = &lag, &silent
+		case known:
+			lag = max(0, m.quorum.LogEndOffset-int64(p.Match))
+			r.Lag = &lag
+			if p.LastContactMillis > 0 {
+				silent = max(0, m.nowMillis-p.LastContactMillis)
+				r.SilentMillis = &silent
+			}
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+func (m statusMaker) stats() httpapi.ClusterStats {
+	s := httpapi.ClusterStats{
+		ActiveController: m.quorum.LeaderID == m.self, Term: m.quorum.LeaderEpoch, CommittedOffset: m.quorum.HighWatermark,
+		AppliedOffset: int64(m.img.Index),
+		Voters:        len(m.quorum.Voters), Observers: len(m.quorum.Learners),
+	}
+	m.each(func(_ string, _ int, p *metadata.PartitionInfo, state partitionState) {
+		s.Offline += one(state.offline)
+		s.Replicas += one(slices.Contains(p.Replicas, m.self))
+		if p.Leader != m.self {
+			return
+		}
+		s.Leaders++
+		s.UnderReplicated += one(state.underReplicated)
+		s.UnderMinISR += one(state.underMinISR)
+	})
+	for _, b := range m.img.Brokers() {
+		s.Fenced += one(b.Fenced)
+		s.Active += one(!b.Fenced)
+	}
+	if s.ActiveController {
+		s.VoterLag = map[int32]int64{}
+		for id, p := range m.quorum.Progress {
+			s.VoterLag[id] = max(0, m.quorum.LogEndOffset-int64(p.Match))
+		}
+	}
+	return s
+}
+
+func one(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

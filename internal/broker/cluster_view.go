@@ -1,0 +1,118 @@
+package broker
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/formation"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+// quorumTime bounds how long to wait for the controller's view of the quorum. Without it, the broker shows what it
+// knows itself.
+const quorumTime = time.Second
+
+// clusterView is what HTTP shows of the cluster, from the newest metadata and from the controller.
+type clusterView struct {
+	cfg  *config.Config
+	node atomic.Pointer[cluster.Node] // nil until the node is created
+	// versions returns the program versions of the other nodes that are up. It is nil if there is no cluster, or gossip
+	// hasn't started yet.
+	versions atomic.Pointer[func() map[int32]string]
+	// memorySpent is Broker.memorySpent.
+	memorySpent func() bool
+	// formation finds out which node this broker is. It is nil if there is no cluster, or formation hasn't started yet.
+	formation atomic.Pointer[formation.Formation]
+}
+
+// Waiting says what a broker that isn't ready waits for in the cluster; empty if it doesn't wait for the cluster.
+func (v *clusterView) Waiting() string {
+	if f := v.formation.Load(); f != nil {
+		if what := f.Waiting(); what != "" {
+			return what
+		}
+	}
+	if n := v.node.Load(); n != nil && n.Quorum().LeaderID < 0 {
+		return noController
+	}
+	return ""
+}
+
+const noController = "there is no controller"
+
+// known returns the node; false until it knows its cluster.
+func (v *clusterView) known() (*cluster.Node, bool) {
+	n := v.node.Load()
+	return n, n != nil && n.Image().ClusterID != ""
+}
+
+// Status returns what GET /cluster shows.
+func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStatus, bool) {
+	n, ok := v.known()
+	if !ok {
+		return httpapi.ClusterStatus{}, false
+	}
+	s := statusMaker{quorum: n.Quorum(), static: v.cfg.Static, self: n.NodeID(), full: n.DiskStats().Full,
+		memorySpent: v.memorySpent(), nowMillis: n.Clock().NowMillis(), most: most}
+	if s.quorum.LeaderID >= 0 {
+		ctx, cancel := context.WithTimeout(ctx, quorumTime)
+		defer cancel()
+		if q, err := n.DescribeQuorum(ctx); err == nil {
+			s.quorum = q
+		}
+	}
+	s.img = n.Image() // read after the quorum, so that it is at least as new
+	if versions := v.versions.Load(); versions != nil {
+		s.versions = (*versions)()
+	}
+	status := s.status()
+	for i := range status.Nodes {
+		if status.Nodes[i].ID == n.NodeID() {
+			status.Nodes[i].Version = v.cfg.Version
+		}
+	}
+	return status, true
+}
+
+// Stats returns what the metrics show.
+func (v *clusterView) Stats(ctx context.Context) (httpapi.ClusterStats, bool) {
+	n, ok := v.known()
+	if !ok {
+		return httpapi.ClusterStats{}, false
+	}
+	s := statusMaker{img: n.Image(), quorum: n.Quorum(), static: v.cfg.Static, self: n.NodeID()}
+	if s.quorum.LeaderID == s.self { // only the controller knows the progress of the others
+		ctx, cancel := context.WithTimeout(ctx, quorumTime)
+		defer cancel()
+		if q, err := n.DescribeQuorum(ctx); err == nil {
+			s.quorum = q
+		}
+	}
+	stats := s.stats()
+	c := n.ControllerCounts()
+	stats.ISRShrinks, stats.ISRExpands, stats.Elections, stats.UncleanElections = c.ISRShrinks, c.ISRExpands,
+		c.LeaderElections, c.UncleanElections
+	stats.ControllerElections = c.ControllerElections
+	stats.Lag = map[int32]httpapi.FollowerLag{}
+	n.Partitions(func(p *replica.Partition) bool {
+		addLags(stats.Lag, p.FollowerLags())
+		return true
+	})
+	return stats, true
+}
+
+// addLags adds the lags of a partition's followers to all, by broker.
+func addLags(all map[int32]httpapi.FollowerLag, of []replica.FollowerLag) {
+	for _, f := range of {
+		lag := all[f.ID]
+		lag.OutOfSync += one(!f.InSync)
+		if f.Records >= 0 {
+			lag.Max, lag.Sum = max(lag.Max, f.Records), lag.Sum+f.Records
+		}
+		all[f.ID] = lag
+	}
+}

@@ -1,0 +1,36 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+	"github.com/kbroker/kbroker/internal/share/sharecoord"
+	"github.com/kbroker/kbroker/internal/txncoord"
+)
+
+// Control steers this broker from tests.
+func (b *Broker) Control() *control.Control { return b.control }
+
+// steered returns the brokers that Control steers: this one, once it is up.
+func (b *Broker) steered() []control.Broker {
+	if live := b.live(); live != nil {
+		return []control.Broker{steeredState{live}}
+	}
+	return nil
+}
+
+// steeredState is a state as package control sees it.
+type steeredState struct{ *state }
+
+func (s steeredState) Node() *cluster.Node              { return s.node }
+func (s steeredState) Groups() *groupcoord.Service      { return s.groups }
+func (s steeredState) ShareStates() *sharecoord.Service { return s.shareStates.coordinator }
+func (s steeredState) Transactions() *txncoord.Service  { return s.transactions }
+func (s steeredState) Schemas() serde.Source            { return s.schemas() }
+
+func (s steeredState) MakeOffsetsTopic(ctx context.Context) error {
+	return s.handlers.EnsureInternalTopic(ctx, groupcoord.OffsetsTopic)
+}

@@ -1,0 +1,177 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strconv"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/txncoord"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// coordinators holds both coordinators and their connections to other brokers.
+type coordinators struct {
+	groups       *groupcoord.Service
+	transactions *txncoord.Service
+	// markers writes transaction markers, whichever broker leads the partition.
+	markers txncoord.MarkersWriter
+	// local writes markers only into partitions that this broker leads.
+	local *txncoord.LocalMarkers
+	// admission asks transactions' coordinators, whichever broker they are on.
+	admission *txncoord.Admission
+	// questions sends requests that other brokers answer at once.
+	questions interbroker.Requester
+	// dial connects to another broker in Kafka's protocol; nil if there are no others.
+	dial func(ctx context.Context, node int32) (net.Conn, error)
+	// clients are those that peers made.
+	clients []*interbroker.Client
+	// tokenRounds is when tokens are looked for that have ended.
+	tokenRounds *clock.Rounds
+	// maxBatchBytes is max.message.bytes, for the coordinators' topics.
+	maxBatchBytes *metadata.TopicSetting[int]
+}
+
+// newCoordinators makes the coordinators. dial connects to another broker in Kafka's protocol; nil if there are no
+// others.
+func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.Conn, error)) {
+	c := &b.coordinators
+	c.dial = dial
+	host := coord.HostOf(b.options.Clock)
+	c.groups = groupcoord.New(host, groupConfig(b.cfg.Static), b.loggers.Logger("groupcoord"),
+		groupcoord.ImageTopics(b.node.Image, b.cfg.Static, b.cfg.NodeID))
+	c.groups.ReadNewest(b.node.AwaitNewest)
+	c.local = &txncoord.LocalMarkers{
+		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {
+			p, err := b.node.Partition(tp.Topic, tp.Partition)
+			if err != nil {
+				return nil, err
+			}
+			return p, nil
+		},
+		OffsetsTopic:   groupcoord.OffsetsTopic,
+		EndTransaction: c.groups.EndTransaction,
+		WallMillis:     b.options.Clock.NowMillis,
+	}
+	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.peers(interbroker.Config{}))
+	var own txncoord.OwnMarkers
+	// The first released version doesn't understand what a coordinator has left out when it is killed. Without fsync that
+	// saves little, so data on disk have all records.
+	if dial == nil && (b.cfg.InMemory() || b.cfg.Durability == config.DurabilityFsync) {
+		own = c.local
+	}
+	c.transactions = txncoord.New(txnConfig(b.cfg.Static), b.loggers.Logger("txncoord"), txncoord.Deps{
+		Partitions:  func() int32 { return b.numPartitions(txncoord.StateTopic) },
+		ProducerIDs: b.node,
+		Markers:     c.markers,
+		Own:         own,
+		Host:        host,
+	})
+	c.questions = b.peers(interbroker.Config{})
+	var coordinator txncoord.Coordinator = c.transactions
+	if b.past != nil {
+		b.formerProducers = &formerProducers{Service: c.transactions, past: b.past}
+		coordinator = b.formerProducers
+	}
+	c.admission = txncoord.NewAdmission(b.cfg.NodeID, coordinator, func(partition int32) (int32, bool) {
+		return b.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})
+	}, c.questions, coord.Host{})
+}
+
+// peers makes a client for requests to other brokers. It is closed with the coordinators. Answers come in the order of
+// the requests. So requests that wait for a commit need a client of their own, or others would wait behind them.
+func (b *state) peers(cfg interbroker.Config) interbroker.Requester {
+	if b.dial == nil {
+		return interbroker.NoPeers{}
+	}
+	cfg.Dial, cfg.ClientID = b.dial, "broker-"+strconv.Itoa(int(b.cfg.NodeID))
+	client := interbroker.New(cfg)
+	b.clients = append(b.clients, client)
+	return client
+}
+
+// leaderOf returns the broker that leads a partition, or -1 if it has no leader. ok is false if the partition doesn't
+// exist. A partition that the node knows but the image doesn't have yet has no leader so far.
+func (b *state) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
+	p := b.node.Image().Partition(tp.Topic, tp.Partition)
+	if p == nil {
+		_, err := b.node.Partition(tp.Topic, tp.Partition)
+		return -1, !errors.Is(err, replica.ErrUnknownTopicOrPartition)
+	}
+	return p.Leader, true
+}
+
+// numPartitions returns how many partitions a topic has; 0 if it doesn't exist.
+func (b *state) numPartitions(topic string) int32 {
+	if t := b.node.Image().Topic(topic); t != nil {
+		return int32(len(t.Partitions))
+	}
+	return 0
+}
+
+// startCoordinators loads the coordinators' partitions that this broker leads, and follows later changes of leaders. It
+// also deletes the committed offsets of deleted topics.
+func (b *state) startCoordinators() {
+	c := &b.coordinators
+	c.maxBatchBytes = metadata.NewTopicSetting(b.node.Settings(), "max.message.bytes", config.Layers.Int)
+	offsets, transactions := b.coordinatorTopic(groupcoord.OffsetsTopic), b.coordinatorTopic(txncoord.StateTopic)
+	fresh := false // the first change holds all existing partitions
+	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+		coord.Follow(c.groups.Runtime(), offsets, d, fresh)
+		coord.Follow(c.transactions.Runtime(), transactions, d, fresh)
+		c.forgetOffsets(d)
+		fresh = true
+	})
+	b.node.OnLeaseEnd(c.groups.LeaseEnded)
+	c.groups.Runtime().AwaitLoads()
+	c.transactions.Runtime().AwaitLoads()
+}
+
+// coordinatorTopic describes a coordinator's topic as this broker sees it.
+func (b *state) coordinatorTopic(name string) *coord.Topic {
+	return &coord.Topic{
+		Name: name, NodeID: b.cfg.NodeID, MaxBatchBytes: func() int { return b.maxBatchBytes.Of(name) },
+		Partition: func(partition int32) (coord.Partition, error) {
+			p, err := b.node.Partition(name, partition)
+			if err != nil {
+				return nil, err
+			}
+			return p, nil
+		},
+		Failed: func(partition int32, err error) {
+			b.log.Error("a coordinator's partition can't be taken up", "topic", name, "partition", partition, "error", err)
+		},
+	}
+}
+
+// forgetOffsets deletes the committed offsets of deleted topics.
+func (c *coordinators) forgetOffsets(d metadata.Delta) {
+	var gone []string
+	for _, t := range d.DeletedTopics {
+		gone = append(gone, t.Name)
+	}
+	if len(gone) > 0 {
+		c.groups.DeletedTopics(gone)
+	}
+}
+
+// close unloads all shards. Transactions go first, because their markers are written through the group coordinator.
+// Requests that wait for other brokers are answered.
+func (c *coordinators) close() {
+	if c.groups == nil {
+		return
+	}
+	c.admission.Close()
+	c.transactions.Close()
+	c.groups.Close()
+	for _, client := range c.clients {
+		client.Close()
+	}
+}

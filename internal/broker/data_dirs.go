@@ -1,0 +1,173 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/offline/adopt"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const (
+	// idleFileShare limits segment files that stay open without being used to 1/idleFileShare of the file descriptors.
+	idleFileShare = 8
+	// freeFileShare is the part of the file descriptors, 1/freeFileShare, that segment files never take. They take all
+	// others that connections leave, because a write to a file that isn't open costs twice as much.
+	freeFileShare = 4
+	// maxIdleFiles is the most segment files that stay open without being used, however many file descriptors there
+	// are.
+	maxIdleFiles = 1024
+)
+
+// memoryDir is the data directory in the in-memory file system.
+const memoryDir = "/data"
+
+// placeData decides where the data are kept.
+func (b *state) placeData() error {
+	b.fs = vfs.OS()
+	for _, d := range b.cfg.DataDirs {
+		abs, err := filepath.Abs(d) // clients see the absolute path
+		if err != nil {
+			return fmt.Errorf("data-dir: %w", err)
+		}
+		b.dirs = append(b.dirs, filepath.ToSlash(abs))
+	}
+	if b.cfg.InMemory() {
+		if b.memory == nil {
+			b.memory = b.options.Memory.keeper(memoryBudget(b.cfg), b.log)
+		}
+		b.fs, b.dirs = b.memory.fs, []string{memoryDir}
+	}
+	return b.placeMetadata()
+}
+
+// placeMetadata decides where the metadata log is kept.
+func (b *state) placeMetadata() error {
+	if b.cfg.InMemory() {
+		if b.metadataFS == nil {
+			b.metadataFS = b.options.Memory.metadataFS()
+		}
+		b.metadataDir = memoryDir
+		return nil
+	}
+	dir := cmp.Or(b.cfg.MetadataDir, b.dirs[0])
+	abs, err := filepath.Abs(dir)
+	if err != nil {
+		return fmt.Errorf("metadata.log.dir: %w", err)
+	}
+	b.metadataFS, b.metadataDir = vfs.OS(), filepath.ToSlash(abs)
+	return nil
+}
+
+// layout returns the directories as the settings name them.
+func (b *state) layout() dirs.Layout {
+	return dirs.Layout{FS: b.fs, Data: b.dirs, Metadata: b.metadataDir}
+}
+
+// checkDirs refuses directories that don't fit the metadata, before anything is written.
+func (b *state) checkDirs() error {
+	if b.cfg.InMemory() || b.replaces { // the same directories, which a reset may have emptied
+		return nil
+	}
+	if begun, _ := adopt.Unfinished(b.fs, b.layout().All()); begun { // takeOverKafkas goes on, and reports errors
+		return nil
+	}
+	role := dirs.Alone
+	if b.cfg.Cluster != nil {
+		role = dirs.InCluster
+	}
+	if err := dirs.Check(b.layout(), role); err != nil {
+		return dataDirProblem(err)
+	}
+	return nil
+}
+
+// countStart notes in the directories that they were used together.
+func (b *state) countStart() {
+	if b.replaces {
+		return
+	}
+	if err := b.layout().CountStart(); err != nil {
+		b.log.Warn("this start can't be noted in all directories", "error", err)
+	}
+}
+
+// dataName says where the data are, with absolute paths.
+func (b *state) dataName() string {
+	if b.cfg.InMemory() {
+		return config.MemoryDataDir
+	}
+	return filepath.FromSlash(strings.Join(b.dirs, ","))
+}
+
+// diskBudget returns how many bytes logs may take on disk, 0 for no limit. In memory, the memory budget applies
+// instead.
+func (b *state) diskBudget() int64 {
+	if b.cfg.InMemory() {
+		return 0
+	}
+	return b.cfg.DiskBudget
+}
+
+func (b *state) openStorage(ctx context.Context) error {
+	idle, unsynced := maxIdleFiles, 0
+	if n, known := maxOpenFiles(); known {
+		idle, unsynced = min(idle, max(1, n/idleFileShare)), max(1, n-n/freeFileShare)
+	}
+	m, err := dirs.OpenManager(ctx, dirs.ManagerConfig{
+		FS: b.fs, Dirs: b.dirs, ClusterID: b.clusterID(), NodeID: b.cfg.NodeID, Logger: b.loggers.Logger("storage"),
+		NowMillis:            b.options.Clock.NowMillis,
+		RecoveryThreads:      b.cfg.Static.Int("num.recovery.threads.per.data.dir"),
+		MaxOpenFiles:         idle,
+		MaxUnsyncedFiles:     unsynced,
+		LateFolders:          b.membership == nil && b.layout().Single(),
+		ProducerExpiryMillis: b.cfg.Static.Long("producer.id.expiration.ms"),
+	})
+	if err != nil {
+		return dataDirProblem(err)
+	}
+	b.manager = m
+	b.shareDescriptors()
+	return nil
+}
+
+// lockMetadata locks the metadata directory, creating it if necessary. It fails if another process holds the lock.
+func (b *state) lockMetadata() (io.Closer, error) {
+	setting := "metadata.log.dir"
+	if slices.Contains(b.dirs, b.metadataDir) {
+		setting = "data-dir"
+	}
+	if err := vfs.MakeDurableDir(b.metadataFS, b.metadataDir); err != nil {
+		return nil, fmt.Errorf("%s: %w", setting, err)
+	}
+	lock, err := b.metadataFS.Lock(b.metadataDir + "/.lock")
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, fmt.Errorf("%s: %w: %w (allowed: a directory that no running broker uses)", setting,
+			dirs.ErrDirLocked, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", setting, err)
+	}
+	return lock, nil
+}
+
+// dataDirProblem adds to an error of the data directories which setting it is about, and which values are allowed.
+func dataDirProblem(err error) error {
+	switch {
+	case errors.Is(err, dirs.ErrDirLocked):
+		return fmt.Errorf("data-dir: %w (allowed: a directory that no running broker uses)", err)
+	case errors.Is(err, dirs.ErrForeignCluster):
+		return fmt.Errorf("data-dir: %w (allowed: a directory of the cluster that CLUSTER_ID names, or of none)", err)
+	case errors.Is(err, dirs.ErrForeignNode):
+		return fmt.Errorf("data-dir: %w (allowed: the directory's own number as --node-id, or another directory)", err)
+	}
+	return fmt.Errorf("data-dir: %w", err)
+}

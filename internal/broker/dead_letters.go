@@ -1,0 +1,159 @@
+package broker
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/share/deadletter"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// deadLetterTopics finds the dead-letter topics of share groups and appends to them (deadletter.Cluster).
+type deadLetterTopics struct {
+	b *state
+	// peers sends nothing else, because the answers wait until letters are committed.
+	peers interbroker.Requester
+}
+
+// deadLetterTopic returns the name of a group's dead-letter topic, "" if it has none.
+func deadLetterTopic(group config.Layers) string {
+	return group.Effective(config.Group, "errors.deadletterqueue.topic.name")
+}
+
+// Topic is part of deadletter.Cluster.
+func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.Topic, error) {
+	img := t.b.node.Image()
+	l := img.GroupLayers(t.b.cfg.Static, t.b.cfg.NodeID, group)
+	name := deadLetterTopic(l)
+	prefix := l.Effective(config.Broker, "errors.deadletterqueue.topic.name.prefix")
+	switch {
+	case name == "":
+		return deadletter.Topic{}, errors.New("the group has no dead-letter topic any more")
+	case strings.HasPrefix(name, "__"):
+		return deadletter.Topic{}, fmt.Errorf("topic %s is an internal one", name)
+	case !strings.HasPrefix(name, prefix):
+		return deadletter.Topic{}, fmt.Errorf("the name of topic %s doesn't begin with %s", name, prefix)
+	}
+	if img.Topic(name) == nil {
+		if !l.Bool(config.Broker, "errors.deadletterqueue.auto.create.topics.enable") {
+			return deadletter.Topic{}, fmt.Errorf("topic %s doesn't exist", name)
+		}
+		if err := t.create(ctx, name); err != nil {
+			return deadletter.Topic{}, fmt.Errorf("topic %s can't be made: %w", name, err)
+		}
+		img = t.b.node.Image()
+	}
+	topic, of := img.Topic(name), img.Layers(t.b.cfg.Static, t.b.cfg.NodeID, name)
+	if topic == nil || !of.Bool(config.Topic, "errors.deadletterqueue.group.enable") {
+		return deadletter.Topic{}, fmt.Errorf("topic %s doesn't take dead letters", name)
+	}
+	return deadletter.Topic{Name: name, Partitions: int32(len(topic.Partitions)),
+		MaxBatchBytes: of.Int(config.Topic, "max.message.bytes"),
+		CopyRecords:   l.Bool(config.Group, "errors.deadletterqueue.copy.record.enable")}, nil
+}
+
+func (t deadLetterTopics) create(ctx context.Context, name string) error {
+	enabled, createTime := "true", "CreateTime"
+	result, err := t.b.node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: -1,
+		ReplicationFactor: -1, ClampReplicas: t.b.cfg.ClampReplicas, Configs: []metadata.ConfigValue{
+			{Key: "errors.deadletterqueue.group.enable", Value: &enabled},
+			{Key: "message.timestamp.type", Value: &createTime},
+		}}}})
+	if err != nil {
+		return err
+	}
+	for _, row := range result.([]metadata.CreatedTopic) {
+		if row.Refusal != nil && row.Refusal.Kafka != kerr.TopicAlreadyExists {
+			return row.Refusal
+		}
+	}
+	return nil
+}
+
+// TopicName is part of deadletter.Cluster.
+func (t deadLetterTopics) TopicName(id [16]byte) string {
+	if topic := t.b.node.Image().TopicByID(id); topic != nil {
+		return topic.Name
+	}
+	return base64.RawURLEncoding.EncodeToString(id[:])
+}
+
+// Append is part of deadletter.Cluster.
+func (t deadLetterTopics) Append(ctx context.Context, topic string, partition int32, raw []byte) error {
+	leader, ok := t.b.leaderOf(storage.TopicPartition{Topic: topic, Partition: partition})
+	appended := make(chan error, 1)
+	switch {
+	case !ok:
+		return replica.ErrUnknownTopicOrPartition
+	case leader < 0:
+		return deadletter.ErrTryAgain
+	case leader == t.b.cfg.NodeID:
+		p, err := t.b.node.Partition(topic, partition)
+		if err != nil {
+			return tryAgain(err)
+		}
+		parsed, err := batch.Parse(raw)
+		if err != nil {
+			return err
+		}
+		info, err := p.Append(replica.AppendRequest{Batch: parsed, Acks: -1})
+		if err != nil {
+			return tryAgain(err)
+		}
+		if already, _ := p.AwaitCommitted(info.LastOffset, info.LeaderEpoch, func(err error) { appended <- err }); already {
+			return nil
+		}
+	default:
+		t.peers.Request(leader, produceOf(topic, partition, raw), func(r kmsg.Response, err error) {
+			if resp, ok := r.(*kmsg.ProduceResponse); ok && err == nil {
+				appended <- kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+				return
+			}
+			appended <- errors.Join(deadletter.ErrTryAgain, err)
+		})
+	}
+	select {
+	case err := <-appended:
+		return tryAgain(err)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// tryAgain marks the errors of a leader that has just changed.
+func tryAgain(err error) error {
+	if errors.Is(err, replica.ErrNotLeader) || errors.Is(err, kerr.NotLeaderForPartition) ||
+		errors.Is(err, replica.ErrNotEnoughReplicas) || errors.Is(err, kerr.NotEnoughReplicas) {
+		return errors.Join(deadletter.ErrTryAgain, err)
+	}
+	return err
+}
+
+// produceVersion is the version of Produce that is sent. Later versions have nothing that is needed.
+const produceVersion = 9
+
+// commitPatience is how long another broker may take to commit letters. It is much longer than it takes until a dead
+// follower is fenced, because letters that are sent again may be there twice.
+const commitPatience = 30 * time.Second
+
+func produceOf(topic string, partition int32, raw []byte) *kmsg.ProduceRequest {
+	r := kmsg.NewPtrProduceRequest()
+	r.Version, r.Acks, r.TimeoutMillis = produceVersion, -1, int32(commitPatience.Milliseconds())
+	p := kmsg.NewProduceRequestTopicPartition()
+	p.Partition, p.Records = partition, raw
+	t := kmsg.NewProduceRequestTopic()
+	t.Topic, t.Partitions = topic, []kmsg.ProduceRequestTopicPartition{p}
+	r.Topics = []kmsg.ProduceRequestTopic{t}
+	return r
+}

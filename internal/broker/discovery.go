@@ -1,0 +1,155 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/formation"
+	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// loadInterval is how often a broker tells the others how many partitions it leads.
+const loadInterval = 10 * time.Second
+
+// discovery is how the brokers of a cluster find each other: gossipDiscovery or givenFounders.
+type discovery interface {
+	// locate adds to c this broker's address for the others, and what is known of them beforehand.
+	locate(ctx context.Context, c *formation.Config) error
+	// start makes this broker known to the others, until ctx ends.
+	start(ctx context.Context, b *state)
+	// form finds out which node of which cluster this broker is.
+	form(ctx context.Context, b *state) (*formation.Formed, error)
+	// members returns what the other brokers that are up say of themselves.
+	members() []gossip.Member
+	// reportLoad tells the others how many partitions this broker leads, until ctx ends.
+	reportLoad(ctx context.Context, n *cluster.Node) error
+	// leaveUntold says that the others needn't be told when this broker leaves.
+	leaveUntold()
+	close()
+}
+
+// givenFounders is the discovery of brokers that run in one program. They have nothing to tell each other.
+type givenFounders struct{ *Cluster }
+
+func (d givenFounders) locate(_ context.Context, c *formation.Config) error {
+	c.ClusterID, c.Founders = d.ID, d.Founders
+	for _, f := range d.Founders {
+		if f.NodeID == c.NodeID {
+			c.Internal = f.Internal
+		}
+	}
+	return nil
+}
+
+func (givenFounders) form(ctx context.Context, b *state) (*formation.Formed, error) {
+	return b.membership.formation.Run(ctx, nil)
+}
+
+func (givenFounders) start(context.Context, *state)                   {}
+func (givenFounders) members() []gossip.Member                        { return nil }
+func (givenFounders) reportLoad(context.Context, *cluster.Node) error { return nil }
+func (givenFounders) leaveUntold()                                    {}
+func (givenFounders) close()                                          {}
+
+// gossipDiscovery is the discovery of brokers that are processes of their own.
+type gossipDiscovery struct {
+	cfg      *config.Cluster
+	log      *slog.Logger
+	resolver gossip.Resolver // nil: the machine's resolver
+
+	sockets      *gossip.Sockets
+	internalPort int
+	// gossipAddress and internalAddress are where other brokers reach this one.
+	gossipAddress   netip.AddrPort
+	internalAddress string
+	gossip          *gossip.Gossip
+}
+
+// bind binds the port for gossip and the internal one, or neither. The caller has to close the internal one.
+func (d *gossipDiscovery) bind(ctx context.Context) (internal net.Listener, err error) {
+	if d.sockets, err = gossip.Listen(ctx, d.cfg.Gossip); err != nil {
+		return nil, cantListen("gossip", d.cfg.Gossip, err, aFreeAddress)
+	}
+	if internal, err = (&net.ListenConfig{}).Listen(ctx, "tcp", d.cfg.Internal); err != nil {
+		d.close()
+		return nil, cantListen("internal", d.cfg.Internal, err, aFreeAddress)
+	}
+	d.internalPort = internal.Addr().(*net.TCPAddr).Port
+	return internal, nil
+}
+
+func (d *gossipDiscovery) locate(ctx context.Context, c *formation.Config) error {
+	err := d.findAddresses(ctx)
+	c.Internal = d.internalAddress
+	return err
+}
+
+func (d *gossipDiscovery) start(ctx context.Context, b *state) {
+	f := b.membership.formation
+	known, clusterID := f.Known()
+	d.gossip = gossip.New(gossip.Config{
+		Sockets: d.sockets, Advertise: d.gossipAddress, Key: string(d.cfg.Key), Join: d.cfg.Join, Resolver: d.resolver,
+		Logger: d.log,
+		Self: gossip.Member{
+			Directory: f.Directory(), NodeID: known, ClusterID: clusterID, Formed: f.HasData(), Expect: f.Expect(),
+			Internal: d.internalAddress, Rack: b.cfg.Static.String("broker.rack"), Version: b.cfg.Version,
+			StartedMillis: time.Now().UnixMilli(),
+		},
+	})
+	b.running.Go(func() error { return d.gossip.Run(ctx) })
+}
+
+func (d *gossipDiscovery) form(ctx context.Context, b *state) (*formation.Formed, error) {
+	d.log.Info("looking for the cluster", "gossip", d.gossipAddress.String(), "internal", d.internalAddress, "encrypted",
+		d.cfg.Key != "", "join", d.cfg.Join)
+	formed, err := b.membership.formation.Run(ctx, d.gossip)
+	if err != nil {
+		return nil, err
+	}
+	d.gossip.Update(func(s *gossip.Member) { s.NodeID, s.ClusterID, s.Formed = formed.NodeID, formed.ClusterID, true })
+	b.view.versions.Store(new(d.versions))
+	return formed, nil
+}
+
+// versions returns the program versions of the other brokers that are up.
+func (d *gossipDiscovery) versions() map[int32]string {
+	found := map[int32]string{}
+	for _, member := range d.members() {
+		if member.NodeID >= 0 && member.Formed {
+			found[member.NodeID] = member.Version
+		}
+	}
+	return found
+}
+
+func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error {
+	ticker := time.NewTicker(loadInterval)
+	defer ticker.Stop()
+	for {
+		img := n.Image()
+		load := uint32(0)
+		for _, name := range img.TopicNames() {
+			for _, p := range img.Topic(name).Partitions {
+				if p.Leader == n.NodeID() {
+					load++
+				}
+			}
+		}
+		d.gossip.Update(func(s *gossip.Member) { s.Load, s.ClusterID = load, cmp.Or(s.ClusterID, img.ClusterID) })
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+	}
+}
+
+func (d *gossipDiscovery) members() []gossip.Member { return d.gossip.Members() }
+func (d *gossipDiscovery) leaveUntold()             { d.gossip.LeaveUntold() }
+func (d *gossipDiscovery) close()                   { _ = d.sockets.Close() } // gossip has closed them if it ran

@@ -1,0 +1,59 @@
+package broker
+
+import (
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi/door"
+)
+
+// newDoor makes the door of everything that is served by HTTP.
+func (b *Broker) newDoor() *door.Door {
+	cfg := door.Config{Names: browserNames(b.cfg), Password: httpUsers(b.cfg)}
+	if b.cfg.Static.Authorizer() != nil {
+		cfg.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
+			live := b.live() // before that, nobody knows the rights
+			return live != nil && live.handlers.Authorizer.Allowed(s, op, kind, name)
+		}
+	}
+	return door.New(cfg)
+}
+
+// browserNames lists the names that the settings give this broker, and the machine's.
+func browserNames(cfg *config.Config) []string {
+	names := slices.Clone(cfg.HTTPHosts)
+	addresses := []string{cfg.HTTP, cfg.Registry.Address}
+	for _, l := range cfg.Listeners {
+		names = append(names, l.AdvertisedHost)
+		addresses = append(addresses, l.Addresses...)
+	}
+	for _, address := range addresses {
+		host, _, _ := net.SplitHostPort(address)
+		names = append(names, host)
+	}
+	machine, _ := os.Hostname()
+	return slices.DeleteFunc(append(names, machine), func(name string) bool { return name == "" })
+}
+
+// httpUsers checks the users of --user, who alone can log in by HTTP; nil if there are none.
+func httpUsers(cfg *config.Config) func(user, password string) bool {
+	if len(cfg.Users()) == 0 {
+		return nil
+	}
+	passwords := map[string]string{}
+	for user, password := range cfg.Users() {
+		passwords[user] = string(password)
+	}
+	logins := sasl.NewPlain(passwords)
+	return func(user, password string) bool {
+		_, login, err := logins.Begin().Next([]byte("\x00"+user+"\x00"+password), time.Time{})
+		return err == nil && login != nil
+	}
+}

@@ -1,0 +1,195 @@
+package broker
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/subject"
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/wire"
+)
+
+const (
+	principalRules   = "ssl.principal.mapping.rules"
+	principalBuilder = "principal.builder.class"
+	// defaultPrincipalBuilder is what internal/auth/subject does.
+	defaultPrincipalBuilder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"
+)
+
+// encryption has the TLS keys of the listeners, and keeps them up to date.
+type encryption struct {
+	cfg     *config.Config
+	own     config.TLS // with the files that the broker made itself
+	temp    string     // a folder for them, if data are in memory
+	log     *slog.Logger
+	keepers map[string]*tlskeys.Keeper // by listener; none for those without TLS
+	rules   map[string]subject.Rules   // by listener
+	http    *tlskeys.Keeper            // nil if HTTP isn't encrypted
+
+	// The start uses these, and then run alone.
+	made          *tlskeys.Made  // nil unless the broker has made its certificate itself
+	renewed       time.Time      // when it was last looked whether that needs renewing
+	shared        tlskeys.Shared // the cluster's authority, once it is taken over
+	sharingFailed bool
+	node          func() *cluster.Node
+
+	mu     sync.Mutex
+	layers config.Layers        // what the keepers' settings were last read from
+	warned map[string]time.Time // when a listener's certificate was last warned of
+}
+
+// startEncryption reads the keys before anything is written. If they can't be used, but this broker has run before,
+// they are tried again later: settings that were made at run time may name others.
+func (b *Broker) startEncryption() (err error) {
+	b.encryption, err = newEncryption(b.cfg, b.log, config.Layers{Static: b.cfg.Static})
+	first := b.cfg.InMemory()
+	if !first {
+		_, missing := os.Stat(filepath.Join(cmp.Or(b.cfg.MetadataDir, b.cfg.DataDirs[0]), metadataLog))
+		first = missing != nil
+	}
+	switch {
+	case err == nil && first && b.cfg.Cluster == nil:
+		return b.encryption.reachable()
+	case err != nil && !first && !b.cfg.TLS().HTTP:
+		b.encryption = nil
+		return nil
+	}
+	return err
+}
+
+// metadataLog is the folder that a broker has once it has run.
+const metadataLog = "__cluster_metadata-0"
+
+// finishEncryption does what startEncryption has left for later.
+func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
+	layers := img.Layers(b.cfg.Static, b.cfg.NodeID, "")
+	if b.encryption == nil {
+		if b.encryption, err = newEncryption(b.cfg, b.log, layers); err != nil {
+			return err
+		}
+	}
+	b.encryption.follow(layers)
+	if e := b.encryption; e.sharesAuthority() {
+		e.node = func() *cluster.Node { return b.current.Load().node }
+		awaitAuthority(b.failed, e.node())
+		e.shareAuthority(b.failed, e.node())
+	}
+	if b.cfg.Cluster != nil { // the keys can be set through other brokers
+		return nil
+	}
+	return b.encryption.reachable()
+}
+
+// reachable returns an error if no client can connect, because no listener has a key. As in Kafka, single ones may have
+// none: their handshakes fail.
+func (e *encryption) reachable() error {
+	for _, l := range e.cfg.Listeners {
+		if k := e.keepers[l.Name]; k == nil || k.Certificate() != nil {
+			return nil
+		}
+	}
+	l := e.cfg.Listeners[0]
+	return fmt.Errorf("%s: the listener %s uses %s, but has no key (allowed: with %s or --%s, or PLAINTEXT)",
+		e.cfg.Static.Origin("listeners"), l.Name, l.Protocol, tlskeys.KeystoreLocation, tlskeys.CertificateFile)
+}
+
+// newEncryption reads the keys of all listeners with TLS. Its error names the setting at fault and where it was made.
+func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (*encryption, error) {
+	e := &encryption{cfg: cfg, own: cfg.TLS(), log: log, keepers: map[string]*tlskeys.Keeper{},
+		rules:  map[string]subject.Rules{},
+		layers: layers, warned: map[string]time.Time{}}
+	if err := e.makeCertificate(); err != nil {
+		return nil, fmt.Errorf("--tls: no certificate can be made: %w (allowed: --tls-cert and --tls-key)", err)
+	}
+	for _, l := range cfg.Listeners {
+		if !l.Protocol.TLS() {
+			continue
+		}
+		if class := e.layers.OfListener(l.Name, principalBuilder); class != "" && class != defaultPrincipalBuilder {
+			return nil, cfg.Static.ListenerProblem(l.Name, principalBuilder,
+				errors.New("Java classes can't be loaded, so clients would have other names (allowed: empty)"))
+		}
+		rules, err := subject.ParseRules(e.layers.OfListener(l.Name, principalRules))
+		if err != nil {
+			return nil, cfg.Static.ListenerProblem(l.Name, principalRules, err)
+		}
+		e.rules[l.Name] = rules
+		if e.keepers[l.Name], err = tlskeys.NewKeeper(e.settings(l.Name, e.layers)); err != nil {
+			return nil, e.problem(l.Name, err)
+		}
+		if ended := tlskeys.EndedAuthorities(e.settings(l.Name, e.layers), time.Now()); len(ended) > 0 {
+			log.Warn("certificates in the trust store have ended; as in Kafka, what they have signed is still accepted",
+				"listener", l.Name, "count", len(ended), "first", ended[0])
+		}
+	}
+	return e, e.encryptHTTP()
+}
+
+// settings returns what one listener's keys are read from.
+func (e *encryption) settings(listener string, layers config.Layers) tlskeys.Settings {
+	return func(name string) string {
+		switch {
+		case name == tlskeys.ClientAuth:
+			return layers.ClientAuth(e.listener(listener))
+		case name != tlskeys.CertificateFile && name != tlskeys.KeyFile:
+			return layers.OfListener(listener, name)
+		case !e.own.On: // the files are for HTTP alone
+			return ""
+		case name == tlskeys.CertificateFile:
+			return e.own.CertFile
+		}
+		return e.own.KeyFile
+	}
+}
+
+// listener returns a listener that exists.
+func (e *encryption) listener(name string) config.Listener {
+	return e.cfg.Listeners[slices.IndexFunc(e.cfg.Listeners, func(l config.Listener) bool { return l.Name == name })]
+}
+
+// problem names the place of the setting that an error is about.
+func (e *encryption) problem(listener string, err error) error {
+	if at := (*tlskeys.SettingError)(nil); errors.As(err, &at) {
+		return e.cfg.Static.ListenerProblem(listener, at.Setting, at.Err)
+	}
+	return fmt.Errorf("listener %s: %w", listener, err)
+}
+
+// encrypt returns the listener as its protocol asks for it.
+func (e *encryption) encrypt(name string, l net.Listener) net.Listener {
+	keeper, encrypted := e.keepers[name]
+	if !encrypted {
+		return l
+	}
+	t := &wire.TLS{Config: keeper.Config}
+	if !e.listener(name).Protocol.SASL() { // else the login says who a client is
+		rules := e.rules[name]
+		t.Principal = func(c *x509.Certificate) (auth.Principal, error) { return principal(rules, c) }
+	}
+	return wire.Encrypted(l, t)
+}
+
+func principal(rules subject.Rules, c *x509.Certificate) (auth.Principal, error) {
+	name, err := subject.Name(c.RawSubject)
+	if err != nil {
+		return auth.Principal{}, err
+	}
+	user, matched := rules.Apply(name)
+	if !matched {
+		return auth.Principal{}, fmt.Errorf("no rule of %s applies to %q", principalRules, name)
+	}
+	return auth.User(user), nil
+}

@@ -1,0 +1,85 @@
+package broker
+
+import (
+	"maps"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// endsElsewhere asks other brokers for the end offsets of partitions that they lead, as consumers see them. The lag of
+// the groups that this broker coordinates needs them. Partitions whose leader doesn't answer in time are missing in the
+// result.
+func (b *state) endsElsewhere(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
+	return b.offsetsElsewhere(partitions, atEnd)
+}
+
+// The timestamps with which ListOffsets asks for the end and the start of a log.
+const atEnd, atStart = -1, -2
+
+func (b *state) offsetsElsewhere(partitions []httpapi.PartitionID, at int64) map[httpapi.PartitionID]int64 {
+	found := map[httpapi.PartitionID]int64{}
+	if !b.up.Load() || b.membership == nil {
+		return found
+	}
+	byLeader := map[int32][]httpapi.PartitionID{}
+	for _, id := range partitions {
+		if leader, ok := b.leaderOf(storage.TopicPartition{Topic: id.Topic, Partition: id.Partition}); ok && leader >= 0 &&
+			leader != b.cfg.NodeID {
+			byLeader[leader] = append(byLeader[leader], id)
+		}
+	}
+	var mu sync.Mutex
+	var answers sync.WaitGroup
+	for leader, ids := range byLeader {
+		answers.Add(1)
+		b.questions.Request(leader, askOffsets(ids, at), func(r kmsg.Response, err error) {
+			defer answers.Done()
+			if resp, ok := r.(*kmsg.ListOffsetsResponse); ok && err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				maps.Copy(found, endsOf(resp))
+			}
+		})
+	}
+	answers.Wait()
+	return found
+}
+
+// listOffsetsVersion is the version of ListOffsets that is sent. Later versions have more fields, which aren't needed.
+const listOffsetsVersion = 7
+
+func askOffsets(partitions []httpapi.PartitionID, timestamp int64) *kmsg.ListOffsetsRequest {
+	r := kmsg.NewPtrListOffsetsRequest()
+	r.Version, r.ReplicaID = listOffsetsVersion, -1
+	at := map[string]int{}
+	for _, id := range partitions {
+		i, ok := at[id.Topic]
+		if !ok {
+			i = len(r.Topics)
+			at[id.Topic] = i
+			t := kmsg.NewListOffsetsRequestTopic()
+			t.Topic = id.Topic
+			r.Topics = append(r.Topics, t)
+		}
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.Timestamp = id.Partition, timestamp
+		r.Topics[i].Partitions = append(r.Topics[i].Partitions, p)
+	}
+	return r
+}
+
+func endsOf(r *kmsg.ListOffsetsResponse) map[httpapi.PartitionID]int64 {
+	ends := map[httpapi.PartitionID]int64{}
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 && p.Offset >= 0 {
+				ends[httpapi.PartitionID{Topic: t.Topic, Partition: p.Partition}] = p.Offset
+			}
+		}
+	}
+	return ends
+}

@@ -1,0 +1,112 @@
+package broker
+
+import (
+	"net"
+	"net/netip"
+	"strconv"
+	"sync"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/wire"
+)
+
+// hostPort is an address that is advertised to clients.
+type hostPort struct {
+	host string
+	port int32
+}
+
+// endpoints decides which address is advertised to a client. For this broker, the first of these that exists counts:
+// the address set at run time for the listener, the configured one, and the automatic one ("auto"). The automatic
+// address is the one that the client connected to, or localhost with the listener's port if it came through a
+// container's published port. For other brokers, it is the address that they registered.
+type endpoints struct {
+	nodeID int32
+	// container is asked when the first client comes from another machine or container.
+	container func() containerNetwork
+	listeners []string
+
+	mu         sync.RWMutex
+	configured map[string]hostPort // by listener; absent means auto
+	override   map[string]hostPort // set at run time
+}
+
+func newEndpoints(cfg *config.Config) *endpoints {
+	e := &endpoints{nodeID: cfg.NodeID, container: sync.OnceValue(findContainerNetwork), configured: map[string]hostPort{},
+		override: map[string]hostPort{}}
+	for _, l := range cfg.Listeners {
+		e.listeners = append(e.listeners, l.Name)
+		if l.AdvertisedHost != "" {
+			e.configured[l.Name] = hostPort{l.AdvertisedHost, l.AdvertisedPort}
+		}
+	}
+	return e
+}
+
+// Endpoint returns the address at which the client of c can reach broker b.
+func (e *endpoints) Endpoint(c *wire.Conn, b *metadata.BrokerInfo) (host string, port int32, ok bool) {
+	if b.ID != e.nodeID {
+		for _, ep := range b.Endpoints {
+			if ep.Listener == c.Listener() {
+				return ep.Host, ep.Port, true
+			}
+		}
+		return "", 0, false
+	}
+	e.mu.RLock()
+	hp, found := e.override[c.Listener()]
+	if !found {
+		hp, found = e.configured[c.Listener()]
+	}
+	e.mu.RUnlock()
+	if found {
+		return hp.host, hp.port, true
+	}
+	return e.auto(c.LocalAddr(), c.RemoteAddr())
+}
+
+// auto derives the address from the connection itself.
+func (e *endpoints) auto(localAddr, remoteAddr net.Addr) (string, int32, bool) {
+	local, err := netip.ParseAddrPort(localAddr.String())
+	if err != nil {
+		return "localhost", 9092, true // not TCP: an in-process pipe
+	}
+	address := plain(local.Addr())
+	remote, err := netip.ParseAddrPort(remoteAddr.String())
+	if err == nil && !address.IsLoopback() && e.container().published(address, plain(remote.Addr())) {
+		return "localhost", int32(local.Port()), true
+	}
+	return address.String(), int32(local.Port()), true
+}
+
+// plain returns an address as clients know it: IPv4 in its own form, and without a zone.
+func plain(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
+
+// SetAdvertised overrides, at run time, the address that a listener advertises. An empty host removes the override.
+func (e *endpoints) SetAdvertised(listener, host string, port int32) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if host == "" {
+		delete(e.override, listener)
+		return
+	}
+	e.override[listener] = hostPort{host, port}
+}
+
+// Listeners names the listeners.
+func (e *endpoints) Listeners() []string { return e.listeners }
+
+// Advertised returns the address that a listener advertises; "auto" if it depends on the connection.
+func (e *endpoints) Advertised(listener string) string {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	hp, ok := e.override[listener]
+	if !ok {
+		hp, ok = e.configured[listener]
+	}
+	if !ok {
+		return "auto"
+	}
+	return net.JoinHostPort(hp.host, strconv.Itoa(int(hp.port)))
+}

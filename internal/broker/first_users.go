@@ -1,0 +1,80 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/firstusers"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+)
+
+// addFirstUsers takes over the users that were made before the first start, and those of an image's variables. Those
+// that exist already stay as they are: another broker of the cluster may have had them, too.
+func (b *state) addFirstUsers(ctx context.Context) error {
+	if err := b.addImageUsers(ctx); err != nil || b.cfg.InMemory() {
+		return err
+	}
+	users, err := firstusers.Read(b.metadataDir)
+	if err != nil || len(users) == 0 {
+		return err
+	}
+	for _, u := range users {
+		if _, own := b.cfg.Users()[u.Name]; own {
+			b.log.Warn("a user of kafka-storage format is one of --user, too, whose password counts", "user", u.Name)
+		}
+		if _, exists := b.node.Image().ScramCredential(u.Mechanism, u.Name); exists {
+			continue
+		}
+		if err := b.addScramUser(ctx, u.Mechanism, u.Name, sasl.Credential{Salt: u.Salt, StoredKey: u.StoredKey,
+			ServerKey: u.ServerKey, Iterations: u.Iterations}); err != nil {
+			return err
+		}
+	}
+	b.log.Info("users of kafka-storage format taken over", "users", len(users))
+	return firstusers.Remove(b.metadataDir)
+}
+
+// addImageUsers makes the users of an image's variables users of SCRAM, as Bitnami's image does.
+func (b *state) addImageUsers(ctx context.Context) error {
+	for user, password := range b.cfg.ImageUsers() {
+		for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
+			if stored, exists := b.node.Image().ScramCredential(mechanism, user); exists {
+				if !isPassword(mechanism, string(password), stored) {
+					b.log.Warn("a user keeps the password that it has, not that of the variables; kafka-configs changes it",
+						"user", user, "mechanism", mechanism)
+				}
+				continue
+			}
+			c, err := sasl.PasswordCredential(mechanism, string(password), []byte(rand.Text()))
+			if err != nil {
+				return err
+			}
+			if err := b.addScramUser(ctx, mechanism, user, c); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// isPassword reports whether a credential was made of a password.
+func isPassword(mechanism, password string, c metadata.ScramCredential) bool {
+	salted, err := sasl.SaltedPassword(mechanism, password, c.Salt, int(c.Iterations))
+	return err == nil &&
+		bytes.Equal(c.StoredKey, sasl.NewCredential(mechanism, salted, c.Salt, int(c.Iterations)).StoredKey)
+}
+
+func (b *state) addScramUser(ctx context.Context, mechanism, user string, c sasl.Credential) error {
+	result, err := b.node.Do(ctx, metadata.AlterScramCredentials{Upsertions: []metadata.ScramUpsertion{{User: user,
+		Mechanism: metadata.ScramMechanismNumber(mechanism), Credential: metadata.ScramCredential{Salt: c.Salt,
+			StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: int32(c.Iterations)}}}})
+	if err != nil {
+		return err
+	}
+	if r := result.([]metadata.ScramResult)[0].Refusal; r != nil {
+		return r
+	}
+	return nil
+}

@@ -1,0 +1,166 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/clusterlink"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/testutil/memnet"
+	"github.com/kbroker/kbroker/internal/txncoord"
+	"github.com/kbroker/kbroker/wire"
+)
+
+const (
+	// shadowLink is the name of the link that --follow makes.
+	shadowLink = "shadow"
+	// linkAskTime is how long a broker of this cluster may take to answer a link.
+	linkAskTime = 10 * time.Second
+	// linkConnections is how many connections links have to each broker: a commit must not hold up a look at offsets.
+	linkConnections = 4
+	// linksAddress is where a broker's links reach it, in a network of their own.
+	linksAddress = "127.0.0.1:9092"
+)
+
+// newLinks makes what follows other clusters. Its connections are made when there is a link.
+func (b *state) newLinks(ctx context.Context) {
+	own := sync.OnceValues(func() (*memnet.Network, error) { return b.serveOwnLinks(ctx) })
+	brokers := interbroker.New(interbroker.Config{ClientID: "follow", Timeout: linkAskTime, Connections: linkConnections,
+		Dial: func(ctx context.Context, node int32) (net.Conn, error) {
+			if node != b.cfg.NodeID && b.dial != nil {
+				return b.dial(ctx, node)
+			}
+			network, err := own()
+			if err != nil {
+				return nil, err
+			}
+			return network.DialContext(ctx, "tcp", linksAddress)
+		}})
+	b.clients = append(b.clients, brokers)
+	b.links = clusterlink.New(clusterlink.Deps{Node: b.node, Static: b.cfg.Static, Log: b.loggers.Logger("cluster"),
+		Coordinator: b.coordinatorOf, Adopt: b.adoptProducer,
+		Ask: func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
+			type outcome struct {
+				resp kmsg.Response
+				err  error
+			}
+			done := make(chan outcome, 1)
+			brokers.Request(broker, r, func(resp kmsg.Response, err error) { done <- outcome{resp, err} })
+			select {
+			case o := <-done:
+				return o.resp, o.err
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}})
+}
+
+// serveOwnLinks answers this broker's links as it answers other brokers, until ctx ends.
+func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
+	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
+	if err != nil {
+		return nil, err
+	}
+	network := new(memnet.Network)
+	l, err := network.Listen(linksAddress)
+	if err != nil {
+		return nil, err
+	}
+	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: b.handlers.Handle, Limits: limits,
+		Logger: b.loggers.Logger("wire")})
+	b.running.Go(func() error {
+		return server.Serve(ctx, []wire.Listener{{Name: internalListener, Net: l, Internal: true}})
+	})
+	return network, nil
+}
+
+// coordinatorOf is follow.Deps.Coordinator.
+func (b *state) coordinatorOf(ctx context.Context, topic, key string) (int32, error) {
+	if err := b.handlers.EnsureInternalTopic(ctx, topic); err != nil {
+		return -1, err
+	}
+	t := b.node.Image().Topic(topic)
+	if t == nil {
+		return -1, kerr.CoordinatorNotAvailable
+	}
+	return t.Partitions[coord.PartitionFor(key, int32(len(t.Partitions)))].Leader, nil
+}
+
+// adoptProducer is follow.Deps.Adopt.
+func (b *state) adoptProducer(ctx context.Context, id string, producerID int64, epoch int16,
+	timeoutMillis int32) int16 {
+	done := make(chan int16, 1)
+	b.transactions.Adopt(txncoord.Owner{TransactionalID: id, Producer: txncoord.Producer{ID: producerID, Epoch: epoch},
+		LastEpoch: -1, TimeoutMillis: timeoutMillis}, func(code int16) { done <- code })
+	select {
+	case code := <-done:
+		return code
+	case <-ctx.Done():
+		return kerr.RequestTimedOut.Code
+	}
+}
+
+// startLinks runs the links of the metadata, and makes that of --follow.
+func (b *state) startLinks(ctx context.Context) error {
+	b.running.Go(func() error { return b.links.Run(b.handlers.Context) })
+	f := b.cfg.Follow
+	if len(f.From) == 0 {
+		return nil
+	}
+	start := clusterlink.Start{From: f.From, Topics: f.Topics, Exclude: f.Exclude, Since: f.Since, Writable: f.Writable,
+		NoGroups: true, NoRights: true}
+	var err error
+	if f.File != "" {
+		if start.Properties, err = kafkaclient.ReadProperties(f.File); err != nil {
+			return fmt.Errorf("--follow-config: %w", err)
+		}
+	}
+	var refusal *metadata.Refusal
+	if err = b.links.Keep(ctx, shadowLink, start); errors.As(err, &refusal) {
+		return errors.New("--follow: " + refusal.Message)
+	}
+	return err
+}
+
+// linksForHTTP returns the calls and metrics of links.
+func (b *Broker) linksForHTTP(d *door.Door) *httpapi.Links {
+	service := func() *clusterlink.Service {
+		if live := b.live(); live != nil {
+			return live.links
+		}
+		return nil
+	}
+	calls := sync.OnceValue(func() http.Handler { return d.Admin(clusterlink.Handler(service), clusterlink.Refuse) })
+	links := &httpapi.Links{Topics: func() (all []httpapi.FollowedTopic) {
+		if s := service(); s != nil {
+			for _, m := range s.Measures() {
+				all = append(all, httpapi.FollowedTopic(m))
+			}
+		}
+		return all
+	}}
+	links.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !b.cfg.Follow.Control {
+			clusterlink.Refuse(w, http.StatusForbidden, "links can't be steered by HTTP here: start the broker with "+
+				"--follow-control on, or with --user")
+			return
+		}
+		calls().ServeHTTP(w, r)
+	})
+	return links
+}

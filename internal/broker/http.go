@@ -1,0 +1,56 @@
+package broker
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+// startHTTP opens the HTTP port and the schema registry's, unless they are off. Requests are counted even then.
+func (b *Broker) startHTTP(ctx context.Context) error {
+	budgets := []httpapi.Budget{{Name: "requests", State: func() (used, limit int64) {
+		if !b.up.Load() {
+			return 0, 0
+		}
+		s := b.server.Stats()
+		return s.FrameMemoryInUse, s.FrameMemory
+	}}}
+	if b.cfg.InMemory() {
+		budgets = append(budgets, httpapi.Budget{Name: "records", State: func() (used, limit int64) {
+			if live := b.live(); live != nil {
+				used = live.memory.fs.Used()
+			}
+			return used, memoryBudget(b.cfg)
+		}})
+	}
+	var steering http.Handler
+	if b.cfg.Control {
+		steering = b.Control().Handler()
+	}
+	door := b.newDoor()
+	b.newRegistry(door)
+	b.http = httpapi.New(httpapi.Deps{
+		Version: b.cfg.Version, Ready: b.ready.Load, Topics: topicMetrics{b}, Groups: groupMetrics{b},
+		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
+			return b.current.Load().endsElsewhere(p)
+		}, Connections: connectionMetrics{b}, Disk: diskMetrics{b}, Cleaner: cleanerMetrics{b},
+		Transactions: transactionMetrics{b}, Cluster: b.view,
+		Budgets: budgets, Advertised: b.endpoints, AdvertisedAtRunTime: b.cfg.AdvertisedAtRunTime,
+		Control: steering, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Door: door,
+		Links: b.linksForHTTP(door), Backup: b.backupHandler(door), Self: b.self(), Logger: b.loggers.Logger("httpapi"),
+	})
+	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	b.stopHTTP = stop
+	if b.cfg.HTTP != "" {
+		listeners, err := listenAll(ctx, b.cfg.HTTP)
+		if err != nil {
+			return cantListen("http", b.cfg.HTTP, err, "another address, or off")
+		}
+		b.httpAddr = listeners[0].Addr()
+		for _, l := range listeners {
+			b.parts.Go(func() error { return b.http.Serve(httpCtx, b.encryption.encryptedHTTP(l)) })
+		}
+	}
+	return b.serveRegistry(ctx, httpCtx)
+}

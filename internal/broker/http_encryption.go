@@ -1,0 +1,50 @@
+package broker
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net"
+
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+)
+
+// encryptHTTP chooses the keys for HTTP: those of --tls-cert or --tls, else those of the first listener that has some.
+func (e *encryption) encryptHTTP() (err error) {
+	if !e.own.HTTP {
+		return nil
+	}
+	if e.own.CertFile != "" {
+		e.http, err = tlskeys.NewKeeper(func(name string) string {
+			switch name {
+			case tlskeys.CertificateFile:
+				return e.own.CertFile
+			case tlskeys.KeyFile:
+				return e.own.KeyFile
+			}
+			return ""
+		})
+		if err != nil {
+			return fmt.Errorf("--%w", err)
+		}
+		return nil
+	}
+	for _, l := range e.cfg.Listeners {
+		if k := e.keepers[l.Name]; k != nil && k.Certificate() != nil {
+			e.http = k
+			break
+		}
+	}
+	return nil
+}
+
+// encryptedHTTP returns the listener as --http-tls asks for it. Clients of HTTP need no certificate.
+func (e *encryption) encryptedHTTP(l net.Listener) net.Listener {
+	if e == nil || e.http == nil {
+		return l
+	}
+	return tls.NewListener(l, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		cfg := e.http.Config().Clone()
+		cfg.ClientAuth, cfg.ClientCAs = tls.NoClientCert, nil
+		return cfg, nil
+	}})
+}

@@ -1,0 +1,86 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/auth/oauth"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+)
+
+// jaasSection is the section of a JAAS file for all listeners. One listener's own section begins with its name.
+const jaasSection = "KafkaServer"
+
+// loginModules are the Java classes of the mechanisms.
+var loginModules = map[string]string{sasl.PLAIN: sasl.PlainModule, sasl.ScramSHA256: sasl.ScramModule,
+	sasl.ScramSHA512: sasl.ScramModule, oauth.Name: sasl.OAuthModule}
+
+// jaas returns the login module of one mechanism: that of the listener's setting, or else of the JAAS file that
+// Java's options name. found is false if neither has one. Errors name the place, but no secrets.
+func (l loginSettings) jaas(mechanism string) (entry sasl.JAAS, found bool, err error) {
+	module := loginModules[mechanism]
+	if value, set := l.own(mechanism, jaasSetting); set {
+		entry, err := onlyEntry(value, module)
+		if err != nil {
+			return entry, true, fmt.Errorf("%s: %w", l.ownName(mechanism, jaasSetting), err)
+		}
+		return entry, true, nil
+	}
+	entry = sasl.JAAS{Module: module, Options: map[string]string{}}
+	entries, err := l.fileEntries()
+	if err != nil {
+		return entry, false, fmt.Errorf("%s: %w", l.cfg.JAAS().Place, err)
+	}
+	for _, e := range entries {
+		if e.Module != module {
+			continue
+		}
+		found = true
+		for name, value := range e.Options {
+			if _, before := entry.Options[name]; !before {
+				entry.Options[name] = value
+			}
+		}
+	}
+	return entry, found, nil
+}
+
+// fileEntries returns the listener's login modules in the JAAS file; none without a file.
+func (l loginSettings) fileEntries() ([]sasl.JAAS, error) {
+	file := l.cfg.JAAS()
+	if errors.Is(file.Err, fs.ErrNotExist) && len(l.cfg.ImageUsers()) > 0 {
+		return nil, nil // Bitnami's image would have written it
+	}
+	if file.Place == "" || file.Err != nil {
+		return nil, file.Err
+	}
+	sections, err := sasl.ParseJAASFile(string(file.Text), func(name string) (string, bool) {
+		value, set := file.Properties[name]
+		return string(value), set
+	})
+	if err != nil {
+		return nil, err
+	}
+	own := strings.ToLower(l.listener.Name) + "." + jaasSection
+	for _, name := range []string{own, jaasSection} {
+		if len(sections[name]) > 0 {
+			return sections[name], nil
+		}
+	}
+	return nil, nil
+}
+
+// uselessError says that nobody could log in with a mechanism. That is no error for a listener that has others.
+type uselessError struct{ error }
+
+// noUsers says that nobody could log in with PLAIN.
+func (l loginSettings) noUsers() error {
+	if place := l.cfg.JAAS().Place; place != "" {
+		return fmt.Errorf(`%s: no section %s or %s.%s has users of PLAIN (allowed: %s required user_NAME="PASSWORD";)`, place,
+			jaasSection, strings.ToLower(l.listener.Name), jaasSection, sasl.PlainModule)
+	}
+	return fmt.Errorf(`%s: it isn't set, so no user could log in with PLAIN (allowed: %s required user_NAME="PASSWORD";)`,
+		l.ownName(sasl.PLAIN, jaasSetting), sasl.PlainModule)
+}

@@ -1,0 +1,97 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/offline/adopt"
+)
+
+// takeOverKafkas handles data directories that Apache Kafka wrote, before anything is written to them. It takes them
+// over if --adopt is set, and refuses them otherwise.
+func (b *state) takeOverKafkas(ctx context.Context) error {
+	if b.cfg.InMemory() {
+		return nil
+	}
+	theirs, err := cluster.FindKafkaDirs(b.fs, b.dirs, b.metadataDir, b.cfg.NodeID)
+	if err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
+	begun, err := adopt.Unfinished(b.fs, append([]string{b.metadataDir}, b.dirs...))
+	if err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
+	switch {
+	case !begun && len(theirs) == 0:
+		return nil
+	case b.cfg.Adopt && b.cfg.Cluster != nil && b.cfg.Cluster.BootstrapExpect > 0:
+		// Each node would form a cluster from its own directories.
+		return fmt.Errorf(
+			"adopt: one broker takes a Kafka over, and others join it with new directories (allowed: --adopt without " +
+				"--bootstrap-expect)")
+	case b.cfg.Adopt:
+	case begun:
+		return fmt.Errorf(
+			"data-dir: %s is being taken over from Kafka, and that isn't done yet: start with --adopt, which goes on with it",
+			strings.Join(b.cfg.DataDirs, ","))
+	default:
+		return kafkasProblem(theirs, b.cfg.Static)
+	}
+	b.log.Info("taking Kafka's data directories over, in place", "dirs", b.dirs)
+	done, err := adopt.InPlace(ctx, adopt.Options{
+		FS: b.fs, DataDirs: b.dirs, MetadataDir: b.metadataDir, NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID,
+		Static:     b.cfg.Static,
+		LockSource: adopt.LockSource, Out: &lineLog{log: b.log}, Logger: b.loggers.Logger("storage"), Now: time.Now,
+	})
+	if err != nil {
+		return fmt.Errorf("adopt: %w", err)
+	}
+	if done {
+		b.log.Info("Kafka's data directories are taken over; its own files stay in a folder of each, which may be removed",
+			"dirs", b.dirs, "folder", adopt.KeptDir)
+	}
+	return nil
+}
+
+// kafkasProblem returns the error that refuses Kafka's directories. It names the command that takes them over.
+func kafkasProblem(theirs []cluster.KafkaDir, static *config.Static) error {
+	command, partitions := "kbroker adopt", 0
+	for _, s := range static.Settings() {
+		if s.Origin.Kind == config.FromFile {
+			command += " --config " + s.Origin.Name
+			break
+		}
+	}
+	for _, k := range theirs {
+		command += " --from " + k.Dir
+		partitions += len(k.Partitions)
+	}
+	return fmt.Errorf(
+		"data-dir: %s is Apache Kafka's data directory (cluster %s, node %d, %d partitions), and nothing in it was changed. "+
+			"Take it over into a new one with: %s --data-dir NEW_DIR; or where it is, by starting with --adopt",
+		theirs[0].Dir, theirs[0].ClusterID, theirs[0].NodeID, partitions, command)
+}
+
+// lineLog logs each line that is written to it.
+type lineLog struct {
+	log  *slog.Logger
+	rest []byte
+}
+
+func (l *lineLog) Write(p []byte) (int, error) {
+	l.rest = append(l.rest, p...)
+	for {
+		line, rest, whole := bytes.Cut(l.rest, []byte("\n"))
+		if !whole {
+			return len(p), nil
+		}
+		l.log.Info("taking over from Kafka", "step", string(line))
+		l.rest = rest
+	}
+}

@@ -1,0 +1,105 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+const (
+	// keysEvery is how often the files with keys and certificates are looked at for changes.
+	keysEvery = 10 * time.Second
+	// warnEvery is how often a certificate that ends soon is warned of.
+	warnEvery = 24 * time.Hour
+)
+
+// follow uses settings that were changed at run time. Those that can't be used change nothing.
+func (e *encryption) follow(layers config.Layers) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	before := e.layers
+	e.layers = layers
+	for _, listener := range slices.Sorted(maps.Keys(e.keepers)) {
+		if sameKeys(before, e.layers, listener) {
+			continue
+		}
+		if err := e.keepers[listener].Replace(e.settings(listener, e.layers)); err != nil {
+			e.log.Error("new TLS keys can't be used; the old ones stay", "listener", listener, "error", err)
+			continue
+		}
+		e.log.Info("TLS keys replaced", "listener", listener, "subject", e.keepers[listener].Certificate().Subject)
+	}
+}
+
+// sameKeys reports whether a listener's keys come from the same settings in two layers.
+func sameKeys(a, b config.Layers, listener string) bool {
+	for _, k := range config.Keys(config.Broker) {
+		if isTLSSetting(k.Name) && a.OfListener(listener, k.Name) != b.OfListener(listener, k.Name) {
+			return false
+		}
+	}
+	return true
+}
+
+func isTLSSetting(name string) bool { return len(name) > 4 && name[:4] == "ssl." }
+
+// run renews the broker's own certificate, reads files again that have changed, and warns of certificates that end
+// soon, until ctx ends.
+func (e *encryption) run(ctx context.Context) error {
+	if len(e.keepers) == 0 && e.http == nil {
+		return nil
+	}
+	ticker := time.NewTicker(keysEvery)
+	defer ticker.Stop()
+	for {
+		e.renew(time.Now())
+		e.refresh(time.Now())
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+		if e.sharesAuthority() {
+			e.shareAuthority(ctx, e.node())
+		}
+	}
+}
+
+// refresh reads files again that have changed.
+func (e *encryption) refresh(now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	all := maps.Clone(e.keepers)
+	if e.http != nil {
+		all["HTTP"] = e.http
+	}
+	for _, listener := range slices.Sorted(maps.Keys(all)) {
+		k := all[listener]
+		if changed, err := k.Refresh(); err != nil {
+			if now.Sub(e.warned[listener]) >= time.Minute {
+				e.log.Warn("changed TLS keys can't be used; the old ones stay", "listener", listener, "error", err)
+				e.warned[listener] = now
+			}
+			continue
+		} else if changed {
+			e.log.Info("TLS keys replaced", "listener", listener, "subject", k.Certificate().Subject)
+			delete(e.warned, listener)
+		}
+		if k.Certificate() == nil {
+			if now.Sub(e.warned[listener]) >= warnEvery {
+				e.log.Warn("a TLS listener has no key, so that nobody can connect to it", "listener", listener, "missing",
+					config.ListenerName(listener, tlskeys.KeystoreLocation))
+				e.warned[listener] = now
+			}
+			continue
+		}
+		if warning := tlskeys.Warning(k.Certificate(), now); warning != "" && now.Sub(e.warned[listener]) >= warnEvery {
+			e.log.Warn("a TLS certificate has to be renewed", "listener", listener, "reason", warning)
+			e.warned[listener] = now
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// keyedNode is the node as handlers see it. Before it passes on a change of this broker's settings, it tries the TLS
+// keys that listeners would have then, because the controller can't read this broker's files.
+type keyedNode struct {
+	*cluster.Node
+	keys   *encryption
+	static *config.Static
+	nodeID int32
+}
+
+// Do carries an operation to the controller (handlers.Metadata).
+func (n keyedNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
+	alter, ok := op.(metadata.AlterConfigs)
+	if !ok || len(n.keys.keepers) == 0 {
+		return n.Node.Do(ctx, op)
+	}
+	var named []string // listeners whose keys the request names
+	for i, r := range alter.Resources {
+		if r.Resource.Type != metadata.ResourceBroker || r.Resource.Name != strconv.Itoa(int(n.nodeID)) ||
+			i < len(alter.Refused) && alter.Refused[i] != nil {
+			continue
+		}
+		layers := n.Image().Layers(n.static, n.nodeID, "")
+		layers.Broker = changedSettings(layers.Broker, r.Changes, alter.Incremental)
+		for _, listener := range n.keys.listenersOf(r.Changes) {
+			if err := n.keys.keepers[listener].Check(n.keys.settings(listener, layers)); err != nil {
+				refused := make([]*metadata.Refusal, len(alter.Resources))
+				copy(refused, alter.Refused)
+				refused[i] = metadata.Refuse(kerr.InvalidRequest, "%s", n.keys.changeProblem(listener, err))
+				alter.Refused = refused
+				break
+			}
+			named = append(named, listener)
+		}
+	}
+	result, err := n.Node.Do(ctx, alter)
+	if err == nil && !alter.ValidateOnly {
+		n.keys.readAgain(named)
+	}
+	return result, err
+}
+
+// changedSettings returns a broker's settings after a change. Lists that are only added to or shortened keep their
+// value.
+func changedSettings(current map[string]string, changes []metadata.ConfigChange, incremental bool) map[string]string {
+	next := map[string]string{}
+	if incremental {
+		maps.Copy(next, current)
+	}
+	for _, c := range changes {
+		switch {
+		case c.Value != nil && (c.Op == metadata.ConfigSet || !incremental):
+			next[c.Key] = *c.Value
+		case c.Op == metadata.ConfigDelete:
+			delete(next, c.Key)
+		}
+	}
+	return next
+}
+
+// listenersOf returns the encrypted listeners that have settings of keys among the changes.
+func (e *encryption) listenersOf(changes []metadata.ConfigChange) (listeners []string) {
+	for _, l := range e.cfg.Listeners {
+		for _, c := range changes {
+			listener, base := config.SplitListenerName(c.Key)
+			if strings.EqualFold(listener, l.Name) && isTLSSetting(base) && e.keepers[l.Name] != nil {
+				listeners = append(listeners, l.Name)
+				break
+			}
+		}
+	}
+	return listeners
+}
+
+// changeProblem says why settings can't be used, for the client that wanted them.
+func (e *encryption) changeProblem(listener string, err error) string {
+	if at := (*tlskeys.SettingError)(nil); errors.As(err, &at) {
+		return config.ListenerName(listener, at.Setting) + ": " + at.Err.Error()
+	}
+	return err.Error()
+}
+
+// readAgain reads the keys of listeners again whose settings were sent: the same value stands for a file that has
+// changed.
+func (e *encryption) readAgain(listeners []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, listener := range listeners {
+		if err := e.keepers[listener].Replace(e.settings(listener, e.layers)); err != nil {
+			e.log.Warn("changed TLS keys can't be used; the old ones stay", "listener", listener, "error", err)
+		}
+	}
+}

@@ -1,0 +1,142 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/quota/rate"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/wire"
+)
+
+const (
+	// clientFileShare limits clients' connections to 1/clientFileShare of the process's file descriptors. The rest is
+	// for the logs, whose active segments stay open. So connections can't make writes fail.
+	clientFileShare = 2
+	// frameMemoryShare limits the frames of requests to 1/frameMemoryShare of the memory budget. A single frame may
+	// exceed that, so that the largest request gets through even on the smallest machine.
+	frameMemoryShare = 4
+	// lookupTime bounds how long the lookup of one host in max.connections.per.ip.overrides may take.
+	lookupTime = time.Second
+)
+
+// connectionSettings are the limits of connections that can change at run time.
+var connectionSettings = [...]string{"max.connections", "max.connections.per.ip", "max.connections.per.ip.overrides",
+	"max.connection.creation.rate"}
+
+const (
+	maxConnections = "max.connections"
+	creationRate   = "max.connection.creation.rate"
+)
+
+var listenerSettings = [...]string{maxConnections, creationRate}
+
+// wireLimits reads the limits of connections and requests from the settings.
+func (b *Broker) wireLimits(ctx context.Context, l config.Layers) (wire.Limits, error) {
+	limits := wire.DefaultLimits()
+	limits.MaxRequestBytes = b.cfg.Static.Int("socket.request.max.bytes")
+	if n := b.cfg.Static.Long("queued.max.request.bytes"); n > 0 {
+		limits.FrameMemory = n
+	} else {
+		limits.FrameMemory = memoryBudget(b.cfg) / frameMemoryShare
+	}
+	if ms := b.cfg.Static.Long("connections.max.idle.ms"); ms > 0 {
+		limits.IdleTimeout = time.Duration(min(ms, int64(maxIdleTimeout/time.Millisecond))) * time.Millisecond
+	} else if ms < 0 {
+		limits.IdleTimeout = 0
+	}
+	limits.MaxConnections = count(l.Int(config.Broker, maxConnections))
+	if files, known := maxOpenFiles(); known && (limits.MaxConnections > files/clientFileShare) {
+		limits.MaxConnections = files / clientFileShare
+	}
+	limits.MaxConnectionsPerIP = count(l.Int(config.Broker, "max.connections.per.ip"))
+	limits.ConnectionsPerSecond = l.Int(config.Broker, creationRate)
+	limits.RateWindows = rate.Windows{Number: b.cfg.Static.Int("quota.window.num"),
+		Size: time.Duration(b.cfg.Static.Int("quota.window.size.seconds")) * time.Second}
+	limits.Listeners = map[string]wire.ListenerLimits{}
+	for _, listener := range b.cfg.Listeners {
+		var own wire.ListenerLimits
+		if n, set := l.Listener(listener.Name, maxConnections); set {
+			own.MaxConnections = count(n)
+		}
+		if n, set := l.Listener(listener.Name, creationRate); set {
+			own.ConnectionsPerSecond = n
+		}
+		limits.Listeners[listener.Name] = own
+	}
+	var err error
+	limits.MaxConnectionsOfIP, err = connectionOverrides(ctx,
+		l.Effective(config.Broker, "max.connections.per.ip.overrides"))
+	return limits, err
+}
+
+// maxIdleTimeout is long enough to mean never.
+const maxIdleTimeout = 100 * 365 * 24 * time.Hour
+
+// count converts Kafka's number of connections to wire's. Kafka's 0 lets no connection in.
+func count(n int) int {
+	if n <= 0 {
+		return wire.None
+	}
+	return n
+}
+
+// connectionOverrides reads max.connections.per.ip.overrides. It looks up each host once, and limits each of its
+// addresses. If it returns an error, the limits that it could read are valid.
+func connectionOverrides(ctx context.Context, value string) (map[netip.Addr]int, error) {
+	set, err := config.NewStatic(config.Setting{Name: "max.connections.per.ip.overrides", Value: value})
+	if err != nil {
+		return nil, err
+	}
+	byHost, err := set.ConnectionOverrides()
+	if err != nil || len(byHost) == 0 {
+		return nil, err
+	}
+	limits := map[netip.Addr]int{}
+	for host, n := range byHost {
+		if a, err := netip.ParseAddr(host); err == nil {
+			limits[a.Unmap()] = n
+			continue
+		}
+		lookup, cancel := context.WithTimeout(ctx, lookupTime)
+		addrs, lookupErr := net.DefaultResolver.LookupNetIP(lookup, "ip", host)
+		cancel()
+		if lookupErr != nil {
+			err = fmt.Errorf(
+				"max.connections.per.ip.overrides: the host %q isn't known: %w (allowed: addresses and hosts that can be looked up)", host, lookupErr)
+		}
+		for _, a := range addrs {
+			limits[a.Unmap()] = n
+		}
+	}
+	return limits, err
+}
+
+// changeLimits applies limits of connections that change at run time.
+func (b *Broker) changeLimits(layers config.Layers) {
+	var values []string
+	for _, name := range connectionSettings {
+		values = append(values, layers.Effective(config.Broker, name))
+	}
+	for _, listener := range b.cfg.Listeners {
+		for _, name := range listenerSettings {
+			n, set := layers.Listener(listener.Name, name)
+			values = append(values, fmt.Sprint(n, set))
+		}
+	}
+	if slices.Equal(values, b.limitedBy) {
+		return
+	}
+	b.limitedBy = values
+	limits, err := b.wireLimits(context.Background(), layers)
+	if err != nil {
+		b.log.Warn("a limit of connections can't be kept", "error", err)
+	}
+	b.server.SetLimits(limits)
+	b.log.Debug("limits of connections", "connections", limits.MaxConnections, "per_address", limits.MaxConnectionsPerIP,
+		"per_second", limits.ConnectionsPerSecond)
+}

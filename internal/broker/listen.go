@@ -1,0 +1,258 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/wire"
+)
+
+// listenerSpec is a named listener and the addresses that it binds.
+type listenerSpec struct {
+	name      string
+	addresses []string // HOST:PORT; a name stands for all its addresses on this machine, "" for all interfaces
+	setting   string   // the setting that the addresses come from
+}
+
+func listenerSpecs(cfg *config.Config) []listenerSpec {
+	setting := "listen"
+	if o := cfg.Static.Origin("listeners"); o.Kind != config.FromDefault {
+		setting = o.String()
+	}
+	var specs []listenerSpec
+	for _, l := range cfg.Listeners {
+		specs = append(specs, listenerSpec{l.Name, l.Addresses, setting})
+	}
+	return specs
+}
+
+// cantListen says why the broker can't listen on an address, which setting it comes from and what is allowed.
+func cantListen(setting, address string, err error, allowed string) error {
+	if addressInUse(err) {
+		return fmt.Errorf("%s: the address %s is in use by another program (allowed: %s)", setting, address, allowed)
+	}
+	if op := (*net.OpError)(nil); errors.As(err, &op) {
+		err = op.Err
+	}
+	return fmt.Errorf("%s: can't listen on %s: %w (allowed: an address of this machine, HOST:PORT)", setting, address, err)
+}
+
+// aFreeAddress tells users what is allowed if an address is in use.
+const aFreeAddress = "a free address, HOST:PORT"
+
+// reservation is an address that is bound but doesn't accept connections yet. Clients that come now are refused.
+type reservation struct {
+	listenerSpec
+	address string
+	socket  boundSocket
+	// given is the listener that Surroundings.Listen has opened, in place of the socket. Clients that come now wait.
+	given net.Listener
+	// shared, unless nil, is told when connections need descriptors that segment files have.
+	shared func()
+}
+
+// port returns the port of the address; 0: it has none.
+func (r reservation) port() int {
+	if r.given == nil {
+		return r.socket.port()
+	}
+	if a, ok := r.given.Addr().(*net.TCPAddr); ok {
+		return a.Port
+	}
+	return 0
+}
+
+// reserve binds every address of every listener, or none. So a port in use is reported before anything else starts.
+func reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
+	defer func() {
+		if err != nil {
+			release(reserved)
+			reserved = nil
+		}
+	}()
+	for _, spec := range specs {
+		for _, address := range spec.addresses {
+			sockets, err := bindAll(ctx, address, sharesPort(specs, address))
+			for _, s := range sockets {
+				reserved = append(reserved, reservation{listenerSpec: spec, address: address, socket: s})
+			}
+			if err != nil {
+				return reserved, cantListen(spec.setting, address, err, aFreeAddress)
+			}
+		}
+	}
+	return reserved, nil
+}
+
+// sharesPort reports whether another address has the same port, as one for each family may.
+func sharesPort(specs []listenerSpec, address string) bool {
+	_, port, _ := net.SplitHostPort(address)
+	return port != "0" && slices.ContainsFunc(specs, func(s listenerSpec) bool {
+		return slices.ContainsFunc(s.addresses, func(a string) bool { return a != address && strings.HasSuffix(a, ":"+port) })
+	})
+}
+
+const (
+	// portTries is how often a free port is chosen, until one is also free at the name's other addresses.
+	portTries = 20
+	// maxNameAddresses bounds how many addresses of a name the broker listens on.
+	maxNameAddresses = 16
+)
+
+// bindAll binds HOST:PORT: all addresses of the host that belong to this machine, IPv4 and IPv6, with the same port.
+// As in Java, 0.0.0.0 stands for both families, unless sharedPort says that another listener has the port, too. Even
+// with an error, it returns the sockets that it has bound.
+func bindAll(ctx context.Context, address string, sharedPort bool) ([]boundSocket, error) {
+	host, service, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	port, err := net.DefaultResolver.LookupPort(ctx, "tcp", service)
+	if err != nil {
+		return nil, err
+	}
+	addrs, err := addressesOf(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	if len(addrs) == 1 && addrs[0] == netip.IPv4Unspecified() && !sharedPort {
+		return bindWildcards(port)
+	}
+	return bindEach(addrs, port)
+}
+
+// bindWildcards binds a port at all IPv4 addresses, and at all IPv6 addresses if the machine has them and no other
+// program has the port there. Otherwise a client that says localhost would try ::1 in vain.
+func bindWildcards(port int) ([]boundSocket, error) {
+	for try := 1; ; try++ {
+		v4, err := bind(netip.IPv4Unspecified(), port)
+		if err != nil {
+			return nil, err
+		}
+		v6, err := bindOnlyIPv6(v4.port())
+		if err == nil {
+			return []boundSocket{v4, v6}, nil
+		}
+		if port != 0 || !addressInUse(err) || try == portTries {
+			return []boundSocket{v4}, nil
+		}
+		v4.close()
+	}
+}
+
+// addressesOf returns the addresses to listen on for a host, IPv4 first. The zero address stands for all interfaces.
+func addressesOf(ctx context.Context, host string) ([]netip.Addr, error) {
+	switch host {
+	case "":
+		return []netip.Addr{{}}, nil
+	case "localhost": // both addresses, whatever the machine's hosts file says
+		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
+	}
+	if a, err := netip.ParseAddr(host); err == nil {
+		return []netip.Addr{a}, nil
+	}
+	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if err != nil {
+		return nil, err
+	}
+	for i, a := range found {
+		found[i] = a.Unmap()
+	}
+	slices.SortFunc(found, netip.Addr.Compare) // sorts IPv4 first
+	found = slices.Compact(found)
+	return found[:min(len(found), maxNameAddresses)], nil
+}
+
+// bindEach binds one port at all addresses that belong to this machine. At least one of them must.
+func bindEach(addrs []netip.Addr, port int) (sockets []boundSocket, err error) {
+	for range portTries {
+		if sockets, err = bindOnce(addrs, port); port != 0 || !addressInUse(err) {
+			break
+		}
+		for _, s := range sockets {
+			s.close()
+		}
+		sockets = nil
+	}
+	return sockets, err
+}
+
+func bindOnce(addrs []netip.Addr, port int) (sockets []boundSocket, err error) {
+	var notHere error
+	for _, a := range addrs {
+		s, err := bind(a, port)
+		switch {
+		case err == nil:
+			sockets = append(sockets, s)
+			port = s.port()
+		case addressInUse(err):
+			return sockets, err
+		case notHere == nil: // an address of another machine, or of a family that this machine doesn't support
+			notHere = err
+		}
+	}
+	if len(sockets) == 0 {
+		return nil, notHere
+	}
+	return sockets, nil
+}
+
+// listenAll listens on all addresses that bindAll binds, or on none.
+func listenAll(ctx context.Context, address string) (listeners []net.Listener, err error) {
+	sockets, err := bindAll(ctx, address, false)
+	for i, s := range sockets {
+		if err != nil {
+			s.close()
+			continue
+		}
+		var l net.Listener
+		if l, err = sockets[i].listen(); err == nil {
+			listeners = append(listeners, l)
+		}
+	}
+	if err != nil {
+		for _, l := range listeners {
+			l.Close()
+		}
+		return nil, err
+	}
+	return listeners, nil
+}
+
+// open starts to accept connections at the reserved addresses. The reservations can't be used afterwards, even if open
+// fails.
+func open(reserved []reservation) (listeners []wire.Listener, err error) {
+	for i, r := range reserved {
+		if r.given != nil {
+			listeners = append(listeners, wire.Listener{Name: r.name, Net: r.given})
+			continue
+		}
+		l, err := r.socket.listen()
+		if err != nil {
+			release(reserved[i+1:])
+			for _, l := range listeners {
+				l.Net.Close()
+			}
+			return nil, cantListen(r.setting, r.address, err, aFreeAddress)
+		}
+		listeners = append(listeners, wire.Listener{Name: r.name, Net: sharing(l, r.shared)})
+	}
+	return listeners, nil
+}
+
+// release closes the reserved addresses.
+func release(reserved []reservation) {
+	for _, r := range reserved {
+		if r.given != nil {
+			_ = r.given.Close()
+			continue
+		}
+		r.socket.close()
+	}
+}

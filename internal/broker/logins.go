@@ -1,0 +1,243 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/oauth"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+const (
+	mechanismsSetting = "sasl.enabled.mechanisms"
+	jaasSetting       = "sasl.jaas.config"
+	maxReauthSetting  = "connections.max.reauth.ms"
+	maxReceiveSetting = "sasl.server.max.receive.size"
+)
+
+// knownMechanisms are those that a listener may have.
+var knownMechanisms = []string{sasl.PLAIN, sasl.ScramSHA256, sasl.ScramSHA512, oauth.Name}
+
+// loginSettings reads how clients log in on one listener.
+type loginSettings struct {
+	cfg      *config.Config
+	listener config.Listener
+	// credentials are those of SCRAM.
+	credentials sasl.Credentials
+	log         *slog.Logger
+}
+
+// newLogins returns how clients log in, by the names of the listeners that ask for it.
+func (b *Broker) newLogins() (map[string]*sasl.Server, error) {
+	own, err := newOwnUsers(b.cfg.Users(), b.current.Load().node.Image(), b.parts.Go)
+	if err != nil {
+		return nil, err
+	}
+	return loginsOf(b.cfg, scramUsers{own, b.current.Load}, b.log)
+}
+
+// runLogins runs what the mechanisms do beside the logins, until ctx ends.
+func (b *Broker) runLogins(ctx context.Context) {
+	for _, s := range b.logins {
+		for _, m := range s.Mechanisms {
+			if r, ok := m.(interface{ Run(context.Context) error }); ok {
+				b.parts.Go(func() error { return r.Run(ctx) })
+			}
+		}
+	}
+}
+
+// checkLogins checks the settings of logins before anything starts.
+func checkLogins(cfg *config.Config) error {
+	_, err := loginsOf(cfg, nil, slog.New(slog.DiscardHandler))
+	return err
+}
+
+// loginsOf makes the logins of all listeners. Settings that can't be kept are errors, which name no secrets.
+func loginsOf(cfg *config.Config, c sasl.Credentials, log *slog.Logger) (map[string]*sasl.Server, error) {
+	logins := map[string]*sasl.Server{}
+	for _, l := range cfg.Listeners {
+		if !l.Protocol.SASL() {
+			continue
+		}
+		s, err := loginSettings{cfg, l, c, log}.server()
+		if err != nil {
+			return nil, err
+		}
+		logins[l.Name] = s
+	}
+	return logins, nil
+}
+
+func (l loginSettings) server() (*sasl.Server, error) {
+	static := l.cfg.Static
+	s := &sasl.Server{
+		MaxFrameBytes: static.Int(maxReceiveSetting),
+		FailureDelay:  time.Duration(static.Int("connection.failed.authentication.delay.ms")) * time.Millisecond,
+		MaxSession:    map[string]time.Duration{},
+	}
+	if own, set := (config.Layers{Static: static}).Listener(l.listener.Name, maxReceiveSetting); set {
+		s.MaxFrameBytes = own
+	}
+	names, err := l.mechanisms()
+	if err != nil {
+		return nil, err
+	}
+	var useless []error
+	for _, name := range names {
+		m, err := l.mechanism(name)
+		if errors.As(err, &uselessError{}) {
+			useless = append(useless, err)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		s.Mechanisms = append(s.Mechanisms, m)
+		if d := l.maxSession(name); d > 0 {
+			s.MaxSession[name] = d
+		}
+	}
+	if len(s.Mechanisms) == 0 {
+		return nil, useless[0]
+	}
+	for _, err := range useless {
+		l.log.Warn("a mechanism is left out", "listener", l.listener.Name, "reason", err)
+	}
+	if len(l.cfg.Users()) > 0 && slices.Equal(s.Names(), []string{oauth.Name}) {
+		l.log.Warn("the users of --user can't log in: the listener has no mechanism with passwords", "listener",
+			l.listener.Name)
+	}
+	return s, nil
+}
+
+// mechanisms lists the names of the listener's mechanisms. Kafka's default is GSSAPI alone, which isn't served. So
+// where nothing is set, the listener has those that it has users or keys for.
+func (l loginSettings) mechanisms() ([]string, error) {
+	layers := config.Layers{Static: l.cfg.Static}
+	setting := config.ListenerName(l.listener.Name, mechanismsSetting)
+	if !l.cfg.Static.IsSet(setting) {
+		setting = mechanismsSetting
+	}
+	if l.cfg.Static.IsSet(setting) {
+		names := config.SplitList(layers.OfListener(l.listener.Name, mechanismsSetting))
+		if len(names) == 0 {
+			return nil, l.problem(setting, "it is empty")
+		}
+		return names, nil
+	}
+	var names []string
+	users := len(l.cfg.Users())+len(l.cfg.ImageUsers()) > 0
+	for _, name := range knownMechanisms {
+		_, found, err := l.jaas(name)
+		if err != nil {
+			return nil, err
+		}
+		if found || users && name != oauth.Name {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return nil, l.problem(setting, "nothing says how clients log in")
+	}
+	return names, nil
+}
+
+// own returns the value that a setting has for one mechanism of the listener.
+func (l loginSettings) own(mechanism, setting string) (value string, set bool) {
+	return l.cfg.Static.Get(l.ownName(mechanism, setting))
+}
+
+func (l loginSettings) ownName(mechanism, setting string) string {
+	return config.ListenerName(l.listener.Name, strings.ToLower(mechanism)+"."+setting)
+}
+
+func (l loginSettings) mechanism(name string) (sasl.Mechanism, error) {
+	switch name {
+	case sasl.PLAIN:
+		return l.plain()
+	case sasl.ScramSHA256, sasl.ScramSHA512:
+		return l.scram(name)
+	case oauth.Name:
+		return l.oauth(l.log)
+	case "GSSAPI":
+		return nil, uselessError{l.problem(mechanismsSetting, "Kerberos (GSSAPI) isn't available")}
+	}
+	return nil, l.problem(mechanismsSetting, "there is no mechanism %s", name)
+}
+
+// problem says what is wrong with the listener's mechanisms.
+func (l loginSettings) problem(setting, format string, args ...any) error {
+	return fmt.Errorf("%s: the listener %s uses %s, but %s (allowed: %s)", setting, l.listener.Name, l.listener.Protocol,
+		fmt.Sprintf(format, args...), strings.Join(knownMechanisms, ", "))
+}
+
+// maxSession returns how long a login with a mechanism is good for; 0 for ever.
+func (l loginSettings) maxSession(mechanism string) time.Duration {
+	layers := config.Layers{Static: l.cfg.Static}
+	name := maxReauthSetting
+	if _, set := l.own(mechanism, maxReauthSetting); set {
+		name = strings.ToLower(mechanism) + "." + maxReauthSetting
+	}
+	return milliseconds(layers.OfListener(l.listener.Name, name))
+}
+
+// plain makes PLAIN with the users that the listener's JAAS entry names, those of an image's variables and of --user.
+func (l loginSettings) plain() (sasl.Mechanism, error) {
+	entry, found, err := l.jaas(sasl.PLAIN)
+	if err != nil {
+		return nil, err
+	}
+	if !found && len(l.cfg.Users())+len(l.cfg.ImageUsers()) == 0 {
+		return nil, uselessError{l.noUsers()}
+	}
+	users := entry.Users()
+	for _, more := range []map[string]config.Secret{l.cfg.ImageUsers(), l.cfg.Users()} {
+		for user, password := range more {
+			if before, ok := users[user]; ok && before != string(password) {
+				l.log.Warn("a user has two passwords; that of --user counts, else that of the image's variables", "user", user,
+					"listener", l.listener.Name)
+			}
+			users[user] = string(password)
+		}
+	}
+	return sasl.NewPlain(users), nil
+}
+
+// scram makes one of the SCRAM mechanisms. Its users are in the cluster's metadata, so the JAAS entry that Kafka needs
+// may be left out.
+func (l loginSettings) scram(name string) (sasl.Mechanism, error) {
+	if _, _, err := l.jaas(name); err != nil {
+		return nil, err
+	}
+	return sasl.NewScram(name, l.credentials), nil
+}
+
+// onlyEntry reads a JAAS configuration that must have one entry, for this module.
+func onlyEntry(value, module string) (sasl.JAAS, error) {
+	entries, err := sasl.ParseJAAS(value)
+	switch {
+	case err != nil:
+		return sasl.JAAS{}, err
+	case len(entries) != 1:
+		return sasl.JAAS{}, fmt.Errorf("it has %d login modules (allowed: 1)", len(entries))
+	case entries[0].Module != module:
+		return sasl.JAAS{}, errors.New("it has another login module, and Java classes can't be loaded (allowed: " + module +
+			")")
+	}
+	return entries[0], nil
+}
+
+// milliseconds returns the duration that a checked setting has; 0 if it is null.
+func milliseconds(value string) time.Duration {
+	n, _ := strconv.ParseInt(value, 10, 64)
+	return time.Duration(min(n, int64(math.MaxInt64/time.Millisecond))) * time.Millisecond
+}

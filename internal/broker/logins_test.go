@@ -1,0 +1,106 @@
+package broker
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// clientLogins returns the logins of a listener CLIENTS with these settings, each NAME=VALUE.
+func clientLogins(t *testing.T, settings ...string) (*sasl.Server, error) {
+	t.Helper()
+	var list []config.Setting
+	for _, s := range settings {
+		name, value, _ := strings.Cut(s, "=")
+		list = append(list, config.Setting{Name: name, Value: value})
+	}
+	static, err := config.NewStatic(list...)
+	testkit.Check(t, err)
+	logins, err := loginsOf(&config.Config{Static: static, Listeners: []config.Listener{
+		{Name: "PLAINTEXT"}, {Name: "CLIENTS", Protocol: config.SASLPlaintext},
+	}}, scramUsers{}, slog.New(slog.DiscardHandler))
+	if logins["PLAINTEXT"] != nil {
+		t.Error("the listener PLAINTEXT wants logins")
+	}
+	return logins["CLIENTS"], err
+}
+
+// plainUsers is the setting with the users alice and bob.
+const plainUsers = "listener.name.clients.plain.sasl.jaas.config=" + sasl.PlainModule +
+	` required user_alice="secret" user_bob="secret";`
+
+func TestLogins(t *testing.T) {
+	s, err := clientLogins(t, plainUsers, "sasl.enabled.mechanisms=PLAIN", "connections.max.reauth.ms=5000",
+		"connection.failed.authentication.delay.ms=7", "sasl.server.max.receive.size=5000",
+		"listener.name.clients.sasl.server.max.receive.size=999")
+	testkit.Check(t, err)
+	if s.FailureDelay != 7*time.Millisecond || s.MaxFrameBytes != 999 || s.MaxSession[sasl.PLAIN] != 5*time.Second {
+		t.Errorf("%+v", s)
+	}
+	_, l, err := s.Mechanism(sasl.PLAIN).Begin().Next([]byte("\x00alice\x00secret"), time.Time{})
+	if err != nil || l.Principal.Name != "alice" {
+		t.Errorf("%+v, %v", l, err)
+	}
+}
+
+func TestLogins_SASL_11_a_mechanism_has_an_end_of_its_own(t *testing.T) {
+	s, err := clientLogins(t, plainUsers, "connections.max.reauth.ms=5000",
+		"listener.name.clients.plain.connections.max.reauth.ms=9000")
+	if err != nil || s.MaxSession[sasl.PLAIN] != 9*time.Second {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+func TestLogins_SASL_15_without_mechanisms_those_that_have_users(t *testing.T) {
+	s, err := clientLogins(t, plainUsers)
+	if err != nil || strings.Join(s.Names(), ",") != sasl.PLAIN {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+func TestLogins_SCRAM_needs_no_JAAS_entry(t *testing.T) {
+	s, err := clientLogins(t, "sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256",
+		"listener.name.clients.scram-sha-256.sasl.jaas.config="+sasl.ScramModule+" required;")
+	if err != nil || strings.Join(s.Names(), ",") != "SCRAM-SHA-512,SCRAM-SHA-256" {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+func TestLogins_refuse(t *testing.T) {
+	for _, c := range []struct {
+		name, want string
+		settings   []string
+	}{
+		{"no mechanism and no user",
+			"sasl.enabled.mechanisms: the listener CLIENTS uses SASL_PLAINTEXT, but nothing says how", nil},
+		{"SASL_15 Kerberos", "Kerberos (GSSAPI) isn't available (allowed: PLAIN",
+			[]string{"sasl.enabled.mechanisms=GSSAPI"}},
+		{"an unknown mechanism", "there is no mechanism plain", []string{"sasl.enabled.mechanisms=plain"}},
+		{"PLAIN without users", "listener.name.clients.plain.sasl.jaas.config: it isn't set",
+			[]string{"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.config=" + sasl.PlainModule + ` required user_a="secret";`}},
+		{"a JAAS entry that can't be read", "doesn't end with a semicolon",
+			[]string{strings.TrimSuffix(plainUsers, ";")}},
+		{"two entries", "it has 2 login modules", []string{plainUsers + sasl.PlainModule + " required;"}},
+		{"another login module", "Java classes can't be loaded",
+			[]string{`listener.name.clients.plain.sasl.jaas.config=org.x.Module required user_a="secret";`}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			_, err := clientLogins(t, c.settings...)
+			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {
+				t.Errorf("%v, want %s", err, c.want)
+			}
+		})
+	}
+}
+
+func TestLogins_SASL_15_mechanisms_that_nobody_could_use_are_left_out(t *testing.T) {
+	s, err := clientLogins(t, "sasl.enabled.mechanisms=GSSAPI,PLAIN,SCRAM-SHA-256")
+	if err != nil || strings.Join(s.Names(), ",") != sasl.ScramSHA256 {
+		t.Errorf("%+v, %v", s, err)
+	}
+}

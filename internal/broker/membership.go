@@ -1,0 +1,338 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/formation"
+	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/peers"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/wire"
+)
+
+const (
+	// internalListener is the name of the listener for other brokers.
+	internalListener = "INTERNAL"
+	// nodeWait is how long a Raft message waits for a node that is starting.
+	nodeWait = time.Second
+)
+
+// membership is this broker's part in a cluster: finding the others, the port between brokers, and its identity. It
+// starts before the data directories are opened, because they record which node of which cluster they belong to. It
+// stops after the node: discovery first, then the connections.
+//
+// membership receives other brokers' requests and passes them to formation or to the node. Until the node exists,
+// requests for it get no answer, and Raft's messages wait for a moment.
+type membership struct {
+	cfg       *config.Cluster
+	log       *slog.Logger
+	discovery discovery
+	internal  net.Listener // nil once peers serves it
+	dial      func(ctx context.Context, network, address string) (net.Conn, error)
+	// host is the host at which other brokers reach this one.
+	// address is host with the internal port.
+	host, address string
+
+	formation *formation.Formation
+	peers     *peers.Peers
+	formed    *formation.Formed
+	node      atomic.Pointer[cluster.Node]
+	started   chan struct{} // closed when node is set
+
+	stopDiscovery context.CancelFunc
+	stopPeers     context.CancelFunc
+	served        chan struct{} // closed when peers has stopped serving
+}
+
+// bindMembership binds the ports for other brokers. Without a cluster it does nothing.
+func (b *state) bindMembership(ctx context.Context) error {
+	if b.cfg.Cluster == nil {
+		return nil
+	}
+	m := &membership{cfg: b.cfg.Cluster, log: b.loggers.Logger("cluster"), started: make(chan struct{}),
+		stopDiscovery: func() {}, stopPeers: func() {}}
+	if c := b.options.Cluster; c != nil {
+		m.discovery, m.internal, m.dial = givenFounders{c}, c.Listener, c.Dial
+	} else {
+		d := &gossipDiscovery{cfg: m.cfg, log: m.log, resolver: b.options.Resolver}
+		internal, err := d.bind(ctx)
+		if err != nil {
+			return err
+		}
+		m.discovery, m.internal, m.dial = d, internal, dialFrom(m.cfg.Internal)
+	}
+	b.membership = m
+	return nil
+}
+
+// startMembership finds out which node of which cluster this broker is. That may take any length of time.
+func (b *state) startMembership(ctx context.Context) error {
+	m := b.membership
+	if m == nil {
+		return nil
+	}
+	identity := formation.Config{
+		FS: b.metadataFS, MetadataDir: b.metadataDir, DataDirs: b.dirs, NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID,
+		Expect: m.cfg.BootstrapExpect, Controller: b.cfg.Static.ControllerOnly(), Logger: m.log,
+		Call: func(ctx context.Context, address string, request []byte) ([]byte, error) {
+			return m.peers.CallAddress(ctx, address, request)
+		},
+	}
+	if err := m.discovery.locate(ctx, &identity); err != nil {
+		return err
+	}
+	m.address = identity.Internal
+	m.host, _, _ = net.SplitHostPort(m.address)
+	if names := localListeners(b.cfg.Listeners, m.host); len(names) > 0 {
+		m.log.Warn(
+			"clients on other machines can't connect to this broker: it listens for them on loopback only (allowed: --listen "+
+				"0.0.0.0:PORT)", "listeners", names, "brokers_come_to", m.host)
+	}
+	// Formation reads and writes the metadata directory before the Manager locks it.
+	lock, err := b.lockMetadata()
+	if err != nil {
+		return err
+	}
+	unlock := func() {
+		if lock != nil {
+			_ = lock.Close() // the process's end releases the lock anyway
+			lock = nil
+		}
+	}
+	defer unlock()
+	f, err := formation.Open(identity)
+	if err != nil {
+		return fmt.Errorf("cluster: %w", err)
+	}
+	m.formation = f
+	b.view.formation.Store(f)
+	isBroker, err := brokerCertificates(b.cfg, m.log)
+	if err != nil {
+		return err
+	}
+	if m.peers, err = peers.New(peers.Config{
+		NodeID:    func() int32 { id, _ := f.Identity(); return id },
+		ClusterID: func() string { _, id := f.Identity(); return id },
+		Directory: f.Directory(), Replaced: m.replaced,
+		Key: []byte(m.cfg.Key), CertFile: m.cfg.CertFile, KeyFile: m.cfg.KeyFile, CAFile: m.cfg.CAFile, Address: m.addressOf,
+		IsBroker: isBroker, Logger: b.loggers.Logger("peers"), Dial: m.dial,
+	}); err != nil {
+		return fmt.Errorf("cluster: %w", err)
+	}
+	m.peers.SetHandler(backupCalls{registryCalls{m, b.registry.service}, b.Broker})
+	b.serveMembership(ctx)
+	if m.formed, err = m.discovery.form(ctx, b); err != nil {
+		if errors.Is(err, formation.ErrRefused) {
+			return fmt.Errorf("cluster: %w", err)
+		}
+		return err
+	}
+	unlock()
+	if b.replaces { // the broker knows who it is
+		return nil
+	}
+	if b.cfg, err = b.cfg.WithNodeID(m.formed.NodeID); err != nil {
+		return err
+	}
+	b.cfg.ClusterID = cmp.Or(m.formed.ClusterID, b.cfg.ClusterID)
+	b.endpoints.nodeID, b.view.cfg = b.cfg.NodeID, b.cfg
+	m.log.Info("this broker is one of the cluster", "cluster", m.formed.ClusterID, "node", m.formed.NodeID)
+	return nil
+}
+
+// serveMembership starts discovery and peers. They must outlive the parts that use them, so they have contexts of
+// their own.
+func (b *state) serveMembership(ctx context.Context) {
+	m := b.membership
+	discoveryCtx, stopDiscovery := context.WithCancel(context.WithoutCancel(ctx))
+	peersCtx, stopPeers := context.WithCancel(context.WithoutCancel(ctx))
+	m.stopDiscovery, m.stopPeers, m.served = stopDiscovery, stopPeers, make(chan struct{})
+	m.discovery.start(discoveryCtx, b)
+	internal := m.internal
+	m.internal = nil
+	failed := make(chan error, 1)
+	go func() {
+		defer close(m.served)
+		if err := m.peers.Serve(peersCtx, internal); err != nil {
+			failed <- err
+		}
+	}()
+	// The broker fails if the port fails. But it doesn't wait for the port to close: the node still sends its last
+	// messages over it.
+	b.running.Go(func() error {
+		select {
+		case err := <-failed:
+			return err
+		case <-discoveryCtx.Done():
+			return nil
+		}
+	})
+}
+
+// configure sets what a node needs to know about its cluster. Without a cluster it does nothing.
+func (m *membership) configure(b *state, c *cluster.Config) {
+	if m == nil {
+		return
+	}
+	c.Transport = m.peers
+	if !c.Static.ControllerOnly() {
+		c.DialReplica = m.peers.Dial
+	}
+	c.Voters, c.Internal, c.Directory = m.formed.Voters, m.address, m.formation.Directory()
+	c.Newcomer = m.formed.Newcomer()
+	c.Endpoints = b.registeredEndpoints()
+}
+
+// setNode passes other brokers' requests to the node from now on.
+func (m *membership) setNode(n *cluster.Node) {
+	if m == nil {
+		return
+	}
+	m.node.Store(n)
+	close(m.started)
+	m.formation.SetJoiner(n.Join)
+}
+
+// listener returns the listener for other brokers' connections in Kafka's protocol; none without a cluster.
+func (m *membership) listener() []wire.Listener {
+	if m == nil {
+		return nil
+	}
+	return []wire.Listener{{Name: internalListener, Net: m.peers.Listener(), Internal: true}}
+}
+
+// dialer returns a function that connects to another broker in Kafka's protocol; nil without a cluster.
+func (m *membership) dialer() func(ctx context.Context, node int32) (net.Conn, error) {
+	if m == nil {
+		return nil
+	}
+	return m.peers.Dial
+}
+
+// leave tells the other brokers that this one leaves, if any of them stays.
+func (m *membership) leave() {
+	if m != nil {
+		if n := m.node.Load(); n != nil && n.StopsAlone() {
+			m.discovery.leaveUntold()
+		}
+		m.stopDiscovery()
+	}
+}
+
+// stop closes what is still open. All other parts of the broker must have ended.
+func (m *membership) stop() {
+	if m == nil {
+		return
+	}
+	m.stopDiscovery()
+	m.stopPeers()
+	if m.served != nil {
+		<-m.served
+	}
+	m.discovery.close()
+	if m.internal != nil {
+		_ = m.internal.Close()
+	}
+}
+
+// Raft passes another broker's Raft message to the node. Of brokers that start at the same time, the first to be up
+// stands for election at once. If the others dropped its question, they would wait for an election timeout.
+func (m *membership) Raft(from int32, message []byte) {
+	select {
+	case <-m.started:
+	default:
+		t := time.NewTimer(nodeWait)
+		select {
+		case <-m.started:
+		case <-t.C:
+		}
+		t.Stop()
+	}
+	if n := m.node.Load(); n != nil {
+		n.Raft(from, message)
+	}
+}
+
+// Call answers another broker's request.
+func (m *membership) Call(ctx context.Context, from int32, request []byte) []byte {
+	if len(request) > 0 && formation.Kind(request[0]) >= formation.FirstKind &&
+		formation.Kind(request[0]) <= formation.LastKind {
+		return m.formation.Answer(ctx, request)
+	}
+	if n := m.node.Load(); n != nil {
+		return n.Call(ctx, from, request)
+	}
+	return nil
+}
+
+// Lost tells the node that another broker's process has ended.
+func (m *membership) Lost(node int32) {
+	if n := m.node.Load(); n != nil {
+		n.Lost(node)
+	}
+}
+
+// addressOf returns the address of another broker's internal port. It prefers gossip, which is newest, then the
+// cluster's metadata, then the address that the cluster was formed with.
+func (m *membership) addressOf(node int32) string {
+	info, controller := m.registered(node)
+	if member := memberOf(m.discovery.members(), node, info); member.Internal != "" {
+		return member.Internal
+	}
+	if info != nil && info.Internal != "" {
+		return info.Internal
+	}
+	if controller != nil && controller.Internal != "" {
+		return controller.Internal
+	}
+	for _, f := range m.formation.Founders() {
+		if f.NodeID == node {
+			return f.Internal
+		}
+	}
+	return ""
+}
+
+// registered returns the metadata of a node: of a broker, or of a controller that is none. Both are nil if the node
+// isn't registered.
+func (m *membership) registered(node int32) (*metadata.BrokerInfo, *metadata.ControllerInfo) {
+	if n := m.node.Load(); n != nil {
+		img := n.Image()
+		return img.Broker(node), img.Controller(node)
+	}
+	return nil, nil
+}
+
+// replaced says whether the node id now belongs to an active broker with another directory, or to such a controller.
+func (m *membership) replaced(node int32, directory [16]byte) bool {
+	info, controller := m.registered(node)
+	if controller != nil {
+		return controller.Directory != directory
+	}
+	return info != nil && !info.Fenced && info.Directory != (metadata.TopicID{}) && info.Directory != directory
+}
+
+// memberOf returns the gossip member with a node id. There may be two: a process that was replaced may still run, for
+// example after a pause. Then the registered one counts. If no active broker is registered, the newest process counts,
+// because it is about to be registered.
+func memberOf(members []gossip.Member, node int32, registered *metadata.BrokerInfo) (found gossip.Member) {
+	for _, m := range members {
+		switch {
+		case m.NodeID != node || !m.Formed || m.Internal == "":
+		case registered != nil && !registered.Fenced && registered.Directory == m.Directory:
+			return m
+		case found.Internal == "" || m.StartedMillis > found.StartedMillis:
+			found = m
+		}
+	}
+	return found
+}

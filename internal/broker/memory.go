@@ -1,0 +1,119 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const (
+	// unknownMachineBudget is the default memory budget, in bytes, if the system doesn't say how much memory there is.
+	unknownMachineBudget = 1 << 30
+	// reliefPause is the shortest time between two attempts to free memory.
+	reliefPause = 50 * time.Millisecond
+	// quietTime is how long no write may be refused before the budget counts as available again.
+	quietTime = time.Second
+	// relievedBelow is the share of the budget, in percent, that must not be exceeded for that.
+	relievedBelow = 95
+)
+
+// memoryBudget returns how many bytes records may take if they are kept in memory.
+func memoryBudget(cfg *config.Config) int64 {
+	if cfg.MemoryBudget > 0 {
+		return cfg.MemoryBudget
+	}
+	return unknownMachineBudget
+}
+
+// memoryKeeper watches the memory budget if records are kept in memory. When a write finds no room, it logs that once,
+// and applies retention repeatedly until there is room. Deleted files are removed at once: file.delete.delay.ms exists
+// for programs that still have a file on disk open.
+type memoryKeeper struct {
+	fs      *vfs.Mem
+	budget  int64
+	refused chan struct{} // signals that a write was refused; has room for one signal
+	// spent is true from a refused write until there is room again. The keepers of one file system share it.
+	spent *atomic.Bool
+	log   *slog.Logger
+}
+
+func newMemoryKeeper(budget int64, log *slog.Logger) *memoryKeeper {
+	k := &memoryKeeper{budget: budget, refused: make(chan struct{}, 1), spent: new(atomic.Bool), log: log}
+	k.fs = vfs.NewMem(vfs.MemOptions{Budget: budget, Refused: func() {
+		k.spent.Store(true)
+		wake.Signal(k.refused)
+	}})
+	return k
+}
+
+// memorySpent says whether the broker keeps records in memory, and has no room for more.
+func (b *Broker) memorySpent() bool {
+	live := b.live()
+	return live != nil && live.memory != nil && live.memory.spent.Load()
+}
+
+// run frees memory whenever a write was refused, until ctx ends.
+func (k *memoryKeeper) run(ctx context.Context, node *cluster.Node, manager *dirs.Manager) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-k.refused:
+		}
+		k.spent.Store(true)
+		k.log.Warn(
+			"the memory budget is spent: a produce gets KAFKA_STORAGE_ERROR until records or topics are deleted; "+
+				"--memory-budget sets it",
+			"budget_bytes", k.budget, "used_bytes", k.fs.Used())
+		if !k.awaitRelief(ctx, node, manager) {
+			return nil
+		}
+		k.spent.Store(false)
+		k.log.Info("there is memory for records again", "budget_bytes", k.budget, "used_bytes", k.fs.Used())
+	}
+}
+
+// awaitRelief frees memory, at once and again after each refused write, until there is room and no write was refused
+// for quietTime. It returns false if ctx ends.
+func (k *memoryKeeper) awaitRelief(ctx context.Context, node *cluster.Node, manager *dirs.Manager) bool {
+	quiet := time.NewTimer(quietTime)
+	pause := time.NewTimer(0)
+	defer quiet.Stop()
+	defer pause.Stop()
+	for {
+		node.Retain(ctx)
+		k.removeDeleted(manager)
+		pause.Reset(reliefPause)
+		select {
+		case <-ctx.Done():
+			return false
+		case <-pause.C:
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-k.refused:
+			quiet.Reset(quietTime)
+		case <-quiet.C:
+			if k.fs.Used() < k.budget/100*relievedBelow {
+				return true
+			}
+			quiet.Reset(quietTime) // retention may free memory as time passes
+		}
+	}
+}
+
+// removeDeleted frees the memory of deleted logs.
+func (k *memoryKeeper) removeDeleted(manager *dirs.Manager) {
+	if err := manager.RemoveDeleted(math.MaxInt64); err != nil {
+		k.log.Error("files of deleted logs can't be removed", "error", err)
+	}
+}

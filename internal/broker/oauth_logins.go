@@ -1,0 +1,138 @@
+package broker
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/oauth"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+const (
+	callbackSetting = "sasl.server.callback.handler.class"
+	jwksSetting     = "sasl.oauthbearer.jwks.endpoint.url"
+	audienceSetting = "sasl.oauthbearer.expected.audience"
+	issuerSetting   = "sasl.oauthbearer.expected.issuer"
+)
+
+// Kafka's classes for the server's side of OAUTHBEARER: one checks signatures, also under its older name, the other
+// doesn't.
+var (
+	signedHandlers = []string{"org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
+		"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler"}
+	unsignedHandler = "org.apache.kafka.common.security.oauthbearer.internals.unsecured." +
+		"OAuthBearerUnsecuredValidatorCallbackHandler"
+)
+
+// oauth makes OAUTHBEARER. Signatures are checked if the settings say where the provider's keys are, or name Kafka's
+// class that checks them.
+func (l loginSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
+	entry, _, err := l.jaas(oauth.Name)
+	if err != nil {
+		return nil, err
+	}
+	layers := config.Layers{Static: l.cfg.Static}
+	handler, _ := l.own(oauth.Name, callbackSetting)
+	signed := layers.OfListener(l.listener.Name, jwksSetting) != ""
+	switch {
+	case handler == "" || handler == unsignedHandler:
+	case handler == signedHandlers[0] || handler == signedHandlers[1]:
+		signed = true
+	default:
+		return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: %s)", l.ownName(oauth.Name, callbackSetting),
+			signedHandlers[0])
+	}
+	if signed {
+		return l.signedTokens(layers, entry, log)
+	}
+	log.Warn("OAUTHBEARER believes tokens without a signature: anyone can log in as anyone", "listener", l.listener.Name,
+		"instead", "set "+jwksSetting)
+	return unsignedTokens(entry.Options)
+}
+
+// signedTokens accepts tokens that the provider has signed. As in Kafka, their audience and issuer must be known,
+// unless the settings say that they don't matter.
+func (l loginSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *slog.Logger) (sasl.Mechanism, error) {
+	name := l.listener.Name
+	s := &oauth.Signed{
+		Audiences: config.SplitList(layers.OfListener(name, audienceSetting)), Issuer: layers.OfListener(name, issuerSetting),
+		Skew:       milliseconds(layers.OfListener(name, "sasl.oauthbearer.clock.skew.seconds")) * 1000,
+		UserClaim:  layers.OfListener(name, "sasl.oauthbearer.sub.claim.name"),
+		ScopeClaim: layers.OfListener(name, "sasl.oauthbearer.scope.claim.name"),
+	}
+	for _, check := range []struct {
+		missing          bool
+		setting, without string
+	}{{len(s.Audiences) == 0, audienceSetting, "sasl.oauthbearer.allow.unverified.audience"},
+		{s.Issuer == "", issuerSetting, "sasl.oauthbearer.allow.unverified.issuer"}} {
+		if check.missing && layers.OfListener(name, check.without) != "true" {
+			return nil, fmt.Errorf("%s: it isn't set, so tokens for others would be good (allowed: a value, or %s=true)",
+				check.setting, check.without)
+		}
+	}
+	trust, err := l.providerTLS(layers.OfListener(name, jwksSetting), entry)
+	if err != nil {
+		return nil, fmt.Errorf("the JAAS entry of %s for the listener %s: %w", oauth.Name, name, err)
+	}
+	s.Keys, err = oauth.NewKeys(oauth.KeysConfig{
+		TLS:      trust,
+		URL:      layers.OfListener(name, jwksSetting),
+		Refresh:  milliseconds(layers.OfListener(name, "sasl.oauthbearer.jwks.endpoint.refresh.ms")),
+		Retry:    milliseconds(layers.OfListener(name, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")),
+		MaxRetry: milliseconds(layers.OfListener(name, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")),
+		Logger:   log,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", jwksSetting, err)
+	}
+	return oauth.New(s), nil
+}
+
+// javaTrustStore maps the settings of a trust store to Java's properties for the store that counts where none is set.
+var javaTrustStore = map[string]string{tlskeys.TruststoreLocation: "javax.net.ssl.trustStore",
+	tlskeys.TruststorePassword: "javax.net.ssl.trustStorePassword"}
+
+// providerTLS returns how the provider's keys are fetched by HTTPS. As in Kafka, the options ssl.* of the JAAS entry
+// say so, not the listener's settings.
+func (l loginSettings) providerTLS(url string, entry sasl.JAAS) (*tls.Config, error) {
+	if !strings.HasPrefix(strings.ToLower(url), "https:") {
+		return nil, nil
+	}
+	ownStore := entry.Options[tlskeys.TruststoreLocation]+entry.Options[tlskeys.TruststoreCerts] != ""
+	return tlskeys.Client(func(name string) string {
+		if name == tlskeys.EndpointIdentification { // Java's HTTPS checks the name in any case
+			return "https"
+		}
+		if property, ok := javaTrustStore[name]; ok && !ownStore {
+			return string(l.cfg.JAAS().Properties[property])
+		}
+		return strings.TrimSpace(entry.Options[name])
+	})
+}
+
+// unsignedOption begins the names of the options for tokens without a signature.
+const unsignedOption = "unsecuredValidator"
+
+func unsignedTokens(options map[string]string) (sasl.Mechanism, error) {
+	option := func(name, other string) string {
+		if v := strings.TrimSpace(options[unsignedOption+name]); v != "" {
+			return v
+		}
+		return other
+	}
+	skew, err := strconv.ParseInt(option("AllowableClockSkewMs", "0"), 10, 32)
+	if err != nil || skew < 0 {
+		return nil, errors.New(unsignedOption + "AllowableClockSkewMs isn't a number of milliseconds")
+	}
+	return oauth.New(&oauth.Unsigned{
+		UserClaim: option("PrincipalClaimName", "sub"), ScopeClaim: option("ScopeClaimName", "scope"),
+		Scope: strings.Fields(option("RequiredScope", "")), Skew: time.Duration(skew) * time.Millisecond,
+	}), nil
+}

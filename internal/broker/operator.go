@@ -1,0 +1,193 @@
+package broker
+
+import (
+	"context"
+	"net/http"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+// operator stops, kills, pauses and cuts off a broker that is alone in its process. The process and HTTP go on, so that
+// a test can start it again. Its ports stay bound: clients that connect are reset.
+type operator struct {
+	b *Broker
+
+	mu          sync.Mutex // held while the broker changes
+	paused, cut bool
+	down        *outage // nil: the broker runs
+	ends        bool    // the process ends
+}
+
+// outage is the time between the end of a state and the next one. The replacement waits for wake.
+type outage struct {
+	wake  chan struct{}
+	begun chan error
+}
+
+// ownOperator returns the operator of a broker that has a Control of its own; nil if it is one of a cluster.
+func (b *Broker) ownOperator() control.Operator {
+	if b.cfg.Cluster != nil {
+		return nil
+	}
+	b.operator = &operator{b: b}
+	return b.operator
+}
+
+// Disturb makes a broker that is ready answer no client, or breaks its clients' connections. false ends each.
+func (b *Broker) Disturb(paused, cut bool) {
+	if b.server != nil { // a controller alone has none
+		b.server.SetCutOff(cut)
+		b.server.SetSuspended(paused)
+	}
+}
+
+// States is part of control.Operator.
+func (o *operator) States() []control.BrokerState {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	s := control.BrokerState{ID: int(o.b.cfg.NodeID), State: control.BrokerRuns}
+	switch {
+	case o.down != nil:
+		s.State = control.BrokerEnded
+	case !o.b.ready.Load():
+		return nil
+	case o.paused:
+		s.State = control.BrokerPauses
+	case o.cut:
+		s.State = control.BrokerIsCut
+	}
+	s.Address = o.b.Addrs()[0]
+	return []control.BrokerState{s}
+}
+
+// change makes a change, and gives the server its outcome.
+func (o *operator) change(do func() error) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.ends || o.down == nil && !o.b.ready.Load() {
+		return errStopped
+	}
+	err := do()
+	o.b.Disturb(o.paused, o.cut || o.down != nil)
+	o.b.control.BrokersChanged()
+	return err
+}
+
+// Pause is part of control.Operator.
+func (o *operator) Pause(int) error {
+	return o.change(func() error { o.paused = o.down == nil; return nil })
+}
+
+// Resume is part of control.Operator.
+func (o *operator) Resume(int) error { return o.change(func() error { o.paused = false; return nil }) }
+
+// CutOff is part of control.Operator.
+func (o *operator) CutOff(_ int, from control.Side) error {
+	return o.change(func() error {
+		if from != control.FromBrokers {
+			o.cut = true
+			o.b.control.BrokerEnds()
+		}
+		return nil
+	})
+}
+
+// Connect is part of control.Operator.
+func (o *operator) Connect(int) error { return o.change(func() error { o.cut = false; return nil }) }
+
+// Stop is part of control.Operator.
+func (o *operator) Stop(int) error {
+	return o.change(func() error { return o.end(&Together{Running: []*Broker{o.b}}) })
+}
+
+// Kill is part of control.Operator.
+func (o *operator) Kill(int) error {
+	return o.change(func() error { return o.end(&Together{Running: []*Broker{o.b}, Hurry: true, crash: true}) })
+}
+
+// end ends the broker's state, and keeps the next one from beginning until start.
+func (o *operator) end(t *Together) error {
+	if o.down != nil {
+		return nil
+	}
+	b := o.b
+	o.paused = false
+	b.control.BrokerEnds()
+	b.Disturb(false, o.cut || t.crash)
+	down, ended := &outage{make(chan struct{}), make(chan error, 1)}, make(chan struct{})
+	go func() {
+		down.begun <- t.replace(context.Background(), inSamePlace, func([]*state, *past) error {
+			b.ready.Store(false)
+			b.up.Store(false)
+			close(ended)
+			<-down.wake
+			return nil
+		}, nil)
+	}()
+	select {
+	case <-ended:
+		o.down = down
+		return nil
+	case err := <-down.begun:
+		return err
+	}
+}
+
+// Start is part of control.Operator.
+func (o *operator) Start(context.Context, int) error { return o.change(o.start) }
+
+func (o *operator) start() error {
+	down := o.down
+	if down == nil {
+		return nil
+	}
+	o.down = nil
+	close(down.wake)
+	if err := <-down.begun; err != nil {
+		return err
+	}
+	o.b.up.Store(true)
+	o.b.ready.Store(true)
+	return nil
+}
+
+// restore makes the broker run and serve clients, whatever was done to it. A nil operator has done nothing.
+func (o *operator) restore() error {
+	if o == nil {
+		return nil
+	}
+	return o.change(func() error {
+		o.paused, o.cut = false, false
+		return o.start()
+	})
+}
+
+// errDisturbed refuses a snapshot.
+var errDisturbed = &rest.Problem{Status: http.StatusConflict,
+	Text: "there is no snapshot while the broker is stopped, paused or cut off (allowed: start, resume or connect it first)"}
+
+// disturbed reports whether the broker is stopped, paused or cut off.
+func (o *operator) disturbed() bool {
+	if o == nil {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.down != nil || o.paused || o.cut
+}
+
+// leave is called when the process ends. The broker then stops in order, as one that was never disturbed.
+func (o *operator) leave() {
+	if o == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.ends = true
+	if o.paused {
+		o.b.Disturb(false, o.cut)
+	}
+	_ = o.start() // if it can't, the broker has failed, and Stop says why
+}

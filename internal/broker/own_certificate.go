@@ -1,0 +1,104 @@
+package broker
+
+import (
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// makeCertificate makes a certificate for this machine if one is wanted and none is configured.
+func (e *encryption) makeCertificate() error {
+	if e.own.CertFile != "" || !e.own.On && !(e.own.HTTP && !e.hasStore()) {
+		return nil
+	}
+	dir := e.cfg.DataDirs[0]
+	if e.cfg.InMemory() {
+		var err error
+		if dir, err = os.MkdirTemp("", "kbroker-tls-"); err != nil {
+			return err
+		}
+		e.temp = dir
+	}
+	dir, err := filepath.Abs(dir) // clients' configurations will name it
+	if err != nil {
+		return err
+	}
+	made, err := tlskeys.Make(dir, ownNames(e.cfg), time.Now())
+	if err != nil {
+		return err
+	}
+	e.own.CertFile, e.own.KeyFile, e.made, e.renewed = made.Certificate, made.Key, &made, time.Now()
+	e.log.Info("clients have to trust this broker's own certificate authority", "file", made.Authority)
+	return nil
+}
+
+// renewEvery is how often it is looked whether the broker's own certificate ends soon, or lacks a name of the machine.
+const renewEvery = time.Hour
+
+// renew makes a new certificate if one is needed. refresh then reads it.
+func (e *encryption) renew(now time.Time) {
+	if e.made == nil || now.Sub(e.renewed) < renewEvery {
+		return
+	}
+	e.renewed = now
+	if err := e.made.Renew(ownNames(e.cfg), now); err != nil {
+		e.log.Warn("this broker's certificate can't be renewed; the old one stays", "error", err)
+	}
+}
+
+// hasStore reports whether a listener has a key of Kafka's settings, which HTTP can use as well.
+func (e *encryption) hasStore() bool {
+	return slices.ContainsFunc(e.cfg.Listeners, func(l config.Listener) bool {
+		return l.Protocol.TLS() &&
+			e.layers.OfListener(l.Name, tlskeys.KeystoreLocation)+e.layers.OfListener(l.Name, tlskeys.KeystoreKey) != ""
+	})
+}
+
+// close removes what the broker made for this run alone.
+func (e *encryption) close() {
+	if e != nil && e.temp != "" {
+		_ = os.RemoveAll(e.temp)
+	}
+}
+
+// ownNames returns the names and addresses at which clients may reach this broker.
+func ownNames(cfg *config.Config) []string {
+	names := []string{"localhost", "127.0.0.1", "::1"}
+	if host, err := os.Hostname(); err == nil {
+		names = append(names, host)
+	}
+	for _, l := range cfg.Listeners {
+		names = append(names, l.AdvertisedHost)
+		for _, address := range l.Addresses {
+			host, _, _ := net.SplitHostPort(address)
+			if names = append(names, reachableHost(host)); reachableHost(host) == "" {
+				names = append(names, machineAddresses()...)
+			}
+		}
+	}
+	if cfg.Cluster != nil { // a name of --join may stand for all brokers, for clients, too
+		names = append(append(names, cfg.Cluster.Advertise), joinHosts(cfg.Cluster)...)
+	}
+	if host, _, err := net.SplitHostPort(cfg.HTTP); err == nil {
+		names = append(names, reachableHost(host))
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+}
+
+// machineAddresses returns the addresses of this machine that others may reach.
+func machineAddresses() (names []string) {
+	addresses, _ := net.InterfaceAddrs() // without them, the certificate has the machine's name only
+	for _, a := range addresses {
+		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
+			names = append(names, p.Addr().WithZone("").String())
+		}
+	}
+	return names
+}

@@ -1,0 +1,78 @@
+package broker
+
+import (
+	"bytes"
+	"sync/atomic"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// saltKey returns the key for the salts of unknown users and those of --user. It is made of the id of a directory: that
+// of the broker with the lowest number. All brokers know it, clients can't read it, and it stays as long as that broker
+// keeps its data.
+func saltKey(img *metadata.Image) []byte {
+	var id metadata.TopicID
+	if brokers := img.Brokers(); len(brokers) > 0 {
+		id = brokers[0].Directory
+		if id == (metadata.TopicID{}) && len(brokers[0].LogDirs) > 0 { // a broker that is alone
+			id = brokers[0].LogDirs[0]
+		}
+	}
+	return sasl.NewSaltKey(img.ClusterID + string(id[:]))
+}
+
+// ownUsers are the users of --user, who can log in by SCRAM as well.
+type ownUsers struct {
+	passwords map[string]config.Secret
+	// run runs a function in the background.
+	run func(func() error)
+	// hashed are the credentials, made with the newest salt key or the one before.
+	hashed  atomic.Pointer[hashedUsers]
+	hashing atomic.Bool
+}
+
+type hashedUsers struct {
+	key         []byte
+	credentials map[string]map[string]sasl.Credential // by mechanism and user
+}
+
+// newOwnUsers returns nil if there are no such users.
+func newOwnUsers(passwords map[string]config.Secret, img *metadata.Image, run func(func() error)) (*ownUsers, error) {
+	if len(passwords) == 0 {
+		return nil, nil
+	}
+	o := &ownUsers{passwords: passwords, run: run}
+	return o, o.hash(saltKey(img))
+}
+
+// hash makes the credentials. That takes about a millisecond for each user and mechanism.
+func (o *ownUsers) hash(key []byte) error {
+	h := &hashedUsers{key: key, credentials: map[string]map[string]sasl.Credential{}}
+	for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
+		h.credentials[mechanism] = map[string]sasl.Credential{}
+		for user, password := range o.passwords {
+			c, err := sasl.PasswordCredential(mechanism, string(password), sasl.NewSalt(key, user))
+			if err != nil {
+				return err
+			}
+			h.credentials[mechanism][user] = c
+		}
+	}
+	o.hashed.Store(h)
+	return nil
+}
+
+// current returns the credentials and their salt key. If the key has changed, new ones are made in the background, and
+// until then the old ones and the old key hold: users must not have other salts than those that aren't there.
+func (o *ownUsers) current(img *metadata.Image) *hashedUsers {
+	h := o.hashed.Load()
+	if key := saltKey(img); !bytes.Equal(key, h.key) && o.hashing.CompareAndSwap(false, true) {
+		o.run(func() error {
+			defer o.hashing.Store(false)
+			return o.hash(key)
+		})
+	}
+	return h
+}

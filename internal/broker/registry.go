@@ -1,0 +1,166 @@
+package broker
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/registry"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/internal/registry/rest"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// schemaRegistry is the broker's schema registry. It outlives states: it finds out by itself that its topic is another
+// one.
+type schemaRegistry struct {
+	// service exists even if the registry is off: this broker may lead the topic for others that have it on.
+	service *registry.Registry
+	topic   string
+	routes  *rest.Handler // nil if it is off
+	handler http.Handler  // routes behind the login; nil if it is off
+	addr    net.Addr      // of its first own port; nil if it has none
+}
+
+// newRegistry makes the schema registry. That reads and starts nothing.
+func (b *Broker) newRegistry(d *door.Door) {
+	r := &b.registry
+	r.topic = b.cfg.Registry.Topic
+	r.service = registry.New(registry.Config{Broker: b.forRegistry, Logger: b.log,
+		DefaultLevel: catalog.Level(b.cfg.Registry.Level)})
+	if b.cfg.Registry.On {
+		r.routes = rest.New(rest.Config{Registry: r.service, Rights: topicsToWrite, Version: b.cfg.Version})
+		r.handler = d.Login(r.routes, r.routes.Refuse)
+	}
+}
+
+func (b *Broker) forRegistry() registry.Broker {
+	s := b.live()
+	if s == nil {
+		return registry.Broker{Topic: b.registry.topic}
+	}
+	found := registry.Broker{Node: s.node, Static: s.cfg.Static, Topic: b.registry.topic}
+	found.Resetting = len(b.turn) > 0 && b.ready.Load() // a broker that stops has the turn, too
+	if s.membership != nil {
+		found.Call = s.membership.peers.Call
+	}
+	return found
+}
+
+func topicsToWrite(r *http.Request) registry.Rights {
+	caller := door.CallerOf(r.Context())
+	return func(topic string) bool { return caller.May(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, topic) }
+}
+
+// serveRegistry opens the registry's own ports, if it has any, until serving ends.
+func (b *Broker) serveRegistry(start, serving context.Context) error {
+	serve := func(address string) error {
+		listeners, err := listenAll(start, address)
+		if err != nil {
+			return cantListen("registry", address, err, "another address, on or off")
+		}
+		if b.registry.addr == nil {
+			b.registry.addr = listeners[0].Addr()
+		}
+		for _, l := range listeners {
+			b.parts.Go(func() error { return b.http.ServeRegistry(serving, b.encryption.encryptedHTTP(l)) })
+		}
+		return nil
+	}
+	if address := b.cfg.Registry.Address; address != "" {
+		return serve(address)
+	}
+	for _, address := range b.cfg.Registry.IfFree {
+		if err := serve(address); err != nil {
+			b.log.Warn("the schema registry goes without a port of --registry-listen", "reason", err)
+		}
+	}
+	return nil
+}
+
+// forHTTP returns the registry as package httpapi sees it; nil if it is off.
+func (r *schemaRegistry) forHTTP() *httpapi.Registry {
+	if r.routes == nil {
+		return nil
+	}
+	return &httpapi.Registry{Handler: r.handler, Refuse: r.routes.Refuse, Stats: r.stats}
+}
+
+func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {
+	stats := httpapi.RegistryStats{Refusals: map[string]uint64{}}
+	for code, n := range r.routes.Refusals() {
+		stats.Refusals[strconv.Itoa(int(code))] = n
+	}
+	if counts, ok := r.service.Counts(ctx); ok {
+		stats.Subjects, stats.Versions, stats.Schemas = counts.Subjects, counts.Versions, map[string]int{}
+		for language, n := range counts.Schemas {
+			stats.Schemas[string(language)] = n
+		}
+	}
+	return stats
+}
+
+// schemas returns the schemas by which records are shown and written; nil if the registry is off.
+func (b *Broker) schemas() serde.Source {
+	if r := b.Registry(); r != nil {
+		return r
+	}
+	return nil
+}
+
+// Registry returns the schema registry; nil if it is off.
+func (b *Broker) Registry() *registry.Registry {
+	if b.registry.routes == nil {
+		return nil
+	}
+	return b.registry.service
+}
+
+// RegistryHandler returns what answers the schema registry's paths, after the login; nil if the registry is off.
+func (b *Broker) RegistryHandler() http.Handler { return b.registry.handler }
+
+// RegistryURL returns where clients on this machine reach the schema registry; "" if it is off or has no port.
+func (b *Broker) RegistryURL() string {
+	switch {
+	case b.registry.addr != nil:
+		return b.urlOf(b.registry.addr, b.cfg.Registry.Address)
+	case b.registry.routes != nil && b.httpAddr != nil:
+		return b.urlOf(b.httpAddr, b.cfg.HTTP) + httpapi.RegistryPath
+	}
+	return ""
+}
+
+// urlOf returns the URL of one of the broker's HTTP ports. It keeps the host of the address as it was set, which is
+// what a certificate is for.
+func (b *Broker) urlOf(bound net.Addr, set string) string {
+	host, port, _ := net.SplitHostPort(bound.String())
+	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
+		host = "localhost"
+	} else if name, _, _ := net.SplitHostPort(set); name != "" {
+		host = name
+	}
+	if b.encryption != nil && b.encryption.http != nil {
+		return "https://" + net.JoinHostPort(host, port)
+	}
+	return "http://" + net.JoinHostPort(host, port)
+}
+
+// registryCalls passes other brokers' requests for the schema registry to it, and everything else to the membership.
+type registryCalls struct {
+	*membership
+	service *registry.Registry
+}
+
+// Call is part of peers.Handler.
+func (c registryCalls) Call(ctx context.Context, from int32, request []byte) []byte {
+	if registry.IsCall(request) && from >= 0 {
+		return c.service.Answer(ctx, request)
+	}
+	return c.membership.Call(ctx, from, request)
+}

@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+)
+
+// scramUsers finds the credentials of SCRAM: those of --user, else in the newest metadata that this broker has.
+type scramUsers struct {
+	own *ownUsers // nil if there are none
+	// state returns the broker's current state.
+	state func() *state
+}
+
+func (u scramUsers) image() *metadata.Image { return u.state().node.Image() }
+
+func (u scramUsers) User(mechanism, name string) (sasl.Credential, bool) {
+	if u.own != nil {
+		if c, ok := u.own.current(u.image()).credentials[mechanism][name]; ok {
+			return c, true
+		}
+	}
+	c, ok := u.image().ScramCredential(mechanism, name)
+	return sasl.Credential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey,
+		Iterations: int(c.Iterations)}, ok
+}
+
+// Token returns the login as a token's owner. As in Kafka, a token that has ended logs in until it is removed, but the
+// session is over at once.
+func (u scramUsers) Token(mechanism, id string) (c sasl.Credential, l sasl.Login, ok bool) {
+	secrets := u.state().tokens
+	if secrets == nil {
+		return c, l, false
+	}
+	t, ok := u.image().Token(id)
+	if !ok {
+		return c, l, false
+	}
+	owner, err := auth.ParsePrincipal(t.Owner)
+	if err != nil {
+		return c, l, false
+	}
+	c, err = sasl.PasswordCredential(mechanism, secrets.Password(id), sasl.NewSalt(u.SaltKey(), id))
+	l = sasl.Login{Principal: owner, Ends: time.UnixMilli(min(t.ExpiresMillis, t.MaxMillis)), Token: id}
+	return c, l, err == nil
+}
+
+// SaltKey returns the key for the salts of unknown users, which are like those of --user.
+func (u scramUsers) SaltKey() []byte {
+	if u.own != nil {
+		return u.own.current(u.image()).key
+	}
+	return saltKey(u.image())
+}

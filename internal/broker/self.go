@@ -1,0 +1,86 @@
+package broker
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+// self is the broker as GET /status and GET /config show it.
+type self struct {
+	b       *Broker
+	started time.Time
+}
+
+func (b *Broker) self() httpapi.Self { return self{b, time.Now()} }
+
+func (s self) Status() httpapi.BrokerStatus {
+	cfg := s.b.cfg
+	status := httpapi.BrokerStatus{Profile: string(cfg.Profile), Started: s.started, Now: time.Now(),
+		Listeners: []string{}, Rooms: []httpapi.Room{}, Warnings: len(cfg.Warnings)}
+	for _, l := range cfg.Listeners {
+		for _, address := range l.Addresses {
+			status.Listeners = append(status.Listeners, l.Name+"://"+address)
+		}
+	}
+	live := s.b.live()
+	if live == nil {
+		return status
+	}
+	budget := func(name string, used, limit int64) {
+		status.Rooms = append(status.Rooms, httpapi.Room{Name: name, TotalBytes: limit, FreeBytes: max(0, limit-used)})
+	}
+	if cfg.InMemory() {
+		budget(httpapi.RoomMemoryBudget, live.memory.fs.Used(), memoryBudget(cfg))
+		return status
+	}
+	for _, d := range live.logDirs() {
+		status.Rooms = append(status.Rooms, httpapi.Room{Name: d.Path, TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes,
+			Failed: d.Err != nil})
+	}
+	if disk := live.node.DiskStats(); disk.BudgetBytes > 0 {
+		budget(httpapi.RoomDiskBudget, disk.UsedBytes, disk.BudgetBytes)
+	}
+	return status
+}
+
+func (s self) Certificates() []httpapi.Certificate {
+	all := []httpapi.Certificate{}
+	if c := s.b.cfg.Cluster; c != nil && c.CertFile != "" {
+		if chain, err := tlskeys.Certificates("", c.CertFile); err == nil { // else the port between brokers warns
+			all = append(all, httpapi.Certificate{Listener: "internal", Ends: chain[0].NotAfter})
+		}
+	}
+	if !s.b.ready.Load() || s.b.encryption == nil { // until then the start may replace it
+		return all
+	}
+	keepers := maps.Clone(s.b.encryption.keepers)
+	if k := s.b.encryption.http; k != nil {
+		keepers["http"] = k // listeners' names are in capitals
+	}
+	for _, name := range slices.Sorted(maps.Keys(keepers)) {
+		if c := keepers[name].Certificate(); c != nil {
+			all = append(all, httpapi.Certificate{Listener: name, Ends: c.NotAfter})
+		}
+	}
+	return all
+}
+
+func (s self) Settings(defaults bool) (httpapi.Settings, bool) {
+	if s.b.cfg.NoHTTPLogin {
+		return httpapi.Settings{}, false
+	}
+	settings := httpapi.Settings{Settings: s.b.cfg.Effective(defaults), Warnings: []string{}}
+	if live := s.b.live(); live != nil {
+		settings.Settings = config.WithChanges(settings.Settings,
+			live.node.Image().Layers(s.b.cfg.Static, s.b.cfg.NodeID, ""))
+	}
+	for _, w := range s.b.cfg.Warnings {
+		settings.Warnings = append(settings.Warnings, w.String())
+	}
+	return settings, true
+}

@@ -1,0 +1,83 @@
+package broker
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/share"
+	"github.com/kbroker/kbroker/internal/share/deadletter"
+)
+
+// sharePartitions hands out records of the partitions that this broker leads to share groups.
+type sharePartitions struct {
+	service *share.Service
+	// stop ends the writing of dead letters.
+	stop context.CancelFunc
+}
+
+// deadLetterConnections is how many connections to another broker carry dead letters. While its commits are slow, as
+// many groups don't wait for each other.
+const deadLetterConnections = 16
+
+func (b *state) newSharePartitions() {
+	ctx, stop := context.WithCancel(context.Background())
+	peers := b.peers(interbroker.Config{Timeout: commitPatience + interbroker.DefaultTimeout,
+		Connections: deadLetterConnections})
+	letters := deadletter.New(ctx, deadLetterTopics{b, peers}, b.log, b.options.Clock.Now)
+	b.sharePartitions = sharePartitions{stop: stop, service: share.NewHosted(coord.HostOf(b.options.Clock), &b.shareStates,
+		letters, b.shareSettings, b.cfg.Static.Int("group.share.max.share.sessions"))}
+}
+
+// deadLettersSince is the level of the feature share.version from which on there are dead-letter topics.
+const deadLettersSince = 2
+
+// shareSettings reads a share group's settings.
+func (b *state) shareSettings(group string) *share.Settings {
+	img := b.node.Image()
+	l := img.GroupLayers(b.cfg.Static, b.cfg.NodeID, group)
+	s := &share.Settings{Rules: share.Rules{
+		LockDuration:  time.Duration(l.Long(config.Group, "share.record.lock.duration.ms")) * time.Millisecond,
+		DeliveryLimit: int16(l.Int(config.Group, "share.delivery.count.limit")),
+		MaxInFlight:   l.Long(config.Group, "share.partition.max.record.locks"),
+		Renewals:      l.Bool(config.Group, "share.renew.acknowledge.enable"),
+		DeadLetters:   deadLetterTopic(l) != "" && img.Features()["share.version"] >= deadLettersSince,
+	}}
+	if strings.EqualFold(l.Effective(config.Group, "share.isolation.level"), "read_committed") {
+		s.Isolation = replica.ReadCommitted
+	}
+	switch reset := l.Effective(config.Group, "share.auto.offset.reset"); {
+	case strings.EqualFold(reset, "earliest"):
+		s.Reset.Earliest = true
+	default:
+		if _, duration, ok := strings.Cut(reset, ":"); ok {
+			s.Reset.Since, _ = config.ISODuration(duration)
+		}
+	}
+	return s
+}
+
+// startSharePartitions follows changes of settings. Changes of leaders wake the partitions themselves.
+func (b *state) startSharePartitions() {
+	service := b.sharePartitions.service
+	b.node.Settings().OnChange(func(config.Layers) { service.SettingsChanged("") })
+	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+		for _, r := range d.Configs {
+			if r.Type == metadata.ResourceGroup {
+				service.SettingsChanged(r.Name)
+			}
+		}
+	})
+}
+
+func (s *sharePartitions) close() {
+	if s.service != nil {
+		s.service.Close()
+		s.stop()
+	}
+}

@@ -1,0 +1,169 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/share/sharecoord"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// shareStates is the share coordinator, and the way to those of other brokers.
+type shareStates struct {
+	// Requests answers for every share partition, whichever broker coordinates it.
+	sharecoord.Requests
+	coordinator *sharecoord.Service
+	router      *sharecoord.Router
+	cluster     *shareCluster
+}
+
+// newShareStates makes the share coordinator.
+func (b *state) newShareStates() {
+	s := &b.shareStates
+	s.coordinator = sharecoord.New(shareConfig(b.cfg.Static), b.loggers.Logger("sharecoord"), sharecoord.Deps{
+		Partitions: func() int32 { return b.numPartitions(sharecoord.StateTopic) },
+		Topics: func(id [16]byte) (int32, bool) {
+			t := b.node.Image().TopicByID(id)
+			if t == nil {
+				return 0, false
+			}
+			return int32(len(t.Partitions)), true
+		},
+		Expected: func() map[[16]byte]bool { return b.node.Image().ExpectedTopicIDs() },
+		Prune:    b.pruneShareStates,
+		Host:     coord.HostOf(b.options.Clock),
+	})
+	peers := b.peers(interbroker.Config{ChecksVersions: true, MaxRequests: sharecoord.Lanes})
+	s.cluster = &shareCluster{b: b}
+	s.cluster.ctx, s.cluster.cancel = context.WithCancel(context.Background())
+	s.router = sharecoord.NewRouter(b.cfg.NodeID, s.coordinator, s.cluster, peers, coord.Host{})
+	s.Requests = sharecoord.Requests{Do: s.router.Do}
+}
+
+// served answers other brokers, for the share partitions that this broker coordinates.
+func (s *shareStates) served() sharecoord.Requests {
+	return sharecoord.Requests{Do: sharecoord.Within(sharecoord.RemotePatience, coord.Host{}, s.coordinator.Do)}
+}
+
+// shareCluster is the cluster as the router for share partitions sees it.
+type shareCluster struct {
+	b *state
+	// ctx ends when the broker stops.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// creation is the goroutine that creates the state topic. None starts after ctx has ended.
+	creation sync.WaitGroup
+
+	mu sync.Mutex
+	// waiting is called when the state topic exists. It isn't empty while the topic is created.
+	waiting []func()
+}
+
+func (c *shareCluster) Leader(partition int32) (node int32, ok bool) {
+	return c.b.leaderOf(storage.TopicPartition{Topic: sharecoord.StateTopic, Partition: partition})
+}
+
+// stateTopicPatience is how long the controller may take to create the state topic.
+const stateTopicPatience = 3 * time.Second
+
+func (c *shareCluster) CreateTopic(done func()) {
+	c.mu.Lock()
+	if c.ctx.Err() != nil {
+		c.mu.Unlock()
+		done()
+		return
+	}
+	defer c.mu.Unlock()
+	c.waiting = append(c.waiting, done)
+	if len(c.waiting) == 1 {
+		c.creation.Go(c.createTopic)
+	}
+}
+
+func (c *shareCluster) close() {
+	c.mu.Lock()
+	c.cancel()
+	c.mu.Unlock()
+	c.creation.Wait()
+}
+
+func (c *shareCluster) createTopic() {
+	ctx, cancel := context.WithTimeout(c.ctx, stateTopicPatience)
+	defer cancel()
+	topic, _ := metadata.InternalTopic(sharecoord.StateTopic, c.b.cfg.Static, c.b.node.Image())
+	result, err := c.b.node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{topic}})
+	if err == nil {
+		if r := result.([]metadata.CreatedTopic)[0].Refusal; r != nil && !errors.Is(r, kerr.TopicAlreadyExists) {
+			err = r
+		}
+	}
+	if err != nil {
+		c.b.log.Warn("the topic for share groups' state can't be made", "error", err)
+	}
+	c.mu.Lock()
+	waiting := c.waiting
+	c.waiting = nil
+	c.mu.Unlock()
+	for _, done := range waiting {
+		done()
+	}
+}
+
+// shareConfig reads the share coordinator's settings.
+func shareConfig(s *config.Static) sharecoord.Config {
+	c := sharecoord.DefaultConfig()
+	c.NumPartitions = int32(s.Int("share.coordinator.state.topic.num.partitions"))
+	c.UpdatesPerSnapshot = s.Int("share.coordinator.snapshot.update.records.per.snapshot")
+	c.WriteTimeoutMillis = int64(s.Int("share.coordinator.write.timeout.ms"))
+	c.Codec = batch.Codec(s.Int("share.coordinator.state.topic.compression.codec"))
+	return c
+}
+
+// pruneShareStates deletes records of the state topic that the coordinator doesn't need any more.
+func (b *state) pruneShareStates(partition int32, before int64) {
+	p, err := b.node.Partition(sharecoord.StateTopic, partition)
+	if err == nil {
+		_, err = p.DeleteRecords(before)
+	}
+	if err != nil {
+		b.log.Debug("old states of share groups can't be deleted; the next upkeep tries again",
+			"partition", partition, "error", err)
+	}
+}
+
+// startShareStates loads the partitions of __share_group_state that this broker leads, and follows later changes.
+func (b *state) startShareStates() {
+	s := &b.shareStates
+	topic := b.coordinatorTopic(sharecoord.StateTopic)
+	fresh := false // the first change holds all existing partitions
+	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+		coord.Follow(s.coordinator.Runtime(), topic, d, fresh)
+		if len(d.DeletedTopics) > 0 {
+			gone := map[[16]byte]bool{}
+			for _, t := range d.DeletedTopics {
+				gone[t.ID] = true
+			}
+			s.coordinator.DeletedTopics(gone)
+		}
+		fresh = true
+	})
+	s.coordinator.Runtime().AwaitLoads()
+}
+
+func (s *shareStates) close() {
+	if s.coordinator == nil {
+		return
+	}
+	s.router.Close()
+	s.cluster.close()
+	s.coordinator.Close()
+}

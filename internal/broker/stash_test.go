@@ -1,0 +1,119 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// TestStash_crashes: whenever the contents of data directories are replaced and a crash interrupts that, the next start
+// finds the old contents everywhere, or the new ones everywhere.
+func TestStash_crashes(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		sync bool
+		opts vfs.CrashOptions
+	}{
+		{"process", false, vfs.CrashOptions{Unsynced: vfs.KeepAll}},
+		{"power", true, vfs.CrashOptions{Unsynced: vfs.LoseUnsynced}},
+		{"power, some unsynced changes stay", true, vfs.CrashOptions{Unsynced: vfs.KeepPrefix, Seed: 7}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			found := map[string]int{}
+			for n := int64(1); ; n++ {
+				fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+				s := stash{fsys, []string{"/a", "/b"}, c.sync}
+				for _, dir := range s.dirs {
+					write(t, fsys, dir, "old")
+				}
+				fsys.SetFault(vfs.CrashAt(fsys.Ops() + n))
+				committed, err := replaceFiles(s)
+				if err != nil && !errors.Is(err, vfs.ErrCrashed) {
+					t.Fatal(err)
+				}
+				after := stash{fsys.Crash(c.opts), s.dirs, c.sync}
+				crashAgain(t, &after, n)
+				what := contentsOf(t, after)
+				if committed && what != "new new" || what != "old old" && what != "new new" {
+					t.Fatalf("a crash at operation %d leaves %q; committed: %t", n, what, committed)
+				}
+				found[what]++
+				if err == nil {
+					break
+				}
+			}
+			if found["old old"] < 5 || found["new new"] < 2 {
+				t.Errorf("not all cases were met: %v", found)
+			}
+		})
+	}
+}
+
+// crashAgain crashes the recovery once, too, and lets the next one end.
+func crashAgain(t *testing.T, s *stash, n int64) {
+	t.Helper()
+	fsys := s.fs.(*vfs.Mem)
+	fsys.SetFault(vfs.CrashAt(fsys.Ops() + 1 + n%7))
+	if err := s.recover(); err != nil {
+		if !errors.Is(err, vfs.ErrCrashed) {
+			t.Fatal(err)
+		}
+		s.fs = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
+	} else {
+		fsys.SetFault(nil)
+	}
+	testkit.Check(t, s.recover())
+}
+
+func replaceFiles(s stash) (committed bool, err error) {
+	if err := s.put(); err != nil {
+		return false, err
+	}
+	for _, dir := range s.dirs {
+		if err := writeContents(s.fs, dir, "new"); err != nil {
+			return false, err
+		}
+	}
+	if err := s.commit(); err != nil {
+		return false, err
+	}
+	return true, s.clean()
+}
+
+func write(t *testing.T, fsys vfs.FS, dir, what string) {
+	t.Helper()
+	testkit.Check(t, writeContents(fsys, dir, what))
+}
+
+// writeContents writes a partition of one topic that all contents have, and one that only these have.
+func writeContents(fsys vfs.FS, dir, what string) error {
+	for _, folder := range []string{"orders-0", what + "-0"} {
+		if err := vfs.ReplaceFile(fsys, dir+"/"+folder, "partition.metadata", []byte(what)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func contentsOf(t *testing.T, s stash) string {
+	t.Helper()
+	var found []any
+	for _, dir := range s.dirs {
+		entries, err := s.fs.ReadDir(dir)
+		testkit.Check(t, err)
+		b, err := vfs.ReadFile(s.fs, dir+"/orders-0/partition.metadata", 100)
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			t.Fatal(err)
+		}
+		what := string(b)
+		if len(entries) != 2 {
+			what = fmt.Sprint(what, entries)
+		}
+		found = append(found, what)
+	}
+	return fmt.Sprint(found[0], " ", found[1])
+}

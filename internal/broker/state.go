@@ -1,0 +1,261 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/auth/tokens"
+	"github.com/kbroker/kbroker/internal/clusterlink"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// state is everything that clients can change: data and metadata, and the coordinators and handlers that work on them.
+// A reset replaces it, while the Broker around it keeps its connections.
+type state struct {
+	*Broker
+	succession
+	fs       vfs.FS
+	dirs     []string
+	memory   *memoryKeeper // nil if data are on disk
+	manager  *dirs.Manager
+	metadata io.Closer // lock of a metadata directory that isn't a data directory
+	// metadataFS and metadataDir say where the metadata log is.
+	metadataFS  vfs.FS
+	metadataDir string
+	membership  *membership // nil if the broker isn't part of a cluster
+	node        *cluster.Node
+	coordinators
+	sharePartitions sharePartitions
+	shareStates     shareStates
+	tokens          *tokens.Book // nil if there are no delegation tokens
+	handlers        *handlers.Handlers
+	links           *clusterlink.Service
+	formerProducers *formerProducers // nil before the first reset
+
+	running  *errgroup.Group    // all running parts of the state
+	broken   context.Context    // ends when the first of them fails
+	stopNode context.CancelFunc // ends the controller
+	// stopBrokers stops serving other brokers.
+	stopBrokers context.CancelFunc
+	stopReqs    context.CancelFunc // ends everything that handlers wait for
+}
+
+// newState makes a state and starts nothing.
+func newState(b *Broker) *state {
+	s := &state{Broker: b, stopNode: func() {}, stopBrokers: func() {}, stopReqs: func() {}}
+	s.running, s.broken = errgroup.WithContext(context.Background())
+	s.succeed()
+	return s
+}
+
+// rely makes the Broker fail if a part of the state fails. A state that is to replace another isn't relied on before it
+// has begun.
+func (b *state) rely() {
+	b.parts.Go(func() error {
+		<-b.broken.Done()
+		if err := context.Cause(b.broken); b.failsBroker(err) {
+			return err
+		}
+		return nil
+	})
+}
+
+// open opens the data and starts the node. In a cluster, it first finds out which node this is.
+func (b *state) open(ctx context.Context) error {
+	if err := b.placeData(); err != nil {
+		return err
+	}
+	if err := b.recoverStash(); err != nil {
+		return err
+	}
+	if err := b.checkRestored(); err != nil {
+		return err
+	}
+	if err := b.checkDirs(); err != nil {
+		return err
+	}
+	if err := b.takeOverKafkas(ctx); err != nil {
+		return err
+	}
+	if err := b.putContents(); err != nil {
+		return err
+	}
+	if err := b.startMembership(ctx); err != nil {
+		return err
+	}
+	if err := b.openStorage(ctx); err != nil {
+		return err
+	}
+	return b.startNode(ctx)
+}
+
+// serve starts the coordinators. It returns when this broker may lead and the seeded topics exist.
+func (b *state) serve(ctx context.Context) error {
+	b.handlers.Metadata = keyedNode{b.node, b.encryption, b.cfg.Static, b.cfg.NodeID}
+	b.serveShareGroups()
+	if err := b.serveBrokers(ctx); err != nil {
+		return err
+	}
+	b.startCoordinators()
+	b.startShareStates()
+	b.startSharePartitions()
+	b.node.SetReady()
+	if err := b.awaitUnfenced(ctx); err != nil {
+		return err
+	}
+	if err := b.startLinks(ctx); err != nil || b.resumes {
+		return err
+	}
+	b.awaitSeedBrokers(ctx)
+	return seedTopics(ctx, b.handlers, b.cfg.Topics)
+}
+
+// awaitUnfenced waits until the cluster lets this broker lead. A broker without a cluster may lead at once.
+func (b *state) awaitUnfenced(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(b.failed, func() { cancel(context.Cause(b.failed)) })()
+	defer context.AfterFunc(b.broken, func() { cancel(context.Cause(b.broken)) })()
+	if err := b.node.AwaitUnfenced(ctx); err != nil {
+		if cause := context.Cause(ctx); cause != nil {
+			return cause
+		}
+		return err
+	}
+	return nil
+}
+
+func (b *state) startNode(ctx context.Context) (err error) {
+	if !slices.Contains(b.dirs, b.metadataDir) { // otherwise the Manager has locked it
+		if b.metadata, err = b.lockMetadata(); err != nil {
+			return err
+		}
+	}
+	durability := cluster.DurabilityOS
+	if b.cfg.Durability == config.DurabilityFsync {
+		durability = cluster.DurabilityFsync
+	}
+	var rack *string
+	if r := b.cfg.Static.String("broker.rack"); r != "" {
+		rack = &r
+	}
+	nodeConfig := cluster.Config{
+		NodeID: b.cfg.NodeID, ClusterID: b.clusterID(), Manager: b.manager, FS: b.metadataFS, MetadataDir: b.metadataDir,
+		Static: b.cfg.Static, Logger: b.loggers.Logger("cluster"), Rack: rack, Durability: durability,
+		DiskBudget: b.diskBudget(), DiskSoftBytes: b.diskBudget() / 100 * int64(b.cfg.DiskSoftPercent),
+		BootID: bootID(), Clock: b.options.Clock,
+	}
+	b.membership.configure(b, &nodeConfig)
+	nodeConfig.Succession = b.nodeSuccession()
+	b.node = cluster.New(nodeConfig)
+	b.view.node.Store(b.node)
+	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	b.stopNode = stop
+	stopped := make(chan error, 1)
+	b.running.Go(func() error {
+		err := b.node.Run(nodeCtx)
+		stopped <- err
+		return err
+	})
+	b.membership.setNode(b.node)
+	select {
+	case <-b.node.Ready():
+	case err := <-stopped:
+		if err == nil {
+			err = errors.New("the controller stopped")
+		} else if errors.Is(err, dirs.ErrForeignCluster) || errors.Is(err, dirs.ErrMismatch) {
+			err = dataDirProblem(err)
+		}
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	b.countStart()
+	if m := b.membership; m != nil {
+		b.running.Go(func() error { return m.discovery.reportLoad(nodeCtx, b.node) })
+	}
+	if k := b.memory; k != nil {
+		b.running.Go(func() error { return k.run(nodeCtx, b.node, b.manager) })
+		b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+			if len(d.DeletedTopics) > 0 {
+				k.removeDeleted(b.manager)
+			}
+		})
+	}
+	return nil
+}
+
+// handOver has other brokers take over the partitions that this one leads.
+func (b *state) handOver() {
+	if err := b.node.Drain(context.Background()); err != nil {
+		b.log.Warn("this broker couldn't hand over what it leads", "error", err)
+	}
+}
+
+// awaitCommits waits until everything appended is committed, or ctx ends. So waiting producers learn what became of
+// their records. If all brokers stop together, followers may have gone, and it waits for togetherTime at most.
+func (b *state) awaitCommits(ctx context.Context) {
+	if b.node.StopsAlone() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, togetherTime)
+		defer cancel()
+	}
+	var left sync.WaitGroup
+	for _, l := range b.manager.Logs() {
+		p, err := b.node.Partition(l.Partition().Topic, l.Partition().Partition)
+		end := l.LogEndOffset()
+		if err != nil || end == 0 {
+			continue
+		}
+		left.Add(1)
+		done := sync.OnceFunc(left.Done)
+		already, withdraw := p.AwaitCommitted(end-1, p.LeaderEpoch(), func(error) { done() })
+		if already {
+			done()
+			continue
+		}
+		defer context.AfterFunc(ctx, func() { withdraw(); done() })()
+	}
+	left.Wait()
+}
+
+// answerParked answers all requests that wait for something, and unloads the coordinators.
+func (b *state) answerParked() {
+	b.stopReqs()
+	b.sharePartitions.close()
+	b.coordinators.close()
+	b.shareStates.close()
+}
+
+// end stops what still runs, and returns when all of it has ended. Its errors are the Broker's.
+func (b *state) end() {
+	if b.node != nil && b.cfg.Static.ControllerOnly() {
+		b.handOver()
+	}
+	b.stopBrokers()
+	b.membership.leave()
+	b.stopNode()
+	_ = b.running.Wait()
+	b.membership.stop()
+}
+
+// close flushes the logs and marks the directories as cleanly closed.
+func (b *state) close() (err error) {
+	if b.manager != nil {
+		err = b.manager.Close()
+	}
+	if b.metadata != nil {
+		err = errors.Join(err, b.metadata.Close())
+	}
+	return err
+}

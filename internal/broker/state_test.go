@@ -1,0 +1,27 @@
+package broker
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// TestState_that_fails_before_it_is_used: a reset or a restored snapshot that can't start doesn't end the broker, which
+// goes on with what it had.
+func TestState_that_fails_before_it_is_used(t *testing.T) {
+	for _, used := range []bool{false, true} {
+		b, err := Start(t.Context(), given(t, nil), slog.New(slog.DiscardHandler))
+		testkit.Check(t, err)
+		next := newState(b)
+		if used {
+			next.rely()
+		}
+		next.running.Go(func() error { return errors.New("its node failed") })
+		_ = next.running.Wait()
+		if err := b.Stop(); (err != nil) != used { // Stop waits for all parts
+			t.Errorf("used: %v; the broker ends with %v", used, err)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/tokens"
+	"github.com/kbroker/kbroker/internal/base/clock"
+)
+
+// newTokens returns the secrets of delegation tokens, nil if brokers have no key for them.
+func (b *state) newTokens() *tokens.Book {
+	key := b.cfg.Static.String("delegation.token.secret.key")
+	if key == "" {
+		return nil
+	}
+	book := tokens.NewBook(key)
+	b.node.Subscribe(book.Follow)
+	interval := b.cfg.Static.Long("delegation.token.expiry.check.interval.ms")
+	every := time.Duration(min(interval, maxTokenInterval)) * time.Millisecond
+	b.tokenRounds = b.options.Clock.Rounds(every, every, func(wallMillis int64) bool {
+		return b.node.Image().ExpiredTokens(wallMillis) > 0
+	})
+	return book
+}
+
+// maxTokenInterval is the longest time, in ms, after which it is looked for tokens that have ended.
+const maxTokenInterval = 7 * 24 * 3600 * 1000
+
+// removeExpiredTokens regularly removes the tokens that have ended, until ctx ends. Every broker does that: removing a
+// token twice does no harm.
+func (b *state) removeExpiredTokens(ctx context.Context) error {
+	rounds := b.tokenRounds
+	defer rounds.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-rounds.C:
+			expired := b.node.Image().ExpiredTokens(b.options.Clock.NowMillis())
+			if expired > 0 {
+				if _, err := b.node.Do(ctx, metadata.RemoveExpiredTokens{}); err != nil && ctx.Err() == nil {
+					b.log.Warn("can't remove delegation tokens that have ended", "error", err)
+				}
+			}
+			if b.node.Quorum().LeaderID == b.cfg.NodeID { // one of the brokers counts them
+				b.options.Clock.Note(clock.Due{TokensExpired: expired})
+			}
+			rounds.Over(expired > 0)
+		}
+	}
+}

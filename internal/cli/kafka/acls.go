@@ -1,0 +1,333 @@
+package kafka
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+func aclsTool() tool {
+	return tool{"This tool helps to manage acls on kafka.", slices.Concat(connection, []option{
+		{"add", "", "Give or take rights."}, {"remove", "", "Remove rules."}, {"list", "", "List rules."},
+		{"topic", "<NAME>", "A topic. Repeatable."}, {"group", "<NAME>", "A group. Repeatable."},
+		{"transactional-id", "<ID>", "A transactional id. Repeatable."}, {"cluster", "", "The cluster."},
+		{"delegation-token", "<ID>", "A delegation token. Repeatable."},
+		{"user-principal", "<NAME>", "A user whose tokens are meant. Repeatable."},
+		{"resource-pattern-type", "<TYPE>", "literal, prefixed, and for --list and --remove any and match."},
+		{"allow-principal", "<TYPE:NAME>", "Who may. Repeatable."}, {"deny-principal", "<TYPE:NAME>",
+			"Who may not. Repeatable."},
+		{"allow-host", "<HOST>", "From where; * by default. Repeatable."}, {"deny-host", "<HOST>",
+			"From where not. Repeatable."},
+		{"principal", "<TYPE:NAME>", "With --list: only rules for them. Repeatable."},
+		{"operation", "<NAME>", "What: read, write, create, ... all by default. Repeatable."},
+		{"producer", "", "All that a producer needs."}, {"consumer", "", "All that a consumer needs."},
+		{"idempotent", "", "With --producer: for producers of older brokers."},
+		{"force", "", "Remove rules without asking."},
+	}), func(c *call) error {
+		action, err := c.one("add", "remove", "list")
+		if err != nil {
+			return err
+		}
+		rules, err := c.rules(action)
+		if err != nil {
+			return err
+		}
+		if err := c.administer(); err != nil {
+			return err
+		}
+		switch action {
+		case "add":
+			err = c.addRules(rules)
+		case "remove":
+			err = c.removeRules(rules)
+		default:
+			err = c.listRules(rules)
+		}
+		if err != nil {
+			c.printf("Error while executing ACL command: %v\n", err)
+			return errSaid
+		}
+		return nil
+	}}
+}
+
+// resource is what rules are about.
+type resource struct {
+	kind    kmsg.ACLResourceType
+	name    string
+	pattern kmsg.ACLResourcePatternType
+}
+
+// String writes a resource as Java does; scripts look for it.
+func (r resource) String() string {
+	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", r.kind, r.name, r.pattern)
+}
+
+// rule allows or denies an operation.
+type rule struct {
+	principal, host string
+	operation       kmsg.ACLOperation
+	permission      kmsg.ACLPermissionType
+}
+
+func (r rule) String() string {
+	return fmt.Sprintf("(principal=%s, host=%s, operation=%s, permissionType=%s)", r.principal, r.host, r.operation,
+		r.permission)
+}
+
+// clusterName is the name of the only resource of its type.
+const clusterName = "kafka-cluster"
+
+// resources reads the resources that the options name.
+func (c *call) resources(action string) ([]resource, error) {
+	pattern := kmsg.ACLResourcePatternTypeLiteral
+	if c.has("resource-pattern-type") {
+		p, err := kmsg.ParseACLResourcePatternType(c.text("resource-pattern-type"))
+		if err != nil || action == "add" && p != kmsg.ACLResourcePatternTypeLiteral &&
+			p != kmsg.ACLResourcePatternTypePrefixed {
+			return nil, wrong("Invalid resource-pattern-type %s", c.text("resource-pattern-type"))
+		}
+		pattern = p
+	}
+	var all []resource
+	for _, o := range []struct {
+		option string
+		kind   kmsg.ACLResourceType
+	}{{"topic", kmsg.ACLResourceTypeTopic}, {"group", kmsg.ACLResourceTypeGroup},
+		{"transactional-id", kmsg.ACLResourceTypeTransactionalId},
+		{"delegation-token", kmsg.ACLResourceTypeDelegationToken}, {"user-principal", kmsg.ACLResourceTypeUser}} {
+		for _, name := range c.arguments[o.option] {
+			all = append(all, resource{o.kind, strings.TrimSpace(name), pattern})
+		}
+	}
+	if c.has("cluster") || c.has("idempotent") && !c.has("cluster") {
+		all = append(all, resource{kmsg.ACLResourceTypeCluster, clusterName, kmsg.ACLResourcePatternTypeLiteral})
+	}
+	if len(all) == 0 && action != "list" {
+		return nil, wrong("You must specify at least one resource: --topic <topic> or --cluster or --group <group> or " +
+			"--delegation-token <Delegation Token ID>")
+	}
+	return all, nil
+}
+
+// rules reads what the options allow and deny, for each resource.
+func (c *call) rules(action string) (map[resource][]rule, error) {
+	named, err := c.resources(action)
+	if err != nil {
+		return nil, err
+	}
+	for _, who := range slices.Concat(c.arguments["allow-principal"], c.arguments["deny-principal"]) {
+		if !strings.Contains(who, ":") {
+			c.printf("Error while executing ACL command: expected a string in format principalType:principalName but got %s\n",
+				who)
+			return nil, errSaid
+		}
+	}
+	all := map[resource][]rule{}
+	for _, r := range named {
+		operations, err := c.operationsOn(r.kind)
+		if err != nil {
+			return nil, err
+		}
+		all[r] = slices.Concat(
+			c.rulesOf("allow-principal", "allow-host", operations, kmsg.ACLPermissionTypeAllow),
+			c.rulesOf("deny-principal", "deny-host", operations, kmsg.ACLPermissionTypeDeny))
+		if action == "add" && len(all[r]) == 0 && len(operations) > 0 {
+			return nil, wrong("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
+		}
+	}
+	return all, nil
+}
+
+func (c *call) rulesOf(who, where string, operations []kmsg.ACLOperation, p kmsg.ACLPermissionType) (all []rule) {
+	hosts := c.arguments[where]
+	if len(hosts) == 0 {
+		hosts = []string{"*"}
+	}
+	for _, principal := range c.arguments[who] { // their form was checked
+		for _, host := range hosts {
+			for _, operation := range operations {
+				all = append(all, rule{strings.TrimSpace(principal), strings.TrimSpace(host), operation, p})
+			}
+		}
+	}
+	return all
+}
+
+// operationsOn returns the operations that are meant on a type of resource.
+func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, error) {
+	all := map[kmsg.ACLOperation]bool{}
+	if c.has("producer") {
+		switch kind {
+		case kmsg.ACLResourceTypeTopic:
+			all[kmsg.ACLOperationWrite], all[kmsg.ACLOperationDescribe], all[kmsg.ACLOperationCreate] = true, true, true
+		case kmsg.ACLResourceTypeTransactionalId:
+			all[kmsg.ACLOperationWrite], all[kmsg.ACLOperationDescribe] = true, true
+		case kmsg.ACLResourceTypeCluster:
+			all[kmsg.ACLOperationIdempotentWrite] = c.has("idempotent")
+		}
+	}
+	if c.has("consumer") {
+		switch kind {
+		case kmsg.ACLResourceTypeTopic:
+			all[kmsg.ACLOperationRead], all[kmsg.ACLOperationDescribe] = true, true
+		case kmsg.ACLResourceTypeGroup:
+			all[kmsg.ACLOperationRead] = true
+		}
+	}
+	for _, name := range c.arguments["operation"] {
+		o, err := kmsg.ParseACLOperation(name)
+		if err != nil {
+			return nil, wrong("%s isn't an operation", name)
+		}
+		all[o] = true
+	}
+	if len(all) == 0 {
+		all[kmsg.ACLOperationAll] = true
+	}
+	return slices.Sorted(maps.Keys(all)), nil
+}
+
+func (c *call) addRules(rules map[resource][]rule) error {
+	if _, err := c.currentRules(rules); err != nil { // no authorizer: nothing was added
+		return err
+	}
+	request := kmsg.NewPtrCreateACLsRequest()
+	for _, r := range sortedResources(rules) {
+		c.printf("Adding ACLs for resource `%s`: \n %s\n\n", r, listed(rules[r]))
+		for _, one := range rules[r] {
+			n := kmsg.NewCreateACLsRequestCreation()
+			n.ResourceType, n.ResourceName, n.ResourcePatternType = r.kind, r.name, r.pattern
+			n.Principal, n.Host, n.Operation, n.PermissionType = one.principal, one.host, one.operation, one.permission
+			request.Creations = append(request.Creations, n)
+		}
+	}
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return err
+	}
+	for _, a := range response.Results {
+		err = errors.Join(err, kafkaclient.Refused(a.ErrorCode, a.ErrorMessage))
+	}
+	return err
+}
+
+// listed writes rules one below the other, as Java does.
+func listed(rules []rule) string {
+	var all []string
+	for _, r := range rules {
+		all = append(all, "\t"+r.String())
+	}
+	return strings.Join(all, "\n")
+}
+
+func sortedResources[V any](m map[resource]V) []resource {
+	return slices.SortedFunc(maps.Keys(m), func(a, b resource) int {
+		return cmp.Or(cmp.Compare(a.kind, b.kind), strings.Compare(a.name, b.name), cmp.Compare(a.pattern, b.pattern))
+	})
+}
+
+func (c *call) removeRules(rules map[resource][]rule) error {
+	request := kmsg.NewPtrDeleteACLsRequest()
+	answers := bufio.NewReader(kafkaclient.Input(c.ctx, c.In))
+	for _, r := range sortedResources(rules) {
+		one := rules[r]
+		if kafkaclient.IsTerminal(c.In) && !c.has("force") && !c.agreed(answers, r, one) {
+			continue
+		}
+		if len(one) == 0 {
+			one = []rule{{operation: kmsg.ACLOperationAny, permission: kmsg.ACLPermissionTypeAny}}
+		}
+		for _, o := range one {
+			f := kmsg.NewDeleteACLsRequestFilter()
+			f.ResourceType, f.ResourceName, f.ResourcePatternType = r.kind, &r.name, r.pattern
+			f.Operation, f.PermissionType = o.operation, o.permission
+			if o.principal != "" {
+				f.Principal, f.Host = &o.principal, &o.host
+			}
+			request.Filters = append(request.Filters, f)
+		}
+	}
+	if len(request.Filters) == 0 {
+		return nil
+	}
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return err
+	}
+	for _, a := range response.Results {
+		err = errors.Join(err, kafkaclient.Refused(a.ErrorCode, a.ErrorMessage))
+	}
+	return err
+}
+
+// agreed asks a person whether the rules of a resource may go, all of them if there are none.
+func (c *call) agreed(answers *bufio.Reader, r resource, rules []rule) bool {
+	if len(rules) > 0 {
+		c.printf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)\n", listed(rules), r)
+	} else {
+		c.printf("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)\n", r)
+	}
+	answer, _ := answers.ReadString('\n')
+	return strings.EqualFold(strings.TrimSpace(answer), "y")
+}
+
+// listRules shows the rules of the resources, of all without any.
+func (c *call) listRules(of map[resource][]rule) error {
+	found, err := c.currentRules(of)
+	if err != nil {
+		return err
+	}
+	for _, who := range c.arguments["principal"] {
+		c.printf("ACLs for principal `%s`\n", who)
+	}
+	for _, r := range sortedResources(found) {
+		c.printf("Current ACLs for resource `%s`:\n%s\n\n", r, listed(found[r]))
+	}
+	return nil
+}
+
+// currentRules looks the rules of the resources up, of all without any.
+func (c *call) currentRules(of map[resource][]rule) (map[resource][]rule, error) {
+	filters := sortedResources(of)
+	if len(filters) == 0 {
+		filters = []resource{{kmsg.ACLResourceTypeAny, "", kmsg.ACLResourcePatternTypeAny}}
+	}
+	found := map[resource][]rule{}
+	for _, f := range filters {
+		request := kmsg.NewPtrDescribeACLsRequest()
+		request.ResourceType, request.ResourcePatternType = f.kind, f.pattern
+		request.Operation, request.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+		if f.name != "" {
+			request.ResourceName = &f.name
+		}
+		response, err := request.RequestWith(c.ctx, c.client)
+		if err == nil {
+			err = kafkaclient.Refused(response.ErrorCode, response.ErrorMessage)
+		}
+		if response != nil && response.ErrorCode == kerr.SecurityDisabled.Code {
+			err = fmt.Errorf("org.apache.kafka.common.errors.SecurityDisabledException: %w", err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range response.Resources {
+			at := resource{r.ResourceType, r.ResourceName, r.ResourcePatternType}
+			for _, a := range r.ACLs {
+				if who := c.arguments["principal"]; len(who) == 0 || slices.Contains(who, a.Principal) {
+					found[at] = append(found[at], rule{a.Principal, a.Host, a.Operation, a.PermissionType})
+				}
+			}
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,374 @@
+package kafka
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+func configsTool() tool {
+	return tool{"This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip or group.",
+		slices.Concat(connection, []option{
+			{"describe", "", "Show settings."},
+			{"alter", "", "Change settings."},
+			{"all", "", "Show also settings that are at their defaults."},
+			{"entity-type", "<TYPE>", "topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups. " +
+				"Repeatable."},
+			{"entity-name", "<NAME>", "What the settings belong to, in the order of the types. Repeatable."},
+			{"entity-default", "", "What holds where nothing else is set."},
+			{"topic", "<NAME>", "A topic."}, {"client", "<ID>", "A client id."}, {"user", "<NAME>", "A user."},
+			{"broker", "<ID>", "A broker."}, {"broker-logger", "<ID>", "A broker's loggers."}, {"ip", "<IP>", "An address."},
+			{"group", "<NAME>", "A group."}, {"client-metrics", "<NAME>", "A subscription of client metrics."},
+			{"user-defaults", "", "The default of users."}, {"client-defaults", "", "The default of clients."},
+			{"broker-defaults", "", "The default of brokers."}, {"ip-defaults", "", "The default of addresses."},
+			{"add-config", "<NAME=VALUE,...>", "Settings to make. Values with commas stand in [brackets]."},
+			{"add-config-file", "<FILE>", "The same, from a properties file."},
+			{"delete-config", "<NAME,...>", "Settings to remove. Repeatable."}, {"force", "", ignored},
+		}), func(c *call) error {
+			action, err := c.one("describe", "alter")
+			if err != nil {
+				return err
+			}
+			if action == "describe" && (c.has("add-config") || c.has("delete-config")) {
+				return wrong("Option \"[describe]\" can't be used with option \"[add-config]\" or \"[delete-config]\"")
+			}
+			entities, err := c.entities()
+			if err != nil {
+				return err
+			}
+			if err := c.administer(); err != nil {
+				return err
+			}
+			if action == "alter" {
+				return c.alterSettings(entities)
+			}
+			return c.describeSettings(entities)
+		}}
+}
+
+// entity is what settings belong to. Without a name it is the default of its type, or all of the type.
+type entity struct {
+	kind  string // as in --entity-type
+	name  string
+	named bool
+	// fallback says that the default of the type is meant.
+	fallback bool
+}
+
+var entityTypes = []string{"topics", "clients", "users", "brokers", "broker-loggers", "ips", "client-metrics", "groups"}
+
+// entities reads the entities that the options name: the first name or default belongs to the first type. Users and
+// clients can be named together.
+func (c *call) entities() ([]entity, error) {
+	var all []entity
+	names := c.arguments["entity-name"]
+	for i, kind := range c.arguments["entity-type"] {
+		if !slices.Contains(entityTypes, kind) {
+			return nil, wrong("Invalid entity type %s, the entity type must be one of %s", kind, strings.Join(entityTypes, ", "))
+		}
+		e := entity{kind: kind}
+		if i < len(names) {
+			e.name, e.named, e.fallback = names[i], names[i] != "", names[i] == ""
+		}
+		all = append(all, e)
+	}
+	if short := c.entitiesOfFlags(); len(short) > 0 && len(all)+len(names) > 0 {
+		return nil, wrong("--entity-{type,name,default} should not be used in conjunction with specific entity flags")
+	} else if len(short) > 0 {
+		all = short
+	}
+	kinds := make([]string, len(all))
+	for i, e := range all {
+		kinds[i] = e.kind
+	}
+	slices.Sort(kinds)
+	switch unnamed := slices.IndexFunc(all, func(e entity) bool { return !e.named && !e.fallback }); {
+	case len(all) == 0:
+		return nil, wrong("At least one of --entity-type, --%s must be specified", strings.Join(entityTypes, ", --"))
+	case len(all) > 1 && !slices.Equal(kinds, []string{"clients", "users"}):
+		return nil, wrong("Only 'users' and 'clients' entity types may be specified together")
+	case len(names) > len(all):
+		return nil, wrong("More entity names specified than entity types")
+	case c.has("alter") && unnamed >= 0:
+		return nil, wrong("An entity name must be specified with --alter of %s", all[unnamed].kind)
+	case all[0].fallback && quotaTypes[all[0].kind] == "" && all[0].kind != "brokers":
+		return nil, wrong("--entity-default must not be specified with %s", all[0].kind)
+	}
+	return all, nil
+}
+
+// entitiesOfFlags reads options such as --user and --client-defaults. Names come before defaults.
+func (c *call) entitiesOfFlags() (all []entity) {
+	var defaults []entity
+	for _, kind := range entityTypes {
+		short := strings.TrimSuffix(kind, "s")
+		if kind == "client-metrics" {
+			short = kind
+		}
+		if name := c.text(short); c.has(short) {
+			all = append(all, entity{kind: kind, name: name, named: name != "", fallback: name == ""})
+		}
+		if c.has(short + "-defaults") {
+			defaults = append(defaults, entity{kind: kind, fallback: true})
+		}
+	}
+	return append(all, defaults...)
+}
+
+// resources are the types of settings that brokers keep by resource.
+var resources = map[string]kmsg.ConfigResourceType{"topics": kmsg.ConfigResourceTypeTopic,
+	"brokers": kmsg.ConfigResourceTypeBroker, "broker-loggers": kmsg.ConfigResourceTypeBrokerLogger,
+	"client-metrics": kmsg.ConfigResourceTypeClientMetrics, "groups": kmsg.ConfigResourceTypeGroupConfig}
+
+// addition reads --add-config and --add-config-file.
+func (c *call) addition() (map[string]string, error) {
+	all := map[string]string{}
+	if c.has("add-config-file") {
+		if c.has("add-config") {
+			return nil, wrong("Only one of --add-config or --add-config-file must be specified")
+		}
+		read, err := kafkaclient.ReadSettings(c.text("add-config-file"))
+		if err != nil {
+			return nil, err
+		}
+		all = read
+	}
+	if !c.has("add-config") {
+		return all, nil
+	}
+	for _, setting := range splitOutsideBrackets(strings.TrimRight(c.text("add-config"), ","), ',') {
+		parts := splitOutsideBrackets(setting, '=')
+		if len(parts) != 2 {
+			return nil, wrong("Invalid entity config: all configs to be added must be in the format \"key=val\" or " +
+				"\"key=[val1,val2]\" to group values which contain commas.")
+		}
+		all[strings.TrimSpace(parts[0])] = strings.TrimSpace(strings.NewReplacer("[", "", "]", "").Replace(parts[1]))
+	}
+	return all, nil
+}
+
+// splitOutsideBrackets splits at each separator but those whose next bracket is a closing one.
+func splitOutsideBrackets(s string, separator byte) (parts []string) {
+	end, inside := len(s), false
+	for i := len(s) - 1; i >= 0; i-- {
+		switch {
+		case s[i] == '[' || s[i] == ']':
+			inside = s[i] == ']'
+		case s[i] == separator && !inside:
+			parts, end = append(parts, s[i+1:end]), i
+		}
+	}
+	parts = append(parts, s[:end])
+	slices.Reverse(parts)
+	return parts
+}
+
+func (c *call) alterSettings(entities []entity) error {
+	added, err := c.addition()
+	if err != nil {
+		return err
+	}
+	removed := c.list("delete-config")
+	if len(added)+len(removed) == 0 {
+		return wrong("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
+	}
+	first := entities[0]
+	if kind, ok := resources[first.kind]; ok {
+		err = c.alterResource(kind, first.name, added, removed)
+	} else {
+		err = c.alterClients(entities, added, removed)
+	}
+	if err != nil {
+		return fmt.Errorf("Error while executing config command: %w", err)
+	}
+	if first.fallback {
+		c.printf("Completed updating default config for %s in the cluster.\n", first.kind)
+	} else {
+		c.printf("Completed updating config for %s %s.\n", strings.TrimSuffix(first.kind, "s"), first.name)
+	}
+	return nil
+}
+
+func (c *call) alterResource(kind kmsg.ConfigResourceType, name string, added map[string]string,
+	removed []string) error {
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	r := kmsg.NewIncrementalAlterConfigsRequestResource()
+	r.ResourceType, r.ResourceName = kind, name
+	for _, key := range sortedKeys(added) {
+		setting, value := kmsg.NewIncrementalAlterConfigsRequestResourceConfig(), added[key]
+		setting.Name, setting.Value = key, &value
+		r.Configs = append(r.Configs, setting)
+	}
+	for _, key := range removed {
+		setting := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
+		setting.Name, setting.Op = key, kmsg.IncrementalAlterConfigOpDelete
+		r.Configs = append(r.Configs, setting)
+	}
+	request.Resources = append(request.Resources, r)
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return err
+	}
+	return exception(response.Resources[0].ErrorCode, response.Resources[0].ErrorMessage)
+}
+
+func (c *call) describeSettings(entities []entity) error {
+	first := entities[0]
+	kind, ok := resources[first.kind]
+	if !ok {
+		return c.describeClients(entities)
+	}
+	names := []string{first.name}
+	if !first.fallback {
+		there, err := c.all(first.kind)
+		if err != nil {
+			return err
+		}
+		if !first.named {
+			names = there
+		} else if !slices.Contains(there, first.name) && !misnamed(first) {
+			c.printf("The %s '%s' doesn't exist and doesn't have dynamic config.\n", strings.TrimSuffix(first.kind, "s"),
+				first.name)
+			return nil
+		}
+	}
+	for _, name := range names {
+		if err := c.describeResource(first, kind, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// misnamed says whether no entity of the type can have this name, so that the broker has to say why.
+func misnamed(e entity) bool {
+	switch e.kind {
+	case "topics":
+		return strings.ContainsAny(e.name, " /") || e.name == ""
+	case "brokers", "broker-loggers":
+		_, err := strconv.Atoi(e.name)
+		return err != nil
+	}
+	return false
+}
+
+// all lists the names of a type's entities.
+func (c *call) all(kind string) (names []string, err error) {
+	switch kind {
+	case "topics":
+		found, err := c.admin.ListTopicsWithInternal(c.ctx)
+		return found.Names(), err
+	case "brokers", "broker-loggers":
+		found, err := c.admin.ListBrokers(c.ctx)
+		for _, b := range found {
+			names = append(names, strconv.Itoa(int(b.NodeID)))
+		}
+		if kind == "brokers" {
+			names = append(names, "")
+		}
+		return names, err
+	case "groups":
+		found, err := c.admin.ListGroups(c.ctx)
+		if err != nil {
+			return nil, err
+		}
+		names = found.Groups()
+	}
+	request := kmsg.NewPtrListConfigResourcesRequest()
+	request.ResourceTypes = []int8{int8(resources[kind])}
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range response.ConfigResources {
+		if !slices.Contains(names, r.Name) {
+			names = append(names, r.Name)
+		}
+	}
+	return names, kerr.ErrorForCode(response.ErrorCode)
+}
+
+// sources are Kafka's names of where a setting comes from.
+var sources = map[kmsg.ConfigSource]string{1: "DYNAMIC_TOPIC_CONFIG", 2: "DYNAMIC_BROKER_CONFIG",
+	3: "DYNAMIC_DEFAULT_BROKER_CONFIG", 4: "STATIC_BROKER_CONFIG", 5: "DEFAULT_CONFIG", 6: "DYNAMIC_BROKER_LOGGER_CONFIG",
+	7: "DYNAMIC_CLIENT_METRICS_CONFIG", 8: "DYNAMIC_GROUP_CONFIG"}
+
+// ownSource is where settings come from that were made for an entity.
+func ownSource(e entity, name string) kmsg.ConfigSource {
+	switch e.kind {
+	case "topics":
+		return 1
+	case "brokers":
+		if name == "" {
+			return 3
+		}
+		return 2
+	case "broker-loggers":
+		return 6
+	case "client-metrics":
+		return 7
+	}
+	return 8
+}
+
+func (c *call) describeResource(e entity, kind kmsg.ConfigResourceType, name string) error {
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.IncludeSynonyms = true
+	r := kmsg.NewDescribeConfigsRequestResource()
+	r.ResourceType, r.ResourceName = kind, name
+	request.Resources = append(request.Resources, r)
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return err
+	}
+	answer := response.Resources[0]
+	if err := kafkaclient.Refused(answer.ErrorCode, answer.ErrorMessage); err != nil {
+		return err
+	}
+	extent := "Dynamic"
+	if c.has("all") {
+		extent = "All"
+	}
+	if e.kind == "brokers" && name == "" {
+		c.printf("Default configs for brokers in the cluster are:\n")
+	} else {
+		c.printf("%s configs for %s %s are:\n", extent, strings.TrimSuffix(e.kind, "s"), name)
+	}
+	slices.SortFunc(answer.Configs, func(a, b kmsg.DescribeConfigsResponseResourceConfig) int {
+		return strings.Compare(a.Name, b.Name)
+	})
+	for _, s := range answer.Configs {
+		if !c.has("all") && s.Source != ownSource(e, name) {
+			continue
+		}
+		var synonyms []string
+		for _, o := range s.ConfigSynonyms {
+			synonyms = append(synonyms, sources[o.Source]+":"+o.Name+"="+orNull(o.Value))
+		}
+		c.printf("  %s=%s sensitive=%t synonyms={%s}\n", s.Name, orNull(s.Value), s.IsSensitive, strings.Join(synonyms, ", "))
+	}
+	return nil
+}
+
+func orNull(s *string) string {
+	if s == nil {
+		return "null"
+	}
+	return *s
+}
+
+// described names an entity of quotas as Kafka's tool does.
+func described(kind string, name *string) string {
+	noun := cmp.Or(map[string]string{"user": "user-principal"}[kind], kind)
+	if name == nil {
+		return "the default " + noun
+	}
+	return noun + " '" + *name + "'"
+}

@@ -1,0 +1,280 @@
+package kafka
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+func consumerTool() tool {
+	return tool{"This tool helps to read data from Kafka topics and outputs it to standard output.", []option{
+		connection[0], connection[1],
+		{"topic", "<NAME>", "The topic."},
+		{"include", "<EXPRESSION>", "Topics, as a regular expression."},
+		{"partition", "<N>", "The partition; without --offset from its end."},
+		{"offset", "<OFFSET>", "Where to begin in the partition: a number, earliest or latest."},
+		{"from-beginning", "", "Begin with the first record, unless the group has committed offsets."},
+		{"max-messages", "<N>", "End after as many records."},
+		{"timeout-ms", "<MS>", "End when no record has come for so long."},
+		{"group", "<NAME>", "The consumer group; none by default."},
+		{"isolation-level", "<LEVEL>", "read_committed leaves out records of open and aborted transactions."},
+		{"formatter-property", "<NAME=VALUE>", "What is shown: print.key, print.value, print.headers, print.timestamp, " +
+			"print.partition, print.offset, key.separator, line.separator, headers.separator, null.literal. Repeatable."},
+		{"property", "<NAME=VALUE>", "The same, deprecated. Repeatable."},
+		{"formatter-config", "<FILE>", "Properties of the formatter."},
+		{"key-deserializer", "<CLASS>", "What keys are: a Java deserializer's name, such as LongDeserializer."},
+		{"value-deserializer", "<CLASS>", "What values are."},
+		{"command-property", "<NAME=VALUE>", "A property of the consumer. Repeatable."},
+		{"consumer-property", "<NAME=VALUE>", "The same, deprecated. Repeatable."},
+		{"consumer.config", "<FILE>", "The same as --command-config, deprecated."},
+		{"formatter", "<CLASS>", "DefaultMessageFormatter; NoOpMessageFormatter, which shows nothing; for internal " +
+			"topics OffsetsMessageFormatter, GroupMetadataMessageFormatter, TransactionLogMessageFormatter, " +
+			"ShareGroupMessageFormatter and ShareGroupStateMessageFormatter; for records with schemas AvroMessageFormatter, " +
+			"ProtobufMessageFormatter and JsonSchemaMessageFormatter, with the properties schema.registry.url and " +
+			"print.schema.ids."},
+		{"skip-message-on-error", "", "Go on behind a record that can't be shown."},
+		{"enable-systest-events", "", ignored}, {"new-consumer", "", ignored},
+	}, (*call).consume}
+}
+
+func (c *call) consume() error {
+	if c.has("topic") == c.has("include") {
+		return wrong("Exactly one of the following arguments is required: [topic], [include]")
+	}
+	if err := c.needOne("topic"); err != nil {
+		return err
+	}
+	most, err := c.number("max-messages", -1)
+	if err != nil {
+		return err
+	}
+	idle, err := c.number("timeout-ms", -1)
+	if err != nil {
+		return err
+	}
+	if c.has("partition") && c.has("group") {
+		return wrong("Options group and partition cannot be specified together.")
+	}
+	if level := c.text("isolation-level"); level != "" && level != "read_committed" && level != "read_uncommitted" {
+		return wrong("Invalid value %s for configuration isolation.level (allowed: read_committed, read_uncommitted)", level)
+	}
+	format, err := c.formatter()
+	if err != nil {
+		return err
+	}
+	given, err := c.clientProperties([]string{"consumer.config", "command-config"},
+		[]string{"consumer-property", "command-property"})
+	if err != nil {
+		return err
+	}
+	if err := c.oneGroup(); err != nil {
+		return err
+	}
+	opts, group, err := c.consumerOptions(given)
+	if err != nil {
+		return err
+	}
+	if idle > 0 {
+		c.patience = min(time.Duration(idle)*time.Millisecond, kafkaclient.DefaultPatience)
+	}
+	if err := c.connect(given, opts...); err != nil {
+		return err
+	}
+	count, unwritten := int64(0), error(nil)
+	for count != most && unwritten == nil {
+		ctx, cancel := c.ctx, func() {}
+		if idle >= 0 {
+			ctx, cancel = context.WithTimeout(c.ctx, time.Duration(idle)*time.Millisecond)
+		}
+		fetches := c.client.PollFetches(ctx)
+		ended := ctx.Err() != nil
+		cancel()
+		if err := c.fetchError(fetches); err != nil {
+			return err
+		}
+		if fetches.NumRecords() == 0 && ended {
+			break
+		}
+		var n int64
+		n, unwritten = c.writeRecords(format, fetches, most-count)
+		count += n
+	}
+	if group {
+		if err := c.commit(); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(c.Err, "Processed a total of %d messages\n", count)
+	if errors.Is(unwritten, syscall.EPIPE) {
+		return nil // nobody reads any more, as with head
+	}
+	return unwritten
+}
+
+// oneGroup refuses different groups in option, property and file.
+func (c *call) oneGroup() error {
+	ofFile, _ := c.clientProperties([]string{"consumer.config", "command-config"}, nil) // both were read before
+	ofLine, _ := c.clientProperties(nil, []string{"consumer-property", "command-property"})
+	names := slices.DeleteFunc([]string{c.text("group"), ofLine["group.id"], ofFile["group.id"]},
+		func(name string) bool { return name == "" })
+	if names = slices.Compact(names); len(names) > 1 {
+		return wrong("The group ids provided in different places (directly using '--group', via '--command-property', or "+
+			"via '--command-config') do not match. Detected group ids: '%s'", strings.Join(names, "', '"))
+	}
+	return nil
+}
+
+// fetchError returns an error that won't change by itself, and prints others.
+func (c *call) fetchError(fetches kgo.Fetches) error {
+	for _, e := range fetches.Errors() {
+		if errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled) {
+			continue
+		}
+		if known := (*kerr.Error)(nil); errors.As(e.Err, &known) && !known.Retriable {
+			return fmt.Errorf("%s: %w", cmp.Or(e.Topic, c.text("group")), e.Err)
+		}
+		if e.Topic == "" {
+			fmt.Fprintln(c.Err, e.Err)
+			continue
+		}
+		fmt.Fprintf(c.Err, "%s-%d: %v\n", e.Topic, e.Partition, e.Err)
+	}
+	return nil
+}
+
+// commit commits what was read, also after Ctrl-C.
+func (c *call) commit() error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), adminTime)
+	defer cancel()
+	return c.client.CommitMarkedOffsets(ctx)
+}
+
+// writeSize is how many bytes of records are written at once. What a group has read is known so exactly if the reader
+// of the output goes.
+const writeSize = 4 << 10
+
+// writeRecords writes at most so many records, all if most is negative, and marks those that are written as read. It
+// returns how many those are.
+func (c *call) writeRecords(write formatter, fetches kgo.Fetches, most int64) (count int64, err error) {
+	var out bytes.Buffer
+	var waiting []*kgo.Record
+	flush := func() error {
+		if _, err := c.Out.Write(out.Bytes()); err != nil {
+			return err
+		}
+		c.client.MarkCommitRecords(waiting...)
+		count += int64(len(waiting))
+		waiting = waiting[:0]
+		out.Reset()
+		return nil
+	}
+	for r := range fetches.RecordsAll() {
+		if count+int64(len(waiting)) == most {
+			break
+		}
+		if err := write(&out, r); err != nil {
+			err = fmt.Errorf("offset %d of %s: %w", r.Offset, place{r.Topic, r.Partition}, err)
+			if !c.has("skip-message-on-error") {
+				err = cmp.Or(flush(), err)
+				return count, err
+			}
+			fmt.Fprintf(c.Err, "skipped: %s\n", text.Printable(err.Error()))
+		}
+		if waiting = append(waiting, r); out.Len() >= writeSize {
+			if err := flush(); err != nil {
+				return count, err
+			}
+		}
+	}
+	err = flush()
+	return count, err
+}
+
+// consumerOptions turns the options and properties of Java's consumer into those of the client. group says whether
+// there is a group whose offsets are committed.
+func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group bool, err error) {
+	if id := given["client.id"]; id != "" {
+		opts = append(opts, kgo.ClientID(id))
+	} else {
+		opts = append(opts, kgo.ClientID("console-consumer"))
+	}
+	if reset := given["auto.offset.reset"]; c.has("from-beginning") && reset != "" && reset != "earliest" {
+		return nil, false, fmt.Errorf("Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please "+
+			"remove one option", reset)
+	}
+	if c.has("from-beginning") && c.has("offset") {
+		return nil, false, wrong("Options from-beginning and offset cannot be specified together.")
+	}
+	begin := kgo.NewOffset().AtEnd()
+	if c.has("from-beginning") || given["auto.offset.reset"] == "earliest" {
+		begin = kgo.NewOffset().AtStart()
+	}
+	if cmp.Or(c.text("isolation-level"), given["isolation.level"]) == "read_committed" {
+		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	if c.has("partition") {
+		if !c.has("topic") {
+			return nil, false, wrong("The topic is required when partition is specified.")
+		}
+		n, err := c.number("partition", 0)
+		if err != nil {
+			return nil, false, err
+		}
+		opts = append(opts, kgo.ConsumeResetOffset(begin)) // for offsets that aren't there
+		if begin, err = beginAt(c.text("offset"), begin); err != nil {
+			return nil, false, err
+		}
+		return append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.text("topic"): {int32(n): begin}})),
+			false, nil
+	} else if c.has("offset") {
+		return nil, false, wrong("The partition is required when offset is specified.")
+	}
+	if c.has("include") {
+		e, err := pattern(c.text("include"))
+		if err != nil {
+			return nil, false, err
+		}
+		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics(e.String()))
+	} else {
+		opts = append(opts, kgo.ConsumeTopics(c.text("topic")), kgo.AllowAutoTopicCreation())
+	}
+	name := given["group.id"]
+	if c.has("group") {
+		name = c.text("group")
+	}
+	if name != "" {
+		opts = append(opts, c.membership(name, given, begin == kgo.NewOffset().AtStart())...)
+	}
+	return append(opts, kgo.ConsumeResetOffset(begin)), name != "", nil
+}
+
+// beginAt reads --offset.
+func beginAt(s string, otherwise kgo.Offset) (kgo.Offset, error) {
+	switch strings.ToLower(s) {
+	case "":
+		return otherwise, nil
+	case "earliest":
+		return kgo.NewOffset().AtStart(), nil
+	case "latest":
+		return kgo.NewOffset().AtEnd(), nil
+	}
+	n, err := strconv.ParseInt(s, 10, 64)
+	if err != nil || n < 0 {
+		return otherwise, wrong("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a "+
+			"non-negative long.", s)
+	}
+	return kgo.NewOffset().At(n), nil
+}

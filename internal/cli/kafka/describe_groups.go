@@ -1,0 +1,190 @@
+package kafka
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+// group looks a group up. Its errors are in the original's words.
+func (c *call) group(name string) (kafkaclient.Group, error) {
+	if name == "" {
+		return kafkaclient.Group{}, errors.New("org.apache.kafka.common.errors.InvalidGroupIdException: The group id is invalid.")
+	}
+	g, err := kafkaclient.DescribeGroup(c.ctx, c.admin, name)
+	switch {
+	case err != nil, g.Err == nil:
+		return g, err
+	case errors.Is(g.Err, kerr.GroupIDNotFound):
+		return g, fmt.Errorf("org.apache.kafka.common.errors.GroupIdNotFoundException: %s", c.whyNoGroup(name))
+	}
+	return g, errors.New(explained(g.Err))
+}
+
+// epochIn writes an epoch of a group or its member; - in the older protocol.
+func epochIn(g kafkaclient.Group, epoch int32) string {
+	if g.Classic {
+		return "-"
+	}
+	return strconv.Itoa(int(epoch))
+}
+
+// whyNoGroup returns the broker's words for a group that doesn't exist, or is one of another kind.
+func (c *call) whyNoGroup(name string) string {
+	request := kmsg.NewPtrConsumerGroupDescribeRequest()
+	request.Groups = []string{name}
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err == nil && len(response.Groups) == 1 && response.Groups[0].ErrorMessage != nil {
+		return *response.Groups[0].ErrorMessage
+	}
+	return "Group " + name + " not found."
+}
+
+func (c *call) describeGroups() error {
+	names, err := c.wantedGroups()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		g, err := c.group(name)
+		if err != nil {
+			return err
+		}
+		switch g.State {
+		case "Empty":
+			fmt.Fprintf(c.Err, "\nConsumer group '%s' has no active members.\n", name)
+		case "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling":
+			fmt.Fprintf(c.Err, "\nWarning: Consumer group '%s' is rebalancing.\n", name)
+		}
+		switch {
+		case c.has("members"):
+			c.printMembers(g)
+		case c.has("state"):
+			c.printState(g)
+		default:
+			if err := c.printOffsets(g); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *call) printState(g kafkaclient.Group) {
+	coordinator := fmt.Sprintf("%s:%d  (%d)", g.Coordinator.Host, g.Coordinator.Port, g.Coordinator.NodeID)
+	width := max(25, len(coordinator))
+	if c.has("verbose") {
+		c.printf("\n%-*s %-*s %-20s %-20s %-15s %-25s %s\n", max(columnWidth, len(g.Name)), "GROUP", width,
+			"COORDINATOR (ID)",
+			"ASSIGNMENT-STRATEGY", "STATE", "GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH", "#MEMBERS")
+		c.printf("%-*s %-*s %-20s %-20s %-15s %-25s %d\n", columnWidth, g.Name, width, coordinator, cmp.Or(g.Assignor, "-"),
+			g.State, epochIn(g, g.Epoch), epochIn(g, g.TargetEpoch), len(g.Members))
+		return
+	}
+	c.printf("\n%-*s %-*s %-20s %-20s %s\n", max(columnWidth, len(g.Name)), "GROUP", width, "COORDINATOR (ID)",
+		"ASSIGNMENT-STRATEGY", "STATE", "#MEMBERS")
+	c.printf("%-*s %-*s %-20s %-20s %d\n", columnWidth, g.Name, width, coordinator, cmp.Or(g.Assignor, "-"), g.State,
+		len(g.Members))
+}
+
+func (c *call) printMembers(g kafkaclient.Group) {
+	group, id, instance, host, client := columnWidth, columnWidth, 0, columnWidth, columnWidth
+	for _, m := range g.Members {
+		group, id, host, client = max(group, len(g.Name)), max(id, len(m.ID)), max(host, len(m.Host)),
+			max(client, len(m.Client))
+		if m.Instance != "" {
+			instance = max(17, len(m.Instance), instance)
+		}
+	}
+	row := func(name, member, static, at, of, partitions string) {
+		c.printf("%-*s %-*s ", group, name, id, member)
+		if instance > 0 {
+			c.printf("%-*s ", instance, static)
+		}
+		c.printf("%-*s %-*s %-15s ", host, at, client, of, partitions)
+	}
+	c.printf("\n")
+	row("GROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS")
+	if c.has("verbose") {
+		c.printf("%-15s %-20s %-15s %-20s", "CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT")
+	}
+	c.printf("\n")
+	for _, m := range g.Members {
+		count := 0
+		for _, partitions := range m.Has {
+			count += len(partitions)
+		}
+		row(g.Name, m.ID, m.Instance, m.Host, m.Client, strconv.Itoa(count))
+		if c.has("verbose") {
+			c.printf("%-15s %-20s %-15s %-20s", epochIn(g, m.Epoch), assigned(m.Has), epochIn(g, g.TargetEpoch),
+				assigned(m.Target))
+		}
+		c.printf("\n")
+	}
+}
+
+// assigned writes partitions as orders:0,1;users:2, and - for none.
+func assigned(set kadm.TopicsSet) string {
+	var all []string
+	for _, t := range set.Sorted() {
+		all = append(all, t.Topic+":"+kafkaclient.IDs(t.Partitions))
+	}
+	return cmp.Or(strings.Join(all, ";"), "-")
+}
+
+func (c *call) printOffsets(g kafkaclient.Group) error {
+	committed, err := c.admin.FetchOffsets(c.ctx, g.Name)
+	owners := g.Owners(committed)
+	if err != nil || len(owners) == 0 {
+		return err
+	}
+	ends, err := c.admin.ListEndOffsets(c.ctx, sortedKeys(owners)...)
+	if err != nil {
+		return err
+	}
+	groupWidth, topicWidth, idWidth, hostWidth := max(columnWidth, len(g.Name)), columnWidth, columnWidth, columnWidth
+	rows := map[place]kafkaclient.Member{}
+	for topic, partitions := range owners {
+		for p, m := range partitions {
+			rows[place{topic, p}] = m
+			topicWidth, idWidth, hostWidth = max(topicWidth, len(topic)), max(idWidth, len(m.ID)), max(hostWidth, len(m.Host))
+		}
+	}
+	const line = "%-*s %-*s %-10s %s%-15s %-15s %-15s %-*s %-*s %s\n"
+	epoch := func(s string) string {
+		if c.has("verbose") {
+			return fmt.Sprintf("%-15s ", s)
+		}
+		return ""
+	}
+	c.printf("\n"+line, groupWidth, "GROUP", topicWidth, "TOPIC", "PARTITION", epoch("LEADER-EPOCH"), "CURRENT-OFFSET",
+		"LOG-END-OFFSET", "LAG", idWidth, "CONSUMER-ID", hostWidth, "HOST", "CLIENT-ID")
+	for _, at := range sortedPlaces(rows) {
+		current, end, lag, leader := "-", "-", "-", "-"
+		o, hasOffset := committed.Lookup(at.topic, at.partition)
+		if hasOffset = hasOffset && o.At >= 0; hasOffset {
+			if current = strconv.FormatInt(o.At, 10); o.LeaderEpoch >= 0 {
+				leader = strconv.Itoa(int(o.LeaderEpoch))
+			}
+		}
+		if e, ok := ends.Lookup(at.topic, at.partition); ok && e.Err == nil {
+			end = strconv.FormatInt(e.Offset, 10)
+			if hasOffset {
+				lag = strconv.FormatInt(e.Offset-o.At, 10)
+			}
+		}
+		m := rows[at]
+		c.printf(line, groupWidth, g.Name, topicWidth, at.topic, strconv.Itoa(int(at.partition)), epoch(leader), current,
+			end, lag, idWidth,
+			cmp.Or(m.ID, "-"), hostWidth, cmp.Or(m.Host, "-"), cmp.Or(m.Client, "-"))
+	}
+	return nil
+}

@@ -1,0 +1,120 @@
+package kafka
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+// maxRows is how many partitions are asked for at once.
+const maxRows = 2000
+
+func (c *call) describeTopics() error {
+	found, err := c.matching()
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	var names []string
+	for _, t := range found {
+		names = append(names, t.Topic)
+	}
+	settings, err := c.admin.DescribeTopicConfigs(c.ctx, names...)
+	if err != nil {
+		return err
+	}
+	eligible := c.eligibleLeaders(names)
+	const unknown = "\tElr: N/A\tLastKnownElr: N/A"
+	filtered := c.has("under-replicated-partitions") || c.has("unavailable-partitions") ||
+		c.has("under-min-isr-partitions") || c.has("at-min-isr-partitions")
+	for _, t := range found {
+		own, minimum := overrides(settings, t.Topic)
+		rows := t.Partitions.Sorted()
+		if !filtered && (!c.has("topics-with-overrides") || own != "") && len(rows) > 0 {
+			c.printf("Topic: %s\tTopicId: %s\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n", t.Topic, topicID(t.ID),
+				len(rows), len(rows[0].Replicas), own)
+		}
+		if c.has("topics-with-overrides") {
+			continue
+		}
+		for _, p := range rows {
+			if filtered && !c.inTrouble(p, minimum) {
+				continue
+			}
+			leader := "none"
+			if p.Leader >= 0 {
+				leader = strconv.Itoa(int(p.Leader))
+			}
+			c.printf("\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s%s\n", t.Topic, p.Partition, leader,
+				kafkaclient.IDs(p.Replicas), kafkaclient.IDs(p.ISR), cmp.Or(eligible[place{t.Topic, p.Partition}], unknown))
+		}
+	}
+	return nil
+}
+
+// overrides returns the settings of a topic that aren't defaults, and its min.insync.replicas.
+func overrides(all kadm.ResourceConfigs, topic string) (own string, minimum int) {
+	var list []string
+	r, err := all.On(topic, nil)
+	if err != nil {
+		return "", 1
+	}
+	for _, s := range r.Configs {
+		if s.Source != kmsg.ConfigSourceDefaultConfig {
+			list = append(list, s.Key+"="+s.MaybeValue())
+		}
+		if s.Key == "min.insync.replicas" {
+			minimum, _ = strconv.Atoi(s.MaybeValue())
+		}
+	}
+	return strings.Join(list, ","), minimum
+}
+
+// inTrouble says whether a partition is one of those that the options ask for.
+func (c *call) inTrouble(p kadm.PartitionDetail, minimum int) bool {
+	return c.has("under-replicated-partitions") && len(p.ISR) < len(p.Replicas) ||
+		c.has("unavailable-partitions") && p.Leader < 0 ||
+		c.has("under-min-isr-partitions") && len(p.ISR) < minimum ||
+		c.has("at-min-isr-partitions") && len(p.ISR) == minimum
+}
+
+// eligibleLeaders returns the columns with the replicas that may lead though they aren't in sync. Older brokers don't
+// say.
+func (c *call) eligibleLeaders(topics []string) map[place]string {
+	columns := map[place]string{}
+	if c.has("topic-id") { // as the original, which then asks otherwise
+		return columns
+	}
+	request := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	request.ResponsePartitionLimit = maxRows
+	for _, name := range topics {
+		t := kmsg.NewDescribeTopicPartitionsRequestTopic()
+		t.Topic = name
+		request.Topics = append(request.Topics, t)
+	}
+	for {
+		response, err := request.RequestWith(c.ctx, c.client)
+		if err != nil {
+			return columns
+		}
+		for _, t := range response.Topics {
+			for _, p := range t.Partitions {
+				if t.Topic != nil {
+					columns[place{*t.Topic, p.Partition}] = fmt.Sprintf("\tElr: %s\tLastKnownElr: %s",
+						kafkaclient.IDs(p.EligibleLeaderReplicas), kafkaclient.IDs(p.LastKnownELR))
+				}
+			}
+		}
+		if response.NextCursor == nil {
+			return columns
+		}
+		cursor := kmsg.NewDescribeTopicPartitionsRequestCursor()
+		cursor.Topic, cursor.Partition = response.NextCursor.Topic, response.NextCursor.Partition
+		request.Cursor = &cursor
+	}
+}

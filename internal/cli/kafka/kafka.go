@@ -1,0 +1,264 @@
+// Package kafka has Kafka's command-line tools: the names, options, output and exit codes that scripts rely on, without
+// a JVM. Call runs one of them. They work with any Kafka.
+//
+// What scripts read is on standard output, as the original writes it; errors for people are shorter. Lists that Kafka's
+// tools print in no order are sorted.
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+// kafkaVersion is the version of Kafka's tools that these follow.
+const kafkaVersion = "4.4.0"
+
+// IO is what a tool reads and writes.
+type IO struct {
+	In       io.Reader
+	Out, Err io.Writer
+	// Version is that of the program.
+	Version string
+}
+
+// tool is one of Kafka's tools.
+type tool struct {
+	about   string
+	options []option
+	run     func(*call) error
+}
+
+// call is one run of a tool.
+type call struct {
+	IO
+	arguments
+	name     string // of the tool
+	ctx      context.Context
+	patience time.Duration // how long to wait for a broker; 0 for the usual time
+	client   *kgo.Client
+	admin    *kadm.Client // uses client
+}
+
+// tools lists the tools by the names of their scripts.
+func tools() map[string]tool {
+	return map[string]tool{
+		"kafka-topics": topicsTool(), "kafka-console-producer": producerTool(), "kafka-console-consumer": consumerTool(),
+		"kafka-consumer-groups": groupsTool(), "kafka-configs": configsTool(),
+		"kafka-broker-api-versions": versionsTool(), "kafka-cluster": clusterTool(), "kafka-storage": storageTool(),
+		"kafka-acls": aclsTool(), "kafka-get-offsets": offsetsTool(), "kafka-delete-records": deleteRecordsTool(),
+		"kafka-metadata-quorum": quorumTool(), "kafka-producer-perf-test": producerPerformanceTool(),
+		"kafka-consumer-perf-test": consumerPerformanceTool(), "kafka-reassign-partitions": reassignTool(),
+		"kafka-leader-election": electionTool(), "kafka-log-dirs": logDirsTool(), "kafka-transactions": transactionsTool(),
+		"kafka-features": featuresTool(), "kafka-delegation-tokens": tokensTool(),
+		"kafka-streams-application-reset": streamsResetTool(), "kafka-verifiable-producer": verifiableProducerTool(),
+		"kafka-verifiable-consumer":          verifiableConsumerTool(),
+		"kafka-avro-console-consumer":        withClass(consumerTool(), "formatter", "AvroMessageFormatter"),
+		"kafka-protobuf-console-consumer":    withClass(consumerTool(), "formatter", "ProtobufMessageFormatter"),
+		"kafka-json-schema-console-consumer": withClass(consumerTool(), "formatter", "JsonSchemaMessageFormatter"),
+		"kafka-avro-console-producer":        withClass(producerTool(), "line-reader", "AvroMessageReader"),
+		"kafka-protobuf-console-producer":    withClass(producerTool(), "line-reader", "ProtobufMessageReader"),
+		"kafka-json-schema-console-producer": withClass(producerTool(), "line-reader", "JsonSchemaMessageReader"),
+	}
+}
+
+// Names lists the tools.
+var Names = []string{"cub", "kafka-acls", "kafka-avro-console-consumer", "kafka-avro-console-producer",
+	"kafka-broker-api-versions", "kafka-cluster", "kafka-configs", "kafka-console-consumer", "kafka-console-producer",
+	"kafka-consumer-groups", "kafka-consumer-perf-test", "kafka-delegation-tokens", "kafka-delete-records",
+	"kafka-features", "kafka-get-offsets", "kafka-json-schema-console-consumer", "kafka-json-schema-console-producer",
+	"kafka-leader-election", "kafka-log-dirs", "kafka-metadata-quorum", "kafka-producer-perf-test",
+	"kafka-protobuf-console-consumer", "kafka-protobuf-console-producer", "kafka-reassign-partitions",
+	"kafka-run-class", "kafka-storage", "kafka-streams-application-reset", "kafka-topics", "kafka-transactions",
+	"kafka-verifiable-consumer", "kafka-verifiable-producer", "ub"}
+
+// others are the tools that only Kafka itself has.
+var others = []string{"kafka-client-metrics", "kafka-console-share-consumer", "kafka-dump-log", "kafka-e2e-latency",
+	"kafka-groups", "kafka-metadata-shell", "kafka-replica-verification", "kafka-share-consumer-perf-test",
+	"kafka-share-groups", "kafka-streams-groups"}
+
+// Named returns the tool that a program's path names, with or without .sh; "" if Kafka has none of this name.
+func Named(program string) string {
+	name := strings.TrimSuffix(strings.TrimSuffix(path.Base(strings.ReplaceAll(program, `\`, "/")), ".exe"), ".sh")
+	if slices.Contains(Names, name) || slices.Contains(others, name) {
+		return name
+	}
+	return ""
+}
+
+// Call runs a tool and returns its exit code.
+func Call(ctx context.Context, name string, args []string, io IO) int {
+	exitCode := watchSignals()
+	return exitCode(run(ctx, name, args, io))
+}
+
+func run(ctx context.Context, name string, args []string, io IO) int {
+	switch name {
+	case "cub", "ub":
+		return ready(ctx, args, io)
+	case "kafka-run-class":
+		return runClass(ctx, args, io)
+	}
+	t, here := tools()[name]
+	if !here {
+		fmt.Fprintf(io.Err, "%s: kbroker doesn't have this tool; Kafka's own works with it\n", name)
+		return 1
+	}
+	c := &call{IO: io, name: name, ctx: ctx}
+	err := t.start(c, args)
+	if c.client != nil {
+		c.client.Close()
+	}
+	if several := (*kadm.ShardErrors)(nil); errors.As(err, &several) && len(several.Errs) > 0 {
+		err = several.Errs[0].Err // without the client's words about it
+	}
+	u := usage{}
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &u):
+		fmt.Fprintln(io.Err, text.Printable(u.text))
+		t.help(io.Err)
+	case !errors.Is(err, errSaid):
+		fmt.Fprintf(io.Err, "%s: %s\n", name, text.Printable(err.Error()))
+	}
+	return 1
+}
+
+// lastCounts are the tools that take the last value of an option that is given twice. The others refuse it.
+var lastCounts = []string{"kafka-cluster", "kafka-storage", "kafka-metadata-quorum", "kafka-producer-perf-test",
+	"kafka-transactions", "kafka-features", "kafka-verifiable-producer", "kafka-verifiable-consumer"}
+
+// HasOption says whether a tool has an option of this name.
+func HasOption(tool, name string) bool { return indexOf(tools()[tool].options, name) >= 0 }
+
+// errSaid is a failure that the tool has already explained.
+var errSaid = errors.New("said")
+
+func (t tool) start(c *call, args []string) (err error) {
+	known := slices.Concat(t.options, []option{{"help", "", "Print usage information."},
+		{"version", "", "Display Kafka version."}})
+	if len(args) > 0 && indexOf(known, args[0]) >= 0 { // kafka-cluster and kafka-storage begin with a command
+		args = append([]string{"--" + args[0]}, args[1:]...)
+	}
+	if c.arguments, err = parse(known, args); err != nil {
+		return err
+	}
+	for _, word := range c.arguments[stray] {
+		if i := indexOf(known, word); i >= 0 && !known[i].takes() && slices.Contains(lastCounts, c.name) {
+			c.arguments[word] = []string{""} // these tools have their command behind the connection's options
+		} else if word != "" { // "" comes of a variable that is empty
+			fmt.Fprintf(c.Err, "%q is ignored: it belongs to no option\n", word)
+		}
+	}
+	if c.has("version") {
+		fmt.Fprintf(c.Out, "%s (kbroker %s)\n", kafkaVersion, c.Version)
+		return nil
+	}
+	if c.has("help") {
+		fmt.Fprintln(c.Out, t.about)
+		t.help(c.Out)
+		return nil
+	}
+	if !slices.Contains(lastCounts, c.name) {
+		if err := c.unambiguous(t.options); err != nil {
+			return err
+		}
+	}
+	return t.run(c)
+}
+
+// help lists the options, in two columns.
+func (t tool) help(w io.Writer) {
+	fmt.Fprintf(w, "%-40s Description\n%-40s -----------\n", "Option", "------")
+	for _, o := range t.options {
+		name := "--" + o.name
+		if o.takes() {
+			name += " " + o.argument
+		}
+		fmt.Fprintf(w, "%-40s %s\n", name, o.doc)
+	}
+}
+
+// connection are the options of the tools that talk to brokers.
+var connection = []option{
+	{"bootstrap-server", "<HOST:PORT,...>", "The brokers to connect to."},
+	{"command-config", "<FILE>", "Properties of the client: security.protocol, sasl.*, ssl.*."},
+}
+
+// clientProperties returns the properties of the client. files are options that name files of properties, over which
+// the values of the options named by lines count.
+func (c *call) clientProperties(files, lines []string) (map[string]string, error) {
+	all := map[string]string{}
+	for _, name := range files {
+		if !c.has(name) {
+			continue
+		}
+		read, err := kafkaclient.ReadProperties(c.text(name))
+		if err != nil {
+			return nil, err
+		}
+		all = kafkaclient.Merge(all, read)
+	}
+	for _, name := range lines {
+		given, err := properties(c.arguments[name])
+		if err != nil {
+			return nil, err
+		}
+		all = kafkaclient.Merge(all, given)
+	}
+	return all, nil
+}
+
+// connect makes the client with its properties.
+func (c *call) connect(given map[string]string, opts ...kgo.Opt) (err error) {
+	if err := c.need("bootstrap-server"); err != nil {
+		return err
+	}
+	s := kafkaclient.Settings{Properties: given, Patience: c.patience, Waiting: func(err error) {
+		fmt.Fprintf(c.Err, "waiting for %s: %v\n", text.Printable(c.text("bootstrap-server")), err)
+	}}
+	if s.Brokers, err = kafkaclient.Addresses(c.text("bootstrap-server")); err != nil {
+		return wrong("%v", err)
+	}
+	if c.client, err = kafkaclient.New(c.ctx, s, opts...); err == nil {
+		c.admin = kadm.NewClient(c.client)
+	}
+	return err
+}
+
+// administer connects for a tool that changes or describes things. former are older names of --command-config.
+func (c *call) administer(former ...string) error {
+	given, err := c.clientProperties(append(former, "command-config"), nil)
+	if err != nil {
+		return err
+	}
+	return c.connect(given)
+}
+
+func (c *call) printf(format string, args ...any) { fmt.Fprintf(c.Out, format, args...) }
+
+// adminTime is how long a broker may take for a change.
+const adminTime = 30 * time.Second
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// reason returns what a broker says of an error, in Kafka's words.
+func reason(err error, message string) string {
+	if message != "" {
+		return message
+	}
+	return err.Error()
+}

@@ -1,0 +1,169 @@
+package kafka
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+// place is a partition of a topic.
+type place struct {
+	topic     string
+	partition int32
+}
+
+func (p place) String() string { return p.topic + "-" + strconv.Itoa(int(p.partition)) }
+
+func (p place) compare(other place) int {
+	return cmp.Or(strings.Compare(p.topic, other.topic), cmp.Compare(p.partition, other.partition))
+}
+
+func sortedPlaces[V any](m map[place]V) []place {
+	return slices.SortedFunc(maps.Keys(m), place.compare)
+}
+
+// byTopic returns the partitions of each topic.
+func byTopic(places []place) map[string][]int32 {
+	all := map[string][]int32{}
+	for _, p := range places {
+		all[p.topic] = append(all[p.topic], p.partition)
+	}
+	return all
+}
+
+// joined writes things with a separator between them.
+func joined[T any](things []T, separator string) string {
+	texts := make([]string, len(things))
+	for i, t := range things {
+		texts[i] = fmt.Sprint(t)
+	}
+	return strings.Join(texts, separator)
+}
+
+// javaList writes things as Java writes a list: [a, b].
+func javaList[T any](things []T) string { return "[" + joined(things, ", ") + "]" }
+
+// plural is the ending of a noun for so many things.
+func plural(n int) string {
+	if n == 1 {
+		return ""
+	}
+	return "s"
+}
+
+// repeated returns the things that are there more than once, in their order.
+func repeated[T comparable](things []T) (twice []T) {
+	seen := map[T]int{}
+	for _, t := range things {
+		if seen[t]++; seen[t] == 2 {
+			twice = append(twice, t)
+		}
+	}
+	return twice
+}
+
+// maxPlan is the size of the largest file that says what to do.
+const maxPlan = 16 << 20
+
+// planText returns the text of the file that an option names.
+func (c *call) planText(option string) (string, error) {
+	content, err := kafkaclient.ReadText(c.text(option), maxPlan)
+	if _, unread := errors.AsType[*fs.PathError](err); unread {
+		return "", fmt.Errorf("Unable to read file %s", c.text(option))
+	}
+	return content, err
+}
+
+// readPlan reads the JSON file that an option names.
+func (c *call) readPlan(option string, into any) error {
+	content, err := c.planText(option)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal([]byte(content), into); err != nil {
+		return fmt.Errorf("The input string is not a valid JSON: %w", err)
+	}
+	return nil
+}
+
+// jsonText returns a value as JSON in one line, without the escapes that are meant for web pages.
+func jsonText(value any) string {
+	var b strings.Builder
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(value) // the tools' values are plain ones
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// printTable prints rows with a tab behind each cell, and each column as wide as its widest cell.
+func (c *call) printTable(rows [][]string) {
+	widths := make([]int, len(rows[0]))
+	for _, row := range rows {
+		for i, cell := range row {
+			widths[i] = max(widths[i], len(cell))
+		}
+	}
+	for _, row := range rows {
+		for i, cell := range row {
+			c.printf("%-*s\t", widths[i], cell)
+		}
+		c.printf("\n")
+	}
+}
+
+// cells returns a row of a table.
+func cells(values ...any) []string {
+	row := make([]string, len(values))
+	for i, v := range values {
+		row[i] = fmt.Sprint(v)
+	}
+	return row
+}
+
+// brokerIDs returns the brokers that are up, in order.
+func (c *call) brokerIDs() ([]int32, error) {
+	brokers, err := c.admin.ListBrokers(c.ctx)
+	return brokers.NodeIDs(), err
+}
+
+// brokerList reads --broker-list.
+func (c *call) brokerList() (ids []int32, err error) {
+	for _, s := range c.list("broker-list") {
+		id, err := strconv.ParseInt(s, 10, 32)
+		if err != nil {
+			return nil, fmt.Errorf("For input string: %q", s)
+		}
+		ids = append(ids, int32(id))
+	}
+	return ids, nil
+}
+
+// namedPartition is a partition in a JSON file.
+type namedPartition struct {
+	Topic     *string `json:"topic"`
+	Partition *int32  `json:"partition"`
+}
+
+func (p namedPartition) place() (place, error) {
+	if p.Topic == nil || p.Partition == nil {
+		return place{}, errors.New("each partition in the file needs topic and partition")
+	}
+	return place{*p.Topic, *p.Partition}, nil
+}
+
+// place reads --topic and --partition.
+func (c *call) place() (place, error) {
+	if err := c.need("topic", "partition"); err != nil {
+		return place{}, err
+	}
+	n, err := c.int32("partition", 0)
+	return place{c.text("topic"), n}, err
+}

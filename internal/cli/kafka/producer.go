@@ -1,0 +1,251 @@
+package kafka
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+func producerTool() tool {
+	return tool{"This tool helps to read data from standard input and publish it to Kafka.", []option{
+		connection[0], connection[1],
+		{"topic", "<NAME>", "The topic."},
+		{"reader-property", "<NAME=VALUE>",
+			"How lines are read: parse.key, parse.headers, key.separator, headers.delimiter, " +
+				"headers.separator, headers.key.separator, null.marker, ignore.error. Repeatable."},
+		{"property", "<NAME=VALUE>", "The same, deprecated. Repeatable."},
+		{"reader-config", "<FILE>", "Properties of the reader."},
+		{"command-property", "<NAME=VALUE>", "A property of the producer. Repeatable."},
+		{"producer-property", "<NAME=VALUE>", "The same, deprecated. Repeatable."},
+		{"producer.config", "<FILE>", "The same as --command-config, deprecated."},
+		{"compression-codec", "[CODEC]", "none, gzip, snappy, lz4 or zstd; gzip without a value."},
+		{"request-required-acks", "<-1|0|1|all>", "Which acknowledgement to wait for."},
+		{"sync", "", "Send one record after the other."},
+		{"batch-size", "<BYTES>", "Largest batch."},
+		{"timeout", "<MS>", "How long records wait for others, for a batch."},
+		{"line-reader", "<CLASS>", "LineMessageReader; for JSON that is encoded by a schema AvroMessageReader, " +
+			"ProtobufMessageReader or JsonSchemaMessageReader, with the properties schema.registry.url and value.schema, " +
+			"value.schema.file or value.schema.id."},
+		{"max-block-ms", "<MS>", ignored}, {"max-memory-bytes", "<BYTES>", ignored},
+		{"max-partition-memory-bytes", "<BYTES>", ignored}, {"message-send-max-retries", "<N>", ignored},
+		{"metadata-expiry-ms", "<MS>", ignored}, {"request-timeout-ms", "<MS>", ignored}, {"retry-backoff-ms", "<MS>",
+			ignored},
+		{"socket-buffer-size", "<BYTES>", ignored},
+	}, (*call).produce}
+}
+
+// ignored describes options that are accepted and change nothing.
+const ignored = "Has no effect here."
+
+func (c *call) produce() error {
+	if err := cmp.Or(c.need("topic"), c.needOne("topic")); err != nil {
+		return err
+	}
+	reader, err := c.lineReader()
+	if err != nil {
+		return err
+	}
+	given, err := c.clientProperties([]string{"producer.config", "command-config"},
+		[]string{"producer-property", "command-property"})
+	if err != nil {
+		return err
+	}
+	opts, err := c.producerOptions(given)
+	if err != nil {
+		return err
+	}
+	limit := &kafkaclient.BatchLimit{}
+	if err := c.connect(given, append(opts, limit.Option())...); err != nil {
+		return err
+	}
+	most, err := strconv.ParseInt(given["max.request.size"], 10, 64)
+	if err != nil {
+		most = kafkaclient.UsualBatch
+	}
+	limit.Follow(c.ctx, c.admin, c.text("topic"), most)
+	encode, err := c.schemaReader(reader.given)
+	if err != nil {
+		return err
+	}
+	var failed atomic.Int64
+	done := func(_ *kgo.Record, err error) {
+		if err != nil {
+			if failed.Add(1) == 1 {
+				fmt.Fprintf(c.Err, "a record wasn't accepted: %v\n", err)
+			}
+		}
+	}
+	ctx, cancel := kafkaclient.Finishing(c.ctx)
+	defer cancel()
+	prompt := kafkaclient.IsTerminal(c.In)
+	lines := bufio.NewReaderSize(kafkaclient.Input(c.ctx, c.In), lineBuffer)
+	for number := 1; ; number++ {
+		if prompt {
+			c.printf(">")
+		}
+		line, err := lines.ReadString('\n')
+		if line == "" && err != nil || errors.Is(err, context.Canceled) {
+			break
+		}
+		r, problem := reader.record(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"), number)
+		if problem == nil {
+			if problem = encode(r); problem != nil {
+				problem = fmt.Errorf("line %d: %w", number, problem)
+			}
+		}
+		if problem != nil {
+			_ = kafkaclient.Flush(ctx, c.client, c.Err)
+			return problem
+		}
+		r.Topic = c.text("topic")
+		if c.has("sync") {
+			done(r, c.client.ProduceSync(ctx, r).FirstErr())
+		} else {
+			c.client.Produce(ctx, r, done)
+		}
+		if err != nil {
+			break
+		}
+	}
+	if err := kafkaclient.Flush(ctx, c.client, c.Err); err != nil {
+		return err
+	}
+	if n := failed.Load(); n > 0 {
+		return fmt.Errorf("%d records weren't accepted", n)
+	}
+	return nil
+}
+
+// lineBuffer is how many bytes of the input are read at once. Lines may be longer.
+const lineBuffer = 64 << 10
+
+// producerOptions turns the options and properties of Java's producer into those of the client.
+func (c *call) producerOptions(given map[string]string) ([]kgo.Opt, error) {
+	codec, acks := given["compression.type"], cmp.Or(c.text("request-required-acks"), given["acks"])
+	if c.has("compression-codec") {
+		codec = cmp.Or(c.text("compression-codec"), "gzip")
+	}
+	opts, err := kafkaclient.ProducerOptions(codec, acks)
+	if err != nil {
+		return nil, wrong("%v", err)
+	}
+	return append(opts, kgo.AllowAutoTopicCreation()), nil
+}
+
+// lineReader makes records of lines.
+type lineReader struct {
+	keys, headers, lenient                             bool
+	keySeparator, headersEnd, headerSeparator, nameEnd string
+	null                                               *string
+	given                                              map[string]string // all properties
+}
+
+func (c *call) lineReader() (lineReader, error) {
+	r := lineReader{keySeparator: "\t", headersEnd: "\t", headerSeparator: ",", nameEnd: ":"}
+	given, err := c.nested("reader-config", "property", "reader-property")
+	if err != nil {
+		return r, err
+	}
+	r.given = given
+	for name, value := range given {
+		switch name {
+		case "parse.key":
+			r.keys = isTrue(value)
+		case "parse.headers":
+			r.headers = isTrue(value)
+		case "ignore.error":
+			r.lenient = isTrue(value)
+		case "key.separator":
+			r.keySeparator = value
+		case "headers.delimiter":
+			r.headersEnd = value
+		case "headers.separator":
+			r.headerSeparator = value
+		case "headers.key.separator":
+			r.nameEnd = value
+		case "null.marker":
+			r.null = &value
+		}
+	}
+	return r, nil
+}
+
+// nested reads properties from a file and from options over them, as the readers and writers of lines have them.
+func (c *call) nested(file string, options ...string) (map[string]string, error) {
+	return c.clientProperties([]string{file}, options)
+}
+
+func isTrue(s string) bool { return strings.EqualFold(strings.TrimSpace(s), "true") }
+
+// record reads a line: headers, key and value, as far as they are wanted. number is that of the line, for errors.
+func (l lineReader) record(line string, number int) (*kgo.Record, error) {
+	r := &kgo.Record{}
+	rest := line
+	take := func(separator, name string) (string, bool, error) {
+		part, after, found := strings.Cut(rest, separator)
+		if found {
+			rest = after
+			return part, true, nil
+		}
+		if l.lenient {
+			return "", false, nil
+		}
+		return "", false, fmt.Errorf("No %s found on line number %d: '%s'", name, number, line)
+	}
+	if l.headers {
+		part, found, err := take(l.headersEnd, "headers delimiter")
+		if err != nil {
+			return nil, err
+		}
+		if found && !l.isNull(part) {
+			if r.Headers, err = l.parseHeaders(part, number, line); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if l.keys {
+		part, found, err := take(l.keySeparator, "key separator")
+		if err != nil {
+			return nil, err
+		}
+		if found {
+			r.Key = l.bytes(part)
+		}
+	}
+	r.Value = l.bytes(rest)
+	return r, nil
+}
+
+func (l lineReader) isNull(s string) bool { return l.null != nil && s == *l.null }
+
+func (l lineReader) bytes(s string) []byte {
+	if l.isNull(s) {
+		return nil
+	}
+	return []byte(s)
+}
+
+func (l lineReader) parseHeaders(s string, number int, line string) (all []kgo.RecordHeader, err error) {
+	for part := range strings.SplitSeq(s, l.headerSeparator) {
+		name, value, found := strings.Cut(part, l.nameEnd)
+		switch {
+		case found:
+			all = append(all, kgo.RecordHeader{Key: name, Value: l.bytes(value)})
+		case l.lenient:
+			all = append(all, kgo.RecordHeader{Key: name})
+		default:
+			return nil, fmt.Errorf("No header key separator found in pair '%s' on line number %d: '%s'",
+				part, number, line)
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,191 @@
+package kafka
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+func producerPerformanceTool() tool {
+	return tool{"This tool is used to verify the producer performance.", []option{
+		connection[0], connection[1],
+		{"topic", "<NAME>", "The topic."},
+		{"num-records", "<N>", "How many records to write."},
+		{"record-size", "<BYTES>", "How large a record is."},
+		{"payload-file", "<FILE>", "Records to choose from, a line each."},
+		{"payload-delimiter", "<TEXT>", "What divides them instead; \\n by default."},
+		{"payload-monotonic", "", "Records are their numbers."},
+		{"throughput", "<N>", "Most records a second; -1 for no limit."},
+		{"command-property", "<NAME=VALUE>...", "Properties of the producer."},
+		{"producer-props", "<NAME=VALUE>...", "The same, deprecated; bootstrap.servers too."},
+		{"producer.config", "<FILE>", "The same as --command-config, deprecated."},
+		{"reporting-interval", "<MS>", "How often the figures are printed; 5000 by default."},
+		{"print-metrics", "", ignored},
+	}, (*call).measureProducer}
+}
+
+func (c *call) measureProducer() error {
+	given, err := c.clientProperties([]string{"producer.config", "command-config"},
+		[]string{"producer-props", "command-property"})
+	if err != nil {
+		return err
+	}
+	if servers := given["bootstrap.servers"]; servers != "" && !c.has("bootstrap-server") {
+		c.arguments["bootstrap-server"] = []string{servers}
+	}
+	if err := c.need("topic", "num-records", "bootstrap-server"); err != nil {
+		return err
+	}
+	count, err := c.number("num-records", 0)
+	if err != nil {
+		return err
+	}
+	rate, err := c.number("throughput", -1)
+	if err != nil {
+		return err
+	}
+	interval, err := c.number("reporting-interval", 5000)
+	if err != nil {
+		return err
+	}
+	payload, err := c.payload()
+	if err != nil {
+		return err
+	}
+	opts, err := c.producerOptions(given)
+	if err != nil {
+		return err
+	}
+	limit := &kafkaclient.BatchLimit{}
+	if err := c.connect(given, append(opts, limit.Option())...); err != nil {
+		return err
+	}
+	limit.Follow(c.ctx, c.admin, c.text("topic"), kafkaclient.UsualBatch)
+	ctx, cancel := kafkaclient.Finishing(c.ctx)
+	defer cancel()
+	began := time.Now()
+	all, window := &latencies{began: began}, &latencies{began: began}
+	var failed int64
+	var mutex sync.Mutex // of these
+	for n := int64(0); n < count && c.ctx.Err() == nil; n++ {
+		if rate > 0 {
+			wake.Sleep(c.ctx, time.Until(began.Add(time.Duration(float64(n)/float64(rate)*float64(time.Second)))))
+		}
+		sent := time.Now()
+		c.client.Produce(ctx, &kgo.Record{Topic: c.text("topic"), Value: payload(n)}, func(r *kgo.Record, err error) {
+			mutex.Lock()
+			defer mutex.Unlock()
+			if err != nil {
+				if failed++; failed == 1 {
+					fmt.Fprintf(c.Err, "a record wasn't accepted: %v\n", err)
+				}
+				return
+			}
+			took := time.Since(sent)
+			all.add(took, len(r.Value))
+			window.add(took, len(r.Value))
+			if time.Since(window.began) >= time.Duration(interval)*time.Millisecond {
+				c.printf("%s.\n", window.summary(1, 1))
+				*window = latencies{began: time.Now()}
+			}
+		})
+	}
+	if err := kafkaclient.Flush(ctx, c.client, c.Err); err != nil {
+		return err
+	}
+	mutex.Lock()
+	defer mutex.Unlock()
+	c.printf("%s, %d ms 50th, %d ms 95th, %d ms 99th, %d ms 99.9th.\n", all.summary(6, 2), all.percentile(50),
+		all.percentile(95), all.percentile(99), all.percentile(99.9))
+	if failed > 0 {
+		return fmt.Errorf("%d records weren't accepted", failed)
+	}
+	return nil
+}
+
+// payload returns what makes the value of a record, by its number.
+func (c *call) payload() (func(int64) []byte, error) {
+	size, err := c.number("record-size", 0)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case c.has("payload-monotonic"):
+		return func(n int64) []byte { return fmt.Append(nil, n) }, nil
+	case c.has("payload-file"):
+		content, err := os.ReadFile(c.text("payload-file"))
+		if err != nil {
+			return nil, err
+		}
+		delimiter := "\n"
+		if c.has("payload-delimiter") {
+			delimiter = strings.ReplaceAll(c.text("payload-delimiter"), `\n`, "\n")
+		}
+		lines := slices.DeleteFunc(bytes.Split(content, []byte(delimiter)), func(b []byte) bool { return len(b) == 0 })
+		if len(lines) == 0 {
+			return nil, fmt.Errorf("File path %s is empty", c.text("payload-file"))
+		}
+		return func(int64) []byte { return lines[rand.IntN(len(lines))] }, nil
+	case size <= 0 || size > largestRecord:
+		return nil, wrong("one of the arguments --record-size --payload-file --payload-monotonic is required")
+	}
+	return func(int64) []byte {
+		value := make([]byte, size)
+		for i := range value {
+			value[i] = 'A' + byte(rand.UintN(26))
+		}
+		return value
+	}, nil
+}
+
+const (
+	largestRecord = 64 << 20
+	// maxLatency bounds the latencies that are told apart, in milliseconds.
+	maxLatency = 120_000
+)
+
+// latencies are how long records took.
+type latencies struct {
+	began          time.Time
+	count, bytes   int64
+	total, slowest time.Duration
+	byMillis       []int64 // how many took so many milliseconds
+}
+
+func (l *latencies) add(took time.Duration, size int) {
+	l.count, l.bytes, l.total, l.slowest = l.count+1, l.bytes+int64(size), l.total+took, max(l.slowest, took)
+	ms := int(min(took.Milliseconds(), maxLatency))
+	if ms >= len(l.byMillis) {
+		l.byMillis = append(l.byMillis, make([]int64, ms+1-len(l.byMillis))...)
+	}
+	l.byMillis[ms]++
+}
+
+// summary writes the figures as the original does, with so many digits of the records a second and the latencies.
+func (l *latencies) summary(rateDigits, latencyDigits int) string {
+	seconds, count := max(time.Since(l.began).Seconds(), 0.001), float64(max(l.count, 1))
+	return fmt.Sprintf("%d records sent, %.*f records/sec (%.2f MB/sec), %.*f ms avg latency, %.*f ms max latency",
+		l.count, rateDigits, float64(l.count)/seconds, float64(l.bytes)/seconds/(1<<20),
+		latencyDigits, float64(l.total.Microseconds())/1000/count, latencyDigits, float64(l.slowest.Microseconds())/1000)
+}
+
+// percentile returns the milliseconds within which so many percent of the records were written.
+func (l *latencies) percentile(percent float64) int {
+	seen := int64(0)
+	for ms, n := range l.byMillis {
+		if seen += n; float64(seen) >= float64(l.count)*percent/100 {
+			return ms
+		}
+	}
+	return 0
+}

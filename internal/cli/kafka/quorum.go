@@ -1,0 +1,139 @@
+package kafka
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+func quorumTool() tool {
+	return tool{"This tool describes kraft metadata quorum status.", slices.Concat(connection, []option{
+		{"describe", "", "Show the quorum."},
+		{"status", "", "A short summary."},
+		{"replication", "", "How far each node is."},
+		{"human-readable", "", "With --replication: how long ago instead of times."},
+	}), (*call).describeQuorum}
+}
+
+func (c *call) describeQuorum() error {
+	if !c.has("describe") {
+		return wrong("only describe is possible")
+	}
+	if c.has("status") == c.has("replication") {
+		return errors.New("One of --status or --replication must be specified with describe sub-command")
+	}
+	if err := c.administer(); err != nil {
+		return err
+	}
+	request := kmsg.NewPtrDescribeQuorumRequest()
+	topic, partition := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
+	topic.Topic, topic.Partitions = "__cluster_metadata", append(topic.Partitions, partition)
+	request.Topics = append(request.Topics, topic)
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err == nil {
+		err = kafkaclient.Refused(response.ErrorCode, response.ErrorMessage)
+	}
+	if err != nil {
+		return err
+	}
+	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return errors.New("the broker doesn't describe the quorum")
+	}
+	quorum := response.Topics[0].Partitions[0]
+	if err := kafkaclient.Refused(quorum.ErrorCode, quorum.ErrorMessage); err != nil {
+		return err
+	}
+	if c.has("replication") {
+		return c.printReplication(quorum)
+	}
+	return c.printQuorum(quorum, response.Nodes)
+}
+
+func (c *call) printQuorum(q kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.DescribeQuorumResponseNode) error {
+	cluster, err := c.admin.BrokerMetadata(c.ctx)
+	if err != nil {
+		return err
+	}
+	var leader, slowest kmsg.DescribeQuorumResponseTopicPartitionReplicaState
+	for i, r := range slices.Concat(q.CurrentVoters, q.Observers) {
+		if r.ReplicaID == q.LeaderID {
+			leader = r
+		}
+		if i == 0 || r.LogEndOffset < slowest.LogEndOffset {
+			slowest = r
+		}
+	}
+	lagTime := int64(0)
+	if slowest.ReplicaID != leader.ReplicaID {
+		lagTime = max(leader.LastCaughtUpTimestamp-slowest.LastCaughtUpTimestamp, 0)
+	}
+	for _, row := range [][2]any{{"ClusterId", cluster.Cluster}, {"LeaderId", q.LeaderID}, {"LeaderEpoch", q.LeaderEpoch},
+		{"HighWatermark", q.HighWatermark}, {"MaxFollowerLag", leader.LogEndOffset - slowest.LogEndOffset},
+		{"MaxFollowerLagTimeMs", lagTime}, {"CurrentVoters", replicas(q.CurrentVoters, nodes)},
+		{"CurrentObservers", replicas(q.Observers, nodes)}} {
+		c.printf("%-23s %v\n", fmt.Sprint(row[0], ":"), row[1])
+	}
+	return nil
+}
+
+// replicas lists nodes as JSON, with their directories and addresses where they are known.
+func replicas(all []kmsg.DescribeQuorumResponseTopicPartitionReplicaState,
+	nodes []kmsg.DescribeQuorumResponseNode) string {
+	shown := make([]string, 0, len(all))
+	for _, r := range all {
+		one := fmt.Sprintf(`{"id": %d`, r.ReplicaID)
+		if r.ReplicaDirectoryID != [16]byte{} {
+			one += fmt.Sprintf(`, "directoryId": "%s"`, topicID(r.ReplicaDirectoryID))
+		}
+		for _, n := range nodes {
+			if n.NodeID != r.ReplicaID || len(n.Listeners) == 0 {
+				continue
+			}
+			var endpoints []string
+			for _, l := range n.Listeners {
+				endpoints = append(endpoints, fmt.Sprintf(`"%s://%s:%d"`, l.Name, l.Host, l.Port))
+			}
+			one += `, "endpoints": [` + strings.Join(endpoints, ", ") + "]"
+		}
+		shown = append(shown, one+"}")
+	}
+	return "[" + strings.Join(shown, ", ") + "]"
+}
+
+// printReplication shows how far each node is, the leader first.
+func (c *call) printReplication(q kmsg.DescribeQuorumResponseTopicPartition) error {
+	rows := [][]string{{"NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp",
+		"Status"}}
+	end := int64(0)
+	for _, r := range q.CurrentVoters {
+		if r.ReplicaID == q.LeaderID {
+			end = r.LogEndOffset
+		}
+	}
+	when := func(millis int64) string {
+		if c.has("human-readable") {
+			return fmt.Sprintf("%d ms ago", time.Now().UnixMilli()-millis)
+		}
+		return strconv.FormatInt(millis, 10)
+	}
+	add := func(status string, all []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) {
+		for _, r := range all {
+			if (r.ReplicaID == q.LeaderID) == (status == "Leader") {
+				rows = append(rows, []string{fmt.Sprint(r.ReplicaID), topicID(r.ReplicaDirectoryID), fmt.Sprint(r.LogEndOffset),
+					fmt.Sprint(end - r.LogEndOffset), when(r.LastFetchTimestamp), when(r.LastCaughtUpTimestamp), status})
+			}
+		}
+	}
+	add("Leader", q.CurrentVoters)
+	add("Follower", q.CurrentVoters)
+	add("Observer", q.Observers)
+	c.printTable(rows)
+	return nil
+}

@@ -1,0 +1,89 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+// readyPause is how often it is looked whether there are enough brokers.
+const readyPause = 100 * time.Millisecond
+
+// ready is Confluent's cub (later ub) kafka-ready: it waits until there are so many brokers, and returns the exit code.
+//
+//	cub kafka-ready -b HOST:PORT BROKERS SECONDS
+func ready(ctx context.Context, args []string, io IO) int {
+	fail := func(err error) int {
+		fmt.Fprintln(io.Err, text.Printable(err.Error()))
+		return 1
+	}
+	if len(args) > 0 && args[0] == "zk-ready" {
+		return 0 // there is no ZooKeeper to wait for
+	}
+	if len(args) > 0 && services[args[0]] != "" {
+		if err := serviceReady(ctx, args[0], args[1:]); err != nil {
+			return fail(err)
+		}
+		return 0
+	}
+	if len(args) == 0 || args[0] != "kafka-ready" {
+		return fail(wrong("this is possible: cub kafka-ready -b HOST:PORT BROKERS SECONDS, cub %s HOST PORT SECONDS",
+			strings.Join(sortedKeys(services), "|")))
+	}
+	var s kafkaclient.Settings
+	var numbers []int
+	for rest := args[1:]; len(rest) > 0; rest = rest[1:] {
+		name, value, assigned := strings.Cut(rest[0], "=")
+		if n, err := strconv.Atoi(rest[0]); err == nil {
+			numbers = append(numbers, n)
+			continue
+		}
+		if !assigned && len(rest) > 1 {
+			value, rest = rest[1], rest[1:]
+		}
+		var err error
+		switch name {
+		case "-b", "--bootstrap_broker_list", "--bootstrap-servers":
+			s.Brokers, err = kafkaclient.Addresses(value)
+		case "-c", "--config":
+			s.Properties, err = kafkaclient.ReadProperties(value)
+		case "-s", "--security-protocol":
+			s.Properties = kafkaclient.Merge(s.Properties, map[string]string{"security.protocol": value})
+		case "-z", "--zookeeper_connect":
+		default:
+			err = wrong("%s isn't known", rest[0])
+		}
+		if err != nil {
+			return fail(err)
+		}
+	}
+	if len(numbers) != 2 || len(s.Brokers) == 0 {
+		return fail(wrong("cub kafka-ready -b HOST:PORT BROKERS SECONDS"))
+	}
+	s.Patience = time.Duration(numbers[1]) * time.Second
+	ctx, cancel := context.WithTimeout(ctx, s.Patience)
+	defer cancel()
+	client, err := kafkaclient.New(ctx, s)
+	if err != nil {
+		return fail(err)
+	}
+	defer client.Close()
+	for {
+		found, err := kadm.NewClient(client).ListBrokers(ctx)
+		if err == nil && len(found) >= numbers[0] {
+			return 0
+		}
+		if !wake.Sleep(ctx, readyPause) {
+			return fail(fmt.Errorf("Expected %d brokers but found only %d. Timed out after %d seconds.", numbers[0], len(found),
+				numbers[1]))
+		}
+	}
+}

@@ -1,0 +1,313 @@
+package kafka
+
+import (
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// topicPartitions returns the partitions that --topic names; with --all-topics those that the group has offsets for.
+func (c *call) topicPartitions(group string) (kadm.TopicsSet, error) {
+	wanted := kadm.TopicsSet{}
+	if c.has("all-topics") {
+		committed, err := c.admin.FetchOffsets(c.ctx, group)
+		committed.Each(func(o kadm.OffsetResponse) {
+			if o.At >= 0 {
+				wanted.Add(o.Topic, o.Partition)
+			}
+		})
+		return wanted, err
+	}
+	for _, given := range c.arguments["topic"] {
+		name, numbers, some := strings.Cut(given, ":")
+		if some {
+			for n := range strings.SplitSeq(numbers, ",") {
+				p, err := strconv.ParseInt(strings.TrimSpace(n), 10, 32)
+				if err != nil {
+					return nil, wrong("%q is not a partition", n)
+				}
+				wanted.Add(name, int32(p))
+			}
+			continue
+		}
+		found, err := c.admin.ListTopics(c.ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if err := (*kerr.Error)(nil); errors.As(found[name].Err, &err) {
+			return nil, errors.New(err.Description)
+		}
+		for p := range found[name].Partitions {
+			wanted.Add(name, p)
+		}
+	}
+	return wanted, nil
+}
+
+func (c *call) resetOffsets() error {
+	if !c.has("from-file") && !c.has("all-topics") && !c.has("topic") {
+		return wrong("One of the reset scopes should be defined: --all-topics, --topic.")
+	}
+	how, err := c.howToReset()
+	if err != nil {
+		return err
+	}
+	if !c.has("execute") && !c.has("dry-run") {
+		fmt.Fprintln(c.Err, "WARN: No action will be performed as the --execute option is missing.")
+	}
+	names, err := c.wantedGroups()
+	if err != nil {
+		return err
+	}
+	planned := map[string]kadm.Offsets{}
+	for _, name := range names {
+		if g, err := c.group(name); err == nil && g.State != "Empty" {
+			c.printf("\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n",
+				name,
+				g.State)
+			continue
+		}
+		if planned[name], err = how(name); err != nil {
+			return err
+		}
+		if c.has("execute") {
+			if err := c.admin.CommitAllOffsets(c.ctx, name, planned[name]); err != nil {
+				return err
+			}
+		}
+	}
+	c.printPlan(names, planned)
+	return nil
+}
+
+func (c *call) printPlan(groups []string, planned map[string]kadm.Offsets) {
+	groupWidth, topicWidth := columnWidth, columnWidth
+	for _, g := range groups {
+		for topic := range planned[g] {
+			groupWidth, topicWidth = max(groupWidth, len(g)), max(topicWidth, len(topic))
+		}
+	}
+	if !c.has("export") {
+		c.printf("\n%-*s %-*s %-10s %s\n", groupWidth, "GROUP", topicWidth, "TOPIC", "PARTITION", "NEW-OFFSET")
+	}
+	for _, g := range groups {
+		for _, o := range planned[g].Sorted() {
+			switch {
+			case !c.has("export"):
+				c.printf("%-*s %-*s %-10d %d\n", groupWidth, g, topicWidth, o.Topic, o.Partition, o.At)
+			case len(groups) > 1:
+				c.printf("%s,%s,%d,%d\n", g, o.Topic, o.Partition, o.At)
+			default:
+				c.printf("%s,%d,%d\n", o.Topic, o.Partition, o.At)
+			}
+		}
+	}
+	if c.has("export") {
+		c.printf("\n")
+	}
+}
+
+// howToReset returns what finds the new offsets of a group.
+func (c *call) howToReset() (func(group string) (kadm.Offsets, error), error) {
+	scenarios := []string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "shift-by", "from-file",
+		"to-current"}
+	given := slices.DeleteFunc(slices.Clone(scenarios), func(s string) bool { return !c.has(s) })
+	if len(given) != 1 {
+		return nil, wrong("Option 'reset-offsets' requires one of the following scenarios: [%s]",
+			strings.Join(scenarios, ", "))
+	}
+	switch given[0] {
+	case "from-file":
+		return c.offsetsOfFile()
+	case "to-earliest":
+		return c.listed(func(topics []string) (kadm.ListedOffsets,
+			error) {
+			return c.admin.ListStartOffsets(c.ctx, topics...)
+		}), nil
+	case "to-latest":
+		return c.listed(func(topics []string) (kadm.ListedOffsets,
+			error) {
+			return c.admin.ListEndOffsets(c.ctx, topics...)
+		}), nil
+	case "to-datetime", "by-duration":
+		since, err := c.since()
+		return c.listed(func(topics []string) (kadm.ListedOffsets, error) {
+			return c.admin.ListOffsetsAfterMilli(c.ctx, since.UnixMilli(), topics...)
+		}), err
+	case "to-offset":
+		n, err := c.number("to-offset", 0)
+		return c.moved(func(int64) int64 { return n }), err
+	case "shift-by":
+		n, err := c.number("shift-by", 0)
+		return c.moved(func(at int64) int64 { return at + n }), err
+	}
+	return c.moved(func(at int64) int64 { return at }), nil
+}
+
+// since returns the time that --to-datetime or --by-duration means.
+func (c *call) since() (time.Time, error) {
+	if c.has("by-duration") {
+		d, ok := config.ISODuration(c.text("by-duration"))
+		if !ok {
+			return time.Time{}, errors.New("Text cannot be parsed to a Duration")
+		}
+		return time.Now().Add(-d), nil
+	}
+	given := c.text("to-datetime")
+	for _, layout := range []string{"2006-01-02T15:04:05.999999999Z07:00", "2006-01-02T15:04:05.999999999-0700",
+		"2006-01-02T15:04:05.999999999", "2006-01-02T15:04"} {
+		if t, err := time.Parse(layout, given); err == nil { // without a zone it is UTC, as in Kafka
+			return t, nil
+		}
+	}
+	if !strings.Contains(given, "T") {
+		return time.Time{}, errors.New("java.text.ParseException: Error parsing timestamp. It does not contain a 'T' " +
+			"according to ISO8601 format")
+	}
+	return time.Time{}, fmt.Errorf("java.text.ParseException: Unparseable date: %q", given)
+}
+
+// listed takes offsets from one of the brokers' lists.
+func (c *call) listed(list func(topics []string) (kadm.ListedOffsets, error)) func(string) (kadm.Offsets, error) {
+	return func(group string) (kadm.Offsets, error) {
+		wanted, err := c.topicPartitions(group)
+		if err != nil || len(wanted) == 0 {
+			return nil, err
+		}
+		found, err := list(slices.Collect(maps.Keys(wanted)))
+		if err != nil {
+			return nil, err
+		}
+		offsets, missing := kadm.Offsets{}, []string{}
+		for _, t := range wanted.Sorted() {
+			for _, p := range t.Partitions {
+				if o, ok := found.Lookup(t.Topic, p); ok && o.Err == nil {
+					if (c.has("by-duration") || c.has("to-datetime")) && o.Timestamp < 0 {
+						c.printf("\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", p, t.Topic)
+					}
+					offsets.AddOffset(t.Topic, p, o.Offset, -1)
+				} else {
+					missing = append(missing, fmt.Sprintf("%s-%d", t.Topic, p))
+				}
+			}
+		}
+		if len(missing) > 0 {
+			return nil, fmt.Errorf("The partitions \"%s\" do not exist", strings.Join(missing, ","))
+		}
+		return offsets, nil
+	}
+}
+
+// moved changes the committed offsets, within what the partitions have.
+func (c *call) moved(to func(at int64) int64) func(string) (kadm.Offsets, error) {
+	return func(group string) (kadm.Offsets, error) {
+		wanted, err := c.topicPartitions(group)
+		if err != nil || len(wanted) == 0 {
+			return nil, err
+		}
+		topics := slices.Collect(maps.Keys(wanted))
+		committed, err := c.admin.FetchOffsets(c.ctx, group)
+		if err != nil {
+			return nil, err
+		}
+		ends, err := c.admin.ListEndOffsets(c.ctx, topics...)
+		if err != nil {
+			return nil, err
+		}
+		offsets := kadm.Offsets{}
+		for topic, partitions := range wanted {
+			for p := range partitions {
+				end, _ := ends.Lookup(topic, p)
+				at := end.Offset
+				if o, ok := committed.Lookup(topic, p); ok && o.At >= 0 {
+					at = o.At
+				}
+				offsets.AddOffset(topic, p, to(at), -1)
+			}
+		}
+		return c.within(offsets)
+	}
+}
+
+// offsetsOfFile returns what finds the offsets of a group in --from-file.
+func (c *call) offsetsOfFile() (func(string) (kadm.Offsets, error), error) {
+	rows, err := c.offsetRows()
+	return func(group string) (kadm.Offsets, error) {
+		offsets, err := offsetsOfRows(rows, group)
+		if err != nil {
+			return nil, err
+		}
+		return c.within(offsets)
+	}, err
+}
+
+// offsetRows reads --from-file: TOPIC,PARTITION,OFFSET, with several groups GROUP before it.
+func (c *call) offsetRows() ([][]string, error) {
+	content, err := c.planText("from-file")
+	if err != nil {
+		return nil, fmt.Errorf("java.io.IOException: %w", err)
+	}
+	reader := csv.NewReader(strings.NewReader(content))
+	reader.FieldsPerRecord, reader.TrimLeadingSpace = -1, true
+	rows, err := reader.ReadAll()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.text("from-file"), err)
+	}
+	return rows, nil
+}
+
+// offsetsOfRows returns the offsets that the rows of a file have for a group.
+func offsetsOfRows(rows [][]string, group string) (kadm.Offsets, error) {
+	offsets := kadm.Offsets{}
+	for i, row := range rows {
+		if len(row) == 4 {
+			if row[0] != group {
+				continue
+			}
+			row = row[1:]
+		}
+		if len(row) != 3 {
+			return nil, fmt.Errorf("line %d isn't TOPIC,PARTITION,OFFSET", i+1)
+		}
+		p, err := strconv.ParseInt(strings.TrimSpace(row[1]), 10, 32)
+		at, err2 := strconv.ParseInt(strings.TrimSpace(row[2]), 10, 64)
+		if err := errors.Join(err, err2); err != nil {
+			return nil, fmt.Errorf("line %d: %w", i+1, err)
+		}
+		offsets.AddOffset(row[0], int32(p), at, -1)
+	}
+	return offsets, nil
+}
+
+// within moves offsets that a partition doesn't have to its start or end.
+func (c *call) within(offsets kadm.Offsets) (kadm.Offsets, error) {
+	topics := slices.Collect(maps.Keys(offsets))
+	if len(topics) == 0 {
+		return offsets, nil
+	}
+	starts, err := c.admin.ListStartOffsets(c.ctx, topics...)
+	if err != nil {
+		return nil, err
+	}
+	ends, err := c.admin.ListEndOffsets(c.ctx, topics...)
+	if err != nil {
+		return nil, err
+	}
+	moved := kadm.Offsets{}
+	for _, o := range offsets.Sorted() {
+		start, _ := starts.Lookup(o.Topic, o.Partition)
+		end, _ := ends.Lookup(o.Topic, o.Partition)
+		moved.AddOffset(o.Topic, o.Partition, min(max(o.At, start.Offset), end.Offset), -1)
+	}
+	return moved, nil
+}

@@ -1,0 +1,39 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+// classes are the tools by the names of their Java classes, without the package: those have moved between versions.
+var classes = map[string]string{"TopicCommand": "kafka-topics", "ConsoleProducer": "kafka-console-producer",
+	"ConsoleConsumer": "kafka-console-consumer", "ConsumerGroupCommand": "kafka-consumer-groups",
+	"ConfigCommand": "kafka-configs", "BrokerApiVersionsCommand": "kafka-broker-api-versions",
+	"ClusterTool": "kafka-cluster", "StorageTool": "kafka-storage", "AclCommand": "kafka-acls",
+	"GetOffsetShell": "kafka-get-offsets", "DeleteRecordsCommand": "kafka-delete-records",
+	"MetadataQuorumCommand": "kafka-metadata-quorum", "ProducerPerformance": "kafka-producer-perf-test",
+	"ConsumerPerformance": "kafka-consumer-perf-test", "ReassignPartitionsCommand": "kafka-reassign-partitions",
+	"LeaderElectionCommand": "kafka-leader-election", "LogDirsCommand": "kafka-log-dirs",
+	"TransactionsCommand": "kafka-transactions", "FeatureCommand": "kafka-features",
+	"DelegationTokenCommand": "kafka-delegation-tokens", "StreamsResetter": "kafka-streams-application-reset",
+	"VerifiableProducer": "kafka-verifiable-producer", "VerifiableConsumer": "kafka-verifiable-consumer"}
+
+// runClass is kafka-run-class, by which scripts call tools that had no script of their own:
+//
+//	kafka-run-class kafka.tools.GetOffsetShell --broker-list HOST:PORT --topic orders
+func runClass(ctx context.Context, args []string, io IO) int {
+	if len(args) == 0 {
+		fmt.Fprintln(io.Err, "USAGE: kafka-run-class CLASS [OPTIONS]")
+		return 1
+	}
+	name := classes[className(args[0])]
+	if name == "" {
+		fmt.Fprintf(io.Err, "kafka-run-class: %s: Java classes can't be run (allowed: those of %s)\n",
+			text.Printable(args[0]), strings.Join(sortedKeys(tools()), ", "))
+		return 1
+	}
+	return run(ctx, name, args[1:], io)
+}

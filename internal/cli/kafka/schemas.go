@@ -1,0 +1,236 @@
+package kafka
+
+import (
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/registry/client"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// languages are the types of schemas by how the names of Confluent's formatters and readers begin.
+var languages = map[string]schema.Type{"Avro": schema.Avro, "Protobuf": schema.Protobuf, "JsonSchema": schema.JSON}
+
+// withClass returns the console consumer or producer with another default for an option that names a class.
+func withClass(t tool, option, class string) tool {
+	run := t.run
+	t.run = func(c *call) error {
+		if !c.has(option) {
+			c.arguments[option] = []string{class}
+		}
+		return run(c)
+	}
+	return t
+}
+
+// usualRegistry is where Confluent's tools look for a registry that isn't named.
+const usualRegistry = "http://localhost:8081"
+
+// registry returns the registry that the properties of a formatter or reader name; by default the local broker's, if it
+// is that of the brokers. The client must have connected.
+func (c *call) registry(given map[string]string) (*client.Client, error) {
+	o, err := kafkaclient.RegistryOptions(given)
+	if err != nil {
+		return nil, err
+	}
+	url := given["schema.registry.url"]
+	if url == "" {
+		if local, err := kafkaclient.LocalRegistry(c.ctx, c.admin, o); err == nil {
+			return local, nil
+		}
+	}
+	return client.New(cmp.Or(url, usualRegistry), o)
+}
+
+// schemaFormatter returns a formatter that prints keys and values as JSON, by the schemas that they name. One for
+// Avro also shows Protobuf and JSON Schema, and so on.
+func (c *call) schemaFormatter(given map[string]string) (formatter, error) {
+	plainKeys := given["key.deserializer"] != "" && !strings.HasPrefix(given["key.deserializer"], "io.confluent.")
+	if delete(given, "value.deserializer"); !plainKeys {
+		delete(given, "key.deserializer")
+	}
+	f, err := newFormat(given)
+	if err != nil {
+		return nil, err
+	}
+	codec := sync.OnceValues(func() (*serde.Codec, error) {
+		registry, err := c.registry(given)
+		return serde.New(registry, schema.Confluent), err
+	})
+	separator, set := given["schema.id.separator"]
+	if !set {
+		separator = "\t"
+	}
+	decoder := func(part serde.Part) deserializer {
+		return func(r *kgo.Record, b []byte) (string, error) {
+			codec, err := codec()
+			if err != nil {
+				return "", err
+			}
+			headers := make([]serde.Header, len(r.Headers))
+			for i, h := range r.Headers {
+				headers[i] = serde.Header(h)
+			}
+			d, err := codec.Decode(c.ctx, r.Topic, part, b, headers)
+			switch {
+			case errors.Is(err, serde.ErrNoSchema) && part == serde.Key:
+				return "", errors.New("Unknown magic byte! The key names no schema (allowed: --key-deserializer " +
+					"org.apache.kafka.common.serialization.StringDeserializer)")
+			case errors.Is(err, serde.ErrNoSchema):
+				return "", errors.New("Unknown magic byte! The value names no schema")
+			case err != nil:
+				return "", fmt.Errorf("its %s: %w", part, err)
+			case isTrue(given["print.schema.ids"]):
+				return fmt.Sprint(string(d.JSON), separator, d.ID), nil
+			}
+			return string(d.JSON), nil
+		}
+	}
+	if f.valueText = decoder(serde.Value); !plainKeys {
+		f.keyText = decoder(serde.Key)
+	}
+	return f.write, nil
+}
+
+// serializer turns the text of a key or value into its bytes.
+type serializer func(text []byte) ([]byte, error)
+
+// schemaReader returns what encodes the keys and values of lines, as --line-reader and its properties say. Without a
+// reader for schemas it changes nothing. The client must have connected.
+func (c *call) schemaReader(given map[string]string) (func(*kgo.Record) error, error) {
+	language, known := languages[strings.TrimSuffix(className(c.text("line-reader")), "MessageReader")]
+	if !known {
+		return func(*kgo.Record) error { return nil }, nil
+	}
+	registry, err := c.registry(given)
+	if err != nil {
+		return nil, err
+	}
+	defer registry.Close()
+	var key serializer
+	if class := given["key.serializer"]; class != "" && !strings.HasPrefix(class, "io.confluent.") {
+		key, err = plainSerializer(class)
+	} else if isTrue(given["parse.key"]) {
+		key, err = c.schemaSerializer(registry, language, serde.Key, given)
+	}
+	if err != nil {
+		return nil, err
+	}
+	value, err := c.schemaSerializer(registry, language, serde.Value, given)
+	return func(r *kgo.Record) (err error) {
+		if r.Key != nil {
+			if r.Key, err = key(r.Key); err != nil {
+				return fmt.Errorf("the key: %w", err)
+			}
+		}
+		if r.Value != nil {
+			r.Value, err = value(r.Value)
+		}
+		return err
+	}, err
+}
+
+// plainSerializer returns one of Kafka's serializers for keys.
+func plainSerializer(class string) (serializer, error) {
+	size, known := map[string]int{"StringSerializer": 0, "ShortSerializer": 2, "IntegerSerializer": 4,
+		"LongSerializer": 8}[className(class)]
+	if !known {
+		return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: Kafka's serializers for String, Short, Integer "+
+			"and Long)", class)
+	}
+	return func(text []byte) ([]byte, error) {
+		if size == 0 {
+			return text, nil
+		}
+		n, err := strconv.ParseInt(string(text), 10, 8*size)
+		return binary.BigEndian.AppendUint64(nil, uint64(n))[8-size:], err
+	}, nil
+}
+
+// schemaSerializer finds or registers the schema for keys or values, as Confluent's serializers do.
+func (c *call) schemaSerializer(registry *client.Client, language schema.Type, part serde.Part,
+	given map[string]string) (serializer, error) {
+	property := part.String() + ".schema"
+	d, err := c.definition(registry, language, part, given)
+	if err != nil {
+		return nil, err
+	}
+	subject := part.Subject(c.text("topic"))
+	parsed, err := registry.Parse(c.ctx, subject, d)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", property, err)
+	}
+	message := given[property+".full.name"]
+	indexes, err := parsed.Indexes(message)
+	if err != nil {
+		return nil, fmt.Errorf("%s.full.name: %w", property, err)
+	}
+	switch strategy := className(given[part.String()+".subject.name.strategy"]); strategy {
+	case "", "TopicNameStrategy":
+	case "RecordNameStrategy":
+		subject = parsed.Name(indexes)
+	case "TopicRecordNameStrategy":
+		subject = c.text("topic") + "-" + parsed.Name(indexes)
+	default:
+		return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: Confluent's own strategies)", strategy)
+	}
+	var v client.Version
+	switch register := isTrue(cmp.Or(given["auto.register.schemas"], given["auto.register"], "true")); {
+	case register && isTrue(given["normalize.schemas"]):
+		v, err = registry.RegisterNormalized(c.ctx, subject, d)
+	case register:
+		v, err = registry.Register(c.ctx, subject, d)
+	case isTrue(given["use.latest.version"]):
+		v, err = registry.Version(c.ctx, subject, client.Latest)
+	default:
+		v, err = registry.Lookup(c.ctx, subject, d)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", subject, err)
+	}
+	encoder, err := serde.New(registry, schema.Confluent).Encoder(c.ctx, serde.Target{Subject: subject, ID: v.ID,
+		Message: message})
+	if err != nil {
+		return nil, err
+	}
+	return encoder.Encode, nil
+}
+
+// definition reads the schema for keys or values from the properties of a reader.
+func (c *call) definition(registry *client.Client, language schema.Type, part serde.Part,
+	given map[string]string) (d client.Definition, err error) {
+	property := part.String() + ".schema"
+	switch d.Type = language; {
+	case given[property+".id"] != "":
+		id, err := strconv.Atoi(given[property+".id"])
+		if err != nil {
+			return d, fmt.Errorf("%s.id isn't a number", property)
+		}
+		v, err := registry.ByID(c.ctx, id, part.Subject(c.text("topic")))
+		return v.Definition, err
+	case given[property] != "":
+		d.Text = given[property]
+	case given[property+".file"] != "":
+		if d.Text, err = kafkaclient.ReadText(given[property+".file"], schema.MaxBytes); err != nil {
+			return d, err
+		}
+	default:
+		return d, fmt.Errorf("Must provide the %s schema in either %[2]s, %[2]s.id, or %[2]s.file", part, property)
+	}
+	if references := given[part.String()+".refs"]; references != "" {
+		if err := json.Unmarshal([]byte(references), &d.References); err != nil {
+			return d, fmt.Errorf("%s.refs: %w", part, err)
+		}
+	}
+	return d, nil
+}

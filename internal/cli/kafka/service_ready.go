@@ -1,0 +1,58 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+)
+
+// services are what cub waits for besides Kafka, with the path that answers once the service is ready.
+var services = map[string]string{"sr-ready": "/config", "kr-ready": "/topics", "connect-ready": "/",
+	"ksql-server-ready": "/info"}
+
+// serviceReady waits until a service answers. Scripts call it in the same image, after kafka-ready:
+//
+//	cub sr-ready HOST PORT SECONDS
+func serviceReady(ctx context.Context, name string, args []string) error {
+	if len(args) != 3 {
+		return wrong("cub %s HOST PORT SECONDS", name)
+	}
+	seconds, err := strconv.ParseFloat(args[2], 64)
+	if err != nil {
+		return wrong("%q are no seconds", args[2])
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
+	defer cancel()
+	url := "http://" + net.JoinHostPort(args[0], args[1]) + services[name]
+	for {
+		problem := answers(ctx, url)
+		if problem == nil {
+			return nil
+		}
+		if !wake.Sleep(ctx, readyPause) {
+			return fmt.Errorf("%s isn't ready: %w", net.JoinHostPort(args[0], args[1]), problem)
+		}
+	}
+}
+
+// answers returns nil if there is an answer without an error.
+func answers(ctx context.Context, url string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("it answers with %s", response.Status)
+	}
+	return nil
+}

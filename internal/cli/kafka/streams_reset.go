@@ -1,0 +1,325 @@
+package kafka
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func streamsResetTool() tool {
+	return tool{"This tool helps to quickly reset an application in order to reprocess its data from scratch. It resets " +
+		"the offsets of input topics and deletes the internal topics. Output topics and local state stay.",
+		slices.Concat(connection, []option{
+			{"application-id", "<ID>", "The application."},
+			{"input-topics", "<NAME,...>", "Topics that it reads again; by default from their start. Repeatable."},
+			{"intermediate-topics", "<NAME,...>", "Topics that it writes and reads: it goes on at their end. Repeatable."},
+			{"internal-topics", "<NAME,...>", "Delete only these of its internal topics. Repeatable."},
+			{"to-earliest", "", "To the first record."}, {"to-latest", "", "To the end."},
+			{"to-offset", "<OFFSET>", "To this offset."},
+			{"shift-by", "<N>", "Forwards or, with a negative number, backwards."},
+			{"to-datetime", "<TIME>", "To the first record since, such as 2026-01-02T03:04:05.000."},
+			{"by-duration", "<DURATION>", "To the first record since so long ago, such as PT1H."},
+			{"from-file", "<FILE>", "To what the file says: TOPIC,PARTITION,OFFSET in each line."},
+			{"force", "", "Remove the members that its group still has."},
+			{"dry-run", "", "Only show what would be done."},
+			{"config-file", "<FILE>", "The same as --command-config, deprecated."},
+		}), (*call).resetApplication}
+}
+
+func (c *call) resetApplication() error {
+	if err := c.need("application-id"); err != nil {
+		return err
+	}
+	ways := slices.DeleteFunc([]string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file",
+		"shift-by"}, func(way string) bool { return !c.has(way) })
+	if len(ways) > 1 {
+		return wrong("Option \"[%s]\" can't be used with option \"[%s]\"", ways[0], ways[1])
+	}
+	if !c.has("bootstrap-server") {
+		c.arguments["bootstrap-server"] = []string{"localhost:9092"}
+	}
+	if err := c.administer("config-file"); err != nil {
+		return err
+	}
+	if err := c.endMembers(c.text("application-id")); err != nil {
+		return err
+	}
+	topics, err := c.admin.ListTopics(c.ctx)
+	if err != nil {
+		return err
+	}
+	if c.has("dry-run") {
+		c.printf("----Dry run displays the actions which will be performed when running Streams Reset Tool----\n")
+	}
+	internal, problem := c.internalTopics(topics.Names())
+	if problem != nil && !c.has("dry-run") {
+		return problem // before any offset has changed
+	}
+	complete, err := c.resetInput(topics)
+	if err := cmp.Or(err, problem); err != nil {
+		return err
+	}
+	if err := c.deleteInternal(internal); err != nil || complete {
+		return err
+	}
+	return errSaid
+}
+
+// members returns the members of a group of the classic or the consumer protocol, as a request names them that makes
+// them leave. A group that doesn't exist has none.
+func (c *call) members(name string) (all []kmsg.LeaveGroupRequestMember, err error) {
+	g, err := kafkaclient.DescribeGroup(c.ctx, c.admin, name)
+	if err = cmp.Or(err, g.Err); errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, nil
+	}
+	for _, m := range g.Members {
+		leaving := kmsg.LeaveGroupRequestMember{MemberID: m.ID}
+		if m.Instance != "" {
+			leaving = kmsg.LeaveGroupRequestMember{InstanceID: &m.Instance} // whoever has the instance now
+		}
+		all = append(all, leaving)
+	}
+	return all, err
+}
+
+// endMembers refuses a group that has members, or removes them if it is forced to.
+func (c *call) endMembers(name string) error {
+	members, err := c.members(name)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	if len(members) == 0 {
+		return c.refuseActive(name)
+	}
+	if !c.has("force") {
+		return fmt.Errorf("Consumer group '%s' is still active and has %d members. Make sure to stop all running "+
+			"application instances before running the reset tool. You can use option '--force' to remove active members "+
+			"from the group.", name, len(members))
+	}
+	c.printf("Force deleting all active members in the group: %s\n", name)
+	if c.has("dry-run") {
+		return nil
+	}
+	request := kmsg.NewPtrLeaveGroupRequest()
+	request.Group, request.Members = name, members
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return err
+	}
+	err = exception(response.ErrorCode, nil)
+	for _, m := range response.Members {
+		if m.ErrorCode != kerr.UnknownMemberID.Code { // it has left by itself
+			err = cmp.Or(err, exception(m.ErrorCode, nil))
+		}
+	}
+	return err
+}
+
+// refuseActive refuses a group that isn't empty though no members were found: one of the streams protocol. Its
+// application would lose its internal topics while it runs.
+func (c *call) refuseActive(name string) error {
+	groups, err := c.admin.ListGroups(c.ctx)
+	if g, there := groups[name]; there && !slices.Contains([]string{"", "Empty", "Dead"}, g.State) {
+		return fmt.Errorf("Group '%s' is still active: it is %s. Make sure to stop all running application instances "+
+			"before running the reset tool.", name, g.State)
+	}
+	return err
+}
+
+// resetInput sets the group's offsets of input and intermediate topics. complete says that all of them exist.
+func (c *call) resetInput(topics kadm.TopicDetails) (complete bool, err error) {
+	input, between := c.list("input-topics"), c.list("intermediate-topics")
+	if len(between) > 0 {
+		c.printf("WARN: `--intermediate-topics` is deprecated and will be removed in a future release\n")
+	}
+	if len(input)+len(between) == 0 {
+		c.printf("No input or intermediate topics specified. Skipping seek.\n")
+		return true, nil
+	}
+	if len(input) > 0 {
+		c.printf("Reset-offsets for input topics %s\n", javaList(input))
+	}
+	if len(between) > 0 {
+		c.printf("Seek-to-end for intermediate topics %s\n", javaList(between))
+	}
+	complete = true
+	existing := func(names []string, kind, label string) (there []string) {
+		var missing []string
+		for _, name := range names {
+			if topics.Has(name) {
+				there = append(there, name)
+			} else {
+				missing, complete = append(missing, label+name), false
+			}
+		}
+		if len(missing) > 0 {
+			c.printf("Following %s topics are not found, skipping them\n%s\n", kind, strings.Join(missing, "\n"))
+		}
+		return there
+	}
+	input, between = existing(input, "input", "Topic: "), existing(between, "intermediate", "Topic:")
+	between = slices.DeleteFunc(between, func(name string) bool { return slices.Contains(input, name) })
+	if len(input)+len(between) == 0 {
+		return complete, nil
+	}
+	group, offsets := c.text("application-id"), kadm.Offsets{}
+	if len(input) > 0 {
+		c.printf("Following input topics offsets will be reset to (for consumer group %s)\n", group)
+		if offsets, err = c.inputOffsets(input); err != nil {
+			return false, err
+		}
+		for _, o := range offsets.Sorted() {
+			c.printf("Topic: %s Partition: %d Offset: %d\n", o.Topic, o.Partition, o.At)
+		}
+	}
+	if len(between) > 0 {
+		c.printf("Following intermediate topics offsets will be reset to end (for consumer group %s)\n", group)
+		ends, err := whole(c.admin.ListEndOffsets(c.ctx, between...))
+		if err != nil {
+			return false, err
+		}
+		for _, o := range ends.Offsets().Sorted() {
+			c.printf("Topic: %s\n", o.Topic)
+			offsets.AddOffset(o.Topic, o.Partition, o.At, -1)
+		}
+	}
+	if !c.has("dry-run") {
+		if err := c.admin.CommitAllOffsets(c.ctx, group, offsets); err != nil {
+			return false, err
+		}
+	}
+	c.printf("Done.\n")
+	return complete, nil
+}
+
+// whole returns offsets only if each partition has said its own.
+func whole(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+	return listed, cmp.Or(err, listed.Error())
+}
+
+// inputOffsets returns where the application goes on in the partitions of its input.
+func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
+	starts, err := whole(c.admin.ListStartOffsets(c.ctx, topics...))
+	if err != nil {
+		return nil, err
+	}
+	ends, err := whole(c.admin.ListEndOffsets(c.ctx, topics...))
+	if err != nil {
+		return nil, err
+	}
+	wanted, exact, err := c.wantedInput(topics, starts, ends)
+	if err != nil {
+		return nil, err
+	}
+	offsets := kadm.Offsets{}
+	for _, start := range starts.Offsets().Sorted() {
+		end, _ := ends.Lookup(start.Topic, start.Partition)
+		o, named := wanted.Lookup(start.Topic, start.Partition)
+		switch {
+		case !named:
+			return nil, fmt.Errorf("there is no offset for %s", place{start.Topic, start.Partition})
+		case exact:
+		case o.At >= end.Offset:
+			c.printf("New offset (%d) is higher than latest offset. Value will be set to %d\n", o.At, end.Offset)
+		case o.At <= start.At:
+			c.printf("New offset (%d) is lower than earliest offset. Value will be set to %d\n", o.At, start.At)
+		}
+		offsets.AddOffset(start.Topic, start.Partition, min(max(o.At, start.At), end.Offset), -1)
+	}
+	return offsets, nil
+}
+
+// wantedInput returns the offsets that the options ask for. exact says that the partitions have them for sure.
+func (c *call) wantedInput(topics []string, starts, ends kadm.ListedOffsets) (wanted kadm.Offsets, exact bool,
+	err error) {
+	switch {
+	case c.has("to-latest"):
+		return ends.Offsets(), true, nil
+	case c.has("from-file"):
+		rows, err := c.offsetRows()
+		if err != nil {
+			return nil, false, err
+		}
+		wanted, err = offsetsOfRows(rows, c.text("application-id"))
+		return wanted, false, err
+	case c.has("to-datetime") || c.has("by-duration"):
+		since, err := c.since()
+		if err != nil {
+			return nil, false, err
+		}
+		found, err := whole(c.admin.ListOffsetsAfterMilli(c.ctx, since.UnixMilli(), topics...))
+		for _, o := range found.Offsets().Sorted() {
+			if found[o.Topic][o.Partition].Timestamp < 0 && err == nil {
+				c.printf("Partition %d from topic %s is empty, without a committed record. Falling back to latest known "+
+					"offset.\n", o.Partition, o.Topic)
+			}
+		}
+		return found.Offsets(), true, err
+	case c.has("to-offset"):
+		n, err := c.number("to-offset", 0)
+		wanted = kadm.Offsets{}
+		ends.Each(func(o kadm.ListedOffset) { wanted.AddOffset(o.Topic, o.Partition, n, -1) })
+		return wanted, false, err
+	case c.has("shift-by"):
+		n, err := c.number("shift-by", 0)
+		if err != nil {
+			return nil, false, err
+		}
+		committed, err := c.admin.FetchOffsets(c.ctx, c.text("application-id"))
+		wanted = kadm.Offsets{}
+		ends.Each(func(end kadm.ListedOffset) {
+			at := end.Offset
+			if o, ok := committed.Lookup(end.Topic, end.Partition); ok && o.At >= 0 {
+				at = o.At
+			}
+			wanted.AddOffset(end.Topic, end.Partition, at+n, -1)
+		})
+		return wanted, false, err
+	}
+	return starts.Offsets(), true, nil
+}
+
+// internalTopics returns which of all topics Kafka Streams has made for the application and should go.
+func (c *call) internalTopics(all []string) ([]string, error) {
+	form := regexp.MustCompile(`-(changelog|repartition|subscription-(registration|response)-topic|` +
+		`KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+-topic)$`)
+	users := slices.Concat(c.list("input-topics"), c.list("intermediate-topics"))
+	inferred := slices.DeleteFunc(all, func(name string) bool {
+		return !strings.HasPrefix(name, c.text("application-id")+"-") || !form.MatchString(name) ||
+			slices.Contains(users, name)
+	})
+	named := c.list("internal-topics")
+	if slices.ContainsFunc(named, func(name string) bool { return !slices.Contains(inferred, name) }) {
+		return nil, errors.New("Invalid topic specified in the --internal-topics option. Ensure that the topics specified " +
+			"are all internal topics. Do a dry run without the --internal-topics option to see the list of all internal " +
+			"topics that can be deleted.")
+	}
+	if len(named) > 0 {
+		return named, nil
+	}
+	return inferred, nil
+}
+
+func (c *call) deleteInternal(topics []string) error {
+	how := "inferred"
+	if len(c.list("internal-topics")) > 0 {
+		how = "specified"
+	}
+	c.printf("Deleting %s internal topics %s\n", how, javaList(topics))
+	if len(topics) > 0 && !c.has("dry-run") {
+		answers, err := c.admin.DeleteTopics(c.ctx, topics...)
+		if err = cmp.Or(err, answers.Error()); err != nil {
+			return fmt.Errorf("Encountered an error deleting one or more topics: %w", err)
+		}
+	}
+	c.printf("Done.\n")
+	return nil
+}

@@ -1,0 +1,311 @@
+package kafka
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+func topicsTool() tool {
+	return tool{"This tool helps to create, delete, describe, or change a topic.", slices.Concat(connection, []option{
+		{"list", "", "List all topics."},
+		{"create", "", "Create a topic."},
+		{"describe", "", "Show partitions and settings."},
+		{"alter", "", "Add partitions."},
+		{"delete", "", "Delete topics."},
+		{"topic", "<NAME>", "The topic, or a regular expression for all but --create."},
+		{"topic-id", "<ID>", "The topic to describe, by its id."},
+		{"partitions", "<N>", "How many partitions the topic has; the cluster's default if left out."},
+		{"replication-factor", "<N>", "How many replicas a partition has; the cluster's default if left out."},
+		{"replica-assignment", "<1:2,2:3>", "The brokers of each partition."},
+		{"config", "<NAME=VALUE>", "A setting of the new topic. Repeatable."},
+		{"delete-config", "<NAME>", "No longer supported: see kafka-configs. Repeatable."},
+		{"if-exists", "", "Do nothing if there is no such topic."},
+		{"if-not-exists", "", "Do nothing if the topic exists."},
+		{"exclude-internal", "", "Leave out internal topics."},
+		{"under-replicated-partitions", "", "Show only partitions with too few replicas in sync."},
+		{"unavailable-partitions", "", "Show only partitions without a leader."},
+		{"under-min-isr-partitions", "", "Show only partitions with fewer replicas in sync than min.insync.replicas."},
+		{"at-min-isr-partitions", "", "Show only partitions with as many as min.insync.replicas."},
+		{"topics-with-overrides", "", "Show only topics with settings of their own."},
+		{"partition-size-limit-per-response", "<N>", "Most partitions of one answer."},
+	}), func(c *call) error {
+		action, err := c.one("list", "describe", "create", "alter", "delete")
+		if err != nil {
+			return err
+		}
+		if action != "list" && action != "describe" {
+			if err := c.need("topic"); err != nil {
+				return err
+			}
+		}
+		if err := c.needOne("topic"); err != nil {
+			return err
+		}
+		if err := c.topicOptionsOf(action); err != nil {
+			return err
+		}
+		if err := c.administer(); err != nil {
+			return err
+		}
+		switch action {
+		case "create":
+			err = c.createTopic()
+		case "list":
+			err = c.listTopics()
+		case "describe":
+			err = c.describeTopics()
+		case "alter":
+			err = c.addPartitions()
+		case "delete":
+			err = c.deleteTopics()
+		}
+		if u := (usage{}); err == nil || errors.As(err, &u) {
+			return err
+		}
+		c.printf("Error while executing topic command : %v\n", err)
+		return errSaid
+	}}
+}
+
+// topicOptionsOf refuses options that belong to another action, and so would have no effect.
+func (c *call) topicOptionsOf(action string) error {
+	if action == "alter" && c.has("config") {
+		return wrong("Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\" (To " +
+			"alter topic configurations, the kafka-configs tool can be used.)")
+	}
+	belongs := map[string]string{"config": "create", "partitions": "create alter", "replication-factor": "create",
+		"replica-assignment": "create alter", "if-exists": "alter delete describe", "if-not-exists": "create",
+		"exclude-internal": "list describe", "under-replicated-partitions": "describe", "unavailable-partitions": "describe",
+		"under-min-isr-partitions": "describe", "at-min-isr-partitions": "describe", "topics-with-overrides": "describe"}
+	for _, name := range sortedKeys(belongs) {
+		if c.has(name) && !strings.Contains(belongs[name], action) {
+			return wrong("Option \"[%s]\" can't be used with option \"[%s]\"", name, action)
+		}
+	}
+	return nil
+}
+
+func (c *call) createTopic() error {
+	name := c.text("topic")
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.TimeoutMillis = int32(adminTime.Milliseconds())
+	t := kmsg.NewCreateTopicsRequestTopic()
+	t.Topic = name
+	partitions, err := c.number("partitions", -1)
+	if err != nil {
+		return err
+	}
+	replicas, err := c.number("replication-factor", -1)
+	if err != nil {
+		return err
+	}
+	switch {
+	case name == "":
+		return errors.New("The given topic name '' cannot be represented in a request.")
+	case c.has("partitions") && partitions < 1:
+		return errors.New("The partitions must be greater than 0")
+	case c.has("replication-factor") && (replicas < 1 || replicas > math.MaxInt16):
+		return errors.New("The replication factor must be between 1 and 32767 inclusive")
+	}
+	t.NumPartitions, t.ReplicationFactor = int32(partitions), int16(replicas)
+	if c.has("replica-assignment") {
+		if c.has("partitions") || c.has("replication-factor") {
+			return wrong("Option \"[replica-assignment]\" can't be used with option \"[partitions]\"")
+		}
+		if t.ReplicaAssignment, err = assignment(c.text("replica-assignment")); err != nil {
+			return err
+		}
+		t.NumPartitions, t.ReplicationFactor = -1, -1
+	}
+	settings := map[string]string{}
+	for _, given := range c.arguments["config"] {
+		name, value, _ := strings.Cut(given, "=")
+		if value == "" || strings.Contains(value, "=") {
+			return errors.New(`requirement failed: Invalid topic config: all configs to be added must be in the format ` +
+				`"key=val".`)
+		}
+		settings[strings.TrimSpace(name)] = strings.TrimSpace(value)
+	}
+	for _, name := range sortedKeys(settings) {
+		setting := kmsg.NewCreateTopicsRequestTopicConfig()
+		value := settings[name]
+		setting.Name, setting.Value = name, &value
+		t.Configs = append(t.Configs, setting)
+	}
+	if strings.ContainsAny(name, "._") {
+		c.printf("WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could " +
+			"collide. To avoid issues it is best to use either, but not both.\n")
+	}
+	request.Topics = append(request.Topics, t)
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return err
+	}
+	answer := response.Topics[0]
+	switch err := kerr.ErrorForCode(answer.ErrorCode); {
+	case errors.Is(err, kerr.TopicAlreadyExists) && c.has("if-not-exists"):
+		return nil
+	case err != nil && answer.ErrorMessage != nil:
+		return errors.New(*answer.ErrorMessage)
+	case err != nil:
+		return err
+	}
+	c.printf("Created topic %s.\n", name)
+	return nil
+}
+
+// assignment reads the brokers of each partition, such as 1:2,2:3.
+func assignment(s string) (all []kmsg.CreateTopicsRequestTopicReplicaAssignment, err error) {
+	for i, partition := range strings.Split(s, ",") {
+		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
+		a.Partition = int32(i)
+		for id := range strings.SplitSeq(partition, ":") {
+			n, err := strconv.ParseInt(strings.TrimSpace(id), 10, 32)
+			if err != nil {
+				return nil, wrong("%q is not a broker's number", id)
+			}
+			if slices.Contains(a.Replicas, int32(n)) {
+				return nil, fmt.Errorf("Partition replica lists may not contain duplicate entries: %d", n)
+			}
+			a.Replicas = append(a.Replicas, int32(n))
+		}
+		all = append(all, a)
+	}
+	return all, nil
+}
+
+// matching returns the topics that --topic asks for, sorted by name.
+func (c *call) matching() ([]kadm.TopicDetail, error) {
+	all, err := c.admin.ListTopicsWithInternal(c.ctx)
+	if err != nil {
+		return nil, err
+	}
+	wanted, err := pattern(c.text("topic"))
+	if err != nil {
+		return nil, err
+	}
+	if id := c.text("topic-id"); id != "" {
+		wanted = regexp.MustCompile("")
+		if decoded, _ := base64.RawURLEncoding.DecodeString(id); len(decoded) != len(kadm.TopicID{}) {
+			return nil, fmt.Errorf("Input string `%s` decoded as %d bytes, which is not equal to the expected 16 bytes of a "+
+				"base64-encoded UUID", id, len(decoded))
+		}
+	}
+	var found []kadm.TopicDetail
+	for _, t := range all.Sorted() {
+		if wanted.MatchString(t.Topic) && (!c.has("exclude-internal") || !t.IsInternal) &&
+			(!c.has("topic-id") || topicID(t.ID) == c.text("topic-id")) {
+			found = append(found, t)
+		}
+	}
+	if len(found) == 0 && c.has("topic-id") && !c.has("if-exists") {
+		return nil, errors.New("TopicId '" + c.text("topic-id") + "' does not exist as expected")
+	}
+	if len(found) == 0 && c.has("topic") && !c.has("if-exists") && !c.has("list") {
+		return nil, errors.New("Topic '" + c.text("topic") + "' does not exist as expected")
+	}
+	return found, nil
+}
+
+// pattern reads a list of topics or expressions, which must match the whole name. Quotes around them don't count.
+func pattern(s string) (*regexp.Regexp, error) {
+	s = strings.Trim(strings.ReplaceAll(strings.ReplaceAll(s, ",", "|"), " ", ""), `"'`)
+	if s == "" {
+		s = ".*"
+	}
+	e, err := regexp.Compile("^(?:" + s + ")$")
+	if err != nil {
+		return nil, wrong("%s is an invalid regex.", s)
+	}
+	return e, nil
+}
+
+func topicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+
+func (c *call) listTopics() error {
+	found, err := c.matching()
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, t := range found {
+		names = append(names, t.Topic)
+	}
+	c.printf("%s\n", strings.Join(names, "\n")) // an empty line if there is none, as in the original
+	return nil
+}
+
+func (c *call) addPartitions() error {
+	if err := c.need("partitions"); err != nil {
+		return err
+	}
+	wanted, err := c.number("partitions", 0)
+	if err != nil {
+		return err
+	}
+	found, err := c.matching()
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	request := kmsg.NewPtrCreatePartitionsRequest()
+	request.TimeoutMillis = int32(adminTime.Milliseconds())
+	for _, t := range found {
+		one := kmsg.NewCreatePartitionsRequestTopic()
+		one.Topic, one.Count = t.Topic, int32(wanted)
+		if c.has("replica-assignment") {
+			brokers, err := assignment(c.text("replica-assignment"))
+			if err != nil {
+				return err
+			}
+			for _, a := range brokers[min(len(t.Partitions), len(brokers)):] { // the first ones are for partitions that exist
+				added := kmsg.NewCreatePartitionsRequestTopicAssignment()
+				added.Replicas = a.Replicas
+				one.Assignment = append(one.Assignment, added)
+			}
+		}
+		request.Topics = append(request.Topics, one)
+	}
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return err
+	}
+	for _, t := range response.Topics {
+		if err := kafkaclient.Refused(t.ErrorCode, t.ErrorMessage); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *call) deleteTopics() error {
+	found, err := c.matching()
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	var names []string
+	for _, t := range found {
+		names = append(names, t.Topic)
+	}
+	responses, err := c.admin.DeleteTopics(c.ctx, names...)
+	if err != nil {
+		return err
+	}
+	for _, r := range responses.Sorted() {
+		if r.Err != nil {
+			return errors.New(reason(r.Err, r.ErrMessage))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,374 @@
+package kafka
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func transactionsTool() tool {
+	return tool{"This tool is used to analyze the transactional state of producers in the cluster. It can be used to " +
+		"detect and recover from hanging transactions.", slices.Concat(connection, []option{
+		{"list", "", "List the transactional ids."},
+		{"describe", "", "Show the transaction of --transactional-id."},
+		{"describe-producers", "", "Show the producers of a partition."},
+		{"find-hanging", "", "List open transactions that no coordinator will end, of --topic or --broker-id."},
+		{"abort", "", "Abort the transaction that begins at --start-offset of a partition."},
+		{"forceTerminateTransaction", "", "Abort the transaction of --transactionalId, and fence its producer."},
+		{"duration-filter", "<MS>", "List only transactions that are open for longer."},
+		{"transactional-id-pattern", "<EXPRESSION>", "List only ids that match."},
+		{"transactional-id", "<ID>", "The id to describe."}, {"transactionalId", "<ID>", "The id to terminate."},
+		{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "Its partition."},
+		{"broker-id", "<ID>", "Ask this broker instead of the leader."},
+		{"max-transaction-timeout", "<MINUTES>", "How long a transaction is quiet until it may hang; 15 by default."},
+		{"start-offset", "<OFFSET>", "Where the transaction to abort begins."},
+		{"producer-id", "<ID>", "Its producer, in place of --start-offset."}, {"producer-epoch", "<N>", "Its epoch."},
+		{"coordinator-epoch", "<N>", "That of its coordinator."},
+	}), func(c *call) error {
+		action, err := c.one("list", "describe", "describe-producers", "find-hanging", "abort", "forceTerminateTransaction")
+		if err != nil {
+			return err
+		}
+		partition := []string{"topic", "partition"}
+		a := map[string]struct {
+			needs, takes []string
+			do           func() error
+		}{
+			"list":               {nil, []string{"duration-filter", "transactional-id-pattern"}, c.listTransactions},
+			"describe":           {[]string{"transactional-id"}, nil, c.describeTransaction},
+			"describe-producers": {partition, []string{"broker-id"}, c.describeProducers},
+			"find-hanging":       {nil, []string{"topic", "partition", "broker-id", "max-transaction-timeout"}, c.findHanging},
+			"abort": {partition, []string{"start-offset", "producer-id", "producer-epoch", "coordinator-epoch"},
+				c.abortTransaction},
+			"forceTerminateTransaction": {[]string{"transactionalId"}, nil, c.terminateTransaction},
+		}[action]
+		if err := cmp.Or(c.only(action, a.needs, a.takes), c.need("bootstrap-server")); err != nil {
+			return err
+		}
+		if err := c.administer(); err != nil {
+			return err
+		}
+		return a.do()
+	}}
+}
+
+// listing is a transactional id as a broker lists it.
+type listing struct {
+	kmsg.ListTransactionsResponseTransactionState
+	coordinator int32
+}
+
+// transactions asks all brokers for their transactional ids.
+func (c *call) transactions(request *kmsg.ListTransactionsRequest) (all []listing, err error) {
+	for _, shard := range c.client.RequestSharded(c.ctx, request) {
+		if shard.Err != nil {
+			return nil, fmt.Errorf("Failed to list transactions: %w", shard.Err)
+		}
+		response := shard.Resp.(*kmsg.ListTransactionsResponse)
+		if err := exception(response.ErrorCode, nil); err != nil {
+			return nil, fmt.Errorf("Failed to list transactions: %w", err)
+		}
+		for _, t := range response.TransactionStates {
+			all = append(all, listing{t, shard.Meta.NodeID})
+		}
+	}
+	slices.SortFunc(all, func(a, b listing) int {
+		return cmp.Or(cmp.Compare(a.coordinator, b.coordinator), cmp.Compare(a.TransactionalID, b.TransactionalID))
+	})
+	return all, nil
+}
+
+func (c *call) listTransactions() (err error) {
+	request := kmsg.NewPtrListTransactionsRequest()
+	if request.DurationFilterMillis, err = c.number("duration-filter", -1); err != nil {
+		return err
+	}
+	if pattern := c.text("transactional-id-pattern"); pattern != "" {
+		request.TransactionalIDPattern = &pattern
+	}
+	all, err := c.transactions(request)
+	if err != nil {
+		return err
+	}
+	rows := [][]string{{"TransactionalId", "Coordinator", "ProducerId", "TransactionState"}}
+	for _, t := range all {
+		rows = append(rows, cells(t.TransactionalID, t.coordinator, t.ProducerID, t.TransactionState))
+	}
+	c.printTable(rows)
+	return nil
+}
+
+func (c *call) describeTransaction() error {
+	id := c.text("transactional-id")
+	found, err := c.admin.DescribeTransactions(c.ctx, id)
+	t := found[id]
+	if err = cmp.Or(err, t.Err); err != nil {
+		return fmt.Errorf("Failed to describe transaction state of transactional-id `%s`: %w", id, err)
+	}
+	start, duration := any("None"), any("None")
+	if t.StartTimestamp >= 0 {
+		start, duration = t.StartTimestamp, time.Now().UnixMilli()-t.StartTimestamp
+	}
+	places := map[place]bool{}
+	t.Topics.Each(func(topic string, p int32) { places[place{topic, p}] = true })
+	c.printTable([][]string{{"CoordinatorId", "TransactionalId", "ProducerId", "ProducerEpoch", "TransactionState",
+		"TransactionTimeoutMs", "CurrentTransactionStartTimeMs", "TransactionDurationMs", "TopicPartitions"},
+		cells(t.Coordinator, id, t.ProducerID, t.ProducerEpoch, t.State, t.TimeoutMillis, start, duration,
+			joined(sortedPlaces(places), ","))})
+	return nil
+}
+
+// producer is what a partition knows of one of its producers.
+type producer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
+
+// producers asks the leaders of partitions, or the broker of --broker-id, for their producers.
+func (c *call) producers(places []place) (map[place][]producer, error) {
+	all := map[place][]producer{}
+	if len(places) == 0 {
+		return all, nil
+	}
+	asked := kmsg.Requestor(c.client)
+	if id, err := c.int32("broker-id", -1); err != nil {
+		return nil, err
+	} else if c.has("broker-id") {
+		asked = c.client.Broker(int(id))
+	}
+	request := kmsg.NewPtrDescribeProducersRequest()
+	for topic, partitions := range byTopic(places) {
+		request.Topics = append(request.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: partitions})
+	}
+	response, err := request.RequestWith(c.ctx, asked)
+	if err != nil {
+		return nil, fmt.Errorf("Failed to describe producers: %w", err)
+	}
+	for _, t := range response.Topics {
+		for _, p := range t.Partitions {
+			at := place{t.Topic, p.Partition}
+			if err := exception(p.ErrorCode, p.ErrorMessage); err != nil {
+				return nil, fmt.Errorf("Failed to describe producers for partition %s: %w", at, err)
+			}
+			all[at] = slices.SortedFunc(slices.Values(p.ActiveProducers), func(a, b producer) int {
+				return cmp.Compare(a.ProducerID, b.ProducerID)
+			})
+		}
+	}
+	return all, nil
+}
+
+func (c *call) describeProducers() error {
+	at, err := c.place()
+	if err != nil {
+		return err
+	}
+	found, err := c.producers([]place{at})
+	if err != nil {
+		return err
+	}
+	rows := [][]string{{"ProducerId", "ProducerEpoch", "LatestCoordinatorEpoch", "LastSequence", "LastTimestamp",
+		"CurrentTransactionStartOffset"}}
+	for _, p := range found[at] {
+		start := any("None")
+		if p.CurrentTxnStartOffset >= 0 {
+			start = p.CurrentTxnStartOffset
+		}
+		rows = append(rows, cells(p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch, p.LastSequence, p.LastTimestamp, start))
+	}
+	c.printTable(rows)
+	return nil
+}
+
+// searched returns the partitions in which find-hanging looks.
+func (c *call) searched() ([]place, error) {
+	if !c.has("topic") && !c.has("broker-id") {
+		return nil, errors.New("The `find-hanging` command requires either --topic or --broker-id to limit the scope of " +
+			"the search")
+	}
+	if c.has("partition") {
+		at, err := c.place()
+		return []place{at}, err
+	}
+	broker, err := c.int32("broker-id", -1)
+	if err != nil {
+		return nil, err
+	}
+	topics := []string{c.text("topic")}
+	if !c.has("topic") {
+		if topics, err = c.all("topics"); err != nil {
+			return nil, err
+		}
+	}
+	replicas, missing, err := c.replicasOf(topics)
+	if err == nil && len(missing) > 0 && c.has("topic") {
+		err = notThere("Topic %s not found.", missing[0])
+	}
+	maps.DeleteFunc(replicas, func(_ place, ids []int32) bool { return broker >= 0 && !slices.Contains(ids, broker) })
+	return sortedPlaces(replicas), err
+}
+
+// defaultQuietMinutes is the longest that brokers let a transaction be, unless they are set otherwise.
+const defaultQuietMinutes = 15
+
+func (c *call) findHanging() error {
+	minutes, err := c.int32("max-transaction-timeout", defaultQuietMinutes)
+	if err != nil {
+		return err
+	}
+	places, err := c.searched()
+	if err != nil {
+		return err
+	}
+	open, err := c.producers(places)
+	if err != nil {
+		return err
+	}
+	quiet := func(p producer) time.Duration { return time.Since(time.UnixMilli(p.LastTimestamp)) }
+	var ids []int64
+	for at := range open {
+		open[at] = slices.DeleteFunc(open[at], func(p producer) bool {
+			return p.CurrentTxnStartOffset < 0 || quiet(p) <= time.Duration(minutes)*time.Minute
+		})
+		for _, p := range open[at] {
+			ids = append(ids, p.ProducerID)
+		}
+	}
+	known, err := c.coordinated(ids)
+	if err != nil {
+		return err
+	}
+	rows := [][]string{{"Topic", "Partition", "ProducerId", "ProducerEpoch", "CoordinatorEpoch", "StartOffset",
+		"LastTimestamp", "Duration(min)"}}
+	for _, at := range sortedPlaces(open) {
+		for _, p := range open[at] {
+			if !slices.Contains(known[at], p.ProducerID) {
+				rows = append(rows, cells(at.topic, at.partition, p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch,
+					p.CurrentTxnStartOffset, p.LastTimestamp, int64(quiet(p).Minutes())))
+			}
+		}
+	}
+	c.printTable(rows)
+	return nil
+}
+
+// coordinated returns for each partition which of the producers have it in a transaction that a coordinator knows.
+func (c *call) coordinated(producers []int64) (map[place][]int64, error) {
+	known := map[place][]int64{}
+	if len(producers) == 0 {
+		return known, nil
+	}
+	request := kmsg.NewPtrListTransactionsRequest()
+	request.ProducerIDFilters = producers
+	listed, err := c.transactions(request)
+	if err != nil || len(listed) == 0 {
+		return known, err
+	}
+	var ids []string
+	for _, t := range listed {
+		ids = append(ids, t.TransactionalID)
+	}
+	described, err := c.admin.DescribeTransactions(c.ctx, ids...)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range described {
+		if t.Err != nil && !errors.Is(t.Err, kerr.TransactionalIDNotFound) {
+			return nil, fmt.Errorf("Failed to describe the transaction of %s: %w", t.TxnID, t.Err)
+		}
+		t.Topics.Each(func(topic string, p int32) {
+			known[place{topic, p}] = append(known[place{topic, p}], t.ProducerID)
+		})
+	}
+	return known, nil
+}
+
+// toAbort returns the producer whose transaction the options name.
+func (c *call) toAbort(at place) (p producer, err error) {
+	if !c.has("start-offset") {
+		if !c.has("producer-id") {
+			return p, errors.New("The transaction to abort must be identified either with --start-offset or with " +
+				"--producer-id, --producer-epoch, and --coordinator-epoch")
+		}
+		var errs [3]error
+		p.ProducerID, errs[0] = c.number("producer-id", 0)
+		p.ProducerEpoch, errs[1] = c.int32("producer-epoch", 0)
+		p.CoordinatorEpoch, errs[2] = c.int32("coordinator-epoch", 0)
+		if p.ProducerEpoch < 0 || p.ProducerEpoch > math.MaxInt16 {
+			errs[1] = wrong("Cannot parse argument '%s' of option producer-epoch", c.text("producer-epoch"))
+		}
+		return p, cmp.Or(c.need("producer-epoch", "coordinator-epoch"), cmp.Or(errs[:]...))
+	}
+	start, err := c.number("start-offset", 0)
+	if err != nil {
+		return p, err
+	}
+	found, err := c.producers([]place{at})
+	if err != nil {
+		return p, err
+	}
+	i := slices.IndexFunc(found[at], func(p producer) bool { return start >= 0 && p.CurrentTxnStartOffset == start })
+	if i < 0 {
+		return p, fmt.Errorf("Could not find any open transactions starting at offset %d on partition %s", start, at)
+	}
+	return found[at][i], nil
+}
+
+func (c *call) abortTransaction() error {
+	at, err := c.place()
+	if err != nil {
+		return err
+	}
+	p, err := c.toAbort(at)
+	if err != nil {
+		return err
+	}
+	marker := kmsg.NewWriteTxnMarkersRequestMarker()
+	marker.ProducerID, marker.ProducerEpoch = p.ProducerID, int16(p.ProducerEpoch)
+	marker.CoordinatorEpoch = max(p.CoordinatorEpoch, 0)
+	marker.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: at.topic, Partitions: []int32{at.partition}}}
+	request := kmsg.NewPtrWriteTxnMarkersRequest()
+	request.Markers = append(request.Markers, marker)
+	response, err := request.RequestWith(c.ctx, c.client)
+	if err != nil {
+		return fmt.Errorf("Failed to abort transaction: %w", err)
+	}
+	for _, m := range response.Markers {
+		for _, t := range m.Topics {
+			for _, p := range t.Partitions {
+				if err := exception(p.ErrorCode, nil); err != nil {
+					return fmt.Errorf("Failed to abort transaction: %w", err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// abortPause is the time between two looks whether a coordinator has aborted a transaction.
+const abortPause = 20 * time.Millisecond
+
+// terminateTransaction takes the transactional id over, as its next producer would.
+func (c *call) terminateTransaction() error {
+	request := kmsg.NewPtrInitProducerIDRequest()
+	request.TransactionalID = new(c.text("transactionalId"))
+	request.TransactionTimeoutMillis = int32(adminTime.Milliseconds())
+	for deadline := time.Now().Add(adminTime); ; wake.Sleep(c.ctx, abortPause) {
+		response, err := request.RequestWith(c.ctx, c.client)
+		if err == nil && response.ErrorCode == kerr.ConcurrentTransactions.Code && time.Now().Before(deadline) {
+			continue
+		}
+		if err == nil {
+			err = exception(response.ErrorCode, nil)
+		}
+		if err != nil {
+			return fmt.Errorf("Failed to force terminate transactionalId `%s`: %w", *request.TransactionalID, err)
+		}
+		return nil
+	}
+}

@@ -1,0 +1,292 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+// events prints what the verifiable clients do, one JSON object a line. Any goroutine may use it.
+type events struct {
+	mu sync.Mutex
+	c  *call
+}
+
+// print prints an event. fields are names, each followed by its value.
+func (e *events) print(name string, fields ...any) {
+	line := object(append([]any{"timestamp", time.Now().UnixMilli(), "name", name}, fields...)...)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.c.printf("%s\n", line)
+}
+
+// object returns a JSON object that keeps its fields in order. They are names, each followed by its value.
+func object(fields ...any) json.RawMessage {
+	var members []string
+	for pair := range slices.Chunk(fields, 2) {
+		members = append(members, jsonText(pair[0])+":"+jsonText(pair[1]))
+	}
+	return json.RawMessage("{" + strings.Join(members, ",") + "}")
+}
+
+// textOrNull returns bytes as a JSON value.
+func textOrNull(b []byte) any {
+	if b == nil {
+		return nil
+	}
+	return string(b)
+}
+
+func verifiableProducerTool() tool {
+	return tool{"This tool produces increasing integers to the specified topic and prints JSON metadata to stdout on " +
+		"each \"send\" request, making externally visible which messages have been acked and which have not.",
+		slices.Concat(connection, []option{
+			{"topic", "<NAME>", "The topic."},
+			{"max-messages", "<N>", "How many records; -1, the default, for no end."},
+			{"throughput", "<N>", "Most records a second; -1 for no limit."},
+			{"acks", "<-1|0|1>", "Which acknowledgement to wait for."},
+			{"message-create-time", "<MS>", "The time of the first record, since 1970."},
+			{"value-prefix", "<N>", "What stands before each value, with a dot."},
+			{"repeating-keys", "<N>", "Keys count from 0 up to this, again and again."},
+			{"producer.config", "<FILE>", "The same as --command-config, deprecated."},
+		}), (*call).produceVerifiably}
+}
+
+// deliveryTime is how long a verifiable record may take until it counts as failed. Java's producer waits as long.
+const deliveryTime = 2 * time.Minute
+
+func (c *call) produceVerifiably() error {
+	numbers := map[string]int64{}
+	for _, name := range []string{"max-messages", "throughput", "acks", "message-create-time", "value-prefix",
+		"repeating-keys"} {
+		n, err := c.number(name, -1)
+		if err = cmp.Or(c.need("topic"), err); err != nil {
+			return err
+		}
+		numbers[name] = n
+	}
+	given, err := c.clientProperties([]string{"producer.config", "command-config"}, nil)
+	if err != nil {
+		return err
+	}
+	given["acks"] = cmp.Or(given["acks"], fmt.Sprint(numbers["acks"]))
+	opts, err := c.producerOptions(given)
+	if err != nil {
+		return err
+	}
+	if err := c.connect(given, opts...); err != nil {
+		return err
+	}
+	ctx, cancel := kafkaclient.Finishing(c.ctx)
+	defer cancel()
+	e, began, rate := &events{c: c}, time.Now(), numbers["throughput"]
+	var sent, acked int64
+	var open sync.WaitGroup
+	done := func(r *kgo.Record, err error) { // the client calls it for one record after the other
+		defer open.Done()
+		if err != nil {
+			class := "org.apache.kafka.common.errors.TimeoutException"
+			if refusal, ok := errors.AsType[*kerr.Error](err); ok {
+				class = exceptionClass(refusal)
+			}
+			e.print("producer_send_error", "topic", r.Topic, "key", textOrNull(r.Key), "value", textOrNull(r.Value),
+				"exception", "class "+class, "message", err.Error())
+			return
+		}
+		if acked++; given["acks"] == "0" {
+			r.Offset = -1
+		}
+		e.print("producer_send_success", "key", textOrNull(r.Key), "value", textOrNull(r.Value), "offset", r.Offset,
+			"topic", r.Topic, "partition", r.Partition)
+	}
+	e.print("startup_complete")
+	for ; sent != max(numbers["max-messages"], -1) && c.ctx.Err() == nil; sent++ {
+		r := &kgo.Record{Topic: c.text("topic"), Value: strconv.AppendInt(nil, sent, 10)}
+		if c.has("value-prefix") {
+			r.Value = fmt.Appendf(nil, "%d.%d", numbers["value-prefix"], sent)
+		}
+		if keys := numbers["repeating-keys"]; keys > 0 {
+			r.Key = strconv.AppendInt(nil, sent%keys, 10)
+		}
+		if first := numbers["message-create-time"]; first >= 0 {
+			r.Timestamp = time.UnixMilli(first + sent).Add(time.Since(began)) // each is later than the last
+		}
+		open.Add(1)
+		// The client's own limit counts from a record's timestamp, which may be long ago.
+		delivery, delivered := context.WithTimeout(ctx, deliveryTime)
+		c.client.Produce(delivery, r, func(r *kgo.Record, err error) { delivered(); done(r, err) })
+		if rate == 0 {
+			<-c.ctx.Done()
+		} else if rate > 0 {
+			wake.Sleep(c.ctx, time.Until(began.Add(time.Duration(float64(sent+1)/float64(rate)*float64(time.Second)))))
+		}
+	}
+	if kafkaclient.Flush(ctx, c.client, c.Err) != nil {
+		c.client.Close() // the records that are left fail
+	}
+	open.Wait()
+	e.print("shutdown_complete")
+	e.print("tool_data", "sent", sent, "acked", acked, "target_throughput", rate, "avg_throughput",
+		json.Number(javaDouble(float64(acked)/max(time.Since(began), time.Millisecond).Seconds())))
+	return nil
+}
+
+func verifiableConsumerTool() tool {
+	return tool{"This tool consumes messages from a specific topic and emits consumer events (e.g. group rebalances, " +
+		"received messages, and offsets committed) as JSON objects to STDOUT.", slices.Concat(connection, []option{
+		{"topic", "<NAME>", "The topic."},
+		{"group-id", "<NAME>", "The group."},
+		{"group-instance-id", "<ID>", "Makes it a static member."},
+		{"group-protocol", "<classic|consumer>", "The group's protocol."},
+		{"group-remote-assignor", "<uniform|range>", "Who assigns partitions in the consumer protocol."},
+		{"assignment-strategy", "<CLASS>", "Who does in the classic one; RangeAssignor by default."},
+		{"session-timeout", "<MS>", "How long the group waits for this member."},
+		{"max-messages", "<N>", "How many records; -1, the default, for no end."},
+		{"reset-policy", "<earliest|latest|none>", "Where a group without offsets begins."},
+		{"enable-autocommit", "", "Commit from time to time, and not after each poll."},
+		{"verbose", "", "Print each record."},
+		{"consumer.config", "<FILE>", "The same as --command-config, deprecated."},
+	}), (*call).consumeVerifiably}
+}
+
+// verifiableMember returns the options of the verifiable consumer's client.
+func (c *call) verifiableMember(given map[string]string, e *events) ([]kgo.Opt, error) {
+	for option, property := range map[string]string{"group-instance-id": "group.instance.id",
+		"group-protocol": "group.protocol", "group-remote-assignor": "group.remote.assignor",
+		"session-timeout": "session.timeout.ms"} {
+		given[property] = cmp.Or(c.text(option), given[property])
+	}
+	given["group.protocol"] = strings.ToLower(given["group.protocol"])
+	begin, known := map[string]kgo.Offset{"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(),
+		"none": kgo.NewOffset().AtCommitted()}[cmp.Or(c.text("reset-policy"), "earliest")]
+	if !known {
+		return nil, wrong("Invalid value %s for reset-policy (allowed: earliest, latest, none)", c.text("reset-policy"))
+	}
+	tell := func(name string) func(context.Context, *kgo.Client, map[string][]int32) {
+		return func(ctx context.Context, client *kgo.Client, changed map[string][]int32) {
+			partitions := []any{}
+			for _, p := range slices.Sorted(slices.Values(changed[c.text("topic")])) {
+				partitions = append(partitions, object("topic", c.text("topic"), "partition", p))
+			}
+			if name == "partitions_revoked" && len(partitions) == 0 {
+				return
+			}
+			if name == "partitions_revoked" && c.has("enable-autocommit") {
+				_ = client.CommitMarkedOffsets(ctx) // else the next owner reads some records again
+			}
+			e.print(name, "partitions", partitions)
+		}
+	}
+	opts := append(memberSettings(given), kgo.ConsumerGroup(c.text("group-id")), kgo.ConsumeTopics(c.text("topic")),
+		kgo.AllowAutoTopicCreation(), kgo.ConsumeResetOffset(begin), kgo.BlockRebalanceOnPoll(),
+		kgo.OnPartitionsAssigned(tell("partitions_assigned")), kgo.OnPartitionsRevoked(tell("partitions_revoked")),
+		kgo.OnPartitionsLost(tell("partitions_revoked")))
+	if given["group.protocol"] != "consumer" {
+		balancer := map[string]kgo.GroupBalancer{"": kgo.RangeBalancer(), "RangeAssignor": kgo.RangeBalancer(),
+			"RoundRobinAssignor": kgo.RoundRobinBalancer(), "StickyAssignor": kgo.StickyBalancer(),
+			"CooperativeStickyAssignor": kgo.CooperativeStickyBalancer()}[className(c.text("assignment-strategy"))]
+		if balancer == nil {
+			return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: Kafka's own assignors)",
+				c.text("assignment-strategy"))
+		}
+		opts = append(opts, kgo.Balancers(balancer))
+	}
+	if c.has("enable-autocommit") {
+		return append(opts, kgo.AutoCommitMarks()), nil
+	}
+	return append(opts, kgo.DisableAutoCommit()), nil
+}
+
+// pollRecords is how many records Java's consumer returns at once.
+const pollRecords = 500
+
+func (c *call) consumeVerifiably() error {
+	left, err := c.number("max-messages", -1)
+	if err = cmp.Or(c.need("topic", "group-id"), err); err != nil {
+		return err
+	}
+	given, err := c.clientProperties([]string{"consumer.config", "command-config"}, nil)
+	if err != nil {
+		return err
+	}
+	e := &events{c: c}
+	opts, err := c.verifiableMember(given, e)
+	if err != nil {
+		return err
+	}
+	e.print("startup_complete") // the client joins as soon as it has connected
+	if err := c.connect(given, opts...); err != nil {
+		return err
+	}
+	for left != 0 && err == nil && c.ctx.Err() == nil {
+		fetches := c.client.PollRecords(c.ctx, pollRecords)
+		if err = c.fetchError(fetches); fetches.NumRecords() > 0 {
+			left -= c.account(e, fetches, left)
+		}
+		if c.text("reset-policy") == "none" && c.ctx.Err() == nil {
+			err = cmp.Or(err, fetches.Err()) // a partition without an offset is never read
+		}
+		c.client.AllowRebalance()
+	}
+	interrupted := c.ctx.Err() != nil
+	if interrupted {
+		e.print("shutdown_requested")
+	}
+	c.client.Close()
+	if e.print("shutdown_complete"); !interrupted {
+		e.print("shutdown_requested") // as the original does when its JVM ends
+	}
+	return err
+}
+
+// account prints and commits the records of a poll, at most so many unless that is negative. It returns how many.
+func (c *call) account(e *events, fetches kgo.Fetches, most int64) (count int64) {
+	var summaries, offsets []any
+	var last []*kgo.Record
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		records := p.Records
+		if most >= 0 {
+			records = records[:min(int64(len(records)), most-count)]
+		}
+		if len(records) == 0 {
+			return
+		}
+		for _, r := range records {
+			if c.has("verbose") {
+				e.print("record_data", "key", textOrNull(r.Key), "value", textOrNull(r.Value), "topic", r.Topic, "partition",
+					r.Partition, "offset", r.Offset)
+			}
+		}
+		r := records[len(records)-1]
+		count, last = count+int64(len(records)), append(last, r)
+		summaries = append(summaries, object("topic", r.Topic, "partition", r.Partition, "count", len(records),
+			"minOffset", records[0].Offset, "maxOffset", r.Offset))
+		offsets = append(offsets, object("topic", r.Topic, "partition", r.Partition, "offset", r.Offset+1))
+	})
+	e.print("records_consumed", "count", fetches.NumRecords(), "partitions", summaries)
+	if c.has("enable-autocommit") {
+		c.client.MarkCommitRecords(last...)
+		return count
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), adminTime)
+	defer cancel()
+	if err := c.client.CommitRecords(ctx, last...); err != nil {
+		e.print("offsets_committed", "offsets", offsets, "error", err.Error(), "success", false)
+	} else {
+		e.print("offsets_committed", "offsets", offsets, "success", true)
+	}
+	return count
+}

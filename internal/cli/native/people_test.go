@@ -1,0 +1,152 @@
+package native_test
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kbroker/kbroker/internal/cli/native"
+	"github.com/kbroker/kbroker/kbrokertest"
+)
+
+// shell runs commands against one broker.
+type shell struct {
+	t      *testing.T
+	broker string
+}
+
+func (s shell) run(input string, args ...string) (string, error) {
+	s.t.Helper()
+	if args[0] != "schema" {
+		args = append(args, "--broker", s.broker)
+	}
+	return s.execute(input, args...)
+}
+
+// execute runs a command line as it is.
+func (s shell) execute(input string, args ...string) (string, error) {
+	s.t.Helper()
+	var out bytes.Buffer
+	commands, ofConfig := native.Commands(strings.NewReader(input), &out)
+	root, settings := &cobra.Command{SilenceErrors: true, SilenceUsage: true}, &cobra.Command{Use: "config"}
+	settings.AddCommand(ofConfig...)
+	root.AddCommand(append(commands, settings)...)
+	root.SetArgs(args)
+	root.SetOut(&out)
+	root.SetErr(io.Discard)
+	err := root.ExecuteContext(s.t.Context())
+	return out.String(), err
+}
+
+// want runs a command, whose output must have each of the parts.
+func (s shell) want(input, line string, parts ...string) {
+	s.t.Helper()
+	out, err := s.run(input, strings.Fields(line)...)
+	if err != nil {
+		s.t.Fatalf("%s: %v", line, err)
+	}
+	for _, part := range parts {
+		if !strings.Contains(out, part) {
+			s.t.Errorf("%s prints\n%s\nwithout %q", line, out, part)
+		}
+	}
+}
+
+// refused runs a command, whose error must have each of the parts.
+func (s shell) refused(line string, parts ...string) {
+	s.t.Helper()
+	_, err := s.run("", strings.Fields(line)...)
+	for _, part := range parts {
+		if err == nil || !strings.Contains(err.Error(), part) {
+			s.t.Errorf("%s: error %v, want %q", line, err, part)
+		}
+	}
+}
+
+func TestCommands_from_a_first_topic_to_its_end(t *testing.T) {
+	s := shell{t, kbrokertest.Start(t).Addr()}
+	s.want("", "topic", "There are no topics.")
+	s.want("", "topic create orders -p 2 -s retention.ms=-1", "orders is made, with 2 partitions.")
+	s.want("", "produce orders one two --key k")
+	s.want("{\"key\":\"k\",\"value\":\"three\",\"headers\":[{\"name\":\"h\",\"value\":\"1\"}]}\n", "produce orders --json")
+	s.want("\ufeffk=four\r\nk=five\r\n\r\n", "produce orders --key-separator =")
+	s.want("", "topic list", "orders  2           1         5")
+	s.want("", "topic show orders --json", `"records":5`, `"retention.ms":"-1"`)
+	s.want("", "consume orders", "k\tone\nk\ttwo\nk\tthree\nk\tfour\nk\tfive\n")
+	s.want("", "consume orders --from -1 --json", `"value":"five"`, `"offset":4`)
+	s.want("", "consume orders -n 2 -g billing", "one", "two")
+	s.want("", "group", "billing", "classic", "Empty")
+	s.want("", "group show billing --json", `"lag":3`)
+	s.want("", "group move billing orders --to end --json", `"lag":0`)
+	s.want("", "config set topic orders retention.ms=5000")
+	s.want("", "config show topic orders", "retention.ms  5000")
+	s.want("", "config unset topic orders retention.ms")
+	s.want("", "config show topic orders", "All settings are at their defaults")
+	s.want("", "topic grow orders -p 3")
+	s.want("", "topic list --json", `"partitions":3`)
+	s.want("", "group delete billing", "billing is deleted.")
+	s.want("", "topic delete orders", "orders is deleted.")
+}
+
+func TestGroup_lag_has_partitions_that_it_has_not_begun(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	s := shell{t, b.Addr()}
+	s.want("", "group move billing orders --create")
+	s.want("", "topic grow orders -p 2")
+	b.Produce(t, "orders", kbrokertest.NewRecord{Partition: new(int32(1)), Value: []byte("a")})
+	s.want("", "group show billing", "Its lag is 1.")
+}
+
+func TestProduce_says_where_it_ended(t *testing.T) {
+	s := shell{t, kbrokertest.Start(t).Addr()}
+	_, err := s.run("a=1\n\nb=2\nc\n", "produce", "orders", "--key-separator", "=")
+	if err == nil || err.Error() != `2 records were written, then: line 4: there is no "=" in the line "c"` {
+		t.Errorf("error %v", err)
+	}
+	_, err = s.run("a\n"+strings.Repeat("x", 2_000_000), "produce", "orders")
+	if err == nil || !strings.HasPrefix(err.Error(), "line 2: MESSAGE_TOO_LARGE") ||
+		!strings.HasSuffix(err.Error(), "; other records written: 1") {
+		t.Errorf("error %v", err)
+	}
+}
+
+func TestProduce_sends_what_the_topic_allows(t *testing.T) {
+	s := shell{t, kbrokertest.Start(t).Addr()}
+	s.want("", "topic create large -s max.message.bytes=3000000")
+	s.want(strings.Repeat("x", 2_000_000), "produce large")
+	s.want("", "topic create small -s max.message.bytes=2000")
+	s.want(strings.Repeat("a line\n", 5000), "produce small")
+	s.want("", "topic", "large  1           1         1", "small  1           1         5000")
+}
+
+func TestCommands_errors_say_what_would_be_right(t *testing.T) {
+	s := shell{t, kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()}
+	s.refused("topic show Orders", "did you mean orders?")
+	s.refused("topic delete nothing", "kbroker topic lists them")
+	s.refused("topic create orders", "already exists")
+	s.refused("topic grow nothing -p 2", "kbroker topic lists them")
+	s.refused("topic grow orders", "partitions")
+	s.refused("topic create new -s retention.ms", "NAME=VALUE")
+	s.refused("consume orders --from yesterday", "allowed: start, end")
+	s.refused("consume orders -p 9", "allowed: 0 to 0")
+	s.refused("group show nobody", "kbroker group lists them")
+	s.refused("config show pizza", "allowed: topic NAME")
+	s.refused("config set topic orders no.such.setting=1", "no.such.setting")
+	s.refused("acl", "No Authorizer")
+	s.refused("acl allow alice read orders", "allowed: topic:NAME")
+}
+
+func TestACL_gives_and_takes_rights(t *testing.T) {
+	s := shell{t, kbrokertest.Start(t, kbrokertest.Set("authorizer.class.name",
+		"org.apache.kafka.metadata.authorizer.StandardAuthorizer"), kbrokertest.Set("super.users", "User:ANONYMOUS")).Addr()}
+	s.want("", "acl", "There are no rules.")
+	s.want("", "acl allow alice read,write topic:orders-*")
+	s.want("", "acl deny bob all cluster --from 10.0.0.1")
+	s.want("", "acl list", "alice  allow  read       topic:orders-*  *",
+		"bob    deny   all        cluster         10.0.0.1")
+	s.want("", "acl remove alice read,write topic:orders-*")
+	s.refused("acl remove alice read topic:orders-*", "no such rule")
+}

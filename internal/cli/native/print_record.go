@@ -1,0 +1,53 @@
+package native
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// printRecord prints a record: the key if there is one, a tab and the value; or JSON.
+func (r *reading) printRecord(ctx context.Context, out io.Writer, one *kgo.Record) error {
+	key, value := r.schemas.decode(ctx, one, serde.Key, one.Key), r.schemas.decode(ctx, one, serde.Value, one.Value)
+	if r.asJSON {
+		shown := record{Topic: one.Topic, Partition: &one.Partition, Offset: &one.Offset, Time: &one.Timestamp,
+			KeyDecoded: key, ValueDecoded: value}
+		shown.Key, shown.KeyBase64 = asText(one.Key)
+		shown.Value, shown.ValueBase64 = asText(one.Value)
+		for _, h := range one.Headers {
+			shownHeader := header{Name: h.Key}
+			shownHeader.Value, shownHeader.ValueBase64 = asText(h.Value)
+			shown.Headers = append(shown.Headers, shownHeader)
+		}
+		return json.NewEncoder(out).Encode(shown)
+	}
+	line := readable(one.Value, value)
+	if one.Key != nil {
+		line = readable(one.Key, key) + "\t" + line
+	}
+	_, err := io.WriteString(out, line+"\n")
+	return err
+}
+
+// readable returns JSON for what has a schema, text as it is, and other bytes in base64. It has no commands for the
+// terminal.
+func readable(b []byte, d *decoded) string {
+	switch {
+	case b == nil:
+		return "null"
+	case d != nil && d.Error == "":
+		return string(text.PrintableJSON(d.JSON))
+	case d != nil:
+		return "base64:" + base64.StdEncoding.EncodeToString(b) + " (" + text.Printable(d.Error) + ")"
+	case !utf8.Valid(b):
+		return "base64:" + base64.StdEncoding.EncodeToString(b)
+	}
+	return text.Printable(string(b))
+}

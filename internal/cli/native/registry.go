@@ -1,0 +1,198 @@
+package native
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/registry/client"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// registryVariable is the environment variable for --registry-url.
+const registryVariable = "KBROKER_REGISTRY_URL"
+
+func (a *access) addRegistryFlag(f *pflag.FlagSet) {
+	f.StringVar(&a.registryURL, "registry-url", "", "The schema registry, as http[s]://[USER:PASSWORD@]HOST:PORT[/PATH] "+
+		"(default: that of the broker on this machine, or $"+registryVariable+").")
+}
+
+// registry returns the schema registry. Without a URL it is the local broker's; if the session has brokers, only if it
+// is theirs. It must be closed.
+func (s *Session) registry(ctx context.Context) (*client.Client, error) {
+	settings, err := s.access.settings()
+	if err != nil {
+		return nil, err
+	}
+	o, err := kafkaclient.RegistryOptions(settings.Properties)
+	if err != nil {
+		return nil, fmt.Errorf("client-config: %w", err)
+	}
+	url := cmp.Or(s.registryURL, os.Getenv(registryVariable), settings.Properties["schema.registry.url"])
+	// The brokers' password isn't for another's registry.
+	if login, err := settings.Password(); err == nil && o.User == "" && (url == "" || s.admin == nil) {
+		o.User, o.Password = login.User, login.Password
+	}
+	if s.authority != "" {
+		o.TLS = settings.TLS("")
+	}
+	if url != "" {
+		return client.New(url, o)
+	}
+	if s.admin != nil {
+		local, err := kafkaclient.LocalRegistry(ctx, s.admin, o)
+		if err != nil {
+			return nil, fmt.Errorf("%w (allowed: --registry-url)", err)
+		}
+		return local, nil
+	}
+	url, encryption := kafkaclient.LocalRegistryURL()
+	o.TLS = cmp.Or(o.TLS, encryption)
+	return client.New(url, o)
+}
+
+// decoding decodes records by the schemas that they name. It looks for the registry when the first one does.
+type decoding struct {
+	session *Session
+	codec   *serde.Codec   // nil if records aren't decoded
+	found   *client.Client // nil until then
+}
+
+// errNoRegistry says that there is nobody to ask for schemas.
+var errNoRegistry = errors.New("there is no registry")
+
+func (s *Session) decoding() *decoding {
+	d := &decoding{session: s}
+	d.codec = serde.New(d, schema.Readable)
+	return d
+}
+
+// source returns the registry. If there is none, it says so once, and records are shown as they are from then on.
+func (d *decoding) source(ctx context.Context) (_ *client.Client, err error) {
+	if d.found == nil {
+		if d.found, err = d.session.registry(ctx); err != nil {
+			d.session.remark("Records that may have a schema are shown as bytes: %v", err)
+			d.codec = nil
+			return nil, errNoRegistry
+		}
+	}
+	return d.found, nil
+}
+
+func (d *decoding) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
+	source, err := d.source(ctx)
+	if err != nil {
+		return serde.Registered{}, err
+	}
+	return source.SchemaByID(ctx, id, subject)
+}
+
+func (d *decoding) SchemaByGUID(ctx context.Context, guid string) (serde.Registered, error) {
+	source, err := d.source(ctx)
+	if err != nil {
+		return serde.Registered{}, err
+	}
+	return source.SchemaByGUID(ctx, guid)
+}
+
+func (d *decoding) Newest(context.Context, string) (serde.Registered, error) {
+	return serde.Registered{}, errors.ErrUnsupported // only encoding asks for it
+}
+
+func (d *decoding) close() {
+	if d.found != nil {
+		d.found.Close()
+	}
+}
+
+// decode returns what a key or value is by its schema; nil if it has none.
+func (d *decoding) decode(ctx context.Context, r *kgo.Record, part serde.Part, data []byte) *decoded {
+	if d.codec == nil {
+		return nil
+	}
+	headers := make([]serde.Header, len(r.Headers))
+	for i, h := range r.Headers {
+		headers[i] = serde.Header(h)
+	}
+	found, err := d.codec.Decode(ctx, r.Topic, part, data, headers)
+	if errors.Is(err, serde.ErrNoSchema) || errors.Is(err, errNoRegistry) {
+		return nil
+	}
+	shown := &decoded{SchemaID: found.ID, Type: found.Type, Name: found.Name, JSON: found.JSON}
+	if err != nil {
+		shown.JSON, shown.Error = nil, err.Error()
+	}
+	return shown
+}
+
+// encoding says by which subjects' newest schemas records are written.
+type encoding struct {
+	valueSubject, keySubject, message string
+	value, key                        *serde.Encoder // nil without a subject
+}
+
+// prepare fetches the schemas.
+func (e *encoding) prepare(ctx context.Context, s *Session) error {
+	if e.valueSubject == "" && e.keySubject == "" {
+		return nil
+	}
+	registry, err := s.registry(ctx)
+	if err != nil {
+		return err
+	}
+	defer registry.Close()
+	codec := serde.New(registry, schema.Readable)
+	find := func(subject, message string) (*serde.Encoder, error) {
+		if subject == "" {
+			return nil, nil
+		}
+		encoder, err := codec.Encoder(ctx, serde.Target{Subject: subject, Message: message})
+		return encoder, explainSubject(ctx, registry, subject, err)
+	}
+	if e.value, err = find(e.valueSubject, e.message); err == nil {
+		e.key, err = find(e.keySubject, "")
+	}
+	return err
+}
+
+// encode replaces the JSON of a record's key and value by their encodings. Null stays null.
+func (e *encoding) encode(r *kgo.Record) (err error) {
+	for _, p := range []struct {
+		part    serde.Part
+		subject string
+		encoder *serde.Encoder
+		data    *[]byte
+	}{{serde.Key, e.keySubject, e.key, &r.Key}, {serde.Value, e.valueSubject, e.value, &r.Value}} {
+		if p.encoder == nil || *p.data == nil {
+			continue
+		}
+		if *p.data, err = p.encoder.Encode(*p.data); err != nil {
+			return fmt.Errorf("the %s doesn't fit %s: %w", p.part, p.subject, err)
+		}
+		// Such a header names the schema of the record that this one was copied from.
+		r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
+			return h.Key == p.part.HeaderKey()
+		})
+	}
+	return nil
+}
+
+// explainSubject adds the subject that was probably meant to the error for one that doesn't exist.
+func explainSubject(ctx context.Context, registry *client.Client, subject string, err error) error {
+	if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Code != client.CodeSubjectNotFound {
+		return err
+	}
+	there, _ := registry.Subjects(ctx) // they only make the error better
+	if ofTopic := serde.Value.Subject(subject); slices.Contains(there, ofTopic) {
+		return fmt.Errorf("there is no subject %s; did you mean %s?", subject, ofTopic)
+	}
+	return missing("subject", subject, there, "schema")
+}

@@ -1,0 +1,296 @@
+package native
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/registry/client"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+func (s *Session) schemaCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "schema", Short: "List, show, add and check the schemas of a registry", Args: cobra.NoArgs,
+		RunE: s.withRegistry(s.listSubjects)}
+	list := &cobra.Command{Use: "list", Short: "List the subjects, with their newest versions", Args: cobra.NoArgs,
+		RunE: cmd.RunE}
+	var version, id int
+	show := &cobra.Command{Use: "show [SUBJECT]", Short: "Print a subject's schema, or the one with an id",
+		Args: cobra.MaximumNArgs(1),
+		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
+			return s.showSchema(ctx, registry, args, version, id)
+		})}
+	show.Flags().IntVar(&version, "version", 0, "This version (default: the newest).")
+	show.Flags().IntVar(&id, "id", 0, "The schema with this id, as records name it.")
+	var file schemaFile
+	add := &cobra.Command{Use: "add SUBJECT FILE", Short: "Register a schema as a subject's next version",
+		Example: "  kbroker schema add orders-value order.avsc", Args: cobra.ExactArgs(2),
+		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
+			return s.addSchema(ctx, registry, args[0], args[1], file)
+		})}
+	add.Flags().BoolVar(&file.normalize, "normalize", false, "Register its normalized form.")
+	check := &cobra.Command{Use: "check SUBJECT FILE", Args: cobra.ExactArgs(2),
+		Short: "Exit with 0 if a subject would take a schema, else with 1 and the reasons",
+		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
+			return s.checkSchema(ctx, registry, args[0], args[1], file)
+		})}
+	for _, c := range []*cobra.Command{add, check} {
+		c.Flags().StringVar(&file.kind, "type", "",
+			"avro, protobuf or json (default: as the file's name or content says). FILE may be - for the input.")
+		c.Flags().StringArrayVar(&file.references, "reference", nil,
+			"A schema that it imports, as NAME=SUBJECT or NAME=SUBJECT:VERSION. Repeatable.")
+	}
+	cmd.AddCommand(list, show, add, check)
+	s.access.addLoginFlags(cmd.PersistentFlags())
+	s.access.addRegistryFlag(cmd.PersistentFlags())
+	return cmd
+}
+
+// withRegistry does something with the registry.
+func (s *Session) withRegistry(do func(context.Context, *client.Client, []string) error) func(*cobra.Command,
+	[]string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		registry, err := s.registry(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer registry.Close()
+		return do(cmd.Context(), registry, args)
+	}
+}
+
+// subjectsAtOnce is how many subjects a registry is asked for at the same time.
+const subjectsAtOnce = 2
+
+func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ []string) error {
+	names, err := registry.Subjects(ctx)
+	if err != nil {
+		return err
+	}
+	type subject struct {
+		Name    string      `json:"subject"`
+		Version int         `json:"version"`
+		ID      int         `json:"id"`
+		Type    schema.Type `json:"schemaType"`
+	}
+	slices.Sort(names)
+	all := make([]subject, len(names))
+	asking, ctx := errgroup.WithContext(ctx)
+	asking.SetLimit(subjectsAtOnce)
+	for i, name := range names {
+		asking.Go(func() error {
+			v, err := registry.Version(ctx, name, client.Latest)
+			if all[i] = (subject{name, v.Version, v.ID, v.Type}); errors.Is(err, serde.ErrNotFound) {
+				return nil // it was deleted meanwhile
+			}
+			return err
+		})
+	}
+	if err := asking.Wait(); err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(one subject) bool { return one.Version == 0 })
+	if len(all) == 0 && !s.asJSON {
+		s.say("There are no schemas at %s.", registry.URL())
+		return nil
+	}
+	rows := [][]string{{"SUBJECT", "VERSION", "ID", "TYPE"}}
+	for _, one := range all {
+		rows = append(rows, []string{one.Name, strconv.Itoa(one.Version), strconv.Itoa(one.ID), string(one.Type)})
+	}
+	return s.show(all, rows)
+}
+
+// showSchema prints the schema alone, so that it can go into a file. What else there is to say goes beside it.
+func (s *Session) showSchema(ctx context.Context, registry *client.Client, args []string, version, id int) (err error) {
+	var v client.Version
+	switch {
+	case (len(args) == 0) == (id == 0) || id != 0 && version != 0:
+		return errors.New("which schema? (allowed: SUBJECT, SUBJECT --version N, --id N)")
+	case id != 0:
+		v, err = registry.ByID(ctx, id, "")
+		v.ID = id
+	case version == 0:
+		version = client.Latest
+		fallthrough
+	default:
+		v, err = registry.Version(ctx, args[0], version)
+		err = explainSubject(ctx, registry, args[0], err)
+	}
+	if err != nil {
+		return err
+	}
+	if s.asJSON {
+		return s.printJSON(v)
+	}
+	if len(args) > 0 {
+		s.remark("Version %d of %s is %s, and has the id %d.", v.Version, args[0], v.Type, v.ID)
+	}
+	for _, r := range v.References {
+		s.remark("It refers to %s=%s:%d.", r.Name, r.Subject, r.Version)
+	}
+	if indented := new(bytes.Buffer); json.Indent(indented, []byte(v.Text), "", "  ") == nil {
+		_, err = fmt.Fprintf(s.Out, "%s\n", text.PrintableJSON(indented.Bytes()))
+		return err
+	}
+	for line := range strings.Lines(v.Text) {
+		s.say("%s", strings.TrimRight(line, "\r\n"))
+	}
+	return nil
+}
+
+// schemaFile has the flags that say what a file with a schema is.
+type schemaFile struct {
+	kind       string
+	references []string
+	normalize  bool
+}
+
+// definition reads a schema from a file, or from the input.
+func (s *Session) definition(ctx context.Context, registry *client.Client, path string, f schemaFile) (
+	d client.Definition, err error) {
+	if path != "-" {
+		d.Text, err = kafkaclient.ReadText(path, schema.MaxBytes)
+	} else if content, unread := io.ReadAll(io.LimitReader(kafkaclient.Input(ctx, s.In), schema.MaxBytes+1)); unread != nil {
+		err = unread
+	} else if len(content) > schema.MaxBytes {
+		err = schema.ErrTooLarge
+	} else {
+		d.Text, err = text.Decode(content)
+	}
+	if err != nil {
+		return d, err
+	}
+	switch kind := strings.ToLower(f.kind); kind {
+	case "avro", "protobuf", "json":
+		d.Type = schema.Type(strings.ToUpper(kind))
+	case "":
+		d.Type = typeOf(path, d.Text)
+	default:
+		return d, fmt.Errorf("type: %q isn't known (allowed: avro, protobuf, json)", f.kind)
+	}
+	for _, given := range f.references {
+		r, err := reference(ctx, registry, given)
+		if err != nil {
+			return d, fmt.Errorf("reference: %w", err)
+		}
+		d.References = append(d.References, r)
+	}
+	return d, nil
+}
+
+// typeOf says in which language a schema is. Avro's are often saved as .json, too.
+func typeOf(path, content string) schema.Type {
+	content = strings.TrimSpace(content)
+	switch extension := strings.ToLower(filepath.Ext(path)); {
+	case extension == ".avsc" || strings.HasPrefix(content, "[") || strings.HasPrefix(content, `"`):
+		return schema.Avro
+	case extension == ".proto" || extension != ".json" && !strings.HasPrefix(content, "{"):
+		return schema.Protobuf
+	}
+	var top map[string]any
+	_ = json.Unmarshal([]byte(content), &top) // the registry says what is wrong with it
+	kind, _ := top["type"].(string)
+	if top["fields"] != nil || top["logicalType"] != nil ||
+		slices.Contains([]string{"record", "enum", "fixed", "map", "int", "long", "float", "double", "bytes"}, kind) {
+		return schema.Avro
+	}
+	return schema.JSON
+}
+
+// reference reads NAME=SUBJECT:VERSION. Without a version it is the subject's newest.
+func reference(ctx context.Context, registry *client.Client, given string) (r client.Reference, err error) {
+	if r.Name, r.Subject, _ = strings.Cut(given, "="); r.Name == "" || r.Subject == "" {
+		return r, fmt.Errorf("%q isn't NAME=SUBJECT or NAME=SUBJECT:VERSION", given)
+	}
+	if i := strings.LastIndex(r.Subject, ":"); i > 0 {
+		if r.Version, err = strconv.Atoi(r.Subject[i+1:]); err == nil {
+			r.Subject = r.Subject[:i]
+			return r, nil
+		}
+	}
+	newest, err := registry.Version(ctx, r.Subject, client.Latest)
+	r.Version = newest.Version
+	return r, explainSubject(ctx, registry, r.Subject, err)
+}
+
+func (s *Session) addSchema(ctx context.Context, registry *client.Client, subject, path string, f schemaFile) error {
+	d, err := s.definition(ctx, registry, path, f)
+	if err != nil {
+		return err
+	}
+	register := registry.Register
+	if f.normalize {
+		register = registry.RegisterNormalized
+	}
+	v, err := register(ctx, subject, d)
+	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Incompatible() {
+		if verdict, unchecked := registry.Check(ctx, subject, d); unchecked == nil && !verdict.Compatible {
+			return s.incompatible(ctx, registry, subject, verdict)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if s.asJSON {
+		return s.printJSON(v)
+	}
+	s.say("It is version %d of %s: %s, with the id %d.", v.Version, subject, d.Type, v.ID)
+	return nil
+}
+
+func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subject, path string, f schemaFile) error {
+	d, err := s.definition(ctx, registry, path, f)
+	if err != nil {
+		return err
+	}
+	verdict, err := registry.Check(ctx, subject, d)
+	if err != nil {
+		return err
+	}
+	if !verdict.Compatible {
+		return s.incompatible(ctx, registry, subject, verdict)
+	}
+	// Anything is compatible with a mistyped name.
+	if _, err := registry.Versions(ctx, subject); errors.Is(err, serde.ErrNotFound) {
+		s.remark("It would be the first version: %v", explainSubject(ctx, registry, subject, err))
+	}
+	if s.say("%s would take it.", subject); s.asJSON {
+		return s.printJSON(map[string]any{"compatible": true, "reasons": []string{}})
+	}
+	return nil
+}
+
+// incompatible prints why a subject doesn't take a schema, and returns the error.
+func (s *Session) incompatible(ctx context.Context, registry *client.Client, subject string, v client.Verdict) error {
+	// Registries add the whole old schema and their settings to the reasons.
+	reasons := slices.DeleteFunc(append([]string{}, v.Reasons...), func(reason string) bool {
+		return strings.HasPrefix(reason, "{oldSchema:") || strings.HasPrefix(reason, "{validateFields:") ||
+			strings.HasPrefix(reason, "{compatibility:")
+	})
+	for _, reason := range reasons {
+		s.say("%s", reason)
+	}
+	if s.asJSON {
+		if err := s.printJSON(map[string]any{"compatible": false, "reasons": reasons}); err != nil {
+			return err
+		}
+	}
+	if level, err := registry.Level(ctx, subject); err == nil {
+		return fmt.Errorf("%s doesn't take it, by its level %s", subject, level)
+	}
+	return fmt.Errorf("%s doesn't take it", subject)
+}

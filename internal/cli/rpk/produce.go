@@ -1,0 +1,141 @@
+package rpk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+// producing has the flags of rpk topic produce.
+type producing struct {
+	key, format, report, compression string
+	headers                          []string
+	partition                        int32
+	acks                             int
+	tombstones, create               bool
+}
+
+func (c *call) produceCommand() *cobra.Command {
+	var p producing
+	cmd := &cobra.Command{Use: "produce [TOPIC]", Short: "Write the records of the input", Args: cobra.MaximumNArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error { return c.produce(append(args, "")[0], p) }}
+	f := cmd.Flags()
+	f.StringVarP(&p.key, "key", "k", "", "The key of records that have none.")
+	f.StringArrayVarP(&p.headers, "header", "H", nil, "A header, as NAME:VALUE. Repeatable.")
+	f.Int32VarP(&p.partition, "partition", "p", -1, "The partition (default: the key decides).")
+	f.StringVarP(&p.format, "format", "f", `%v\n`, "What a record looks like: %k is its key, %v its value, %t its topic.")
+	f.StringVarP(&p.report, "output-format", "o", `Produced to partition %p at offset %o with timestamp %d.\n`,
+		"What is printed for each record that is written.")
+	f.StringVarP(&p.compression, "compression", "z", "snappy", "none, gzip, snappy, lz4 or zstd.")
+	f.IntVar(&p.acks, "acks", -1, "Which acknowledgement to wait for: -1, 0 or 1.")
+	f.BoolVarP(&p.tombstones, "tombstone", "Z", false, "Empty values are null.")
+	f.BoolVar(&p.create, "allow-auto-topic-creation", false, "Let the broker make a topic that doesn't exist.")
+	return cmd
+}
+
+func (p producing) options() ([]kgo.Opt, error) {
+	opts, err := kafkaclient.ProducerOptions(p.compression, fmt.Sprint(p.acks))
+	if p.partition >= 0 {
+		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	}
+	if p.create {
+		opts = append(opts, kgo.AllowAutoTopicCreation())
+	}
+	return opts, err
+}
+
+// template returns what all records begin as.
+func (p producing) template(topic string) (kgo.Record, error) {
+	r := kgo.Record{Topic: topic, Partition: p.partition}
+	if p.key != "" {
+		r.Key = []byte(p.key)
+	}
+	headers, err := pairs(p.headers)
+	for _, h := range headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+	}
+	return r, err
+}
+
+func (c *call) produce(topic string, p producing) error {
+	opts, err := p.options()
+	template, err2 := p.template(topic)
+	in := kafkaclient.Input(c.ctx, c.in)
+	if strings.HasSuffix(p.format, `\n`) {
+		in = &wholeLines{Reader: in}
+	}
+	records, err3 := kgo.NewRecordReader(in, p.format)
+	report, err4 := kgo.NewRecordFormatter(p.report)
+	if err := cmp.Or(err, err2, err3, err4); err != nil {
+		return err
+	}
+	limit := &kafkaclient.BatchLimit{}
+	if err := c.connect(append(opts, limit.Option())...); err != nil {
+		return err
+	}
+	limit.Follow(c.ctx, c.admin, topic, math.MaxInt64)
+	ctx, cancel := kafkaclient.Finishing(c.ctx)
+	defer cancel()
+	var failed atomic.Pointer[error]
+	done := func(r *kgo.Record, err error) { // the client calls it for one record after the other
+		if err != nil {
+			failed.CompareAndSwap(nil, &err)
+		} else {
+			_, _ = c.out.Write(report.AppendRecord(nil, r)) // a reader that has gone is no failure
+		}
+	}
+	var unread error
+	for failed.Load() == nil {
+		r := template
+		r.Key, r.Headers = slices.Clone(r.Key), slices.Clone(r.Headers)
+		if unread = records.ReadRecordInto(&r); unread != nil {
+			break
+		}
+		if r.Value == nil {
+			r.Value = []byte{}
+		}
+		if p.tombstones && len(r.Value) == 0 {
+			r.Value = nil
+		}
+		c.client.Produce(ctx, &r, done)
+	}
+	if err := kafkaclient.Flush(ctx, c.client, c.errs); err != nil {
+		return err
+	}
+	if err := failed.Load(); err != nil {
+		return fmt.Errorf("unable to produce record: %w", *err)
+	}
+	if errors.Is(unread, io.EOF) || errors.Is(unread, context.Canceled) {
+		return nil
+	}
+	return fmt.Errorf("record read error: %w", unread)
+}
+
+// wholeLines ends a last line that has no end, as printf and editors leave it.
+type wholeLines struct {
+	io.Reader
+	open bool // a line has begun
+}
+
+func (w *wholeLines) Read(b []byte) (int, error) {
+	n, err := w.Reader.Read(b)
+	if n > 0 {
+		w.open = b[n-1] != '\n'
+	}
+	if errors.Is(err, io.EOF) && w.open && n < len(b) {
+		b[n], w.open = '\n', false
+		return n + 1, nil
+	}
+	return n, err
+}

@@ -1,0 +1,139 @@
+package rpk
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+)
+
+// option is one of rpk's settings for Kafka's clients. It is given as -X NAME=VALUE, as RPK_NAME in the environment, or
+// as older versions have it.
+type option struct{ name, flag, variable, doc string }
+
+var options = []option{
+	{"brokers", "brokers", "REDPANDA_BROKERS", "The brokers, as HOST:PORT,... (default localhost:9092)."},
+	{"user", "user", "REDPANDA_SASL_USERNAME", "Who logs in."},
+	{"pass", "password", "REDPANDA_SASL_PASSWORD", "The password."},
+	{"sasl.mechanism", "sasl-mechanism", "REDPANDA_SASL_MECHANISM", "SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN."},
+	{"tls.enabled", "tls-enabled", "REDPANDA_TLS_ENABLED", "Encrypt."},
+	{"tls.ca", "tls-truststore", "REDPANDA_TLS_TRUSTSTORE", "The authorities to trust, in PEM."},
+	{"tls.cert", "tls-cert", "REDPANDA_TLS_CERT", "This client's certificate, in PEM."},
+	{"tls.key", "tls-key", "REDPANDA_TLS_KEY", "Its key, in PEM."},
+	{name: "tls.insecure_skip_verify"},
+}
+
+// otherServices begin the names of settings for what these commands don't ask.
+var otherServices = []string{"admin.", "registry.", "cloud.", "globals."}
+
+// profile has the flags that say how the brokers are reached.
+type profile struct {
+	flags    *pflag.FlagSet
+	assigned []string // of -X
+}
+
+func (p *profile) addFlags(f *pflag.FlagSet) {
+	p.flags = f
+	f.StringArrayVarP(&p.assigned, "config-opt", "X", nil, "A setting as NAME=VALUE: brokers, user, pass, "+
+		"sasl.mechanism, tls.enabled, tls.ca, tls.cert, tls.key, tls.insecure_skip_verify. Repeatable.")
+	for _, o := range options {
+		if o.flag != "" {
+			f.String(o.flag, "", o.doc)
+		}
+	}
+	f.Lookup("tls-enabled").NoOptDefVal = "true"
+	f.BoolP("verbose", "v", false, "Has no effect here.")
+}
+
+// otherNames gives flags the other names that scripts have for them.
+func otherNames(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+	return pflag.NormalizedName(cmp.Or(map[string]string{"broker": "brokers", "config": "topic-config"}[name], name))
+}
+
+// values returns the settings. -X wins over flags, and those over the environment.
+func (p *profile) values() (map[string]string, error) {
+	all := map[string]string{}
+	for _, o := range options {
+		flag, _ := p.flags.GetString(o.flag)
+		all[o.name] = cmp.Or(flag, os.Getenv("RPK_"+strings.ToUpper(strings.ReplaceAll(o.name, ".", "_"))),
+			os.Getenv(o.variable))
+	}
+	for _, pair := range p.assigned {
+		name, value, assigned := strings.Cut(pair, "=")
+		_, known := all[name]
+		if !assigned {
+			return nil, errors.New("-X takes NAME=VALUE")
+		}
+		if !known && !slices.ContainsFunc(otherServices, func(s string) bool { return strings.HasPrefix(name, s) }) {
+			return nil, fmt.Errorf("-X: there is no setting %s; --help lists them", name)
+		}
+		all[name] = value
+	}
+	return all, nil
+}
+
+func (p *profile) settings() (s kafkaclient.Settings, err error) {
+	v, err := p.values()
+	if err != nil {
+		return s, err
+	}
+	brokers := cmp.Or(v["brokers"], os.Getenv("KBROKER_BROKER"), "localhost:9092")
+	if s.Brokers, err = kafkaclient.Addresses(brokers); err != nil {
+		return s, fmt.Errorf("brokers: %w", err)
+	}
+	if v["user"] != "" {
+		mechanism := strings.ToUpper(cmp.Or(v["sasl.mechanism"], sasl.ScramSHA256))
+		if !slices.Contains([]string{sasl.ScramSHA256, sasl.ScramSHA512, sasl.PLAIN}, mechanism) {
+			return s, fmt.Errorf("sasl.mechanism: %q isn't known (allowed: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN)", mechanism)
+		}
+		s.Login = &sasl.Password{User: v["user"], Password: v["pass"], Mechanisms: []string{mechanism}}
+	}
+	cfg, err := encryption(v)
+	if cfg != nil {
+		s.TLS = func(string) *tls.Config { return cfg }
+	}
+	return s, err
+}
+
+// maxAuthorities is the size of the largest file with certificates.
+const maxAuthorities = 1 << 20
+
+// encryption returns how connections are encrypted; nil if they aren't.
+func encryption(v map[string]string) (*tls.Config, error) {
+	on, err := strconv.ParseBool(cmp.Or(v["tls.enabled"], "false"))
+	unchecked, err2 := strconv.ParseBool(cmp.Or(v["tls.insecure_skip_verify"], "false"))
+	if err != nil || err2 != nil {
+		return nil, errors.New("tls.enabled and tls.insecure_skip_verify are true or false")
+	}
+	if !on && !unchecked && v["tls.ca"]+v["tls.cert"]+v["tls.key"] == "" {
+		return nil, nil
+	}
+	cfg := &tls.Config{InsecureSkipVerify: unchecked}
+	if v["tls.ca"] != "" {
+		content, err := kafkaclient.ReadText(v["tls.ca"], maxAuthorities)
+		if cfg.RootCAs = x509.NewCertPool(); err == nil && !cfg.RootCAs.AppendCertsFromPEM([]byte(content)) {
+			err = errors.New("the file has no certificate in PEM")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("tls.ca: %w", err)
+		}
+	}
+	if v["tls.cert"]+v["tls.key"] != "" {
+		pair, err := tls.LoadX509KeyPair(v["tls.cert"], v["tls.key"])
+		if err != nil {
+			return nil, fmt.Errorf("tls.cert and tls.key: %w", err)
+		}
+		cfg.Certificates = []tls.Certificate{pair}
+	}
+	return cfg, nil
+}

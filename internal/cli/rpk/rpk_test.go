@@ -1,0 +1,96 @@
+package rpk_test
+
+import (
+	"bytes"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/cli/rpk"
+	"github.com/kbroker/kbroker/kbrokertest"
+)
+
+// step is a command line with words between spaces, its input, and what it prints and ends with. In want, ~ stands for
+// any text.
+type step struct {
+	line, input, want string
+	code              int
+}
+
+func play(t *testing.T, broker string, steps ...step) {
+	t.Helper()
+	t.Setenv("RPK_BROKERS", broker)
+	for _, s := range steps {
+		var out bytes.Buffer
+		code := rpk.Call(t.Context(), strings.Fields(s.line), strings.NewReader(s.input), &out, &out)
+		want := regexp.MustCompile("(?s)^" + strings.ReplaceAll(regexp.QuoteMeta(s.want), "~", ".*") + "$")
+		if code != s.code || !want.MatchString(out.String()) {
+			t.Errorf("rpk %s ends with %d and prints\n%s\nwant %d and\n%s", s.line, code, out.String(), s.code, s.want)
+		}
+	}
+}
+
+func TestTopics_as_scripts_make_and_change_them(t *testing.T) {
+	play(t, kbrokertest.Start(t).Addr(),
+		step{line: "topic create orders a -p2 -r 1 -c retention.ms=-1 --topic-config cleanup.policy:compact,delete",
+			want: "TOPIC   STATUS\na       OK\norders  OK\n"},
+		step{line: "topic create orders", want: "TOPIC   STATUS\norders  TOPIC_ALREADY_EXISTS: ~", code: 1},
+		step{line: "topic create orders --if-not-exists", want: "~orders  OK (topic already exists)\n"},
+		step{line: "topic create planned --dry --config retention.ms=1", want: "~planned  OK\n"},
+		step{line: "topic add-partitions a -n 1", want: "TOPIC  ERROR\na      OK\n"},
+		step{line: "topic list", want: "NAME    PARTITIONS  REPLICAS\na       3           1\norders  2           1\n"},
+		step{line: "topic alter-config orders --set retention.bytes=9 --delete retention.ms --subtract cleanup.policy=compact",
+			want: "TOPIC   STATUS\norders  OK\n"},
+		step{line: "topic alter-config orders --set no.such=1", want: "~orders  INVALID_CONFIG: ~", code: 1},
+		step{line: "topic describe orders", want: "SUMMARY\n=======\nNAME        orders\nPARTITIONS  2\nREPLICAS    1\n\n" +
+			"CONFIGS\n=======\nKEY ~\ncleanup.policy ~ delete ~\nretention.bytes ~ 9 ~ DYNAMIC_TOPIC_CONFIG\n" +
+			"retention.ms ~ 604800000 ~"},
+		step{line: "topic describe orders -p", want: "PARTITION  LEADER  EPOCH  REPLICAS  LOG-START-OFFSET  HIGH-WATERMARK\n" +
+			"0          1       0      [1]       0                 0\n1 ~"},
+		step{line: "topic describe nothing", want: "rpk: nothing: UNKNOWN_TOPIC_OR_PARTITION~", code: 1},
+		step{line: "cluster info", want: "CLUSTER\n=======\n~\n\nBROKERS\n=======\nID    HOST       PORT\n1*    127.0.0.1  ~" +
+			"\n\nTOPICS\n======\nNAME ~"},
+		step{line: "topic delete -r o.*", want: "TOPIC   STATUS\norders  OK\n"},
+		step{line: "topic delete -r o.*", want: "TOPIC  STATUS\n"},
+		step{line: "topic delete orders", want: "~orders  UNKNOWN_TOPIC_OR_PARTITION~"},
+		step{line: "topic trim-prefix a --offset 1", want: "rpk: kbroker doesn't have rpk topic trim-prefix~", code: 1})
+}
+
+func TestRecords_are_written_and_read_between_offsets(t *testing.T) {
+	const values = ` -f %v,`
+	play(t, kbrokertest.Start(t, kbrokertest.Topic("orders", 2)).Addr(),
+		step{line: "topic produce orders -p 1 -k key -H a:b", input: "zero\n",
+			want: "Produced to partition 1 at offset 0 with timestamp 1~.\n"},
+		step{line: `topic produce orders -p 1 -f %k=%v\n -o %o, -Z`, input: "a=one\nb=two\nc=\n", want: "1,2,3,"},
+		step{line: "topic produce orders -p 1 -o %o", input: "no end of line", want: "4"},
+		step{line: "topic consume orders -n 1",
+			want: "{\n  \"topic\": \"orders\",\n  \"key\": \"key\",\n  \"value\": \"zero\"," +
+				"\n  \"headers\": [\n    {\n      \"key\": \"a\",~\"partition\": 1,\n  \"offset\": 0\n}\n"},
+		step{line: "topic consume orders -o 1:2 --pretty-print=false --meta-only",
+			want: `{"topic":"orders","key":"a","value_size":3,"timestamp":~,"partition":1,"offset":1}` + "\n"},
+		step{line: "topic consume orders -o :end" + values, want: "zero,one,two,,no end of line,"},
+		step{line: "topic consume orders -o -3 -n 1" + values, want: "two,"},
+		step{line: "topic consume orders -o +1 -p 1 -n 1" + values, want: "one,"},
+		step{line: "topic consume orders -o :end -p 0" + values},
+		step{line: "topic consume orders -o @-1h:end -n 2" + values, want: "zero,one,"},
+		step{line: "topic consume orders -o @2020-01-01T00:00:00Z:1h" + values},
+		step{line: "topic consume orders -o soon", want: "rpk: invalid --offset~", code: 1},
+		step{line: "topic consume nothing -o :end", want: "rpk: UNKNOWN_TOPIC_OR_PARTITION~", code: 1},
+		step{line: "topic consume -r ord.* -g billing -n 2" + values, want: "zero,one,"},
+		step{line: "group list", want: "BROKER  GROUP    STATE\n1       billing  Empty\n"},
+		step{line: "group describe billing", want: "GROUP        billing\n~TOTAL-LAG    3\n\nTOPIC ~\norders  1          2 ~"},
+		step{line: "group delete billing", want: "GROUP    STATUS\nbilling  OK\n"})
+}
+
+func TestLogins_are_given_as_any_version_takes_them(t *testing.T) {
+	dir := t.TempDir()
+	b := kbrokertest.Start(t, kbrokertest.Dir(dir), kbrokertest.Flag("tls", "true"), kbrokertest.Flag("user", "alice:a=b"))
+	const none = "NAME  PARTITIONS  REPLICAS\n"
+	play(t, "is:no:address",
+		step{line: "-X brokers=" + b.Addr() + " topic list -X user=alice -X pass=a=b -X tls.insecure_skip_verify=true " +
+			"-X admin.hosts=redpanda:9644", want: none},
+		step{line: "topic --brokers " + b.Addr() + " list --user alice --password a=b --sasl-mechanism scram-sha-512 " +
+			"--tls-truststore " + dir + "/tls-authority.pem", want: none},
+		step{line: "topic list --brokers=" + b.Addr() + " --tls-enabled", want: "rpk: ~certificate~", code: 1},
+		step{line: "topic list -X broker=" + b.Addr(), want: "rpk: -X: there is no setting broker~", code: 1})
+}

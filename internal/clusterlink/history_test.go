@@ -1,0 +1,312 @@
+package clusterlink
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+var seeds = flag.Int("seeds", 200, "how many histories the simulation tries")
+
+// history is a log that the source has had.
+type history []storedBatch
+
+type storedBatch struct {
+	batch.Header
+	bytes []byte
+}
+
+func (h history) end() int64 {
+	if len(h) == 0 {
+		return 0
+	}
+	return h[len(h)-1].NextOffset()
+}
+
+// simSource is one partition of a Kafka whose leaders change, also to replicas that lack records.
+type simSource struct {
+	rng   *rand.Rand
+	log   history
+	past  []history
+	start int64
+	epoch int32
+	// old says that fetches don't compare epochs, as before Kafka 2.7.
+	old     bool
+	written int
+}
+
+func (s *simSource) write() {
+	b := batch.NewBuilder().SetBaseOffset(s.log.end()).SetLeaderEpoch(s.epoch)
+	for range 1 + s.rng.IntN(4) {
+		s.written++
+		b.Append(1, nil, fmt.Append(nil, s.written))
+	}
+	built := slices.Clone(b.Build())
+	h, _ := batch.ParseHeader(built)
+	s.log = append(s.log, storedBatch{h, built})
+}
+
+func (s *simSource) elect(unclean bool) {
+	s.epoch += 1 + s.rng.Int32N(3)
+	if !unclean {
+		return
+	}
+	s.past = append(s.past, slices.Clone(s.log))
+	for n := s.rng.IntN(6); n > 0 && len(s.log) > 0 && s.log[len(s.log)-1].BaseOffset >= s.start; n-- {
+		s.log = s.log[:len(s.log)-1]
+	}
+}
+
+// endOf is Kafka's answer to where an epoch has ended.
+func (s *simSource) endOf(epoch int32) (found int32, end int64) {
+	if epoch > s.epoch {
+		return -1, -1
+	}
+	found, end = epoch, s.log.end()
+	for _, b := range s.log {
+		switch {
+		case b.NextOffset() <= s.start:
+		case b.LeaderEpoch > epoch:
+			return found, max(b.BaseOffset, s.start)
+		case epoch < s.epoch:
+			found = b.LeaderEpoch
+		}
+	}
+	return found, end
+}
+
+func (s *simSource) fenced(epoch int32) int16 {
+	if epoch < s.epoch {
+		return kerr.FencedLeaderEpoch.Code
+	}
+	return 0
+}
+
+func (s *simSource) Request(_ context.Context, r kmsg.Request) (kmsg.Response, error) {
+	switch r := r.(type) {
+	case *kmsg.ListOffsetsRequest:
+		p := r.Topics[0].Partitions[0]
+		row := kmsg.ListOffsetsResponseTopicPartition{Offset: s.start, ErrorCode: s.fenced(p.CurrentLeaderEpoch)}
+		if p.Timestamp == latest {
+			row.Offset = s.log.end()
+		}
+		return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "t",
+			Partitions: []kmsg.ListOffsetsResponseTopicPartition{row}}}}, nil
+	case *kmsg.OffsetForLeaderEpochRequest:
+		p := r.Topics[0].Partitions[0]
+		row := kmsg.OffsetForLeaderEpochResponseTopicPartition{ErrorCode: s.fenced(p.CurrentLeaderEpoch)}
+		row.LeaderEpoch, row.EndOffset = s.endOf(p.LeaderEpoch)
+		return &kmsg.OffsetForLeaderEpochResponse{Topics: []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: "t",
+			Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{row}}}}, nil
+	}
+	return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: "t",
+		Partitions: []kmsg.FetchResponseTopicPartition{s.fetch(r.(*kmsg.FetchRequest).Topics[0].Partitions[0])}}}}, nil
+}
+
+func (s *simSource) fetch(p kmsg.FetchRequestTopicPartition) kmsg.FetchResponseTopicPartition {
+	row := kmsg.NewFetchResponseTopicPartition()
+	row.ErrorCode, row.HighWatermark, row.LogStartOffset = s.fenced(p.CurrentLeaderEpoch), s.log.end(), s.start
+	epoch, end := s.endOf(p.LastFetchedEpoch)
+	switch {
+	case row.ErrorCode != 0:
+	case p.FetchOffset >= s.start && !s.old && p.LastFetchedEpoch >= 0 &&
+		(epoch < p.LastFetchedEpoch || end < p.FetchOffset):
+		row.DivergingEpoch.Epoch, row.DivergingEpoch.EndOffset = epoch, end
+	case p.FetchOffset < s.start || p.FetchOffset > s.log.end():
+		row.ErrorCode = kerr.OffsetOutOfRange.Code
+	default:
+		for _, b := range s.log {
+			if b.NextOffset() > p.FetchOffset && len(row.RecordBatches) < 300 {
+				row.RecordBatches = append(row.RecordBatches, b.bytes...)
+			}
+		}
+		if cut := s.rng.IntN(40); len(row.RecordBatches) > 200 { // the last batch may be incomplete
+			row.RecordBatches = row.RecordBatches[:len(row.RecordBatches)-cut]
+		}
+	}
+	return row
+}
+
+// simCopy is a partition here with two replicas, of which either leads and copies.
+type simCopy struct {
+	t        *testing.T
+	source   *simSource
+	replicas [2]*replica.Partition
+	info     metadata.PartitionInfo
+	fetcher  *fetcher
+	now      time.Time
+}
+
+func newSimCopy(t *testing.T, source *simSource) *simCopy {
+	w := &simCopy{t: t, source: source, now: time.UnixMilli(1),
+		info: metadata.PartitionInfo{Replicas: []int32{0, 1}, ISR: []int32{0, 1}}}
+	for id := range int32(2) {
+		m, err := dirs.OpenManager(t.Context(), dirs.ManagerConfig{FS: vfs.NewMem(vfs.MemOptions{}),
+			Dirs: []string{"/d"}, ClusterID: "c", NodeID: id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = m.Close() })
+		host := &replica.Host{NodeID: id, LagMillis: 1 << 40, NowMillis: func() int64 { return 1 },
+			FollowState: func(string) (metadata.FollowState, string) { return metadata.Following, "link" },
+			Open: func(p *replica.Partition) (*storage.Log, error) {
+				return m.Open(p.Name(), p.TopicID(), storage.DefaultLogConfig())
+			}}
+		w.replicas[id] = replica.NewPartition(host, partition{Topic: "t"}, metadatatest.ID(1), new(w.info), 1,
+			&replica.TopicStats{})
+	}
+	w.lead(0)
+	return w
+}
+
+// lead makes a replica the leader. If it leads already, that is like a new process.
+func (w *simCopy) lead(id int32) {
+	w.info.Leader = id
+	w.raise(w.info.LeaderEpoch + 1)
+	c := newCopy(w.replicas[id], w.now)
+	c.origin = origin{epoch: w.source.epoch, tombstoneLife: -1}
+	w.fetcher = newFetcher(w.source, []*partitionCopy{c}, 0, func() time.Time { return w.now })
+}
+
+func (w *simCopy) raise(epoch int32) {
+	w.info.LeaderEpoch, w.info.PartitionEpoch = max(w.info.LeaderEpoch, epoch), w.info.PartitionEpoch+1
+	for _, p := range w.replicas {
+		p.Update(new(w.info), 1)
+	}
+}
+
+// copyOnce is a round of the fetcher, and what the copier does about its report.
+func (w *simCopy) copyOnce() {
+	w.now = w.now.Add(longestPause)
+	w.fetcher.round(w.t.Context())
+	c := w.fetcher.copies[0]
+	r := c.reported()
+	if r.stop != "" {
+		w.t.Fatal(r.stop)
+	}
+	if r.stale {
+		c.tell(func(r *report) { r.stale = false })
+		c.epoch = w.source.epoch
+		w.raise(max(w.source.epoch, r.epoch))
+	}
+}
+
+// replicate is one fetch of the follower here.
+func (w *simCopy) replicate() {
+	leader, follower, epoch := w.replicas[w.info.Leader], w.replicas[1-w.info.Leader], w.info.LeaderEpoch
+	at, _ := follower.Following()
+	got, err := leader.ReadAsReplica(replica.ReplicaRead{ReplicaID: 1 - w.info.Leader, ReplicaEpoch: -1, Offset: at.Offset,
+		LogStart: at.LogStart, MaxBytes: 200, AtLeastOne: true, CurrentLeaderEpoch: epoch,
+		LastFetchedEpoch: at.LastFetchedEpoch})
+	start, end, _ := leader.LogRange()
+	switch outOfRange := errors.Is(err, storage.ErrOffsetOutOfRange); {
+	case outOfRange && end < at.Offset:
+		err = follower.Diverged(epoch, storage.EpochEnd{Epoch: -1, EndOffset: end})
+	case outOfRange && at.Offset < start:
+		err = follower.StartAt(epoch, start)
+	case err != nil:
+	case got.Diverging != nil:
+		err = follower.Diverged(epoch, *got.Diverging)
+	default:
+		err = follower.Replicated(epoch, bytesOf(got.Records), got.HighWatermark, got.LogStartOffset)
+	}
+	if err != nil {
+		w.t.Fatalf("the follower at %+v, the leader from %d to %d, the source from %d: %v", at, start, end, w.source.start, err)
+	}
+}
+
+func bytesOf(r storage.Records) (b []byte) {
+	defer r.Release()
+	for _, c := range r.Chunks {
+		b = append(b, c.Bytes...)
+	}
+	return b
+}
+
+// holds says whether a replica's records from the source's start on are a run of a history's batches, and returns where
+// they end.
+func (w *simCopy) holds(p *replica.Partition, h history) (end int64, ok bool) {
+	start, end, _ := p.LogRange()
+	start = max(start, w.source.start)
+	var want, got []byte
+	for _, b := range h {
+		if b.NextOffset() > start && b.BaseOffset < end && start < end {
+			want = append(want, b.bytes...)
+		}
+	}
+	for next := start; next < end; {
+		r, err := p.OpenedLog().Read(next, end, 1<<20, true)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		got, next = append(got, bytesOf(r)...), r.Next
+	}
+	return end, bytes.Equal(got, want)
+}
+
+// Whatever the source does, each replica here is a prefix of one of its histories, and in the end of its last one.
+func TestCopy_is_always_a_prefix_of_a_history_of_the_source(t *testing.T) {
+	cuts := 0
+	for seed := range uint64(*seeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			source := &simSource{rng: rng, old: seed%2 == 0}
+			w := newSimCopy(t, source)
+			for step := range 200 {
+				switch n := rng.IntN(100); {
+				case n < 30:
+					source.write()
+				case n < 62:
+					w.copyOnce()
+				case n < 85:
+					w.replicate()
+				case n < 93:
+					source.elect(n < 90)
+				case n < 95:
+					source.start += rng.Int64N(source.log.end() - source.start + 1)
+				default:
+					cuts += int(w.fetcher.copies[0].reported().cuts)
+					w.lead(rng.Int32N(2))
+				}
+				for id, p := range w.replicas {
+					if !slices.ContainsFunc(append(source.past, source.log), func(h history) bool {
+						_, ok := w.holds(p, h)
+						return ok
+					}) {
+						t.Fatalf("step %d: replica %d is torn", step, id)
+					}
+				}
+			}
+			for range 200 {
+				w.copyOnce()
+				w.replicate()
+			}
+			for id, p := range w.replicas {
+				if end, ok := w.holds(p, source.log); !ok || end != source.log.end() || p.HighWatermark() != end {
+					t.Errorf("replica %d ends at %d with a high watermark of %d, the source at %d; the same records: %t", id,
+						end, p.HighWatermark(), source.log.end(), ok)
+				}
+			}
+		})
+	}
+	if cuts == 0 {
+		t.Error("no copy was ever cut back")
+	}
+}

@@ -1,0 +1,368 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+// The names of the settings for clusters. If any of join, gossip, internal and bootstrap-expect is set, the node is
+// part of a cluster.
+const (
+	ownJoin             = "join"
+	ownGossip           = "gossip"
+	ownInternal         = "internal"
+	ownClusterAdvertise = "cluster-advertise"
+	ownClusterKey       = "cluster-key"
+	ownClusterKeyFile   = "cluster-key-file"
+	ownBootstrapExpect  = "bootstrap-expect"
+	ownInternalCert     = "internal-cert"
+	ownInternalCertKey  = "internal-cert-key"
+	ownInternalCA       = "internal-ca"
+	ownInternalNames    = "internal-names"
+	ownInsecureCluster  = "insecure-cluster"
+)
+
+// clusterSettings lists the settings for clusters, in the order of the usage text.
+var clusterSettings = []ownSetting{
+	{name: ownJoin, argument: "HOST:PORT[,HOST:PORT]...", repeatable: true, separator: ",",
+		doc: "Gossip addresses of brokers of the cluster; a name stands for all its addresses and may have none yet. " +
+			"Repeatable."},
+	{name: ownGossip, argument: "HOST:PORT",
+		doc: "Where brokers hear of one another, TCP and UDP; in a cluster " + defaultGossip + " by default."},
+	{name: ownInternal, argument: "HOST:PORT",
+		doc: "Where brokers talk to one another; in a cluster " + defaultInternal + " by default."},
+	{name: ownClusterAdvertise, argument: "auto|HOST", fallback: "auto",
+		doc: "The host at which other brokers reach this one, and clients that came in at another broker; auto is the " +
+			"address it listens on, or the machine's."},
+	{name: ownClusterKey, argument: "KEY", secret: true,
+		doc: "The cluster's secret, of 16 characters or more: what brokers tell one another is authenticated and " +
+			"encrypted with it."},
+	{name: ownClusterKeyFile, argument: "FILE", doc: "A file that has the cluster's secret."},
+	{name: ownBootstrapExpect, argument: "N",
+		doc: "How many new brokers form a new cluster together. Without it, and without data, a broker waits for a " +
+			"cluster that it can join."},
+	{name: ownInternalCert, argument: "FILE",
+		doc: "A certificate for the internal port, in PEM, in place of those that are made of the cluster's key."},
+	{name: ownInternalCertKey, argument: "FILE", doc: "That certificate's private key, in PEM."},
+	{name: ownInternalCA, argument: "FILE",
+		doc: "The certificates, in PEM, of the authorities that other brokers' certificates must be signed by."},
+	{name: ownInternalNames, argument: "NAME[,NAME]...", repeatable: true, separator: ",",
+		doc: "The names in brokers' certificates: hosts, addresses or common names; * stands for any text without a dot. " +
+			"Other certificates of those authorities are refused. Repeatable."},
+	{name: ownInsecureCluster, argument: "BOOL", fallback: "false", boolean: true,
+		doc: "Lets a cluster without a key listen beyond loopback: whoever reaches its ports is one of it."},
+}
+
+const (
+	defaultGossip   = ":7946"
+	defaultInternal = ":9093"
+
+	// minClusterKey is the minimum length of a cluster's key, in bytes.
+	minClusterKey = 16
+	maxKeyFile    = 1 << 16
+	// MaxBootstrapExpect is the largest number of brokers that can form a new cluster. More can join it later.
+	MaxBootstrapExpect = 9
+	maxJoinNames       = 64
+	// maxAdvertisedHost bounds the length of the host that other brokers are told. Gossip messages have little room.
+	maxAdvertisedHost = 128
+	// maxCertificateName is the length of the longest name of a host.
+	maxCertificateName = 253
+)
+
+// Secret is a text that is never shown. If it is printed, logged or marshalled, a placeholder appears instead.
+type Secret string
+
+const hiddenSecret = "[hidden]"
+
+func (s Secret) String() string {
+	if s == "" {
+		return ""
+	}
+	return hiddenSecret
+}
+
+// GoString returns the placeholder, so that %#v doesn't show the secret either.
+func (s Secret) GoString() string { return strconv.Quote(s.String()) }
+
+// MarshalText returns the placeholder, for JSON and slog.
+func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// Cluster says how a node finds and reaches the other nodes of its cluster.
+type Cluster struct {
+	// Join holds gossip addresses of other nodes as HOST:PORT. A host may have several addresses.
+	Join []string
+	// Gossip and Internal are the addresses at which this node listens for other nodes, as HOST:PORT. An empty host
+	// stands for all interfaces.
+	Gossip, Internal string
+	// Advertise is the host at which other nodes reach this one; empty to detect it.
+	Advertise string
+	// Key authenticates and encrypts the traffic between nodes; empty for none.
+	Key Secret
+	// KeyNote says what may be wrong with the key's file, for the log; empty where nothing is.
+	KeyNote string
+	// CertFile, KeyFile and CAFile are PEM files for the internal port. Either all are set or none is.
+	CertFile, KeyFile, CAFile string
+	// BrokerNames are patterns for the names in the certificates of other nodes; none if they weren't given.
+	BrokerNames []string
+	// BootstrapExpect is how many new nodes form a new cluster together; 0 if this node forms none.
+	BootstrapExpect int
+	// AllotNodeID says that the node was given no number, so the cluster assigns one.
+	AllotNodeID bool
+}
+
+// clusterOf reads the settings for clusters. It returns nil if none of them makes the node part of a cluster.
+func (b *builder) clusterOf() (*Cluster, error) {
+	given := func(name string) bool { return b.own[name].joined() != "" }
+	wanted := given(ownJoin) || given(ownBootstrapExpect)
+	if !wanted {
+		ofVoters, err := b.clusterOfVoters()
+		if err != nil {
+			return nil, err
+		}
+		wanted = ofVoters || given(ownGossip) || given(ownInternal)
+	}
+	if !wanted {
+		for _, name := range []string{ownClusterKey, ownClusterKeyFile, ownInternalCert, ownInternalCertKey, ownInternalCA,
+			ownInternalNames} {
+			if v, given := b.own[name]; given && v.origin.Kind == FromFlag {
+				return nil, v.problem(name,
+					"it has no meaning for a broker alone (allowed: together with --%s, --%s, --%s or --%s)", ownJoin, ownGossip,
+					ownInternal, ownBootstrapExpect)
+			}
+		}
+		return nil, nil
+	}
+	c := &Cluster{}
+	for name, fallback := range map[string]string{ownGossip: defaultGossip, ownInternal: defaultInternal} {
+		if v, given := b.own[name]; !given || v.joined() == "" {
+			b.own[name] = ownValue{values: []string{fallback}}
+		}
+	}
+	var err error
+	if c.Gossip, err = b.own[ownGossip].listenAddress(ownGossip); err != nil {
+		return nil, err
+	}
+	if c.Internal, err = b.own[ownInternal].listenAddress(ownInternal); err != nil {
+		return nil, err
+	}
+	if c.Gossip == c.Internal && !strings.HasSuffix(c.Gossip, ":0") {
+		return nil, b.own[ownInternal].problem(ownInternal, "%s is --%s's address too (allowed: another port)", c.Internal,
+			ownGossip)
+	}
+	if c.Join, err = b.own[ownJoin].joinNames(); err != nil {
+		return nil, err
+	}
+	if c.Advertise, err = b.own[ownClusterAdvertise].advertisedHost(); err != nil {
+		return nil, err
+	}
+	if c.Key, c.KeyNote, err = b.clusterKey(); err != nil {
+		return nil, err
+	}
+	if strings.HasPrefix(string(c.Key), keyOfID) {
+		c.KeyNote = noteOnKeyOfID
+	}
+	if v, given := b.own[ownBootstrapExpect]; given {
+		n, err := strconv.Atoi(strings.TrimSpace(v.joined()))
+		if err != nil || n < 1 || n > MaxBootstrapExpect {
+			return nil, v.problem(ownBootstrapExpect, "%q is not a number of brokers (allowed: 1 to %d)", v.joined(),
+				MaxBootstrapExpect)
+		}
+		c.BootstrapExpect = n
+	}
+	if err := b.certificates(c); err != nil {
+		return nil, err
+	}
+	return c, b.keyless(c)
+}
+
+// certificates reads the certificate files of the internal port.
+func (b *builder) certificates(c *Cluster) error {
+	given := 0
+	for name, to := range map[string]*string{ownInternalCert: &c.CertFile, ownInternalCertKey: &c.KeyFile,
+		ownInternalCA: &c.CAFile} {
+		if *to = b.own[name].joined(); *to != "" {
+			given++
+		}
+	}
+	names := b.own[ownInternalNames]
+	c.BrokerNames = names.values
+	for _, name := range names.values {
+		if !isName(name, maxCertificateName, "._-:* ") {
+			return names.problem(ownInternalNames, "%q is no name (allowed: such as kafka-*.example.com or 10.0.0.1)", name)
+		}
+	}
+	if given == 0 && len(names.values) > 0 {
+		return names.problem(ownInternalNames, "there are no certificates (allowed: together with --%s)", ownInternalCA)
+	}
+	if given == 0 || given == 3 {
+		return nil
+	}
+	for _, name := range []string{ownInternalCert, ownInternalCertKey, ownInternalCA} {
+		if v := b.own[name]; v.joined() != "" {
+			return v.problem(name, "the others are missing (allowed: --%s, --%s and --%s together)", ownInternalCert,
+				ownInternalCertKey, ownInternalCA)
+		}
+	}
+	return nil
+}
+
+// keyless refuses to listen for other nodes beyond loopback without a key, unless that is explicitly allowed.
+func (b *builder) keyless(c *Cluster) error {
+	insecure, err := strconv.ParseBool(b.own[ownInsecureCluster].joined())
+	if err != nil {
+		return b.own[ownInsecureCluster].problem(ownInsecureCluster, "%q is neither true nor false",
+			b.own[ownInsecureCluster].joined())
+	}
+	if insecure || c.Key != "" {
+		return nil
+	}
+	for _, l := range []struct{ name, address string }{{ownGossip, c.Gossip}, {ownInternal, c.Internal}} {
+		if l.name == ownInternal && c.CertFile != "" {
+			continue // the certificates keep strangers out
+		}
+		host, port, _ := net.SplitHostPort(l.address)
+		if !IsLoopback(host) {
+			return b.own[l.name].problem(l.name,
+				"%s can be reached from other machines and there is no --%s (allowed: a loopback address such as 127.0.0.1:%s, "+
+					"--%s, or --%s)",
+				l.address, ownClusterKey, port, ownClusterKey, ownInsecureCluster)
+		}
+	}
+	return nil
+}
+
+// IsLoopback says whether only programs on the same machine can reach a host.
+func IsLoopback(host string) bool {
+	if host == "localhost" {
+		return true
+	}
+	a, err := netip.ParseAddr(host)
+	return err == nil && a.IsLoopback()
+}
+
+func (v ownValue) listenAddress(name string) (string, error) {
+	address := v.joined()
+	if err := checkAddress(address); err != nil {
+		return "", v.problem(name, "%v (allowed: HOST:PORT)", err)
+	}
+	if host, port, _ := net.SplitHostPort(address); host == "localhost" {
+		address = net.JoinHostPort("127.0.0.1", port)
+	}
+	return address, nil
+}
+
+func (v ownValue) joinNames() ([]string, error) {
+	if len(v.values) > maxJoinNames {
+		return nil, v.problem(ownJoin, "%d addresses (allowed: at most %d)", len(v.values), maxJoinNames)
+	}
+	var names []string
+	for _, address := range v.values {
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			address = net.JoinHostPort(strings.Trim(address, "[]"), strings.TrimPrefix(defaultGossip, ":"))
+		}
+		host, port, _ := net.SplitHostPort(address)
+		if err := checkAddress(address); err != nil || host == "" || port == "0" {
+			return nil, v.problem(ownJoin, "%q is not HOST:PORT of a broker's --%s", address, ownGossip)
+		}
+		names = append(names, address)
+	}
+	return names, nil
+}
+
+func (v ownValue) advertisedHost() (string, error) {
+	host := strings.Trim(strings.TrimSpace(v.joined()), "[]")
+	if strings.EqualFold(host, "auto") || host == "" {
+		return "", nil
+	}
+	if a, err := netip.ParseAddr(host); strings.ContainsAny(host, " /@") || err != nil && strings.Contains(host, ":") ||
+		err == nil && a.IsUnspecified() || len(host) > maxAdvertisedHost {
+		return "", v.problem(ownClusterAdvertise,
+			"%q is not a host that others reach (allowed: auto, a name or an address, without a port)", v.joined())
+	}
+	return host, nil
+}
+
+// clusterKey returns the key, given directly or in a file. No error text contains any part of it.
+func (b *builder) clusterKey() (secret Secret, note string, err error) {
+	v, name := b.own[ownClusterKey], ownClusterKey
+	key := strings.TrimSpace(v.joined())
+	if f, given := b.own[ownClusterKeyFile]; given && f.joined() != "" {
+		if key != "" && v.origin.Kind >= f.origin.Kind {
+			if v.origin.Kind == f.origin.Kind {
+				return "", "", f.problem(ownClusterKeyFile, "there is --%s too (allowed: one of them)", ownClusterKey)
+			}
+		} else {
+			content, fileNote, err := readKeyFile(f.joined())
+			if err != nil {
+				return "", "", f.problem(ownClusterKeyFile, "%v", err)
+			}
+			v, name, key, note = f, ownClusterKeyFile, content, fileNote
+		}
+	}
+	if key != "" && len(key) < minClusterKey {
+		return "", "", v.problem(name, "the key has %d characters (allowed: %d or more)", len(key), minClusterKey)
+	}
+	if key == "" && len(v.values) > 0 {
+		return "", "", v.problem(name, "the key is empty (allowed: %d characters or more)", minClusterKey)
+	}
+	return Secret(key), note, nil
+}
+
+// readKeyFile gives the key and, where the file's encoding is a part of it, a note that says so. The bytes count as
+// they stand there: a file that was saved in another encoding has another key, and brokers that run with it go on.
+func readKeyFile(path string) (key, note string, err error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return "", "", err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxKeyFile {
+		return "", "", fmt.Errorf("%s is not a file of at most %d KiB", path, maxKeyFile>>10)
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return "", "", err
+	}
+	key = strings.TrimSpace(string(content))
+	if plain, err := text.Decode(content); err == nil && strings.TrimSpace(plain) != key {
+		note = path + " is saved as UTF-16 or with a byte-order mark, which counts as a part of the key: " +
+			"brokers whose file has the same text in plain UTF-8 have another key"
+	}
+	return key, note, nil
+}
+
+// WithNodeID returns a copy of the configuration with the node's number, once the cluster has assigned it.
+func (c *Config) WithNodeID(id int32) (*Config, error) {
+	next := *c
+	next.NodeID = id
+	var settings []Setting
+	for _, s := range c.Static.Settings() {
+		if s.Name == "node.id" || s.Name == "broker.id" {
+			s.Value = strconv.Itoa(int(id))
+		}
+		settings = append(settings, s)
+	}
+	var err error
+	next.Static, err = NewStatic(settings...)
+	return &next, err
+}
+
+// sizeDefault describes the default of a setting that depends on the number of brokers. ok is false for other settings,
+// for settings that are set, and for a broker without a cluster.
+func (c *Config) sizeDefault(name string) (text string, ok bool) {
+	if c.Cluster == nil || c.Static.IsSet(name) {
+		return "", false
+	}
+	switch name {
+	case "default.replication.factor":
+		return "as many as there are brokers, 3 at most", true
+	case "min.insync.replicas":
+		return "2 with three brokers or more, else 1", true
+	}
+	return "", false
+}

@@ -1,0 +1,39 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// A mark counts as a part of the key, as it did in released versions: a cluster that runs with it can be upgraded. The
+// log says it.
+func TestClusterKeyFile_an_encoding_that_changes_the_key_is_told(t *testing.T) {
+	const key = "0123456789abcdef-secret"
+	utf16 := []byte{0xff, 0xfe}
+	for _, c := range []byte(key) {
+		utf16 = append(utf16, c, 0)
+	}
+	for _, c := range []struct {
+		name, key string
+		file      []byte
+		note      bool
+	}{
+		{"plain", key, []byte(key), false},
+		{"with a line's end", key, []byte(key + "\r\n"), false},
+		{"with a mark", "\ufeff" + key, []byte("\ufeff" + key + "\r\n"), true},
+		{"utf-16", string(utf16), utf16, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "key")
+			testkit.Check(t, os.WriteFile(file, c.file, 0o600))
+			got, err := New(Given{Own: map[string][]string{"join": {"127.0.0.1:7946"}, "cluster-key-file": {file}}})
+			testkit.Check(t, err)
+			if string(got.Cluster.Key) != c.key || (got.Cluster.KeyNote != "") != c.note {
+				t.Errorf("the key is %q, the note %q", string(got.Cluster.Key), got.Cluster.KeyNote)
+			}
+		})
+	}
+}

@@ -1,0 +1,150 @@
+package config
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+const clusterKey = "0123456789abcdef"
+
+func TestCluster_is_none_without_its_settings(t *testing.T) {
+	if c := mustLoad(t, given{}); c.Cluster != nil || c.NodeID != 1 {
+		t.Errorf("%+v, node %d", c.Cluster, c.NodeID)
+	}
+	if c := mustLoad(t, given{env: map[string]string{"KBROKER_CLUSTER_KEY": clusterKey}}); c.Cluster != nil {
+		t.Errorf("a key alone makes a cluster: %+v", c.Cluster)
+	}
+}
+
+func TestCluster_settings(t *testing.T) {
+	for _, tc := range []struct {
+		name string
+		given
+		want Cluster
+		node int32
+	}{
+		{"defaults with a key", given{args: []string{"--join=a", "--cluster-key=" + clusterKey}},
+			Cluster{Join: []string{"a:7946"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey, AllotNodeID: true}, -1},
+		{"on one machine without a key",
+			given{args: []string{"--internal=127.0.0.1:9093", "--gossip=localhost:7946", "--bootstrap-expect=3",
+				"--join=127.0.0.1:7946,127.0.0.1:7947", "--join=[::1]:7948", "--node-id=2"}},
+			Cluster{Join: []string{"127.0.0.1:7946", "127.0.0.1:7947", "[::1]:7948"}, Gossip: "127.0.0.1:7946",
+				Internal: "127.0.0.1:9093", BootstrapExpect: 3}, 2},
+		{"from the environment", given{env: map[string]string{"KBROKER_JOIN": "a:1,b:2", "KBROKER_CLUSTER_KEY": clusterKey,
+			"KBROKER_NODE_ID": "4", "KBROKER_CLUSTER_ADVERTISE": "me.example"}},
+			Cluster{Join: []string{"a:1", "b:2"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey, Advertise: "me.example"},
+			4},
+		{"from a file", given{file: map[string]string{
+			"k.yaml": "join: [a:1, b:2]\ninsecure-cluster: true\nbootstrap-expect: 2\n"}},
+			Cluster{Join: []string{"a:1", "b:2"}, Gossip: ":7946", Internal: ":9093", BootstrapExpect: 2, AllotNodeID: true},
+			-1},
+		{"insecure as a flag without a value", given{args: []string{"--gossip=0.0.0.0:1", "--insecure-cluster"}},
+			Cluster{Gossip: "0.0.0.0:1", Internal: ":9093", AllotNodeID: true}, -1},
+		{"certificates", given{args: []string{"--gossip=127.0.0.1:1", "--internal-cert=c", "--internal-cert-key=k",
+			"--internal-ca=a"}},
+			Cluster{Gossip: "127.0.0.1:1", Internal: ":9093", CertFile: "c", KeyFile: "k", CAFile: "a", AllotNodeID: true}, -1},
+		{"Kafka's node.id is a number that is given",
+			given{args: []string{"--join=a", "--cluster-key=" + clusterKey, "--set=node.id=9"}},
+			Cluster{Join: []string{"a:7946"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey}, 9},
+		{"voters of a Kafka cluster's file have no effect",
+			given{args: []string{"--join=a", "--cluster-key=" + clusterKey, "--set=controller.quorum.voters=1@a:1,2@b:1"}},
+			Cluster{Join: []string{"a:7946"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey, AllotNodeID: true}, -1},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c := mustLoad(t, tc.given)
+			if c.Cluster == nil || !reflect.DeepEqual(*c.Cluster, tc.want) || c.NodeID != tc.node {
+				t.Errorf("%#v, node %d", c.Cluster, c.NodeID)
+			}
+		})
+	}
+}
+
+func TestCluster_refused_settings(t *testing.T) {
+	short := filepath.Join(t.TempDir(), "short")
+	testkit.Check(t, os.WriteFile(short, []byte("too-short\n"), 0o600))
+	for _, tc := range []struct {
+		name string
+		args []string
+		want []string
+	}{
+		{"gossip beyond loopback without a key", []string{"--join=a", "--internal=127.0.0.1:1"},
+			[]string{"gossip", ":7946", "no --cluster-key", "127.0.0.1:7946", "--insecure-cluster"}},
+		{"internal beyond loopback without a key", []string{"--gossip=127.0.0.1:1"},
+			[]string{"internal", ":9093", "no --cluster-key"}},
+		{"an address of another machine's net", []string{"--gossip=192.0.2.1:1", "--internal=[::1]:1"},
+			[]string{"--gossip", "192.0.2.1:1"}},
+		{"a short key", []string{"--join=a", "--cluster-key=secret-word"}, []string{"--cluster-key", "11 characters", "16"}},
+		{"a short key in a file", []string{"--join=a", "--cluster-key-file=" + short},
+			[]string{"--cluster-key-file", "9 characters"}},
+		{"a key file that isn't there", []string{"--join=a", "--cluster-key-file=/nowhere/key"},
+			[]string{"--cluster-key-file", "/nowhere/key"}},
+		{"a key and a file", []string{"--join=a", "--cluster-key=" + clusterKey, "--cluster-key-file=" + short},
+			[]string{"one of them"}},
+		{"a key for a broker alone", []string{"--cluster-key=" + clusterKey}, []string{"--cluster-key", "broker alone"}},
+		{"no brokers to expect", []string{"--bootstrap-expect=0", "--cluster-key=" + clusterKey},
+			[]string{"--bootstrap-expect", "1 to 9"}},
+		{"too many to expect", []string{"--bootstrap-expect=10", "--cluster-key=" + clusterKey},
+			[]string{"--bootstrap-expect"}},
+		{"one port for both", []string{"--gossip=127.0.0.1:1", "--internal=127.0.0.1:1"},
+			[]string{"--internal", "another port"}},
+		{"a name without a host", []string{"--join=:7946", "--cluster-key=" + clusterKey}, []string{"--join", "HOST:PORT"}},
+		{"half of the certificates", []string{"--gossip=127.0.0.1:1", "--internal=127.0.0.1:2", "--internal-cert=c"},
+			[]string{"--internal-cert", "together"}},
+		{"an advertised host with a port", []string{"--join=a", "--cluster-key=" + clusterKey, "--cluster-advertise=a:1"},
+			[]string{"--cluster-advertise", "without a port"}},
+		{"an advertised host that nobody reaches",
+			[]string{"--join=a", "--cluster-key=" + clusterKey, "--cluster-advertise=0.0.0.0"}, []string{"--cluster-advertise"}},
+		{"neither true nor false", []string{"--join=a", "--insecure-cluster=maybe"}, []string{"--insecure-cluster", "maybe"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			_, err := load(t, given{args: tc.args})
+			if err == nil {
+				t.Fatal("it is taken")
+			}
+			for _, want := range tc.want {
+				if !strings.Contains(err.Error(), want) {
+					t.Errorf("%q doesn't say %q", err, want)
+				}
+			}
+			if strings.Contains(err.Error(), "secret-word") || strings.Contains(err.Error(), "too-short") ||
+				strings.Contains(err.Error(), clusterKey) {
+				t.Errorf("%q shows the key", err)
+			}
+		})
+	}
+}
+
+func TestCluster_the_key_is_never_shown(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "key")
+	testkit.Check(t, os.WriteFile(file, []byte(" "+clusterKey+"\n"), 0o600))
+	for _, args := range [][]string{{"--join=a", "--cluster-key=" + clusterKey},
+		{"--join=a", "--cluster-key-file=" + file}} {
+		c := mustLoad(t, given{args: args})
+		if string(c.Cluster.Key) != clusterKey {
+			t.Errorf("the key is %q", string(c.Cluster.Key))
+		}
+		asJSON, err := json.Marshal(c.Cluster)
+		testkit.Check(t, err)
+		shown := fmt.Sprintf("%v %+v %#v %s %v", c.Cluster, *c.Cluster, *c.Cluster, asJSON, c.Effective(true))
+		if strings.Contains(shown, clusterKey) {
+			t.Errorf("the key is in %s", shown)
+		}
+	}
+}
+
+func TestCluster_an_allotted_number_is_the_brokers_node_id(t *testing.T) {
+	c := mustLoad(t, given{args: []string{"--join=a", "--cluster-key=" + clusterKey}})
+	next, err := c.WithNodeID(5)
+	testkit.Check(t, err)
+	id, _ := next.Static.Get("node.id")
+	if next.NodeID != 5 || id != "5" || next.Static.Int("broker.id") != 5 || c.NodeID != -1 {
+		t.Errorf("node %d, node.id %s, before %d", next.NodeID, id, c.NodeID)
+	}
+}

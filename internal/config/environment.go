@@ -1,0 +1,178 @@
+package config
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+// clusterIDs are the variables for the cluster's id.
+var clusterIDs = []string{"CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"}
+
+// containerOnly holds variables of Kafka's container images that are meant for their scripts and the Java virtual
+// machine.
+var containerOnly = map[string]bool{
+	"KAFKA_HOME": true, "KAFKA_VERSION": true, "KAFKA_JMX_PORT": true, "KAFKA_JMX_HOSTNAME": true,
+	"KAFKA_LOG4J_ROOT_LOGLEVEL": true, "KAFKA_LOG4J_LOGGERS": true, "KAFKA_TOOLS_LOG4J_LOGLEVEL": true,
+	"KAFKA_DEBUG": true, "KAFKA_CLASSPATH": true,
+	"KAFKA_SSL_KEYSTORE_FILENAME": true, "KAFKA_SSL_KEYSTORE_CREDENTIALS": true, "KAFKA_SSL_KEY_CREDENTIALS": true,
+	"KAFKA_SSL_TRUSTSTORE_FILENAME": true, "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": true,
+	createTopics: true, "KAFKA_CREATE_TOPICS_SEPARATOR": true,
+	// Bitnami's.
+	"KAFKA_ENABLE_KRAFT": true, "KAFKA_CLIENT_LISTENER_NAME": true, "KAFKA_CLIENT_SASL_MECHANISM": true,
+	"KAFKA_CONTROLLER_USER": true, "KAFKA_CONTROLLER_PASSWORD": true, "KAFKA_CERTIFICATE_PASSWORD": true,
+	"KAFKA_TLS_TYPE": true, "KAFKA_TLS_TRUSTSTORE_FILE": true, "KAFKA_SKIP_KRAFT_STORAGE_INIT": true,
+}
+
+// forScripts reports whether a variable is meant for the scripts of an image or for Java, and so is no property.
+func forScripts(name string) bool {
+	return containerOnly[name] || isBitnamiLogin(name) || slices.Contains(javaOptions, name) ||
+		strings.HasPrefix(name, "KAFKA_TLS_") && strings.HasSuffix(name, "_CLIENT_AUTH")
+}
+
+// kubernetesLink says whether Kubernetes set the variable for a service such as kafka, kbroker or kbroker-http. name is
+// what follows KAFKA_ or KBROKER_.
+func kubernetesLink(name, value string) bool {
+	if strings.HasPrefix(name, "SERVICE_") || (name == "PORT" || strings.HasPrefix(name, "PORT_")) && !isNumber(value) {
+		return true
+	}
+	if _, port, found := strings.Cut("_"+name, "_PORT_"); found { // as in HTTP_PORT_9644_TCP_ADDR
+		if number, _, more := strings.Cut(port, "_"); more && isNumber(number) {
+			return true
+		}
+	}
+	return strings.HasSuffix(name, "_SERVICE_HOST") || strings.Contains(name, "_SERVICE_PORT") ||
+		strings.HasSuffix(name, "_PORT") && (strings.HasPrefix(value, "tcp://") || strings.HasPrefix(value, "udp://"))
+}
+
+func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+
+// propertyOfVariable returns the property that a variable KAFKA_X stands for. As in Kafka's container images, _ means a
+// dot, __ an underscore and ___ a hyphen.
+func propertyOfVariable(name string) string {
+	property := strings.ToLower(strings.TrimPrefix(strings.TrimPrefix(name, "KAFKA_"), "CFG_"))
+	property = strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(property)
+	if strings.HasPrefix(name, bitnamiPrefix+"LISTENER_NAME_SASL_") { // Bitnami's image knows these two listeners
+		return strings.NewReplacer("name.sasl.ssl.", "name.sasl_ssl.", "name.sasl.plaintext.", "name.sasl_plaintext.").
+			Replace(property)
+	}
+	return property
+}
+
+// readEnvironment takes Kafka's properties and the cluster's id from the environment. Variables that begin like Kafka's
+// and aren't properties are no errors: Kafka ignores them, and they may be meant for other programs.
+func (b *builder) readEnvironment(environ map[string]string) error {
+	for _, name := range sortedKeys(environ) {
+		value := unquote(environ[name]) // docker run --env-file keeps quotes
+		origin := Origin{Kind: FromEnvironment, Name: name}
+		if slices.Contains(clusterIDs, name) {
+			if id := strings.TrimSpace(value); id != "" {
+				b.clusterID = ownValue{values: []string{id}, origin: origin}
+			}
+			continue
+		}
+		if own, ours := strings.CutPrefix(name, "KBROKER_"); ours && !kubernetesLink(own, value) {
+			hint, err := strangeVariable(name, own)
+			if err != nil {
+				return err
+			}
+			if hint != "" {
+				b.unknown = append(b.unknown, hint)
+			}
+			continue
+		}
+		if rest, kafka := strings.CutPrefix(name, "KAFKA_"); !kafka || forScripts(name) || kubernetesLink(rest, value) {
+			continue
+		}
+		property := propertyOfVariable(name)
+		b.addFromKafka(Setting{Name: property, Value: valueOfVariable(property, value), Origin: origin})
+	}
+	return nil
+}
+
+// continuation matches a backslash at the end of a line, with the next line's indentation.
+var continuation = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\\[ \t]*\r?\n[ \t]*`) })
+
+// valueOfVariable returns a property's value. Kafka's images write variables into a properties file, where a backslash
+// joins lines and takes away the meaning of what follows. So lines are joined in all values. Other backslashes stay,
+// as in C:\data, unless the value shows that it was written for such a file.
+func valueOfVariable(property, value string) string {
+	if !strings.Contains(value, `\`) {
+		return value
+	}
+	joined := continuation().ReplaceAllString(value, "")
+	escaped := false
+	switch _, base := SplitListenerName(property); base {
+	case "sasl.jaas.config": // YAML's > folds lines, and leaves their backslashes between spaces
+		escaped = joined != value || strings.Contains(value, `=\"`) || strings.Contains(value, ` \ `)
+	case "ssl.principal.mapping.rules":
+		escaped = strings.Contains(value, `\\`)
+	}
+	if !escaped {
+		return joined
+	}
+	pairs, err := text.ParseProperties("value=" + strings.NewReplacer("\r", `\r`, "\n", `\n`).Replace(joined))
+	if err != nil {
+		return joined // it has an escape that Kafka would refuse, so it wasn't written for such a file
+	}
+	return pairs[0].Value
+}
+
+// maxTypos is by how many letters an environment variable may differ from a setting to count as a typing mistake.
+const maxTypos = 2
+
+// strangeVariable returns the name of a variable KBROKER_X that isn't a setting, with the setting that was probably
+// meant. It returns "" for settings. A typing mistake is an error. Any other unknown variable isn't, because it may be
+// meant for another program.
+func strangeVariable(name, own string) (hint string, err error) {
+	for _, o := range ownSettings {
+		switch d := editDistance(name, Environment(o.name), maxTypos+1); {
+		case d == 0:
+			return "", nil
+		case d <= maxTypos && len(o.name) > 2*maxTypos && err == nil:
+			err = fmt.Errorf("environment %s: there is no such setting; did you mean %s?", name, Environment(o.name))
+		}
+	}
+	if o, found := meantSetting(own); found {
+		name += " (did you mean " + Environment(o.name) + "?)"
+	}
+	return name, err
+}
+
+// known says whether a property belongs to this or an earlier version of Kafka, to a plugin or to a listener.
+func known(name string) bool {
+	_, ok := Lookup(Broker, name)
+	return ok || withoutMeaning(name)
+}
+
+// gone holds properties of Kafka 3 that Kafka 4 no longer has.
+var gone = map[string]bool{
+	"auto.include.jmx.reporter": true, "broker.id.generation.enable": true, "reserved.broker.max.id": true,
+	"control.plane.listener.name":     true,
+	"controller.quorum.static.voters": true, "delegation.token.master.key": true, "eligible.leader.replicas.enable": true,
+	"group.coordinator.new.enable": true, "inter.broker.protocol.version": true,
+	"leader.imbalance.per.broker.percentage": true,
+	"log.message.downconversion.enable":      true, "log.message.format.version": true,
+	"log.message.timestamp.difference.max.ms": true,
+	"metadata.log.dir.failure.timeout.ms":     true, "offsets.commit.required.acks": true,
+	"password.encoder.cipher.algorithm": true,
+	"password.encoder.iterations":       true, "password.encoder.key.length": true,
+	"password.encoder.keyfactory.algorithm": true,
+	"password.encoder.old.secret":           true, "password.encoder.secret": true,
+	"group.share.enable": true, "share.coordinator.cold.partition.snapshot.interval.ms": true,
+	"log.initial.task.delay.ms": true,
+	"log.dir.scan.interval.ms":  true, "sasl.oauthbearer.header.urlencode": true,
+}
+
+// foreign holds the prefixes of properties of plugins and other products.
+var foreign = []string{"listener.name.", "zookeeper.", "confluent.", "rsm.config.", "rlmm.config.", "metrics.context.",
+	"config.providers.", "client.quota.callback.static."}
+
+// withoutMeaning says whether a property may be set although the table doesn't have it.
+func withoutMeaning(name string) bool {
+	return gone[name] || slices.ContainsFunc(foreign, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}

@@ -1,0 +1,256 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+// fileSettings are the contents of the file that --config names.
+type fileSettings struct {
+	own   map[string]any // the program's own settings, by the names of their flags
+	lines map[string]int // their lines in the file
+	kafka []Setting
+	// properties says that it is a server.properties.
+	properties bool
+	// latin1 is the first line with a setting that isn't UTF-8; line 0 if there is none.
+	latin1 Origin
+}
+
+// maxFileSize bounds a configuration file, in bytes.
+const maxFileSize = 1 << 20
+
+// readFile reads a YAML file or a server.properties.
+func readFile(path string) (s fileSettings, err error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return s, fileProblem(path, err)
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxFileSize {
+		return s, fmt.Errorf("--config: %s is not a file of at most 1 MiB", path)
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return s, fileProblem(path, err)
+	}
+	origin := Origin{Kind: FromFile, Name: path}
+	decoded, err := text.Decode(content)
+	if err != nil {
+		return s, fmt.Errorf("%s: %w", origin, err)
+	}
+	if isYAML(path, decoded) {
+		return readYAML(decoded, origin)
+	}
+	s.properties = true
+	if line := firstNotUTF8(decoded); line > 0 {
+		s.latin1, decoded = origin.at(line), fromLatin1(decoded)
+	}
+	pairs, err := text.ParseProperties(decoded)
+	if err != nil {
+		return s, fmt.Errorf("%s: %w", origin, err)
+	}
+	for _, p := range pairs {
+		s.kafka = append(s.kafka, Setting{Name: p.Key, Value: p.Value, Origin: origin.at(p.Line)})
+	}
+	return s, nil
+}
+
+// firstNotUTF8 returns the number of the first line of a properties file that is neither UTF-8 nor a comment; else 0.
+func firstNotUTF8(content string) int {
+	number := 0
+	for line := range strings.Lines(content) {
+		number++
+		if line = trim(line); !utf8.ValidString(line) && line[0] != '#' && line[0] != '!' {
+			return number
+		}
+	}
+	return 0
+}
+
+func fromLatin1(content string) string {
+	var b strings.Builder
+	for i := range len(content) {
+		b.WriteRune(rune(content[i]))
+	}
+	return b.String()
+}
+
+func fileProblem(path string, err error) error {
+	if pathErr := (*fs.PathError)(nil); errors.As(err, &pathErr) {
+		err = pathErr.Err
+	}
+	return fmt.Errorf("--config: can't read %s: %w", path, err)
+}
+
+// assignment matches the beginning of a line in a properties file. No line of a YAML file matches.
+var assignment = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^[ \t]*[\w.-]+[ \t]*=`)
+})
+
+func isYAML(path, content string) bool {
+	switch strings.ToLower(filepath.Ext(path)) {
+	case ".yaml", ".yml":
+		return true
+	case ".properties":
+		return false
+	}
+	return !assignment().MatchString(content)
+}
+
+func readYAML(content string, origin Origin) (s fileSettings, err error) {
+	root, err := parseYAML(content)
+	if err != nil {
+		return s, fmt.Errorf("%s: it is not YAML: %w", origin, err)
+	}
+	asWritten(root)
+	settings := map[string]any{}
+	if err := root.Decode(&settings); err != nil {
+		return s, fmt.Errorf("%s: it is not YAML with names and values: %w", origin, yamlProblem(err, content))
+	}
+	s.own, s.lines = map[string]any{}, map[string]int{}
+	linesOf(s.lines, root, "")
+	for _, written := range sortedKeys(settings) {
+		value, name, at := settings[written], strings.ToLower(written), origin.at(s.lines[written])
+		nested, isMap := value.(map[string]any)
+		i := slices.IndexFunc(ownSettings, func(o ownSetting) bool { return o.name == name && !o.hidden })
+		switch {
+		case i >= 0 && isMap && !ownSettings[i].repeatable:
+			return s, fmt.Errorf("%s: %s must be a value, not a map", at.place(), name)
+		case i >= 0:
+			s.own[name] = value
+			s.lines[name] = at.Line
+		case name == kafkaMap && (isMap || value == nil):
+			s.kafka = flatten(s.kafka, written+".", "", nested, origin, s.lines)
+		case name == kafkaMap:
+			return s,
+				fmt.Errorf("%s: %s must be a map of Kafka's properties (allowed: lines of PROPERTY: VALUE below it, indented)",
+					at.place(), name)
+		case known(name) && !isMap:
+			s.kafka = append(s.kafka, Setting{Name: name, Value: scalar(value), Origin: at})
+		default:
+			return s, unknownOwn(at, name)
+		}
+	}
+	return s, nil
+}
+
+// kafkaMap is the name of the map in a YAML file that holds Kafka's properties.
+const kafkaMap = "kafka"
+
+// parseYAML reads the only document in a file. A file without a document counts as empty.
+func parseYAML(content string) (*yaml.Node, error) {
+	decoder := yaml.NewDecoder(strings.NewReader(content))
+	var first, next yaml.Node
+	if err := decoder.Decode(&first); errors.Is(err, io.EOF) {
+		return &yaml.Node{Kind: yaml.MappingNode}, nil
+	} else if err != nil {
+		return nil, yamlProblem(err, content)
+	}
+	if err := decoder.Decode(&next); err == nil && len(next.Content) > 0 && next.Content[0].ShortTag() != "!!null" {
+		return nil, fmt.Errorf("line %d begins a second document (allowed: one)", next.Line)
+	} else if err != nil && !errors.Is(err, io.EOF) {
+		return nil, yamlProblem(err, content)
+	}
+	if len(first.Content) == 0 || first.Content[0].ShortTag() == "!!null" {
+		return &yaml.Node{Kind: yaml.MappingNode}, nil
+	}
+	return first.Content[0], nil
+}
+
+// yamlProblem describes an error in one line. It names characters that people don't see when they look at the file.
+func yamlProblem(err error, content string) error {
+	if notText := text.CheckUTF8(content); notText != nil {
+		return notText
+	}
+	number := 0
+	for line := range strings.Lines(content) {
+		number++
+		switch indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]; {
+		case strings.Contains(indent, "\t"):
+			return fmt.Errorf("line %d is indented with a tab (allowed: spaces)", number)
+		case strings.ContainsRune(line, '\u00a0'):
+			return fmt.Errorf("line %d has a no-break space (allowed: ordinary spaces)", number)
+		case strings.HasPrefix(line, "```"):
+			return fmt.Errorf("line %d is a mark round copied text, %q (allowed: the text between the marks)", number,
+				strings.TrimSpace(line))
+		}
+	}
+	return errors.New(strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "), "yaml: "))
+}
+
+// asWritten makes the decoder read all scalars as text, exactly as written. So a rack 010 doesn't become 8, and a topic
+// 1_000 doesn't become 1000. Empty and null values stay as they are.
+func asWritten(n *yaml.Node) {
+	if n.Kind == yaml.ScalarNode {
+		switch n.ShortTag() {
+		case "!!int", "!!float", "!!bool", "!!timestamp":
+			n.Tag = "!!str"
+		}
+	}
+	for _, child := range n.Content {
+		asWritten(child)
+	}
+}
+
+// linesOf records the line of each name. Nested names are joined with dots.
+func linesOf(lines map[string]int, n *yaml.Node, prefix string) {
+	if n.Kind != yaml.MappingNode {
+		return
+	}
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		name := prefix + n.Content[i].Value
+		lines[name] = n.Content[i].Line
+		linesOf(lines, n.Content[i+1], name+".")
+	}
+}
+
+// flatten joins nested names with dots, so that log.retention.ms may be written as three levels. place is the prefix
+// that the names have in lines.
+func flatten(list []Setting, place, prefix string, settings map[string]any, origin Origin,
+	lines map[string]int) []Setting {
+	for _, name := range sortedKeys(settings) {
+		if nested, ok := settings[name].(map[string]any); ok {
+			list = flatten(list, place, prefix+name+".", nested, origin, lines)
+			continue
+		}
+		list = append(list, Setting{Name: strings.ToLower(prefix + name), Value: scalar(settings[name]),
+			Origin: origin.at(lines[place+prefix+name])})
+	}
+	return list
+}
+
+// scalar returns a YAML value as it would be written in a properties file. A map can result from a space in
+// NAME:PARTITIONS, so scalar writes it as NAME:PARTITIONS.
+func scalar(value any) string {
+	switch x := value.(type) {
+	case nil:
+		return ""
+	case string:
+		return x
+	case []any:
+		var parts []string
+		for _, e := range x {
+			parts = append(parts, scalar(e))
+		}
+		return strings.Join(parts, ",")
+	case map[string]any:
+		var parts []string
+		for _, name := range sortedKeys(x) {
+			parts = append(parts, strings.TrimSuffix(name+":"+scalar(x[name]), ":"))
+		}
+		return strings.Join(parts, ",")
+	}
+	return fmt.Sprint(value)
+}

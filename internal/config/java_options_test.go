@@ -1,0 +1,44 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestJAASFile_is_found_as_Java_finds_it(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "jaas.conf")
+	testkit.Check(t, os.WriteFile(file, []byte("xyzzy"), 0o600))
+	for _, options := range []string{"-Xmx1G -Djava.security.auth.login.config=" + file,
+		`"-Djava.security.auth.login.config=` + file + `" -Dname=xyzzy`,
+		"-Djava.security.auth.login.config=/nowhere -Djava.security.auth.login.config==" + file,
+		"-Djava.security.auth.login.config=file://" + file} {
+		if f := jaasFile(map[string]string{"KAFKA_OPTS": options}); f.Err != nil || string(f.Text) != "xyzzy" ||
+			strings.Contains(f.Place, "xyzzy") {
+			t.Errorf("%s: %s, %v", options, f.Place, f.Err)
+		}
+	}
+	if f := jaasFile(map[string]string{"KAFKA_OPTS": "-Djava.security.auth.login.config=/nowhere"}); f.Err == nil ||
+		f.Place != "environment KAFKA_OPTS: /nowhere" {
+		t.Errorf("%s, %v", f.Place, f.Err)
+	}
+	if f := jaasFile(map[string]string{"KAFKA_OPTS": "-Xmx1G -Dx=y"}); f.Place != "" || f.Err != nil {
+		t.Errorf("%s, %v", f.Place, f.Err)
+	}
+}
+
+func TestJAASFile_may_be_named_by_any_of_Javas_variables_and_the_last_counts(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "jaas.conf")
+	testkit.Check(t, os.WriteFile(file, []byte("\ufeffxyzzy"), 0o600))
+	const option = "-Djava.security.auth.login.config="
+	for _, variable := range []string{"KAFKA_JMX_OPTS", "KAFKA_HEAP_OPTS", "EXTRA_ARGS"} {
+		f := jaasFile(map[string]string{"JAVA_TOOL_OPTIONS": option + "/nowhere", variable: option + file,
+			"KAFKA_OPTS": "-Dx=y"})
+		if f.Err != nil || string(f.Text) != "xyzzy" || !strings.Contains(f.Place, variable) {
+			t.Errorf("%s: %s, %v", variable, f.Place, f.Err)
+		}
+	}
+}

@@ -1,0 +1,126 @@
+package config
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestLookupBroker_CFGAPI_02_settings_of_one_listener(t *testing.T) {
+	for name, want := range map[string]string{ // listener, the broker's setting and its type; empty if unknown
+		"listener.name.in.max.connections":                           "in max.connections INT",
+		"listener.name.in.scram-sha-256.sasl.jaas.config":            "in sasl.jaas.config PASSWORD",
+		"listener.name.in.sasl.jaas.config":                          "in sasl.jaas.config PASSWORD",
+		"listener.name.in.plain.connections.max.reauth.ms":           "in connections.max.reauth.ms LONG",
+		"listener.name.in.ssl.keystore.password":                     "in ssl.keystore.password PASSWORD",
+		"max.connections":                                            " max.connections INT",
+		"listener.name.in.no.such":                                   "",
+		"listener.name.in":                                           "",
+		"listener.name..max.connections":                             "",
+		"listener.name.in.":                                          "",
+		"no.such":                                                    "",
+		"listener.name.in.listener.name.in.max.connections":          "",
+		"listener.name.max.connections":                              "",
+		"listener.name.in.plain.sasl.server.callback.handler.classs": "",
+	} {
+		k, ok := LookupBroker(name)
+		got := ""
+		if ok {
+			listener, base := SplitListenerName(name)
+			got = fmt.Sprintf("%s %s %s", listener, base, k.Type)
+			if k.Name != name {
+				t.Errorf("%s is named %s", name, k.Name)
+			}
+		}
+		if got != want {
+			t.Errorf("%s is %q, want %q", name, got, want)
+		}
+	}
+	if k, _ := LookupBroker("listener.name.in.ssl.keystore.password"); !k.Sensitive {
+		t.Error("a listener's secret is shown")
+	}
+	for name, want := range map[string]bool{
+		"sasl.oauthbearer.jwks.endpoint.url": true, "oauthbearer.sasl.server.callback.handler.class": true,
+		"plain.sasl.jaas.config": true, "sasl.enabled.mechanisms": true, "ssl.keystore.location": true,
+		"sasl.kerberos.kinit.cmd": false, "socket.send.buffer.bytes": false,
+	} {
+		if k, _ := LookupBroker("listener.name.in." + name); k.Effect != want {
+			t.Errorf("whether a listener's %s has an effect: %t", name, k.Effect)
+		}
+	}
+	if ListenerName("INTERNAL", "max.connections") != "listener.name.internal.max.connections" {
+		t.Error(ListenerName("INTERNAL", "max.connections"))
+	}
+}
+
+func TestResolve_CFGAPI_02_a_listeners_setting_has_the_brokers_behind_it(t *testing.T) {
+	const name = "listener.name.in.max.connections"
+	static, err := NewStatic(Setting{Name: name, Value: "5"}, Setting{Name: "max.connections", Value: "50"})
+	testkit.Check(t, err)
+	k, _ := LookupBroker(name)
+	shown := func(l Layers) (s string) {
+		e := l.Resolve(k)
+		s = fmt.Sprint(*e.Value, " from ", e.Source)
+		for _, synonym := range e.Synonyms {
+			s += fmt.Sprintf(", %s=%s %d", synonym.Name, *synonym.Value, synonym.Source)
+		}
+		return s
+	}
+	l := Layers{Static: static}
+	if got, want := shown(l), "5 from 4, "+name+"=5 4, max.connections=50 4, max.connections=2147483647 5"; got != want {
+		t.Errorf("at the start:\n%s\nwant\n%s", got, want)
+	}
+	if n, set := l.Listener("IN", "max.connections"); n != 5 || !set {
+		t.Errorf("%d, %t", n, set)
+	}
+	if n, set := l.Listener("OUT", "max.connections"); set {
+		t.Errorf("another listener has %d", n)
+	}
+	l.Cluster = map[string]string{name: " 7 ", "max.connections": "70"}
+	if got, want := shown(l), "7 from 3, "+name+"= 7  3, max.connections=70 3, "+name+
+		"=5 4, max.connections=50 4, max.connections=2147483647 5"; got != want {
+		t.Errorf("set for the cluster:\n%s\nwant\n%s", got, want)
+	}
+	l.Broker = map[string]string{name: "9"}
+	if n, _ := l.Listener("IN", "max.connections"); n != 9 {
+		t.Errorf("set for the broker: %d", n)
+	}
+}
+
+func TestNew_CFGB_18_limits_of_a_listener_are_taken_and_shown(t *testing.T) {
+	c, err := New(Given{Own: map[string][]string{"data-dir": {MemoryDataDir}}, Kafka: map[string]string{
+		"listener.name.plaintext.max.connections": "5", "listener.name.plaintext.ssl.keystore.password": "secret",
+		"listener.name.plaintext.plugin": "x",
+	}})
+	testkit.Check(t, err)
+	shown := map[string]string{}
+	for _, s := range c.Effective(false) {
+		shown[s.Name] = fmt.Sprint(s.Value, " ", s.Ignored)
+	}
+	for name, want := range map[string]string{"listener.name.plaintext.max.connections": "5 false",
+		"listener.name.plaintext.ssl.keystore.password": "[hidden] false", "listener.name.plaintext.plugin": ""} {
+		if shown[name] != want {
+			t.Errorf("%s is %q, want %q", name, shown[name], want)
+		}
+	}
+	if _, err := New(Given{Own: map[string][]string{"data-dir": {MemoryDataDir}},
+		Kafka: map[string]string{"listener.name.plaintext.max.connections": "x"}}); err == nil {
+		t.Error("a bad value is taken")
+	}
+}
+
+func TestReference_says_when_settings_have_their_effect(t *testing.T) {
+	for name, want := range map[string]string{
+		"max.connections": "at once", "num.partitions": "start", "listeners": "start",
+		"num.recovery.threads.per.data.dir": "start", "num.io.threads": "", "log.segment.bytes": "at once",
+	} {
+		k, _ := Lookup(Broker, name)
+		if got := k.effect(); got != want {
+			t.Errorf("%s: %q, want %q", name, got, want)
+		}
+	}
+	if k, _ := Lookup(Topic, "segment.bytes"); k.effect() != "at once" {
+		t.Error(k.effect())
+	}
+}

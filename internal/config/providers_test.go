@@ -1,0 +1,79 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// withProviders returns a start with all three providers and a folder of secrets, which {dir} stands for.
+func withProviders(t *testing.T, lines ...string) given {
+	t.Helper()
+	dir := t.TempDir()
+	for name, content := range map[string]string{"password": "xyzzy\r\n", "large": strings.Repeat("x", 1<<20),
+		"secrets": "\ufeff# secrets\r\nkey = xyzzy\r\nnested=${env:KAFKA_SECRET}\r\ncount=7\r\n"} {
+		testkit.Check(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
+	}
+	g := serverProperties("config.providers=file, dir,env,vault,classless", "config.providers.file.class="+fileProvider,
+		"config.providers.dir.class="+directoryProvider, "config.providers.env.class="+environmentProvider,
+		"config.providers.vault.class=org.example.Vault", "confluent.license=${vault:a:b}",
+		strings.ReplaceAll(strings.Join(lines, "\n"), "{dir}", dir))
+	g.env = map[string]string{"KAFKA_SECRET": "xyzzy"}
+	return g
+}
+
+func TestProviders_resolve(t *testing.T) {
+	for value, want := range map[string]string{
+		"${file:{dir}/secrets:key}": "xyzzy", "${dir:{dir}:password}": "xyzzy", "${env:KAFKA_SECRET}": "xyzzy",
+		"a ${env:KAFKA_SECRET} b ${file:{dir}/secrets:count} ${c}":                "a xyzzy b 7 ${c}",
+		"${file:{dir}/secrets:nested}":                                            "${env:KAFKA_SECRET}",
+		"${dir:{dir}:password}\nconfig.providers.dir.param.allowed.paths=/,{dir}": "xyzzy",
+	} {
+		c := mustLoad(t, withProviders(t, "ssl.key.password="+value))
+		if got := c.Static.String("ssl.key.password"); got != want {
+			t.Errorf("%s is %q, want %q", value, got, want)
+		}
+	}
+	c := mustLoad(t, withProviders(t, "num.partitions=${file:{dir}/secrets:count}", "log.dirs=/${env:KAFKA_SECRET}"))
+	if c.Static.Int("num.partitions") != 7 || c.DataDirs[0] != "/xyzzy" || len(c.Warnings) > 0 ||
+		strings.Join(c.Ignored, " ") != "confluent.license" {
+		t.Errorf("data in %v, warnings %v, ignored %v", c.DataDirs, c.Warnings, c.Ignored)
+	}
+}
+
+func TestProviders_refuse_what_cannot_be_resolved(t *testing.T) {
+	for value, want := range map[string]string{
+		"${file:{dir}/secrets:other}":           "no such key",
+		"${file:{dir}/nowhere:key}":             "no such file",
+		"${file:key}":                           "no path",
+		"${dir:{dir}:nothing}":                  "no such file",
+		"${dir:{dir}/sub:../password}":          "not the name of a file",
+		"${env:NOTHING}":                        "no such variable",
+		"${env:a:KAFKA_SECRET}":                 "no paths",
+		"${vault:a:b}":                          "Java classes",
+		"${classless:a:b}":                      "config.providers.classless.class isn't set",
+		"${fiel:a:b}":                           `"fiel", which isn't in config.providers`,
+		"${file:a:b}\nconfig.providers=":        `"file", which isn't in config.providers`,
+		strings.Repeat("${dir:{dir}:large}", 5): "more than 4 MiB",
+		"${env:KAFKA_SECRET}\nconfig.providers.env.param.allowlist.pattern=KAFKA":           "doesn't allow the variable",
+		"${file:{dir}/a/../secrets:key}\nconfig.providers.file.param.allowed.paths={dir}/a": "doesn't allow the path",
+		"${file:{dir}/secrets:key}\nconfig.providers.file.param.allowed.paths={dir}/secret": "doesn't allow the path",
+	} {
+		_, err := load(t, withProviders(t, "ssl.key.password="+value))
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "line 8: ssl.key.password") ||
+			strings.Contains(err.Error(), "xyzzy") {
+			t.Errorf("%s: %v, want %s", value, err, want)
+		}
+	}
+}
+
+func TestResolveProviders_of_a_client(t *testing.T) {
+	t.Setenv("SECRET", "xyzzy")
+	p := map[string]string{"config.providers": "e", "config.providers.e.class": environmentProvider, "a": `"${e:SECRET}"`}
+	if err := ResolveProviders(p); err != nil || p["a"] != `"xyzzy"` {
+		t.Errorf("%v, %v", p, err)
+	}
+}

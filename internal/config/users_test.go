@@ -1,0 +1,76 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func withUsers(t *testing.T, own map[string][]string) (*Config, error) {
+	t.Helper()
+	own["data-dir"] = []string{MemoryDataDir}
+	return New(Given{Own: own})
+}
+
+func TestUsers_make_the_default_listener_ask_for_a_login(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "users")
+	for name, want := range map[string]Protocol{"false": SASLPlaintext, "true": SASLSSL} {
+		testkit.Check(t, os.WriteFile(file, []byte("# more\r\n\r\nbob:a:b\r\n"), 0o600))
+		c, err := withUsers(t, map[string][]string{"user": {"alice:xyzzy"}, "user-file": {file}, "tls": {name}})
+		testkit.Check(t, err)
+		if got := c.Listeners[0].Protocol; got != want {
+			t.Errorf("--tls=%s: %s, want %s", name, got, want)
+		}
+		if err := os.Remove(file); err != nil { // a secret may be gone once the broker has begun to start
+			t.Fatal(err)
+		}
+		if name, password := c.FirstUser(); name != "alice" || string(password) != "xyzzy" {
+			t.Errorf("the first user is %s", name)
+		}
+		users := c.Users()
+		if len(users) != 2 || string(users["alice"]) != "xyzzy" || string(users["bob"]) != "a:b" {
+			t.Errorf("%d users, or others", len(users))
+		}
+		if shown := fmt.Sprintf("%+v %#v", c.Effective(true), users); strings.Contains(shown, "xyzzy") {
+			t.Error("a password is shown")
+		}
+	}
+}
+
+func TestUsers_refuse(t *testing.T) {
+	for _, c := range []struct {
+		name, want string
+		own        map[string][]string
+	}{
+		{"no password", "user 2 is not NAME:PASSWORD", map[string][]string{"user": {"alice:secret", "secret"}}},
+		{"an empty one", "user 1 is not NAME:PASSWORD", map[string][]string{"user": {"secret:"}}},
+		{"a user twice", "the user alice is there twice", map[string][]string{"user": {"alice:secret", "alice:secret"}}},
+		{"no such file", "--user-file", map[string][]string{"user-file": {"/nowhere/users"}}},
+		{"an empty file", "has no user", map[string][]string{"user-file": {testkit.TempFile(t, "users", "")}}},
+		{"a file of comments", "has no user", map[string][]string{"user-file": {testkit.TempFile(t, "users", "# a:b\n")}}},
+		{"an open listener", "no listener asks for a login",
+			map[string][]string{"user": {"alice:secret"}, "listen": {"PLAINTEXT://localhost:9092"}}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			_, err := withUsers(t, c.own)
+			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {
+				t.Errorf("%v, want %s", err, c.want)
+			}
+		})
+	}
+}
+
+func TestUsers_an_empty_file_is_no_harm_where_logins_are_asked_for(t *testing.T) {
+	empty := testkit.TempFile(t, "users", "")
+	_, err := withUsers(t, map[string][]string{"user": {"alice:secret"}, "user-file": {empty}})
+	testkit.Check(t, err)
+	c := mustLoad(t, given{args: []string{"--user-file", empty, "--listen", "SASL_PLAINTEXT://localhost:9092",
+		"--set", "sasl.enabled.mechanisms=SCRAM-SHA-256"}})
+	if said := fmt.Sprint(c.Warnings); !strings.Contains(said, "has no user") {
+		t.Errorf("the warnings are %s", said)
+	}
+}

@@ -1,0 +1,142 @@
+package config
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestVoters_of_several_machines_are_a_cluster(t *testing.T) {
+	three := "1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093"
+	c, err := load(t, given{env: map[string]string{"KAFKA_CONTROLLER_QUORUM_VOTERS": three,
+		"KAFKA_NODE_ID": "2", "CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw"}})
+	testkit.Check(t, err)
+	if c.Cluster == nil || c.Cluster.BootstrapExpect != 3 || c.NodeID != 2 ||
+		!slices.Equal(c.Cluster.Join, []string{"kafka-1:7946", "kafka-2:7946", "kafka-3:7946"}) ||
+		!strings.Contains(string(c.Cluster.Key), c.ClusterID) || c.Cluster.KeyNote == "" {
+		t.Errorf("%+v", c.Cluster)
+	}
+	own, err := load(t, given{args: []string{"--cluster-key=" + clusterKey}, env: map[string]string{
+		"KAFKA_CONTROLLER_QUORUM_VOTERS": three, "CLUSTER_ID": "x"}})
+	if err != nil || string(own.Cluster.Key) != clusterKey || own.Cluster.KeyNote != "" {
+		t.Errorf("with a key of its own: %+v, %v", own.Cluster, err)
+	}
+	_, err = load(t, given{env: map[string]string{"KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@a:2", "CLUSTER_ID": "x"}})
+	if err == nil || !strings.Contains(err.Error(), "--join") {
+		t.Errorf("a name twice: %v", err)
+	}
+}
+
+// Apache's example of controllers in containers of their own.
+func TestVoters_controllers_of_their_own(t *testing.T) {
+	const three = "1@controller-1:9093,2@controller-2:9093,3@controller-3:9093"
+	node := func(id, roles, voters, listeners string, more ...string) given {
+		env := map[string]string{"KAFKA_NODE_ID": id, "KAFKA_PROCESS_ROLES": roles, "KAFKA_LISTENERS": listeners,
+			"KAFKA_CONTROLLER_QUORUM_VOTERS": voters, "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+			"KAFKA_INTER_BROKER_LISTENER_NAME": "PLAINTEXT", "CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw",
+			"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT"}
+		for _, m := range more {
+			name, value, _ := strings.Cut(m, "=")
+			env[name] = value
+		}
+		return given{env: env}
+	}
+	joins := []string{"controller-1:7946", "controller-2:7946", "controller-3:7946"}
+	for _, c := range []struct {
+		name string
+		given
+		alone     bool
+		expect    int
+		join      []string
+		internal  string
+		listeners int
+	}{
+		{"a controller", node("2", "controller", three, "CONTROLLER://:9093"), true, 3, joins, ":9093", 0},
+		{"a broker", node("4", "broker", three, "PLAINTEXT://:19092,PLAINTEXT_HOST://:9092"), false, 0, joins, ":9093", 2},
+		{"a broker whose clients have the port 9093", node("4", "broker", three, "PLAINTEXT://:19092,PLAINTEXT_HOST://:9093"),
+			false, 0, joins, ":9193", 2},
+		{"the only controller", node("1", "controller", "1@controller:9093", "CONTROLLER://:9093"), true, 1,
+			[]string{"controller:7946"}, ":9093", 0},
+		{"its broker", node("2", "broker", "1@controller:9093", "PLAINTEXT://:9092"), false, 0, []string{"controller:7946"},
+			":9093", 1},
+		{"a controller that is called a broker", node("1", "broker", three, "PLAINTEXT://:9092"), false, 3, joins, ":9093",
+			1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			got := mustLoad(t, c.given)
+			if got.Cluster == nil || got.Static.ControllerOnly() != c.alone || got.Cluster.BootstrapExpect != c.expect ||
+				!slices.Equal(got.Cluster.Join, c.join) || got.Cluster.Internal != c.internal || got.Cluster.Gossip != ":7946" ||
+				len(got.Listeners) != c.listeners || got.Control == c.alone || got.Cluster.Key == "" {
+				t.Errorf("%+v, %+v", got.Cluster, got.Listeners)
+			}
+			if slices.Contains(got.Ignored, "controller.quorum.voters") {
+				t.Error("the voters count as ignored")
+			}
+		})
+	}
+	for name, c := range map[string]struct {
+		given
+		want string
+	}{
+		"a controller that is no voter": {node("4", "controller", three, "CONTROLLER://:9093"), "node.id"},
+		"no id in common":               {node("4", "broker", three, "PLAINTEXT://:9092", "CLUSTER_ID="), "CLUSTER_ID"},
+		"localhost and others":          {node("4", "broker", "1@localhost:9093,2@b:9093", "PLAINTEXT://:9092"), "localhost"},
+		"no port":                       {node("4", "broker", "1@a,2@b:9093", "PLAINTEXT://:9092"), "ID@HOST:PORT"},
+	} {
+		if _, err := load(t, c.given); err == nil || !strings.Contains(err.Error(), c.want) ||
+			!strings.Contains(err.Error(), "KAFKA_CONTROLLER_QUORUM_VOTERS") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Kafka's own controller.properties and broker.properties, and clusters with controllers at several ports of localhost.
+func TestVoters_on_one_machine(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		properties string
+		expect     int
+		join       []string
+		gossip     string
+		internal   string
+		http       string
+	}{
+		{"Kafka's controller.properties", `process.roles=controller
+node.id=1
+controller.quorum.bootstrap.servers=localhost:9093
+listeners=CONTROLLER://:9093
+advertised.listeners=CONTROLLER://localhost:9093
+controller.listener.names=CONTROLLER
+`, 1, []string{"127.0.0.1:7946"}, "127.0.0.1:7946", "127.0.0.1:9093", "127.0.0.1:9645"},
+		{"Kafka's broker.properties", `process.roles=broker
+node.id=2
+controller.quorum.bootstrap.servers=localhost:9093
+listeners=PLAINTEXT://localhost:9092
+inter.broker.listener.name=PLAINTEXT
+controller.listener.names=CONTROLLER
+`, 0, []string{"127.0.0.1:7946"}, "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:9644"},
+		{"the second of two that are both", `node.id=2
+controller.quorum.voters=1@localhost:9093,2@localhost:9095
+listeners=PLAINTEXT://localhost:9094,CONTROLLER://localhost:9095
+controller.listener.names=CONTROLLER
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
+`, 2, []string{"127.0.0.1:7946", "127.0.0.1:7948"}, "127.0.0.1:7948", "127.0.0.1:9095", "127.0.0.1:9646"},
+		{"another controller that joins", `process.roles=controller
+node.id=3
+controller.quorum.bootstrap.servers=localhost:9093
+listeners=CONTROLLER://:9097
+controller.listener.names=CONTROLLER
+`, 0, []string{"127.0.0.1:7946"}, "127.0.0.1:7950", "127.0.0.1:9097", "127.0.0.1:9649"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			got := mustLoad(t, given{file: map[string]string{"server.properties": c.properties}})
+			if got.Cluster == nil || got.Cluster.BootstrapExpect != c.expect || !slices.Equal(got.Cluster.Join, c.join) ||
+				got.Cluster.Gossip != c.gossip || got.Cluster.Internal != c.internal || got.HTTP != c.http ||
+				got.Cluster.Key != "" {
+				t.Errorf("%+v, HTTP at %s", got.Cluster, got.HTTP)
+			}
+		})
+	}
+}

@@ -1,0 +1,261 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"mime"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+const (
+	// callTime bounds a call, but for downloads.
+	callTime = 30 * time.Second
+	// maxBodyBytes bounds what the page sends.
+	maxBodyBytes = 16 << 20
+	// pageRows is how many rows a page of a list has.
+	pageRows = 50
+	// maxReaders is how many calls may read records at a time. Others wait for readerWait.
+	maxReaders = 8
+	readerWait = 5 * time.Second
+)
+
+// call is one request of the page.
+type call struct {
+	*session
+	cfg     *Config
+	readers chan struct{}
+	ctx     context.Context
+	caller  door.Caller
+	query   url.Values
+	w       http.ResponseWriter
+	r       *http.Request
+	// codec is nil without a schema registry.
+	codec *serde.Codec
+}
+
+// problem is an error with the status that tells the page about it.
+type problem struct {
+	status int
+	text   string
+}
+
+func (p *problem) Error() string { return p.text }
+
+func refuse(status int, format string, args ...any) error {
+	return &problem{status, fmt.Sprintf(format, args...)}
+}
+
+func invalid(format string, args ...any) error { return refuse(http.StatusBadRequest, format, args...) }
+
+// errNotReady makes the page wait, and ask again.
+var errNotReady = errors.New("the broker isn't ready")
+
+// written is the result of a call that has answered by itself.
+type written struct{}
+
+// done is the result of a call that has nothing to tell.
+type done struct{}
+
+// answer serves the result of f as JSON, and its error as {"error": "..."}.
+func (c *Console) answer(f func(*call) (any, error)) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), callTime)
+		defer cancel()
+		var result any
+		err := errNotReady
+		if s := c.currentSession(); s != nil {
+			result, err = f(&call{session: s, cfg: &c.cfg, readers: c.readers, ctx: ctx, caller: door.CallerOf(ctx),
+				query: r.URL.Query(), w: w, r: r, codec: c.newCodec()})
+			if err != nil && statusOf(err) == http.StatusBadGateway && s.Context().Err() != nil { // a reset, or a stop
+				err = fmt.Errorf("%w: %w", errNotReady, err)
+			}
+		}
+		if _, is := result.(written); is {
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		if err != nil {
+			w.WriteHeader(statusOf(err))
+			result = map[string]string{"error": err.Error()}
+		}
+		_ = json.NewEncoder(w).Encode(result) // fails only if the page has gone
+	})
+}
+
+func statusOf(err error) int {
+	if errors.Is(err, errNotReady) {
+		return http.StatusServiceUnavailable
+	}
+	if p, ok := errors.AsType[*problem](err); ok {
+		return p.status
+	}
+	if p, ok := errors.AsType[*rest.Problem](err); ok {
+		return p.Status
+	}
+	return http.StatusBadGateway // a broker didn't answer
+}
+
+// changing stands before the calls that change something.
+func (c *Console) changing(f func(*call) (any, error)) func(*call) (any, error) {
+	return func(call *call) (any, error) {
+		if !c.cfg.Writes {
+			return nil, refuse(http.StatusForbidden, "this console only shows; --ui write lets it change something")
+		}
+		// Another site's form can't send this type, and its scripts must ask first.
+		if kind, _, _ := mime.ParseMediaType(call.r.Header.Get("Content-Type")); kind != "application/json" {
+			return nil, refuse(http.StatusUnsupportedMediaType, "changes need Content-Type: application/json")
+		}
+		defer call.groups.outdate()
+		return f(call)
+	}
+}
+
+// reading stands before the calls that hold batches of records in memory.
+func reading(f func(*call) (any, error)) func(*call) (any, error) {
+	return func(c *call) (any, error) {
+		wait, cancel := context.WithTimeout(c.ctx, readerWait)
+		defer cancel()
+		select {
+		case c.readers <- struct{}{}:
+			defer func() { <-c.readers }()
+			return f(c)
+		case <-wait.Done():
+			return nil, refuse(http.StatusTooManyRequests, "%d searches and downloads are running: try again", maxReaders)
+		}
+	}
+}
+
+// body reads the request's JSON.
+func (c *call) body(into any) error {
+	d := json.NewDecoder(http.MaxBytesReader(c.w, c.r.Body, maxBodyBytes))
+	d.DisallowUnknownFields()
+	err := d.Decode(into)
+	if _, large := errors.AsType[*http.MaxBytesError](err); large {
+		return refuse(http.StatusRequestEntityTooLarge, "the console takes at most %d MiB at once", maxBodyBytes>>20)
+	}
+	if err != nil {
+		return invalid("the request can't be read: %v", err)
+	}
+	return nil
+}
+
+// number reads a parameter that must be a whole number, 0 or more.
+func (c *call) number(name string, bits int) (int64, error) {
+	n, err := strconv.ParseInt(strings.TrimSpace(c.query.Get(name)), 10, bits)
+	if err != nil || n < 0 {
+		return 0, invalid("%s can't be %q (allowed: a whole number, 0 or more)", name, c.query.Get(name))
+	}
+	return n, nil
+}
+
+// list is one page of rows.
+type list[T any] struct {
+	Rows []T `json:"rows"`
+	// Total is how many rows match, Skip how many of them come before Rows.
+	Total int `json:"total"`
+	Skip  int `json:"skip"`
+	// Problems say what is missing, because a broker didn't answer.
+	Problems []string `json:"problems,omitempty"`
+}
+
+// pageOf cuts out the page that the parameter skip names; the last one if the list has become shorter.
+func pageOf[T any](c *call, all []T) list[T] {
+	skip, _ := strconv.Atoi(c.query.Get("skip"))
+	skip = max(0, min(skip, (len(all)-1)/pageRows*pageRows))
+	return list[T]{Rows: append([]T{}, all[skip:min(len(all), skip+pageRows)]...), Total: len(all), Skip: skip}
+}
+
+// search is the words of a search field, in lower case.
+type search []string
+
+func (c *call) search() search { return strings.Fields(strings.ToLower(c.query.Get("q"))) }
+
+// finds reports whether each word is in one of the texts.
+func (s search) finds(texts ...string) bool {
+words:
+	for _, word := range s {
+		for _, text := range texts {
+			if strings.Contains(strings.ToLower(text), word) {
+				continue words
+			}
+		}
+		return false
+	}
+	return true
+}
+
+const (
+	onTopic = kmsg.ACLResourceTypeTopic
+	onGroup = kmsg.ACLResourceTypeGroup
+)
+
+// need returns an error unless the caller may do op on a resource.
+func (c *call) need(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) error {
+	if c.caller.May(op, kind, name) {
+		return nil
+	}
+	return refuse(http.StatusForbidden, "%s lacks the right %s on %s %s", c.caller.Session.Principal, op,
+		strings.ToLower(kind.String()), name)
+}
+
+func (c *call) needOnCluster(op kmsg.ACLOperation) error {
+	if c.caller.MayOnCluster(op) {
+		return nil
+	}
+	return refuse(http.StatusForbidden, "%s lacks the right %s on the cluster", c.caller.Session.Principal, op)
+}
+
+// sees reports whether the caller may know of a topic or group.
+func (c *call) sees(kind kmsg.ACLResourceType, name string) bool {
+	return c.caller.May(kmsg.ACLOperationDescribe, kind, name)
+}
+
+// topic returns the topic of the parameter topic, if the caller may do op with it.
+func (c *call) topic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
+	return c.topicNamed(op, c.query.Get("topic"))
+}
+
+// topicNamed asks for the right first, so that nobody learns of a topic that they may not see.
+func (c *call) topicNamed(op kmsg.ACLOperation, name string) (*metadata.TopicInfo, error) {
+	if err := c.need(op, onTopic, name); err != nil {
+		return nil, err
+	}
+	if t := c.Image().Topic(name); t != nil {
+		return t, nil
+	}
+	return nil, refuse(http.StatusNotFound, "there is no topic %s", name)
+}
+
+// partitions returns the partition of t that the parameter partition names, or else all.
+func (c *call) partitions(t *metadata.TopicInfo) ([]partitionID, error) {
+	if c.query.Get("partition") == "" {
+		return partitionsOf(t), nil
+	}
+	n, err := c.number("partition", 32)
+	if err != nil {
+		return nil, err
+	}
+	id, err := partitionOf(t, int32(n))
+	return []partitionID{id}, err
+}
+
+func partitionOf(t *metadata.TopicInfo, n int32) (partitionID, error) {
+	if n < 0 || int(n) >= len(t.Partitions) {
+		return partitionID{}, refuse(http.StatusNotFound, "topic %s has no partition %d (allowed: 0 to %d)", t.Name, n,
+			len(t.Partitions)-1)
+	}
+	return partitionID{t.Name, n}, nil
+}

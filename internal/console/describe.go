@@ -1,0 +1,392 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/coord"
+)
+
+// The types of groups.
+const (
+	classicGroup  = "classic"
+	consumerGroup = "consumer"
+	shareGroup    = "share"
+	streamsGroup  = "streams"
+)
+
+// groupsAtOnce is how many groups one request asks about. Brokers refuse a request that is much larger once it is
+// decoded, as one with many short names is.
+const groupsAtOnce = 100
+
+// maxUnbegun is how many partitions one look at groups adds that they have neither committed nor been given.
+const maxUnbegun = 100_000
+
+// group is a group of any type, as its coordinator describes it.
+type group struct {
+	Name     string     `json:"name"`
+	Type     string     `json:"type"`
+	State    string     `json:"state"`
+	Assignor string     `json:"assignor,omitempty"`
+	Node     int32      `json:"coordinator"`
+	Members  []*member  `json:"-"`
+	Progress []progress `json:"-"` // sorted
+}
+
+type member struct {
+	ID         string             `json:"id"`
+	InstanceID *string            `json:"instanceId,omitempty"`
+	ClientID   string             `json:"clientId"`
+	Host       string             `json:"host"`
+	Partitions map[string][]int32 `json:"partitions"`
+}
+
+// progress is how far a group is in a partition.
+type progress struct {
+	partitionID
+	// Committed is unknown if nothing is committed. Next is where the group goes on: the start in that case.
+	Committed int64 `json:"committed"`
+	Next      int64 `json:"next"`
+	End       int64 `json:"end"`
+	Lag       int64 `json:"lag"`
+	// Owner is the client id of a member that has the partition.
+	Owner *string `json:"owner,omitempty"`
+	// StillMillis is for how long the group has had members, and records to read here, and hasn't moved. It is 0 until
+	// that is stillAfter.
+	StillMillis int64 `json:"stillMillis,omitempty"`
+}
+
+// groupsOf lists the groups that a broker coordinates, without members and offsets.
+func (k *kafka) groupsOf(ctx context.Context, node int32) ([]*group, error) {
+	resp, err := ask[*kmsg.ListGroupsResponse](ctx, k, node, 5, kmsg.NewPtrListGroupsRequest())
+	if err != nil {
+		return nil, err
+	}
+	groups := make([]*group, len(resp.Groups))
+	for i, g := range resp.Groups {
+		groups[i] = &group{Name: g.Group, Type: strings.ToLower(g.GroupType), State: g.GroupState, Node: node}
+	}
+	return groups, refusal(resp.ErrorCode, nil)
+}
+
+// allGroups describes the groups of all brokers that answer, sorted by name.
+func (k *kafka) allGroups(ctx context.Context) (all []*group, problems []string) {
+	asking, cancel := context.WithTimeout(ctx, figureTime)
+	defer cancel()
+	var mu sync.Mutex
+	problems = onEach(k.activeBrokers(), func(node int32, _ struct{}) error {
+		groups, err := k.groupsOf(asking, node)
+		if err == nil {
+			err = k.describe(asking, node, groups)
+		}
+		if err != nil {
+			return refuse(http.StatusBadGateway, "The groups of broker %d are missing here: %v.", node, err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, groups...)
+		return nil
+	})
+	slices.SortFunc(all, func(a, b *group) int { return cmp.Compare(a.Name, b.Name) })
+	all = slices.CompactFunc(all, func(a, b *group) bool { return a.Name == b.Name }) // its coordinator has moved
+	k.addLag(ctx, all)
+	return all, problems
+}
+
+// oneGroup describes a group.
+func (k *kafka) oneGroup(ctx context.Context, name string) (*group, error) {
+	missing := refuse(http.StatusNotFound, "there is no group %s", name)
+	t := k.Image().Topic(groupcoord.OffsetsTopic)
+	if t == nil {
+		return nil, missing
+	}
+	node, err := k.leader(partitionID{t.Name, coord.PartitionFor(name, int32(len(t.Partitions)))})
+	if err != nil {
+		return nil, refuse(http.StatusBadGateway, "group %s has no coordinator: %v", name, err)
+	}
+	groups, err := k.groupsOf(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	if groups = slices.DeleteFunc(groups, func(g *group) bool { return g.Name != name }); len(groups) == 0 {
+		return nil, missing
+	}
+	if err := k.describe(ctx, node, groups); err != nil {
+		return nil, err
+	}
+	k.addLag(ctx, groups)
+	return groups[0], nil
+}
+
+// describe adds members and committed offsets to the groups of one coordinator.
+func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error {
+	d := description{kafka: k, ctx: ctx, node: node, byName: make(map[string]*group, len(groups))}
+	occupied := map[string][]string{} // by type
+	var sharing, committing []string
+	for _, g := range groups {
+		if d.byName[g.Name] = g; g.State != "Empty" {
+			occupied[g.Type] = append(occupied[g.Type], g.Name)
+		}
+		if g.Type == shareGroup {
+			sharing = append(sharing, g.Name)
+		} else {
+			committing = append(committing, g.Name)
+		}
+	}
+	for _, question := range []struct {
+		ask   func([]string) error
+		names []string
+	}{
+		{d.classicMembers, occupied[classicGroup]}, {d.consumerMembers, occupied[consumerGroup]},
+		{d.shareMembers, occupied[shareGroup]}, {d.streamsMembers, occupied[streamsGroup]},
+		{d.offsets, committing}, {d.shareOffsets, sharing},
+	} {
+		for names := range slices.Chunk(question.names, groupsAtOnce) {
+			if err := question.ask(names); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// description asks one coordinator about its groups.
+type description struct {
+	*kafka
+	ctx    context.Context
+	node   int32
+	byName map[string]*group
+}
+
+func (g *group) addMember(id string, instance *string, client, host string) map[string][]int32 {
+	m := &member{id, instance, client, strings.TrimPrefix(host, "/"), map[string][]int32{}}
+	g.Members = append(g.Members, m)
+	return m.Partitions
+}
+
+func (d description) classicMembers(names []string) error {
+	resp, err := ask[*kmsg.DescribeGroupsResponse](d.ctx, d.kafka, d.node, 5, &kmsg.DescribeGroupsRequest{Groups: names})
+	if err != nil {
+		return err
+	}
+	for _, is := range resp.Groups {
+		g := d.byName[is.Group]
+		g.Assignor = is.Protocol
+		for _, m := range is.Members {
+			has := g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+			// Other programs than consumers have assignments of their own kinds.
+			if a := kmsg.NewConsumerMemberAssignment(); is.ProtocolType == "consumer" && a.ReadFrom(m.MemberAssignment) == nil {
+				for _, t := range a.Topics {
+					has[t.Topic] = t.Partitions
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (d description) consumerMembers(names []string) error {
+	resp, err := ask[*kmsg.ConsumerGroupDescribeResponse](d.ctx, d.kafka, d.node, 0,
+		&kmsg.ConsumerGroupDescribeRequest{Groups: names})
+	if err != nil {
+		return err
+	}
+	for _, is := range resp.Groups {
+		g := d.byName[is.Group]
+		g.Assignor = is.AssignorName
+		for _, m := range is.Members {
+			has := g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+			for _, t := range m.Assignment.TopicPartitions {
+				has[t.Topic] = t.Partitions
+			}
+		}
+	}
+	return nil
+}
+
+func (d description) shareMembers(names []string) error {
+	resp, err := ask[*kmsg.ShareGroupDescribeResponse](d.ctx, d.kafka, d.node, 1,
+		&kmsg.ShareGroupDescribeRequest{GroupIDs: names})
+	if err != nil {
+		return err
+	}
+	for _, is := range resp.Groups {
+		g := d.byName[is.GroupID]
+		g.Assignor = is.Assignor
+		for _, m := range is.Members {
+			has := g.addMember(m.MemberID, nil, m.ClientID, m.ClientHost)
+			for _, t := range m.Assignment.TopicPartitions {
+				has[t.Topic] = t.Partitions
+			}
+		}
+	}
+	return nil
+}
+
+func (d description) streamsMembers(names []string) error {
+	resp, err := ask[*kmsg.StreamsGroupDescribeResponse](d.ctx, d.kafka, d.node, 0,
+		&kmsg.StreamsGroupDescribeRequest{Groups: names})
+	if err != nil {
+		return err
+	}
+	for _, is := range resp.Groups {
+		sources := map[string][]string{} // by subtopology
+		if is.Topology != nil {
+			for _, sub := range is.Topology.Subtopologies {
+				topics := sub.SourceTopics
+				for _, t := range sub.RepartitionSourceTopics {
+					topics = append(topics, t.Topic)
+				}
+				sources[sub.SubtopologyID] = topics
+			}
+		}
+		for _, m := range is.Members {
+			has := d.byName[is.Group].addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+			for _, task := range m.Assignment.ActiveTasks { // task n reads partition n of each source
+				for _, topic := range sources[task.SubtopologyID] {
+					has[topic] = append(has[topic], task.Partitions...)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (d description) offsets(names []string) error {
+	req := kmsg.NewPtrOffsetFetchRequest()
+	for _, name := range names {
+		g := kmsg.NewOffsetFetchRequestGroup()
+		g.Group = name
+		req.Groups = append(req.Groups, g)
+	}
+	resp, err := ask[*kmsg.OffsetFetchResponse](d.ctx, d.kafka, d.node, 8, req)
+	if err != nil {
+		return err
+	}
+	for _, is := range resp.Groups {
+		if err := refusal(is.ErrorCode, nil); err != nil {
+			return err
+		}
+		g := d.byName[is.Group]
+		for _, t := range is.Topics {
+			for _, p := range t.Partitions {
+				g.Progress = append(g.Progress,
+					progress{partitionID: partitionID{t.Topic, p.Partition}, Committed: p.Offset, Lag: unknown})
+			}
+		}
+	}
+	return nil
+}
+
+func (d description) shareOffsets(names []string) error {
+	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	for _, name := range names {
+		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
+	}
+	resp, err := ask[*kmsg.DescribeShareGroupOffsetsResponse](d.ctx, d.kafka, d.node, 1, req)
+	if err != nil {
+		return err
+	}
+	for _, is := range resp.Groups {
+		g := d.byName[is.GroupID]
+		for _, t := range is.Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode == 0 {
+					g.Progress = append(g.Progress,
+						progress{partitionID: partitionID{t.Topic, p.Partition}, Committed: p.StartOffset, Lag: p.Lag})
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// addLag completes the progress of groups.
+func (k *kafka) addLag(ctx context.Context, groups []*group) {
+	img, read := k.Image(), map[partitionID]struct{}{}
+	room := maxUnbegun
+	for _, g := range groups {
+		g.addAssigned(img)
+		room -= g.addUnbegun(img, room)
+		slices.SortFunc(g.Progress, func(a, b progress) int {
+			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		})
+		for _, p := range g.Progress {
+			read[p.partitionID] = struct{}{}
+		}
+	}
+	spans := k.spans(ctx, slices.Collect(maps.Keys(read)))
+	for _, g := range groups {
+		for i := range g.Progress {
+			p := &g.Progress[i]
+			s, ok := spans[p.partitionID]
+			if !ok {
+				p.Next, p.End = p.Committed, unknown
+				continue
+			}
+			// Only its coordinator knows which records a share group has finished.
+			if p.Next, p.End = s.clamp(p.Committed), s.end; g.Type != shareGroup {
+				p.Lag = p.End - p.Next
+			}
+		}
+	}
+}
+
+// addAssigned adds the partitions that members have to the group's progress, and removes those that don't exist.
+func (g *group) addAssigned(img *metadata.Image) {
+	if len(g.Members) > 0 {
+		slices.SortFunc(g.Members, func(a, b *member) int {
+			return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.ID, b.ID))
+		})
+		owners := map[partitionID]*string{}
+		for _, m := range g.Members {
+			for topic, partitions := range m.Partitions {
+				slices.Sort(partitions)
+				for _, n := range partitions {
+					owners[partitionID{topic, n}] = &m.ClientID
+				}
+			}
+		}
+		for i, p := range g.Progress {
+			g.Progress[i].Owner = owners[p.partitionID]
+			delete(owners, p.partitionID)
+		}
+		for id, owner := range owners {
+			g.Progress = append(g.Progress, progress{partitionID: id, Committed: unknown, Lag: unknown, Owner: owner})
+		}
+	}
+	g.Progress = slices.DeleteFunc(g.Progress, func(p progress) bool { return img.Partition(p.Topic, p.Partition) == nil })
+}
+
+// addUnbegun adds the other partitions of the group's topics, at most so many: they are unread from their start. It
+// returns how many it has added.
+func (g *group) addUnbegun(img *metadata.Image, most int) (added int) {
+	if g.Type == shareGroup {
+		return 0 // it begins where its setting says
+	}
+	has, topics := make(map[partitionID]bool, len(g.Progress)), map[string]bool{}
+	for _, p := range g.Progress {
+		has[p.partitionID], topics[p.Topic] = true, true
+	}
+	for topic := range topics {
+		for n := range int32(len(img.Topic(topic).Partitions)) {
+			if added == most {
+				return added
+			}
+			if id := (partitionID{topic, n}); !has[id] {
+				g.Progress = append(g.Progress, progress{partitionID: id, Committed: unknown, Lag: unknown})
+				added++
+			}
+		}
+	}
+	return added
+}

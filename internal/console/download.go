@@ -1,0 +1,169 @@
+package console
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"mime"
+	"net/http"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+const (
+	// A download goes on as long as the browser takes downloadChunk bytes in each downloadPause.
+	downloadChunk = 64 << 10
+	downloadPause = time.Minute
+)
+
+// attach makes the answer a file that browsers save, and never show.
+func (c *call) attach(mediaType, name string) {
+	h := c.w.Header()
+	h.Set("Content-Type", mediaType)
+	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+}
+
+// downloadBytes sends the value of a record as it is, or its key.
+func (c *call) downloadBytes() (any, error) {
+	r, err := c.namedRecord()
+	if err != nil {
+		return nil, err
+	}
+	part, b := "value", r.value
+	if c.query.Get("part") == "key" {
+		part, b = "key", r.key
+	}
+	c.attach("application/octet-stream", fmt.Sprintf("%s-%d-%d-%s.bin", r.Topic, r.Partition, r.offset, part))
+	c.w.Header().Set("Content-Length", strconv.Itoa(len(b)))
+	_, _ = patientWriter{c.w}.Write(b) // fails only if the browser has gone
+	return written{}, nil
+}
+
+// downloadRecords sends all records that match as JSON lines, one partition after the other. With the parameter offset
+// it sends that record alone.
+func (c *call) downloadRecords() (any, error) {
+	if c.query.Has("offset") {
+		r, err := c.namedRecord()
+		if err != nil {
+			return nil, err
+		}
+		c.attach("application/jsonl", fmt.Sprintf("%s-%d-%d.jsonl", r.Topic, r.Partition, r.offset))
+		_, _ = patientWriter{c.w}.Write(appendLine(nil, r, c.decodeKey(r), c.decodeValue(r)))
+		return written{}, nil
+	}
+	s, err := c.selection()
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range s.ids {
+		if _, ok := s.spans[id]; !ok {
+			return nil, unreachable(id)
+		}
+	}
+	c.ctx = c.r.Context() // it takes as long as it takes
+	c.attach("application/jsonl", s.ids[0].Topic+".jsonl")
+	out, filter := bufio.NewWriterSize(patientWriter{c.w}, downloadChunk), c.recordFilter()
+	var line []byte
+	for _, id := range s.ids {
+		err := c.scan(c.ctx, id, s.spans[id], func(r *record) (err error) {
+			if key, value, ok := c.wanted(&filter, r); ok {
+				line = appendLine(line[:0], r, key, value)
+				_, err = out.Write(line)
+			}
+			return err
+		})
+		if err != nil {
+			panic(http.ErrAbortHandler) // the browser must not take half a file for a whole one
+		}
+	}
+	_ = out.Flush()
+	return written{}, nil
+}
+
+// patientWriter moves the server's deadline on as long as the browser takes bytes.
+type patientWriter struct{ w http.ResponseWriter }
+
+func (p patientWriter) Write(b []byte) (sent int, err error) {
+	for sent < len(b) && err == nil {
+		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadPause)) // not every server has one
+		var n int
+		n, err = p.w.Write(b[sent:min(len(b), sent+downloadChunk)])
+		sent += n
+	}
+	return sent, err
+}
+
+// appendLine appends a record as one line of JSON.
+func appendLine(dst []byte, r *record, key, value content) []byte {
+	b := fmt.Appendf(nil, `{"topic":%q,"partition":%d,"offset":%d,"timestamp":%q`, r.Topic, r.Partition, r.offset,
+		time.UnixMilli(r.millis).UTC().Format("2006-01-02T15:04:05.000Z"))
+	if r.transaction != "" {
+		b = fmt.Appendf(b, `,"transaction":%q`, r.transaction)
+	}
+	for i, part := range []content{key, value} {
+		name := [...]string{"key", "value"}[i]
+		if b = appendContent(fmt.Appendf(b, `,%q:`, name), part); part.decoded != nil {
+			b = fmt.Appendf(b, `,"%sSchemaId":%d`, name, part.schema.ID)
+		}
+	}
+	b = append(b, `,"headers":[`...)
+	comma := ""
+	for name, value := range r.headers.All() {
+		b = appendString(append(b, comma+`{"key":`...), name)
+		b = append(appendContent(append(b, `,"value":`...), content{raw: value}), '}')
+		comma = ","
+	}
+	return append(appendWithoutFormulas(dst, text.PrintableJSON(append(b, "]}"...))), '\n')
+}
+
+// appendContent appends null, JSON objects and lists as they are, a string, or {"base64": "..."}.
+func appendContent(b []byte, c content) []byte {
+	document := c.decoded
+	switch {
+	case c.raw == nil:
+		return append(b, "null"...)
+	case document != nil:
+	case !utf8.Valid(c.raw) || bytes.IndexByte(c.raw, 0) >= 0:
+		return append(base64.StdEncoding.AppendEncode(append(b, `{"base64":"`...), c.raw), `"}`...)
+	case looksLikeJSON(c.raw):
+		document = c.raw
+	}
+	out := bytes.NewBuffer(b)
+	if document == nil || json.Compact(out, document) != nil ||
+		bytes.HasPrefix(out.Bytes()[len(b):], []byte(`{"base64":`)) {
+		return appendString(b, c.raw)
+	}
+	return out.Bytes()
+}
+
+func appendString(b, s []byte) []byte {
+	out := bytes.NewBuffer(b)
+	e := json.NewEncoder(out)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(string(s)) // a string can always be encoded
+	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
+}
+
+// appendWithoutFormulas appends JSON with the same meaning, in which no cell begins a formula when a spreadsheet cuts
+// it at commas, semicolons or quotes.
+func appendWithoutFormulas(dst, document []byte) []byte {
+	inString, escaped, cellBegins := false, false, false
+	for _, c := range document {
+		if inString && cellBegins && (c == '=' || c == '+' || c == '-' || c == '@') {
+			dst = fmt.Appendf(dst, `\u%04x`, c)
+		} else {
+			dst = append(dst, c)
+		}
+		if c == '"' && !escaped {
+			inString = !inString
+		}
+		escaped = c == '\\' && !escaped
+		cellBegins = c == ',' || c == ';' || c == '"' || cellBegins && c == ' '
+	}
+	return dst
+}

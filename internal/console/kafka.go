@@ -1,0 +1,246 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/control/message"
+)
+
+const (
+	// answerTime is how long a broker may take for an answer, and workMillis what it is told about that.
+	answerTime = 15 * time.Second
+	workMillis = 10_000
+	// figureTime is how long a list waits for a broker's figures, before it is shown without them.
+	figureTime = 3 * time.Second
+	// connections is how many connections there may be to each broker.
+	connections = 8
+)
+
+// kafka asks the brokers of a cluster.
+type kafka struct {
+	Cluster
+	self   int32
+	client *interbroker.Client
+	// keyless counts records without a key, which go to the partitions in turn.
+	keyless atomic.Uint32
+}
+
+func newKafka(c Cluster, self int32) *kafka {
+	return &kafka{Cluster: c, self: self, client: interbroker.New(interbroker.Config{Dial: c.Connect(),
+		ClientID: "kbroker-console", Timeout: answerTime, Connections: connections, ChecksVersions: true})}
+}
+
+// ask sends a request in the given version, and waits for its answer.
+func ask[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int16, req kmsg.Request) (R, error) {
+	type result struct {
+		resp kmsg.Response
+		err  error
+	}
+	var none R
+	req.SetVersion(version)
+	answered := make(chan result, 1)
+	k.client.Request(node, req, func(resp kmsg.Response, err error) { answered <- result{resp, err} })
+	select {
+	case r := <-answered:
+		if r.err != nil {
+			return none, r.err
+		}
+		return r.resp.(R), nil
+	case <-ctx.Done():
+		return none, fmt.Errorf("broker %d doesn't answer", node)
+	}
+}
+
+// refusal returns a broker's error for people; nil for the code 0. said is the broker's own text, if it has one.
+func refusal(code int16, said *string) error {
+	if code == 0 {
+		return nil
+	}
+	status, text := http.StatusConflict, meaning(code)
+	if kerr.TypedErrorForCode(code).Retriable {
+		status = http.StatusBadGateway
+	}
+	if said != nil && *said != "" {
+		text = *said
+	}
+	return refuse(status, "%s (%s)", text, message.ErrorName(code))
+}
+
+// onEach calls f for all brokers of work at the same time. It returns their errors as sorted texts.
+func onEach[W any](work map[int32]W, f func(node int32, w W) error) (problems []string) {
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	for node, w := range work {
+		running.Go(func() {
+			if err := f(node, w); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				problems = append(problems, err.Error())
+			}
+		})
+	}
+	running.Wait()
+	slices.Sort(problems)
+	return slices.Compact(problems)
+}
+
+// activeBrokers has the brokers that aren't fenced.
+func (k *kafka) activeBrokers() map[int32]struct{} {
+	active := map[int32]struct{}{}
+	for _, b := range k.Image().Brokers() {
+		if !b.Fenced {
+			active[b.ID] = struct{}{}
+		}
+	}
+	return active
+}
+
+// partitionID names a partition.
+type partitionID struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+}
+
+func (id partitionID) String() string {
+	return fmt.Sprintf("partition %d of %s", id.Partition, id.Topic)
+}
+
+func partitionsOf(topics ...*metadata.TopicInfo) (ids []partitionID) {
+	for _, t := range topics {
+		for n := range t.Partitions {
+			ids = append(ids, partitionID{t.Name, int32(n)})
+		}
+	}
+	return ids
+}
+
+func (k *kafka) leader(id partitionID) (int32, error) {
+	if p := k.Image().Partition(id.Topic, id.Partition); p != nil && p.Leader >= 0 {
+		return p.Leader, nil
+	}
+	return 0, refuse(http.StatusBadGateway, "%s has no leader", id)
+}
+
+// byLeader sorts partitions by leader and topic. It leaves out those without a leader.
+func (k *kafka) byLeader(ids []partitionID) map[int32]map[string][]int32 {
+	img, work := k.Image(), map[int32]map[string][]int32{}
+	for _, id := range ids {
+		if p := img.Partition(id.Topic, id.Partition); p != nil && p.Leader >= 0 {
+			if work[p.Leader] == nil {
+				work[p.Leader] = map[string][]int32{}
+			}
+			work[p.Leader][id.Topic] = append(work[p.Leader][id.Topic], id.Partition)
+		}
+	}
+	return work
+}
+
+// The times that stand for the ends of a partition.
+const (
+	latest   = -1
+	earliest = -2
+)
+
+// offsetsAt returns the first offset at or after a time in each partition, or -1 if there is none. A partition whose
+// leader doesn't answer is missing. No partition may be given twice.
+func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) map[partitionID]int64 {
+	ctx, cancel := context.WithTimeout(ctx, figureTime)
+	defer cancel()
+	var mu sync.Mutex
+	found := make(map[partitionID]int64, len(ids))
+	onEach(k.byLeader(ids), func(node int32, topics map[string][]int32) error {
+		req := kmsg.NewPtrListOffsetsRequest()
+		req.ReplicaID = -1
+		for topic, partitions := range topics {
+			t := kmsg.ListOffsetsRequestTopic{Topic: topic}
+			for _, n := range partitions {
+				p := kmsg.NewListOffsetsRequestTopicPartition()
+				p.Partition, p.Timestamp = n, millis
+				t.Partitions = append(t.Partitions, p)
+			}
+			req.Topics = append(req.Topics, t)
+		}
+		resp, err := ask[*kmsg.ListOffsetsResponse](ctx, k, node, 7, req)
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode == 0 {
+					found[partitionID{t.Topic, p.Partition}] = p.Offset
+				}
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+// span is the offsets from start up to, and without, end.
+type span struct{ start, end int64 }
+
+func (s span) clamp(offset int64) int64 { return max(s.start, min(offset, s.end)) }
+
+// spans returns the offsets that partitions have. A partition whose leader doesn't answer is missing.
+func (k *kafka) spans(ctx context.Context, ids []partitionID) map[partitionID]span {
+	var starts map[partitionID]int64
+	var asked sync.WaitGroup
+	asked.Go(func() { starts = k.offsetsAt(ctx, ids, earliest) })
+	ends := k.offsetsAt(ctx, ids, latest)
+	asked.Wait()
+	found := make(map[partitionID]span, len(ids))
+	for id, start := range starts {
+		if end, ok := ends[id]; ok {
+			found[id] = span{min(start, end), end}
+		}
+	}
+	return found
+}
+
+func unreachable(id partitionID) error {
+	return refuse(http.StatusBadGateway, "%s has no leader that answers", id)
+}
+
+// sizes returns the bytes of partitions on their leaders. A partition whose leader doesn't answer is missing.
+func (k *kafka) sizes(ctx context.Context, ids []partitionID) map[partitionID]int64 {
+	ctx, cancel := context.WithTimeout(ctx, figureTime)
+	defer cancel()
+	var mu sync.Mutex
+	found := make(map[partitionID]int64, len(ids))
+	onEach(k.byLeader(ids), func(node int32, topics map[string][]int32) error {
+		req := kmsg.NewPtrDescribeLogDirsRequest()
+		for topic, partitions := range topics {
+			req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: partitions})
+		}
+		resp, err := ask[*kmsg.DescribeLogDirsResponse](ctx, k, node, 4, req)
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for _, dir := range resp.Dirs {
+			for _, t := range dir.Topics {
+				for _, p := range t.Partitions {
+					if !p.IsFuture {
+						found[partitionID{t.Topic, p.Partition}] = p.Size
+					}
+				}
+			}
+		}
+		return nil
+	})
+	return found
+}

@@ -1,0 +1,158 @@
+package console
+
+import (
+	"iter"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/control/journal"
+	"github.com/kbroker/kbroker/internal/control/message"
+)
+
+const (
+	// shownRecords is how many records an opened request shows.
+	shownRecords = 10
+	// rowNames is how many topics and groups are named of a request.
+	rowNames = 5
+)
+
+// maySteer returns an error unless the control API is on and lets the caller in. Requests show what all clients do.
+func (c *call) maySteer() error {
+	if c.cfg.Journal == nil {
+		return refuse(http.StatusNotFound, "requests are only kept where the control API is on (--control=on)")
+	}
+	if c.caller.LoggedIn {
+		return c.needOnCluster(kmsg.ACLOperationAlter)
+	}
+	return nil
+}
+
+func (c *call) requests(f journal.Filter) (iter.Seq[journal.Entry], error) {
+	if err := c.maySteer(); err != nil {
+		return nil, err
+	}
+	img := c.Image()
+	return c.cfg.Journal.Newest(f, journal.View{TopicNames: func(id [16]byte) string {
+		if t := img.TopicByID(id); t != nil {
+			return t.Name
+		}
+		return ""
+	}})
+}
+
+type requestRow struct {
+	journal.Request
+	Topics []string `json:"topics"`
+	Groups []string `json:"groups"`
+}
+
+func describeRequest(e journal.Entry, records int) requestRow {
+	row := requestRow{e.Show(records), []string{}, []string{}}
+	note := func(names *[]string, name string) {
+		if name != "" && len(*names) < rowNames && !slices.Contains(*names, name) {
+			*names = append(*names, name)
+		}
+	}
+	for _, r := range e.Rows() {
+		note(&row.Topics, r.Topic)
+		note(&row.Groups, r.Group)
+	}
+	return row
+}
+
+// polls reports whether clients send a request all the time, also while nothing happens.
+func polls(e journal.Entry) bool {
+	return e.Frequent && e.Key != int16(kmsg.Produce) && e.Key != int16(kmsg.ShareAcknowledge)
+}
+
+// listRequests returns the newest requests with numbers between the parameters after and before, without their bodies.
+// Fetches and heartbeats that went well are left out, unless they are asked for.
+func (c *call) listRequests() (any, error) {
+	f := journal.Filter{API: c.query.Get("api"), ClientID: c.query.Get("client"), Topic: c.query.Get("topic"),
+		Group: c.query.Get("group")}
+	entries, err := c.requests(f)
+	if err != nil {
+		return nil, err
+	}
+	after, _ := strconv.ParseUint(c.query.Get("after"), 10, 64)
+	before, _ := strconv.ParseUint(c.query.Get("before"), 10, 64)
+	words, failedOnly, withPolls := c.search(), c.query.Get("failed") != "", c.query.Get("polls") != "" || f.API != ""
+	found := struct {
+		Rows []requestRow `json:"rows"`
+		// More says that there are older ones. Newest is the number of the journal's newest request.
+		More    bool   `json:"more"`
+		Newest  uint64 `json:"newest"`
+		Session string `json:"session"`
+	}{Rows: []requestRow{}, Newest: after, Session: c.id}
+	for e := range entries {
+		if found.Newest = max(found.Newest, e.Number); e.Number <= after || c.ctx.Err() != nil {
+			break
+		}
+		if before > 0 && e.Number >= before || !e.Matches() || (failedOnly || polls(e) && !withPolls) && !e.Failed() {
+			continue
+		}
+		row := describeRequest(e, 0)
+		if len(words) > 0 && !words.finds(row.API, row.ClientID, row.User, row.Address, strings.Join(row.Errors, " "),
+			string(row.Request.Request), string(row.Response)) {
+			continue
+		}
+		if found.More = len(found.Rows) == pageRows; found.More {
+			break
+		}
+		row.Request.Request, row.Response = nil, nil
+		found.Rows = append(found.Rows, row)
+	}
+	return found, nil
+}
+
+func (c *call) showRequest() (any, error) {
+	entries, err := c.requests(journal.Filter{})
+	if err != nil {
+		return nil, err
+	}
+	number, err := c.number("number", 64)
+	if err != nil {
+		return nil, err
+	}
+	for e := range entries {
+		if e.Number != uint64(number) {
+			continue
+		}
+		row := describeRequest(e, shownRecords)
+		explained := []errorWords{}
+		for _, name := range row.Errors {
+			explained = append(explained, explain(name))
+		}
+		return struct {
+			requestRow
+			Explained []errorWords `json:"explained"`
+			// About says what a fault for this API can name.
+			About []string `json:"about"`
+		}{row, explained, append([]string{}, message.About(kmsg.RequestForKey(e.Key))...)}, nil
+	}
+	return nil, refuse(http.StatusNotFound, "request %d isn't kept any more: newer ones have taken its place", number)
+}
+
+func (c *call) listClients() (any, error) {
+	if err := c.maySteer(); err != nil {
+		return nil, err
+	}
+	words := c.search()
+	return pageOf(c, slices.DeleteFunc(c.cfg.Journal.Clients(), func(client journal.Client) bool {
+		return !words.finds(slices.Concat([]string{client.ClientID, client.Software, client.User}, client.Groups,
+			client.Addresses)...)
+	})), nil
+}
+
+// words lists the APIs and errors that forms offer.
+func (c *call) words() (any, error) {
+	var errors []errorWords
+	for _, name := range message.ErrorNames() {
+		errors = append(errors, explain(name))
+	}
+	return map[string]any{"apis": message.APINames(), "errors": errors}, nil
+}

@@ -1,0 +1,114 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+var errNoRegistry = errors.New("the schema registry is off (--registry)")
+
+func (c *Console) newCodec() *serde.Codec {
+	if c.cfg.Registry == nil {
+		return nil
+	}
+	return serde.New(c.cfg.Registry, schema.Readable)
+}
+
+func (c *call) decodeKey(r *record) content   { return c.decode(r, serde.Key, r.key) }
+func (c *call) decodeValue(r *record) content { return c.decode(r, serde.Value, r.value) }
+
+func (c *call) decode(r *record, part serde.Part, raw []byte) content {
+	if c.codec == nil || c.internal(r.Topic) {
+		return content{raw: raw}
+	}
+	var headers []serde.Header
+	for name, value := range r.headers.All() {
+		if string(name) == part.HeaderKey() {
+			headers = append(headers[:0], serde.Header{Key: part.HeaderKey(), Value: value}) // the last one counts
+		}
+	}
+	d, err := c.codec.Decode(c.ctx, r.Topic, part, raw, headers)
+	switch {
+	case err == nil:
+		return content{raw: raw, decoded: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name}}
+	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil: // small numbers begin with zeros, too
+		return content{raw: raw}
+	case errors.Is(err, serde.ErrNotFound):
+		return content{raw: raw, note: "It begins like a record with a schema, but can't be decoded: " + err.Error()}
+	}
+	return content{raw: raw, schema: &schemaRef{d.ID, string(d.Type), d.Name}, problem: "Can't be decoded: " + err.Error()}
+}
+
+// encode is entered.bytes, also for the form schema.
+func (c *call) encode(e entered, before []byte) ([]byte, error) {
+	if e.Form != asSchema {
+		return e.bytes(before)
+	}
+	if c.codec == nil {
+		return nil, fmt.Errorf("can't have a schema: %w", errNoRegistry)
+	}
+	encoder, err := c.codec.Encoder(c.ctx, serde.Target{Subject: e.Subject, Message: e.Message})
+	if err != nil {
+		return nil, fmt.Errorf("has no schema: %w", err)
+	}
+	b, err := encoder.Encode([]byte(e.Text))
+	if err != nil {
+		return nil, fmt.Errorf("can't be encoded: %w", err)
+	}
+	return b, nil
+}
+
+type subjectRow struct {
+	Subject string      `json:"subject"`
+	Version int32       `json:"version"`
+	ID      int32       `json:"id"`
+	Type    schema.Type `json:"schemaType,omitempty"`
+	// Topic is the topic that the subject is named after, if there is one.
+	Topic string `json:"topic,omitempty"`
+}
+
+// listSubjects lists subjects with their newest versions, which the registry shows to everybody who may come in. The
+// page asks the registry itself for the rest.
+func (c *call) listSubjects() (any, error) {
+	if c.cfg.Registry == nil {
+		return nil, refuse(http.StatusNotFound, "%v", errNoRegistry)
+	}
+	var page list[subjectRow]
+	err := c.cfg.Registry.Ask(c.ctx, func(subjects *catalog.Catalog) error {
+		var rows []subjectRow
+		words := c.search()
+		for _, name := range subjects.Subjects(allContexts, catalog.Live) {
+			if words.finds(name) {
+				rows = append(rows, subjectRow{Subject: name})
+			}
+		}
+		page = pageOf(c, rows)
+		for i, row := range page.Rows {
+			v, err := subjects.Version(row.Subject, catalog.Latest, catalog.Live)
+			if err != nil {
+				return err
+			}
+			page.Rows[i] = subjectRow{row.Subject, v.Version, v.ID, v.Type, c.topicOf(row.Subject)}
+		}
+		return nil
+	})
+	return page, err
+}
+
+// allContexts is the prefix that all subjects have.
+const allContexts = ":*:"
+
+func (c *call) topicOf(subject string) string {
+	for _, suffix := range []string{"-key", "-value"} {
+		if topic, ok := strings.CutSuffix(subject, suffix); ok && c.Image().Topic(topic) != nil && c.seesTopic(topic) {
+			return topic
+		}
+	}
+	return ""
+}

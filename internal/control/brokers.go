@@ -1,0 +1,175 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+// Operator starts, ends and disturbs the brokers of a cluster that runs in this process. What is so already stays so.
+type Operator interface {
+	// States lists all brokers, by their ids.
+	States() []BrokerState
+	// Start returns when the broker is ready.
+	Start(ctx context.Context, id int) error
+	Stop(id int) error
+	Kill(id int) error
+	Pause(id int) error
+	Resume(id int) error
+	CutOff(id int, from Side) error
+	Connect(id int) error
+}
+
+// Side is whom a broker can be cut off from.
+type Side string
+
+const (
+	FromAll     Side = "all"
+	FromClients Side = "clients"
+	FromBrokers Side = "brokers"
+)
+
+// What a broker may be doing.
+const (
+	BrokerRuns   = "running"
+	BrokerEnded  = "stopped"
+	BrokerPauses = "paused"
+	BrokerIsCut  = "cutOff"
+)
+
+// BrokerState is what an Operator knows of a broker.
+type BrokerState struct {
+	ID      int
+	Address string
+	State   string
+}
+
+func (c *Control) brokerRoutes() []rest.Route {
+	return []rest.Route{
+		rest.Call("GET", "/brokers", "Lists the cluster's brokers.", c.ListBrokers),
+		rest.Call("POST", "/brokers/{id}/start", "Starts a broker again, with its data and at the same address.",
+			c.startBroker),
+		rest.Call("POST", "/brokers/{id}/stop", "Stops a broker as SIGTERM does: others take over what it leads.",
+			c.stopBroker),
+		rest.Call("POST", "/brokers/{id}/kill", "Ends a broker as kill -9 does. What was acknowledged stays.", c.killBroker),
+		rest.Call("POST", "/brokers/{id}/pause", "Makes a broker answer nobody. Its connections stay open.", c.pauseBroker),
+		rest.Call("POST", "/brokers/{id}/resume", "Ends a pause. What arrived meanwhile is answered.", c.resumeBroker),
+		rest.Call("POST", "/brokers/{id}/cutoff", "Breaks a broker's connections, and lets no new ones come about.",
+			c.cutOffBroker),
+		rest.Call("POST", "/brokers/{id}/connect", "Lets a broker that was cut off connect again.", c.connectBroker),
+	}
+}
+
+// BrokerInfo is a broker of the cluster.
+type BrokerInfo struct {
+	ID        int32    `json:"id"`
+	Addresses []string `json:"addresses" jsonschema:"where clients connect, as HOST:PORT"`
+	State     string   `json:"state" jsonschema:"running, stopped, paused or cutOff"`
+}
+
+// ListBrokers lists the cluster's brokers by their ids.
+func (c *Control) ListBrokers(context.Context, rest.Nothing) ([]BrokerInfo, error) {
+	return c.listBrokers(), nil
+}
+
+func (c *Control) listBrokers() []BrokerInfo {
+	all := []BrokerInfo{}
+	for _, b := range c.cfg.Brokers() {
+		all = append(all, BrokerInfo{ID: b.Node().NodeID(), Addresses: b.Addrs(), State: BrokerRuns})
+	}
+	if c.cfg.Operator != nil {
+		for _, s := range c.cfg.Operator.States() {
+			i := slices.IndexFunc(all, func(b BrokerInfo) bool { return b.ID == int32(s.ID) })
+			if i < 0 {
+				i, all = len(all), append(all, BrokerInfo{ID: int32(s.ID), Addresses: []string{s.Address}})
+			}
+			all[i].State = s.State
+		}
+	}
+	slices.SortFunc(all, func(a, b BrokerInfo) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// BrokerRef names a broker.
+type BrokerRef struct {
+	ID int `json:"id" jsonschema:"the broker's node id"`
+}
+
+// startBroker starts a broker that was stopped or killed, and returns when it is ready.
+func (c *Control) startBroker(ctx context.Context, r BrokerRef) (BrokerInfo, error) {
+	return c.operate(r.ID, func(o Operator) error { return o.Start(ctx, r.ID) })
+}
+
+// stopBroker stops a broker as SIGTERM does.
+func (c *Control) stopBroker(_ context.Context, r BrokerRef) (BrokerInfo, error) {
+	return c.operate(r.ID, func(o Operator) error { return o.Stop(r.ID) })
+}
+
+// killBroker ends a broker as kill -9 does.
+func (c *Control) killBroker(_ context.Context, r BrokerRef) (BrokerInfo, error) {
+	return c.operate(r.ID, func(o Operator) error { return o.Kill(r.ID) })
+}
+
+// pauseBroker stops a broker as SIGSTOP does.
+func (c *Control) pauseBroker(_ context.Context, r BrokerRef) (BrokerInfo, error) {
+	return c.operate(r.ID, func(o Operator) error { return o.Pause(r.ID) })
+}
+
+// resumeBroker ends a pause.
+func (c *Control) resumeBroker(_ context.Context, r BrokerRef) (BrokerInfo, error) {
+	return c.operate(r.ID, func(o Operator) error { return o.Resume(r.ID) })
+}
+
+// CutOffRequest says from whom a broker is cut off.
+type CutOffRequest struct {
+	ID   int  `json:"id" jsonschema:"the broker's node id"`
+	From Side `json:"from,omitempty" jsonschema:"all (also if it is left out), clients or brokers"`
+}
+
+// cutOffBroker breaks a broker's connections until connectBroker.
+func (c *Control) cutOffBroker(_ context.Context, r CutOffRequest) (BrokerInfo, error) {
+	r.From = cmp.Or(r.From, FromAll)
+	if sides := []Side{FromAll, FromClients, FromBrokers}; !slices.Contains(sides, r.From) {
+		p := rest.Refuse("a broker can't be cut off from %q", r.From)
+		for _, s := range sides {
+			p.Allowed = append(p.Allowed, string(s))
+		}
+		return BrokerInfo{}, p
+	}
+	return c.operate(r.ID, func(o Operator) error { return o.CutOff(r.ID, r.From) })
+}
+
+// connectBroker undoes cutOffBroker.
+func (c *Control) connectBroker(_ context.Context, r BrokerRef) (BrokerInfo, error) {
+	return c.operate(r.ID, func(o Operator) error { return o.Connect(r.ID) })
+}
+
+// operate does something to a broker, and returns how the broker is then.
+func (c *Control) operate(id int, do func(Operator) error) (BrokerInfo, error) {
+	if c.cfg.Operator == nil {
+		return BrokerInfo{}, &rest.Problem{Status: http.StatusConflict,
+			Text: "this broker's cluster runs in several processes (allowed: signals to its process, or a cluster that " +
+				"POST /v1/clusters has made)"}
+	}
+	find := func() (BrokerInfo, error) {
+		all, ids := c.listBrokers(), []string{}
+		for _, b := range all {
+			if b.ID == int32(id) {
+				return b, nil
+			}
+			ids = append(ids, strconv.Itoa(int(b.ID)))
+		}
+		return BrokerInfo{}, rest.Missing("broker "+strconv.Itoa(id), ids)
+	}
+	if _, err := find(); err != nil {
+		return BrokerInfo{}, err
+	}
+	if err := do(c.cfg.Operator); err != nil {
+		return BrokerInfo{}, err
+	}
+	return find()
+}

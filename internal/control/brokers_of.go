@@ -1,0 +1,173 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// errNotReady says that no broker runs: they start, stop, or are being reset.
+var errNotReady = &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker is ready yet, or any more"}
+
+// newest returns the running broker that has the newest metadata.
+func (c *Control) newest() (Broker, error) {
+	if brokers := c.cfg.Brokers(); len(brokers) > 0 {
+		return newestOf(brokers), nil
+	}
+	return nil, errNotReady
+}
+
+// view returns the running brokers, at least one, and the newest metadata that they have.
+func (c *Control) view() ([]Broker, *metadata.Image, error) {
+	brokers := c.cfg.Brokers()
+	if len(brokers) == 0 {
+		return nil, nil, errNotReady
+	}
+	return brokers, newestOf(brokers).Node().Image(), nil
+}
+
+// newestOf is newest for a list that isn't empty.
+func newestOf(brokers []Broker) Broker {
+	return slices.MaxFunc(brokers, func(a, b Broker) int {
+		return cmp.Compare(a.Node().Image().Index, b.Node().Image().Index)
+	})
+}
+
+// leaderOf returns a partition on the broker that leads it. A broker that is paused or cut off may still think that it
+// does, so the newest metadata decide.
+func leaderOf(brokers []Broker, topic string, partition int32) (*replica.Partition, error) {
+	if len(brokers) == 0 {
+		return nil, errNotReady
+	}
+	name := fmt.Sprintf("partition %d of topic %s", partition, topic)
+	info := newestOf(brokers).Node().Image().Partition(topic, partition)
+	switch {
+	case info == nil:
+		return nil, rest.Missing(name, nil)
+	case info.Leader < 0:
+		return nil, leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable, Text: name + " has no leader"}}
+	}
+	i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Node().NodeID() == info.Leader })
+	if i < 0 {
+		return nil, elsewhere(name, info.Leader)
+	}
+	if p, err := brokers[i].Node().Partition(topic, partition); err == nil && p.Serving() == nil {
+		return p, nil
+	}
+	return nil, leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable, Text: name + " is changing its leader"}}
+}
+
+// leaderMoves says that a broker is about to lead the partition.
+type leaderMoves struct{ *rest.Problem }
+
+func (l leaderMoves) Unwrap() error { return l.Problem }
+
+// errMoved says that a partition's leader has changed before anything was written.
+var errMoved = errors.New("the leader has changed")
+
+// leaderTime bounds how long a broker may take to lead a partition.
+const leaderTime = 15 * time.Second
+
+// settled calls do with the running brokers, and again after each change while its error is one that passes. After
+// leaderTime it returns that error.
+func (c *Control) settled(ctx context.Context, do func([]Broker) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderTime)
+	defer cancel()
+	_, _ = c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
+		if err = errNotReady; len(brokers) > 0 {
+			err = do(brokers)
+		}
+		return !c.passes(err), nil
+	})
+	if p := (*rest.Problem)(nil); c.passes(err) && !errors.As(err, &p) {
+		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker has taken over: " + err.Error()}
+	}
+	return err
+}
+
+// onLeader calls do with a partition on its leader. If that is changing, it waits for the next one.
+func (c *Control) onLeader(ctx context.Context, topic string, partition int32,
+	do func(*replica.Partition) error) error {
+	return c.settled(ctx, func(brokers []Broker) error {
+		led, err := leaderOf(brokers, topic, partition)
+		if err != nil {
+			return err
+		}
+		return do(led)
+	})
+}
+
+// passes reports whether an error is over soon, without anybody's help: other brokers take over, or come into sync.
+func (c *Control) passes(err error) bool {
+	for _, soon := range []error{errMoved, replica.ErrNotEnoughReplicas, replica.ErrNotLeader,
+		replica.ErrOffsetNotAvailable, replica.ErrShuttingDown, coord.ErrNotCoordinator, coord.ErrLoading} {
+		if errors.Is(err, soon) {
+			return true
+		}
+	}
+	p := (*rest.Problem)(nil)
+	hasEnded := c.cfg.Operator != nil && errors.As(err, &p) && p.Status == http.StatusMisdirectedRequest
+	return hasEnded || errors.As(err, &leaderMoves{})
+}
+
+// elsewhere says that another process has what a call is about.
+func elsewhere(what string, broker int32) *rest.Problem {
+	return &rest.Problem{Status: http.StatusMisdirectedRequest,
+		Text: fmt.Sprintf("%s is led by broker %d, which isn't in this process; ask that broker", what, broker)}
+}
+
+// topicNamed returns a topic, or a Problem that lists those that exist.
+func topicNamed(img *metadata.Image, name string) (*metadata.TopicInfo, error) {
+	if t := img.Topic(name); t != nil {
+		return t, nil
+	}
+	return nil, rest.Missing("topic "+name, slices.DeleteFunc(slices.Clone(img.TopicNames()), metadata.IsInternalTopic))
+}
+
+// checkPartition refuses a partition that a topic doesn't have. nil means all.
+func checkPartition(t *metadata.TopicInfo, partition *int32) error {
+	if partition != nil && (*partition < 0 || int(*partition) >= len(t.Partitions)) {
+		return rest.Refuse("topic %s has no partition %d (allowed: 0 to %d)", t.Name, *partition, len(t.Partitions)-1)
+	}
+	return nil
+}
+
+// explain makes a Problem of an error that tells a caller what was wrong with the request.
+func explain(what string, err error) error {
+	var refused *metadata.Refusal
+	var kafka *kerr.Error
+	switch {
+	case errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress),
+		errors.Is(err, kerr.CoordinatorNotAvailable):
+		return leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable, Text: what + ": its coordinator is changing"}}
+	case errors.As(err, &refused) && refused.Message != "":
+		return rest.Refuse("%s: %s", what, refused.Message)
+	case errors.As(err, &kafka):
+		return rest.Refuse("%s: %s", what, kafka.Description)
+	case errors.Is(err, replica.ErrShuttingDown): // also while its data are replaced
+		return leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable,
+			Text: what + ": the broker is being reset or stopped"}}
+	case errors.Is(err, quorum.ErrNoController):
+		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: what + ": too few brokers run to have a controller"}
+	case errors.Is(err, quorum.ErrControllerMoved):
+		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: what + ": " + err.Error()}
+	case errors.Is(err, storage.ErrNoSpace), errors.Is(err, storage.ErrMemoryBudget):
+		return &rest.Problem{Status: http.StatusInsufficientStorage, Text: what + ": " + err.Error()}
+	case err == nil:
+		return nil
+	}
+	return fmt.Errorf("%s: %w", what, err)
+}

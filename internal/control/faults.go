@@ -1,0 +1,58 @@
+package control
+
+import (
+	"context"
+
+	"github.com/kbroker/kbroker/internal/control/faults"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+func (c *Control) faultRoutes() []rest.Route {
+	return []rest.Route{
+		rest.Call("POST", "/faults", "Makes requests fail that come from now on.", c.Fail),
+		rest.Call("GET", "/faults", "Lists the faults, in the order in which they are tried.", c.listFaults),
+		rest.Call("GET", "/faults/{id}", "Returns a fault and the last requests that it has hit.", c.getFault),
+		rest.Call("DELETE", "/faults/{id}",
+			"Removes a fault. Delayed answers are sent, and connections without an answer end.", c.removeFault),
+		rest.Call("DELETE", "/faults", "Removes all faults.", c.removeFaults),
+	}
+}
+
+// FaultID names a fault.
+type FaultID struct {
+	ID int `json:"id" jsonschema:"as POST /v1/faults has returned it"`
+}
+
+// Removed says how many things a call has removed.
+type Removed struct {
+	Removed int `json:"removed"`
+}
+
+// Faults returns the rules by which brokers fail.
+func (c *Control) Faults() *faults.List { return c.cfg.Faults }
+
+// Fail makes requests fail that come from now on.
+func (c *Control) Fail(_ context.Context, r faults.Rule) (faults.Fault, error) {
+	return c.cfg.Faults.Add(r)
+}
+
+// listFaults lists the faults, in the order in which they are tried.
+func (c *Control) listFaults(context.Context, rest.Nothing) ([]faults.Fault, error) {
+	return c.cfg.Faults.All(), nil
+}
+
+// getFault returns a fault.
+func (c *Control) getFault(_ context.Context, of FaultID) (faults.Fault, error) {
+	return c.cfg.Faults.Get(of.ID)
+}
+
+// removeFault removes a fault, if it is still there.
+func (c *Control) removeFault(_ context.Context, of FaultID) (rest.Nothing, error) {
+	c.cfg.Faults.Remove(of.ID)
+	return rest.Nothing{}, nil
+}
+
+// removeFaults removes all faults.
+func (c *Control) removeFaults(context.Context, rest.Nothing) (Removed, error) {
+	return Removed{c.cfg.Faults.Clear()}, nil
+}

@@ -1,0 +1,146 @@
+package faults
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/control/message"
+)
+
+// Topics tells about the topics of a cluster.
+type Topics interface {
+	// TopicName finds the name of a topic by its id; "" if there is none.
+	TopicName(id [16]byte) string
+	HasTopic(name string) bool
+}
+
+// request is a request as rules see it.
+type request struct {
+	api, version int16
+	clientID     string
+	broker       int32
+	ofBroker     bool         // another broker has sent it
+	body         kmsg.Request // nil for an ApiVersions request of an unknown version
+	topics       Topics
+	rows         []message.Row
+	// all says that the request is about all topics there are, without naming them.
+	all bool
+	hit func() Hit
+}
+
+// answersAll lists the APIs whose answers have rows that the request needn't name.
+var answersAll = map[int16]bool{int16(kmsg.Metadata): true, int16(kmsg.OffsetFetch): true,
+	int16(kmsg.DescribeTopicPartitions): true, int16(kmsg.DescribeLogDirs): true}
+
+// asksForAll reports whether a request wants to know about all topics.
+func asksForAll(req kmsg.Request) bool {
+	switch req := req.(type) {
+	case *kmsg.MetadataRequest:
+		return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
+	case *kmsg.OffsetFetchRequest:
+		return req.Version < 8 && req.Topics == nil || slices.ContainsFunc(req.Groups,
+			func(g kmsg.OffsetFetchRequestGroup) bool { return g.Topics == nil })
+	case *kmsg.DescribeTopicPartitionsRequest:
+		return len(req.Topics) == 0
+	case *kmsg.DescribeLogDirsRequest:
+		return req.Topics == nil
+	}
+	return false
+}
+
+// mayHit reports whether some fault may still hit requests of an API, of brokers or of clients.
+func (l *List) mayHit(api int16, ofBroker bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.faults, func(f *fault) bool {
+		return f.left != 0 && (f.api < 0 || f.api == api) && (f.From == Brokers) == ofBroker
+	})
+}
+
+// action is what a fault does to one request.
+type action struct {
+	*checked
+	// delay includes the jitter.
+	delay time.Duration
+	line  *line // nil: no bandwidth
+	// lasts ends when the fault is removed.
+	lasts context.Context
+}
+
+// decide returns what happens to a request; nil if no rule acts on it. It counts hits.
+func (l *List) decide(q *request) *action {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range l.faults {
+		if f.left == 0 || !f.matches(q) {
+			continue
+		}
+		c := f.narrowed(q)
+		if c.only != nil && len(c.only) == 0 || c.code != 0 && c.place(q) == nowhere {
+			continue
+		}
+		if f.passed < f.Skip {
+			f.passed++
+			continue
+		}
+		if f.Probability > 0 && f.chances.Float64() >= float64(f.Probability) {
+			continue
+		}
+		f.hits++
+		if f.left > 0 {
+			f.left--
+		}
+		if len(f.last) == maxHits {
+			f.last = slices.Delete(f.last, 0, 1)
+		}
+		f.last = append(f.last, q.hit())
+		l.tell()
+		if !f.Observe {
+			a := &action{checked: c, delay: f.Delay, line: f.line, lasts: f.lasts}
+			if f.Jitter > 0 {
+				a.delay += time.Duration(f.chances.Int64N(int64(f.Jitter) + 1))
+			}
+			return a
+		}
+	}
+	return nil
+}
+
+// matches reports whether a request is one that the rule names.
+func (c *checked) matches(q *request) bool {
+	if c.api >= 0 && c.api != q.api || c.Version != nil && *c.Version != q.version ||
+		c.ClientID != "" && c.ClientID != q.clientID || c.Broker != nil && *c.Broker != q.broker ||
+		(c.From == Brokers) != q.ofBroker {
+		return false
+	}
+	if c.Topic == "" && c.Group == "" && c.TransactionalID == "" {
+		return true
+	}
+	return slices.ContainsFunc(q.rows, func(r message.Row) bool {
+		if r.Topic == "" && q.all && q.topics.HasTopic(c.Topic) {
+			r.Topic = c.Topic
+		}
+		if r.Partition < 0 && answersAll[q.api] && c.Partition != nil {
+			r.Partition = *c.Partition
+		}
+		return c.matchesRow(r)
+	})
+}
+
+// matchesRow reports whether the rule is about a row. The row has its topic's name.
+func (c *checked) matchesRow(r message.Row) bool {
+	return (c.Topic == "" || c.Topic == r.Topic) && (c.Partition == nil || *c.Partition == r.Partition) &&
+		(c.Group == "" || c.Group == r.Group) && (c.TransactionalID == "" || c.TransactionalID == r.TransactionalID) &&
+		(c.only == nil || c.only[partition{r.Topic, r.Partition}])
+}
+
+// named returns a row with the name of its topic, if it has only the id.
+func named(r message.Row, topics Topics) message.Row {
+	if r.Topic == "" && r.TopicID != [16]byte{} {
+		r.Topic = topics.TopicName(r.TopicID)
+	}
+	return r
+}

@@ -1,0 +1,162 @@
+package faults
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/kbroker/kbroker/wire"
+)
+
+// Broker is what rules ask of the broker that has got a request.
+type Broker interface {
+	Topics
+	// Session lists the partitions that a fetch is about although it doesn't name them.
+	Session(fetch kmsg.Request) []message.Row
+}
+
+// server is a broker's server, and what applies the rules to its requests.
+type server struct {
+	*wire.Server
+	interceptor wire.Interceptor
+	wants       func(api int16) bool
+}
+
+// Attach applies the rules to a broker's requests until detach is called. The broker is asked for with each request,
+// since a reset replaces it. While there are no faults, the server knows nothing of them.
+func (l *List) Attach(s *wire.Server, id int32, broker func() Broker) (detach func()) {
+	return l.attach(&server{s, l.interceptor(id, broker), func(api int16) bool { return l.mayHit(api, false) }})
+}
+
+// AttachPeers is Attach for the server that other brokers ask.
+func (l *List) AttachPeers(s *wire.Server, id int32, broker func() Broker) (detach func()) {
+	return l.attach(&server{s, l.interceptor(id, broker), func(api int16) bool { return l.mayHit(api, true) }})
+}
+
+func (l *List) attach(attached *server) (detach func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.servers = append(l.servers, attached)
+	if len(l.faults) > 0 {
+		attached.Intercept(wire.HandlerSide, attached.interceptor, attached.wants)
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.servers = slices.DeleteFunc(l.servers, func(s *server) bool { return s == attached })
+		attached.SetInterceptor(wire.HandlerSide, nil)
+	}
+}
+
+// intercept begins or ends the interception of all requests, after the first fault came or the last one went. l.mu is
+// held.
+func (l *List) intercept() {
+	for _, s := range l.servers {
+		if len(l.faults) > 0 {
+			s.Intercept(wire.HandlerSide, s.interceptor, s.wants)
+		} else {
+			s.SetInterceptor(wire.HandlerSide, nil)
+		}
+	}
+}
+
+func (l *List) interceptor(id int32, broker func() Broker) wire.Interceptor {
+	return func(r *wire.Request, handle func(*wire.Request)) {
+		q := newRequest(r, id, broker())
+		c := l.decide(q)
+		if c == nil {
+			handle(r)
+			return
+		}
+		c.act(q, r, handle)
+	}
+}
+
+func newRequest(r *wire.Request, id int32, broker Broker) *request {
+	q := &request{api: r.Key, version: r.Version, clientID: r.ClientID, broker: id, body: r.Body, topics: broker,
+		ofBroker: r.Internal()}
+	if r.Body != nil {
+		q.rows = rowsOf(r.Body, broker)
+		for i := range q.rows {
+			q.rows[i] = named(q.rows[i], broker)
+		}
+		q.all = asksForAll(r.Body)
+	}
+	q.hit = func() Hit {
+		h := Hit{Time: r.Received, Broker: id, API: message.APIName(r.Key), Version: r.Version, ClientID: r.ClientID,
+			Address: r.Conn.RemoteAddr().String()}
+		if r.Body == nil || r.Bytes > maxRequestBytes && r.Key != int16(kmsg.Produce) {
+			return h
+		}
+		view := message.View{TopicName: broker.TopicName}
+		if shown := view.AppendJSON(nil, message.Condense(r.Body, 0)); len(shown) <= maxRequestBytes {
+			h.Request = shown
+		}
+		return h
+	}
+	return q
+}
+
+// rowsOf lists what a request is about.
+func rowsOf(req kmsg.Request, broker Broker) []message.Row {
+	var named, forgotten []message.Row
+	switch req := req.(type) {
+	case *kmsg.FetchRequest:
+		fetched, left := *req, *req
+		fetched.ForgottenTopics, left.Topics = nil, nil
+		named, forgotten = message.Rows(&fetched), message.Rows(&left)
+	case *kmsg.ShareFetchRequest:
+		fetched, left := *req, *req
+		fetched.ForgottenTopicsData, left.Topics = nil, nil
+		named, forgotten = message.Rows(&fetched), message.Rows(&left)
+	default:
+		return message.Rows(req)
+	}
+	mentioned := map[message.Row]bool{}
+	for _, r := range slices.Concat(named, forgotten) {
+		mentioned[r] = true
+	}
+	for _, r := range broker.Session(req) {
+		if r.Group = named[0].Group; !mentioned[r] {
+			named = append(named, r)
+		}
+	}
+	return named
+}
+
+// followerPause slows down a follower whose fetches fail. It would ask again at once, for its other partitions.
+const followerPause = 10 * time.Millisecond
+
+// act does to a request what the rule says.
+func (c *action) act(q *request, r *wire.Request, handle func(*wire.Request)) {
+	if c.Throttle > 0 {
+		r.Throttle(c.Throttle)
+	}
+	if c.Close == Before {
+		r.Close(nil)
+		return
+	}
+	r.OnAnswer(func(a *wire.Answer) {
+		a.LetGoWith(c.lasts)
+		switch {
+		case c.Close == After:
+			a.Close(nil)
+		case a.Outcome != wire.Replied: // there is no answer to hold back
+		case c.NoAnswer:
+			a.Withhold()
+		case c.line != nil:
+			a.Delay(c.delay + c.line.send(time.Now(), int64(r.Bytes)+a.Size()))
+		case c.code != 0 && q.ofBroker && isFetch(q.api):
+			a.Delay(max(c.delay, followerPause))
+		default:
+			a.Delay(c.delay)
+		}
+	})
+	if c.code != 0 {
+		c.refuse(q, r, handle)
+		return
+	}
+	handle(r)
+}

@@ -1,0 +1,240 @@
+package faults
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+const (
+	// maxFaults is how many faults a List holds. Those that hit nothing more make room for new ones.
+	maxFaults = 500
+	// maxHits is how many requests are listed of a fault.
+	maxHits = 20
+	// maxRemoved is how many removed faults History has.
+	maxRemoved = 20
+	// maxRequestBytes bounds what is kept of a request. Larger ones are listed without their fields.
+	maxRequestBytes = 8 << 10
+)
+
+// Fault is a rule, and what it has done so far.
+type Fault struct {
+	ID int `json:"id"`
+	Rule
+	Hits     int   `json:"hits" jsonschema:"how many requests it has hit"`
+	Left     int   `json:"left" jsonschema:"how many more it hits; -1 is all"`
+	Requests []Hit `json:"requests" jsonschema:"the last 20 requests that it has hit, the oldest first"`
+}
+
+// Hit is a request that a fault has hit.
+type Hit struct {
+	Time     time.Time `json:"time" jsonschema:"when it arrived"`
+	Broker   int32     `json:"broker" jsonschema:"node id of the broker that got it"`
+	API      string    `json:"api"`
+	Version  int16     `json:"version"`
+	ClientID string    `json:"clientId"`
+	Address  string    `json:"address" jsonschema:"the client's, as HOST:PORT"`
+	// Request is empty if it was too large to be kept.
+	Request json.RawMessage `json:"request,omitempty" jsonschema:"the fields by their names; sizes and offsets in place of record batches"`
+}
+
+// List has the faults of a cluster. Any goroutine may use it. The zero value is empty and ready.
+type List struct {
+	mu     sync.Mutex
+	faults []*fault
+	// removed are the last faults that were removed since Reset, the oldest first.
+	removed  []Fault
+	lastID   int
+	watchers map[chan struct{}]struct{}
+	servers  []*server
+}
+
+// fault is a Fault at work. List.mu guards it.
+type fault struct {
+	checked
+	id      int
+	passed  int // matching requests that weren't hit because of Skip
+	hits    int
+	left    int // -1: no end
+	last    []Hit
+	chances *rand.Rand
+	line    *line
+	// end ends lasts, and so lets go what the fault holds back.
+	lasts context.Context
+	end   context.CancelFunc
+}
+
+func (f *fault) state() Fault {
+	return Fault{ID: f.id, Rule: f.Rule, Hits: f.hits, Left: f.left, Requests: append([]Hit{}, f.last...)}
+}
+
+// Add adds a rule behind the others. It holds for requests that arrive from now on.
+func (l *List) Add(r Rule) (Fault, error) {
+	c, err := r.check()
+	if err != nil {
+		return Fault{}, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.faults) >= maxFaults {
+		spent := slices.IndexFunc(l.faults, func(f *fault) bool { return f.left == 0 })
+		if spent < 0 {
+			return Fault{}, &rest.Problem{Status: http.StatusTooManyRequests,
+				Text: fmt.Sprintf("there are %d faults already, and all still wait for requests: DELETE /v1/faults", maxFaults)}
+		}
+		l.remove(spent, spent+1)
+	}
+	if (c.Probability > 0 && c.Probability < 1 || c.Jitter > 0) && c.Seed == 0 {
+		c.Seed = uint64(rand.Uint32()) + 1 // shown, so that the same can be had again
+	}
+	l.lastID++
+	f := &fault{checked: c, id: l.lastID, left: int(c.Times), chances: rand.New(rand.NewPCG(c.Seed, 0))}
+	f.lasts, f.end = context.WithCancel(context.Background())
+	if c.Bandwidth > 0 {
+		f.line = &line{bytesPerSecond: c.Bandwidth}
+	}
+	l.faults = append(l.faults, f)
+	if len(l.faults) == 1 {
+		l.intercept()
+	}
+	return f.state(), nil
+}
+
+// All lists the faults in order.
+func (l *List) All() []Fault {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := make([]Fault, len(l.faults))
+	for i, f := range l.faults {
+		all[i] = f.state()
+	}
+	return all
+}
+
+// Get returns a fault.
+func (l *List) Get(id int) (Fault, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := l.find(id); i >= 0 {
+		return l.faults[i].state(), nil
+	}
+	ids := make([]string, len(l.faults))
+	for i, f := range l.faults {
+		ids[i] = strconv.Itoa(f.id)
+	}
+	return Fault{}, rest.Missing("fault "+strconv.Itoa(id), ids)
+}
+
+// find returns the place of a fault, or -1. l.mu is held.
+func (l *List) find(id int) int {
+	return slices.IndexFunc(l.faults, func(f *fault) bool { return f.id == id })
+}
+
+// Remove removes a fault, if it is still there. The answers that it has delayed are sent, and the connections end on
+// which it has left a request without an answer.
+func (l *List) Remove(id int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := l.find(id); i >= 0 {
+		l.remove(i, i+1)
+		l.gone()
+	}
+}
+
+// Clear removes all faults, as Remove does, and returns how many there were.
+func (l *List) Clear() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := len(l.faults)
+	l.remove(0, n)
+	l.gone()
+	return n
+}
+
+// remove removes the faults from one place to another. l.mu is held.
+func (l *List) remove(from, to int) {
+	for _, f := range l.faults[from:to] {
+		f.end()
+		l.removed = append(l.removed, f.state())
+	}
+	l.removed = slices.Delete(l.removed, 0, max(0, len(l.removed)-maxRemoved))
+	l.faults = slices.Delete(l.faults, from, to)
+}
+
+// History lists the faults and the last ones that were removed, by their ids.
+func (l *List) History() []Fault {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := slices.Clone(l.removed)
+	for _, f := range l.faults {
+		all = append(all, f.state())
+	}
+	slices.SortFunc(all, func(a, b Fault) int { return a.ID - b.ID })
+	return all
+}
+
+// ForgetRemoved leaves only those faults in the History that are still there.
+func (l *List) ForgetRemoved() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.removed = nil
+}
+
+// gone is called after a fault was removed. l.mu is held.
+func (l *List) gone() {
+	if len(l.faults) == 0 {
+		l.intercept()
+	}
+	l.tell()
+}
+
+// tell wakes those who watch. l.mu is held.
+func (l *List) tell() {
+	for w := range l.watchers {
+		wake.Signal(w)
+	}
+}
+
+// Watch signals woken, which needs room for one signal, after each hit and when a fault is removed, until stop is
+// called.
+func (l *List) Watch(woken chan struct{}) (stop func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.watchers == nil {
+		l.watchers = map[chan struct{}]struct{}{}
+	}
+	l.watchers[woken] = struct{}{}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.watchers, woken)
+	}
+}
+
+// Wait waits until a fault has hit so many requests. If ctx ends or the fault is removed first, it returns an error,
+// and the fault as it is if there is one.
+func (l *List) Wait(ctx context.Context, id, hits int) (Fault, error) {
+	woken := make(chan struct{}, 1)
+	defer l.Watch(woken)()
+	for {
+		f, err := l.Get(id)
+		if err != nil || f.Hits >= hits {
+			return f, err
+		}
+		select {
+		case <-woken:
+		case <-ctx.Done():
+			return f, &rest.Problem{Status: http.StatusGatewayTimeout, State: f,
+				Text: fmt.Sprintf("fault %d has hit %d requests, not %d", id, f.Hits, hits)}
+		}
+	}
+}

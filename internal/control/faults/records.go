@@ -1,0 +1,72 @@
+package faults
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/kbroker/kbroker/internal/control/record"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// maxBatchBytes bounds a compressed batch that rules look into. A larger one matches none of them.
+const maxBatchBytes = 64 << 20
+
+// ofRecords reports whether the rule names something that a record has.
+func (r *Rule) ofRecords() bool {
+	return r.Key != nil || r.Value != nil || r.Contains != "" || len(r.Headers) > 0
+}
+
+func (r *Rule) matchesRecord(rec *batch.Record) bool {
+	if r.Key != nil && !r.Key.Matches(rec.Key) || r.Value != nil && !r.Value.Matches(rec.Value) ||
+		!bytes.Contains(rec.Value, []byte(r.Contains)) {
+		return false
+	}
+	return !slices.ContainsFunc(r.Headers, func(wanted record.Header) bool {
+		return !slices.ContainsFunc(rec.Headers, func(h batch.RecordHeader) bool {
+			return h.Key == wanted.Key && (wanted.Value == nil || wanted.Value.Matches(h.Value))
+		})
+	})
+}
+
+// partition names a partition of a request.
+type partition struct {
+	topic  string
+	number int32
+}
+
+var errFound = errors.New("a record matches")
+
+// narrowed returns the rule as it is for one request: about the partitions whose batch has a record that it names.
+func (c *checked) narrowed(q *request) *checked {
+	produce, ok := q.body.(*kmsg.ProduceRequest)
+	if !ok || !c.ofRecords() {
+		return c
+	}
+	n := *c
+	n.only = map[partition]bool{}
+	for _, t := range produce.Topics {
+		name := named(message.Row{Topic: t.Topic, TopicID: t.TopicID}, q.topics).Topic
+		for _, p := range t.Partitions {
+			if !c.matchesRow(message.Row{Topic: name, Partition: p.Partition, TransactionalID: c.TransactionalID}) {
+				continue
+			}
+			if _, err := batch.Parse(p.Records); err != nil { // the handler refuses it
+				continue
+			}
+			err := batch.EachRecord(p.Records, maxBatchBytes, func(_ int, r batch.Record) error {
+				if c.matchesRecord(&r) {
+					return errFound
+				}
+				return nil
+			})
+			if errors.Is(err, errFound) {
+				n.only[partition{name, p.Partition}] = true
+			}
+		}
+	}
+	return &n
+}

@@ -1,0 +1,357 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+func (c *Control) groupRoutes() []rest.Route {
+	return []rest.Route{
+		rest.Call("GET", "/groups", "Lists the groups of all types.", c.ListGroups),
+		rest.Call("GET", "/groups/{group}", "Shows a group: its members, what they have, and how far they are.", c.ShowGroup),
+		rest.Call("DELETE", "/groups/{group}", "Deletes a group without members, with its offsets.", c.DeleteGroup),
+		rest.Call("POST", "/groups/{group}/rebalance", "Makes all members of a classic group join again.", c.Rebalance),
+		rest.Call("POST", "/groups/{group}/evict", "Removes members, as if their sessions had timed out.", c.Evict),
+		rest.Call("POST", "/groups/{group}/offsets", "Sets committed offsets of a group without members.", c.SetOffsets),
+	}
+}
+
+// ListGroups lists all groups by their ids.
+func (c *Control) ListGroups(context.Context, rest.Nothing) ([]Group, error) {
+	brokers, all := c.cfg.Brokers(), []Group{}
+	for _, b := range brokers {
+		runtime := b.Groups().Runtime()
+		for _, p := range runtime.Partitions() {
+			var ids []string
+			_ = runtime.Look(p, func(s *groupcoord.Shard) { // one that this broker doesn't lead any more has none
+				for _, g := range s.List(nil, nil) {
+					ids = append(ids, g.Group)
+				}
+			})
+			for _, id := range ids {
+				if g := viewGroup(brokers, id); g.State != dead {
+					all = append(all, g)
+				}
+			}
+		}
+	}
+	slices.SortFunc(all, byID)
+	return all, nil
+}
+
+func viewGroup(brokers []Broker, id string) Group {
+	g, offsets, b := lookAtGroup(brokers, id)
+	g.addPartitions(brokers, b, offsets, "", countedLag, nil)
+	return g
+}
+
+// GroupName names a group.
+type GroupName struct {
+	Group string `json:"group"`
+}
+
+// ShowGroup shows a group.
+func (c *Control) ShowGroup(ctx context.Context, n GroupName) (Group, error) {
+	if _, _, err := c.coordinatorOf(ctx, n.Group); err != nil {
+		return Group{}, err
+	}
+	return viewGroup(c.cfg.Brokers(), n.Group), nil
+}
+
+func (c *Control) noGroup(ctx context.Context, id string) error {
+	all, _ := c.ListGroups(ctx, rest.Nothing{})
+	var ids []string
+	for _, g := range all {
+		ids = append(ids, g.ID)
+	}
+	return rest.Missing("group "+id, ids)
+}
+
+// coordinatorOf returns the broker that coordinates a group.
+func (c *Control) coordinatorOf(ctx context.Context, group string) (Group, Broker, error) {
+	g, b, err := c.askGroup(ctx, group)
+	if err == nil && (b == nil || g.State == dead) {
+		err = c.noGroup(ctx, group)
+	}
+	return g, b, err
+}
+
+// onCoordinator calls do with the coordinator of a group. If that is changing, it waits for the next one.
+func (c *Control) onCoordinator(ctx context.Context, group string, do func(*groupcoord.Service) error) error {
+	return c.settled(ctx, func(brokers []Broker) error {
+		if _, _, b := lookAtGroup(brokers, group); b != nil {
+			return do(b.Groups())
+		}
+		return explain("group "+group, kerr.NotCoordinator)
+	})
+}
+
+// DeleteGroup deletes a group, if it exists.
+func (c *Control) DeleteGroup(ctx context.Context, n GroupName) (rest.Nothing, error) {
+	g, b, err := c.askGroup(ctx, n.Group)
+	if err != nil || b == nil || g.State == dead {
+		return rest.Nothing{}, err
+	}
+	req := kmsg.NewPtrDeleteGroupsRequest()
+	req.Groups = []string{n.Group}
+	return rest.Nothing{}, c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
+		answer := make(chan *kmsg.DeleteGroupsResponse, 1)
+		s.DeleteGroups(groupcoord.Caller{}, req, func(r *kmsg.DeleteGroupsResponse) { answer <- r })
+		switch err := kerr.ErrorForCode((<-answer).Groups[0].ErrorCode); {
+		case errors.Is(err, kerr.NonEmptyGroup):
+			return occupied(&g)
+		case !errors.Is(err, kerr.GroupIDNotFound):
+			return explain("group "+n.Group+" can't be deleted", err)
+		}
+		return nil
+	})
+}
+
+// occupied says that something is possible only without members.
+func occupied(g *Group) error {
+	return &rest.Problem{Status: http.StatusConflict, State: *g,
+		Text: fmt.Sprintf("group %s has %s: stop its clients, or evict them", g.ID, text.Counted(len(g.Members), "member"))}
+}
+
+// Rebalance makes all members of a classic group join again. It returns when the members have been told; wait for the
+// state Stable to see the end.
+func (c *Control) Rebalance(ctx context.Context, n GroupName) (Group, error) {
+	g, _, err := c.coordinatorOf(ctx, n.Group)
+	if err != nil {
+		return Group{}, err
+	}
+	if g.Type != "classic" {
+		return Group{}, &rest.Problem{Status: http.StatusConflict, Text: fmt.Sprintf("group %s has the type %s: its members "+
+			"never join again together. Partitions move when a member comes or leaves, so evict one", g.ID, g.Type)}
+	}
+	if err := c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
+		return explain("group "+n.Group+" can't rebalance", s.Rebalance(n.Group, "a test wants it"))
+	}); err != nil {
+		return Group{}, err
+	}
+	return c.ShowGroup(ctx, n)
+}
+
+// Eviction names members of a group.
+type Eviction struct {
+	Group  string `json:"group"`
+	Member string `json:"member,omitempty" jsonschema:"a member's id, instance id or client id; by default all members"`
+}
+
+// Evict removes members of a group. Clients that live on join again.
+func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
+	g, _, err := c.coordinatorOf(ctx, e.Group)
+	if err != nil {
+		return Group{}, err
+	}
+	var known []string
+	evicted := false
+	for _, m := range g.Members {
+		known = append(known, m.ID)
+		if e.Member != "" && e.Member != m.ID && e.Member != m.InstanceID && e.Member != m.ClientID {
+			continue
+		}
+		evicted = true
+		if err := c.onCoordinator(ctx, e.Group, func(s *groupcoord.Service) error {
+			if err := evict(s, &g, &m); !errors.Is(err, kerr.UnknownMemberID) {
+				return explain("member "+m.ID+" can't be evicted", err)
+			}
+			return nil
+		}); err != nil {
+			return Group{}, err
+		}
+	}
+	if !evicted && e.Member != "" {
+		return Group{}, rest.Missing("member "+e.Member+" in group "+e.Group, known)
+	}
+	return viewGroup(c.cfg.Brokers(), e.Group), nil
+}
+
+// leaves is the epoch with which members of modern groups leave for good.
+const leaves = -1
+
+func evict(s *groupcoord.Service, g *Group, m *Member) error {
+	var instance *string
+	if m.InstanceID != "" {
+		instance = &m.InstanceID
+	}
+	code := make(chan int16, 1)
+	switch g.Type {
+	case modern.Consumer:
+		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		r.Version, r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = 1, g.ID, m.ID, instance, leaves
+		s.ConsumerGroupHeartbeat(groupcoord.Caller{}, r, func(a *kmsg.ConsumerGroupHeartbeatResponse) { code <- a.ErrorCode })
+	case modern.Share:
+		r := kmsg.NewPtrShareGroupHeartbeatRequest()
+		r.Version, r.GroupID, r.MemberID, r.MemberEpoch = 1, g.ID, m.ID, leaves
+		s.ShareGroupHeartbeat(groupcoord.Caller{}, r, func(a *kmsg.ShareGroupHeartbeatResponse) { code <- a.ErrorCode })
+	case modern.Streams:
+		r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.ID, m.ID, instance, leaves
+		s.StreamsGroupHeartbeat(groupcoord.Caller{}, r,
+			func(a *kmsg.StreamsGroupHeartbeatResponse, _ []metadata.NewTopic) { code <- a.ErrorCode })
+	default:
+		r := kmsg.NewPtrLeaveGroupRequest()
+		r.Version, r.Group = 4, g.ID
+		member := kmsg.NewLeaveGroupRequestMember()
+		member.MemberID, member.InstanceID = m.ID, instance
+		r.Members = append(r.Members, member)
+		s.LeaveGroup(groupcoord.Caller{}, r, func(a *kmsg.LeaveGroupResponse) {
+			if a.ErrorCode == 0 && len(a.Members) > 0 {
+				code <- a.Members[0].ErrorCode
+				return
+			}
+			code <- a.ErrorCode
+		})
+	}
+	return kerr.ErrorForCode(<-code)
+}
+
+// NewOffsets says where a group goes on.
+type NewOffsets struct {
+	Group   string      `json:"group"`
+	Type    string      `json:"type,omitempty" jsonschema:"share makes a share group if there is no group; other types can do without"`
+	Offsets []NewOffset `json:"offsets" rest:"body"`
+}
+
+// NewOffset says where a group goes on in a topic.
+type NewOffset struct {
+	Topic     string `json:"topic"`
+	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions"`
+	Offset    string `json:"offset" jsonschema:"start, end, an offset, -5 for the last five, or a time"`
+}
+
+// SetOffsets sets committed offsets of a group that has no members. It makes the group if there is none.
+func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
+	_, img, err := c.view()
+	if err != nil {
+		return Group{}, err
+	}
+	if n.Group == "" || len(n.Offsets) == 0 {
+		return Group{}, rest.Refuse(`there are no offsets (allowed: {"topic": "orders", "offset": "start"}, or a list)`)
+	}
+	g, b, err := c.askGroup(ctx, n.Group)
+	if err != nil {
+		return Group{}, err
+	}
+	switch {
+	case len(g.Members) > 0:
+		return Group{}, occupied(&g)
+	case g.State == dead && n.Type != "":
+		g.Type = strings.ToLower(n.Type)
+	case g.State != dead && n.Type != "" && !strings.EqualFold(n.Type, g.Type):
+		return Group{}, &rest.Problem{Status: http.StatusConflict, Text: "group " + n.Group + " has the type " + g.Type}
+	}
+	if b == nil {
+		if err := c.makeCoordinator(ctx, n.Group); err != nil {
+			return Group{}, err
+		}
+	}
+	var to []groupcoord.CommittedOffset
+	for _, o := range n.Offsets {
+		at, err := parsePosition(o.Offset)
+		if err != nil {
+			return Group{}, err
+		}
+		t, err := topicNamed(img, o.Topic)
+		if err != nil {
+			return Group{}, err
+		}
+		if err := checkPartition(t, o.Partition); err != nil {
+			return Group{}, err
+		}
+		for p := range int32(len(t.Partitions)) {
+			if o.Partition != nil && *o.Partition != p {
+				continue
+			}
+			var offset int64
+			if err := c.onLeader(ctx, t.Name, p, func(led *replica.Partition) (err error) {
+				offset, err = at.offset(led)
+				return err
+			}); err != nil {
+				return Group{}, err
+			}
+			to = append(to, groupcoord.CommittedOffset{Topic: t.Name, Partition: p, Offset: offset})
+		}
+	}
+	set := commitOffsets
+	if g.Type == modern.Share {
+		set = alterShareOffsets
+	}
+	if err := c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
+		return explain("the offsets of group "+n.Group+" can't be set", set(s, n.Group, to))
+	}); err != nil {
+		return Group{}, err
+	}
+	return c.ShowGroup(ctx, GroupName{n.Group})
+}
+
+func commitOffsets(s *groupcoord.Service, group string, to []groupcoord.CommittedOffset) error {
+	r := kmsg.NewPtrOffsetCommitRequest()
+	r.Version, r.Group, r.Generation = 9, group, -1
+	for _, o := range to {
+		p := kmsg.NewOffsetCommitRequestTopicPartition()
+		p.Partition, p.Offset = o.Partition, o.Offset
+		if last := len(r.Topics) - 1; last >= 0 && r.Topics[last].Topic == o.Topic {
+			r.Topics[last].Partitions = append(r.Topics[last].Partitions, p)
+			continue
+		}
+		t := kmsg.NewOffsetCommitRequestTopic()
+		t.Topic, t.Partitions = o.Topic, append(t.Partitions, p)
+		r.Topics = append(r.Topics, t)
+	}
+	answer := make(chan *kmsg.OffsetCommitResponse, 1)
+	s.OffsetCommit(groupcoord.Caller{}, r, func(a *kmsg.OffsetCommitResponse) { answer <- a })
+	for _, t := range (<-answer).Topics {
+		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func alterShareOffsets(s *groupcoord.Service, group string, to []groupcoord.CommittedOffset) error {
+	r := kmsg.NewPtrAlterShareGroupOffsetsRequest()
+	r.GroupID = group
+	for _, o := range to {
+		p := kmsg.NewAlterShareGroupOffsetsRequestTopicPartition()
+		p.Partition, p.StartOffset = o.Partition, o.Offset
+		if last := len(r.Topics) - 1; last >= 0 && r.Topics[last].Topic == o.Topic {
+			r.Topics[last].Partitions = append(r.Topics[last].Partitions, p)
+			continue
+		}
+		t := kmsg.NewAlterShareGroupOffsetsRequestTopic()
+		t.Topic, t.Partitions = o.Topic, append(t.Partitions, p)
+		r.Topics = append(r.Topics, t)
+	}
+	answer := make(chan *kmsg.AlterShareGroupOffsetsResponse, 1)
+	s.AlterShareGroupOffsets(r, func(a *kmsg.AlterShareGroupOffsetsResponse) { answer <- a })
+	a := <-answer
+	if err := kerr.ErrorForCode(a.ErrorCode); err != nil {
+		return err
+	}
+	for _, t := range a.Topics {
+		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

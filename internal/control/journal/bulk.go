@@ -1,0 +1,66 @@
+package journal
+
+import (
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// bulkAPIs carry records. Recording them takes about as long as handling them.
+var bulkAPIs = [...]int16{int16(kmsg.Produce), int16(kmsg.Fetch), int16(kmsg.ShareFetch), int16(kmsg.ShareAcknowledge)}
+
+// bulk says what becomes of requests with records.
+type bulk struct {
+	recorded atomic.Bool
+	// missed has a bit for each of bulkAPIs whose requests weren't recorded since the journal was cleared.
+	missed atomic.Uint32
+}
+
+// RecordAll makes the journal record requests with records, too.
+func (j *Journal) RecordAll() { j.bulk.recorded.Store(true) }
+
+// Wants reports whether requests of an API are to be recorded.
+func (j *Journal) Wants(key int16) bool {
+	bit := uint32(0)
+	switch key {
+	case int16(kmsg.Produce):
+		bit = 1
+	case int16(kmsg.Fetch):
+		bit = 2
+	case int16(kmsg.ShareFetch):
+		bit = 4
+	case int16(kmsg.ShareAcknowledge):
+		bit = 8
+	default:
+		return true
+	}
+	if j.bulk.recorded.Load() || key == int16(kmsg.Fetch) && j.positions.Load() != nil {
+		return true
+	}
+	if j.bulk.missed.Load()&bit == 0 {
+		j.bulk.missed.Or(bit)
+	}
+	return false
+}
+
+// missed lists the APIs with requests that the filter may want, but that weren't recorded.
+func (j *Journal) missed(f *filter) (apis []string) {
+	missed := j.bulk.missed.Load()
+	for i, key := range bulkAPIs {
+		ofGroup := key == int16(kmsg.ShareFetch) || key == int16(kmsg.ShareAcknowledge)
+		if missed&(1<<i) != 0 && (f.api == nil || *f.api == key) && (f.Group == "" || ofGroup) {
+			apis = append(apis, message.APIName(key))
+		}
+	}
+	return apis
+}
+
+// incomplete is the error of who wants to count requests of which some are missed.
+func incomplete(apis []string) error {
+	return &rest.Problem{Status: http.StatusConflict, Text: "requests of " + strings.Join(apis, ", ") +
+		" are recorded only from now on: forget all requests (DELETE /v1/requests, or ClearRequests) before those that count"}
+}

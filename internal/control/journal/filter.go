@@ -1,0 +1,131 @@
+package journal
+
+import (
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Filter says which requests are wanted: those for which all that is given holds. The zero Filter wants all.
+type Filter struct {
+	API string `json:"api,omitempty" jsonschema:"name or number of an API, such as OffsetCommit"`
+
+	Topic           string `json:"topic,omitempty" jsonschema:"the request, or the records that it got, are about this topic"`
+	Partition       *int32 `json:"partition,omitempty" jsonschema:"of the topic"`
+	Group           string `json:"group,omitempty"`
+	TransactionalID string `json:"transactionalId,omitempty"`
+
+	ClientID string    `json:"clientId,omitempty"`
+	Error    string    `json:"error,omitempty" jsonschema:"name or number of an error that the answer has, such as NOT_COORDINATOR; NONE: it has none"`
+	Since    time.Time `json:"since,omitzero" jsonschema:"only requests that arrived at this time or later"`
+	Broker   *int32    `json:"broker,omitempty" jsonschema:"node id of the broker that answered"`
+}
+
+// TopicNames finds the name of a topic by its id; "" if there is none.
+type TopicNames func(id [16]byte) string
+
+// filter is a Filter that was checked.
+type filter struct {
+	Filter
+	api   *int16
+	error *int16
+	names TopicNames
+}
+
+func (f Filter) check(names TopicNames) (*filter, error) {
+	c := &filter{Filter: f, names: names}
+	if f.API != "" {
+		key, ok := message.APIKey(f.API)
+		if !ok {
+			p := rest.Refuse("there is no API %s", f.API)
+			p.Allowed = message.APINames()
+			return nil, p
+		}
+		c.api = &key
+	}
+	if f.Error != "" {
+		code, ok := message.ErrorCode(f.Error)
+		if !ok {
+			p := rest.Refuse("Kafka has no error %s", f.Error)
+			p.Allowed = message.ErrorNames()
+			return nil, p
+		}
+		c.error = &code
+	}
+	return c, nil
+}
+
+func (f *filter) matches(e *entry) bool {
+	if f.api != nil && *f.api != e.key || f.ClientID != "" && f.ClientID != e.clientID ||
+		f.Broker != nil && *f.Broker != e.broker || e.time.Before(f.Since) {
+		return false
+	}
+	if f.Topic != "" || f.Partition != nil || f.Group != "" || f.TransactionalID != "" {
+		rows := rowsOf(e.decodeRequest())
+		switch e.key {
+		case int16(kmsg.Fetch), int16(kmsg.ShareFetch): // a request in a session names only what is new
+			rows = append(rows, rowsOf(e.decodeAnswer())...)
+		}
+		if !slices.ContainsFunc(rows, f.matchesRow) {
+			return false
+		}
+	}
+	if f.error != nil {
+		errors := errorsOf(e.decodeAnswer())
+		return slices.Contains(errors, *f.error) || *f.error == 0 && len(errors) == 0
+	}
+	return true
+}
+
+func (f *filter) matchesRow(r message.Row) bool {
+	if f.Topic != "" && r.Topic == "" && r.TopicID != [16]byte{} {
+		r.Topic = f.names(r.TopicID)
+	}
+	return (f.Topic == "" || f.Topic == r.Topic) && (f.Partition == nil || *f.Partition == r.Partition) &&
+		(f.Group == "" || f.Group == r.Group) && (f.TransactionalID == "" || f.TransactionalID == r.TransactionalID)
+}
+
+// rowsOf is message.Rows, also for a body that wasn't kept.
+func rowsOf(m message.Message) []message.Row {
+	if m == nil {
+		return nil
+	}
+	return message.Rows(m)
+}
+
+// errorsOf lists the errors in an answer, each once.
+func errorsOf(m message.Message) (codes []int16) {
+	for _, r := range rowsOf(m) {
+		if r.ErrorCode != nil && *r.ErrorCode != 0 && !slices.Contains(codes, *r.ErrorCode) {
+			codes = append(codes, *r.ErrorCode)
+		}
+	}
+	return codes
+}
+
+// decodeRequest returns the request, or nil if it wasn't kept.
+func (e *entry) decodeRequest() message.Message {
+	if e.request.bytes == nil {
+		return nil
+	}
+	return decode(kmsg.RequestForKey(e.key), e.version, e.request.bytes)
+}
+
+// decodeAnswer returns the answer, or nil if there is none or it wasn't kept.
+func (e *entry) decodeAnswer() message.Message {
+	if e.answer.bytes == nil {
+		return nil
+	}
+	return decode(kmsg.ResponseForKey(e.key), e.answer.version, e.answer.bytes)
+}
+
+func decode(m message.Message, version int16, from []byte) message.Message {
+	m.SetVersion(version)
+	if m.ReadFrom(from) != nil {
+		return nil
+	}
+	return m
+}

@@ -1,0 +1,77 @@
+package journal
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/kbroker/kbroker/wire"
+)
+
+// maxLineNames is how many groups and topics a line names.
+const maxLineNames = 4
+
+// Lines describes the last n requests in one line each, the oldest first. It leaves out heartbeats and fetches that
+// went well and got no records.
+func (j *Journal) Lines(v View, n int) (lines []string) {
+	names := j.names(v)
+	entries, _ := j.read(new(reader))
+	for _, e := range slices.Backward(entries) {
+		if len(lines) == n {
+			break
+		}
+		if !e.routine() {
+			lines = append(lines, e.line(names))
+		}
+	}
+	slices.Reverse(lines)
+	return lines
+}
+
+func (e *entry) routine() bool {
+	if !frequent[e.key] || e.key == int16(kmsg.Produce) || e.key == int16(kmsg.ShareAcknowledge) || e.end == wire.Closed {
+		return false
+	}
+	answer := e.decodeAnswer()
+	records := false
+	switch fetched := answer.(type) {
+	case *kmsg.FetchResponse:
+		for _, t := range fetched.Topics {
+			for _, p := range t.Partitions {
+				records = records || len(p.RecordBatches) > 0
+			}
+		}
+	case *kmsg.ShareFetchResponse:
+		for _, t := range fetched.Topics {
+			for _, p := range t.Partitions {
+				records = records || len(p.Records) > 0
+			}
+		}
+	}
+	return !records && len(errorsOf(answer)) == 0
+}
+
+func (e *entry) line(names TopicNames) string {
+	var about []string
+	for _, r := range slices.Concat(rowsOf(e.decodeRequest()), rowsOf(e.decodeAnswer())) {
+		if r.Topic == "" && r.TopicID != [16]byte{} {
+			r.Topic = names(r.TopicID)
+		}
+		for _, name := range []string{r.Group, r.TransactionalID, r.Topic} {
+			if name != "" && len(about) < maxLineNames && !slices.Contains(about, name) {
+				about = append(about, name)
+			}
+		}
+	}
+	var outcome []string
+	for _, code := range errorsOf(e.decodeAnswer()) {
+		outcome = append(outcome, message.ErrorName(code))
+	}
+	return fmt.Sprintf("%s %s: %s: %s", e.time.Format("15:04:05.000"), cmp.Or(e.clientID, e.client.address),
+		strings.TrimSpace(message.APIName(e.key)+" "+strings.Join(about, ", ")),
+		cmp.Or(strings.Join(outcome, ", "), unanswered(e.end), "ok"))
+}

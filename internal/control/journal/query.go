@@ -1,0 +1,235 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// View says how requests are looked at.
+type View struct {
+	// TopicNames finds the names of topics that exist.
+	TopicNames TopicNames
+	// Records is how many records are shown of a request, and of an answer.
+	Records int
+}
+
+// names returns TopicNames, with the topics that were deleted.
+func (j *Journal) names(v View) TopicNames {
+	return func(id [16]byte) string {
+		if v.TopicNames != nil {
+			if name := v.TopicNames(id); name != "" {
+				return name
+			}
+		}
+		return j.oldName(id)
+	}
+}
+
+// List has requests.
+type List struct {
+	Requests []Request `json:"requests"`
+	Gone     uint64    `json:"gone" jsonschema:"how many older requests, of any kind, the journal had no room for"`
+	Missed   []string  `json:"missed,omitempty" jsonschema:"APIs that weren't recorded from the beginning, because requests with records are recorded only once somebody has asked for requests"`
+}
+
+// List returns the newest requests that match, at most limit, the oldest first.
+func (j *Journal) List(f Filter, v View, limit int) (List, error) {
+	checked, err := f.check(j.names(v))
+	if err != nil {
+		return List{}, err
+	}
+	j.RecordAll()
+	missed := j.missed(checked)
+	if checked.api != nil && missed != nil {
+		return List{}, incomplete(missed)
+	}
+	entries, gone := j.read(new(reader))
+	all := []Request{}
+	for _, e := range slices.Backward(entries) {
+		if len(all) == limit {
+			break
+		}
+		if checked.matches(e) {
+			all = append(all, e.show(checked.names, v.Records))
+		}
+	}
+	slices.Reverse(all)
+	return List{all, gone, missed}, nil
+}
+
+// Counter counts requests. Only one goroutine may use it.
+type Counter struct {
+	j      *Journal
+	filter *filter
+	at     reader
+	n      int
+	gone   uint64
+}
+
+// Counter returns a counter of the requests that match. It begins with those that are in the journal already.
+func (j *Journal) Counter(f Filter, v View) (*Counter, error) {
+	checked, err := f.check(j.names(v))
+	if err != nil {
+		return nil, err
+	}
+	j.RecordAll()
+	if missed := j.missed(checked); missed != nil {
+		return nil, incomplete(missed)
+	}
+	return &Counter{j: j, filter: checked}, nil
+}
+
+// Count returns how many requests match so far. It only looks at those that came since the last call.
+func (c *Counter) Count() int {
+	entries, gone := c.j.read(&c.at)
+	c.gone += gone
+	for _, e := range entries {
+		if c.filter.matches(e) {
+			c.n++
+		}
+	}
+	return c.n
+}
+
+// Gone returns how many requests of any kind left the journal before Count could look at them.
+func (c *Counter) Gone() uint64 { return c.gone }
+
+// Await waits until Count returns n or more, and reports whether it does. It gives up when ctx ends.
+func (c *Counter) Await(ctx context.Context, n int) bool {
+	woken := make(chan struct{}, 1)
+	defer c.j.Watch(woken)()
+	for c.Count() < n {
+		select {
+		case <-woken:
+		case <-ctx.Done():
+			return c.Count() >= n
+		}
+	}
+	return true
+}
+
+// Follow calls each with every request that matches and that ends from now on, until ctx ends or each returns an error.
+// begin is called first, when no request can be missed any more. If requests come faster than each takes them, the
+// journal lets old ones go: gone then says how many of any kind were passed over before r.
+func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() error,
+	each func(r *Request, gone uint64) error) error {
+	checked, err := f.check(j.names(v))
+	if err != nil {
+		return err
+	}
+	j.RecordAll()
+	var at reader
+	j.read(&at)
+	woken := make(chan struct{}, 1)
+	defer j.Watch(woken)()
+	if err := begin(); err != nil {
+		return err
+	}
+	for {
+		entries, gone := j.read(&at)
+		if gone > 0 {
+			if err := each(nil, gone); err != nil {
+				return err
+			}
+		}
+		for _, e := range entries {
+			if !checked.matches(e) {
+				continue
+			}
+			r := e.show(checked.names, v.Records)
+			if err := each(&r, 0); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-woken:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// HasClient reports whether a client with this id is connected.
+func (j *Journal) HasClient(id string) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, c := range j.clients {
+		if c.id == id {
+			return true
+		}
+	}
+	return false
+}
+
+// Client is a client that is connected.
+type Client struct {
+	ClientID  string   `json:"clientId"`
+	Software  string   `json:"software,omitempty" jsonschema:"what the client calls itself"`
+	Version   string   `json:"version,omitempty" jsonschema:"of the software"`
+	User      string   `json:"user,omitempty"`
+	Addresses []string `json:"addresses" jsonschema:"of its connections, as HOST:PORT"`
+	APIs      []string `json:"apis" jsonschema:"what it has called last, the newest first"`
+	Groups    []string `json:"groups" jsonschema:"that it has been a member of lately"`
+}
+
+// ofMembers lists the APIs that members of groups call.
+var ofMembers = map[int16]bool{
+	int16(kmsg.JoinGroup): true, int16(kmsg.SyncGroup): true, int16(kmsg.Heartbeat): true, int16(kmsg.OffsetCommit): true,
+	int16(kmsg.ConsumerGroupHeartbeat): true, int16(kmsg.ShareGroupHeartbeat): true, int16(kmsg.ShareFetch): true,
+	int16(kmsg.StreamsGroupHeartbeat): true,
+}
+
+// maxAPIs is how many APIs are listed of a client.
+const maxAPIs = 10
+
+// Clients lists the clients that are connected. Connections of the same client id, software, user and host are taken
+// for one client. What it has called is taken from the journal.
+func (j *Journal) Clients() []Client {
+	entries, _ := j.read(new(reader))
+	type identity struct{ id, software, version, user, host string }
+	identify := func(c *client) identity {
+		return identity{c.id, c.software, c.version, c.user(), c.host()}
+	}
+	found := map[identity]*Client{}
+	j.mu.Lock()
+	for _, c := range j.clients {
+		is := identify(c)
+		if found[is] == nil {
+			found[is] = &Client{ClientID: c.id, Software: c.software, Version: c.version, User: c.user(), APIs: []string{},
+				Groups: []string{}}
+		}
+		found[is].Addresses = append(found[is].Addresses, c.address)
+	}
+	j.mu.Unlock()
+	for _, e := range slices.Backward(entries) {
+		c := found[identify(e.client)]
+		if c == nil {
+			continue
+		}
+		if api := message.APIName(e.key); len(c.APIs) < maxAPIs && !slices.Contains(c.APIs, api) {
+			c.APIs = append(c.APIs, api)
+		}
+		if !ofMembers[e.key] {
+			continue
+		}
+		for _, row := range rowsOf(e.decodeRequest()) {
+			if row.Group != "" && !slices.Contains(c.Groups, row.Group) {
+				c.Groups = append(c.Groups, row.Group)
+			}
+		}
+	}
+	all := []Client{}
+	for _, c := range found {
+		slices.Sort(c.Addresses)
+		slices.Sort(c.Groups)
+		all = append(all, *c)
+	}
+	slices.SortFunc(all, func(a, b Client) int {
+		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Addresses[0], b.Addresses[0]))
+	})
+	return all
+}

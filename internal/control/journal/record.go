@@ -1,0 +1,126 @@
+package journal
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/kbroker/kbroker/wire"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxNames is how many deleted topics are remembered by name.
+const maxNames = 10_000
+
+// Record returns what has to stand at wire.ClientSide of a broker's server, for the APIs that Wants names, so that the
+// journal gets its requests.
+func (j *Journal) Record(broker int32) wire.Interceptor {
+	j.attached.Store(true)
+	return func(r *wire.Request, handle func(*wire.Request)) {
+		e := &entry{time: r.Received, broker: broker, key: r.Key, version: r.Version, clientID: r.ClientID}
+		if r.Body != nil {
+			e.request = encode(r.Body)
+		}
+		e.client = j.clientOf(r)
+		if p := j.positions.Load(); p != nil {
+			j.notePositions(p, r)
+		}
+		r.OnAnswer(func(a *wire.Answer) {
+			e.end, e.took = a.Outcome, time.Since(e.time)
+			if resp, err := a.Outline(outlineBytes); resp != nil && err == nil {
+				e.answer = encode(resp)
+			}
+			j.add(e)
+		})
+		handle(r)
+	}
+}
+
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// encode returns a body without secrets and large batches. Nothing of m is kept.
+func encode(m message.Message) body {
+	m, err := message.Redact(m)
+	if err != nil {
+		return body{}
+	}
+	m = message.Condense(m, keptRecordBytes)
+	if message.LargerThan(m, maxMessageBytes) {
+		return body{left: true}
+	}
+	b := buffers.Get().(*[]byte)
+	defer buffers.Put(b)
+	encoded := m.AppendTo((*b)[:0])
+	*b = encoded
+	return body{version: m.GetVersion(), bytes: slices.Clone(encoded)}
+}
+
+// client is who is at the other end of a connection. It doesn't change: when more becomes known, another one takes its
+// place.
+type client struct {
+	id, software, version, address string
+	session                        *auth.Session
+}
+
+// clientOf returns who has sent a request.
+func (j *Journal) clientOf(r *wire.Request) *client {
+	conn := r.Conn
+	hello, isHello := r.Body.(*kmsg.ApiVersionsRequest)
+	j.mu.Lock()
+	known := j.clients[conn]
+	if known != nil && known.id == r.ClientID && known.session == conn.Session() && !isHello {
+		j.mu.Unlock()
+		return known
+	}
+	c := new(client)
+	if known != nil {
+		*c = *known
+	} else {
+		c.address = conn.RemoteAddr().String()
+	}
+	c.id, c.session = r.ClientID, conn.Session()
+	if isHello && r.Version >= 3 {
+		c.software, c.version = strings.Clone(hello.ClientSoftwareName), strings.Clone(hello.ClientSoftwareVersion)
+	}
+	if j.clients == nil {
+		j.clients = map[*wire.Conn]*client{}
+	}
+	j.clients[conn] = c
+	j.mu.Unlock()
+	if known == nil {
+		conn.OnClose(func() {
+			j.mu.Lock()
+			defer j.mu.Unlock()
+			delete(j.clients, conn)
+			j.tell()
+		})
+	}
+	return c
+}
+
+// KeepName remembers the name of a topic that was deleted, so that requests with its id are still found by its name.
+func (j *Journal) KeepName(id [16]byte, name string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.deleted == nil {
+		j.deleted = map[[16]byte]string{}
+	}
+	if _, known := j.deleted[id]; known {
+		return
+	}
+	if len(j.deletedIDs) == maxNames {
+		delete(j.deleted, j.deletedIDs[0])
+		j.deletedIDs = j.deletedIDs[1:]
+	}
+	j.deleted[id] = name
+	j.deletedIDs = append(j.deletedIDs, id)
+}
+
+func (j *Journal) oldName(id [16]byte) string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.deleted[id]
+}

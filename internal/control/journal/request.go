@@ -1,0 +1,88 @@
+package journal
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/kbroker/kbroker/wire"
+)
+
+// Request is a request of a client, and how it ended.
+type Request struct {
+	Number  uint64    `json:"number" jsonschema:"grows with each request that ends"`
+	Time    time.Time `json:"time" jsonschema:"when it arrived"`
+	Broker  int32     `json:"broker" jsonschema:"node id of the broker that answered"`
+	API     string    `json:"api"`
+	Version int16     `json:"version"`
+
+	ClientID        string `json:"clientId"`
+	Software        string `json:"software,omitempty" jsonschema:"what the client calls itself"`
+	SoftwareVersion string `json:"softwareVersion,omitempty"`
+	Address         string `json:"address" jsonschema:"the client's, as HOST:PORT"`
+	User            string `json:"user,omitempty"`
+
+	Took time.Duration `json:"took" jsonschema:"from the arrival to the answer"`
+	// Unanswered is empty if there is an answer.
+	Unanswered string   `json:"unanswered,omitempty" jsonschema:"why there is no answer: notWanted (acks=0), closed (by the broker), or disconnected"`
+	Errors     []string `json:"errors,omitempty" jsonschema:"names of the errors in the answer, each once"`
+
+	Request  json.RawMessage `json:"request,omitempty" jsonschema:"the fields by their names; sizes and offsets in place of record batches"`
+	Response json.RawMessage `json:"response,omitempty" jsonschema:"the same of the answer"`
+}
+
+// show returns an entry for people. records is how many records are shown in a request or answer.
+func (e *entry) show(names TopicNames, records int) Request {
+	r := Request{
+		Number: e.number, Time: e.time, Broker: e.broker, API: message.APIName(e.key), Version: e.version,
+		ClientID: e.clientID, Software: e.client.software, SoftwareVersion: e.client.version, Address: e.client.address,
+		User: e.client.user(), Took: e.took, Unanswered: unanswered(e.end),
+	}
+	answer := e.decodeAnswer()
+	for _, code := range errorsOf(answer) {
+		r.Errors = append(r.Errors, message.ErrorName(code))
+	}
+	view := message.View{TopicName: names, Records: records}
+	r.Request, r.Response = e.request.show(view, e.decodeRequest()), e.answer.show(view, answer)
+	return r
+}
+
+// unanswered says why a request has no answer; "" if it has one.
+func unanswered(end wire.Outcome) string {
+	switch end {
+	case wire.Silent:
+		return "notWanted"
+	case wire.Closed:
+		return "closed"
+	case wire.Gone:
+		return "disconnected"
+	case wire.Replied:
+	}
+	return ""
+}
+
+func (b *body) show(view message.View, m message.Message) json.RawMessage {
+	switch {
+	case m != nil:
+		return view.AppendJSON(nil, m)
+	case b.left:
+		return fmt.Appendf(nil, `{"left":"more than %d KiB"}`, maxMessageBytes>>10)
+	}
+	return nil
+}
+
+// user returns the client's user; "" if it has none.
+func (c *client) user() string {
+	if c.session == nil || c.session.Principal == auth.Anonymous {
+		return ""
+	}
+	return c.session.Principal.Name
+}
+
+func (c *client) host() string {
+	host, _, _ := net.SplitHostPort(c.address)
+	return host
+}

@@ -1,0 +1,250 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/txncoord"
+)
+
+func (c *Control) leaderRoutes() []rest.Route {
+	return []rest.Route{
+		rest.Call("POST", "/leader", "Moves the leader of a partition, or of all partitions of a topic.", c.MoveLeader),
+		rest.Call("POST", "/coordinator", "Moves the coordinator of a group or of a transactional id.", c.MoveCoordinator),
+	}
+}
+
+// takeoverTime bounds how long another broker may take to lead.
+const takeoverTime = 10 * time.Second
+
+// LeaderMove says which broker is to lead.
+type LeaderMove struct {
+	Topic     string `json:"topic"`
+	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions"`
+	Broker    *int32 `json:"broker,omitempty" jsonschema:"by default another one that has the records"`
+}
+
+// Moved says who has led a partition, and who does now.
+type Moved struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Before    int32  `json:"before"`
+	After     int32  `json:"after"`
+}
+
+// MoveLeader makes another broker lead. It returns when that broker serves clients.
+func (c *Control) MoveLeader(ctx context.Context, m LeaderMove) ([]Moved, error) {
+	_, img, err := c.view()
+	if err != nil {
+		return nil, err
+	}
+	t, err := topicNamed(img, m.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkPartition(t, m.Partition); err != nil {
+		return nil, err
+	}
+	var moves []Moved
+	if err := c.settled(ctx, func(brokers []Broker) (err error) {
+		img = newestOf(brokers).Node().Image()
+		moves, err = c.plan(img, m)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	return moves, c.move(ctx, img, moves)
+}
+
+// plan says who is to lead. Its error passes while the metadata don't yet know that a broker has ended or come back.
+func (c *Control) plan(img *metadata.Image, m LeaderMove) ([]Moved, error) {
+	t, err := topicNamed(img, m.Topic)
+	if err != nil {
+		return nil, err
+	}
+	runs := map[int32]bool{}
+	if c.cfg.Operator != nil {
+		for _, s := range c.cfg.Operator.States() {
+			runs[int32(s.ID)] = s.State == BrokerRuns
+		}
+	}
+	ended := func(id int32) bool { running, known := runs[id]; return known && !running }
+	moves := []Moved{}
+	for i, p := range t.Partitions {
+		if m.Partition != nil && *m.Partition != int32(i) {
+			continue
+		}
+		ready := *p
+		ready.ISR = slices.DeleteFunc(slices.Clone(p.ISR), ended)
+		after, err := nextLeader(t.Name, int32(i), &ready, m.Broker)
+		catchesUp := slices.ContainsFunc(p.Replicas, func(id int32) bool {
+			return runs[id] && !slices.Contains(p.ISR, id) && (m.Broker == nil || *m.Broker == id)
+		})
+		if problem := (*rest.Problem)(nil); errors.As(err, &problem) && catchesUp {
+			return nil, leaderMoves{problem}
+		} else if err != nil {
+			return nil, err
+		}
+		moves = append(moves, Moved{t.Name, int32(i), p.Leader, after})
+	}
+	return moves, nil
+}
+
+// nextLeader returns the broker that is to lead: the one that is wanted, or the next replica in sync.
+func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted *int32) (int32, error) {
+	var inSync []string
+	after := int32(-1)
+	for _, id := range slices.Sorted(slices.Values(p.ISR)) {
+		inSync = append(inSync, strconv.Itoa(int(id)))
+		if id != p.Leader && (after < 0 || after < p.Leader && id > p.Leader) { // so all of them have their turn
+			after = id
+		}
+	}
+	what := fmt.Sprintf("partition %d of topic %s", partition, topic)
+	switch {
+	case wanted == nil && after < 0:
+		return 0, &rest.Problem{Status: http.StatusConflict, Text: what + " has no other replica in sync", Allowed: inSync}
+	case wanted == nil:
+		return after, nil
+	case !slices.Contains(p.ISR, *wanted):
+		return 0, &rest.Problem{Status: http.StatusConflict, Allowed: inSync,
+			Text: fmt.Sprintf("broker %d has no replica in sync of %s", *wanted, what)}
+	}
+	return *wanted, nil
+}
+
+// move makes brokers the preferred leaders of partitions, elects them, and waits until they lead.
+func (c *Control) move(ctx context.Context, img *metadata.Image, moves []Moved) error {
+	b, err := c.newest()
+	if err != nil {
+		return err
+	}
+	order, election := metadata.AlterReassignments{}, metadata.ElectLeaders{Type: metadata.PreferredElection}
+	for _, m := range moves {
+		replicas := []int32{m.After}
+		for _, id := range img.Partition(m.Topic, m.Partition).Replicas {
+			if id != m.After {
+				replicas = append(replicas, id)
+			}
+		}
+		order.Topics = append(order.Topics, metadata.TopicReassignment{Topic: m.Topic,
+			Partitions: []metadata.Reassignment{{Partition: m.Partition, Replicas: replicas}}})
+		election.Topics = append(election.Topics, metadata.PartitionsOf{Topic: m.Topic, Partitions: []int32{m.Partition}})
+	}
+	for _, op := range []metadata.Operation{order, election} {
+		if _, err := b.Node().Do(ctx, op); err != nil {
+			return explain("the leader can't be moved", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, takeoverTime)
+	defer cancel()
+	moved, err := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
+		return !slices.ContainsFunc(moves, func(m Moved) bool { return !leads(brokers, m) }), nil
+	})
+	if err == nil && !moved {
+		return &rest.Problem{Status: http.StatusGatewayTimeout, Text: "the new leader hasn't taken over yet"}
+	}
+	return err
+}
+
+func leads(brokers []Broker, m Moved) bool {
+	if len(brokers) == 0 {
+		return false
+	}
+	i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Node().NodeID() == m.After })
+	if i < 0 { // it runs elsewhere
+		p := newestOf(brokers).Node().Image().Partition(m.Topic, m.Partition)
+		return p != nil && p.Leader == m.After
+	}
+	p, err := brokers[i].Node().Partition(m.Topic, m.Partition)
+	return err == nil && p.Serving() == nil
+}
+
+// CoordinatorMove says which broker is to coordinate a group or transactional id.
+type CoordinatorMove struct {
+	Group           string `json:"group,omitempty"`
+	TransactionalID string `json:"transactionalId,omitempty"`
+	Broker          *int32 `json:"broker,omitempty" jsonschema:"by default another one that has the records"`
+}
+
+// MoveCoordinator makes another broker the coordinator of a group or transactional id, and of all others that share its
+// partition of the coordinators' topic. It returns when that broker answers for them.
+func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved, error) {
+	if (m.Group == "") == (m.TransactionalID == "") {
+		return Moved{}, rest.Refuse("name either a group or a transactionalId")
+	}
+	if m.Group != "" {
+		if err := c.makeCoordinator(ctx, m.Group); err != nil { // a group may come later
+			return Moved{}, err
+		}
+	}
+	_, img, err := c.view()
+	if err != nil {
+		return Moved{}, err
+	}
+	id, topic := m.Group, groupcoord.OffsetsTopic
+	if id == "" {
+		id, topic = m.TransactionalID, txncoord.StateTopic
+	}
+	t := img.Topic(topic)
+	if t == nil {
+		return Moved{}, rest.Missing("coordinator for "+id+" yet", nil)
+	}
+	partition := coord.PartitionFor(id, int32(len(t.Partitions)))
+	moves, err := c.MoveLeader(ctx, LeaderMove{Topic: topic, Partition: &partition, Broker: m.Broker})
+	if err != nil {
+		return Moved{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, takeoverTime)
+	defer cancel()
+	ready, err := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
+		return slices.ContainsFunc(brokers, func(b Broker) bool {
+			if b.Node().NodeID() != moves[0].After {
+				return false
+			}
+			if topic == groupcoord.OffsetsTopic {
+				return b.Groups().Runtime().Look(partition, func(*groupcoord.Shard) {}) == nil
+			}
+			return b.Transactions().Runtime().Look(partition, func(*txncoord.Shard) {}) == nil
+		}), nil
+	})
+	if err == nil && !ready {
+		err = &rest.Problem{Status: http.StatusGatewayTimeout, Text: "the new coordinator hasn't loaded its records yet"}
+	}
+	return moves[0], err
+}
+
+// makeCoordinator makes the topic that holds groups, if there is none, and waits until a group has a coordinator.
+func (c *Control) makeCoordinator(ctx context.Context, group string) error {
+	if _, err := c.newest(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, takeoverTime)
+	defer cancel()
+	why := ""
+	ready, _ := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
+		if len(brokers) == 0 {
+			return false, nil
+		}
+		if err := newestOf(brokers).MakeOffsetsTopic(ctx); err != nil { // the controller changes, or a reset is under way
+			why = ": " + err.Error()
+			return false, nil
+		}
+		return slices.ContainsFunc(brokers, func(b Broker) bool {
+			return b.Groups().Runtime().Look(b.Groups().PartitionFor(group), func(*groupcoord.Shard) {}) == nil
+		}), nil
+	})
+	if !ready {
+		return &rest.Problem{Status: http.StatusGatewayTimeout, Text: "group " + group + " has no coordinator" + why}
+	}
+	return nil
+}

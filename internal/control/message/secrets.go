@@ -1,0 +1,99 @@
+package message
+
+import (
+	"reflect"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// secrets are the fields with passwords, tokens and what is made of them.
+var secrets = map[string]bool{"SASLAuthBytes": true, "HMAC": true, "Salt": true, "SaltedPassword": true}
+
+// isSecret reports whether a struct's field must not be shown.
+func isSecret(in reflect.Value, f field) bool {
+	if secrets[f.name] {
+		return true
+	}
+	of := in.Field(f.index)
+	if f.name != "Value" || of.Kind() != reflect.Pointer || of.IsNil() {
+		return false
+	}
+	name := in.FieldByName("Name")
+	return name.IsValid() && name.Kind() == reflect.String && isSecretSetting(name.String())
+}
+
+// isSecretSetting reports whether a setting has a password. An unknown one may have.
+func isSecretSetting(name string) bool {
+	for _, scope := range []config.Scope{config.Topic, config.Broker, config.Group, config.ClientMetrics} {
+		if k, ok := config.Lookup(scope, name); ok {
+			return k.Sensitive
+		}
+	}
+	return true
+}
+
+// Redact returns m, or a copy of it without secrets. m isn't changed.
+func Redact(m Message) (Message, error) {
+	if !hasSecrets(reflect.ValueOf(m).Elem()) {
+		return m, nil
+	}
+	c := reflect.New(reflect.TypeOf(m).Elem()).Interface().(Message)
+	c.SetVersion(m.GetVersion())
+	if err := c.ReadFrom(m.AppendTo(nil)); err != nil {
+		return nil, err
+	}
+	clearSecrets(reflect.ValueOf(c).Elem())
+	return c, nil
+}
+
+// hasSecrets reports whether a struct, or one in it, has a secret.
+func hasSecrets(v reflect.Value) (found bool) {
+	if !mayHaveSecrets(v.Type()) {
+		return false
+	}
+	for _, f := range fieldsOf(v.Type()) {
+		if found || isSecret(v, f) {
+			return true
+		}
+		if f.rows {
+			each(v.Field(f.index), func(one reflect.Value) { found = found || hasSecrets(one) })
+		}
+	}
+	return found
+}
+
+// secretive remembers mayHaveSecrets by type.
+var secretive sync.Map
+
+// mayHaveSecrets reports whether a struct, or one in it, has a field that can be secret.
+func mayHaveSecrets(t reflect.Type) bool {
+	if known, ok := secretive.Load(t); ok {
+		return known.(bool)
+	}
+	found := false
+	for _, f := range fieldsOf(t) {
+		of := t.Field(f.index).Type
+		_, named := t.FieldByName("Name")
+		found = found || secrets[f.name] || f.name == "Value" && named && of.Kind() == reflect.Pointer
+		for of.Kind() == reflect.Slice || of.Kind() == reflect.Pointer {
+			of = of.Elem()
+		}
+		found = found || f.rows && mayHaveSecrets(of)
+	}
+	secretive.Store(t, found)
+	return found
+}
+
+func clearSecrets(v reflect.Value) {
+	for _, f := range fieldsOf(v.Type()) {
+		switch of := v.Field(f.index); {
+		case isSecret(v, f) && of.Kind() == reflect.Pointer:
+			of.Set(reflect.New(of.Type().Elem())) // not nil, so that it is still shown as a secret
+		case isSecret(v, f):
+			of.SetZero()
+		case f.rows:
+			each(of, clearSecrets)
+		}
+	}
+}

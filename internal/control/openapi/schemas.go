@@ -1,0 +1,199 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/jsonschema-go/jsonschema"
+
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/faults"
+	"github.com/kbroker/kbroker/internal/control/journal"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+func ref(name string) *jsonschema.Schema {
+	return &jsonschema.Schema{Ref: "#/components/schemas/" + name}
+}
+
+// simple are the types that are no objects, and that the library would describe less exactly.
+var simple = map[reflect.Type]*jsonschema.Schema{
+	reflect.TypeFor[time.Duration]():   ref("Duration"),
+	reflect.TypeFor[control.Data]():    ref("Data"),
+	reflect.TypeFor[time.Time]():       {Type: "string", Format: "date-time"},
+	reflect.TypeFor[[]byte]():          {Type: "string", ContentEncoding: "base64"},
+	reflect.TypeFor[json.RawMessage](): {Description: "any JSON"},
+	reflect.TypeFor[int16]():           {Type: "integer", Format: "int32"},
+	reflect.TypeFor[int32]():           {Type: "integer", Format: "int32"},
+	reflect.TypeFor[int]():             {Type: "integer", Format: "int32"}, // counts and ids, all far below 2^31
+	reflect.TypeFor[int64]():           {Type: "integer", Format: "int64"},
+	reflect.TypeFor[uint64]():          {Type: "integer", Format: "int64"},
+	reflect.TypeFor[float64]():         {Type: "number", Format: "double"},
+	reflect.TypeFor[faults.Times]():    {Type: "integer", Format: "int32"},
+	reflect.TypeFor[faults.Chance]():   {Type: "number", Format: "double"},
+	reflect.TypeFor[faults.Moment]():   ref("CloseMoment"),
+	reflect.TypeFor[faults.Sender]():   ref("Sender"),
+	reflect.TypeFor[control.Side]():    ref("Side"),
+}
+
+// renamed has the types whose Go names say too little without their packages, or are taken in other languages.
+var renamed = map[reflect.Type]string{
+	reflect.TypeFor[faults.Rule]():     "FaultRule",
+	reflect.TypeFor[faults.Hit]():      "FaultHit",
+	reflect.TypeFor[journal.List]():    "RequestList",
+	reflect.TypeFor[journal.Request](): "KafkaRequest",
+	reflect.TypeFor[journal.Client]():  "KafkaClient",
+	reflect.TypeFor[control.Record]():  "KafkaRecord",
+	reflect.TypeFor[control.Header]():  "RecordHeader",
+}
+
+// components has each object once, by its name.
+type components struct {
+	schemas map[string]*jsonschema.Schema
+	types   map[string]reflect.Type
+	// answers has the names of those that are in answers.
+	answers map[string]bool
+}
+
+func newComponents() *components {
+	return &components{types: map[string]reflect.Type{}, answers: map[string]bool{},
+		schemas: map[string]*jsonschema.Schema{
+			"Duration": {Type: "string", Examples: []any{"500ms", "2h30m", "7d", "PT5S"},
+				Description: "a duration such as 500ms, 2h30m or 7d. Calls also take ISO 8601, such as PT5S"},
+			"Data":        {Description: `text, or {"base64": "..."} for what isn't text; any other JSON is written as it is`},
+			"CloseMoment": {Type: "string", Enum: []any{faults.Before, faults.After}},
+			"Sender":      {Type: "string", Enum: []any{faults.Clients, faults.Brokers}},
+			"Side":        {Type: "string", Enum: []any{control.FromAll, control.FromClients, control.FromBrokers}},
+			"Failure": {Type: "object", Required: []string{"error"}, Properties: map[string]*jsonschema.Schema{
+				"error":   {Type: "string", Description: "what is wrong, for a person"},
+				"allowed": {Type: "array", Items: &jsonschema.Schema{Type: "string"}, Description: "what would be right"},
+				"state":   {Description: "what there is instead of what was wanted"}}},
+		}}
+}
+
+func nameOf(t reflect.Type) string {
+	if name := renamed[t]; name != "" {
+		return name
+	}
+	return t.Name()
+}
+
+// structsIn lists the structs that a type has directly: in its fields, or as its elements.
+func structsIn(t reflect.Type) (all []reflect.Type) {
+	inner := []reflect.Type{t}
+	if t.Kind() == reflect.Struct {
+		inner = nil
+		for f := range flat(t).Fields() {
+			inner = append(inner, f.Type)
+		}
+	}
+	for _, t := range inner {
+		for simple[t] == nil && slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map}, t.Kind()) {
+			t = t.Elem()
+		}
+		if simple[t] == nil && t.Kind() == reflect.Struct {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// flat returns a struct with the fields of its embedded ones, which may have names of their own elsewhere.
+func flat(t reflect.Type) reflect.Type {
+	if t.Kind() != reflect.Struct {
+		return t
+	}
+	return reflect.StructOf(slices.DeleteFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
+		return !f.IsExported() || f.Anonymous
+	}))
+}
+
+// unnamed describes a type in place, and the structs in it by their names.
+func (c *components) unnamed(t reflect.Type, answer bool) (*jsonschema.Schema, error) {
+	known := maps.Clone(simple)
+	for _, inner := range structsIn(t) {
+		var err error
+		if known[inner], err = c.named(inner, answer); err != nil {
+			return nil, err
+		}
+	}
+	s, err := jsonschema.ForType(flat(t), &jsonschema.ForOptions{TypeSchemas: known})
+	if err != nil {
+		return nil, err
+	}
+	withoutNull(s)
+	if t.Kind() == reflect.Struct {
+		s.AdditionalProperties = nil // generated clients would refuse the fields of later versions
+	}
+	return s, nil
+}
+
+// named is unnamed, but a struct itself is described by its name, too.
+func (c *components) named(t reflect.Type, answer bool) (*jsonschema.Schema, error) {
+	if t.Kind() != reflect.Struct {
+		return c.unnamed(t, answer)
+	}
+	name := nameOf(t)
+	if c.types[name] == t && (c.answers[name] || !answer) {
+		return ref(name), nil
+	}
+	s, err := c.unnamed(t, answer)
+	if err != nil {
+		return nil, err
+	}
+	if c.answers[name] = answer; answer {
+		addDurations(s)
+	}
+	return c.add(name, t, s)
+}
+
+// add gives a schema of a type its name.
+func (c *components) add(name string, t reflect.Type, s *jsonschema.Schema) (*jsonschema.Schema, error) {
+	if c.schemas[name] != nil && c.types[name] != t {
+		return nil, fmt.Errorf("%v and %v have the same name", t, c.types[name])
+	}
+	c.schemas[name], c.types[name] = s, t
+	return ref(name), nil
+}
+
+// addDurations adds the fields that stand beside each duration of an answer.
+func addDurations(s *jsonschema.Schema) {
+	var order []string
+	for _, name := range s.PropertyOrder {
+		order = append(order, name)
+		if !strings.HasSuffix(s.Properties[name].Ref, "/Duration") {
+			continue
+		}
+		millis, iso := name+rest.MillisSuffix, name+rest.ISOSuffix
+		order = append(order, millis, iso)
+		s.Properties[millis] = &jsonschema.Schema{Type: "number", Format: "double", Description: name + " in milliseconds"}
+		s.Properties[iso] = &jsonschema.Schema{Type: "string", Format: "duration", Description: name + " in ISO 8601"}
+		if slices.Contains(s.Required, name) {
+			s.Required = append(s.Required, millis, iso)
+		}
+	}
+	s.PropertyOrder = order
+}
+
+// withoutNull says that what can be nil in Go is left out in JSON, or an empty list, but never null.
+func withoutNull(s *jsonschema.Schema) {
+	if len(s.Types) == 2 && s.Types[0] == "null" {
+		s.Type, s.Types = s.Types[1], nil
+	}
+	if len(s.Types) == 1 && s.Types[0] == "null" { // a pointer to what has a name
+		s.Types = nil
+	}
+	for _, field := range s.Properties {
+		withoutNull(field)
+	}
+	for _, inner := range []*jsonschema.Schema{s.Items, s.AdditionalProperties} {
+		if inner != nil {
+			withoutNull(inner)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+// Package record has the parts of a record as the control API reads and writes them.
+package record
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"unicode/utf8"
+
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+// Header is a header of a record.
+type Header struct {
+	Key   string `json:"key"`
+	Value Data   `json:"value"`
+}
+
+// Data is the key or value of a record or header; nil is null. In JSON it is text. Bytes that aren't text are an object
+// with base64. Given any other JSON, the record gets that document, byte for byte.
+type Data []byte
+
+type binary struct {
+	Base64 []byte `json:"base64"`
+}
+
+// MarshalJSON is part of json.Marshaler.
+func (d Data) MarshalJSON() ([]byte, error) {
+	switch {
+	case d == nil:
+		return []byte("null"), nil
+	case utf8.Valid(d):
+		return rest.Marshal(string(d))
+	}
+	return json.Marshal(binary{d})
+}
+
+// UnmarshalJSON is part of json.Unmarshaler.
+func (d *Data) UnmarshalJSON(b []byte) error {
+	b = bytes.TrimSpace(b)
+	switch {
+	case string(b) == "null":
+		*d = nil
+		return nil
+	case b[0] == '"':
+		s, err := rest.Text(b)
+		*d = Data(s)
+		return err
+	case b[0] == '{':
+		var named map[string]json.RawMessage
+		if err := json.Unmarshal(b, &named); err != nil {
+			return err
+		}
+		if named["base64"] != nil && len(named) == 1 {
+			var given binary
+			if json.Unmarshal(b, &given) != nil {
+				return errors.New("base64 isn't base64")
+			}
+			*d = given.Base64
+			return nil
+		}
+	}
+	*d = bytes.Clone(b)
+	return nil
+}
+
+// Matches reports whether b has the same bytes, or is the same JSON object or list with other white space.
+func (d Data) Matches(b []byte) bool {
+	if bytes.Equal(d, b) {
+		return true
+	}
+	if !isDocument(d) || !isDocument(b) {
+		return false
+	}
+	var x, y bytes.Buffer
+	return json.Compact(&x, d) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
+}
+
+func isDocument(b []byte) bool {
+	b = bytes.TrimSpace(b)
+	return len(b) > 0 && (b[0] == '{' || b[0] == '[')
+}

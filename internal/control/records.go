@@ -1,0 +1,248 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/control/record"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+func (c *Control) recordRoutes() []rest.Route {
+	return []rest.Route{
+		rest.Call("GET", "/topics/{topic}/records",
+			"Reads committed records, and waits for them if count is given.", c.typedRecords),
+		rest.Call("POST", "/topics/{topic}/records", "Writes a record or a list. The topic is made if there is none.",
+			c.Produce),
+	}
+}
+
+type (
+	// Data is the key or value of a record or header; nil is null.
+	Data = record.Data
+	// Header is a header of a record.
+	Header = record.Header
+)
+
+// NewRecord is a record to write.
+type NewRecord struct {
+	Key       Data      `json:"key,omitempty"`
+	Value     Data      `json:"value,omitempty" jsonschema:"null deletes the key in a compacted topic"`
+	Headers   []Header  `json:"headers,omitempty"`
+	Partition *int32    `json:"partition,omitempty" jsonschema:"by default the key decides, as in Kafka's clients"`
+	Timestamp time.Time `json:"timestamp,omitzero" jsonschema:"now by default"`
+	Schemas
+}
+
+func (r *NewRecord) check() error {
+	if !r.Timestamp.IsZero() && r.Timestamp.UnixMilli() < 0 {
+		return rest.Refuse("a record's timestamp is before 1970")
+	}
+	return nil
+}
+
+// Production has records for a topic.
+type Production struct {
+	Topic   string      `json:"topic"`
+	Records []NewRecord `json:"records" rest:"body"`
+	// Schemas are for records that name none.
+	Schemas
+}
+
+// Written is where a record is.
+type Written struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+}
+
+// Produce writes records, and returns when they are committed. It makes the topic if there is none.
+func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) {
+	if len(p.Records) == 0 {
+		return nil, rest.Refuse(`there are no records (allowed: {"value": "text"}, or a list)`)
+	}
+	brokers, img, err := c.view()
+	if err != nil {
+		return nil, err
+	}
+	if p.Records, err = p.encoded(ctx, brokers); err != nil {
+		return nil, err
+	}
+	if img.Topic(p.Topic) == nil {
+		if _, err := c.MakeTopics(ctx, []NewTopic{{Name: p.Topic}}); err != nil {
+			return nil, err
+		}
+	}
+	if brokers, img, err = c.view(); err != nil {
+		return nil, err
+	}
+	t, err := topicNamed(img, p.Topic)
+	if err != nil {
+		return nil, err
+	}
+	places := map[int32][]int{} // indexes of records, by partition
+	for i := range p.Records {
+		if err := p.Records[i].check(); err != nil {
+			return nil, err
+		}
+		partition, err := c.partitionOf(t, &p.Records[i])
+		if err != nil {
+			return nil, err
+		}
+		places[partition] = append(places[partition], i)
+	}
+	written := make([]Written, len(p.Records))
+	for partition := range int32(len(t.Partitions)) {
+		if len(places[partition]) == 0 {
+			continue
+		}
+		now := newestOf(brokers).Node().WallMillis()
+		for left := places[partition]; len(left) > 0; {
+			n, err := 0, error(nil)
+			retry, cancel := context.WithTimeout(ctx, leaderTime)
+			_, _ = c.await(retry, func(_ *waiter, brokers []Broker) (bool, error) {
+				to, moves := leaderOf(brokers, p.Topic, partition)
+				if err = moves; err == nil {
+					n, err = c.appendBatch(retry, to, now, p.Records, left, written)
+				}
+				return !c.passes(err), nil
+			})
+			cancel()
+			if err != nil {
+				return nil, explain(fmt.Sprintf("partition %d of topic %s", partition, p.Topic), err)
+			}
+			left = left[n:]
+		}
+	}
+	return written, nil
+}
+
+// partitionOf returns where a record goes: the partition that it names, or that Kafka's clients choose for its key.
+func (c *Control) partitionOf(t *metadata.TopicInfo, r *NewRecord) (int32, error) {
+	n := int32(len(t.Partitions))
+	switch {
+	case r.Partition == nil && r.Key == nil:
+		return int32((c.keyless.Add(1) - 1) % uint32(n)), nil
+	case r.Partition == nil:
+		return int32(murmur2(r.Key)&0x7fffffff) % n, nil
+	}
+	return *r.Partition, checkPartition(t, r.Partition)
+}
+
+// batchRoom is what a batch may take beside its records' own sizes.
+const batchRoom = 128
+
+// appendBatch writes as many of the records at some indexes into a partition as fit into a batch, and waits until they
+// are committed. It returns how many these are: 0 if another broker has taken over and doesn't have them.
+func (c *Control) appendBatch(ctx context.Context, p *replica.Partition, now int64, records []NewRecord, indexes []int,
+	written []Written) (n int, err error) {
+	l, err := p.Log()
+	if err != nil {
+		return 0, err
+	}
+	limit := l.Config().MaxMessageBytes
+	b := batch.NewBuilder()
+	for ; n < len(indexes); n++ {
+		r := &records[indexes[n]]
+		headers, size := make([]batch.RecordHeader, len(r.Headers)), len(r.Key)+len(r.Value)+batchRoom
+		for i, h := range r.Headers {
+			headers[i] = batch.RecordHeader{Key: h.Key, Value: h.Value}
+			size += len(h.Key) + len(h.Value) + 10
+		}
+		if n > 0 && b.Size()+size > limit {
+			break
+		}
+		at := now
+		if !r.Timestamp.IsZero() {
+			at = r.Timestamp.UnixMilli()
+		}
+		b.Append(at, r.Key, r.Value, headers...)
+	}
+	parsed, err := batch.Parse(b.Build())
+	if err != nil {
+		return 0, err
+	}
+	info, err := p.Append(replica.AppendRequest{Batch: parsed, Acks: -1, Origin: storage.OriginClient, Lone: true})
+	switch {
+	case errors.Is(err, replica.ErrNotLeader):
+		return 0, errMoved
+	case err != nil:
+		return 0, refusedBatch(err)
+	}
+	for i, at := range indexes[:n] {
+		written[at] = Written{p.Name().Partition, info.FirstOffset + int64(i)}
+	}
+	if kept, err := c.awaitCommitted(ctx, p, info); err != nil || !kept {
+		return 0, err
+	}
+	return n, nil
+}
+
+// refusedBatch makes a Problem of an error that the records are to blame for.
+func refusedBatch(err error) error {
+	var why *storage.AppendError
+	switch {
+	case errors.Is(err, storage.ErrInvalidTimestamp), errors.Is(err, storage.ErrInvalidRecord):
+		if errors.As(err, &why) && len(why.RecordErrors) > 0 {
+			return rest.Refuse("the records are refused: %s", why.RecordErrors[0].Message)
+		}
+		return rest.Refuse("the records are refused: %v", err)
+	case errors.Is(err, storage.ErrMessageTooLarge):
+		return rest.Refuse("a record is larger than the topic's max.message.bytes allows")
+	}
+	return err
+}
+
+// awaitCommitted waits until a batch is committed, also while too few replicas are in sync, or the leader changes. kept
+// is false if the next leader doesn't have it.
+func (c *Control) awaitCommitted(ctx context.Context, p *replica.Partition, info storage.AppendInfo) (kept bool,
+	err error) {
+	if p.Committed(info.LastOffset, info.LeaderEpoch) {
+		return true, nil
+	}
+	at := p.Name()
+	ended, err := c.await(ctx, func(w *waiter, brokers []Broker) (bool, error) {
+		leader, err := leaderOf(brokers, at.Topic, at.Partition)
+		if c.passes(err) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+		w.watch(leader)
+		epoch := leader.LeaderEpoch() // if the leadership ends from now on, Committed is false
+		end := leader.EndOffsetForEpoch(info.LeaderEpoch)
+		kept = end.Epoch == info.LeaderEpoch && end.EndOffset > info.LastOffset
+		return !kept || leader.Committed(info.LastOffset, epoch), nil
+	})
+	if err == nil && !ended {
+		err = &rest.Problem{Status: http.StatusGatewayTimeout, Text: "the records are written, but not committed: " +
+			"too few replicas are in sync"}
+	}
+	return kept && err == nil, err
+}
+
+// murmur2 is the hash by which Kafka's Java clients choose a partition for a key.
+func murmur2(b []byte) uint32 {
+	const m = 0x5bd1e995
+	h := uint32(0x9747b28c) ^ uint32(len(b))
+	for ; len(b) >= 4; b = b[4:] {
+		k := uint32(b[0]) | uint32(b[1])<<8 | uint32(b[2])<<16 | uint32(b[3])<<24
+		k *= m
+		h = h*m ^ (k^k>>24)*m
+	}
+	for i := len(b) - 1; i >= 0; i-- {
+		h ^= uint32(b[i]) << (8 * i)
+	}
+	if len(b) > 0 {
+		h *= m
+	}
+	h ^= h >> 13
+	h *= m
+	return h ^ h>>15
+}

@@ -1,0 +1,129 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/control/journal"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+func (c *Control) requestRoutes() []rest.Route {
+	return []rest.Route{
+		rest.WithEvents(rest.Call("GET", "/requests", "Lists the last requests of clients, with their answers, the oldest "+
+			"first. With 'Accept: text/event-stream', those that end from now on, as events named request.",
+			c.ListRequests), c.followRequests),
+		rest.Call("GET", "/requests/count", "Counts the last requests of clients, or waits until there are enough.",
+			c.CountRequests),
+		rest.Call("DELETE", "/requests",
+			"Forgets all requests, so that counting begins anew. Requests with records are only counted after this call.",
+			c.ClearRequests),
+		rest.Call("GET", "/clients", "Lists the clients that are connected.", c.listClients),
+	}
+}
+
+// Journal has the requests of clients.
+func (c *Control) Journal() *journal.Journal { return c.cfg.Journal }
+
+// defaultRequests is how many requests ListRequests returns if it isn't told.
+const defaultRequests = 1000
+
+// maxShownRecords bounds RequestQuery.Records.
+const maxShownRecords = 1000
+
+// RequestQuery says which requests are wanted, and how much of them.
+type RequestQuery struct {
+	journal.Filter
+	Limit   int `json:"limit,omitempty" jsonschema:"only the newest; 1000 by default"`
+	Records int `json:"records,omitempty" jsonschema:"show so many records of a request and of an answer, at most 1000; those of large batches are never kept"`
+}
+
+// RequestCount has a number of requests.
+type RequestCount struct {
+	Count int    `json:"count"`
+	Gone  uint64 `json:"gone" jsonschema:"how many older requests, of any kind, the journal had no room for; they aren't counted"`
+}
+
+// ListRequests returns the last requests that match.
+func (c *Control) ListRequests(_ context.Context, q RequestQuery) (journal.List, error) {
+	if err := q.check(); err != nil {
+		return journal.List{}, err
+	}
+	if q.Limit == 0 {
+		q.Limit = defaultRequests
+	}
+	return c.cfg.Journal.List(q.Filter, c.journalView(q.Records), q.Limit)
+}
+
+func (q RequestQuery) check() error {
+	if q.Limit < 0 || q.Records < 0 || q.Records > maxShownRecords {
+		return rest.Refuse("limit and records aren't negative, and records is %d at most", maxShownRecords)
+	}
+	return nil
+}
+
+// CountQuery says which requests are counted.
+type CountQuery struct {
+	journal.Filter
+	AtLeast int           `json:"atLeast,omitempty" jsonschema:"wait until there are so many"`
+	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"of the wait; 10s by default, 0 doesn't wait"`
+}
+
+// CountRequests counts the last requests that match. If q wants more than there are, it waits for them. If they don't
+// come in time, the error is a *rest.Problem with status 504, whose State is a RequestCount.
+func (c *Control) CountRequests(ctx context.Context, q CountQuery) (RequestCount, error) {
+	counter, err := c.cfg.Journal.Counter(q.Filter, c.journalView(0))
+	if err != nil {
+		return RequestCount{}, err
+	}
+	limited, cancel := context.WithTimeout(ctx, timeoutOf(q.Timeout))
+	defer cancel()
+	enough := counter.Await(limited, q.AtLeast)
+	is := RequestCount{counter.Count(), counter.Gone()}
+	if !enough {
+		return is, late(ctx, q.Timeout, fmt.Sprintf("%d of %d requests", is.Count, q.AtLeast), is)
+	}
+	return is, nil
+}
+
+// ClearRequests forgets all requests. From now on, all are recorded.
+func (c *Control) ClearRequests(context.Context, rest.Nothing) (rest.Nothing, error) {
+	c.cfg.Journal.RecordAll()
+	c.cfg.Journal.Clear()
+	return rest.Nothing{}, nil
+}
+
+// listClients lists the clients that are connected.
+func (c *Control) listClients(context.Context, rest.Nothing) ([]journal.Client, error) {
+	return c.cfg.Journal.Clients(), nil
+}
+
+// missed is the data of an event that says that others were left out.
+type missed struct {
+	Count uint64 `json:"count"`
+}
+
+func (c *Control) followRequests(ctx context.Context, q RequestQuery, send rest.Send) error {
+	if err := q.check(); err != nil {
+		return err
+	}
+	return c.cfg.Journal.Follow(ctx, q.Filter, c.journalView(q.Records), func() error { return send("", nil) },
+		func(r *journal.Request, gone uint64) error {
+			if r == nil {
+				return send("gone", missed{gone})
+			}
+			return send("request", *r)
+		})
+}
+
+func (c *Control) journalView(records int) journal.View {
+	return journal.View{Records: records, TopicNames: func(id [16]byte) string {
+		for _, b := range c.cfg.Brokers() {
+			if t := b.Node().Image().TopicByID(id); t != nil {
+				return t.Name
+			}
+		}
+		return ""
+	}}
+}

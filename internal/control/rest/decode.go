@@ -1,0 +1,156 @@
+package rest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/url"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+// maxBodyBytes bounds the JSON body of a call.
+const maxBodyBytes = 32 << 20
+
+// argument reads a call's argument from the body, the query and the path. The path counts most.
+func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error) {
+	t := reflect.TypeFor[In]()
+	given, err := body(w, r)
+	if err != nil {
+		return in, err
+	}
+	if f, ok := BodyField(t); ok && given != nil {
+		given = document(map[string]json.RawMessage{f: given})
+	}
+	if given, err = withAddress(given, t, r); err != nil || given == nil {
+		return in, err
+	}
+	fitting, err := fit(given, t, "")
+	if err != nil {
+		return in, err
+	}
+	if err := json.Unmarshal(document(fitting), &in); err != nil {
+		return in, Refuse("%s", strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return in, nil
+}
+
+// withAddress adds the fields that are in the path and the query to a body. Where the call takes a list, they are those
+// of one object.
+func withAddress(given json.RawMessage, t reflect.Type, r *http.Request) (json.RawMessage, error) {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil { // what can't be read would be left out
+		return nil, Refuse("the query can't be read: %v (allowed: %%25 for %%, and %%3B for ;)", err)
+	}
+	if t.Kind() == reflect.Slice {
+		t = t.Elem()
+		switch {
+		case given == nil && len(query) == 0:
+			return nil, Refuse("the body is missing (allowed: an object, or a list)")
+		case given != nil && len(query) == 0:
+			return given, nil
+		}
+	}
+	all := map[string]json.RawMessage{}
+	if t.Kind() != reflect.Struct || given != nil && json.Unmarshal(given, &all) != nil {
+		return given, nil // fit says what is wrong
+	}
+	for name, values := range query {
+		f, err := known(t, name)
+		if err != nil {
+			return nil, err
+		}
+		if all[f.name], err = fromText(f, values); err != nil {
+			return nil, err
+		}
+	}
+	for _, f := range fields(t) {
+		if part := r.PathValue(f.name); part != "" {
+			if all[f.name], err = fromText(f, []string{part}); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return document(all), nil
+}
+
+// BodyField returns the JSON name of the field that takes the whole body of a call. ok is false if there is none: the
+// body names its fields.
+func BodyField(t reflect.Type) (name string, ok bool) {
+	if t.Kind() != reflect.Struct {
+		return "", false
+	}
+	for _, f := range fields(t) {
+		if f.body {
+			return f.name, true
+		}
+	}
+	return "", false
+}
+
+func isJSON(r *http.Request) bool {
+	media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	return media == "application/json"
+}
+
+// readBody reads a body of up to maxBytes.
+func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
+	content, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // when it passes, the request's context ends
+	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
+		return nil, &Problem{Status: http.StatusRequestEntityTooLarge,
+			Text: fmt.Sprintf("the body is larger than %d bytes", maxBytes)}
+	} else if err != nil {
+		return nil, Refuse("the body can't be read: %v", err)
+	}
+	return content, nil
+}
+
+// body reads a JSON body; nil if there is none.
+func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
+	content, err := readBody(w, r, maxBodyBytes)
+	if err != nil || len(bytes.TrimSpace(content)) == 0 {
+		return nil, err
+	}
+	if !isJSON(r) { // browsers send other types for any web page
+		return nil, &Problem{Status: http.StatusUnsupportedMediaType,
+			Text: "the body's type must be application/json: curl --json '...', or -H 'Content-Type: application/json'"}
+	}
+	decoded, err := text.Decode(content)
+	if err != nil {
+		return nil, Refuse("the body isn't text: %v", err)
+	}
+	if err := checkUTF8("the body", decoded); err != nil {
+		return nil, err
+	}
+	var given json.RawMessage
+	d := json.NewDecoder(strings.NewReader(decoded))
+	if err := d.Decode(&given); err != nil {
+		return nil, Refuse("the body isn't JSON: %v", err)
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return nil, Refuse("there is something behind the JSON of the body")
+	}
+	return given, nil
+}
+
+// known returns a struct's field by its JSON name; upper and lower case don't matter.
+func known(t reflect.Type, name string) (field, error) {
+	var names []string
+	for _, f := range fields(t) {
+		if strings.EqualFold(f.name, name) {
+			return f, nil
+		}
+		names = append(names, f.name)
+	}
+	p := Refuse("%q isn't known here", name)
+	p.Allowed = names
+	return field{}, p
+}

@@ -1,0 +1,110 @@
+package rest
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+const (
+	// eventTime bounds how long a client may take to receive an event.
+	eventTime = time.Minute
+	// breath is the longest time without a sign of life in a stream, so that neither end takes it for dead.
+	breath = 15 * time.Second
+)
+
+// Send sends an event. An event without a name only shows that the stream has begun.
+type Send func(name string, data any) error
+
+// WithEvents returns a Route that answers with a stream of server-sent events to whoever accepts text/event-stream, and
+// as route to all others. follow sends events until its context ends; that is no error.
+func WithEvents[In any](route Route, follow func(ctx context.Context, in In, send Send) error) Route {
+	once := route.serve
+	route.Events = true
+	route.serve = func(w http.ResponseWriter, r *http.Request) error {
+		if !strings.Contains(r.Header.Get("Accept"), "text/event-stream") {
+			return once(w, r)
+		}
+		in, err := argument[In](w, r)
+		if err != nil {
+			return err
+		}
+		s := &stream{w: w, c: http.NewResponseController(w), events: make(chan []byte)}
+		ctx, cancel := context.WithCancelCause(r.Context())
+		defer cancel(nil)
+		followed := make(chan error, 1)
+		go func() {
+			followed <- follow(ctx, in, func(name string, data any) error {
+				event, err := encodeEvent(name, data)
+				if err != nil {
+					return err
+				}
+				select {
+				case s.events <- event:
+					return nil
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
+			})
+		}()
+		err = s.write(followed, cancel)
+		if s.begun {
+			return nil // the client knows no other sign of an error than the end
+		}
+		return err
+	}
+	return route
+}
+
+func encodeEvent(name string, data any) ([]byte, error) {
+	if name == "" {
+		return []byte(":\n\n"), nil
+	}
+	document, err := encode(data)
+	return fmt.Appendf(nil, "event: %s\ndata: %s\n\n", name, text.PrintableJSON(document)), err
+}
+
+// stream writes events to a client.
+type stream struct {
+	w      http.ResponseWriter
+	c      *http.ResponseController
+	events chan []byte
+	begun  bool
+}
+
+// write sends what comes until followed has something. If the client doesn't take it, stop is called.
+func (s *stream) write(followed <-chan error, stop context.CancelCauseFunc) error {
+	quiet := time.NewTicker(breath)
+	defer quiet.Stop()
+	for {
+		var event []byte
+		select {
+		case event = <-s.events:
+		case <-quiet.C:
+			event = []byte(":\n\n")
+		case err := <-followed:
+			return err
+		}
+		if err := s.send(event); err != nil {
+			stop(err)
+			return <-followed
+		}
+	}
+}
+
+func (s *stream) send(event []byte) error {
+	if !s.begun {
+		s.begun = true
+		s.w.Header().Set("Content-Type", "text/event-stream")
+		s.w.Header().Set("Cache-Control", "no-store")
+	}
+	_ = s.c.SetWriteDeadline(time.Now().Add(eventTime))
+	if _, err := s.w.Write(event); err != nil {
+		return err
+	}
+	return s.c.Flush()
+}

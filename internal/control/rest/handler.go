@@ -1,0 +1,106 @@
+package rest
+
+import (
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+const (
+	// maxCalls is how many calls may run at the same time. Most of them wait for something.
+	maxCalls = 1000
+	// bodyTime is how long a client may take to send a body.
+	bodyTime = time.Minute
+)
+
+// Handler serves routes. They are looked up at the first request, so an unused Handler costs nothing. describe returns
+// the OpenAPI document, which is served at /openapi.json.
+func Handler(routes func() []Route, describe func() []byte, log *slog.Logger) http.Handler {
+	mux := sync.OnceValue(func() *http.ServeMux {
+		m := http.NewServeMux()
+		for _, r := range routes() {
+			m.HandleFunc(r.Method+" "+r.Path, func(w http.ResponseWriter, q *http.Request) {
+				if err := r.serve(w, q); err != nil {
+					fail(w, q, err, log)
+				}
+			})
+		}
+		m.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write(describe())
+		})
+		return m
+	})
+	running := make(chan struct{}, maxCalls)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case running <- struct{}{}:
+			defer func() { <-running }()
+		default:
+			fail(w, r, &Problem{Status: http.StatusServiceUnavailable, Text: "1,000 calls are running already"}, log)
+			return
+		}
+		c := http.NewResponseController(w) // calls may wait longer than other pages take
+		_ = c.SetWriteDeadline(time.Time{})
+		_ = c.SetReadDeadline(time.Now().Add(bodyTime))
+		if _, pattern := mux().Handler(r); pattern == "" {
+			w = &plainError{ResponseWriter: w, to: r}
+		}
+		mux().ServeHTTP(w, r)
+	})
+}
+
+// failure is the body of an answer with an error.
+type failure struct {
+	Error   string   `json:"error"`
+	Allowed []string `json:"allowed,omitempty"`
+	State   any      `json:"state,omitempty"`
+}
+
+func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
+	p := (*Problem)(nil)
+	if !errors.As(err, &p) {
+		p = &Problem{Status: http.StatusInternalServerError, Text: err.Error()}
+		if r.Context().Err() == nil {
+			log.Warn("a call failed", "method", r.Method, "path", r.URL.Path, "error", err)
+		}
+	}
+	_ = answer(w, p.Status, failure{text.Printable(p.Text), p.Allowed, p.State})
+}
+
+// answer writes a result as JSON with a line end, for programs and for people who look at it in a terminal.
+func answer(w http.ResponseWriter, status int, result any) error {
+	document, err := encode(result)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	_, _ = w.Write(append(text.PrintableJSON(document), '\n'))
+	return nil
+}
+
+// plainError turns the mux's own answers, 404 and 405, into JSON.
+type plainError struct {
+	http.ResponseWriter
+	to *http.Request
+}
+
+func (p *plainError) WriteHeader(status int) {
+	what := "there is no " + p.to.URL.Path + "; GET /v1/openapi.json lists what there is"
+	if status == http.StatusMethodNotAllowed {
+		what = p.to.Method + " isn't possible here (allowed: " + p.Header().Get("Allow") + ")"
+	}
+	p.Header().Set("Content-Type", "application/json")
+	p.ResponseWriter.WriteHeader(status)
+	document, _ := json.Marshal(failure{Error: what})
+	_, _ = p.ResponseWriter.Write(append(text.PrintableJSON(document), '\n'))
+}
+
+func (p *plainError) Write(b []byte) (int, error) { return len(b), nil }

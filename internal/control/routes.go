@@ -1,0 +1,26 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+// Routes lists all calls by HTTP.
+func (c *Control) Routes() []rest.Route {
+	return slices.Concat(
+		c.waitRoutes(),
+		c.topicRoutes(),
+		c.recordRoutes(),
+		c.groupRoutes(),
+		c.leaderRoutes(),
+		c.brokerRoutes(),
+		c.clusterRoutes(),
+		c.resetRoutes(),
+		c.snapshotRoutes(),
+		c.faultRoutes(),
+		c.clockRoutes(),
+		c.requestRoutes(),
+		c.reportRoutes(),
+	)
+}

@@ -1,0 +1,169 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// Decoded is a key or value that names a schema of the registry.
+type Decoded struct {
+	JSON     json.RawMessage `json:"json,omitempty" jsonschema:"what it says; left out if there is an error"`
+	SchemaID int             `json:"schemaId,omitempty"`
+	Type     string          `json:"type,omitempty" jsonschema:"AVRO, PROTOBUF or JSON"`
+	Name     string          `json:"name,omitempty" jsonschema:"of the Avro type or Protobuf message, or the JSON Schema's title"`
+	Error    string          `json:"error,omitempty" jsonschema:"why the bytes don't fit the schema"`
+}
+
+// Unmarshal reads the JSON into v. It may be called on nil, which a record without a schema has.
+func (d *Decoded) Unmarshal(v any) error {
+	switch {
+	case d == nil:
+		return serde.ErrNoSchema
+	case d.Error != "":
+		return errors.New(d.Error)
+	}
+	return json.Unmarshal(d.JSON, v)
+}
+
+func (d *Decoded) document() []byte {
+	if d == nil {
+		return nil
+	}
+	return d.JSON
+}
+
+// is reports whether the JSON is the wanted one, or is text and has the wanted one between its quotes.
+func (d *Decoded) is(wanted Data) bool {
+	if d.document() == nil {
+		return false
+	}
+	var text Data
+	return wanted.Matches(d.JSON) ||
+		d.JSON[0] == '"' && json.Unmarshal(d.JSON, &text) == nil && string(text) == string(wanted)
+}
+
+// codecOf returns what decodes and encodes by the brokers' registry; nil if they have none. It remembers schemas by
+// their ids, so it must not outlive a reset.
+func codecOf(brokers []Broker) *serde.Codec {
+	for _, b := range slices.Concat([]Broker{newestOf(brokers)}, brokers) {
+		if source := b.Schemas(); source != nil {
+			return serde.New(source, schema.Readable)
+		}
+	}
+	return nil
+}
+
+// decode returns nil for a key or value that names no schema.
+func decode(ctx context.Context, codec *serde.Codec, topic string, part serde.Part, r *batch.Record) *Decoded {
+	if codec == nil {
+		return nil
+	}
+	data, headers := r.Value, []serde.Header(nil)
+	if part == serde.Key {
+		data = r.Key
+	}
+	for _, h := range r.Headers {
+		if h.Key == part.HeaderKey() {
+			headers = append(headers, serde.Header{Key: h.Key, Value: h.Value})
+		}
+	}
+	d, err := codec.Decode(ctx, topic, part, data, headers)
+	if errors.Is(err, serde.ErrNoSchema) {
+		return nil
+	}
+	out := &Decoded{SchemaID: d.ID, Type: string(d.Type), Name: d.Name}
+	if err != nil {
+		out.Error = err.Error()
+	} else {
+		out.JSON = d.JSON
+	}
+	return out
+}
+
+// Schemas says by which schemas of the registry keys and values are encoded. They are given as JSON then.
+type Schemas struct {
+	KeySchema    string `json:"keySchema,omitempty" jsonschema:"a subject such as orders-key, whose newest schema encodes the key"`
+	ValueSchema  string `json:"valueSchema,omitempty" jsonschema:"the same for the value"`
+	KeyMessage   string `json:"keyMessage,omitempty" jsonschema:"the key's Protobuf message; by default the first in its file"`
+	ValueMessage string `json:"valueMessage,omitempty" jsonschema:"the same for the value"`
+}
+
+// encoders encodes the records of one call.
+type encoders struct {
+	ctx   context.Context
+	codec *serde.Codec
+	known map[serde.Target]*serde.Encoder
+}
+
+// encoded returns the records with the bytes that they are written with. If one doesn't fit, there are none.
+func (p *Production) encoded(ctx context.Context, brokers []Broker) ([]NewRecord, error) {
+	e := encoders{ctx, codecOf(brokers), map[serde.Target]*serde.Encoder{}}
+	records := slices.Clone(p.Records)
+	for i := range records {
+		r := &records[i]
+		key := serde.Target{Subject: cmp.Or(r.KeySchema, p.KeySchema), Message: cmp.Or(r.KeyMessage, p.KeyMessage)}
+		value := serde.Target{Subject: cmp.Or(r.ValueSchema, p.ValueSchema), Message: cmp.Or(r.ValueMessage, p.ValueMessage)}
+		var err error
+		if r.Key, err = e.encode(key, r.Key, "the key", i); err != nil {
+			return nil, err
+		}
+		if r.Value, err = e.encode(value, r.Value, "the value", i); err != nil {
+			return nil, err
+		}
+	}
+	return records, nil
+}
+
+// encode encodes a part of a record. null stays null, as in Confluent's serializers.
+func (e *encoders) encode(t serde.Target, given Data, part string, index int) (Data, error) {
+	if t == (serde.Target{}) {
+		return given, nil
+	}
+	encoder, err := e.find(t)
+	if err != nil || given == nil {
+		return nil, err
+	}
+	data, err := encoder.Encode(given)
+	if err != nil && utf8.Valid(given) { // text has lost its quotes on the way
+		quoted, _ := rest.Marshal(string(given))
+		if asText, e := encoder.Encode(quoted); e == nil || !json.Valid(given) {
+			data, err = asText, e
+		}
+	}
+	if err != nil {
+		return nil, rest.Refuse("%s of record %d can't be encoded for subject %s: %v", part, index+1, t.Subject, err)
+	}
+	return data, nil
+}
+
+func (e *encoders) find(t serde.Target) (*serde.Encoder, error) {
+	switch {
+	case e.known[t] != nil:
+		return e.known[t], nil
+	case t.Subject == "":
+		return nil, rest.Refuse("message %s needs its subject (allowed: keySchema, valueSchema)", t.Message)
+	case e.codec == nil:
+		return nil, &rest.Problem{Status: http.StatusConflict,
+			Text: "there is no schema registry to encode by (allowed: --registry, or bytes as base64)"}
+	}
+	encoder, err := e.codec.Encoder(e.ctx, t)
+	switch {
+	case errors.Is(err, serde.ErrNotFound):
+		return nil, rest.Missing(fmt.Sprintf("subject %s in the registry", t.Subject), nil)
+	case err != nil:
+		return nil, rest.Refuse("subject %s: %v", t.Subject, err)
+	}
+	e.known[t] = encoder
+	return encoder, nil
+}

@@ -1,0 +1,296 @@
+package control
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+const (
+	// defaultLimit and maxLimit are how many records an answer has at most.
+	defaultLimit, maxLimit = 1000, 10_000
+	// maxAnswerBytes is how much the keys, values and headers of an answer may take.
+	maxAnswerBytes = 32 << 20
+)
+
+// RecordFilter selects records of a topic.
+type RecordFilter struct {
+	Topic     string        `json:"topic"`
+	From      string        `json:"from,omitempty" jsonschema:"start (default), end, an offset, -5 for the last five offsets, or a time such as 2026-01-31T12:00:00Z"`
+	Partition *int32        `json:"partition,omitempty"`
+	Key       *Data         `json:"key,omitempty" jsonschema:"the key as it is, or decoded. If no record has that: the same JSON with other spaces, the text in its quotes, or {\"base64\": ...}"`
+	Contains  string        `json:"contains,omitempty" jsonschema:"text that the value has, as bytes or decoded"`
+	Limit     int           `json:"limit,omitempty" jsonschema:"at most so many records (1000 by default, 10000 at most); go on behind the last one with from and partition"`
+	Count     int           `json:"count,omitempty" jsonschema:"waits until there are so many"`
+	Timeout   time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait for count; 10s by default, 0 doesn't wait"`
+}
+
+// Record is a record of a topic.
+type Record struct {
+	Partition int32     `json:"partition"`
+	Offset    int64     `json:"offset"`
+	Timestamp time.Time `json:"timestamp"`
+	Key       Data      `json:"key"`
+	Value     Data      `json:"value"`
+	Headers   []Header  `json:"headers,omitempty"`
+	// DecodedKey and DecodedValue are nil unless the bytes name a schema.
+	DecodedKey   *Decoded `json:"decodedKey,omitempty" jsonschema:"the key by its schema, if it names one"`
+	DecodedValue *Decoded `json:"decodedValue,omitempty" jsonschema:"the value by its schema, if it names one"`
+}
+
+// Records returns committed records, those of a partition in their order, and all by their timestamps as far as that
+// allows. If Count is given, it waits for so many, and may return more. A topic that doesn't exist yet has none.
+func (c *Control) Records(ctx context.Context, f RecordFilter) ([]Record, error) {
+	return c.find(ctx, f, nil)
+}
+
+// typedRecords is Records for a key that was typed into a query. It may be meant as JSON: as a body would have it.
+func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, error) {
+	var meant Data
+	if f.Key == nil || json.Unmarshal(*f.Key, &meant) != nil {
+		return c.find(ctx, f, nil)
+	}
+	return c.find(ctx, f, meant.Matches)
+}
+
+// find is Records. similar, unless nil, says which keys will do while no record has the filter's.
+func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []byte) bool) ([]Record, error) {
+	s, err := newSearch(f)
+	if err != nil {
+		return nil, err
+	}
+	s.similar = similar
+	limited, cancel := context.WithTimeout(ctx, timeoutOf(f.Timeout))
+	defer cancel()
+	if f.Count == 0 {
+		err := c.settled(limited, func(brokers []Broker) error {
+			if _, err := topicNamed(newestOf(brokers).Node().Image(), f.Topic); err != nil {
+				return err
+			}
+			return s.look(ctx, brokers, nil)
+		})
+		return s.merged(), err
+	}
+	came, err := c.await(limited, func(w *waiter, brokers []Broker) (bool, error) {
+		err := s.look(ctx, brokers, w)
+		return s.found >= f.Count, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	found := s.merged()
+	if !came {
+		return nil, late(ctx, f.Timeout, fmt.Sprintf("topic %s has %d of %d records", f.Topic, len(found), f.Count), found)
+	}
+	return found, nil
+}
+
+// search collects records that a filter selects. Each batch is looked at once.
+type search struct {
+	filter RecordFilter
+	from   position
+	// similar, unless nil, says which other keys will do. exact says that a record has the very key; then none does.
+	similar func(key []byte) bool
+	exact   bool
+	places  map[int32]*place
+	lists   map[int32][]Record
+	found   int
+	bytes   int
+	// partitions is how many the topic had at first; -1 before that. All records of later ones are new.
+	partitions int32
+}
+
+// place is how far a search has read a partition on one leader.
+type place struct {
+	leader      *replica.Partition
+	first, next int64
+}
+
+func newSearch(f RecordFilter) (*search, error) {
+	from, err := parsePosition(f.From)
+	if err != nil {
+		return nil, err
+	}
+	if f.Limit == 0 {
+		f.Limit = max(defaultLimit, f.Count)
+	}
+	if f.Limit < 0 || f.Limit > maxLimit || f.Count < 0 || f.Count > f.Limit {
+		return nil, rest.Refuse("limit and count must be 0 to %d, and count not above limit", maxLimit)
+	}
+	return &search{filter: f, from: from, places: map[int32]*place{}, lists: map[int32][]Record{}, partitions: -1}, nil
+}
+
+// look adds the records that are new since it was last called. w, if not nil, is woken when there are more.
+func (s *search) look(ctx context.Context, brokers []Broker, w *waiter) error {
+	if len(brokers) == 0 {
+		return nil
+	}
+	t := newestOf(brokers).Node().Image().Topic(s.filter.Topic)
+	if t == nil {
+		s.partitions = 0
+		return nil
+	}
+	if s.partitions < 0 {
+		s.partitions = int32(len(t.Partitions))
+	}
+	if err := checkPartition(t, s.filter.Partition); err != nil {
+		return err
+	}
+	codec := codecOf(brokers)
+	for i := range int32(len(t.Partitions)) {
+		if s.filter.Partition != nil && *s.filter.Partition != i {
+			continue
+		}
+		p, err := leaderOf(brokers, t.Name, i)
+		if err != nil {
+			if w != nil { // it comes back
+				continue
+			}
+			return err
+		}
+		if w != nil {
+			w.watch(p)
+		}
+		if err := s.read(ctx, p, codec); err != nil && (w == nil || !passing(err)) {
+			return err
+		}
+	}
+	return nil
+}
+
+// placeIn returns where to go on in a partition. On another leader, or after a reset, it is read again.
+func (s *search) placeIn(p *replica.Partition) (at *place, err error) {
+	partition := p.Name().Partition
+	before := s.places[partition]
+	if before != nil && before.leader == p {
+		return before, nil
+	}
+	at = &place{leader: p}
+	if _, end, _ := p.Offsets(); before != nil && before.first <= end {
+		at.first = before.first
+	} else if before == nil && partition < s.partitions {
+		if at.first, err = s.from.offset(p); err != nil {
+			return nil, err
+		}
+	}
+	s.forget(partition)
+	at.next, s.places[partition] = at.first, at
+	return at, nil
+}
+
+func (s *search) read(ctx context.Context, p *replica.Partition, codec *serde.Codec) error {
+	at, err := s.placeIn(p)
+	if err != nil {
+		return err
+	}
+	start, _, _ := p.Offsets()
+	from := max(at.next, start)
+	partition, full := p.Name().Partition, false
+	at.next, err = visible(p, from, func(h batch.Header, b []byte) (bool, error) {
+		err := batch.EachRecord(b, maxDecompressedBytes, func(_ int, r batch.Record) error {
+			offset := h.BaseOffset + int64(r.OffsetDelta)
+			if full = len(s.lists[partition]) >= s.filter.Limit; full || offset < from {
+				return nil
+			}
+			found, selected := s.selects(&r, func(part serde.Part) *Decoded {
+				return decode(ctx, codec, s.filter.Topic, part, &r)
+			})
+			if !selected {
+				return nil
+			}
+			found.Partition, found.Offset, found.Timestamp = partition, offset, time.UnixMilli(h.Timestamp(r)).UTC()
+			return s.add(found)
+		})
+		return !full, err
+	})
+	if errors.Is(err, storage.ErrOffsetOutOfRange) { // the records were deleted meanwhile
+		err = nil
+	}
+	return err
+}
+
+// selects returns a copy of a record if the filter wants it.
+func (s *search) selects(r *batch.Record, decoded func(serde.Part) *Decoded) (found Record, selected bool) {
+	f := &s.filter
+	found.DecodedKey = decoded(serde.Key)
+	exact := f.Key == nil || bytes.Equal(*f.Key, r.Key) || found.DecodedKey.is(*f.Key)
+	if !exact && (s.exact || s.similar == nil || !s.similar(r.Key)) {
+		return found, false
+	}
+	found.DecodedValue = decoded(serde.Value)
+	if part := []byte(f.Contains); !bytes.Contains(r.Value, part) && !bytes.Contains(found.DecodedValue.document(), part) {
+		return found, false
+	}
+	if exact && !s.exact {
+		s.exact = true
+		for partition := range s.lists {
+			s.forget(partition)
+		}
+	}
+	found.Key, found.Value = bytes.Clone(r.Key), bytes.Clone(r.Value)
+	for _, h := range r.Headers {
+		found.Headers = append(found.Headers, Header{Key: h.Key, Value: bytes.Clone(h.Value)})
+	}
+	return found, true
+}
+
+func (s *search) add(r Record) error {
+	if s.bytes += r.size(); s.bytes > maxAnswerBytes {
+		return &rest.Problem{Status: http.StatusRequestEntityTooLarge,
+			Text: "the records take more than 32 MiB: ask for fewer with limit, partition, from, key or contains"}
+	}
+	s.lists[r.Partition] = append(s.lists[r.Partition], r)
+	s.found++
+	return nil
+}
+
+// forget drops the records that were found in a partition.
+func (s *search) forget(partition int32) {
+	for _, r := range s.lists[partition] {
+		s.found, s.bytes = s.found-1, s.bytes-r.size()
+	}
+	delete(s.lists, partition)
+}
+
+// size is what a record counts towards maxAnswerBytes. Of bytes and their JSON, the larger counts.
+func (r *Record) size() int {
+	n := max(len(r.Key), len(r.DecodedKey.document())) + max(len(r.Value), len(r.DecodedValue.document()))
+	for _, h := range r.Headers {
+		n += len(h.Key) + len(h.Value)
+	}
+	return n
+}
+
+// merged returns the records found, up to the limit: always the earliest of those that are next in their partitions.
+func (s *search) merged() []Record {
+	all, at := []Record{}, map[int32]int{}
+	for len(all) < s.filter.Limit {
+		next, any := int32(0), false
+		for partition, list := range s.lists {
+			if at[partition] == len(list) {
+				continue
+			}
+			r := &list[at[partition]]
+			if !any || r.Timestamp.Before(s.lists[next][at[next]].Timestamp) ||
+				r.Timestamp.Equal(s.lists[next][at[next]].Timestamp) && partition < next {
+				next, any = partition, true
+			}
+		}
+		if !any {
+			break
+		}
+		all = append(all, s.lists[next][at[next]])
+		at[next]++
+	}
+	return all
+}

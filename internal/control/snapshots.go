@@ -1,0 +1,184 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+const (
+	// maxSnapshots is how many snapshots are kept by name.
+	maxSnapshots = 100
+	// maxSnapshotBytes is how much memory they may take together.
+	maxSnapshotBytes = 256 << 20
+	// snapshotMedia is the type of a snapshot as a file.
+	snapshotMedia = "application/x-tar"
+)
+
+// snapshots are those that are kept by name. The zero value is ready for use.
+type snapshots struct {
+	mu     sync.Mutex
+	byName map[string]*snapshot
+}
+
+type snapshot struct {
+	file  []byte
+	taken time.Time
+}
+
+func (c *Control) snapshotRoutes() []rest.Route {
+	return []rest.Route{
+		rest.Call("GET", "/snapshots", "Lists the snapshots.", c.listSnapshots),
+		rest.Upload("PUT", "/snapshots/{name}",
+			"Takes a snapshot of everything that the brokers hold. A body is kept as the snapshot instead.",
+			snapshotMedia, maxSnapshotBytes, c.putSnapshot),
+		rest.Stream("GET", "/snapshots/{name}", "Returns a snapshot as a file, for kbroker --restore.",
+			snapshotMedia, c.sendSnapshot),
+		rest.Call("DELETE", "/snapshots/{name}", "Forgets a snapshot.", c.deleteSnapshot),
+		rest.Call("POST", "/snapshots/{name}/restore",
+			"Makes the brokers hold what they held at a snapshot. Clients stay connected and go on.", c.restoreSnapshot),
+	}
+}
+
+// SnapshotName names a snapshot.
+type SnapshotName struct {
+	Name string `json:"name" jsonschema:"the snapshot's name"`
+}
+
+// SnapshotInfo describes a snapshot.
+type SnapshotInfo struct {
+	Name    string        `json:"name"`
+	Bytes   int           `json:"bytes"`
+	Taken   time.Time     `json:"taken"`
+	Millis  float64       `json:"millis,omitempty" jsonschema:"the same as tookMillis"`
+	Took    time.Duration `json:"took,omitempty" jsonschema:"how long this call took"`
+	Awaited []Group       `json:"awaited,omitempty" jsonschema:"the groups that were waited for"`
+}
+
+// listSnapshots lists the snapshots by name.
+func (c *Control) listSnapshots(context.Context, rest.Nothing) ([]SnapshotInfo, error) {
+	c.snapshots.mu.Lock()
+	defer c.snapshots.mu.Unlock()
+	all := []SnapshotInfo{}
+	for _, name := range slices.Sorted(maps.Keys(c.snapshots.byName)) {
+		s := c.snapshots.byName[name]
+		all = append(all, SnapshotInfo{Name: name, Bytes: len(s.file), Taken: s.taken})
+	}
+	return all, nil
+}
+
+// takeSnapshot keeps everything that the brokers hold under a name. It replaces an earlier snapshot with that name.
+func (c *Control) takeSnapshot(ctx context.Context, r SnapshotName) (SnapshotInfo, error) {
+	began := time.Now()
+	file, err := c.cfg.States.Snapshot(ctx)
+	if err != nil {
+		return SnapshotInfo{}, err
+	}
+	return c.keep(r.Name, file, began)
+}
+
+func (c *Control) keep(name string, file []byte, began time.Time) (SnapshotInfo, error) {
+	s := &c.snapshots
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	number, bytes := 1, len(file)
+	for other, kept := range s.byName {
+		if other != name {
+			number, bytes = number+1, bytes+len(kept.file)
+		}
+	}
+	if number > maxSnapshots || bytes > maxSnapshotBytes {
+		p := &rest.Problem{Status: http.StatusInsufficientStorage, Allowed: slices.Sorted(maps.Keys(s.byName))}
+		p.Text = fmt.Sprintf("there would be %d snapshots with %d bytes (allowed: %d with %d); delete some", number, bytes,
+			maxSnapshots, maxSnapshotBytes)
+		return SnapshotInfo{}, p
+	}
+	if s.byName == nil {
+		s.byName = map[string]*snapshot{}
+	}
+	s.byName[name] = &snapshot{file, began}
+	info := SnapshotInfo{Name: name, Bytes: len(file), Taken: began}
+	info.Took, info.Millis = since(began)
+	return info, nil
+}
+
+// since returns how long a call has taken, and the same in milliseconds.
+func since(began time.Time) (took time.Duration, millis float64) {
+	took = time.Since(began).Round(time.Microsecond)
+	return took, float64(took.Microseconds()) / 1000
+}
+
+// putSnapshot takes a snapshot, or keeps the one that it is given.
+func (c *Control) putSnapshot(ctx context.Context, in SnapshotName, file []byte) (SnapshotInfo, error) {
+	if len(file) == 0 {
+		return c.takeSnapshot(ctx, in)
+	}
+	began := time.Now()
+	if err := c.cfg.States.CheckSnapshot(file); err != nil {
+		return SnapshotInfo{}, rest.Refuse("%v", err)
+	}
+	return c.keep(in.Name, file, began)
+}
+
+func (c *Control) sendSnapshot(w http.ResponseWriter, _ *http.Request, in SnapshotName) error {
+	s, err := c.snapshot(in.Name)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", snapshotMedia)
+	_, _ = w.Write(s.file)
+	return nil
+}
+
+// snapshot returns the one that is kept under a name.
+func (c *Control) snapshot(name string) (*snapshot, error) {
+	c.snapshots.mu.Lock()
+	defer c.snapshots.mu.Unlock()
+	if s := c.snapshots.byName[name]; s != nil {
+		return s, nil
+	}
+	return nil, rest.Missing("snapshot "+name, slices.Sorted(maps.Keys(c.snapshots.byName)))
+}
+
+// deleteSnapshot forgets a snapshot, if there is one with that name.
+func (c *Control) deleteSnapshot(_ context.Context, r SnapshotName) (rest.Nothing, error) {
+	c.snapshots.mu.Lock()
+	defer c.snapshots.mu.Unlock()
+	delete(c.snapshots.byName, r.Name)
+	return rest.Nothing{}, nil
+}
+
+// RestoreRequest names a snapshot, and whom to wait for once it is restored.
+type RestoreRequest struct {
+	SnapshotName
+	Comeback
+}
+
+// restoreSnapshot makes the brokers hold what they held at a snapshot.
+func (c *Control) restoreSnapshot(ctx context.Context, r RestoreRequest) (SnapshotInfo, error) {
+	began := time.Now()
+	s, err := c.snapshot(r.Name)
+	if err != nil {
+		return SnapshotInfo{}, err
+	}
+	info := SnapshotInfo{Name: r.Name, Bytes: len(s.file), Taken: s.taken}
+	if info.Awaited, err = c.Restore(ctx, s.file, r.Comeback); err != nil {
+		return SnapshotInfo{}, err
+	}
+	info.Took, info.Millis = since(began)
+	return info, nil
+}
+
+// Restore makes the brokers hold what a snapshot's file has, and returns the groups that it has waited for.
+func (c *Control) Restore(ctx context.Context, file []byte, b Comeback) ([]Group, error) {
+	if err := b.check(); err != nil {
+		return nil, err
+	}
+	return c.replaceAndAwait(ctx, b, "the snapshot is restored", func() error { return c.cfg.States.Restore(ctx, file) })
+}

@@ -1,0 +1,286 @@
+package control
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+func (c *Control) topicRoutes() []rest.Route {
+	return []rest.Route{
+		rest.Call("GET", "/topics", "Lists the topics with their offsets.", c.ListTopics),
+		rest.Call("POST", "/topics", "Makes topics, with settings and records. Topics that exist stay as they are.",
+			c.MakeTopics),
+		rest.Call("GET", "/topics/{topic}", "Shows a topic.", c.showTopic),
+		rest.Call("DELETE", "/topics/{topic}", "Deletes a topic.", c.DeleteTopic),
+		rest.Call("POST", "/topics/{topic}/empty", "Removes a topic's records. New ones get later offsets.", c.EmptyTopic),
+		rest.Call("POST", "/topics/{topic}/compact",
+			"Compacts a topic with cleanup.policy=compact: only the latest record of each key stays.", c.CompactTopic),
+		rest.Call("POST", "/topics/{topic}/retain",
+			"Applies retention.ms and retention.bytes, as the broker does every few minutes.", c.RetainTopic),
+		rest.Call("POST", "/topics/{topic}/roll", "Begins a new segment in each partition.", c.RollTopic),
+	}
+}
+
+// Topic is a topic as it is.
+type Topic struct {
+	Name       string            `json:"name"`
+	ID         string            `json:"id"`
+	Config     map[string]string `json:"config,omitempty" jsonschema:"the topic's own settings"`
+	Partitions []Partition       `json:"partitions"`
+}
+
+// Partition is a partition of a topic.
+type Partition struct {
+	Partition int32   `json:"partition"`
+	Leader    int32   `json:"leader" jsonschema:"the broker that leads it; -1: none"`
+	Replicas  []int32 `json:"replicas"`
+	InSync    []int32 `json:"inSync"`
+	// StartOffset and EndOffset are -1 if no broker in this process leads the partition.
+	StartOffset int64 `json:"startOffset" jsonschema:"the first offset that can be read; -1: unknown"`
+	EndOffset   int64 `json:"endOffset" jsonschema:"the offset of the next record; -1: unknown"`
+}
+
+// TopicFilter selects topics.
+type TopicFilter struct {
+	Internal bool `json:"internal,omitempty" jsonschema:"lists Kafka's internal topics too"`
+}
+
+// ListTopics lists topics by their names.
+func (c *Control) ListTopics(_ context.Context, f TopicFilter) ([]Topic, error) {
+	brokers, all := c.cfg.Brokers(), []Topic{}
+	if len(brokers) == 0 {
+		return all, nil
+	}
+	img := newestOf(brokers).Node().Image()
+	for _, name := range img.TopicNames() {
+		if f.Internal || !metadata.IsInternalTopic(name) {
+			all = append(all, describeTopic(brokers, img, img.Topic(name)))
+		}
+	}
+	return all, nil
+}
+
+func describeTopic(brokers []Broker, img *metadata.Image, t *metadata.TopicInfo) Topic {
+	d := Topic{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]),
+		Partitions: make([]Partition, len(t.Partitions)),
+		Config:     maps.Clone(img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.Name}))}
+	for i, info := range t.Partitions {
+		d.Partitions[i] = Partition{Partition: int32(i), Leader: info.Leader, Replicas: info.Replicas, InSync: info.ISR,
+			StartOffset: -1, EndOffset: -1}
+		if p, err := leaderOf(brokers, t.Name, int32(i)); err == nil {
+			d.Partitions[i].StartOffset, d.Partitions[i].EndOffset, _ = p.Offsets()
+		}
+	}
+	return d
+}
+
+// TopicName names a topic.
+type TopicName struct {
+	Topic string `json:"topic"`
+}
+
+// showTopic shows a topic.
+func (c *Control) showTopic(_ context.Context, n TopicName) (Topic, error) {
+	brokers, img, err := c.view()
+	if err != nil {
+		return Topic{}, err
+	}
+	t, err := topicNamed(img, n.Topic)
+	if err != nil {
+		return Topic{}, err
+	}
+	return describeTopic(brokers, img, t), nil
+}
+
+// NewTopic is a topic to make.
+type NewTopic struct {
+	Name       string            `json:"name"`
+	Partitions int32             `json:"partitions,omitempty" jsonschema:"0: as num.partitions says"`
+	Replicas   int16             `json:"replicas,omitempty" jsonschema:"0: as default.replication.factor says"`
+	Config     map[string]string `json:"config,omitempty" jsonschema:"settings such as cleanup.policy"`
+	Records    []NewRecord       `json:"records,omitempty" jsonschema:"written if the topic is new"`
+}
+
+// MakeTopics makes topics, and writes their records. If one can't be made or filled, none is. A topic that exists stays
+// as it is, and gets no records.
+func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, error) {
+	b, err := c.newest()
+	if err != nil {
+		return nil, err
+	}
+	made := metadata.CreateTopics{ValidateOnly: true}
+	for _, t := range topics {
+		if b.Node().Image().Topic(t.Name) != nil {
+			continue
+		}
+		n := metadata.NewTopic{Name: t.Name, Partitions: orDefault(t.Partitions), ReplicationFactor: orDefault(t.Replicas),
+			ClampReplicas: t.Replicas == 0}
+		for _, name := range slices.Sorted(maps.Keys(t.Config)) {
+			value := t.Config[name]
+			n.Configs = append(n.Configs, metadata.ConfigValue{Key: name, Value: &value})
+		}
+		for i := range t.Records {
+			if err := t.Records[i].check(); err != nil {
+				return nil, err
+			}
+		}
+		made.Topics = append(made.Topics, n)
+	}
+	fresh := map[string]bool{}
+	for _, made.ValidateOnly = range []bool{true, false} {
+		if len(made.Topics) == 0 {
+			break
+		}
+		result, err := b.Node().Do(ctx, made)
+		if err != nil {
+			return nil, explain("the topics can't be made", err)
+		}
+		for _, t := range result.([]metadata.CreatedTopic) {
+			switch r := t.Refusal; {
+			case r == nil:
+				fresh[t.Name] = !made.ValidateOnly
+			case !errors.Is(r, kerr.TopicAlreadyExists):
+				return nil, explain("topic "+t.Name+" can't be made", r)
+			}
+		}
+	}
+	for _, t := range topics {
+		if fresh[t.Name] && len(t.Records) > 0 {
+			if _, err := c.Produce(ctx, Production{Topic: t.Name, Records: t.Records}); err != nil {
+				c.unmake(context.WithoutCancel(ctx), fresh)
+				return nil, err
+			}
+		}
+	}
+	all := []Topic{}
+	for _, t := range topics {
+		d, err := c.showTopic(ctx, TopicName{t.Name})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, d)
+	}
+	return all, nil
+}
+
+// unmake deletes topics whose records can't be written. The next attempt would find them, and write no records.
+func (c *Control) unmake(ctx context.Context, fresh map[string]bool) {
+	for name, made := range fresh {
+		if made {
+			_, _ = c.DeleteTopic(ctx, TopicName{name})
+		}
+	}
+}
+
+// orDefault makes 0 Kafka's -1, which stands for the broker's default.
+func orDefault[N int16 | int32](n N) N {
+	if n == 0 {
+		return -1
+	}
+	return n
+}
+
+// DeleteTopic deletes a topic, if it exists. Its name is free afterwards.
+func (c *Control) DeleteTopic(ctx context.Context, n TopicName) (rest.Nothing, error) {
+	b, err := c.newest()
+	if err != nil {
+		return rest.Nothing{}, err
+	}
+	result, err := b.Node().Do(ctx, metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: &n.Topic}}})
+	if err != nil {
+		return rest.Nothing{}, explain("topic "+n.Topic+" can't be deleted", err)
+	}
+	for _, t := range result.([]metadata.DeletedTopic) {
+		if t.Refusal != nil && !errors.Is(t.Refusal, kerr.UnknownTopicOrPartition) {
+			return rest.Nothing{}, explain("topic "+n.Topic+" can't be deleted", t.Refusal)
+		}
+	}
+	return rest.Nothing{}, nil
+}
+
+// EmptyTopic removes all records of a topic.
+func (c *Control) EmptyTopic(ctx context.Context, n TopicName) (Topic, error) {
+	t, err := c.showTopic(ctx, n)
+	if err != nil {
+		return Topic{}, err
+	}
+	for _, info := range t.Partitions {
+		if err := c.onLeader(ctx, n.Topic, info.Partition, func(p *replica.Partition) error {
+			_, err := p.DeleteRecords(-1)
+			return explain("topic "+n.Topic+" can't be emptied", err)
+		}); err != nil {
+			return Topic{}, err
+		}
+	}
+	return c.showTopic(ctx, n)
+}
+
+// Upkeep is what has become of a topic's records.
+type Upkeep struct {
+	Removed int64 `json:"removed" jsonschema:"how many records are gone"`
+	Topic   Topic `json:"topic"`
+}
+
+// CompactTopic compacts a topic.
+func (c *Control) CompactTopic(ctx context.Context, n TopicName) (Upkeep, error) {
+	brokers, _, err := c.view()
+	if err != nil {
+		return Upkeep{}, err
+	}
+	if p, err := leaderOf(brokers, n.Topic, 0); err == nil {
+		if l, err := p.Log(); err == nil && !l.Config().Compact {
+			return Upkeep{}, &rest.Problem{Status: http.StatusConflict,
+				Text: "topic " + n.Topic + " isn't compacted: its cleanup.policy is delete"}
+		}
+	}
+	return c.upkeep(ctx, n, func(node *cluster.Node) (cluster.RemovedRecords, error) {
+		return node.CompactTopic(ctx, n.Topic)
+	})
+}
+
+// RetainTopic applies retention to a topic.
+func (c *Control) RetainTopic(ctx context.Context, n TopicName) (Upkeep, error) {
+	return c.upkeep(ctx, n, func(node *cluster.Node) (cluster.RemovedRecords, error) { return node.RetainTopic(n.Topic) })
+}
+
+// RollTopic begins a new segment in each partition.
+func (c *Control) RollTopic(ctx context.Context, n TopicName) (Topic, error) {
+	u, err := c.upkeep(ctx, n, func(node *cluster.Node) (r cluster.RemovedRecords, err error) {
+		return r, node.RollTopic(n.Topic)
+	})
+	return u.Topic, err
+}
+
+func (c *Control) upkeep(ctx context.Context, n TopicName, do func(*cluster.Node) (cluster.RemovedRecords, error)) (
+	u Upkeep, err error) {
+	t, err := c.showTopic(ctx, n)
+	if err != nil {
+		return u, err
+	}
+	for _, p := range t.Partitions { // only leaders count what they remove
+		err := c.onLeader(ctx, t.Name, p.Partition, func(*replica.Partition) error { return nil })
+		if err != nil && c.cfg.Operator != nil {
+			return u, err
+		}
+	}
+	for _, b := range c.cfg.Brokers() {
+		removed, err := do(b.Node())
+		if err != nil {
+			return u, err
+		}
+		u.Removed += removed.Records
+	}
+	u.Topic, err = c.showTopic(ctx, n)
+	return u, err
+}

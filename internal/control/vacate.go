@@ -1,0 +1,130 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"math"
+	"net/http"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/txncoord"
+)
+
+// Vacate removes from a restored snapshot what it says about clients, who have moved on since: the members of groups,
+// and the sequence numbers of producers. livesOn says which transactional ids were in use before the restore; their
+// open transactions are aborted. Clients must still be kept back.
+func (c *Control) Vacate(ctx context.Context, livesOn func(transactionalID string) bool) error {
+	_, img, err := c.view()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, takeoverTime)
+	defer cancel()
+	if err := c.evictAll(ctx, img); err != nil {
+		return err
+	}
+	anyLives := false
+	err = c.abortOpen(ctx, img, func(id string) bool {
+		lives := livesOn(id)
+		anyLives = anyLives || lives
+		return lives
+	})
+	if err != nil || !anyLives { // a snapshot has no sequence numbers but those of open transactions
+		return err
+	}
+	for _, b := range c.cfg.Brokers() {
+		forgetProducers(b, img)
+	}
+	return nil
+}
+
+// eachShard calls look with each shard of a coordinator once it is loaded, and then what look has returned.
+func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.TopicInfo,
+	runtimeOf func(Broker) *coord.Runtime[M], look func(M) (then func(Broker) error)) error {
+	if t == nil {
+		return nil
+	}
+	for partition := range int32(len(t.Partitions)) {
+		var coordinator Broker
+		var then func(Broker) error
+		loaded, _ := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
+			return slices.ContainsFunc(brokers, func(b Broker) bool {
+				coordinator = b
+				return runtimeOf(b).Look(partition, func(m M) { then = look(m) }) == nil
+			}), nil
+		})
+		if !loaded {
+			return &rest.Problem{Status: http.StatusGatewayTimeout,
+				Text: "the snapshot is restored, but " + t.Name + " isn't loaded yet"}
+		}
+		if err := then(coordinator); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Control) evictAll(ctx context.Context, img *metadata.Image) error {
+	return eachShard(ctx, c, img.Topic(groupcoord.OffsetsTopic),
+		func(b Broker) *coord.Runtime[*groupcoord.Shard] { return b.Groups().Runtime() },
+		func(s *groupcoord.Shard) func(Broker) error {
+			groups := GroupsWithMembers(s, img)
+			return func(b Broker) error {
+				for _, g := range groups {
+					for _, m := range g.Members {
+						if err := evict(b.Groups(), &g, &m); err != nil && !errors.Is(err, kerr.UnknownMemberID) {
+							return explain("member "+m.ID+" of the snapshot can't be removed", err)
+						}
+					}
+				}
+				return nil
+			}
+		})
+}
+
+func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, livesOn func(string) bool) error {
+	return eachShard(ctx, c, img.Topic(txncoord.StateTopic),
+		func(b Broker) *coord.Runtime[*txncoord.Shard] { return b.Transactions().Runtime() },
+		func(s *txncoord.Shard) func(Broker) error {
+			owners := s.Owners()
+			return func(b Broker) error {
+				for _, o := range owners {
+					if !livesOn(o.TransactionalID) {
+						continue
+					}
+					// Adopt also waits for the markers of a transaction that was being ended.
+					code := make(chan int16, 1)
+					b.Transactions().Adopt(o, func(c int16) { code <- c })
+					if err := kerr.ErrorForCode(<-code); err != nil {
+						return explain("transaction "+o.TransactionalID+" of the snapshot can't be ended", err)
+					}
+				}
+				return nil
+			}
+		})
+}
+
+// forgetProducers makes a broker's logs take any sequence number next. They would refuse the gap since the snapshot,
+// which ends librdkafka's and kafkajs' producers.
+func forgetProducers(b Broker, img *metadata.Image) {
+	for t := range img.Topics() {
+		if metadata.IsInternalTopic(t.Name) {
+			continue
+		}
+		for i := range int32(len(t.Partitions)) {
+			p, err := b.Node().Partition(t.Name, i)
+			if err != nil { // another broker has it
+				continue
+			}
+			if l, err := p.Log(); err == nil { // otherwise its producers learn why
+				l.ExpireProducers(math.MaxInt64)
+			}
+		}
+	}
+}

@@ -1,0 +1,312 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/control/faults"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+func (c *Control) waitRoutes() []rest.Route {
+	const summary = "Waits until all that is named holds at the same time. What doesn't exist yet is waited for."
+	return []rest.Route{
+		rest.Call("GET", "/wait", summary, c.Wait),
+		rest.Call("POST", "/wait", summary, c.Wait),
+	}
+}
+
+// defaultTimeout is how long a call waits if it doesn't say so. maxTimeout is the longest wait.
+const defaultTimeout, maxTimeout = 10 * time.Second, time.Hour
+
+// maxConditions is how many conditions one call may have.
+const maxConditions = 100
+
+// Condition is what a caller waits for. All that it names must hold at the same time.
+type Condition struct {
+	Topic     string `json:"topic,omitempty"`
+	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions of the topic together"`
+	Records   *int64 `json:"records,omitempty" jsonschema:"so many records, or more, can be read with read_committed"`
+	EndOffset *int64 `json:"endOffset,omitempty" jsonschema:"the offset of the next record is this one, or later"`
+
+	Group     string `json:"group,omitempty"`
+	State     string `json:"state,omitempty" jsonschema:"the group's state, as Kafka names it; Dead: it doesn't exist"`
+	Members   *int   `json:"members,omitempty" jsonschema:"the group has exactly so many members"`
+	Assigned  *int   `json:"assigned,omitempty" jsonschema:"the members have exactly so many partitions, of the topic if one is named"`
+	Lag       *int64 `json:"lag,omitempty" jsonschema:"the group has so many records left to read, or fewer, in the topic if one is named; 0: it has caught up"`
+	Committed *int64 `json:"committed,omitempty" jsonschema:"the sum of the group's committed offsets, in the topic or partition if one is named, is this one, or more"`
+
+	Fault  *int   `json:"fault,omitempty" jsonschema:"the id of a fault"`
+	Hits   *int   `json:"hits,omitempty" jsonschema:"the fault has hit so many requests, or more; 1 by default"`
+	Client string `json:"client,omitempty" jsonschema:"a client with this id is connected"`
+}
+
+// Awaited is the argument of Wait.
+type Awaited struct {
+	Condition
+	All     []Condition   `json:"all,omitempty" jsonschema:"more conditions, for other topics and groups"`
+	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"10s by default; 0 asks how things are now"`
+}
+
+// Reached is how things are when a wait ends.
+type Reached struct {
+	Topics []TopicState   `json:"topics,omitempty"`
+	Groups []Group        `json:"groups,omitempty"`
+	Faults []faults.Fault `json:"faults,omitempty"`
+	// Missing is empty when the wait has succeeded.
+	Missing []string `json:"missing,omitempty" jsonschema:"what doesn't hold"`
+}
+
+// TopicState is how many records a topic, or one of its partitions, has.
+type TopicState struct {
+	Topic     string `json:"topic"`
+	Partition *int32 `json:"partition,omitempty"`
+	Records   int64  `json:"records" jsonschema:"counted only as far as it was asked for"`
+	EndOffset int64  `json:"endOffset" jsonschema:"the sum of the partitions' end offsets"`
+}
+
+// Wait waits until all conditions hold at the same time. If they don't in time, the error is a *rest.Problem with
+// status 504, whose State is a Reached.
+func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
+	conditions := a.All
+	if a.Condition != (Condition{}) {
+		conditions = append([]Condition{a.Condition}, a.All...)
+	}
+	if len(conditions) == 0 || len(conditions) > maxConditions {
+		return Reached{}, rest.Refuse(
+			"name what to wait for: 1 to %d conditions, such as topic and records, or group and lag",
+			maxConditions)
+	}
+	for i := range conditions {
+		if err := conditions[i].check(); err != nil {
+			return Reached{}, err
+		}
+	}
+	limited, cancel := context.WithTimeout(ctx, timeoutOf(a.Timeout))
+	defer cancel()
+	var now Reached
+	holds, err := c.await(limited, func(w *waiter, brokers []Broker) (bool, error) {
+		now = Reached{}
+		if len(brokers) == 0 {
+			now.Missing = []string{"no broker is ready"}
+			return false, nil
+		}
+		for i := range conditions {
+			if err := c.look(limited, &conditions[i], brokers, w, &now); err != nil {
+				return false, err
+			}
+		}
+		return len(now.Missing) == 0, nil
+	})
+	if err == nil && !holds {
+		err = late(ctx, a.Timeout, strings.Join(now.Missing, "; "), now)
+	}
+	return now, err
+}
+
+// check refuses a condition that can never hold, or says nothing.
+func (m *Condition) check() error {
+	ofTopic := m.Records != nil || m.EndOffset != nil
+	ofGroup := m.State != "" || m.Members != nil || m.Assigned != nil || m.Lag != nil || m.Committed != nil
+	switch {
+	case ofTopic && m.Topic == "":
+		return rest.Refuse("records and endOffset need a topic")
+	case m.Partition != nil && (m.Topic == "" || *m.Partition < 0):
+		return rest.Refuse("partition needs a topic, and isn't negative")
+	case ofGroup && m.Group == "":
+		return rest.Refuse("state, members, assigned, lag and committed need a group")
+	case m.Group != "" && !ofGroup:
+		return rest.Refuse("say what to wait for in group %s (allowed: state, members, assigned, lag, committed)", m.Group)
+	case m.Hits != nil && m.Fault == nil:
+		return rest.Refuse("hits needs a fault")
+	case m.State != "" && !slices.ContainsFunc(groupStates, func(s string) bool { return strings.EqualFold(s, m.State) }):
+		return &rest.Problem{Status: http.StatusBadRequest, Text: "no group is ever " + m.State, Allowed: groupStates}
+	case negative(m.Records) || negative(m.EndOffset) || negative(m.Lag) || negative(m.Committed) || negative(m.Members) ||
+		negative(m.Assigned) || negative(m.Hits):
+		return rest.Refuse("what is waited for can't be negative")
+	}
+	return nil
+}
+
+// groupStates are the states of all types of groups.
+var groupStates = []string{"Stable", "Empty", "Dead", "PreparingRebalance", "CompletingRebalance", "Assigning",
+	"Reconciling", "NotReady"}
+
+func negative[N int | int64](n *N) bool { return n != nil && *n < 0 }
+
+// look compares a condition with how things are, and adds that to now.
+func (c *Control) look(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) error {
+	if m.Topic != "" && m.Group == "" || m.Records != nil || m.EndOffset != nil {
+		if err := m.lookAtTopic(brokers, w, now); err != nil {
+			return err
+		}
+	}
+	if m.Group != "" {
+		m.lookAtGroup(ctx, brokers, w, now)
+	}
+	if m.Fault != nil {
+		c.lookAtFault(m, w, now)
+	}
+	if m.Client != "" {
+		c.lookAtClient(m, w, now)
+	}
+	return nil
+}
+
+func (r *Reached) miss(format string, args ...any) {
+	r.Missing = append(r.Missing, fmt.Sprintf(format, args...))
+}
+
+func (m *Condition) lookAtTopic(brokers []Broker, w *waiter, now *Reached) error {
+	what := "topic " + m.Topic
+	if m.Partition != nil {
+		what = fmt.Sprintf("partition %d of topic %s", *m.Partition, m.Topic)
+	}
+	t := newestOf(brokers).Node().Image().Topic(m.Topic)
+	if t == nil || m.Partition != nil && int(*m.Partition) >= len(t.Partitions) {
+		now.miss("%s doesn't exist", what)
+		return nil
+	}
+	state := TopicState{Topic: m.Topic, Partition: m.Partition}
+	for i := range int32(len(t.Partitions)) {
+		if m.Partition != nil && *m.Partition != i {
+			continue
+		}
+		p, err := leaderOf(brokers, m.Topic, i)
+		if err != nil {
+			now.miss("%v", err)
+			continue
+		}
+		w.watch(p)
+		_, end, _ := p.Offsets()
+		state.EndOffset += end
+		if m.Records != nil {
+			n, err := w.count(p, *m.Records-state.Records)
+			if err != nil && !passing(err) {
+				return err
+			}
+			state.Records += n
+		}
+	}
+	now.Topics = append(now.Topics, state)
+	if m.Records != nil && state.Records < *m.Records {
+		now.miss("%s has %d of %d records", what, state.Records, *m.Records)
+	}
+	if m.EndOffset != nil && state.EndOffset < *m.EndOffset {
+		now.miss("%s ends at offset %d, not at %d", what, state.EndOffset, *m.EndOffset)
+	}
+	return nil
+}
+
+// passing reports whether an error of a partition is over once its leader has changed, or something was deleted.
+func passing(err error) bool {
+	return errors.Is(err, replica.ErrNotLeader) || errors.Is(err, replica.ErrUnknownTopicOrPartition) ||
+		errors.Is(err, replica.ErrShuttingDown) || errors.Is(err, replica.ErrOffsetNotAvailable)
+}
+
+func (m *Condition) lookAtGroup(ctx context.Context, brokers []Broker, w *waiter, now *Reached) {
+	g, offsets, b := lookAtGroup(brokers, m.Group)
+	if g.State == unknown {
+		now.Groups = append(now.Groups, g)
+		now.miss("group %s has no coordinator in this process", g.ID)
+		return
+	}
+	enough := int64(0)
+	if m.Lag != nil {
+		enough = *m.Lag
+	}
+	if g.State != dead {
+		g.addPartitions(brokers, b, offsets, m.Topic, enough, w)
+	}
+	missing := len(now.Missing)
+	if m.State != "" && !strings.EqualFold(m.State, g.State) {
+		now.miss("group %s is %s, not %s", g.ID, g.State, m.State)
+	}
+	if m.Members != nil && len(g.Members) != *m.Members {
+		now.miss("group %s has %s, not %d", g.ID, text.Counted(len(g.Members), "member"), *m.Members)
+	}
+	if n := g.assignedOf(m.Topic, m.Partition); m.Assigned != nil && n != *m.Assigned {
+		now.miss("the members of group %s have %s, not %d", g.ID, text.Counted(n, "partition"), *m.Assigned)
+	}
+	if m.Lag != nil || m.Committed != nil {
+		m.compareOffsets(&g, now)
+	}
+	if (m.Lag != nil || m.Committed != nil) && len(now.Missing) == missing && b != nil && g.Type != modern.Share {
+		if err := settled(ctx, b, g.ID); err != nil { // others may never see these offsets
+			now.miss("the offsets of group %s aren't replicated: %v", g.ID, err)
+		}
+	}
+	now.Groups = append(now.Groups, g)
+}
+
+func (m *Condition) compareOffsets(g *Group, now *Reached) {
+	var lag, committed int64
+	any, unknown := false, ""
+	for _, p := range g.Partitions {
+		if m.Topic != "" && m.Topic != p.Topic || m.Partition != nil && *m.Partition != p.Partition {
+			continue
+		}
+		any = true
+		committed += max(p.Committed, 0)
+		lag += max(p.Lag, 0)
+		if p.Lag < 0 && unknown == "" {
+			unknown = fmt.Sprintf("partition %d of topic %s", p.Partition, p.Topic)
+		}
+	}
+	if m.Committed != nil && committed < *m.Committed {
+		now.miss("group %s has committed offset %d, not %d", g.ID, committed, *m.Committed)
+	}
+	switch {
+	case m.Lag == nil:
+	case !any:
+		now.miss("group %s reads nothing yet", g.ID)
+	case unknown != "":
+		now.miss("the lag of group %s in %s isn't known", g.ID, unknown)
+	case lag > *m.Lag:
+		now.miss("group %s has a lag of %d, not %d", g.ID, lag, *m.Lag)
+	}
+}
+
+// settled waits until all that a group's coordinator has written is committed.
+func settled(ctx context.Context, b Broker, group string) error {
+	done := make(chan error, 1)
+	b.Groups().Settled(group, func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-done: // it was so from the beginning
+		return err
+	default:
+		return ctx.Err()
+	}
+}
+
+// timeoutOf returns how long to wait.
+func timeoutOf(given time.Duration) time.Duration {
+	if given <= 0 {
+		return defaultTimeout
+	}
+	return min(given, maxTimeout)
+}
+
+// late says what was missing when a wait was over. caller is the context of the call, without the wait's own limit.
+func late(caller context.Context, timeout time.Duration, missing string, state any) error {
+	if caller.Err() != nil {
+		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: "the wait was cut short: " + missing, State: state}
+	}
+	if timeout != rest.AtOnce {
+		missing = fmt.Sprintf("after %v: %s", timeoutOf(timeout), missing)
+	}
+	return &rest.Problem{Status: http.StatusGatewayTimeout, State: state, Text: missing}
+}

@@ -1,0 +1,276 @@
+package coordtest
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// Replicas are the replicas of some topics on several brokers. They are real partitions with logs in memory, which
+// replicate from their leaders. The test decides who leads (Lead), and when each broker learns of that (Tell). So
+// brokers can have outdated metadata.
+type Replicas struct {
+	t     testing.TB
+	topic map[string]*metadata.TopicInfo
+	nodes []*replicaNode // the index is the node id
+
+	copying sync.Mutex
+	work    chan struct{}
+	done    sync.WaitGroup
+
+	mu  sync.Mutex
+	cut map[int32]bool
+}
+
+type replicaNode struct {
+	id      int32
+	manager *dirs.Manager
+	parts   map[storage.TopicPartition]*replica.Partition
+	// told holds what this node currently knows about the partitions.
+	told   map[storage.TopicPartition]*metadata.PartitionInfo
+	follow []func(d metadata.Delta)
+}
+
+// NewReplicas makes topics with the given numbers of partitions, all led by broker 0.
+func NewReplicas(t testing.TB, nodes int, topics map[string]int) *Replicas {
+	r := &Replicas{t: t, topic: map[string]*metadata.TopicInfo{}, work: make(chan struct{}, 1), cut: map[int32]bool{}}
+	var all []int32
+	for id := range int32(nodes) {
+		all = append(all, id)
+		m, err := dirs.OpenManager(context.Background(), dirs.ManagerConfig{
+			FS: vfs.NewMem(vfs.MemOptions{}), Dirs: []string{"/data"}, NodeID: id, Logger: slog.New(slog.DiscardHandler),
+			NowMillis: nowMillis,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.nodes = append(r.nodes, &replicaNode{
+			id: id, manager: m, parts: map[storage.TopicPartition]*replica.Partition{},
+			told: map[storage.TopicPartition]*metadata.PartitionInfo{},
+		})
+	}
+	n := byte(0)
+	for name, partitions := range topics {
+		n++
+		topic := &metadata.TopicInfo{Name: name, ID: metadata.TopicID{15: n}}
+		for i := range int32(partitions) {
+			info := &metadata.PartitionInfo{Replicas: all, ISR: all}
+			topic.Partitions = append(topic.Partitions, info)
+			for _, node := range r.nodes {
+				tp := storage.TopicPartition{Topic: name, Partition: i}
+				host := &replica.Host{NodeID: node.id, NowMillis: nowMillis, LagMillis: 1 << 40,
+					Open: func(*replica.Partition) (*storage.Log, error) {
+						return node.manager.Open(tp, topic.ID, storage.DefaultLogConfig())
+					},
+					Background: func(f func()) { f() },
+					FlushLater: func(p *replica.Partition, _ int64) { p.Flush() }}
+				p := replica.NewPartition(host, tp, topic.ID, info, 0, &replica.TopicStats{})
+				if _, err := node.manager.Open(tp, topic.ID, storage.DefaultLogConfig()); err != nil {
+					t.Fatal(err)
+				}
+				node.parts[tp], node.told[tp] = p, info
+				p.WatchEnd(r)
+			}
+		}
+		r.topic[name] = topic
+	}
+	stop := make(chan struct{})
+	r.done.Go(func() {
+		for {
+			select {
+			case <-r.work:
+				r.replicate()
+			case <-stop:
+				return
+			}
+		}
+	})
+	t.Cleanup(func() {
+		for _, node := range r.nodes {
+			for _, p := range node.parts {
+				p.UnwatchEnd(r)
+				p.Stop(replica.ErrShuttingDown)
+			}
+		}
+		close(stop)
+		r.done.Wait()
+		for _, node := range r.nodes {
+			_ = node.manager.Close()
+		}
+	})
+	return r
+}
+
+// Partition returns a broker's replica.
+func (r *Replicas) Partition(node int32, topic string, partition int32) (*replica.Partition, error) {
+	p := r.nodes[node].parts[storage.TopicPartition{Topic: topic, Partition: partition}]
+	if p == nil {
+		return nil, replica.ErrUnknownTopicOrPartition
+	}
+	return p, nil
+}
+
+// Leader returns the leader of a partition, according to a broker's metadata.
+func (r *Replicas) Leader(node int32, tp storage.TopicPartition) (leader int32, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	info := r.nodes[node].told[tp]
+	if info == nil {
+		return -1, false
+	}
+	return info.Leader, true
+}
+
+// Subscribe calls follow for each metadata change on a broker. The first call contains everything that the broker has.
+func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
+	n := r.nodes[node]
+	var d metadata.Delta
+	for _, t := range r.topic {
+		d.CreatedTopics = append(d.CreatedTopics, t)
+		for i, info := range t.Partitions {
+			d.Partitions = append(d.Partitions, metadata.PartitionChange{Topic: t, Partition: int32(i), New: info})
+		}
+	}
+	n.follow = append(n.follow, follow)
+	follow(d)
+}
+
+// Lead makes a broker the leader of a partition, or none if node is -1. isr is the new ISR; without it, all replicas
+// are in sync. No broker knows about the change until Tell is called. Lead returns the new leader epoch.
+func (r *Replicas) Lead(topic string, partition, node int32, isr ...int32) int32 {
+	t := r.topic[topic]
+	old := t.Partitions[partition]
+	info := *old
+	info.Leader, info.LeaderEpoch, info.PartitionEpoch = node, old.LeaderEpoch+1, old.PartitionEpoch+1
+	if info.ISR = old.Replicas; len(isr) > 0 {
+		info.ISR = isr
+	}
+	next := *t
+	next.Partitions = slices.Clone(t.Partitions)
+	next.Partitions[partition] = &info
+	r.topic[topic] = &next
+	return info.LeaderEpoch
+}
+
+// Tell lets brokers learn the latest decisions. Without arguments, all brokers do.
+func (r *Replicas) Tell(nodes ...int32) {
+	if len(nodes) == 0 {
+		for _, n := range r.nodes {
+			nodes = append(nodes, n.id)
+		}
+	}
+	for _, id := range nodes {
+		n := r.nodes[id]
+		var d metadata.Delta
+		for _, t := range r.topic {
+			for i, info := range t.Partitions {
+				tp := storage.TopicPartition{Topic: t.Name, Partition: int32(i)}
+				if n.told[tp] == info {
+					continue
+				}
+				d.Partitions = append(d.Partitions, metadata.PartitionChange{Topic: t, Partition: int32(i), Old: n.told[tp],
+					New: info})
+				n.parts[tp].Update(info, 1)
+				r.mu.Lock()
+				n.told[tp] = info
+				r.mu.Unlock()
+			}
+		}
+		for _, follow := range n.follow {
+			follow(d)
+		}
+	}
+	r.Wake(0, false)
+}
+
+// Cut stops all replication to and from a broker, until Mend is called.
+func (r *Replicas) Cut(node int32) { r.set(node, true) }
+
+// Mend undoes Cut.
+func (r *Replicas) Mend(node int32) { r.set(node, false) }
+
+func (r *Replicas) set(node int32, cut bool) {
+	r.mu.Lock()
+	r.cut[node] = cut
+	r.mu.Unlock()
+	if !cut {
+		r.Wake(0, false)
+		return
+	}
+	r.copying.Lock()   // waits until the current replication ends
+	r.copying.Unlock() //nolint:staticcheck // waiting is all that is wanted
+}
+
+func (r *Replicas) isCut(node int32) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.cut[node]
+}
+
+// Wake is part of replica.Watcher.
+func (r *Replicas) Wake(int64, bool) {
+	wake.Signal(r.work)
+}
+
+// replicate copies the records that followers lack, once.
+func (r *Replicas) replicate() {
+	for _, node := range r.nodes {
+		for tp, p := range node.parts {
+			r.copying.Lock()
+			if f, ok := p.Following(); ok && !r.isCut(node.id) && !r.isCut(f.Leader) {
+				if err := replicateOne(node.id, p, r.nodes[f.Leader].parts[tp], f); err != nil {
+					r.t.Errorf("replicating %v to %d: %v", tp, node.id, err)
+				}
+			}
+			r.copying.Unlock()
+		}
+	}
+}
+
+func replicateOne(id int32, p, leader *replica.Partition, f replica.FollowerPosition) error {
+	for {
+		got, err := leader.ReadAsReplica(replica.ReplicaRead{
+			ReplicaID: id, ReplicaEpoch: -1, Offset: f.Offset, LogStart: f.LogStart, MaxBytes: 1 << 20, AtLeastOne: true,
+			CurrentLeaderEpoch: f.LeaderEpoch, LastFetchedEpoch: f.LastFetchedEpoch,
+		})
+		switch {
+		case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrFencedLeaderEpoch),
+			errors.Is(err, replica.ErrUnknownLeaderEpoch), errors.Is(err, replica.ErrShuttingDown):
+			return nil // wait until both brokers know the new leader
+		case err != nil:
+			return err
+		case got.Diverging != nil:
+			err = p.Diverged(f.LeaderEpoch, *got.Diverging)
+		default:
+			records, e := metadata.AppendRecords(nil, got.Records)
+			if e != nil {
+				return e
+			}
+			err = p.Replicated(f.LeaderEpoch, records, got.HighWatermark, got.LogStartOffset)
+		}
+		if errors.Is(err, replica.ErrFencedLeaderEpoch) || errors.Is(err, replica.ErrShuttingDown) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		before := f
+		var ok bool
+		if f, ok = p.Following(); !ok || f == before {
+			return nil
+		}
+	}
+}
+
+func nowMillis() int64 { return time.Now().UnixMilli() }

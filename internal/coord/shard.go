@@ -1,0 +1,549 @@
+package coord
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+type shardState int8
+
+const (
+	loading shardState = iota
+	active
+	unloaded
+)
+
+// shard is one machine and its log. Its state goes from loading to active to unloaded, never back.
+type shard[M Machine] struct {
+	runtime     *Runtime[M]
+	partition   int32
+	leaderEpoch int32
+	log         Log
+
+	taken int64 // when Load or LoadEmpty was called, in the host's real time
+	// claimed says that a goroutine runs the load, or is about to.
+	claimed atomic.Bool
+	// loaded is closed when the first load has ended, successfully or not, or the shard is unloaded.
+	loaded   chan struct{}
+	loadOver sync.Once
+	hold     clock.Hold // until loaded is closed: what the log says may be due
+
+	// gone is set by unload before it takes mu, so that a running load ends soon.
+	gone atomic.Bool
+	// signal says that a commit was reported while mu was held. Whoever holds mu then looks for committed writes.
+	signal atomic.Bool
+
+	mu      sync.Mutex
+	state   shardState
+	machine M
+	// lastOffset is the log's last offset, known from the load and the shard's own appends; -1 if the log is empty.
+	lastOffset int64
+	pending    []*pendingWrite // in the order of their offsets
+	// deadline and patience ring for what the machine has to do, and patience for the pending writes, too.
+	deadline, patience bell
+}
+
+// bell is a timer of a shard.
+type bell struct {
+	alarm Alarm
+	at    int64 // when it rings; MaxInt64: never
+}
+
+// set makes the bell ring at a time. If it would ring earlier, it stays as it is and rings once for nothing.
+func (b *bell) set(after func(time.Duration, func()) Alarm, now, at int64, ring func()) {
+	if at >= b.at {
+		return
+	}
+	b.at = at
+	wait := time.Duration(max(at-now, 0)) * time.Millisecond
+	if b.alarm == nil {
+		b.alarm = after(wait, ring)
+	} else {
+		b.alarm.Reset(wait)
+	}
+}
+
+func (b *bell) stop() {
+	if b.alarm != nil {
+		b.alarm.Stop()
+	}
+}
+
+// pendingWrite is a write that is in the log and waits for its commit.
+type pendingWrite struct {
+	offset   int64
+	deadline int64 // Output.Real
+	done     func(*Output, error)
+	withdraw func()
+	failure  atomic.Pointer[error]
+	hold     clock.Hold // until done's replies are delivered
+}
+
+func (p *pendingWrite) end(out *Output, err error) {
+	p.done(out, err)
+	if p.hold != (clock.Hold{}) {
+		out.Reply(p.hold.Release)
+	}
+}
+
+func (s *shard[M]) do(op func(M, *Output), asked bool) error {
+	s.mu.Lock()
+	if s.state == loading && asked {
+		s.mu.Unlock()
+		s.awaitLoad()
+		s.mu.Lock()
+	}
+	switch s.state {
+	case active:
+	case loading:
+		s.mu.Unlock()
+		return ErrLoading
+	default:
+		s.mu.Unlock()
+		return ErrNotCoordinator
+	}
+	if asked && s.log.Leads() != nil {
+		s.mu.Unlock()
+		return ErrNotCoordinator
+	}
+	out := s.runtime.output()
+	panics := true
+	defer func() {
+		if panics { // it costs the client its connection, and mustn't cost the others the shard
+			s.mu.Unlock()
+		}
+	}()
+	op(s.machine, out)
+	panics = false
+	s.finish(out)
+	return nil
+}
+
+// awaitLoad starts the load if it hasn't begun, and waits for it until loadPatience is over.
+func (s *shard[M]) awaitLoad() {
+	left := loadPatience - time.Duration(s.runtime.cfg.Host.RealMillis()-s.taken)*time.Millisecond
+	if left <= 0 {
+		return
+	}
+	if !s.claimed.Load() {
+		s.runtime.loadNow(s)
+	}
+	patience := time.NewTimer(left)
+	defer patience.Stop()
+	select {
+	case <-s.loaded:
+	case <-patience.C:
+	}
+}
+
+// finish carries out what an operation asked for, releases the mutex and delivers the replies.
+func (s *shard[M]) finish(out *Output) {
+	wrote := false
+	func() {
+		defer s.mu.Unlock()
+		wrote = s.settle(out)
+		s.arm(out)
+	}()
+	s.runtime.cfg.Host.Note(out.Due)
+	out.Deliver()
+	s.runtime.watchers.tell(wrote)
+	if s.signal.Load() {
+		s.committed()
+	}
+}
+
+// settle carries out writes until there are none left, and reports whether any of them had records.
+func (s *shard[M]) settle(out *Output) (wrote bool) {
+	for {
+		writes := out.Writes()
+		if len(writes) == 0 {
+			return wrote
+		}
+		for i := range writes {
+			wrote = wrote || len(writes[i].Records) > 0 || writes[i].Marker != nil
+			s.write(&writes[i], out)
+		}
+	}
+}
+
+func (s *shard[M]) write(w *Write, out *Output) {
+	if err := s.append(w, out); err != nil {
+		if w.Done != nil {
+			w.Done(out, err)
+		}
+		return
+	}
+	if w.Appended != nil {
+		w.Appended(out)
+	}
+	if w.Done == nil {
+		return
+	}
+	highWatermark := s.log.HighWatermark()
+	if err := s.log.Leads(); err != nil { // another leader may have written meanwhile
+		w.Done(out, err)
+		return
+	}
+	if w.Lazy || w.Marker != nil && w.Marker.Lazy || s.lastOffset < 0 || s.lastOffset < highWatermark {
+		w.Done(out, nil)
+		return
+	}
+	p := &pendingWrite{offset: s.lastOffset, deadline: out.Real + s.runtime.cfg.CommitTimeout.Milliseconds(), done: w.Done,
+		hold: s.runtime.cfg.Host.Hold()}
+	already, withdraw := s.log.AwaitCommitted(p.offset, func(err error) {
+		if err != nil {
+			p.failure.Store(&err)
+		}
+		s.committed()
+	})
+	if already {
+		p.end(out, nil)
+		return
+	}
+	p.withdraw = withdraw
+	s.pending = append(s.pending, p)
+}
+
+// append writes the records of w, in as few batches as possible, and has the machine replay them.
+func (s *shard[M]) append(w *Write, out *Output) error {
+	if w.Marker != nil {
+		return s.appendMarker(w.Marker, out)
+	}
+	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) { // see schema.Key
+		return fmt.Errorf("an id is too long for a record's key: %w", kerr.InvalidRequest)
+	}
+	limit := s.log.MaxBatchBytes()
+	producerID, verified := batch.NoProducerID, (*storage.TxnPoint)(nil)
+	if w.Transaction != nil {
+		producerID, verified = w.Transaction.ProducerID, w.Transaction.Verified
+	}
+	for rest := w.Records; len(rest) > 0; {
+		b := batch.NewBuilder().SetCodec(s.runtime.cfg.Codec, batch.DefaultLevel)
+		if w.Transaction != nil {
+			b.SetProducer(producerID, w.Transaction.Epoch, batch.NoSequence).SetTransactional()
+		}
+		n := 0
+		for n < len(rest) {
+			if n > 0 && w.Splits && b.Size()+recordSize(rest[n]) > limit {
+				break
+			}
+			b.Append(out.Wall, rest[n].Key, rest[n].Value)
+			n++
+			if b.Size()+w.ReserveBytes > limit {
+				return fmt.Errorf("%w: more than %d bytes", ErrTooLarge, limit)
+			}
+		}
+		last, err := s.log.Append(Batch{Bytes: b.Build(), Verified: verified, Lazy: w.Lazy})
+		if err != nil {
+			if errors.Is(err, storage.ErrMessageTooLarge) || errors.Is(err, storage.ErrRecordListTooLarge) {
+				return fmt.Errorf("%w: %w", ErrTooLarge, err)
+			}
+			return err
+		}
+		s.lastOffset = last
+		if !w.NoReplay {
+			for i, r := range rest[:n] {
+				at := Position{Offset: last - int64(n-1-i), ProducerID: producerID}
+				if err := s.machine.Replay(at, r.Key, r.Value); err != nil {
+					s.runtime.cfg.Logger.Error("a coordinator can't read what it wrote", "partition", s.partition, "offset",
+						at.Offset, "error", err)
+				}
+			}
+		}
+		rest = rest[n:]
+	}
+	return nil
+}
+
+// appendMarker writes the marker that ends a transaction, and has the machine apply it.
+func (s *shard[M]) appendMarker(m *Marker, out *Output) error {
+	kind := batch.ControlAbort
+	if m.Commit {
+		kind = batch.ControlCommit
+	}
+	b := batch.EndTxnMarker(out.Wall, m.ProducerID, m.Epoch, kind, m.CoordinatorEpoch)
+	last, err := s.log.Append(Batch{Bytes: b, RaisedEpoch: m.RaisedEpoch, Lazy: m.Lazy})
+	if err != nil {
+		return err
+	}
+	s.lastOffset = last
+	s.machine.EndTransaction(m.ProducerID, m.Commit)
+	return nil
+}
+
+// recordSize returns an upper bound of a record's size in a batch.
+func recordSize(r Record) int {
+	const overhead = 32 // upper bound for lengths, attributes, deltas and header count
+	return len(r.Key) + len(r.Value) + overhead
+}
+
+// committed completes the writes that are committed by now. An append can move the high watermark, so the caller may
+// itself hold the mutex. Then finish calls committed again after it has released the mutex.
+func (s *shard[M]) committed() {
+	s.signal.Store(true)
+	for s.signal.Load() && s.mu.TryLock() {
+		s.signal.Store(false)
+		if s.state != active {
+			s.mu.Unlock()
+			return
+		}
+		out := s.runtime.output()
+		s.completePending(out)
+		s.settle(out)
+		s.arm(out)
+		s.mu.Unlock()
+		s.runtime.cfg.Host.Note(out.Due)
+		out.Deliver()
+		s.runtime.watchers.tell(false)
+	}
+}
+
+func (s *shard[M]) completePending(out *Output) {
+	if len(s.pending) == 0 {
+		return
+	}
+	highWatermark := s.log.HighWatermark()
+	// The high watermark counts only if it was reached under the shard's epoch: in a later epoch, other records may
+	// stand at these offsets.
+	deposed := s.log.Leads()
+	kept := s.pending[:0]
+	var ready []*pendingWrite
+	var errs []error
+	for _, p := range s.pending {
+		switch failure := p.failure.Load(); {
+		case deposed != nil:
+			p.withdraw()
+			ready, errs = append(ready, p), append(errs, deposed)
+		case p.offset < highWatermark:
+			ready, errs = append(ready, p), append(errs, nil)
+		case failure != nil:
+			ready, errs = append(ready, p), append(errs, *failure)
+		case p.deadline <= out.Real:
+			p.withdraw()
+			ready, errs = append(ready, p), append(errs, ErrTimeout)
+		default:
+			kept = append(kept, p)
+		}
+	}
+	clear(s.pending[len(kept):])
+	s.pending = kept
+	for i, p := range ready {
+		p.end(out, errs[i])
+	}
+}
+
+// arm sets the bells for the earliest deadlines.
+func (s *shard[M]) arm(out *Output) {
+	if s.state != active {
+		return
+	}
+	host := &s.runtime.cfg.Host
+	if at, ok := s.machine.Deadline(); ok {
+		s.deadline.set(host.AfterFunc, out.Now, at, s.tick)
+	}
+	if at, ok := s.machine.Patience(); ok {
+		s.patience.set(host.AfterReal, out.Real, at, s.tick)
+	}
+	if len(s.pending) > 0 {
+		s.patience.set(host.AfterReal, out.Real, s.pending[0].deadline, s.tick)
+	}
+}
+
+func (s *shard[M]) tick() {
+	s.mu.Lock()
+	if s.state != active {
+		s.mu.Unlock()
+		return
+	}
+	s.deadline.at, s.patience.at = math.MaxInt64, math.MaxInt64
+	out := s.runtime.output()
+	s.completePending(out)
+	s.machine.Tick(out)
+	s.finish(out)
+}
+
+func (s *shard[M]) unload() {
+	s.gone.Store(true)
+	s.endLoad()
+	s.mu.Lock()
+	was := s.state
+	s.state = unloaded
+	s.deadline.stop()
+	s.patience.stop()
+	if was != active {
+		s.mu.Unlock()
+		return
+	}
+	out := s.runtime.output()
+	pending := s.pending
+	s.pending = nil
+	for _, p := range pending {
+		p.withdraw()
+		p.end(out, ErrNotCoordinator)
+	}
+	if look := s.runtime.unloading.Load(); look != nil {
+		(*look)(s.partition, s.leaderEpoch, s.machine)
+	}
+	s.machine.Unloaded(out)
+	// Nothing is written any more. Fail what the machine still asked for.
+	for writes := out.Writes(); len(writes) > 0; writes = out.Writes() {
+		for _, w := range writes {
+			if w.Done != nil {
+				w.Done(out, ErrNotCoordinator)
+			}
+		}
+	}
+	var none M
+	s.machine = none
+	s.mu.Unlock()
+	out.Deliver()
+	s.runtime.watchers.tell(true)
+}
+
+// endLoad wakes the requests that wait for the load.
+func (s *shard[M]) endLoad() {
+	s.loadOver.Do(func() {
+		close(s.loaded)
+		s.hold.Release()
+	})
+}
+
+// activate makes the shard active, with a loaded machine. lastOffset is -1 if the log is empty.
+func (s *shard[M]) activate(m M, lastOffset int64) {
+	defer s.endLoad()
+	s.mu.Lock()
+	if s.state != loading {
+		s.mu.Unlock()
+		return
+	}
+	s.machine, s.lastOffset, s.state = m, lastOffset, active
+	s.deadline.at, s.patience.at = math.MaxInt64, math.MaxInt64
+	out := s.runtime.output()
+	m.Loaded(out)
+	s.finish(out)
+}
+
+// load replays the log, unless another goroutine already does.
+func (s *shard[M]) load() {
+	if !s.claimed.CompareAndSwap(false, true) {
+		return
+	}
+	defer s.endLoad()
+	m, started := s.runtime.newMachine(s.partition, s.leaderEpoch), time.Now()
+	records, end, err := s.replayAll(m)
+	if err != nil {
+		s.loadAgain(err)
+		return
+	}
+	if records > 0 {
+		s.runtime.cfg.Logger.Debug("coordinator's partition loaded", "partition", s.partition, "records", records, "elapsed",
+			time.Since(started))
+	}
+	s.activate(m, end-1)
+	if s.runtime.cfg.Loaded != nil {
+		s.runtime.cfg.Loaded(s.partition)
+	}
+}
+
+// loadAgain retries a failed load after a while: no other broker coordinates the partition while this one leads it.
+func (s *shard[M]) loadAgain(err error) {
+	if s.gone.Load() {
+		return
+	}
+	wait := failedLoadRetry
+	// The partition reports lack of disk space or memory itself.
+	if errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrMemoryBudget) {
+		wait = roomlessLoadRetry
+	} else if s.log.Leads() == nil {
+		s.runtime.cfg.Logger.Error("a coordinator's partition could not be loaded; it is tried again", "partition",
+			s.partition, "error", err)
+	}
+	s.runtime.cfg.Host.AfterReal(wait, func() {
+		if !s.gone.Load() {
+			s.claimed.Store(false)
+			s.runtime.loadNow(s)
+		}
+	})
+}
+
+// replayAll replays the log up to its current end. Only this shard appends to it.
+func (s *shard[M]) replayAll(m M) (records int, end int64, err error) {
+	end, err = s.log.LogEndOffset()
+	if err != nil {
+		return 0, 0, err
+	}
+	offset, err := s.log.LogStartOffset()
+	if err != nil {
+		return 0, 0, err
+	}
+	for offset < end {
+		if s.gone.Load() {
+			return records, end, ErrNotCoordinator
+		}
+		b, err := s.log.Read(offset, loadReadBytes)
+		if err != nil {
+			return records, end, fmt.Errorf("reading from offset %d: %w", offset, err)
+		}
+		if len(b) == 0 {
+			break // the records at the log's end were compacted away
+		}
+		for len(b) > 0 {
+			h, err := batch.ParseHeader(b)
+			if err != nil {
+				return records, end, fmt.Errorf("batch at offset %d: %w", offset, err)
+			}
+			if h.Size() > len(b) {
+				return records, end, fmt.Errorf("batch at offset %d: %d bytes of %d", offset, len(b), h.Size())
+			}
+			n, err := replayBatch(m, b[:h.Size()], h, offset)
+			records += n
+			if err != nil {
+				return records, end, err
+			}
+			offset = max(offset, h.NextOffset())
+			b = b[h.Size():]
+		}
+	}
+	return records, end, nil
+}
+
+// replayBatch replays a batch's records, beginning with offset from.
+func replayBatch[M Machine](m M, b []byte, h batch.Header, from int64) (records int, err error) {
+	producerID := int64(-1)
+	if h.IsTransactional() {
+		producerID = h.ProducerID
+	}
+	err = batch.EachRecord(b, maxDecompressedBytes, func(_ int, r batch.Record) error {
+		at := Position{Offset: h.BaseOffset + int64(r.OffsetDelta), ProducerID: producerID}
+		if at.Offset < from {
+			return nil
+		}
+		records++
+		if !h.IsControl() {
+			if err := m.Replay(at, r.Key, r.Value); err != nil {
+				return fmt.Errorf("record at offset %d: %w", at.Offset, err)
+			}
+			return nil
+		}
+		switch kind, err := batch.ParseControl(r.Key); {
+		case err != nil:
+			return fmt.Errorf("control record at offset %d: %w", at.Offset, err)
+		case kind == batch.ControlCommit:
+			m.EndTransaction(h.ProducerID, true)
+		case kind == batch.ControlAbort:
+			m.EndTransaction(h.ProducerID, false)
+		}
+		return nil
+	})
+	return records, err
+}

@@ -1,0 +1,93 @@
+package coord
+
+import "github.com/kbroker/kbroker/internal/base/timeheap"
+
+// Timer is one deadline of a machine. Every heartbeat moves one to a later time. That costs nothing: the timer keeps
+// its place in the heap, and is moved when that place comes up.
+type Timer struct {
+	at int64 // Output.Now or Output.Real at which it fires
+	// entry has its place in the heap, which is never later than at.
+	entry timeheap.Entry[*Timer]
+	in    *timerHeap // the heap that it is in, or was in last
+	fire  func(out *Output)
+}
+
+type timerHeap = timeheap.Heap[*Timer]
+
+// NewTimer makes a timer that isn't set.
+func NewTimer(fire func(out *Output)) *Timer {
+	t := &Timer{fire: fire}
+	t.entry.Value = t
+	return t
+}
+
+// Pending says that the timer is set and hasn't fired.
+func (t *Timer) Pending() bool { return t != nil && t.entry.Queued() }
+
+// Timers are the deadlines of a machine. Timers that are due at the same time fire in the order in which they were set.
+type Timers struct {
+	deadlines timerHeap // by Output.Now
+	waits     timerHeap // by Output.Real
+	seq       uint64
+}
+
+// Set makes x fire when Output.Now reaches at, instead of at its earlier time.
+func (t *Timers) Set(x *Timer, at int64) { t.set(&t.deadlines, x, at) }
+
+// SetReal makes x fire when Output.Real reaches at, instead of at its earlier time.
+func (t *Timers) SetReal(x *Timer, at int64) { t.set(&t.waits, x, at) }
+
+func (t *Timers) set(h *timerHeap, x *Timer, at int64) {
+	if x.in != h {
+		t.Cancel(x)
+		x.in = h
+	}
+	x.at = at
+	switch {
+	case !x.Pending():
+		t.seq++
+		x.entry.At, x.entry.Order = at, t.seq
+		h.Put(&x.entry)
+	case at < x.entry.At:
+		x.entry.At = at
+		h.Put(&x.entry)
+	}
+}
+
+// Cancel stops x, which may be nil or not set.
+func (t *Timers) Cancel(x *Timer) {
+	if x.Pending() {
+		x.in.Remove(&x.entry)
+	}
+}
+
+// Earliest returns an Output.Now before which no timer is due; false if none is set.
+func (t *Timers) Earliest() (int64, bool) { return earliest(t.deadlines) }
+
+// EarliestReal is Earliest for Output.Real.
+func (t *Timers) EarliestReal() (int64, bool) { return earliest(t.waits) }
+
+func earliest(h timerHeap) (int64, bool) {
+	if first := h.First(); first != nil {
+		return first.At, true
+	}
+	return 0, false
+}
+
+// Tick fires the timers that are due.
+func (t *Timers) Tick(out *Output) {
+	fireDue(&t.deadlines, out, out.Now)
+	fireDue(&t.waits, out, out.Real)
+}
+
+func fireDue(h *timerHeap, out *Output, now int64) {
+	for e := h.First(); e != nil && e.At <= now; e = h.First() {
+		if x := e.Value; x.at > now {
+			e.At = x.at
+			h.Put(e)
+		} else {
+			h.Remove(e)
+			x.fire(out)
+		}
+	}
+}

@@ -1,0 +1,147 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+// advertisedChange is the body of PUT /advertised.
+type advertisedChange struct {
+	Host string `json:"host"`
+	// Port may also be a string, because scripts often copy it as text.
+	Port json.Number `json:"port"`
+	// Listener is empty for all listeners.
+	Listener string `json:"listener"`
+}
+
+// change is a new advertised address for a listener, or for all if listener is empty. An empty host means auto.
+type change struct {
+	listener, host string
+	port           int32
+}
+
+const auto = "auto"
+
+// getAdvertised answers with the address that each listener advertises.
+func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
+	if s.deps.Advertised == nil {
+		answer(w, http.StatusNotFound, "there are no listeners")
+		return
+	}
+	told := map[string]string{}
+	for _, l := range s.deps.Advertised.Listeners() {
+		told[l] = s.deps.Advertised.Advertised(l)
+	}
+	document, err := json.Marshal(told)
+	answerJSON(w, document, err)
+}
+
+// advertise returns what answers PUT /advertised. Clients bring their passwords where it sends them, so it is for those
+// who may use the control API.
+func (s *Server) advertise() http.Handler {
+	if s.deps.Advertised == nil || !s.deps.AdvertisedAtRunTime {
+		return off("the advertised address can be changed at run time in the dev profile only, and only while the control " +
+			"API is on; use --advertise")
+	}
+	return s.deps.Door.Admin(http.HandlerFunc(s.putAdvertised), answer)
+}
+
+// putAdvertised changes what is advertised. The body is HOST:PORT, auto, or JSON. Test harnesses need it if they learn
+// the published port only after the start.
+func (s *Server) putAdvertised(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
+	if err != nil {
+		status := http.StatusBadRequest
+		if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
+			status = http.StatusRequestEntityTooLarge
+		}
+		answer(w, status, "the body can't be read: "+err.Error())
+		return
+	}
+	c, err := parseChange(body)
+	if err == nil {
+		if l := r.URL.Query().Get("listener"); c.listener == "" {
+			c.listener = l
+		}
+		err = s.change(c)
+	}
+	if err != nil {
+		answer(w, http.StatusBadRequest,
+			err.Error()+" (allowed: HOST:PORT, auto, or {\"host\": \"HOST\", \"port\": PORT, \"listener\": \"NAME\"})")
+		return
+	}
+	s.deps.Logger.Info("the advertised address was changed", "listener", c.listener, "host", c.host, "port", c.port)
+	s.getAdvertised(w, r)
+}
+
+func (s *Server) change(c change) error {
+	listeners := s.deps.Advertised.Listeners()
+	if c.listener != "" {
+		i := slices.IndexFunc(listeners, func(l string) bool { return strings.EqualFold(l, c.listener) })
+		if i < 0 {
+			return fmt.Errorf("there is no listener %q, but %s", c.listener, strings.Join(listeners, ", "))
+		}
+		listeners = listeners[i : i+1]
+	}
+	for _, l := range listeners {
+		s.deps.Advertised.SetAdvertised(l, c.host, c.port)
+	}
+	return nil
+}
+
+// parseChange parses the body. An empty host means auto.
+func parseChange(body []byte) (c change, err error) {
+	decoded, err := text.Decode(body)
+	if err != nil {
+		return c, fmt.Errorf("the body is not what is expected: %w", err)
+	}
+	if err := text.CheckUTF8(decoded); err != nil {
+		return c, err
+	}
+	decoded = strings.TrimSpace(decoded)
+	port := ""
+	if strings.HasPrefix(decoded, "{") {
+		var given advertisedChange
+		d := json.NewDecoder(strings.NewReader(decoded))
+		d.DisallowUnknownFields()
+		if err := d.Decode(&given); err != nil {
+			return c, fmt.Errorf("the body is not what is expected: %s", strings.TrimPrefix(err.Error(), "json: "))
+		}
+		if d.More() {
+			return c, errors.New("there is more than one object")
+		}
+		c.host, c.listener, port = given.Host, given.Listener, given.Port.String()
+	} else if c.host = strings.Trim(decoded, `"'`); !strings.EqualFold(c.host, auto) {
+		if c.host, port, err = net.SplitHostPort(c.host); err != nil {
+			return c, fmt.Errorf("%q is not HOST:PORT", decoded)
+		}
+	}
+	if strings.EqualFold(c.host, auto) && (port == "" || port == "0") {
+		c.host = ""
+		return c, nil
+	}
+	if a, err := netip.ParseAddr(c.host); c.host == "" || strings.ContainsFunc(c.host, notOfHosts) ||
+		(err == nil && a.IsUnspecified()) {
+		return c, fmt.Errorf("clients can't connect to the host %q", c.host)
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || n == 0 {
+		return c, fmt.Errorf("the port %q is not a number from 1 to 65535", port)
+	}
+	c.port = int32(n)
+	return c, nil
+}
+
+// notOfHosts says whether r can't be part of a host name. The host is sent to clients and appears in logs.
+func notOfHosts(r rune) bool { return r <= ' ' || r == '/' || r == 0x7f || !unicode.IsPrint(r) }

@@ -1,0 +1,61 @@
+package httpapi
+
+import (
+	"compress/gzip"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/httpapi/prom"
+)
+
+// maxScrapes is how many requests for /metrics are answered at the same time. Others are refused.
+const maxScrapes = 4
+
+// metrics answers with everything that the broker counts, in Prometheus' text format.
+func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
+	select {
+	case s.scrapes <- struct{}{}:
+		defer func() { <-s.scrapes }()
+	default:
+		answer(w, http.StatusServiceUnavailable, "too many requests for metrics at the same time, try again later")
+		return
+	}
+	page := &prom.Page{}
+	page.Gauge(prom.New("kbroker_build_info", "The version of the broker.", "version"), 1, s.deps.Version)
+	page.AddGo()
+	page.AddProcess()
+	s.requests.collect(page)
+	newStateCollector(s.deps).collect(page)
+	if s.deps.Links != nil {
+		s.deps.Links.collect(page)
+	}
+	s.collectSelf(page)
+	if s.deps.Cluster != nil {
+		collectCluster(page, s.deps.Cluster)
+	}
+	if s.deps.Registry != nil {
+		s.deps.Registry.Stats(r.Context()).collect(page)
+	}
+	w.Header().Set("Content-Type", prom.ContentType)
+	w.Header().Set("Vary", "Accept-Encoding")
+	to := io.Writer(w)
+	if acceptsGzip(r) {
+		w.Header().Set("Content-Encoding", "gzip")
+		packed := gzip.NewWriter(w)
+		defer func() { _ = packed.Close() }() // fails if the client has gone
+		to = packed
+	}
+	_ = page.Write(to)
+}
+
+// acceptsGzip says whether the client can read a compressed answer.
+func acceptsGzip(r *http.Request) bool {
+	for encoding := range strings.SplitSeq(strings.Join(r.Header.Values("Accept-Encoding"), ","), ",") {
+		name, quality, _ := strings.Cut(strings.ReplaceAll(encoding, " ", ""), ";")
+		if strings.EqualFold(name, "gzip") {
+			return strings.Trim(quality, "q=0.") != "" || quality == ""
+		}
+	}
+	return false
+}

@@ -1,0 +1,84 @@
+package httpapi
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/prom"
+)
+
+// RegistryPath is the path below which the schema registry is served.
+const RegistryPath = "/registry"
+
+const registryOff = `{"error_code":403,"message":"The schema registry is off: start the broker with --registry=on"}`
+
+// Registry is the schema registry.
+type Registry struct {
+	// Handler gets paths that begin behind RegistryPath. It asks for the login itself.
+	Handler http.Handler
+	// Refuse writes an error in the form that the registry's clients read.
+	Refuse door.Refusal
+	Stats  func(context.Context) RegistryStats
+}
+
+// RegistryStats are the metrics of the schema registry.
+type RegistryStats struct {
+	// Schemas counts ids by their type. It is nil unless this broker leads the topic of schemas, so that sums over all
+	// brokers are right. Subjects and Versions, which leave out what is deleted, go with it.
+	Schemas            map[string]int
+	Subjects, Versions int
+	// Refusals counts the errors that this broker has answered, by their codes.
+	Refusals map[string]uint64
+}
+
+// registry returns what answers the registry's paths, behind the door's guard.
+func (s *Server) registry() http.Handler {
+	if r := s.deps.Registry; r != nil {
+		return s.deps.Door.Guard(r.Handler, r.Refuse)
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = w.Write([]byte(registryOff))
+	})
+}
+
+// withRegistry passes the registry's paths to it, and all others to rest. They must not pass a ServeMux, which would
+// clean the names of subjects.
+func (s *Server) withRegistry(rest http.Handler) http.Handler {
+	registry := http.StripPrefix(RegistryPath, s.registry())
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if below, ok := strings.CutPrefix(r.URL.Path, RegistryPath); ok && (below == "" || below[0] == '/') {
+			registry.ServeHTTP(w, r)
+			return
+		}
+		rest.ServeHTTP(w, r)
+	})
+}
+
+// ServeRegistry is Serve for a port that has only the schema registry, at its root.
+func (s *Server) ServeRegistry(ctx context.Context, l net.Listener) error {
+	return s.serve(ctx, l, s.registry())
+}
+
+func (stats RegistryStats) collect(page *prom.Page) {
+	if stats.Schemas != nil {
+		page.Gauge(prom.New("kbroker_registry_subjects", "Subjects of the schema registry that aren't deleted."),
+			float64(stats.Subjects))
+		page.Gauge(prom.New("kbroker_registry_versions", "Versions of all subjects that aren't deleted."),
+			float64(stats.Versions))
+	}
+	schemas := prom.New("kbroker_registry_schemas", "Schemas that have an id, by their type.", "type")
+	for _, language := range slices.Sorted(maps.Keys(stats.Schemas)) {
+		page.Gauge(schemas, float64(stats.Schemas[language]), language)
+	}
+	refusals := prom.New("kbroker_registry_refusals_total", "Errors that the schema registry has answered.", "code")
+	for _, code := range slices.Sorted(maps.Keys(stats.Refusals)) {
+		page.Counter(refusals, float64(stats.Refusals[code]), code)
+	}
+}

@@ -1,0 +1,47 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"net/http"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/released"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// Scripts read this answer, and so does kbroker cluster status of other versions.
+func TestReleased_cluster_status(t *testing.T) {
+	number := func(n int64) *int64 { return &n }
+	want := ClusterStatus{
+		ClusterID: "Iw2J32raRq2ikuLUUQ_oag", Node: 1, Healthy: true, Problems: []string{"broker 2 is fenced"}, Controller: 1,
+		Quorum: QuorumStatus{
+			LeaderEpoch: 7, HighWatermark: 10, LogEndOffset: 11, AppliedOffset: 9,
+			Voters:    []QuorumReplica{{ID: 1, Lag: number(3), SilentMillis: number(40)}, {ID: 2}},
+			Observers: []QuorumReplica{{ID: 4, Lag: number(1), SilentMillis: number(50)}},
+		},
+		Nodes: []NodeStatus{
+			{ID: 1, Rack: "a", State: "active", Role: "controller", Version: "1.4.0",
+				Endpoints: []string{"PLAINTEXT://broker-1:9092"}, Internal: "broker-1:7946", Leaders: 2, Replicas: 3},
+		},
+		Partitions: PartitionsStatus{Total: 9, UnderReplicated: 3, UnderMinISR: 2, Offline: 1},
+		Troubled: []PartitionStatus{{Topic: "orders", Partition: 2, Leader: -1, Replicas: []int32{1, 2},
+			ISR: []int32{2}, UnderReplicated: true, UnderMinISR: true, Offline: true}},
+		TroubledLeftOut: 5,
+	}
+	code, body := ask(t, newServer(t, Deps{Cluster: &fakeCluster{status: &want}}), http.MethodGet, "/cluster", "")
+	if code != http.StatusOK {
+		t.Fatalf("/cluster answers %d", code)
+	}
+	var got ClusterStatus
+	testkit.Check(t, json.Unmarshal(released.Form(t, "cluster.json", []byte(body)), &got))
+	released.Same(t, "cluster.json", got, want)
+
+	only := NodeStatus{ID: 5, ControllerOnly: true, State: "active", Role: "voter", Endpoints: []string{}}
+	document, err := json.Marshal(only)
+	testkit.Check(t, err)
+	var node NodeStatus
+	testkit.Check(t, json.Unmarshal(released.Form(t, "controller-only.json", document), &node))
+	released.Same(t, "controller-only.json", node, only)
+	want.Nodes = append(want.Nodes, only)
+	released.Filled(t, want)
+}

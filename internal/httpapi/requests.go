@@ -1,0 +1,109 @@
+package httpapi
+
+import (
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/httpapi/prom"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxAPIKey is the largest API key that is counted.
+const maxAPIKey = 127
+
+// maxErrorCode is the largest error code that is counted separately. Codes from -1 (unknown) to maxErrorCode are; all
+// others count as -1.
+const maxErrorCode = 254
+
+// durationBounds are the upper bounds of the latency histogram's buckets.
+var durationBounds = [...]time.Duration{
+	50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
+	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
+	50 * time.Millisecond,
+	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond,
+	5 * time.Second, 10 * time.Second, 30 * time.Second,
+}
+
+// requestStats counts requests. Counting one takes a few atomic additions and no lookup. Everything else happens when
+// the metrics are read.
+type requestStats struct {
+	apis [maxAPIKey + 1]atomic.Pointer[apiStats]
+}
+
+// apiStats counts the requests of one API.
+type apiStats struct {
+	results  [maxErrorCode + 2]atomic.Uint64 // index: error code + 1
+	buckets  [len(durationBounds) + 1]atomic.Uint64
+	nanos    atomic.Int64
+	bytesIn  atomic.Int64
+	bytesOut atomic.Int64
+}
+
+// observe counts one request. It may be called from any goroutine.
+func (s *requestStats) observe(key, result int16, took time.Duration, in, out int64) {
+	if key < 0 || key > maxAPIKey {
+		return
+	}
+	a := s.apis[key].Load()
+	if a == nil {
+		s.apis[key].CompareAndSwap(nil, &apiStats{})
+		a = s.apis[key].Load()
+	}
+	if result < -1 || result > maxErrorCode {
+		result = -1
+	}
+	a.results[result+1].Add(1)
+	i := 0
+	for i < len(durationBounds) && took > durationBounds[i] {
+		i++
+	}
+	a.buckets[i].Add(1)
+	a.nanos.Add(int64(took))
+	a.bytesIn.Add(in)
+	a.bytesOut.Add(out)
+}
+
+func (s *requestStats) collect(page *prom.Page) {
+	requests := prom.New("kbroker_requests_total", "Requests that were answered, by API and result.", "api", "result")
+	duration := prom.New("kbroker_request_duration_seconds",
+		"Time from a request's last byte to its answer being ready, by API.", "api")
+	bytesIn := prom.New("kbroker_request_bytes_total", "Bytes of requests, by API.", "api")
+	bytesOut := prom.New("kbroker_response_bytes_total", "Bytes of answers, by API.", "api")
+	for key := range s.apis {
+		a := s.apis[key].Load()
+		if a == nil {
+			continue
+		}
+		api := kmsg.NameForKey(int16(key))
+		if api == "" || api == "Unknown" {
+			api = strconv.Itoa(key)
+		}
+		for i := range a.results {
+			if n := a.results[i].Load(); n > 0 {
+				page.Counter(requests, float64(n), api, resultName(int16(i-1)))
+			}
+		}
+		buckets, count := make([]prom.Bucket, len(durationBounds)), uint64(0)
+		for i, bound := range durationBounds {
+			count += a.buckets[i].Load()
+			buckets[i] = prom.Bucket{Bound: bound.Seconds(), Value: float64(count)}
+		}
+		count += a.buckets[len(durationBounds)].Load()
+		page.Histogram(duration, buckets, time.Duration(a.nanos.Load()).Seconds(), count, api)
+		page.Counter(bytesIn, float64(a.bytesIn.Load()), api)
+		page.Counter(bytesOut, float64(a.bytesOut.Load()), api)
+	}
+}
+
+// resultName returns Kafka's name for an error code.
+func resultName(code int16) string {
+	if code == 0 {
+		return "NONE"
+	}
+	if e := kerr.TypedErrorForCode(code); e != nil && e.Code == code {
+		return e.Message
+	}
+	return "ERROR_" + strconv.Itoa(int(code))
+}

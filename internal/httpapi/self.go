@@ -1,0 +1,126 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi/prom"
+)
+
+// Self tells what the process that answers is like.
+type Self interface {
+	// Status returns what only the broker knows; the Server adds what its other sources say.
+	Status() BrokerStatus
+	// Certificates returns those that the broker shows.
+	Certificates() []Certificate
+	// Settings returns the effective settings, without secrets; with defaults, all of Kafka's. ok is false if nobody may
+	// see them by HTTP.
+	Settings(defaults bool) (s Settings, ok bool)
+}
+
+// BrokerStatus is the answer of GET /status. Like the metrics, it has nothing that needs a login.
+type BrokerStatus struct {
+	Version string    `json:"version"`
+	Profile string    `json:"profile"`
+	Started time.Time `json:"started"`
+	// Now is the time of the broker's machine.
+	Now   time.Time `json:"now"`
+	Ready bool      `json:"ready"`
+	// Waiting says what a broker that isn't ready waits for in its cluster.
+	Waiting string `json:"waiting,omitempty"`
+	// Listeners are NAME://HOST:PORT.
+	Listeners   []string `json:"listeners"`
+	Connections int      `json:"connections"`
+	// Rooms are the places that records need room in.
+	Rooms        []Room        `json:"rooms"`
+	Certificates []Certificate `json:"certificates"`
+	// Warnings counts those about settings.
+	Warnings int `json:"settingsWarnings"`
+}
+
+// Room is the disk of a data directory, or a budget.
+type Room struct {
+	// Name is the directory, RoomDiskBudget or RoomMemoryBudget.
+	Name string `json:"name"`
+	// TotalBytes and FreeBytes are -1 if they aren't known.
+	TotalBytes int64 `json:"totalBytes"`
+	FreeBytes  int64 `json:"freeBytes"`
+	// Failed says that the directory isn't used any more.
+	Failed bool `json:"failed,omitempty"`
+}
+
+// The rooms that are no directories.
+const (
+	RoomDiskBudget   = "--disk-budget"
+	RoomMemoryBudget = "--memory-budget"
+)
+
+// Certificate is one that the broker shows.
+type Certificate struct {
+	// Listener is a listener's name, "http", or "internal" for the port between brokers.
+	Listener string    `json:"listener"`
+	Ends     time.Time `json:"ends"`
+}
+
+// Settings is the answer of GET /config.
+type Settings struct {
+	Settings []config.EffectiveSetting `json:"settings"`
+	Warnings []string                  `json:"warnings"`
+}
+
+// handleSelf serves /status, and /config to those who may change the cluster.
+func (s *Server) handleSelf(mux *http.ServeMux) {
+	status, settings := off(noSelf), off(noSelf)
+	if s.deps.Self != nil {
+		status, settings = http.HandlerFunc(s.status), s.deps.Door.Admin(http.HandlerFunc(s.settings), answer)
+	}
+	mux.Handle("GET /status", status)
+	mux.Handle("GET /config", settings)
+}
+
+const noSelf = "there is no broker to tell of"
+
+func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
+	status := s.deps.Self.Status()
+	status.Version, status.Ready, status.Certificates = s.deps.Version, s.deps.Ready(), s.deps.Self.Certificates()
+	if !status.Ready && s.deps.Cluster != nil {
+		status.Waiting = s.deps.Cluster.Waiting()
+	}
+	if s.deps.Connections != nil {
+		status.Connections = s.deps.Connections.Connections().Open
+	}
+	document, err := json.MarshalIndent(status, "", "  ")
+	answerJSON(w, document, err)
+}
+
+func (s *Server) settings(w http.ResponseWriter, r *http.Request) {
+	settings, ok := s.deps.Self.Settings(r.URL.Query().Get("all") == "true")
+	if !ok {
+		answer(w, http.StatusForbidden, "clients need logins or rights, and there is no user of --user who could log in here")
+		return
+	}
+	document, err := json.MarshalIndent(settings, "", "  ")
+	answerJSON(w, document, err)
+}
+
+// collectSelf exports the room of the data directories, and when the certificates end.
+func (s *Server) collectSelf(page *prom.Page) {
+	if s.deps.Self == nil {
+		return
+	}
+	size := prom.New("kbroker_data_dir_size_bytes", "Size of the file system that a data directory is on.", "dir")
+	free := prom.New("kbroker_data_dir_free_bytes", "Free space of the file system that a data directory is on.", "dir")
+	for _, r := range s.deps.Self.Status().Rooms {
+		if r.Name != RoomDiskBudget && r.Name != RoomMemoryBudget && r.TotalBytes > 0 && r.FreeBytes >= 0 {
+			page.Gauge(size, float64(r.TotalBytes), r.Name)
+			page.Gauge(free, float64(r.FreeBytes), r.Name)
+		}
+	}
+	ends := prom.New("kbroker_certificate_end_timestamp_seconds", "When a certificate that this broker shows ends.",
+		"listener")
+	for _, c := range s.deps.Self.Certificates() {
+		page.Gauge(ends, float64(c.Ends.Unix()), c.Listener)
+	}
+}

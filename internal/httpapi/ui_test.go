@@ -1,0 +1,37 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/httpapi/door"
+)
+
+func TestConsole_is_what_browsers_get_first_unless_it_is_off(t *testing.T) {
+	page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "console at ", r.URL.Path) })
+	locked := door.New(door.Config{Password: func(string, string) bool { return false }})
+	for _, c := range []struct {
+		name, path, accept string
+		deps               Deps
+		status             int
+		console            bool
+	}{
+		{"a browser at /", "/", "text/html", Deps{Console: page}, 200, true},
+		{"curl at /", "/", "*/*", Deps{Console: page}, 200, false},
+		{"curl at / needs no user", "/", "*/*", Deps{Console: page, Door: locked}, 200, false},
+		{"a browser at / does", "/", "text/html", Deps{Console: page, Door: locked}, 401, false},
+		{"and at /ui", "/ui", "text/html", Deps{Console: page, Door: locked}, 401, false},
+		{"off, / is the list", "/", "text/html", Deps{}, 200, false},
+		{"off, /ui is refused", "/ui", "text/html", Deps{}, 403, false},
+	} {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, c.path, nil)
+		r.Header.Set("Accept", c.accept)
+		w := httptest.NewRecorder()
+		newServer(t, c.deps).Handler().ServeHTTP(w, r)
+		if w.Code != c.status || (w.Body.String() == "console at /ui") != c.console {
+			t.Errorf("%s: %d %s", c.name, w.Code, w.Body)
+		}
+	}
+}

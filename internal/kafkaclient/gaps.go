@@ -1,0 +1,48 @@
+package kafkaclient
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// lookBytes is how much of a partition is fetched to see where its next record is. A larger batch comes whole.
+const lookBytes = 64 << 10
+
+// NextRecord returns the first offset from at on that may have a record. Offsets have none after compaction, and where
+// transactions were aborted. A consumer passes them without a word, so only such a look shows that it is at the end.
+func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, partition int32, at int64,
+	committed bool) (int64, error) {
+	request, topic, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
+	o := kgo.ProcessFetchPartitionOpts{Offset: at}
+	if committed {
+		request.IsolationLevel, o.IsolationLevel = 1, kgo.ReadCommitted()
+	}
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, at, lookBytes
+	topic.Topic, topic.TopicID, topic.Partitions = t.Topic, t.ID, append(topic.Partitions, p)
+	request.Topics = append(request.Topics, topic)
+	response, err := request.RequestWith(ctx, client.Broker(int(t.Partitions[partition].Leader)))
+	if err != nil {
+		return at, err
+	}
+	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return at, cmp.Or(kerr.ErrorForCode(response.ErrorCode), error(kerr.UnknownServerError))
+	}
+	answer := &response.Topics[0].Partitions[0]
+	fetched, next := kgo.ProcessFetchPartition(o, answer, kgo.DefaultDecompressor(), nil)
+	switch {
+	case fetched.Err != nil:
+		return at, fetched.Err
+	case len(fetched.Records) > 0:
+		return fetched.Records[0].Offset, nil
+	case len(answer.RecordBatches) > 0:
+		return next, nil
+	case committed:
+		return max(at, answer.LastStableOffset), nil
+	}
+	return max(at, answer.HighWatermark), nil
+}

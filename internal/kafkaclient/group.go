@@ -1,0 +1,82 @@
+package kafkaclient
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Group is a consumer group of either protocol.
+type Group struct {
+	Name, State, Assignor string
+	// Classic says that the group has the older protocol, which knows neither epochs nor targets.
+	Classic            bool
+	Epoch, TargetEpoch int32
+	Coordinator        kadm.BrokerDetail
+	Members            []Member
+	// Err is why the coordinator doesn't describe the group: kerr.GroupIDNotFound if there is none.
+	Err error
+}
+
+// Member is a member of a Group.
+type Member struct {
+	ID, Client, Host string
+	Instance         string // "" unless it is static
+	Epoch            int32
+	Has, Target      kadm.TopicsSet
+}
+
+// DescribeGroup looks a group up, with the newer protocol first.
+func DescribeGroup(ctx context.Context, admin *kadm.Client, name string) (Group, error) {
+	instance := func(id *string) string { return *cmp.Or(id, new("")) }
+	newer, err := admin.DescribeConsumerGroups(ctx, name)
+	if d, ok := newer[name]; err == nil && ok && d.Err == nil {
+		g := Group{Name: name, State: d.State, Assignor: d.AssignorName, Epoch: d.Epoch, TargetEpoch: d.AssignmentEpoch,
+			Coordinator: d.Coordinator}
+		for _, m := range d.Members {
+			g.Members = append(g.Members, Member{ID: m.MemberID, Client: m.ClientID, Host: m.ClientHost,
+				Instance: instance(m.InstanceID), Epoch: m.MemberEpoch, Has: m.Assignment, Target: m.TargetAssignment})
+		}
+		return g, nil
+	}
+	older, err := admin.DescribeGroups(ctx, name)
+	d := older[name]
+	g := Group{Name: name, State: d.State, Assignor: d.Protocol, Classic: true, Coordinator: d.Coordinator, Err: d.Err}
+	if d.Err == nil && d.State == "Dead" {
+		g.Err = kerr.GroupIDNotFound
+	}
+	for _, m := range d.Members {
+		has := kadm.TopicsSet{}
+		if a, ok := m.Assigned.AsConsumer(); ok {
+			for _, t := range a.Topics {
+				has.Add(t.Topic, t.Partitions...)
+			}
+		}
+		g.Members = append(g.Members, Member{ID: m.MemberID, Client: m.ClientID, Host: m.ClientHost,
+			Instance: instance(m.InstanceID), Has: has})
+	}
+	return g, err
+}
+
+// Owners returns the partitions that the group reads or has an offset for, by topic, each with the member that has it.
+// That is the zero Member if none has.
+func (g Group) Owners(committed kadm.OffsetResponses) map[string]map[int32]Member {
+	owners := map[string]map[int32]Member{}
+	own := func(topic string, partition int32, m Member) {
+		if owners[topic] == nil {
+			owners[topic] = map[int32]Member{}
+		}
+		owners[topic][partition] = m
+	}
+	committed.Each(func(o kadm.OffsetResponse) {
+		if o.Err == nil && o.At >= 0 {
+			own(o.Topic, o.Partition, Member{})
+		}
+	})
+	for _, m := range g.Members {
+		m.Has.Each(func(topic string, partition int32) { own(topic, partition, m) })
+	}
+	return owners
+}

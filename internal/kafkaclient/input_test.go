@@ -1,0 +1,63 @@
+package kafkaclient_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestIsTerminal_no_input_is_none(t *testing.T) {
+	null, err := os.Open(os.DevNull)
+	testkit.Check(t, err)
+	defer null.Close()
+	if kafkaclient.IsTerminal(null) {
+		t.Errorf("%s counts as a terminal", os.DevNull)
+	}
+}
+
+func TestInput_ends_with_its_context_though_nobody_types(t *testing.T) {
+	typed, keyboard := io.Pipe()
+	defer keyboard.Close()
+	ctx, interrupt := context.WithCancel(t.Context())
+	lines := bufio.NewReader(kafkaclient.Input(ctx, typed))
+	go func() { _, _ = io.WriteString(keyboard, "one\n") }()
+	if line, err := lines.ReadString('\n'); line != "one\n" || err != nil {
+		t.Fatalf("%q, %v", line, err)
+	}
+	interrupt()
+	if line, err := lines.ReadString('\n'); line != "" || !errors.Is(err, context.Canceled) {
+		t.Errorf("%q, %v", line, err)
+	}
+}
+
+func TestInput_ends_with_what_it_reads(t *testing.T) {
+	all, err := io.ReadAll(kafkaclient.Input(t.Context(), strings.NewReader("one\ntwo")))
+	if string(all) != "one\ntwo" || err != nil {
+		t.Errorf("%q, %v", all, err)
+	}
+}
+
+func TestFinishing_ends_some_time_later(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		longer, cancel := kafkaclient.Finishing(ctx)
+		defer cancel()
+		interrupt()
+		began := time.Now()
+		if synctest.Wait(); longer.Err() != nil {
+			t.Fatal("there is no time to finish")
+		}
+		if <-longer.Done(); time.Since(began) != 5*time.Second {
+			t.Errorf("it ended after %v", time.Since(began))
+		}
+	})
+}

@@ -1,0 +1,28 @@
+package kafkaclient
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// ProducerOptions returns the options for compression.type and acks of Java's producer. Empty values are its defaults.
+func ProducerOptions(codec, acks string) ([]kgo.Opt, error) {
+	compression, known := map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "none": kgo.NoCompression(),
+		"gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(),
+		"zstd": kgo.ZstdCompression()}[strings.ToLower(codec)]
+	if !known {
+		return nil, fmt.Errorf("Unknown compression name: %s", codec)
+	}
+	opts := []kgo.Opt{kgo.ProducerBatchCompression(compression)}
+	switch acks {
+	case "", "-1", "all":
+		return opts, nil
+	case "0":
+		return append(opts, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite()), nil
+	case "1":
+		return append(opts, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite()), nil
+	}
+	return nil, fmt.Errorf("Invalid value %s for acks (allowed: -1, 0, 1, all)", acks)
+}

@@ -1,0 +1,68 @@
+package kafkaclient
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// maxProperties is the size of the largest properties file.
+const maxProperties = 1 << 20
+
+// ReadText reads a file of at most so many bytes, as people save it. It may be a pipe, as a shell's <(...) is.
+func ReadText(file string, most int64) (string, error) {
+	path, err := config.Path(file)
+	if err != nil {
+		return "", err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	content, err := io.ReadAll(io.LimitReader(f, most+1))
+	if err != nil {
+		return "", err
+	}
+	if int64(len(content)) > most {
+		return "", fmt.Errorf("%s is not a file of at most %d MiB", path, most>>20)
+	}
+	decoded, err := text.Decode(content)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return decoded, nil
+}
+
+// ReadProperties reads a client's properties file, as --command-config names it, with what its config.providers stand
+// for. Errors show no values, which may be secret.
+func ReadProperties(file string) (map[string]string, error) {
+	properties, err := ReadSettings(file)
+	if err != nil {
+		return nil, err
+	}
+	if err := config.ResolveProviders(properties); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return properties, nil
+}
+
+// ReadSettings reads a properties file as it is written: what stands for a secret there is for a broker to resolve.
+func ReadSettings(file string) (map[string]string, error) {
+	decoded, err := ReadText(file, maxProperties)
+	if err != nil {
+		return nil, err
+	}
+	list, err := text.ParseProperties(decoded)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	properties := map[string]string{}
+	for _, p := range list {
+		properties[p.Key] = p.Value
+	}
+	return properties, nil
+}

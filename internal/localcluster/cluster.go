@@ -1,0 +1,445 @@
+package localcluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/kbroker/kbroker/cluster/formation"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/testutil/memnet"
+	"github.com/kbroker/kbroker/storage/dirs"
+)
+
+// Cluster is a cluster of one or more brokers in this process. Its methods may be called from any goroutine; those that
+// change a broker wait for one another. Each may be repeated: what is so already stays so.
+type Cluster struct {
+	id       string
+	members  []*member
+	clients  memnet.Network // how clients in this process connect
+	brokers  memnet.Network // how the brokers connect
+	founders []formation.Founder
+	control  *control.Control
+	clock    *clock.Clock // all brokers share it
+	past     broker.Past
+	filled   []control.NewTopic
+	schemas  []Schema
+	registry registryPort
+}
+
+// member is one of the brokers, running or not.
+type member struct {
+	cluster *Cluster
+	id      int
+	cfg     *config.Config
+	spec    *Spec
+	memory  broker.Memory
+	doors   doors
+	// forClients and forBrokers are where its connections pass.
+	forClients, forBrokers gate
+
+	turn sync.Mutex // held by whoever starts or ends the broker
+	// links has the listener for the other brokers' connections. A cluster has all of these before its first broker
+	// starts, since that one connects to the others at once.
+	links   broker.Cluster
+	mu      sync.Mutex // guards the fields below
+	running *broker.Broker
+	// stopping is a broker that Stop is ending, which still takes part in the cluster.
+	stopping *broker.Broker
+	address  string // where clients reach it; empty before the first start
+}
+
+// Start starts a cluster, and returns when all its brokers are ready. If one can't start, none is left.
+func Start(ctx context.Context, spec Spec) (*Cluster, error) {
+	n := max(spec.Brokers, 1)
+	if spec.Brokers < 0 || n > MaxBrokers {
+		return nil, fmt.Errorf("there can't be %d brokers (allowed: 1 to %d)", spec.Brokers, MaxBrokers)
+	}
+	c := &Cluster{id: formation.NewClusterID(), clock: clock.New(), filled: spec.Filled, schemas: spec.Schemas}
+	c.control = control.New(control.Config{Brokers: c.steered, States: c, Operator: c, Logger: spec.logger(0, 1)})
+	for id := 1; id <= n; id++ {
+		m := &member{cluster: c, id: id, spec: &spec}
+		var err error
+		if m.cfg, err = spec.config(id, n); err != nil {
+			return nil, err
+		}
+		m.doors = doors{network: &c.clients, private: spec.InProcess}
+		if !spec.Plain {
+			m.doors.gate = &m.forClients
+		}
+		c.members = append(c.members, m)
+		c.founders = append(c.founders, formation.Founder{NodeID: int32(id), Internal: internalAddress(id),
+			Directory: formation.DirectoryText(dirs.NewDirectoryID())})
+	}
+	if err := c.startAll(ctx); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	if err := c.fill(ctx); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// fill registers Spec.Schemas, and makes the topics of Spec.Filled.
+func (c *Cluster) fill(ctx context.Context) error {
+	if err := c.fillSchemas(ctx, c.schemas); err != nil {
+		return err
+	}
+	if len(c.filled) == 0 {
+		return nil
+	}
+	_, err := c.control.MakeTopics(ctx, c.filled)
+	return err
+}
+
+// startAll starts all brokers. None may run.
+func (c *Cluster) startAll(ctx context.Context) error {
+	if err := c.each(c.members, (*member).listen); err != nil {
+		return err
+	}
+	return c.each(c.members, func(m *member) error { return m.start(ctx) })
+}
+
+// each calls do for members at the same time.
+func (c *Cluster) each(members []*member, do func(*member) error) error {
+	errs := make([]error, len(members))
+	var all sync.WaitGroup
+	for i, m := range members {
+		all.Go(func() {
+			if errs[i] = do(m); errs[i] != nil && len(c.members) > 1 {
+				errs[i] = fmt.Errorf("broker %d: %w", m.id, errs[i])
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// Close ends all brokers at once, like Kill, and forgets what they have in memory. Its error names a part of a broker
+// that had failed before.
+func (c *Cluster) Close() error {
+	c.CloseRegistry()
+	for _, m := range c.members { // first all, so that nobody takes over what another one leads
+		m.forBrokers.close()
+	}
+	return c.each(c.members, func(m *member) error {
+		m.turn.Lock()
+		defer m.turn.Unlock()
+		err := m.kill()
+		m.memory.Clear()
+		return err
+	})
+}
+
+// Control steers the brokers that run.
+func (c *Cluster) Control() *control.Control { return c.control }
+
+func (c *Cluster) steered() (all []control.Broker) {
+	for _, m := range c.members {
+		if b := c.Broker(m.id); b != nil {
+			all = append(all, b.Steered()...)
+		}
+	}
+	return all
+}
+
+// States says what each broker does, by the ids.
+func (c *Cluster) States() []control.BrokerState {
+	all := make([]control.BrokerState, 0, len(c.members))
+	for _, m := range c.members {
+		s := control.BrokerState{ID: m.id, Address: c.Addr(m.id), State: control.BrokerRuns}
+		switch {
+		case c.Broker(m.id) == nil:
+			s.State = control.BrokerEnded
+		case m.forBrokers.paused.Load():
+			s.State = control.BrokerPauses
+		case m.forBrokers.isCut() || m.forClients.isCut():
+			s.State = control.BrokerIsCut
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// Len returns how many brokers there are, running or not.
+func (c *Cluster) Len() int { return len(c.members) }
+
+func (c *Cluster) member(id int) (*member, error) {
+	if id < 1 || id > len(c.members) {
+		return nil, fmt.Errorf("there is no broker %d (allowed: 1 to %d)", id, len(c.members))
+	}
+	return c.members[id-1], nil
+}
+
+// Broker returns a broker; nil if it doesn't run.
+func (c *Cluster) Broker(id int) *broker.Broker {
+	m, err := c.member(id)
+	if err != nil {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.running
+}
+
+// Addr returns where clients reach a broker, HOST:PORT, whether it runs or not.
+func (c *Cluster) Addr(id int) string {
+	m, err := c.member(id)
+	if err != nil {
+		return ""
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.address
+}
+
+// Addrs returns the addresses of all brokers.
+func (c *Cluster) Addrs() []string {
+	addrs := make([]string, 0, len(c.members))
+	for _, m := range c.members {
+		addrs = append(addrs, c.Addr(m.id))
+	}
+	return addrs
+}
+
+// Dial connects to a broker's address in memory, whether there is a port with this address or not. It is the dial
+// function that clients take, for example kgo.Dialer.
+func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return c.clients.DialContext(ctx, network, address)
+}
+
+// Start starts a broker that was stopped or killed, with its data and at the same address. It returns when the broker
+// is ready, which needs a majority of the brokers.
+func (c *Cluster) Start(ctx context.Context, id int) error {
+	m, err := c.member(id)
+	if err != nil {
+		return err
+	}
+	m.turn.Lock()
+	defer m.turn.Unlock()
+	if c.Broker(id) != nil {
+		return nil
+	}
+	if err := m.listen(); err != nil {
+		return err
+	}
+	return m.start(ctx)
+}
+
+// listen lets other brokers connect, who then wait until this one is there.
+func (m *member) listen() error {
+	if len(m.cluster.members) == 1 {
+		return nil
+	}
+	l, err := m.cluster.brokers.Listen(internalAddress(m.id))
+	if err != nil {
+		return err
+	}
+	m.links = broker.Cluster{ID: m.cluster.id, Founders: m.cluster.founders, Dial: m.dialBroker,
+		Listener: gatedListener{l, &m.forBrokers}}
+	return nil
+}
+
+func (m *member) start(ctx context.Context) error {
+	options := broker.Options{Clock: m.cluster.clock, Surroundings: broker.Surroundings{
+		Listen: m.doors.listen, Memory: &m.memory, Past: &m.cluster.past, Control: m.cluster.control}}
+	if len(m.cluster.members) > 1 {
+		options.Cluster = &m.links
+	}
+	b, err := broker.StartWith(ctx, m.cfg, m.spec.logger(m.id, len(m.cluster.members)), options)
+	if err != nil {
+		if options.Cluster != nil {
+			_ = m.links.Listener.Close() // the broker may not have got so far
+		}
+		return err
+	}
+	m.mu.Lock()
+	m.running, m.address = b, b.Addrs()[0]
+	m.mu.Unlock()
+	m.disturb()
+	m.cluster.control.BrokersChanged()
+	return nil
+}
+
+// Stop stops a broker as SIGTERM does: others first take over what it leads. If too few run for that, it is like Kill.
+func (c *Cluster) Stop(id int) error {
+	m, err := c.member(id)
+	if err != nil {
+		return err
+	}
+	m.turn.Lock()
+	defer m.turn.Unlock()
+	if c.headless() {
+		return m.kill()
+	}
+	m.forClients.resume()
+	m.forBrokers.resume()
+	m.disturb()
+	b := m.gone()
+	if b == nil {
+		return nil
+	}
+	defer m.setStopping(nil)
+	return b.Stop()
+}
+
+func (m *member) setStopping(b *broker.Broker) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.stopping = b
+}
+
+// headless reports whether several brokers run, but too few to have a controller. Then none can take over from another,
+// and a broker that stops would wait for that in vain.
+func (c *Cluster) headless() bool {
+	var voters []int32
+	var running []control.Broker
+	voting := 0
+	for _, m := range c.members {
+		m.mu.Lock()
+		b := cmp.Or(m.running, m.stopping)
+		m.mu.Unlock()
+		if b != nil {
+			running = append(running, b.Steered()...)
+		}
+	}
+	for _, b := range running {
+		if q := b.Node().Quorum(); len(q.Voters) > 0 {
+			voters = q.Voters
+		}
+	}
+	for _, b := range running {
+		if slices.Contains(voters, b.Node().NodeID()) {
+			voting++
+		}
+	}
+	return len(running) > 1 && voting <= len(voters)/2
+}
+
+// Kill ends a broker as kill -9 does: nothing is handed over, answered or flushed, and its connections break. What was
+// acknowledged is there when it is started again.
+func (c *Cluster) Kill(id int) error {
+	m, err := c.member(id)
+	if err != nil {
+		return err
+	}
+	m.turn.Lock()
+	defer m.turn.Unlock()
+	return m.kill()
+}
+
+func (m *member) kill() error {
+	b := m.gone()
+	if b == nil {
+		return nil
+	}
+	cut := [2]bool{m.forClients.isCut(), m.forBrokers.isCut()}
+	for _, g := range []*gate{&m.forClients, &m.forBrokers} {
+		g.close() // before the pause ends: nothing that waited for its end may still happen
+		g.resume()
+	}
+	err := b.Kill()
+	m.setStopping(nil)
+	if !cut[0] {
+		m.forClients.open()
+	}
+	if !cut[1] {
+		m.forBrokers.open()
+	}
+	return err
+}
+
+// gone returns the running broker, which is about to end, and forgets it.
+func (m *member) gone() *broker.Broker {
+	m.mu.Lock()
+	b := m.running
+	m.running, m.stopping = nil, b
+	m.mu.Unlock()
+	m.cluster.control.BrokerEnds()
+	m.cluster.control.BrokersChanged()
+	return b
+}
+
+// internalAddress returns a broker's address in the network between brokers: its id is the port.
+func internalAddress(id int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(id)) }
+
+// dialBroker connects this broker to another one.
+func (m *member) dialBroker(ctx context.Context, network, address string) (net.Conn, error) {
+	m.forBrokers.pass()
+	at, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return nil, err
+	}
+	if other, err := m.cluster.member(int(at.Port())); err == nil && (m.forBrokers.isCut() || other.forBrokers.isCut()) {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errCut}
+	}
+	nc, err := m.cluster.brokers.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	if through := m.forBrokers.through(nc); through != nil {
+		return through, nil
+	}
+	return nil, &net.OpError{Op: "dial", Net: network, Err: errCut}
+}
+
+// Pause stops a broker as SIGSTOP does: nobody gets an answer, and connections stay open. The others take over from it
+// after its session.
+func (c *Cluster) Pause(id int) error {
+	return c.change(id, func(m *member) {
+		m.forClients.pause()
+		m.forBrokers.pause()
+	})
+}
+
+// Resume ends a pause. What arrived meanwhile is answered now.
+func (c *Cluster) Resume(id int) error {
+	return c.change(id, func(m *member) {
+		m.forClients.resume()
+		m.forBrokers.resume()
+	})
+}
+
+// CutOff breaks a broker's connections to one side or both, and lets no new ones come about, as if a cable had been
+// pulled. The broker goes on.
+func (c *Cluster) CutOff(id int, from control.Side) error {
+	return c.change(id, func(m *member) {
+		if from != control.FromBrokers {
+			c.control.BrokerEnds()
+			m.forClients.close()
+		}
+		if from != control.FromClients {
+			m.forBrokers.close()
+		}
+	})
+}
+
+// Connect undoes CutOff.
+func (c *Cluster) Connect(id int) error {
+	return c.change(id, func(m *member) {
+		m.forClients.open()
+		m.forBrokers.open()
+	})
+}
+
+func (c *Cluster) change(id int, do func(*member)) error {
+	m, err := c.member(id)
+	if err != nil {
+		return err
+	}
+	m.turn.Lock()
+	defer m.turn.Unlock()
+	do(m)
+	m.disturb()
+	c.control.BrokersChanged()
+	return nil
+}

@@ -1,0 +1,114 @@
+package localcluster
+
+import (
+	"context"
+	"net"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/testutil/memnet"
+)
+
+// doors are the addresses at which clients reach a broker. The broker gets the same ones each time that it starts.
+// Clients in this process can connect to each of them in memory, through network. Unless private is set, there is a
+// port of the machine with the same address for all others.
+type doors struct {
+	network *memnet.Network
+	private bool
+	gate    *gate // nil: the broker gets connections as they are
+
+	mu    sync.Mutex
+	taken map[door]string // the address that each listener got at the first start
+}
+
+// door is a listener's name and the address that the settings have for it.
+type door struct{ listener, address string }
+
+// listen opens a listener for a broker that starts.
+func (d *doors) listen(name, address string) (net.Listener, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	key := door{name, address}
+	if before, again := d.taken[key]; again {
+		address = before
+	}
+	l, err := d.open(address)
+	if err != nil {
+		return nil, err
+	}
+	if d.taken == nil {
+		d.taken = map[door]string{}
+	}
+	d.taken[key] = l.Addr().String()
+	if d.gate != nil {
+		l = gatedListener{l, d.gate}
+	}
+	return l, nil
+}
+
+func (d *doors) open(address string) (net.Listener, error) {
+	if d.private {
+		return d.network.Listen(address)
+	}
+	port, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	inside, err := d.network.Listen(port.Addr().String())
+	if err != nil {
+		_ = port.Close()
+		return nil, err
+	}
+	return newTwoListeners(port, inside), nil
+}
+
+// twoListeners accepts what either of two listeners accepts. Its address is the first one's.
+type twoListeners struct {
+	net.Listener
+	other  net.Listener
+	came   chan accepted
+	closed chan struct{}
+	once   sync.Once
+}
+
+// accepted is the outcome of an Accept.
+type accepted struct {
+	nc  net.Conn
+	err error
+}
+
+func newTwoListeners(a, b net.Listener) *twoListeners {
+	l := &twoListeners{Listener: a, other: b, came: make(chan accepted), closed: make(chan struct{})}
+	go l.accept(a)
+	go l.accept(b)
+	return l
+}
+
+func (l *twoListeners) accept(from net.Listener) {
+	for {
+		nc, err := from.Accept()
+		select {
+		case l.came <- accepted{nc, err}:
+		case <-l.closed:
+			if nc != nil {
+				reset(nc)
+			}
+			return
+		}
+	}
+}
+
+func (l *twoListeners) Accept() (net.Conn, error) {
+	select {
+	case a := <-l.came:
+		return a.nc, a.err
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *twoListeners) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	err := l.Listener.Close()
+	_ = l.other.Close()
+	return err
+}

@@ -1,0 +1,151 @@
+package localcluster
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+)
+
+// gate is where the connections of a broker pass: those of clients, or those of other brokers. It can stop their
+// traffic without ending them, as if the process were suspended, or cut them.
+type gate struct {
+	paused atomic.Bool // whether resumed is set, for a quick look
+
+	mu      sync.Mutex
+	resumed chan struct{} // closed when the pause ends; nil: there is no pause
+	cut     bool
+	conns   map[*gatedConn]struct{}
+}
+
+// pass waits until there is no pause.
+func (g *gate) pass() {
+	for g.paused.Load() {
+		g.mu.Lock()
+		resumed := g.resumed
+		g.mu.Unlock()
+		if resumed != nil {
+			<-resumed
+		}
+	}
+}
+
+func (g *gate) pause() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.resumed == nil {
+		g.resumed = make(chan struct{})
+		g.paused.Store(true)
+	}
+}
+
+func (g *gate) resume() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.resumed != nil {
+		close(g.resumed)
+		g.resumed = nil
+		g.paused.Store(false)
+	}
+}
+
+// close ends all connections, and lets no new ones through until open.
+func (g *gate) close() {
+	g.mu.Lock()
+	g.cut = true
+	conns := make([]*gatedConn, 0, len(g.conns))
+	for c := range g.conns {
+		conns = append(conns, c)
+	}
+	g.mu.Unlock()
+	for _, c := range conns {
+		reset(c.Conn)
+	}
+}
+
+func (g *gate) open() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.cut = false
+}
+
+func (g *gate) isCut() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.cut
+}
+
+// through returns the connection as the broker sees it; nil if the gate is closed, which ends the connection.
+func (g *gate) through(nc net.Conn) net.Conn {
+	c := &gatedConn{Conn: nc, gate: g}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.cut {
+		reset(nc)
+		return nil
+	}
+	if g.conns == nil {
+		g.conns = map[*gatedConn]struct{}{}
+	}
+	g.conns[c] = struct{}{}
+	return c
+}
+
+// reset ends a connection as a broken one ends.
+func reset(nc net.Conn) {
+	if t, ok := nc.(interface{ SetLinger(seconds int) error }); ok {
+		_ = t.SetLinger(0)
+	}
+	_ = nc.Close()
+}
+
+// gatedConn is a connection as the broker sees it.
+type gatedConn struct {
+	net.Conn
+	gate *gate
+}
+
+func (c *gatedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.gate.pass() // the bytes arrived in the meantime, as they do for a suspended process
+	return n, err
+}
+
+func (c *gatedConn) Write(p []byte) (int, error) {
+	c.gate.pass()
+	return c.Conn.Write(p)
+}
+
+func (c *gatedConn) Close() error {
+	c.gate.pass()
+	c.gate.mu.Lock()
+	delete(c.gate.conns, c)
+	c.gate.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// NetConn returns the connection behind the gate, as tls.Conn does.
+func (c *gatedConn) NetConn() net.Conn { return c.Conn }
+
+// gatedListener accepts the connections that the gate lets through.
+type gatedListener struct {
+	net.Listener
+	gate *gate
+}
+
+func (l gatedListener) Accept() (net.Conn, error) {
+	for {
+		nc, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		l.gate.pass()
+		if through := l.gate.through(nc); through != nil {
+			return through, nil
+		}
+	}
+}
+
+// errCut is what one broker gets when it connects to another and one of them is cut off. It isn't that of a port that
+// refuses connections, which would prove that the other's process is gone.
+var errCut error = syscall.EHOSTUNREACH

@@ -1,0 +1,246 @@
+package localcluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+const (
+	// maxClusters is how many clusters a Host runs at the same time.
+	maxClusters = 100
+	// maxClusterName is how long the id of a cluster may be.
+	maxClusterName = 64
+)
+
+// Host runs the clusters that the control API makes (control.Clusters). The zero Host is ready for use.
+type Host struct {
+	// Address is the host at which the clusters' brokers listen; empty: 127.0.0.1.
+	Address string
+	Logger  *slog.Logger // nil: none
+
+	mu       sync.Mutex
+	clusters map[string]*hosted
+	made     int // how many ids were given
+}
+
+// hosted is a cluster of a Host.
+type hosted struct {
+	ready   chan struct{} // closed when the fields below are set
+	cluster *Cluster      // nil: it couldn't start
+	handler http.Handler
+	info    control.ClusterInfo
+	err     error
+	// closed is closed when the cluster is no longer one of the Host.
+	closed chan struct{}
+}
+
+// Make starts a cluster, and returns when it is ready. If there is one with its id, that one stays as it is.
+func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.ClusterInfo, error) {
+	if r.Brokers < 0 || r.Brokers > MaxBrokers {
+		return control.ClusterInfo{}, rest.Refuse("a cluster can't have %d brokers (allowed: 1 to %d)", r.Brokers, MaxBrokers)
+	}
+	if n := max(r.Brokers, 1); r.Port < 0 || r.Port > 65536-n {
+		return control.ClusterInfo{}, rest.Refuse("%d brokers can't have ports from %d on (allowed: 1 to %d)", n, r.Port,
+			65536-n)
+	}
+	if !validName(r.ID) {
+		return control.ClusterInfo{}, rest.Refuse("%q can't be an id (allowed: up to %d letters, digits, - and _)", r.ID,
+			maxClusterName)
+	}
+	c, first, err := h.enter(&r)
+	if err != nil {
+		return control.ClusterInfo{}, err
+	}
+	if !first {
+		select {
+		case <-c.ready:
+			if c.err == nil && r.Brokers != 0 && r.Brokers != c.info.Brokers {
+				return c.info, &rest.Problem{Status: http.StatusConflict, State: c.info, Text: fmt.Sprintf(
+					"cluster %s has %d brokers, not %d (allowed: another id, or DELETE it first)", r.ID, c.info.Brokers, r.Brokers)}
+			}
+			return c.info, c.err
+		case <-ctx.Done():
+			return control.ClusterInfo{}, ctx.Err()
+		}
+	}
+	c.cluster, c.err = h.start(ctx, r)
+	if c.err != nil {
+		h.mu.Lock()
+		delete(h.clusters, r.ID)
+		h.mu.Unlock()
+	} else {
+		c.handler = c.cluster.handler()
+		c.info = control.ClusterInfo{ID: r.ID, Bootstrap: strings.Join(reachable(c.cluster.Addrs()), ","),
+			Control: "/v1/clusters/" + r.ID, Registry: "/v1/clusters/" + r.ID + "/registry", Brokers: c.cluster.Len()}
+	}
+	close(c.ready)
+	return c.info, c.err
+}
+
+// handler serves the cluster's calls, and its schema registry below /registry. It is no ServeMux, which would redirect
+// subjects with slashes and dots.
+func (c *Cluster) handler() http.Handler {
+	calls, registry := c.Control().Handler(), http.StripPrefix("/registry", http.HandlerFunc(c.serveRegistry))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/registry" || strings.HasPrefix(r.URL.Path, "/registry/") {
+			registry.ServeHTTP(w, r)
+			return
+		}
+		calls.ServeHTTP(w, r)
+	})
+}
+
+// enter returns the cluster with the request's id, or a new entry that the caller has to fill. A request without an id
+// gets one.
+func (h *Host) enter(r *control.ClusterRequest) (c *hosted, first bool, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for r.ID == "" {
+		h.made++
+		if id := strconv.Itoa(h.made); h.clusters[id] == nil {
+			r.ID = id
+		}
+	}
+	if c := h.clusters[r.ID]; c != nil {
+		return c, false, nil
+	}
+	if len(h.clusters) >= maxClusters {
+		return nil, false, &rest.Problem{Status: http.StatusServiceUnavailable,
+			Text: fmt.Sprintf("there are %d clusters already (allowed: DELETE those that aren't needed)", maxClusters)}
+	}
+	if h.clusters == nil {
+		h.clusters = map[string]*hosted{}
+	}
+	c = &hosted{ready: make(chan struct{}), closed: make(chan struct{})}
+	h.clusters[r.ID] = c
+	return c, true, nil
+}
+
+func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, error) {
+	spec := Spec{Brokers: r.Brokers, Settings: r.Config, Port: r.Port, Filled: r.Topics, Logger: h.Logger,
+		Flags: map[string][]string{
+			"listen": {net.JoinHostPort(cmp.Or(h.Address, "127.0.0.1"), "0")}, "log-level": {"warn"}}}
+	if h.Logger != nil {
+		spec.Logger = h.Logger.With("in", r.ID)
+	}
+	c, err := Start(ctx, spec)
+	if err != nil {
+		return nil, rest.Refuse("the cluster can't start: %v", err)
+	}
+	return c, nil
+}
+
+// validName reports whether an id can stand in a path; "" is one that isn't chosen yet.
+func validName(id string) bool {
+	return len(id) <= maxClusterName && !strings.ContainsFunc(id, func(r rune) bool {
+		return (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z') && r != '-' && r != '_'
+	})
+}
+
+// reachable returns addresses as clients on this machine can use them.
+func reachable(addrs []string) []string {
+	for i, a := range addrs {
+		if at, err := netip.ParseAddrPort(a); err == nil && at.Addr().IsUnspecified() {
+			addrs[i] = net.JoinHostPort("localhost", strconv.Itoa(int(at.Port())))
+		}
+	}
+	return addrs
+}
+
+// find returns a cluster that is ready, or nil.
+func (h *Host) find(id string) *hosted {
+	h.mu.Lock()
+	c := h.clusters[id]
+	h.mu.Unlock()
+	if c != nil {
+		select {
+		case <-c.ready:
+			if c.err == nil {
+				return c
+			}
+		default:
+		}
+	}
+	return nil
+}
+
+// List lists the clusters that are ready, by their ids.
+func (h *Host) List() []control.ClusterInfo {
+	h.mu.Lock()
+	ids := make([]string, 0, len(h.clusters))
+	for id := range h.clusters {
+		ids = append(ids, id)
+	}
+	h.mu.Unlock()
+	slices.Sort(ids)
+	all := []control.ClusterInfo{}
+	for _, id := range ids {
+		if c := h.find(id); c != nil {
+			all = append(all, c.info)
+		}
+	}
+	return all
+}
+
+// Handler serves the control API of a cluster; nil if there is none with this id.
+func (h *Host) Handler(id string) http.Handler {
+	if c := h.find(id); c != nil {
+		return c.handler
+	}
+	return nil
+}
+
+// Close ends a cluster and forgets its data. If there is none, that is no error.
+func (h *Host) Close(id string) error {
+	if c := h.find(id); c != nil {
+		return h.close(id, c)
+	}
+	return nil
+}
+
+// CloseWith waits until a cluster ends, and ends it itself if ctx ends first.
+func (h *Host) CloseWith(ctx context.Context, id string) {
+	c := h.find(id)
+	if c == nil {
+		return
+	}
+	select {
+	case <-c.closed:
+	case <-ctx.Done():
+		if err := h.close(id, c); err != nil && h.Logger != nil {
+			h.Logger.Warn("a cluster had failed", "in", id, "error", err)
+		}
+	}
+}
+
+func (h *Host) close(id string, c *hosted) error {
+	h.mu.Lock()
+	if h.clusters[id] == c {
+		delete(h.clusters, id)
+		close(c.closed)
+	}
+	h.mu.Unlock()
+	return c.cluster.Close()
+}
+
+// CloseAll ends all clusters.
+func (h *Host) CloseAll() error {
+	var errs []error
+	for _, c := range h.List() {
+		errs = append(errs, h.Close(c.ID))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,116 @@
+package localcluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/registry"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+)
+
+var errRegistryOff = errors.New("the schema registry is off (allowed: the flag registry=on)")
+
+// Schema is a version of a subject that a cluster begins with.
+type Schema struct {
+	Subject string
+	catalog.Content
+}
+
+// registryPort is where a cluster's schema registry is served, whichever of its brokers run.
+type registryPort struct {
+	mu   sync.Mutex
+	url  string
+	stop func() // nil while the port isn't open
+}
+
+// registryBroker returns a broker that runs, if possible one that nothing disturbs; nil if none runs.
+func (c *Cluster) registryBroker() (found *broker.Broker) {
+	for _, m := range c.members {
+		if b := c.Broker(m.id); b != nil {
+			if found = b; !m.forBrokers.paused.Load() && !m.forBrokers.isCut() {
+				break
+			}
+		}
+	}
+	return found
+}
+
+// fillSchemas registers the schemas that the cluster begins with.
+func (c *Cluster) fillSchemas(ctx context.Context, schemas []Schema) error {
+	for _, s := range schemas {
+		b := c.registryBroker()
+		if b == nil || b.Registry() == nil {
+			return errRegistryOff
+		}
+		change := catalog.Change{Kind: catalog.Register, Subject: catalog.Qualify(catalog.DefaultContext, s.Subject),
+			Draft: catalog.Draft{Content: s.Content}}
+		if _, err := b.Registry().Change(ctx, change, registry.Unrestricted); err != nil {
+			return fmt.Errorf("the schema of subject %s: %w", s.Subject, err)
+		}
+	}
+	return nil
+}
+
+// serveRegistry answers a path of the schema registry by one of the brokers that run. The caller has to guard it
+// against other sites' pages.
+func (c *Cluster) serveRegistry(w http.ResponseWriter, r *http.Request) {
+	switch b := c.registryBroker(); {
+	case b == nil:
+		refuseRegistry(w, http.StatusServiceUnavailable, "no broker runs")
+	case b.RegistryHandler() == nil:
+		refuseRegistry(w, http.StatusForbidden, errRegistryOff.Error())
+	default:
+		b.RegistryHandler().ServeHTTP(w, r)
+	}
+}
+
+func refuseRegistry(w http.ResponseWriter, status int, reason string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(catalog.Error{Code: catalog.Code(status), Message: reason}) // the client may have gone
+}
+
+// RegistryURL returns the URL of the cluster's schema registry. The first call opens a port of 127.0.0.1 for it, which
+// stays open until CloseRegistry or Close.
+func (c *Cluster) RegistryURL() (string, error) {
+	p := &c.registry
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.url != "" {
+		return p.url, nil
+	}
+	if b := c.registryBroker(); b == nil {
+		return "", errors.New("no broker runs")
+	} else if b.Registry() == nil {
+		return "", errRegistryOff
+	}
+	l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	server := httpapi.New(httpapi.Deps{Registry: &httpapi.Registry{Handler: http.HandlerFunc(c.serveRegistry),
+		Refuse: refuseRegistry}})
+	ctx, cancel := context.WithCancel(context.Background())
+	var served sync.WaitGroup
+	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // if the port fails, clients say so
+	p.url, p.stop = "http://"+l.Addr().String(), func() { cancel(); served.Wait() }
+	return p.url, nil
+}
+
+// CloseRegistry closes the port of RegistryURL for good, if it is open.
+func (c *Cluster) CloseRegistry() {
+	p := &c.registry
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stop != nil {
+		p.stop()
+		p.stop = nil
+	}
+}

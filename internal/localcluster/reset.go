@@ -1,0 +1,116 @@
+package localcluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/control"
+)
+
+// Reset brings the brokers back to how they started, those that are stopped, paused or cut off as well. The clock shows
+// the machine's time again, unless keepClock is set. Clients stay connected, and go on.
+func (c *Cluster) Reset(ctx context.Context, keepClock bool) error {
+	return c.replace(ctx, func(t *broker.Together) error { return t.Reset(ctx, keepClock) })
+}
+
+// replace calls do with the brokers, none of which changes meanwhile. Those that are paused or cut off can be reached
+// again.
+func (c *Cluster) replace(ctx context.Context, do func(*broker.Together) error) error {
+	for _, m := range c.members {
+		m.turn.Lock()
+		defer m.turn.Unlock()
+	}
+	defer c.control.BrokersChanged()
+	var stopped []*member
+	t := &broker.Together{Fill: c.fill}
+	for _, m := range c.members {
+		b := c.Broker(m.id)
+		if b == nil {
+			if !m.cfg.InMemory() {
+				return conflict("broker %d: its data are on disk, so it has to run (allowed: start it first)", m.id)
+			}
+			stopped = append(stopped, m)
+			continue
+		}
+		t.Running = append(t.Running, b)
+		t.Hurry = t.Hurry || m.unreachable()
+	}
+	if len(t.Running) == 0 { // what clients remember is in the data
+		if err := c.startAll(ctx); err != nil {
+			return err
+		}
+		for _, m := range c.members {
+			t.Running = append(t.Running, c.Broker(m.id))
+		}
+		stopped = nil
+	}
+	for _, m := range c.members {
+		m.connect()
+	}
+	if len(c.members) > 1 {
+		t.Part = c.part
+		t.Join = func() error { return c.join(stopped) }
+		former := make([]broker.Memory, len(stopped))
+		t.StartOthers = func(ctx context.Context) error {
+			for i, m := range stopped {
+				former[i] = m.memory
+				m.memory.Clear()
+			}
+			return c.each(stopped, func(m *member) error { return m.start(ctx) })
+		}
+		t.StopOthers = func() error {
+			err := c.each(stopped, (*member).kill)
+			for i, m := range stopped {
+				m.memory = former[i]
+			}
+			stopped = nil
+			return err
+		}
+	}
+	return do(t)
+}
+
+// unreachable reports whether the broker is paused or cut off.
+func (m *member) unreachable() bool {
+	return m.forClients.paused.Load() || m.forBrokers.paused.Load() || m.forClients.isCut() || m.forBrokers.isCut()
+}
+
+// connect undoes a pause and a cut.
+func (m *member) connect() {
+	for _, g := range []*gate{&m.forClients, &m.forBrokers} {
+		g.resume()
+		g.open()
+	}
+	m.disturb()
+}
+
+// disturb does to the clients of a plain broker what its gate says. Their connections don't pass the gate.
+func (m *member) disturb() {
+	if b := m.cluster.Broker(m.id); b != nil && m.spec.Plain {
+		b.Disturb(m.forClients.paused.Load(), m.forClients.isCut())
+	}
+}
+
+// part ends the connections between the brokers, and lets no new ones come about.
+func (c *Cluster) part() {
+	for _, m := range c.members {
+		m.forBrokers.close()
+	}
+}
+
+// join lets those that run, and others that are about to start, connect again.
+func (c *Cluster) join(others []*member) error {
+	var errs []error
+	for _, m := range c.members {
+		m.forBrokers.open()
+		if c.Broker(m.id) != nil || slices.Contains(others, m) {
+			errs = append(errs, m.listen())
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// FormerGroups lists the groups that had members at the last reset.
+func (c *Cluster) FormerGroups() []control.Group { return c.past.Groups() }

@@ -1,0 +1,83 @@
+package localcluster_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/broker/statefile"
+	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// If what is to be restored can't begin, all brokers go on with what they have, and so do their clients.
+func TestCluster_Restore_goes_back(t *testing.T) {
+	for _, n := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c := start(t, localcluster.Spec{Brokers: n, InProcess: true})
+			cl := client(t, c)
+			want := ""
+			for round := range 3 {
+				file, err := c.Snapshot(t.Context())
+				testkit.Check(t, err)
+				brokers, err := statefile.Decode(file)
+				testkit.Check(t, err)
+				last := &brokers[n-1]
+				last.Files = append(last.Files, dirs.StoredFile{Name: "nonsense/file"})
+				if file, err = statefile.Encode(brokers, "1.0"); err != nil {
+					t.Fatal(err)
+				}
+				testkit.Produce(t, cl, kgo.StringRecord(fmt.Sprint(round)))
+				want = strings.TrimSpace(fmt.Sprint(want, " ", round))
+				began := time.Now()
+				if err := c.Restore(t.Context(), file); err == nil || !strings.Contains(err.Error(), "nonsense") {
+					t.Errorf("%d brokers: %v", n, err)
+				}
+				if took := time.Since(began); took > time.Second { // on synctest's clock
+					t.Errorf("%d brokers went back after %v", n, took)
+				}
+				if got := consume(t, client(t, c), round+1); got != want {
+					t.Errorf("%d brokers have %q, want %q", n, got, want)
+				}
+			}
+		})
+	}
+}
+
+// A snapshot would lack what a broker has that can't be reached.
+func TestCluster_Snapshot_needs_all_brokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, localcluster.Spec{Brokers: 3, InProcess: true})
+		for says, change := range map[string]func(int) error{"start it first": c.Kill, "resume": c.Pause} {
+			testkit.Check(t, change(2))
+			if _, err := c.Snapshot(t.Context()); err == nil || !strings.Contains(err.Error(), says) {
+				t.Errorf("%v", err)
+			}
+			testkit.Check(t, c.Reset(t.Context(), false))
+		}
+	})
+}
+
+// A broker that can neither begin anew nor go back ends, and says why.
+func TestTogether_ends_a_broker_without_a_state(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := localcluster.Start(t.Context(), localcluster.Spec{InProcess: true})
+		testkit.Check(t, err)
+		broken := errors.New("broken")
+		b := c.Broker(1)
+		together := broker.Together{Running: []*broker.Broker{b}, Join: func() error { return broken }}
+		if err := together.Reset(t.Context(), false); !errors.Is(err, broken) {
+			t.Error(err)
+		}
+		<-b.Failed()
+		if err := c.Close(); !errors.Is(err, broken) {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,156 @@
+package adopt
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/coord/schema"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// Kinds of records in __consumer_offsets that are about a whole group.
+const (
+	classicGroup  = 2
+	consumerGroup = 3
+	shareGroup    = 11
+	// sharedTopics lists the partitions of which __share_group_state has something for a share group. The group begins
+	// the others anew.
+	sharedTopics = 15
+	streamsGroup = 17
+)
+
+// sharedTopicsValue is Kafka's ShareGroupStatePartitionMetadataValue.
+type sharedTopicsValue struct{ initializing, initialized, deleting []sharedTopic }
+
+type sharedTopic struct {
+	id         storage.TopicID
+	name       string
+	partitions []int32 // deleting has none
+}
+
+func (v *sharedTopicsValue) Fields(c *schema.Codec) {
+	topic := func(c *schema.Codec, t *sharedTopic) {
+		c.UUID(&t.id)
+		c.String(&t.name)
+	}
+	partitions := func(c *schema.Codec, t *sharedTopic) {
+		topic(c, t)
+		schema.Array(c, &t.partitions, (*schema.Codec).Int32)
+		c.Tags()
+	}
+	schema.Array(c, &v.initializing, partitions)
+	schema.Array(c, &v.initialized, partitions)
+	schema.Array(c, &v.deleting, func(c *schema.Codec, t *sharedTopic) {
+		topic(c, t)
+		c.Tags()
+	})
+	c.Tags()
+}
+
+// groupRecords has the last values of the records above, by group and kind.
+type groupRecords map[string]map[int16][]byte
+
+func (g groupRecords) batch(h batch.Header, b []byte) error {
+	if h.IsControl() {
+		return nil
+	}
+	return batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
+		kind, err := schema.KindOf(r.Key)
+		group, ok := groupOf(string(r.Key))
+		if err != nil || !ok {
+			return nil
+		}
+		switch kind {
+		case classicGroup, consumerGroup, shareGroup, sharedTopics, streamsGroup:
+		default:
+			return nil
+		}
+		if g[group] == nil {
+			g[group] = map[int16][]byte{}
+		}
+		g[group][kind] = slices.Clone(r.Value)
+		return nil
+	})
+}
+
+// takeLaterShareGroups lets share groups continue where they were with newly taken topics, if an earlier run has
+// already taken __consumer_offsets. A group that has begun since then comes, too.
+func (r *run) takeLaterShareGroups(ctx context.Context, node *cluster.Node) error {
+	fresh := r.freshIDs()
+	if len(fresh) == 0 {
+		return nil
+	}
+	return r.eachEarlier(metadata.ConsumerOffsetsTopic, func(p *partition) error {
+		theirs, ours := groupRecords{}, groupRecords{}
+		if err := r.eachSourceBatch(p, theirs.batch); err != nil {
+			return err
+		}
+		if err := eachBatchIn(r.o.FS, p.dir+"/"+partitionName(p.tp), ours.batch); err != nil {
+			return err
+		}
+		var records []keyValue
+		for _, group := range slices.Sorted(maps.Keys(theirs)) {
+			more, err := laterShareGroup(group, theirs[group], ours[group], fresh)
+			if err != nil {
+				return err
+			}
+			records = append(records, more...)
+		}
+		return r.write(ctx, node, p.tp, records)
+	})
+}
+
+// laterShareGroup returns the records that give a group of ours what theirs has of the fresh topics.
+func laterShareGroup(group string, theirs, ours map[int16][]byte, fresh map[storage.TopicID]bool) ([]keyValue, error) {
+	other := ours[classicGroup] != nil || ours[consumerGroup] != nil || ours[streamsGroup] != nil
+	if theirs[shareGroup] == nil || other {
+		return nil, nil
+	}
+	var from, to sharedTopicsValue
+	for _, v := range []struct {
+		value []byte
+		as    *sharedTopicsValue
+	}{{theirs[sharedTopics], &from}, {ours[sharedTopics], &to}} {
+		if v.value == nil {
+			continue
+		}
+		if err := schema.ReadValue(v.value, v.as); err != nil {
+			return nil, err
+		}
+	}
+	merge := func(to *[]sharedTopic, from []sharedTopic) {
+		*to = slices.DeleteFunc(*to, func(t sharedTopic) bool { return fresh[t.id] })
+		for _, t := range from {
+			if fresh[t.id] {
+				*to = append(*to, t)
+			}
+		}
+		slices.SortFunc(*to, func(a, b sharedTopic) int { return strings.Compare(a.name, b.name) })
+	}
+	merge(&to.initializing, from.initializing)
+	merge(&to.initialized, from.initialized)
+	merge(&to.deleting, from.deleting)
+	if ours[sharedTopics] == nil && len(to.initializing)+len(to.initialized)+len(to.deleting) == 0 {
+		return nil, nil
+	}
+	key := func(kind int16) []byte { return schema.Key(kind, (*groupKey)(&group)) }
+	var records []keyValue
+	if ours[shareGroup] == nil {
+		records = append(records, keyValue{key(shareGroup), theirs[shareGroup]})
+	}
+	if value := schema.Value(&to); !bytes.Equal(value, ours[sharedTopics]) {
+		records = append(records, keyValue{key(sharedTopics), value})
+	}
+	return records, nil
+}
+
+// groupKey is a key that has only the group's name.
+type groupKey string
+
+func (k *groupKey) Fields(c *schema.Codec) { c.String((*string)(k)) }

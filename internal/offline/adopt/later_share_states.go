@@ -1,0 +1,116 @@
+package adopt
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/coord/schema"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// What a share group has done with a partition is in __share_group_state: a snapshot, then updates, each with the topic
+// id in its key. Like committed offsets, it is taken over again together with a topic that comes later.
+
+const (
+	shareSnapshot = 0
+	shareUpdate   = 1
+)
+
+// sharePartition is the key of both kinds of records, Kafka's ShareSnapshotKey and ShareUpdateKey.
+type sharePartition struct {
+	group     string
+	topic     storage.TopicID
+	partition int32
+}
+
+func (p *sharePartition) Fields(c *schema.Codec) {
+	c.String(&p.group)
+	c.UUID(&p.topic)
+	c.Int32(&p.partition)
+}
+
+// readSharedTopics adds the ids of the topics of which a partition of __share_group_state has something.
+func readSharedTopics(fsys vfs.FS, dir string, topics map[storage.TopicID]bool) error {
+	replay := shareReplay{wanted: func(storage.TopicID) bool { return true }, live: map[sharePartition][]keyValue{},
+		keysOnly: true}
+	if err := eachBatchIn(fsys, dir, replay.batch); err != nil {
+		return err
+	}
+	for p, records := range replay.live {
+		if records[0].value != nil {
+			topics[p.topic] = true
+		}
+	}
+	return nil
+}
+
+// shareReplay finds the records that count in a partition of __share_group_state: for each share partition the last
+// snapshot and the updates after it.
+type shareReplay struct {
+	wanted func(topic storage.TopicID) bool
+	live   map[sharePartition][]keyValue
+	// keysOnly leaves out the updates and the contents of the snapshots.
+	keysOnly bool
+}
+
+func (r *shareReplay) batch(h batch.Header, b []byte) error {
+	if h.IsControl() {
+		return nil
+	}
+	return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {
+		kind, err := schema.KindOf(record.Key)
+		var of sharePartition
+		if err != nil || kind > shareUpdate || schema.ReadKey(record.Key, &of) != nil || !r.wanted(of.topic) {
+			return nil
+		}
+		if kind == shareSnapshot {
+			r.live[of] = r.live[of][:0]
+		}
+		kv := keyValue{slices.Clone(record.Key), slices.Clone(record.Value)}
+		if r.keysOnly && record.Value != nil {
+			kv.value = []byte{}
+		}
+		if !r.keysOnly || len(r.live[of]) == 0 {
+			r.live[of] = append(r.live[of], kv)
+		}
+		return nil
+	})
+}
+
+// takeLaterShareStates copies what share groups have done with newly taken topics into kbroker's __share_group_state,
+// if an earlier run has already taken that topic. It does so before the new topics are registered, so that an
+// interrupted run does it again.
+func (r *run) takeLaterShareStates(ctx context.Context, node *cluster.Node) error {
+	fresh := r.freshIDs()
+	if len(fresh) == 0 {
+		return nil
+	}
+	return r.eachEarlier(metadata.ShareGroupStateTopic, func(p *partition) error {
+		replay := shareReplay{wanted: func(id storage.TopicID) bool { return fresh[id] },
+			live: map[sharePartition][]keyValue{}}
+		if err := r.eachSourceBatch(p, replay.batch); err != nil {
+			return err
+		}
+		all := slices.SortedFunc(maps.Values(replay.live), func(a, b []keyValue) int {
+			return bytes.Compare(a[0].key, b[0].key)
+		})
+		return r.write(ctx, node, p.tp, slices.Concat(all...))
+	})
+}
+
+// freshIDs returns the ids of the topics that this run takes over.
+func (r *run) freshIDs() map[storage.TopicID]bool {
+	fresh := map[storage.TopicID]bool{}
+	for _, t := range r.topics {
+		if !t.registered {
+			fresh[t.id] = true
+		}
+	}
+	return fresh
+}

@@ -1,0 +1,84 @@
+package adopt
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"text/tabwriter"
+
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// printPlan prints what Run will do.
+func (r *run) printPlan() {
+	for _, s := range r.sources {
+		r.printf("from %s: cluster %s, node %d, %d partitions, %s\n", s.dir, s.ClusterID, s.NodeID, len(s.Partitions),
+			s.state())
+	}
+	if r.metadata != nil {
+		r.printf("settings and leader epochs: from Kafka's metadata log in %s\n", r.metadataDir)
+	} else {
+		r.printf("settings: as given; none of the directories has Kafka's metadata log (__cluster_metadata-0)\n")
+	}
+	how := "copied"
+	if r.o.Link {
+		how = "closed segments hard linked, the rest copied"
+	}
+	r.printf("to %v, %s\n", r.o.DataDirs, how)
+	w := tabwriter.NewWriter(r.o.Out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "TOPIC\tID\tPARTITIONS\tSIZE\tSETTINGS")
+	for _, t := range r.topics {
+		bytes := int64(0)
+		for _, p := range t.partitions {
+			bytes += p.folder.bytes
+		}
+		state := ""
+		for _, key := range slices.Sorted(maps.Keys(t.configs)) {
+			if state != "" {
+				state += ","
+			}
+			state += key + "=" + t.configs[key]
+		}
+		if t.registered {
+			state = "is here already, nothing to do"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", t.name, storage.FormatID(t.id), len(t.partitions), progress.Bytes(bytes),
+			state)
+	}
+	_ = w.Flush() // as good as the printing itself
+	r.printUnsettled()
+	for _, n := range r.notes {
+		r.printf("note: %s\n", n)
+	}
+	r.noteSecurity()
+}
+
+// maxNamed bounds how many groups or topics are listed by name.
+const maxNamed = 20
+
+// printSummary prints what Run has done.
+func (r *run) printSummary() {
+	for _, p := range r.partitions() {
+		for _, txn := range p.log.openTxns {
+			ends := "its producer ends it, or its coordinator when its time is over"
+			if r.o.NoTransactions {
+				ends =
+					"nobody knows its transactional id here: until kafka-transactions aborts it, read_committed consumers wait there"
+			}
+			r.printf("note: %v has an open transaction of producer id %d from offset %d on: %s\n", p.tp, txn.producerID,
+				txn.firstOffset, ends)
+		}
+	}
+	if len(r.expected) > 0 {
+		r.printf("note: groups have offsets of %d topics that aren't taken over: %s. They are kept for when they are.\n",
+			len(r.expected), named(slices.Sorted(maps.Keys(r.expected))))
+	}
+	r.printf("taken over: %d topics, %d partitions, %s (%s of it linked)\n", r.summary.Topics, r.summary.Partitions,
+		progress.Bytes(r.summary.Bytes), progress.Bytes(r.summary.Linked))
+	r.printf("groups with offsets or members: %d", len(r.summary.Groups))
+	if len(r.summary.Groups) > 0 {
+		r.printf(": %s", named(r.summary.Groups))
+	}
+	r.printf("\n")
+}

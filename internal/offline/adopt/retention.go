@@ -1,0 +1,106 @@
+package adopt
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// brokerRetention are the broker settings that delete records of topics without a retention of their own. Kafka usually
+// has them in server.properties, so its metadata log doesn't contain them.
+var brokerRetention = []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours", "log.cleanup.policy"}
+
+// retentionSlack is how much longer than its retention Kafka may keep a record, because it checks only every few
+// minutes.
+const retentionSlack = time.Hour
+
+// keepLonger gives topics an unlimited retention if kbroker's default would delete records that Kafka still had when it
+// was stopped. Those records show that Kafka's retention was longer. If the broker's retention is set, there is no need
+// to guess.
+func (r *run) keepLonger() error {
+	if slices.ContainsFunc(brokerRetention, r.o.Static.IsSet) {
+		return nil
+	}
+	if r.metadata != nil {
+		for key := range r.metadata.configs[metadata.ConfigResource{Type: metadata.ResourceBroker}] {
+			if slices.Contains(brokerRetention, key) {
+				return nil
+			}
+		}
+	}
+	layers := r.image.Layers(r.o.Static, r.o.NodeID, "")
+	retention := layers.Long(config.Topic, "retention.ms")
+	if retention < 0 {
+		return nil
+	}
+	var names []string
+	for _, t := range r.topics {
+		_, own := t.configs["retention.ms"]
+		policy, set := t.configs["cleanup.policy"]
+		if !set {
+			policy = layers.Effective(config.Topic, "cleanup.policy")
+		}
+		if t.registered || own || !strings.Contains(policy, "delete") {
+			continue
+		}
+		for _, p := range t.partitions {
+			older, err := r.hadOlder(p, time.Duration(retention)*time.Millisecond+retentionSlack)
+			if err != nil {
+				return err
+			}
+			if older {
+				t.configs["retention.ms"] = "-1"
+				names = append(names, t.name)
+				break
+			}
+		}
+	}
+	if len(names) > 0 {
+		r.note(
+			"Kafka kept records longer than this broker would (log.retention.*): %s. They are kept until you set "+
+				"retention.ms, or give Kafka's server.properties with --config", named(names))
+	}
+	return nil
+}
+
+// hadOlder says whether the oldest segment of a partition was already older than age when Kafka was stopped.
+func (r *run) hadOlder(p *partition, age time.Duration) (bool, error) {
+	if p.from == nil || len(p.folder.bases) == 0 || !p.from.Clean &&
+		!p.folder.closedBelow(p.folder.bases[0], p.from.recoveryPoint(p.tp)) {
+		return false, nil // its time index isn't reliable
+	}
+	stopped, err := r.o.FS.Stat(p.from.dir + "/" + dirs.RecoveryPointCheckpoint)
+	if err != nil {
+		return false, nil // the time when Kafka was stopped isn't known
+	}
+	newest, err := lastTimestamp(r.o.FS,
+		p.sourceDir()+"/"+storage.SegmentFileName(p.folder.bases[0], storage.FileTimeIndex))
+	return newest > 0 && time.UnixMilli(newest).Add(age).Before(stopped.ModTime()), err
+}
+
+// lastTimestamp returns the timestamp in the last entry of a .timeindex. For a closed segment, that is the largest
+// timestamp. It is 0 if there is no entry.
+func lastTimestamp(fsys vfs.FS, name string) (int64, error) {
+	f, err := fsys.Open(name, os.O_RDONLY)
+	if err != nil {
+		return 0, nil // the index may be missing
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil || size < storage.TimeIndexEntrySize {
+		return 0, err
+	}
+	b := make([]byte, storage.TimeIndexEntrySize)
+	if err := readAt(f, b,
+		size/storage.TimeIndexEntrySize*storage.TimeIndexEntrySize-storage.TimeIndexEntrySize); err != nil {
+		return 0, err
+	}
+	return storage.DecodeTimeIndexEntry(b).TimestampMillis, nil
+}

@@ -1,0 +1,330 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"path"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// Options say what to take over, and where to put it.
+type Options struct {
+	// FS contains Kafka's directories and kbroker's.
+	FS vfs.FS
+	// From are the data directories of a stopped Kafka, at least one. DataDirs are kbroker's data directories: new
+	// ones, or those of a broker that isn't running.
+	From, DataDirs []string
+	// MetadataDir is kbroker's directory for the metadata log.
+	MetadataDir string
+	NodeID      int32
+	// ClusterID is the cluster id for new directories; empty uses Kafka's.
+	ClusterID string
+	Static    *config.Static
+	// Topics selects topics by their full name; nil selects all.
+	Topics *regexp.Regexp
+	// NoGroups leaves __consumer_offsets behind. NoTransactions leaves __transaction_state behind.
+	NoGroups, NoTransactions bool
+	// TopicSettings override the settings in Kafka's metadata.
+	TopicSettings TopicSettings
+	// Link creates hard links to segments that can't change any more, instead of copying them.
+	Link bool
+	// CopyWithoutLinks copies such segments if the file system has no hard links.
+	CopyWithoutLinks bool
+	// MissingEmpty lets partitions that none of the directories has start empty.
+	MissingEmpty bool
+	// AcceptLoss also takes over partitions whose files are damaged, so that their logs end before the offset that
+	// Kafka had synced.
+	AcceptLoss bool
+	// DryRun prints the plan and changes nothing.
+	DryRun bool
+	// LockSource prevents Kafka from using a directory. If it is nil, nothing is locked.
+	LockSource func(dir string) (io.Closer, error)
+	// Out receives the plan, the progress and the summary.
+	Out io.Writer
+	// Meter counts the bytes that are taken over. It may be nil.
+	Meter *progress.Meter
+	// Logger receives what storage reports.
+	Logger *slog.Logger
+	Now    func() time.Time
+}
+
+// Summary says what a run has done.
+type Summary struct {
+	Topics, Partitions int
+	// Bytes is the size of all files that were taken over. Linked is the size of those that were hard linked.
+	Bytes, Linked int64
+	// Groups are the consumer groups that have offsets or members, sorted by name.
+	Groups []string
+}
+
+// run is the state of one run.
+type run struct {
+	o           Options
+	sources     []*source
+	clusterID   string
+	metadata    *kafkaMetadata // nil if no directory has a metadata log
+	metadataDir string
+	topics      []*topic
+	// maxProducerID is the largest producer id in Kafka's directories; -1 if there is none.
+	maxProducerID int64
+	// expected are topics that aren't taken over, although their groups' progress is.
+	expected map[string]metadata.ExpectedTopic
+	// notes are messages for the user.
+	notes []string
+	// image is kbroker's metadata before the run.
+	image *metadata.Image
+	// fresh says that image has no topics.
+	fresh bool
+	// logs is the number of partitions in each of DataDirs.
+	logs []int
+
+	manager *dirs.Manager
+	summary Summary
+}
+
+func (r *run) note(format string, args ...any) {
+	r.notes = append(r.notes, fmt.Sprintf(format, args...))
+}
+
+func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.o.Out, format, args...) }
+
+// Run takes over partitions. If it fails before the first change, the error contains every reason why the plan can't
+// work. After a later error, or a crash, it can be run again and continues.
+func Run(ctx context.Context, o Options) (Summary, error) {
+	r := &run{o: o}
+	for i, dir := range r.o.DataDirs {
+		r.o.DataDirs[i] = path.Clean(dir)
+	}
+	defer r.closeSources()
+	if err := r.openSources(); err != nil {
+		return Summary{}, err
+	}
+	if err := r.ours(); err != nil {
+		return Summary{}, err
+	}
+	if err := r.makePlan(); err != nil {
+		return Summary{}, err
+	}
+	if err := r.place(); err != nil {
+		return Summary{}, err
+	}
+	r.printPlan()
+	if o.DryRun {
+		r.printf("dry run: nothing was changed\n")
+		return Summary{}, nil
+	}
+	if err := r.takeOver(ctx); err != nil {
+		return Summary{}, err
+	}
+	r.printSummary()
+	return r.summary, nil
+}
+
+// ours checks that no broker uses kbroker's directories, and that they aren't Kafka's. It changes nothing.
+func (r *run) ours() error {
+	theirs, err := cluster.FindKafkaDirs(r.o.FS, r.o.DataDirs, path.Clean(r.o.MetadataDir), r.o.NodeID)
+	if err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
+	for _, k := range theirs {
+		begun, err := exists(r.o.FS, k.Dir+"/"+stagingDir) // if so, an earlier run may have moved its partitions there
+		if err != nil {
+			return fmt.Errorf("data-dir: %w", err)
+		}
+		if !begun {
+			return fmt.Errorf("data-dir: %s is Kafka's own (allowed: a new directory, or one of kbroker's)", k.Dir)
+		}
+	}
+	if err := r.fitTogether(); err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
+	for _, dir := range append(slices.Clone(r.o.DataDirs), r.o.MetadataDir) {
+		there, err := exists(r.o.FS, dir+"/.lock")
+		if err != nil {
+			return fmt.Errorf("data-dir: %w", err)
+		}
+		if !there {
+			continue
+		}
+		lock, err := r.o.FS.Lock(dir + "/.lock")
+		if err != nil {
+			return fmt.Errorf("data-dir: %s: %w (allowed: a directory that no running broker uses)", dir, err)
+		}
+		if err := lock.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fitTogether refuses the directories that a start would refuse, unless an earlier run has left them half done.
+func (r *run) fitTogether() error {
+	for _, dir := range r.o.DataDirs {
+		if begun, err := exists(r.o.FS, dir+"/"+stagingDir); err != nil || begun {
+			return err
+		}
+	}
+	return dirs.Check(dirs.Layout{FS: r.o.FS, Data: r.o.DataDirs, Metadata: path.Clean(r.o.MetadataDir)}, dirs.Alone)
+}
+
+// takeOver carries out the plan.
+func (r *run) takeOver(ctx context.Context) (err error) {
+	clusterID := r.o.ClusterID
+	if clusterID == "" && r.image.ClusterID == "" && r.fresh && !r.identified() {
+		clusterID = r.clusterID
+	}
+	r.manager, err = dirs.OpenManager(ctx, dirs.ManagerConfig{
+		FS: r.o.FS, Dirs: r.o.DataDirs, ClusterID: clusterID, NodeID: r.o.NodeID, Logger: r.o.Logger,
+		NowMillis: func() int64 { return r.o.Now().UnixMilli() },
+	})
+	if err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
+	defer func() { err = errors.Join(err, r.manager.Close()) }()
+	if !slices.Contains(r.o.DataDirs, path.Clean(r.o.MetadataDir)) {
+		if err := vfs.MakeDurableDir(r.o.FS, r.o.MetadataDir); err != nil {
+			return fmt.Errorf("metadata.log.dir: %w", err)
+		}
+		lock, err := r.o.FS.Lock(r.o.MetadataDir + "/.lock")
+		if err != nil {
+			return fmt.Errorf("metadata.log.dir: %w", err)
+		}
+		defer lock.Close()
+	}
+	if err := r.findProducerIDs(ctx); err != nil {
+		return err
+	}
+	if err := r.stageAll(ctx); err != nil {
+		return err
+	}
+	if err := r.manager.TakeIn(r.newcomers()); err != nil {
+		return err
+	}
+	if err := r.register(ctx); err != nil {
+		return err
+	}
+	return r.removeStaging()
+}
+
+// identified says whether one of kbroker's directories already belongs to a cluster.
+func (r *run) identified() bool {
+	for _, dir := range r.o.DataDirs {
+		if id, err := dirs.ReadIdentity(r.o.FS, dir); err == nil && id.ClusterID != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// newcomers lists the partitions that aren't in their final place yet.
+func (r *run) newcomers() []dirs.Newcomer {
+	var list []dirs.Newcomer
+	for _, p := range r.partitions() {
+		if p.from == nil || p.inPlace {
+			continue
+		}
+		list = append(list, dirs.Newcomer{
+			TP: p.tp, TopicID: p.id, Dir: p.dir, Folder: p.staged(), RecoveryPoint: p.log.end, LogStart: p.log.start,
+		})
+	}
+	return list
+}
+
+// partitions lists the partitions of all topics that aren't registered yet.
+func (r *run) partitions() []*partition {
+	var list []*partition
+	for _, t := range r.topics {
+		if !t.registered {
+			list = append(list, t.partitions...)
+		}
+	}
+	return list
+}
+
+// register runs the controller until the topics are registered.
+func (r *run) register(ctx context.Context) error {
+	node := cluster.New(cluster.Config{
+		NodeID: r.o.NodeID, Manager: r.manager, FS: r.o.FS, MetadataDir: r.o.MetadataDir, Static: r.o.Static,
+		Logger:     r.o.Logger,
+		Durability: cluster.DurabilityFsync, KeepStrays: true,
+	})
+	nodeCtx, stop := context.WithCancel(ctx)
+	defer stop()
+	stopped := make(chan error, 1)
+	go func() { stopped <- node.Run(nodeCtx) }()
+	select {
+	case <-node.Ready():
+	case err := <-stopped:
+		return errors.Join(errors.New("the metadata can't be opened"), err)
+	}
+	err := r.registerWith(ctx, node)
+	stop()
+	return errors.Join(err, <-stopped)
+}
+
+func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
+	if r.fresh {
+		if err := errors.Join(r.takeDefaults(ctx, node), r.takeSecurity(ctx, node)); err != nil {
+			return err
+		}
+	}
+	if err := r.takeLaterOffsets(ctx, node); err != nil {
+		return fmt.Errorf("taking over the groups' offsets: %w", err)
+	}
+	if err := errors.Join(r.takeLaterShareStates(ctx, node), r.takeLaterShareGroups(ctx, node)); err != nil {
+		return fmt.Errorf("taking over the share groups' state: %w", err)
+	}
+	if _, err := node.Do(ctx, r.operation(r.topics)); err != nil {
+		return fmt.Errorf("registering the topics: %w", err)
+	}
+	for _, p := range r.partitions() {
+		is, err := node.Partition(p.tp.Topic, p.tp.Partition)
+		if err != nil {
+			return fmt.Errorf("%v can't be opened where it was taken in: %w", p.tp, err)
+		}
+		if end := is.LogEndOffset(); p.from != nil && end != p.log.end {
+			return fmt.Errorf("%v ends at %d where it was taken in, it should at %d", p.tp, end, p.log.end)
+		}
+	}
+	return nil
+}
+
+// takeDefaults takes over the Kafka cluster's dynamic settings for all brokers and for groups. It is for new clusters,
+// which have no such settings yet.
+func (r *run) takeDefaults(ctx context.Context, node *cluster.Node) error {
+	if r.metadata == nil {
+		return nil
+	}
+	for resource, settings := range r.metadata.configs {
+		if resource.Type != metadata.ResourceGroup && (resource.Type != metadata.ResourceBroker || resource.Name != "") {
+			continue
+		}
+		for key, value := range settings {
+			op := metadata.AlterConfigs{
+				Resources: []metadata.ConfigAlteration{{Resource: resource,
+					Changes: []metadata.ConfigChange{{Key: key, Op: metadata.ConfigSet, Value: &value}}}},
+				Incremental: true, NodeID: r.o.NodeID,
+			}
+			result, err := node.Do(ctx, op.Asked(node.Image(), r.o.Static))
+			if err != nil {
+				return fmt.Errorf("taking over %s=%s: %w", key, value, err)
+			}
+			if refusals, ok := result.([]*metadata.Refusal); ok && len(refusals) == 1 && refusals[0] != nil {
+				r.printf("note: the cluster's setting %s=%s isn't taken over: %s\n", key, value, refusals[0].Error())
+			}
+		}
+	}
+	return nil
+}

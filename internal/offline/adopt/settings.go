@@ -1,0 +1,99 @@
+package adopt
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// keepAll are the settings for topics whose own settings aren't known. They prevent all deletion and compaction.
+var keepAll = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+
+// chooseConfigs sets a topic's settings. They come from the output of Kafka's tools, or else from Kafka's metadata.
+// Settings that were given directly override both.
+func (r *run) chooseConfigs(t *topic) error {
+	t.configs = map[string]string{}
+	theirs, known := r.o.TopicSettings.Described[t.name]
+	if !known && r.metadata != nil {
+		theirs, known = r.metadata.configs[metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.name}], true
+	}
+	internal, isInternal := metadata.InternalTopic(t.name, r.o.Static, &metadata.Image{})
+	switch {
+	case isInternal && r.metadata == nil:
+		for _, c := range internal.Configs {
+			t.configs[c.Key] = *c.Value
+		}
+		if _, set := t.configs["min.insync.replicas"]; set {
+			t.configs["min.insync.replicas"] = "1" // there is only one replica
+		}
+	case !known:
+		t.unsettled = true
+		for key, value := range keepAll {
+			t.configs[key] = value
+		}
+	}
+	for key, value := range theirs {
+		if why := unsupportedConfig(key, value); why != "" {
+			r.note("%s: %s=%s isn't taken over: %s", t.name, key, value, why)
+			continue
+		}
+		t.configs[key] = value
+	}
+	for key, value := range r.o.TopicSettings.Given[t.name] {
+		k, known := config.Lookup(config.Topic, key)
+		if !known {
+			return fmt.Errorf("topic-config: %s: there is no topic setting %q", t.name, key)
+		}
+		if err := k.Check(value); err != nil {
+			return fmt.Errorf("topic-config: %s: %w", t.name, err)
+		}
+		t.configs[key] = value
+	}
+	return nil
+}
+
+// unsupportedConfig says why a Kafka setting can't be taken over; "" if it can.
+func unsupportedConfig(key, value string) string {
+	k, known := config.Lookup(config.Topic, key)
+	if !known {
+		return "it isn't known here"
+	}
+	if err := k.Check(value); err != nil {
+		return err.Error()
+	}
+	if key == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true") {
+		return "tiered storage isn't supported; what lies in the remote store alone is not there"
+	}
+	return ""
+}
+
+// printUnsettled prints which topics have unknown settings, and how to set them.
+func (r *run) printUnsettled() {
+	var names []string
+	for _, t := range r.topics {
+		if t.unsettled && !t.registered {
+			names = append(names, t.name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	r.printf("note: Kafka's settings of %d topics aren't known: %s\n", len(names), named(names))
+	r.printf(
+		"      Nothing of them is deleted or compacted until you set retention.ms, retention.bytes and cleanup.policy " +
+			"(kafka-configs --alter).\n")
+	r.printf(
+		"      To take Kafka's own settings over, give its metadata.log.dir with --from too, or with --topic-config a " +
+			"file of what\n" +
+			"      kafka-configs --describe --entity-type topics prints.\n")
+}
+
+// named joins names, but only as many as are easy to read.
+func named(names []string) string {
+	if len(names) > maxNamed {
+		return strings.Join(names[:maxNamed], ", ") + " ..."
+	}
+	return strings.Join(names, ", ")
+}

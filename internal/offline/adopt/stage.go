@@ -1,0 +1,362 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const (
+	// stagingDir is the folder in which partitions are built. It is in the data directory where they will stay.
+	stagingDir = "adopting"
+	// sourceSuffix ends the name of the file that records what a partition was made from.
+	sourceSuffix = ".source"
+	// partialSuffix ends the name of a partition's folder that isn't complete yet.
+	partialSuffix = ".partial"
+	// stagedAtOnce is how many partitions are copied at the same time.
+	stagedAtOnce = 4
+	// copyBuffer is the size of the buffer for copying, in bytes.
+	copyBuffer = 1 << 20
+	// maxSourceFile bounds the size of the file that records what a partition was made from.
+	maxSourceFile = 4096
+	// spare is how many bytes must stay free on a disk after copying.
+	spare = 64 << 20
+)
+
+func (p *partition) staged() string { return p.dir + "/" + stagingDir + "/" + partitionName(p.tp) }
+
+// stagedFrom returns the fingerprint of what a partition in a data directory was made from; "" if no run made it.
+func (r *run) stagedFrom(dir string, tp storage.TopicPartition) string {
+	b, err := vfs.ReadFile(r.o.FS, dir+"/"+stagingDir+"/"+partitionName(tp)+sourceSuffix, maxSourceFile)
+	if err != nil {
+		return ""
+	}
+	return string(b)
+}
+
+// place assigns each partition to one of kbroker's data directories: the one with the fewest partitions. A partition
+// whose Kafka files are kept in one of them, or that an earlier run has started there, stays there.
+func (r *run) place() error {
+	need := make([]int64, len(r.o.DataDirs))
+	for _, p := range r.partitions() {
+		if p.from == nil {
+			continue
+		}
+		if !p.inPlace {
+			p.dir = ""
+			// A directory that contains Kafka's files, or where an earlier run has started to build the partition,
+			// comes first.
+			for _, dir := range r.o.DataDirs {
+				if strings.HasPrefix(p.from.dir, dir+"/") || dir == plannedDir(p.from.dir) || r.stagedFrom(dir, p.tp) != "" {
+					p.dir = dir
+				}
+			}
+		}
+		best := -1
+		for i, dir := range r.o.DataDirs {
+			if p.dir == dir || p.dir == "" && (best < 0 || r.logs[i] < r.logs[best]) {
+				best = i
+			}
+		}
+		p.dir = r.o.DataDirs[best]
+		if p.inPlace {
+			continue
+		}
+		r.logs[best]++
+		for _, f := range p.folder.files {
+			if !r.linked(p, f) {
+				need[best] += f.size - r.copied(p, f)
+			}
+		}
+	}
+	for i, dir := range r.o.DataDirs {
+		if need[i] == 0 {
+			continue
+		}
+		if _, free := r.o.FS.Usage(existingParent(r.o.FS, dir)); free >= 0 && free < need[i]+spare {
+			return fmt.Errorf("data-dir: %s has %s left, %s would be copied there", dir, progress.Bytes(free),
+				progress.Bytes(need[i]))
+		}
+	}
+	return nil
+}
+
+// existingParent returns dir or, if it doesn't exist, the nearest directory above it that does.
+func existingParent(fsys vfs.FS, dir string) string {
+	for {
+		if there, err := exists(fsys, dir); err != nil || there {
+			return dir
+		}
+		i := strings.LastIndexByte(dir, '/')
+		switch {
+		case i < 0:
+			return "."
+		case i == 0:
+			return "/"
+		}
+		dir = dir[:i]
+	}
+}
+
+// copied returns how much of a file an interrupted run has copied. These bytes are used again, or removed first.
+func (r *run) copied(p *partition, f sourceFile) int64 {
+	for _, folder := range []string{p.staged(), p.staged() + partialSuffix} {
+		if info, err := r.o.FS.Stat(folder + "/" + f.as); err == nil {
+			return min(info.Size(), f.size)
+		}
+	}
+	return 0
+}
+
+// linked says whether a file is hard linked. That is the case for segments that can't change any more.
+func (r *run) linked(p *partition, f sourceFile) bool {
+	if !r.o.Link || !strings.HasSuffix(f.as, suffixLog) {
+		return false
+	}
+	return p.folder.closedBelow(f.base, p.from.recoveryPoint(p.tp))
+}
+
+// taken says whether a file is taken over at all. Indexes of segments that must be recovered aren't: they are rebuilt,
+// and after a crash Kafka's are 10 MB of zeros.
+func (p *partition) taken(f sourceFile) bool {
+	if p.from.Clean || !strings.HasSuffix(f.as, ".index") && !strings.HasSuffix(f.as, ".timeindex") {
+		return true
+	}
+	return p.folder.closedBelow(f.base, p.from.recoveryPoint(p.tp))
+}
+
+// stageAll builds all partitions and reads the state of their logs.
+func (r *run) stageAll(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(stagedAtOnce)
+	var mu sync.Mutex // guards the summary and the output
+	all := r.partitions()
+	done, bytes := 0, int64(0)
+	for _, p := range all {
+		if p.from != nil {
+			bytes += p.folder.bytes
+		}
+	}
+	r.o.Meter.Expect(bytes)
+	for _, p := range all {
+		if p.from == nil {
+			continue
+		}
+		g.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := r.stage(ctx, p); err != nil {
+				return fmt.Errorf("%v: %w", p.tp, err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			done++
+			r.summary.Partitions++
+			for _, f := range p.folder.files {
+				r.summary.Bytes += f.size
+				if r.linked(p, f) {
+					r.summary.Linked += f.size
+				}
+			}
+			r.printf("%d/%d %v: offsets %d to %d, %s\n", done, len(all), p.tp, p.log.start, p.log.end,
+				progress.Bytes(p.folder.bytes))
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	state := groupState{groups: map[string]bool{}, topics: map[string]storage.TopicID{}}
+	shared := map[storage.TopicID]bool{}
+	for _, t := range r.topics {
+		if t.registered {
+			continue
+		}
+		r.summary.Topics++
+		var read func(fsys vfs.FS, dir string) error
+		switch t.name {
+		case metadata.ConsumerOffsetsTopic:
+			read = state.read
+		case metadata.ShareGroupStateTopic:
+			read = func(fsys vfs.FS, dir string) error { return readSharedTopics(fsys, dir, shared) }
+		default:
+			continue
+		}
+		for _, p := range t.partitions {
+			if p.from == nil {
+				continue
+			}
+			if err := read(r.o.FS, p.where()); err != nil {
+				return fmt.Errorf("%v: %w", p.tp, err)
+			}
+		}
+	}
+	r.summary.Groups = slices.Sorted(maps.Keys(state.groups))
+	r.expected = r.expectedTopics(state.topics, shared)
+	return nil
+}
+
+// where returns the partition's folder in kbroker's data directory.
+func (p *partition) where() string {
+	if p.inPlace {
+		return p.dir + "/" + partitionName(p.tp)
+	}
+	return p.staged()
+}
+
+// stage builds a partition's folder, unless an earlier run has done so, and reads the state of its log.
+func (r *run) stage(ctx context.Context, p *partition) error {
+	fsys := r.o.FS
+	made := r.stagedFrom(p.dir, p.tp) == p.folder.fingerprint
+	if p.inPlace && !made {
+		// The source has changed since an earlier run moved the partition to its place.
+		if err := r.manager.Delete(p.tp); err != nil {
+			return err
+		}
+		p.inPlace = false
+	}
+	if made {
+		there, err := exists(fsys, p.where())
+		if err != nil {
+			return err
+		}
+		if there {
+			r.o.Meter.Add(p.folder.bytes)
+			return r.open(p, p.where(),
+				storage.OpenOptions{CleanShutdown: true, RecoveryPoint: -1, LogStart: p.from.LogStarts[p.tp], Gaps: true})
+		}
+	}
+	partial := p.staged() + partialSuffix
+	for _, old := range []string{p.staged() + sourceSuffix, p.staged(), partial} {
+		if err := fsys.RemoveAll(old); err != nil {
+			return err
+		}
+	}
+	if err := fsys.MkdirAll(partial); err != nil {
+		return err
+	}
+	for _, f := range p.folder.files {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := r.take(p, f, partial); err != nil {
+			return err
+		}
+		r.o.Meter.Add(f.size)
+	}
+	if err := fsys.SyncDir(partial); err != nil {
+		return err
+	}
+	err := r.open(p, partial, storage.OpenOptions{
+		CleanShutdown: p.from.Clean, RecoveryPoint: p.from.recoveryPoint(p.tp), LogStart: p.from.LogStarts[p.tp], Gaps: true,
+	})
+	if err != nil {
+		return err
+	}
+	if point := p.from.recoveryPoint(p.tp); p.log.end < point && !r.o.AcceptLoss {
+		return fmt.Errorf(
+			"%w: Kafka had synced it up to offset %d, but its good records end at %d (kbroker log verify shows where; "+
+				"--accept-loss takes what is good, --topic leaves the topic out)",
+			storage.ErrCorruptMessage, point, p.log.end)
+	}
+	if now, err := readFolder(fsys, p.sourceDir()); err != nil || now.fingerprint != p.folder.fingerprint {
+		return errors.Join(errors.New("the source has changed while it was copied"), err)
+	}
+	if err := vfs.ReplaceFile(fsys, p.dir+"/"+stagingDir, partitionName(p.tp)+sourceSuffix,
+		[]byte(p.folder.fingerprint)); err != nil {
+		return err
+	}
+	if err := fsys.Rename(partial, p.staged()); err != nil {
+		return err
+	}
+	return fsys.SyncDir(p.dir + "/" + stagingDir)
+}
+
+// open opens a partition's log, which recovers it if necessary. It records the log's state and closes it.
+func (r *run) open(p *partition, dir string, o storage.OpenOptions) error {
+	o.NowMillis, o.Logger = r.o.Now().UnixMilli(), r.o.Logger
+	cfg := storage.DefaultLogConfig()
+	cfg.Compact = true // see OpenOptions.Gaps
+	l, err := storage.OpenLog(r.o.FS, dir, p.tp, p.id, cfg, o)
+	if err != nil {
+		return err
+	}
+	p.log = logState{start: l.LogStartOffset(), end: l.LogEndOffset(), epoch: l.LatestEpoch()}
+	for _, producer := range l.Producers() {
+		if producer.CurrentTxnStartOffset >= 0 {
+			p.log.openTxns = append(p.log.openTxns, openTxn{producer.ProducerID, producer.CurrentTxnStartOffset})
+		}
+	}
+	return l.Close(o.NowMillis)
+}
+
+// take copies or hard links a file.
+func (r *run) take(p *partition, f sourceFile, to string) error {
+	from := p.sourceDir() + "/" + f.name
+	if r.linked(p, f) {
+		err := vfs.Link(r.o.FS, from, to+"/"+f.as)
+		if err == nil {
+			return nil
+		}
+		if !r.o.CopyWithoutLinks {
+			return fmt.Errorf("linking (--copy works across file systems): %w", err)
+		}
+	}
+	return copyFile(r.o.FS, from, to+"/"+f.as)
+}
+
+// copyFile copies a file and syncs it. The caller must sync the directory.
+func copyFile(fsys vfs.FS, from, to string) (err error) {
+	in, err := fsys.Open(from, os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	n, err := in.Size()
+	if err != nil {
+		return err
+	}
+	out, err := fsys.Open(to, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, out.Close()) }()
+	b := make([]byte, min(copyBuffer, max(n, 1)))
+	for at := int64(0); at < n; {
+		part := b[:min(int64(len(b)), n-at)]
+		if err := readAt(in, part, at); err != nil {
+			return err
+		}
+		if _, err := out.WriteAt(part, at); err != nil {
+			return err
+		}
+		at += int64(len(part))
+	}
+	return out.Sync()
+}
+
+// removeStaging removes the files that are no longer needed after a successful run.
+func (r *run) removeStaging() error {
+	for _, dir := range r.o.DataDirs {
+		if err := r.o.FS.RemoveAll(dir + "/" + stagingDir); err != nil {
+			return err
+		}
+		if err := r.o.FS.SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,157 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// tryStart opens the log as a broker would when it starts, and reports what that did. All changes stay in memory.
+func (p *partition) tryStart() error {
+	over := vfs.NewOverlay(p.fs, maxTriedBytes, p.o.Now)
+	warnings := &warnings{}
+	var cuts []storage.Cut
+	cfg := storage.DefaultLogConfig()
+	cfg.Compact = p.compacted
+	o := storage.OpenOptions{
+		NowMillis: p.o.Now.UnixMilli(), CleanShutdown: !p.crashed(), RecoveryPoint: p.recoveryPoint, LogStart: p.logStart,
+		FirstDirty: p.dir0().cleaned[p.tp],
+		Logger:     slog.New(warnings), OnCut: func(c storage.Cut) { cuts = append(cuts, c) },
+	}
+	if p.tp.Topic == quorum.MetadataTopic && !p.report.Running && p.fitsInMemory() {
+		// TryOpen meets any other error, too.
+		if err := quorum.FindDamage(over, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataDamaged) {
+			return p.tell("", Damage, "start-fails", -1, -1, "a start would be refused: %v", err)
+		}
+	}
+	_, err := storage.TryOpen(over, p.dir, p.tp, storage.TopicID{}, cfg, o)
+	if errors.Is(err, vfs.ErrBudget) {
+		return p.tell("", Note, "start-unknown", -1, -1,
+			"what a start would do wasn't worked out: it would write more than %s", sizeText(maxTriedBytes))
+	}
+	for _, c := range cuts {
+		if c.Ahead {
+			continue
+		}
+		if err := p.cut(c); err != nil {
+			return err
+		}
+	}
+	if err != nil {
+		s := Damage
+		if p.report.Running {
+			s = Note
+		}
+		return p.tell("", s, "start-fails", -1, -1, "a start would leave the partition offline: %v", err)
+	}
+	if p.report.Running {
+		return nil
+	}
+	for _, w := range warnings.list {
+		if err := p.tell("", Mend, "start-mends", -1, -1, "a start would say: %s", w); err != nil {
+			return err
+		}
+	}
+	return p.changes(over, cuts)
+}
+
+// maxSearchedFile is the largest file of the metadata log that is read as a whole. Its segments have 8 MiB.
+const maxSearchedFile = 16 << 20
+
+// fitsInMemory reports whether each of the folder's files may be read as a whole.
+func (p *partition) fitsInMemory() bool {
+	entries, err := p.fs.ReadDir(p.dir)
+	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		info, err := e.Info()
+		return err != nil || info.Size() > maxSearchedFile
+	})
+}
+
+// cut reports records that a start would cut off.
+func (p *partition) cut(c storage.Cut) error {
+	name := storage.SegmentFileName(c.Segment, storage.FileLog)
+	s := Damage
+	if p.report.Running && c.Segments == 0 {
+		s = Note // data that are just being written look incomplete
+	}
+	if c.Segments > 0 {
+		return p.tell(name, s, "start-drops", c.Position, c.Offset,
+			"a start would drop the %d segments behind this one: the log would end at offset %d", c.Segments, c.Offset)
+	}
+	return p.tell(name, s, "start-cuts", c.Position, c.Offset,
+		"a start would cut %d bytes off (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
+}
+
+// changes reports the files that a start would change, except for the cuts.
+func (p *partition) changes(over *vfs.Overlay, cuts []storage.Cut) error {
+	changes, err := over.Changes()
+	if err != nil {
+		return p.tell("", Note, "start-unknown", -1, -1, "what a start would change can't be told: %v", err)
+	}
+	var rewritten, removed []string
+	for _, c := range changes {
+		name, ok := dirs.ParseFileName(path.Base(c.Path))
+		switch {
+		case !ok || name.Leftover != "":
+			continue // leftovers are already reported
+		case name.Kind == storage.FileSnapshot && p.tp.Topic == quorum.MetadataTopic:
+			continue // the metadata log has no producers
+		case name.Kind == storage.FileLog && c.Kind != vfs.Created:
+			if len(cuts) == 0 {
+				removed = append(removed, path.Base(c.Path))
+			}
+		case c.Kind == vfs.Removed:
+			removed = append(removed, path.Base(c.Path))
+		default:
+			rewritten = append(rewritten, path.Base(c.Path))
+		}
+	}
+	if len(rewritten) > 0 {
+		if err := p.tell("", Note, "start-writes", -1, -1, "a start would write %s anew", names(rewritten)); err != nil {
+			return err
+		}
+	}
+	if len(removed) > 0 {
+		return p.tell("", Note, "start-removes", -1, -1, "a start would remove or replace %s", names(removed))
+	}
+	return nil
+}
+
+// names joins the first few names of a list.
+func names(list []string) string { return text.Some(list, 8) }
+
+// warnings is a slog.Handler that collects storage's warnings.
+type warnings struct{ list []string }
+
+func (w *warnings) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
+func (w *warnings) WithAttrs([]slog.Attr) slog.Handler               { return w }
+func (w *warnings) WithGroup(string) slog.Handler                    { return w }
+
+func (w *warnings) Handle(_ context.Context, r slog.Record) error {
+	if len(w.list) >= maxWarnings {
+		return nil
+	}
+	text := r.Message
+	isCut := false
+	r.Attrs(func(a slog.Attr) bool {
+		if a.Key != "partition" {
+			text += fmt.Sprintf(" %s=%v", a.Key, a.Value)
+		}
+		isCut = isCut || a.Key == "bytes" || a.Key == "segments" // already reported by cut
+		return true
+	})
+	if !isCut {
+		w.list = append(w.list, text)
+	}
+	return nil
+}

@@ -1,0 +1,308 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/batch/batchtest"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func TestVerify_finds_nothing_in_what_a_clean_stop_left(t *testing.T) {
+	r, found := verify(t, dataDir(t), "/data")
+	if len(found) > 0 || r.Wrong() {
+		t.Errorf("%s", lines(found))
+	}
+	if r.Partitions != 1 || r.Segments < 3 || r.Batches != 23 || r.Records != 75 || !r.Clean || r.Running {
+		t.Errorf("%+v", r)
+	}
+	if r, found := verify(t, dataDir(t), "/data/orders-0"); len(found) > 0 || r.Batches != 23 {
+		t.Errorf("the partition alone: %+v\n%s", r, lines(found))
+	}
+}
+
+func TestVerify_after_a_crash_there_are_notes_at_most(t *testing.T) {
+	fsys := dataDir(t)
+	afterCrash(t, fsys)
+	for _, name := range []string{"recovery-point-offset-checkpoint", "orders-0/leader-epoch-checkpoint"} {
+		testkit.Check(t, fsys.Remove("/data/"+name))
+	}
+	r, found := verify(t, fsys, "/data")
+	if r.Wrong() || r.Note == 0 {
+		t.Errorf("%s", lines(found))
+	}
+}
+
+func TestVerify_changes_nothing(t *testing.T) {
+	fsys := dataDir(t)
+	afterCrash(t, fsys)
+	file := logs(t, fsys)[1]
+	b := slurp(t, fsys, file)
+	spit(t, fsys, file, b[:len(b)-5])
+	fsys.SetFault(func(op vfs.Op) error {
+		if op.Kind == vfs.OpRead {
+			return nil
+		}
+		t.Errorf("%v", op)
+		return errors.New("read only")
+	})
+	if r, _ := verify(t, fsys, "/data"); r.Damage == 0 {
+		t.Error("the damage wasn't found")
+	}
+	dump(t, fsys, "/data", DumpOptions{Records: true, Indexes: true})
+}
+
+func TestVerify_tells_each_kind_of_damage_with_its_severity(t *testing.T) {
+	const dir = "/data/orders-0/"
+	last := func(t *testing.T, fsys vfs.FS, suffix string) string {
+		entries, err := fsys.ReadDir("/data/orders-0")
+		testkit.Check(t, err)
+		name := ""
+		for _, e := range entries {
+			if strings.HasSuffix(e.Name(), suffix) {
+				name = e.Name()
+			}
+		}
+		if name == "" {
+			t.Fatalf("no %s", suffix)
+		}
+		return dir + name
+	}
+	change := func(name string, fn func(b []byte) []byte) func(*testing.T, vfs.FS) {
+		return func(t *testing.T, fsys vfs.FS) { spit(t, fsys, name, fn(slurp(t, fsys, name))) }
+	}
+	changeLast := func(suffix string, fn func(b []byte) []byte) func(*testing.T, vfs.FS) {
+		return func(t *testing.T, fsys vfs.FS) {
+			name := last(t, fsys, suffix)
+			spit(t, fsys, name, fn(slurp(t, fsys, name)))
+		}
+	}
+	remove := func(name string) func(*testing.T, vfs.FS) {
+		return func(t *testing.T, fsys vfs.FS) {
+			testkit.Check(t, fsys.Remove(name))
+		}
+	}
+	const first = dir + "00000000000000000000"
+	tests := []struct {
+		name     string
+		break_   func(*testing.T, vfs.FS)
+		severity Severity
+		code     string
+		message  string
+	}{
+		{"a bit of a record below the recovery point", change(first+".log", func(b []byte) []byte { b[100] ^= 1; return b }),
+			Damage, "wrong-checksum", "the next good batch stands at"},
+		{"a torn tail", changeLast(".log", func(b []byte) []byte { return b[:len(b)-3] }), Damage, "torn-batch", "torn"},
+		{"a torn tail: what a start does", changeLast(".log", func(b []byte) []byte { return b[:len(b)-3] }), Damage,
+			"start-cuts", "bytes off (torn batch: the file ends inside of it): the log would end at offset"},
+		{"zeros at the end", changeLast(".log", func(b []byte) []byte { return append(b, make([]byte, 200)...) }), Damage,
+			"zeroed", "zeros"},
+		{"a base offset that falls", changeLast(".log", func(b []byte) []byte { batch.SetBaseOffset(b, 1); return b }),
+			Damage, "invalid-batch", "offset 1 where at least"},
+		{"a leader epoch that falls", changeLast(".log", func(b []byte) []byte { batch.SetLeaderEpoch(b, 0); return b }),
+			Damage, "epoch-falls", "0 follows 1"},
+		{"a cut batch in the middle of the log", change(first+".log", func(b []byte) []byte { return b[:len(b)-20] }),
+			Damage, "torn-batch", "torn"},
+		{"no .index", remove(first + ".index"), Mend, "index", "missing"},
+		{"a torn .index", change(first+".index", func(b []byte) []byte { return b[:len(b)-1] }), Mend, "index", "torn entry"},
+		{"an .index that points elsewhere", change(first+".index", func(b []byte) []byte { b[7]++; return b }), Mend,
+			"index", "points to no batch"},
+		{"an .index that goes on behind the log",
+			change(first+".index", func(b []byte) []byte { return append(b, 0, 0, 0x7f, 0, 0, 0, 0x7f, 0) }), Mend, "index",
+			"behind the log's end"},
+		{"a .timeindex with another time", change(first+".timeindex", func(b []byte) []byte { b[7]++; return b }), Mend,
+			"timeindex", "the batch there has"},
+		{"a .timeindex that doesn't rise", change(first+".timeindex", func(b []byte) []byte { return append(b, b[:12]...) }),
+			Mend, "timeindex", "doesn't rise"},
+		{"a .txnindex without its entry", changeLast(".txnindex", func(b []byte) []byte { return nil }), Damage,
+			"txnindex-missing", "producer 7 aborted offsets 21 to 25"},
+		{"no .txnindex", func(t *testing.T, fsys vfs.FS) { remove(last(t, fsys, ".txnindex"))(t, fsys) }, Damage,
+			"txnindex-missing", "readers of committed records"},
+		{"a .txnindex of another producer", changeLast(".txnindex", func(b []byte) []byte { b[9]++; return b }), Mend,
+			"txnindex", "no marker there aborts that"},
+		{"a torn .txnindex", changeLast(".txnindex", func(b []byte) []byte { return b[:33] }), Mend, "txnindex",
+			"torn entry"},
+		{"a snapshot with a wrong checksum", changeLast(".snapshot", func(b []byte) []byte { b[20] ^= 1; return b }), Mend,
+			"snapshot", "wrong checksum"},
+		{"a snapshot that no start can use", changeLast(".snapshot", func(b []byte) []byte { b[20] ^= 1; return b }), Mend,
+			"start-mends", "a producer snapshot can't be used"},
+		{"a leader epoch checkpoint that isn't one",
+			change(dir+"leader-epoch-checkpoint", func([]byte) []byte { return []byte("x") }), Mend, "leader-epochs",
+			"malformed"},
+		{"a leader epoch checkpoint that says other epochs",
+			change(dir+"leader-epoch-checkpoint", func([]byte) []byte { return []byte("0\n1\n0 0\n") }), Mend, "leader-epochs",
+			"it says epoch 0 of offset 21, the log has 1"},
+		{"epochs behind the log's end",
+			change(dir+"leader-epoch-checkpoint", func(b []byte) []byte { return []byte("0\n3\n0 0\n1 21\n2 900\n") }), Mend,
+			"leader-epochs", "behind the log's end"},
+		{"a damaged partition.metadata",
+			change(dir+"partition.metadata", func([]byte) []byte { return []byte("version: 7") }), Mend, "topic-id",
+			"malformed"},
+		{"a damaged meta.properties", change("/data/meta.properties", func([]byte) []byte { return []byte("version=9\n") }),
+			Damage, "meta", "a start refuses the directory"},
+		{"a damaged recovery point checkpoint",
+			change("/data/recovery-point-offset-checkpoint", func([]byte) []byte { return []byte("0\n7\n") }), Mend,
+			"checkpoint", "reads every log from its beginning"},
+		{"a log that is shorter than its recovery point",
+			change("/data/recovery-point-offset-checkpoint", func([]byte) []byte { return []byte("0\n1\norders 0 900\n") }),
+			Damage, "short", "durable up to 900"},
+		{"a log start behind the end", func(t *testing.T, fsys vfs.FS) {
+			spit(t, fsys, "/data/log-start-offset-checkpoint", []byte("0\n1\norders 0 900\n"))
+		}, Mend, "log-start", "begins it anew there"},
+		{"a high watermark behind the end",
+			change("/data/replication-offset-checkpoint", func([]byte) []byte { return []byte("0\n1\norders 0 900\n") }), Note,
+			"high-watermark", "was 900"},
+		{"a partition without its folder",
+			change("/data/recovery-point-offset-checkpoint",
+				func(b []byte) []byte { return []byte("0\n2\norders 0 10\nlost 3 44\n") }), Note, "folder-missing",
+			"up to offset 44"},
+		{"leftovers", func(t *testing.T, fsys vfs.FS) {
+			spit(t, fsys, first+".log.cleaned", []byte("x"))
+		}, Note, "leftover", "unfinished result of compaction"},
+		{"a deleted partition", func(t *testing.T, fsys vfs.FS) {
+			testkit.Check(t, fsys.MkdirAll("/data/old-0.0123456789abcdef0123456789abcdef-delete"))
+		}, Note, "deleted-folder", "waits for its removal"},
+		{"a stray folder", func(t *testing.T, fsys vfs.FS) {
+			testkit.Check(t, fsys.MkdirAll("/data/old-0.0123456789abcdef0123456789abcdef-stray"))
+		}, Note, "stray-folder", "set aside"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			fsys := dataDir(t)
+			tt.break_(t, fsys)
+			r, found := verify(t, fsys, "/data")
+			if !slices.ContainsFunc(found, func(f Finding) bool {
+				return f.Severity == tt.severity && f.Code == tt.code && strings.Contains(f.Message, tt.message)
+			}) {
+				t.Errorf("no %s %s with %q in\n%s", tt.severity, tt.code, tt.message, lines(found))
+			}
+			if r.Wrong() != (tt.severity != Note) {
+				t.Errorf("%+v\n%s", r, lines(found))
+			}
+			if tt.severity == Mend && r.Damage > 0 {
+				t.Errorf("damage is told, too\n%s", lines(found))
+			}
+		})
+	}
+}
+
+// opened opens orders-0 as a start would. lost says that records were lost: the log was refused, or it ends earlier.
+func opened(t testing.TB, fsys vfs.FS, recoveryPoint int64, clean bool) (lost bool, end int64) {
+	t.Helper()
+	o := storage.OpenOptions{NowMillis: now, CleanShutdown: clean, RecoveryPoint: recoveryPoint,
+		OnCut: func(storage.Cut) { lost = true }}
+	found, err := storage.TryOpen(fsys, "/data/orders-0", orders, ordersID, smallConfig(), o)
+	return lost || err != nil, found.LogEndOffset
+}
+
+func TestVerify_says_damage_exactly_where_a_start_after_a_crash_would_cut_or_fail(t *testing.T) {
+	built := dataDir(t)
+	afterCrash(t, built)
+	testkit.Check(t, built.Remove("/data/recovery-point-offset-checkpoint"))
+	structural := []string{"wrong-checksum", "torn-batch", "zeroed", "invalid-batch", "start-cuts", "start-drops",
+		"start-fails", "overlap", "unreadable"}
+	for _, file := range logs(t, built) {
+		content := slurp(t, built, file)
+		for at := 0; at < len(content); at += 23 {
+			for _, cut := range []bool{false, true} {
+				fsys := built.Clone()
+				b := slices.Clone(content)
+				if b[at] ^= 0x55; cut {
+					b = b[:at]
+				}
+				spit(t, fsys, file, b)
+				_, found := verify(t, fsys, "/data")
+				damage := slices.ContainsFunc(found,
+					func(f Finding) bool { return f.Severity == Damage && slices.Contains(structural, f.Code) })
+				lost, _ := opened(t, fsys, -1, false)
+				if lost != damage {
+					t.Fatalf("%s, byte %d, cut %v: a start loses something: %v, verify says damage: %v\n%s", file, at, cut, lost,
+						damage, lines(found))
+				}
+			}
+		}
+	}
+}
+
+func TestVerify_beside_a_running_broker_the_tail_isnt_judged(t *testing.T) {
+	fsys := dataDir(t)
+	afterCrash(t, fsys)
+	lock, err := fsys.Lock("/data/.lock")
+	testkit.Check(t, err)
+	defer lock.Close()
+	files := logs(t, fsys)
+	b := slurp(t, fsys, files[len(files)-1])
+	spit(t, fsys, files[len(files)-1], b[:len(b)-10])
+	r, found := verify(t, fsys, "/data")
+	if r.Wrong() || !r.Running || !strings.Contains(lines(found), "the broker is writing them") {
+		t.Errorf("%+v\n%s", r, lines(found))
+	}
+	b = slurp(t, fsys, files[0])
+	b[80] ^= 1
+	spit(t, fsys, files[0], b)
+	if r, found := verify(t, fsys, "/data"); r.Damage != 1 {
+		t.Errorf("what is damaged for good isn't told: %s", lines(found))
+	}
+}
+
+func TestVerify_beside_a_running_broker_on_real_files(t *testing.T) {
+	dir := t.TempDir()
+	m, err := dirs.OpenManager(context.Background(),
+		dirs.ManagerConfig{FS: vfs.OS(), Dirs: []string{dir}, NodeID: 1})
+	testkit.Check(t, err)
+	defer m.Close()
+	l, err := m.Open(orders, ordersID, smallConfig())
+	testkit.Check(t, err)
+	for range 50 {
+		if _, err := l.AppendAsLeader(storage.LeaderAppend{NowMillis: now, LeaderEpoch: 0, Origin: storage.OriginClient,
+			Batch: batchtest.Parse(batch.NewBuilder().Append(now, nil, make([]byte, 100)).Build())}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r, found := verify(t, vfs.OS(), dir)
+	if r.Wrong() || !r.Running || r.Batches != 50 {
+		t.Errorf("%+v\n%s", r, lines(found))
+	}
+	if _, err := os.Stat(dir + "/.lock"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestVerify_ends_with_what_its_caller_says(t *testing.T) {
+	fsys := dataDir(t)
+	b := slurp(t, fsys, logs(t, fsys)[0])
+	b[80] ^= 1
+	spit(t, fsys, logs(t, fsys)[0], b)
+	enough := errors.New("enough")
+	if _, err := Verify(t.Context(), fsys, "/data",
+		VerifyOptions{Found: func(Finding) error { return enough }}); !errors.Is(err, enough) {
+		t.Errorf("%v", err)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := Verify(ended, fsys, "/data", VerifyOptions{}); !errors.Is(err, context.Canceled) {
+		t.Errorf("%v", err)
+	}
+}
+
+func TestVerify_finds_nothing_wrong_with_zeros_that_a_broker_has_written_ahead(t *testing.T) {
+	fsys := dataDir(t)
+	files := logs(t, fsys)
+	name := files[len(files)-1]
+	b := slurp(t, fsys, name)
+	spit(t, fsys, name, append(b, make([]byte, 64<<10-len(b))...))
+	if err := fsys.Remove("/data/.kafka_cleanshutdown"); err != nil { // a clean stop cuts them off
+		t.Fatal(err)
+	}
+	if r, found := verify(t, fsys, "/data"); r.Wrong() {
+		t.Errorf("%+v\n%s", r, lines(found))
+	}
+}

@@ -1,0 +1,138 @@
+package registry
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+)
+
+// callKind is the first byte of the registry's requests and answers between brokers; JSON follows. The controller's
+// kinds are below 64, those of formation below 128. A broker of a release without a registry answers with an error in
+// JSON.
+const callKind = 128
+
+// readTime is how long the leader may take to answer a read. Then it is asked again, or the next leader.
+const readTime = 2 * time.Second
+
+// call is a request to the topic's leader. It has either Read or Change.
+type call struct {
+	Topic  string          `json:"topic"`
+	Read   *position       `json:"read,omitempty"`
+	Change *catalog.Change `json:"change,omitempty"`
+}
+
+// answer is the leader's answer to a call.
+type answer struct {
+	Piece   piece           `json:"piece,omitzero"`
+	Outcome catalog.Outcome `json:"outcome,omitzero"`
+	// Refusal is for the client. Failure says why the call may be tried again, Uncertain that records may be written.
+	Refusal   *catalog.Error `json:"refusal,omitempty"`
+	Failure   string         `json:"failure,omitempty"`
+	Uncertain bool           `json:"uncertain,omitempty"`
+}
+
+var errNoRegistry = errors.New("its leader is starting, or runs a release without a schema registry")
+
+func encode(message any) ([]byte, error) {
+	b, err := json.Marshal(message)
+	return append([]byte{callKind}, b...), err
+}
+
+// IsCall reports whether another broker's request is for Registry.Answer.
+func IsCall(request []byte) bool { return len(request) > 0 && request[0] == callKind }
+
+// Answer answers another broker's request.
+func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
+	var c call
+	var a answer
+	b, err := r.cfg.Broker(), json.Unmarshal(request[1:], &c)
+	switch {
+	case err != nil:
+	case b.Node == nil:
+		err = errNotUp
+	case c.Topic != b.Topic:
+		err = catalog.Refuse(catalog.ForwardingFailed, "The brokers disagree about --registry-topic: %s or %s", c.Topic,
+			b.Topic)
+	case c.Read != nil:
+		a.Piece, err = b.readHere(*c.Read)
+	case c.Change != nil:
+		a.Outcome, err = r.changeHere(ctx, b, *c.Change, plan{})
+	default:
+		err = errors.New("its leader doesn't know the request")
+	}
+	if refusal, ok := errors.AsType[*catalog.Error](err); ok {
+		a = answer{Refusal: refusal}
+	} else if err != nil {
+		a = answer{Failure: err.Error(), Uncertain: errors.Is(err, errUncertain)}
+	}
+	encoded, err := encode(a)
+	if err != nil {
+		r.cfg.Logger.Error("an answer for another broker can't be encoded", "error", err)
+	}
+	return encoded
+}
+
+// call asks the topic's leader. It stops waiting for a change as soon as that broker is fenced and replaced.
+func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a answer, err error) {
+	leader := t.Partitions[0].Leader
+	if leader < 0 || b.Call == nil {
+		return a, errNoLeader
+	}
+	c.Topic = b.Topic
+	request, err := encode(c)
+	if err != nil {
+		return a, err
+	}
+	limit := patience
+	if c.Read != nil {
+		limit = readTime
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if c.Change != nil {
+		go func() {
+			defer cancel()
+			_ = b.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // ends with ctx otherwise
+				p := img.Partition(b.Topic, 0)
+				return p == nil || p.Leader != leader && img.Broker(leader) != nil && img.Broker(leader).Fenced
+			})
+		}()
+	}
+	encoded, err := b.Call(ctx, leader, request)
+	if err == nil && !IsCall(encoded) {
+		return a, errNoRegistry
+	}
+	if err == nil {
+		err = json.Unmarshal(encoded[1:], &a)
+	}
+	var unsent interface{ NotSent() bool }
+	switch {
+	case err != nil && c.Change != nil && !errors.As(err, &unsent):
+		return a, fmt.Errorf("%w: asking broker %d: %w", errUncertain, leader, err)
+	case err != nil:
+		return a, fmt.Errorf("asking broker %d: %w", leader, err)
+	case a.Refusal != nil:
+		return a, a.Refusal
+	case a.Uncertain:
+		return a, fmt.Errorf("%w: broker %d gave it up", errUncertain, leader)
+	case a.Failure != "":
+		return a, fmt.Errorf("broker %d: %s", leader, a.Failure)
+	}
+	return a, nil
+}
+
+// forward has the topic's leader make a change.
+func (r *Registry) forward(ctx context.Context, b Broker, t *metadata.TopicInfo, change catalog.Change) (
+	catalog.Outcome, error) {
+	if err := r.toForward.take(ctx); err != nil {
+		return catalog.Outcome{}, err
+	}
+	defer r.toForward.leave()
+	a, err := b.call(ctx, t, call{Change: &change})
+	return a.Outcome, err
+}

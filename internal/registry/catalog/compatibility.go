@@ -1,0 +1,82 @@
+package catalog
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+// ByLevel stands in the place of a version's number for all versions that the subject's level looks at.
+const ByLevel = 0
+
+// Incompatibilities says why a schema can't follow a version of a subject; nothing if it can. number may be Latest or
+// ByLevel.
+func (c *Catalog) Incompatibilities(name string, number int32, d Draft, normalize bool) ([]string, error) {
+	var earlier []*version
+	if number != ByLevel {
+		if v, err := c.find(name, number, Live); err == nil {
+			earlier = []*version{v}
+		} else if number != Latest {
+			return nil, versionNotFound(number)
+		}
+	}
+	n, err := c.newCandidate(name, d, normalize)
+	if err == nil {
+		err = c.parse(n, Live)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c.inherit(n); number == ByLevel {
+		earlier = c.predecessors(n)
+	}
+	return c.incompatibilities(n, slices.DeleteFunc(earlier, func(v *version) bool { return !n.inGroupOf(v) })), nil
+}
+
+func (n *candidate) inGroupOf(v *version) bool {
+	group := n.settings.Group
+	return group == "" || v.Metadata.property(group) == n.Metadata.property(group)
+}
+
+// predecessors returns the versions that a candidate has to be compatible with, newest first.
+func (c *Catalog) predecessors(n *candidate) (found []*version) {
+	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
+		if !v.deleted && n.inGroupOf(v) {
+			if found = append(found, v); !n.settings.Level.transitive() {
+				break
+			}
+		}
+	}
+	return found
+}
+
+// incompatibilities returns the reasons against the first of the versions that there are any against.
+func (c *Catalog) incompatibilities(n *candidate, earlier []*version) (reasons []string) {
+	level, policy := n.settings.Level, schema.Strict
+	if level == None {
+		return nil
+	}
+	if n.settings.Policy == "LENIENT" {
+		policy = schema.Lenient
+	}
+	for _, v := range earlier {
+		if v.Type != n.Type {
+			reasons = []string{"Incompatible because of different schema type"}
+		} else if old, err := c.parser().stored(v.entry); err != nil {
+			reasons = []string{fmt.Sprintf("The earlier schema can't be parsed: %v", err)}
+		} else {
+			if level.backward() {
+				reasons = schema.Backward(n.parsed, old, policy)
+			}
+			if level.forward() {
+				reasons = append(reasons, schema.Forward(n.parsed, old, policy)...)
+			}
+		}
+		if len(reasons) > 0 {
+			return append(reasons, fmt.Sprintf("{oldSchemaVersion: %d}", v.number),
+				fmt.Sprintf("{oldSchema: '%s'}", shortened(v.Text)), fmt.Sprintf("{compatibility: '%s'}", level))
+		}
+	}
+	return nil
+}

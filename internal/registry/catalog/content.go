@@ -1,0 +1,163 @@
+package catalog
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/md5"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+// Content is what an id stands for.
+type Content struct {
+	Type       schema.Type `json:"schemaType,omitempty"`
+	References []Reference `json:"references,omitempty"`
+	Metadata   *Metadata   `json:"metadata,omitempty"`
+	RuleSet    *RuleSet    `json:"ruleSet,omitempty"`
+	Text       string      `json:"schema,omitempty"`
+}
+
+// Reference names a version that a schema uses under a name of its own language.
+type Reference struct {
+	Name    string `json:"name"`
+	Subject string `json:"subject"`
+	Version Number `json:"version"`
+}
+
+// Number is an id or a version in a request. Some clients send it as a string.
+type Number int32
+
+// UnmarshalJSON takes a number, with or without quotes.
+func (n *Number) UnmarshalJSON(b []byte) error {
+	return json.Unmarshal(bytes.Trim(b, `"`), (*int32)(n))
+}
+
+// Draft is a schema as a client sends it. ID and Version are 0 unless it asks for certain ones.
+type Draft struct {
+	Content
+	ID      Number `json:"id,omitempty"`
+	Version Number `json:"version,omitempty"`
+}
+
+// Version is a version of a subject, as clients get it. Its slices and maps must not be changed.
+type Version struct {
+	Subject string `json:"subject"`
+	Version int32  `json:"version"`
+	ID      int32  `json:"id,omitempty"`
+	GUID    GUID   `json:"guid"`
+	Content
+	// Millis is when its newest record was written.
+	Millis  int64    `json:"ts,omitempty"`
+	Deleted bool     `json:"deleted"`
+	Aliases []string `json:"aliases,omitempty"`
+}
+
+// GUID names a content in every context and registry. Its text is that of a UUID.
+type GUID [16]byte
+
+func (g GUID) String() string {
+	h := hex.EncodeToString(g[:])
+	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
+}
+
+// MarshalText writes the GUID as a UUID.
+func (g GUID) MarshalText() ([]byte, error) { return []byte(g.String()), nil }
+
+// UnmarshalText reads a UUID.
+func (g *GUID) UnmarshalText(text []byte) error {
+	b, err := hex.DecodeString(strings.ReplaceAll(string(text), "-", ""))
+	if err != nil || len(b) != len(g) {
+		return Refuse(SchemaNotFound, "Schema %s not found", shortened(string(text)))
+	}
+	*g = GUID(b)
+	return nil
+}
+
+// guid computes the GUID as clients do: the MD5 of the parts, one after the other.
+func (c *Content) guid() GUID {
+	h := md5.New()
+	writeAll(h, c.Text)
+	for _, r := range c.References {
+		writeAll(h, r.Name, r.Subject)
+		h.Write(binary.BigEndian.AppendUint32(nil, uint32(r.Version)))
+	}
+	if m := c.Metadata; m != nil {
+		writeAll(h, "\x01")
+		for _, path := range slices.Sorted(maps.Keys(m.Tags)) {
+			writeAll(h, path)
+			writeAll(h, m.Tags[path]...)
+		}
+		writePairs(h, m.Properties)
+		writeAll(h, m.Sensitive...)
+	}
+	if s := c.RuleSet; s != nil {
+		writeAll(h, "\x01")
+		for _, r := range s.all() {
+			writeAll(h, r.Name, r.Doc, r.Kind, r.Mode, r.Type)
+			writeAll(h, r.Tags...)
+			writePairs(h, r.Params)
+			writeAll(h, r.Expr, r.OnSuccess, r.OnFailure)
+			if r.Disabled {
+				writeAll(h, "\x01")
+			}
+		}
+	}
+	return GUID(h.Sum(nil))
+}
+
+func writeAll(hash io.Writer, parts ...string) {
+	for _, p := range parts {
+		_, _ = io.WriteString(hash, p) // a hash takes everything
+	}
+}
+
+func writePairs(hash io.Writer, pairs Properties) {
+	for _, name := range slices.Sorted(maps.Keys(pairs)) {
+		writeAll(hash, name, pairs[name])
+	}
+}
+
+// digest stands for a text or a content in comparisons. Unlike a GUID, it can't be made to collide.
+type digest [16]byte
+
+func digestOf(parts ...string) digest {
+	h := sha256.New()
+	for _, p := range parts {
+		writeAll(h, p, "\x00")
+	}
+	return digest(h.Sum(nil))
+}
+
+// digestWith returns the content's digest if it had this text.
+func (c *Content) digestWith(text string) digest {
+	var rest []byte
+	if len(c.References) > 0 || c.Metadata != nil || c.RuleSet != nil {
+		rest = compact(Content{References: c.References, Metadata: c.Metadata, RuleSet: c.RuleSet})
+	}
+	return digestOf(string(c.Type), string(rest), text)
+}
+
+// tidy gives equal contents the same fields.
+func (c *Content) tidy() {
+	c.Type = cmp.Or(c.Type, schema.Avro)
+	c.Metadata, c.RuleSet = mergeMetadata(c.Metadata), mergeRules(c.RuleSet)
+}
+
+// compact returns the JSON of a value that has one, without spaces and without escapes for HTML.
+func compact(v any) []byte {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(v); err != nil {
+		panic(err) // only the package's own types come here
+	}
+	return b.Bytes()[:b.Len()-1]
+}

@@ -1,0 +1,306 @@
+package catalog
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+// Latest stands in the place of a number for a subject's newest version.
+const Latest = -1
+
+// Filter selects versions by whether they are soft-deleted.
+type Filter int8
+
+// The filters.
+const (
+	Live Filter = iota
+	All
+	OnlyDeleted
+)
+
+func (f Filter) takes(v *version) bool { return f == All || v.deleted == (f == OnlyDeleted) }
+
+// Subjects returns the sorted names of the subjects with a prefix. A subject is deleted if all of its versions are.
+func (c *Catalog) Subjects(prefix string, f Filter) (names []string) {
+	for _, s := range c.subjectsWith(prefix) {
+		if deleted := s.newest(Live) == nil; f == All || deleted == (f == OnlyDeleted) {
+			names = append(names, s.name)
+		}
+	}
+	return names
+}
+
+// Versions returns the versions of a subject, oldest first.
+func (c *Catalog) Versions(name string, f Filter) (found []Version, err error) {
+	for _, v := range c.subjects[name].all() {
+		if f.takes(v) {
+			found = append(found, v.public())
+		}
+	}
+	if found == nil && (f == Live || c.subjects[name] == nil) {
+		return nil, subjectNotFound(name)
+	}
+	return found, nil
+}
+
+func (c *Catalog) find(name string, number int32, f Filter) (*version, error) {
+	s := c.subjects[name]
+	v := s.newest(f)
+	if v == nil {
+		return nil, subjectNotFound(name)
+	}
+	if number != Latest {
+		if v = s.version(number); v == nil || !f.takes(v) {
+			return nil, versionNotFound(number)
+		}
+	}
+	return v, nil
+}
+
+// Version returns a version of a subject. number may be Latest.
+func (c *Catalog) Version(name string, number int32, f Filter) (Version, error) {
+	v, err := c.find(name, number, f)
+	if err != nil {
+		return Version{}, err
+	}
+	return v.public(), nil
+}
+
+// Referrers returns the sorted ids of the schemas that refer to a version.
+func (c *Catalog) Referrers(name string, number int32, f Filter) (ids []int32, err error) {
+	v, err := c.find(name, number, All)
+	if err != nil {
+		return nil, err
+	}
+	for referrer := range c.referrers[v.key()] {
+		if f.takes(referrer) {
+			ids = append(ids, referrer.id)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
+}
+
+// WithProperties returns the newest version of a subject whose metadata have all of these properties.
+func (c *Catalog) WithProperties(name string, wanted Properties, f Filter) (Version, error) {
+	if c.subjects[name].newest(f) == nil {
+		return Version{}, subjectNotFound(name)
+	}
+	for _, v := range slices.Backward(c.subjects[name].versions) {
+		fits := f.takes(v) && v.Metadata != nil
+		for property, value := range wanted {
+			fits = fits && v.Metadata.property(property) == value
+		}
+		if fits {
+			return v.public(), nil
+		}
+	}
+	return Version{}, Refuse(SchemaNotFound, "Schema not found")
+}
+
+// Search selects versions of many subjects.
+type Search struct {
+	Prefix     string
+	Filter     Filter
+	LatestOnly bool
+	// Aliases also finds subjects by the names that lead to them, and lists those.
+	Aliases bool
+	// RuleType, if set, selects versions that have a rule of this type.
+	RuleType string
+	// Offset is how many of those found are left out, Limit how many are returned at most.
+	Offset, Limit int
+}
+
+// Search returns versions, sorted by subject and number.
+func (c *Catalog) Search(q Search) (found []Version) {
+	aliases := map[string][]string{}
+	for name := range c.settings {
+		if target := c.Unalias(name); q.Aliases && target != name && hasPrefix(name, q.Prefix) {
+			aliases[target] = append(aliases[target], name)
+		}
+	}
+	for _, s := range c.subjectsWith(AllContexts) {
+		if !hasPrefix(s.name, q.Prefix) && aliases[s.name] == nil {
+			continue
+		}
+		slices.Sort(aliases[s.name])
+		newest := s.newest(q.Filter)
+		for _, v := range s.versions {
+			if !q.Filter.takes(v) || q.LatestOnly && v != newest ||
+				q.RuleType != "" && !slices.ContainsFunc(v.RuleSet.all(), func(r Rule) bool { return r.Type == q.RuleType }) {
+				continue
+			}
+			if len(found) >= q.Limit {
+				return found
+			}
+			if q.Offset--; q.Offset < 0 {
+				found = append(found, v.public())
+				found[len(found)-1].Aliases = aliases[s.name]
+			}
+		}
+	}
+	return found
+}
+
+func (c *Catalog) entry(context string, id int32) *entry {
+	if x := c.contexts[context]; x != nil {
+		return x.ids[id]
+	}
+	return nil
+}
+
+// useOf returns a version that has an id, if possible one of the subject that a hint names. The hint also says in which
+// context the id is; a subject without a context is sought in all of them.
+func (c *Catalog) useOf(id int32, hint string) (*version, error) {
+	context, bare := Split(hint)
+	e := c.entry(context, id)
+	if v := c.useIn(e, hint); v != nil {
+		return v, nil
+	}
+	if bare != "" && context == DefaultContext && len(c.contexts) > 0 {
+		for _, other := range slices.Sorted(maps.Keys(c.contexts)) {
+			if v := c.useIn(c.entry(other, id), join(other, bare)); v != nil {
+				return v, nil
+			}
+		}
+	}
+	if e == nil {
+		return nil, Refuse(SchemaNotFound, "Schema %d not found", id)
+	}
+	return e.anyUse(), nil
+}
+
+// useIn returns the newest version of a subject that has an entry; nil if there is none.
+func (c *Catalog) useIn(e *entry, name string) *version {
+	if e == nil {
+		return nil
+	}
+	among := c.subjects[name].all()
+	if len(e.uses) < len(among) {
+		among = e.uses
+	}
+	for _, v := range slices.Backward(among) {
+		if v.entry == e && v.subject.name == name {
+			return v
+		}
+	}
+	return nil
+}
+
+// anyUse returns the entry's first version that isn't deleted, or else its first one.
+func (e *entry) anyUse() *version { return e.uses[max(0, slices.IndexFunc(e.uses, Live.takes))] }
+
+// ByID returns a version that has an id, deleted or not. hint is a subject or a context, or empty.
+func (c *Catalog) ByID(id int32, hint string) (Version, error) {
+	v, err := c.useOf(id, hint)
+	if err != nil {
+		return Version{}, err
+	}
+	return v.public(), nil
+}
+
+// Uses returns all versions that have an id, sorted by subject and number. hint is as for ByID.
+func (c *Catalog) Uses(id int32, hint string, f Filter) (found []Version, err error) {
+	one, err := c.useOf(id, hint)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range one.uses {
+		if f.takes(v) {
+			found = append(found, v.public())
+		}
+	}
+	slices.SortFunc(found, func(a, b Version) int {
+		return cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
+	})
+	return found, nil
+}
+
+// ByGUID returns a version for each id that has a GUID, at least one.
+func (c *Catalog) ByGUID(guid GUID) (found []Version, err error) {
+	for _, e := range c.byGUID[guid] {
+		found = append(found, e.anyUse().public())
+	}
+	if found == nil {
+		return nil, Refuse(SchemaNotFound, "Schema %s not found", guid)
+	}
+	return found, nil
+}
+
+// HighestID returns the highest id that the context of a subject has seen.
+func (c *Catalog) HighestID(name string) int32 {
+	return cmp.Or(c.contexts[contextOf(name)], &context{}).highestID
+}
+
+// Contexts returns the sorted names of the contexts with a prefix.
+func (c *Catalog) Contexts(prefix string) []string {
+	names := []string{DefaultContext}
+	for name, x := range c.contexts {
+		if x.declared || len(x.ids) > 0 {
+			names = append(names, name)
+		}
+	}
+	return slices.DeleteFunc(sortedSet(names), func(name string) bool { return !strings.HasPrefix(name, prefix) })
+}
+
+// Parsed returns the schema of a version that this catalog has just returned.
+func (c *Catalog) Parsed(v Version) (*schema.Schema, error) {
+	s, err := c.parser().stored(c.entry(contextOf(v.Subject), v.ID))
+	if err != nil {
+		return nil, Refuse(InvalidSchema, "The stored schema %d can't be parsed: %v", v.ID, err)
+	}
+	return s, nil
+}
+
+// Counts say how much a catalog holds.
+type Counts struct {
+	// Subjects and Versions leave out what is deleted.
+	Subjects, Versions int
+	// Schemas counts ids by type.
+	Schemas map[schema.Type]int
+}
+
+// Counts counts what the catalog holds.
+func (c *Catalog) Counts() Counts {
+	n := Counts{Schemas: map[schema.Type]int{schema.Avro: 0, schema.Protobuf: 0, schema.JSON: 0}}
+	for _, s := range c.subjects {
+		before := n.Versions
+		for _, v := range s.versions {
+			if !v.deleted {
+				n.Versions++
+			}
+		}
+		n.Subjects += min(1, n.Versions-before)
+	}
+	for _, x := range c.contexts {
+		for _, e := range x.ids {
+			if _, known := n.Schemas[e.Type]; known {
+				n.Schemas[e.Type]++
+			}
+		}
+	}
+	return n
+}
+
+// Formatted returns the text of a version that this catalog has just returned, in a format of its language. Any other
+// format means the text as it is stored.
+func (c *Catalog) Formatted(v Version, format string) (string, error) {
+	format = strings.ToLower(format)
+	if !(v.Type == schema.Avro && format == "resolved" ||
+		v.Type == schema.Protobuf && (format == "serialized" || format == "ignore_extensions")) {
+		return v.Text, nil
+	}
+	s, err := c.Parsed(v)
+	if err != nil {
+		return "", err
+	}
+	text, err := s.Format(format)
+	if err != nil {
+		return "", Refuse(InvalidSchema, "Schema %d can't be given as %s: %v", v.ID, format, err)
+	}
+	return text, nil
+}

@@ -1,0 +1,282 @@
+package catalog
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+// candidate is a draft on its way into a subject.
+type candidate struct {
+	Draft
+	subject   string
+	settings  Settings
+	normalize bool
+	// ownMetadata and ownRules say that the request brought some, even empty ones.
+	ownMetadata, ownRules bool
+	// parsed is nil until parse has put Text into our form. identity is as in forms.
+	parsed   *schema.Schema
+	identity digest
+}
+
+// newCandidate checks what can be checked without parsing, and gives references their numbers.
+func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate, error) {
+	n := &candidate{Draft: d, subject: name, settings: c.EffectiveSettings(name), ownMetadata: d.Metadata != nil,
+		ownRules: d.RuleSet != nil}
+	n.normalize = normalize || n.settings.Normalize != nil && *n.settings.Normalize
+	if err := d.RuleSet.check(); err != nil {
+		return nil, err
+	}
+	if newest := c.subjects[name].newest(Live); d.Text == "" && newest != nil && (n.ownMetadata || n.ownRules) {
+		n.Type, n.Text, n.References = newest.Type, newest.Text, newest.References // only the contract changes
+	}
+	switch n.tidy(); {
+	case n.Type != schema.Avro && n.Type != schema.Protobuf && n.Type != schema.JSON:
+		return nil, Refuse(InvalidSchema, "Invalid schema type %s (allowed: AVRO, PROTOBUF, JSON)", shortened(string(n.Type)))
+	case strings.TrimSpace(n.Text) == "":
+		return nil, Refuse(InvalidSchema, "Empty schema")
+	}
+	n.References = slices.Clone(n.References)
+	for i, r := range n.References {
+		if newest := c.subjects[Qualify(contextOf(name), r.Subject)].newest(Live); newest != nil && r.Version == Latest {
+			n.References[i].Version = Number(newest.number)
+		}
+	}
+	if n.normalize {
+		slices.SortFunc(n.References, func(a, b Reference) int {
+			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
+		})
+		n.References = slices.Compact(n.References)
+	}
+	return n, nil
+}
+
+// parse parses a candidate, once. It may refer to the versions that a filter lets through.
+func (c *Catalog) parse(n *candidate, usable Filter) error {
+	if n.parsed != nil {
+		return nil
+	}
+	context := contextOf(n.subject)
+	for _, r := range n.References {
+		if r.Name == "" {
+			return Refuse(InvalidSchema, "Invalid schema: the reference to subject %q has no name", r.Subject)
+		}
+		if v := c.versionAt(r.target(context)); v == nil || !usable.takes(v) {
+			return Refuse(InvalidSchema, "Invalid schema: %v", missingReference(r))
+		}
+	}
+	refs, err := c.parser().references(context, n.References)
+	if err == nil {
+		n.parsed, err = schema.Parse(n.Type, n.Text, refs)
+	}
+	switch {
+	case errors.Is(err, schema.ErrTooLarge):
+		return Refuse(TooLarge, "Invalid schema: %v", err)
+	case err != nil:
+		return Refuse(InvalidSchema, "Invalid schema: %v", err)
+	}
+	n.Text, n.identity = n.parsed.Canonical(), digestOf(n.parsed.Identity())
+	if n.normalize {
+		if n.Text = n.parsed.Normalized(); n.Type != schema.Avro {
+			n.identity = digestOf(n.Text)
+		}
+	}
+	return nil
+}
+
+// existing returns the newest version of the subject that is the candidate; nil if there is none. Serializers ask for
+// the same text again and again, so it is first looked for as it is.
+func (c *Catalog) existing(n *candidate, among Filter) (*version, error) {
+	if n.parsed == nil && !n.normalize {
+		if v := c.matching(n, among, func(v *version) bool {
+			return v.Text == n.Text && slices.Equal(v.References, n.References)
+		}); v != nil {
+			return v, nil
+		}
+	}
+	if err := c.parse(n, among); err != nil {
+		return nil, err
+	}
+	return c.matching(n, among, func(v *version) bool {
+		if slices.Equal(v.References, n.References) {
+			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity
+		}
+		// The types that the version refers to may be put in.
+		return n.Type == schema.Avro && len(n.References) == 0 && c.formsOf(v.entry).identity == n.identity
+	}), nil
+}
+
+// matching returns the newest version that has the candidate's schema, as sameSchema says, and all else that it asks
+// for.
+func (c *Catalog) matching(n *candidate, among Filter, sameSchema func(*version) bool) *version {
+	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
+		if !among.takes(v) || v.Type != n.Type || n.Version > 0 && v.number != int32(n.Version) || !sameSchema(v) {
+			continue
+		}
+		metadata := v.Metadata
+		if n.Metadata.property(versionProperty) == "" {
+			metadata = metadata.unnumbered()
+		}
+		if bytes.Equal(compact(metadata), compact(n.Metadata)) && bytes.Equal(compact(v.RuleSet), compact(n.RuleSet)) {
+			return v
+		}
+	}
+	return nil
+}
+
+// inherit gives a candidate the metadata and rules of the newest version unless it has its own, and those of the
+// settings.
+func (c *Catalog) inherit(n *candidate) {
+	if newest := c.subjects[n.subject].newest(Live); newest != nil {
+		if !n.ownMetadata {
+			n.Metadata = newest.Metadata.unnumbered()
+		}
+		if !n.ownRules {
+			n.RuleSet = newest.RuleSet
+		}
+	}
+	n.Metadata = mergeMetadata(n.settings.DefaultMetadata, n.Metadata, n.settings.OverrideMetadata)
+	n.RuleSet = mergeRules(n.settings.DefaultRuleSet, n.RuleSet, n.settings.OverrideRuleSet)
+}
+
+func (c *Catalog) register(name string, d Draft, normalize bool) (Decision, error) {
+	if err := checkSubject(name); err != nil {
+		return Decision{}, err
+	}
+	n, err := c.newCandidate(name, d, normalize)
+	if err != nil {
+		return Decision{}, err
+	}
+	mode, sent := c.EffectiveMode(name), n.Text
+	v, invalid := c.existing(n, Live)
+	if v == nil && invalid == nil && mode != Import {
+		c.inherit(n)
+		v, invalid = c.existing(n, Live)
+	}
+	switch {
+	case v != nil && (n.ID <= 0 || int32(n.ID) == v.id):
+		there := v.public()
+		return Decision{Outcome: Outcome{Version: &there}}, nil
+	case mode == Import && n.ID <= 0:
+		return Decision{}, Refuse(NotPermitted, "Subject %s is in import mode: a schema needs an id", name)
+	case mode == ReadWrite && n.ID > 0:
+		return Decision{}, Refuse(NotPermitted, "Subject %s is not in import mode", name)
+	}
+	if err := cmp.Or(c.checkWritable(name), invalid, c.checkRoom()); err != nil {
+		return Decision{}, err
+	}
+	if v != nil {
+		return Decision{}, Refuse(IDDiffers, "Schema already registered with id %d instead of input id %d", v.id, n.ID)
+	}
+	if mode == Import {
+		return c.imported(n)
+	}
+	return c.nextVersion(n, sent)
+}
+
+// nextNumber returns the number of a subject's next version.
+func (c *Catalog) nextNumber(name string) (int32, error) {
+	newest := c.subjects[name].newest(All)
+	switch {
+	case newest == nil:
+		return 1, nil
+	case newest.number == math.MaxInt32:
+		return 0, Refuse(NotPermitted, "Subject %s has no version numbers left", name)
+	}
+	return newest.number + 1, nil
+}
+
+// nextVersion decides a registration outside an import. sent is the text as the request had it.
+func (c *Catalog) nextVersion(n *candidate, sent string) (Decision, error) {
+	number, err := c.nextNumber(n.subject)
+	if err != nil {
+		return Decision{}, err
+	}
+	if n.Version > 0 && int32(n.Version) != number {
+		return Decision{}, Refuse(InvalidSchema, "Version is not one more than previous version: the next one is %d", number)
+	}
+	if n.Version != 0 || n.Metadata.property(versionProperty) != "" {
+		n.Metadata = mergeMetadata(n.Metadata, &Metadata{Properties: Properties{versionProperty: strconv.Itoa(int(number))}})
+	}
+	if reasons := c.incompatibilities(n, c.predecessors(n)); len(reasons) > 0 {
+		return Decision{}, Refuse(Incompatible,
+			"Schema being registered is incompatible with an earlier schema for subject \"%s\", details: [%s]", n.subject,
+			strings.Join(reasons, ", "))
+	}
+	x := cmp.Or(c.contexts[contextOf(n.subject)], &context{})
+	e := c.entryWith(x.name, &n.Content)
+	if verbatim := x.byContent[n.digestWith(sent)]; e == nil && len(verbatim) > 0 && !n.normalize {
+		e = verbatim[0]
+	}
+	if e == nil {
+		if x.highestID == math.MaxInt32 {
+			return Decision{}, Refuse(NotPermitted, "Context %s has no ids left", x.name)
+		}
+		e = &entry{id: x.highestID + 1, guid: n.guid(), Content: n.Content}
+	}
+	d := c.addition(n.subject, number, e)
+	for _, v := range c.subjects[n.subject].all() {
+		if v.entry == e && v.deleted && len(c.referrers[v.key()]) == 0 { // the new version takes its place
+			d.Records = append(d.Records, c.spellings.remove(v.key())...)
+		}
+	}
+	return d, nil
+}
+
+// imported decides a registration that brings its id, and maybe its version.
+func (c *Catalog) imported(n *candidate) (d Decision, err error) {
+	number := int32(n.Version)
+	if number <= 0 {
+		if number, err = c.nextNumber(n.subject); err != nil {
+			return d, err
+		}
+	}
+	e := &entry{id: int32(n.ID), guid: n.guid(), Content: n.Content}
+	if taken := c.entry(contextOf(n.subject), e.id); taken != nil {
+		if wanted := n.digestWith(n.Text); taken.digest != wanted && c.formsOf(taken).canonical != wanted {
+			return d, Refuse(NotPermitted, "Overwrite new schema with id %d is not permitted.", e.id)
+		}
+		e = taken
+	}
+	if old := c.subjects[n.subject].version(number); old != nil && old.entry != e {
+		return d, Refuse(NotPermitted, "Subject %s has a version %d with another schema", n.subject, number)
+	}
+	return c.addition(n.subject, number, e), nil
+}
+
+// addition returns the decision to add a version.
+func (c *Catalog) addition(name string, number int32, e *entry) Decision {
+	d := Decision{Outcome: Outcome{Version: &Version{Subject: name, Version: number, ID: e.id, GUID: e.guid,
+		Content: e.Content}}}
+	if in := contextOf(name); in != DefaultContext && (c.contexts[in] == nil || !c.contexts[in].declared) {
+		d.Records = append(d.Records, c.spellings.put(keyOfContext(in), map[string]string{"tenant": tenant, "context": in}))
+	}
+	value := schemaValue{Subject: name, Version: number, ID: e.id, Content: e.Content}
+	r := c.spellings.put(versionKey(name, number), value)
+	r.OurForm = e.context == nil // it is a new entry
+	d.Records = append(d.Records, r)
+	return d
+}
+
+// LookUp returns the version of a subject that has a schema.
+func (c *Catalog) LookUp(name string, d Draft, normalize bool, among Filter) (Version, error) {
+	if c.subjects[name].newest(among) == nil {
+		return Version{}, subjectNotFound(name)
+	}
+	d.Version = 0
+	n, err := c.newCandidate(name, d, normalize)
+	if err != nil {
+		return Version{}, err
+	}
+	v, err := c.existing(n, among)
+	if v == nil {
+		return Version{}, cmp.Or(err, Refuse(SchemaNotFound, "Schema not found"))
+	}
+	return v.public(), nil
+}

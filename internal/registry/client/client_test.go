@@ -1,0 +1,218 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+type transport func(*http.Request) (*http.Response, error)
+
+func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// connect returns a client whose requests go to the handler, through no network.
+func connect(t testing.TB, urls string, handler http.HandlerFunc) *Client {
+	c, err := New(urls, Options{})
+	testkit.Check(t, err)
+	c.http.Transport = transport(func(r *http.Request) (*http.Response, error) {
+		w := httptest.NewRecorder()
+		if handler(w, r); r.Context().Err() != nil {
+			return nil, r.Context().Err()
+		}
+		return w.Result(), nil
+	})
+	return c
+}
+
+// answering has answers by method, path and query, with single quotes for double ones. All else isn't found.
+func answering(answers map[string]string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		answer, ok := answers[r.Method+" "+r.URL.RequestURI()]
+		if !ok {
+			answer = "{'error_code':40401,'message':'Subject not found.'}"
+			w.WriteHeader(http.StatusNotFound)
+		}
+		io.WriteString(w, strings.ReplaceAll(answer, "'", `"`))
+	}
+}
+
+func wantError(t *testing.T, err error, part string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), part) {
+		t.Errorf("the error is %.300v, want one with %q", err, part)
+	}
+}
+
+func TestNew_TakesURLsAsPeopleWriteThem(t *testing.T) {
+	for urls, want := range map[string]string{
+		"registry.test:8081":                         "http://registry.test:8081  ",
+		" https://me:s%2Fcret@registry.test/a/b/ ":   "https://registry.test/a/b me s/cret",
+		"http://me:a,b@one.test, http://two.test:80": "http://one.test,http://two.test:80 me a,b",
+		"one.test,two.test":                          "http://one.test,http://two.test  ",
+	} {
+		c, err := New(urls, Options{})
+		if err != nil || c.URL()+" "+c.options.User+" "+c.options.Password != want {
+			t.Errorf("%q: %+v, %v", urls, c, err)
+		}
+	}
+	for _, urls := range []string{"", "ftp://a.test", "http://me:secret/x@a.test", "http://me:1/secret@a.test",
+		"http://a.test?secret"} {
+		if _, err := New(urls, Options{}); err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: %v", urls, err)
+		}
+	}
+}
+
+func TestClient_SendsTheLoginAndEscapesSubjects(t *testing.T) {
+	var paths []string
+	c := connect(t, "http://me:pw@registry.test/registry/", func(w http.ResponseWriter, r *http.Request) {
+		if user, password, _ := r.BasicAuth(); user != "me" || password != "pw" {
+			t.Error(user, password)
+		}
+		paths = append(paths, r.URL.RequestURI())
+		io.WriteString(w, "[1]")
+	})
+	for _, subject := range []string{"a/b c?%", "..", ""} {
+		c.Versions(t.Context(), subject)
+	}
+	if got := fmt.Sprint(paths); got != "[/registry/subjects/a%2Fb%20c%3F%25/versions /registry/subjects/%2E%2E/versions]" {
+		t.Error(got)
+	}
+}
+
+func TestClient_WorksWithARegistryThatAnswersLittle(t *testing.T) {
+	c := connect(t, "registry.test", answering(map[string]string{
+		"POST /subjects/s/versions": "{'id':7}",
+		"POST /subjects/s":          `{'subject':'s','version':2,'id':7,'schema':'\'int\''}`,
+		"GET /schemas/ids/7":        `{'schema':'\'int\''}`,
+		"GET /config":               "{'compatibilityLevel':'FULL'}",
+		"POST /compatibility/subjects/s/versions/latest?verbose=true": `{'is_compatible':false,'messages':['no\u001b']}`,
+	}))
+	d := Definition{Type: schema.Avro, Text: `"int"`}
+	if v, err := c.Register(t.Context(), "s", d); v.Version != 2 || v.ID != 7 || v.Type != schema.Avro {
+		t.Error(v, err)
+	}
+	if r, err := c.SchemaByID(t.Context(), 7, "other-value"); err != nil || r.ID != 7 || r.Schema.Canonical() != d.Text {
+		t.Error(r, err)
+	}
+	if level, err := c.Level(t.Context(), "s"); level != "FULL" {
+		t.Error(level, err)
+	}
+	if v, err := c.Check(t.Context(), "s", d); v.Compatible || fmt.Sprint(v.Reasons) != `[no\x1b]` {
+		t.Error(v, err)
+	}
+	if v, err := c.Check(t.Context(), "new", d); !v.Compatible {
+		t.Error(v, err)
+	}
+	_, err := c.Check(t.Context(), "new", Definition{Text: "{"})
+	wantError(t, err, "isn't JSON")
+	if _, err := c.Newest(t.Context(), "new"); !errors.Is(err, serde.ErrNotFound) {
+		t.Error(err)
+	}
+}
+
+func TestClient_FollowsReferencesInTheirContext(t *testing.T) {
+	c := connect(t, "registry.test", answering(map[string]string{
+		"GET /schemas/guids/g":                        `{'subject':':.c:top','schema':'[\'null\',\'F\']','references':[{'name':'F','subject':'f','version':3}]}`,
+		"GET /subjects/:.c:f/versions/3?deleted=true": `{'schema':'{\'type\':\'fixed\',\'name\':\'F\',\'size\':1}'}`,
+	}))
+	r, err := c.SchemaByGUID(t.Context(), "g")
+	testkit.Check(t, err)
+	if got, _ := r.Schema.ToJSON([]byte{2, 'x'}, nil, schema.Readable); string(got) != `"x"` || r.GUID != "g" {
+		t.Error(string(got), r)
+	}
+}
+
+func TestClient_ReferencesWithoutEndAreRefused(t *testing.T) {
+	for step, part := range []string{"lead back to it", "more than 2000 schemas"} {
+		version := 1
+		_, err := connect(t, "registry.test", func(w http.ResponseWriter, _ *http.Request) {
+			version += step
+			fmt.Fprintf(w, `{"schema":"\"int\"","references":[{"name":"a","subject":"s","version":%d}]}`, version)
+		}).Newest(t.Context(), "s")
+		wantError(t, err, part)
+	}
+}
+
+func TestClient_SaysWhatIsWrongWithAnAnswer(t *testing.T) {
+	for _, c := range []struct {
+		status               int
+		location, body, part string
+	}{
+		{200, "", "<html>", "doesn't answer as a schema registry does"},
+		{404, "", "no such page", "is a schema registry at this port and path?"},
+		{401, "", "", "needs a login"},
+		{502, "", "<html>", "answers 502 Bad Gateway"},
+		{409, "", `{"error_code":409,"message":"incompatible\n"}`, `incompatible\n`},
+		{302, "http://other.test/", "", "sends its clients to http://other.test/"},
+		{307, "/again", "", "sends its clients to /again"},
+	} {
+		_, err := connect(t, "me:secret@registry.test", func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Host != "registry.test" {
+				t.Error("it asked", r.URL.Host)
+			}
+			w.Header().Set("Location", c.location)
+			w.WriteHeader(c.status)
+			io.WriteString(w, c.body)
+		}).Subjects(t.Context())
+		wantError(t, err, c.part)
+		if errors.Is(err, serde.ErrNotFound) || strings.Contains(err.Error(), "secret") {
+			t.Error(err)
+		}
+	}
+}
+
+type endless struct{}
+
+func (endless) Read(p []byte) (int, error) { return len(p), nil }
+
+func TestClient_AnAnswerWithoutEndIsRefused(t *testing.T) {
+	c := connect(t, "registry.test", nil)
+	c.http.Transport = transport(func(*http.Request) (*http.Response, error) {
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(endless{})}, nil
+	})
+	_, err := c.Subjects(t.Context())
+	wantError(t, err, "is longer than")
+}
+
+func TestClient_TriesTheNextAddressWhenOneIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		handler := func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Host == "silent.test" {
+				<-r.Context().Done()
+			}
+			io.WriteString(w, `["s"]`)
+		}
+		if names, err := connect(t, "silent.test,good.test", handler).Subjects(t.Context()); len(names) != 1 {
+			t.Error(names, err)
+		}
+		_, err := connect(t, "silent.test", handler).Subjects(t.Context())
+		if wantError(t, err, "didn't answer within 15s"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+	})
+}
+
+func FuzzAnswer(f *testing.F) {
+	f.Add(200, `{"schemaType":"JSON","schema":"{}","references":[{"name":"a","subject":":.c:s","version":1}]}`)
+	f.Add(404, `{"error_code":40403,"message":"Schema not found"}`)
+	f.Fuzz(func(t *testing.T, status int, body string) {
+		r, err := connect(t, "registry.test", func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(max(200, min(status, 599)))
+			io.WriteString(w, body)
+		}).SchemaByID(t.Context(), 1, "s")
+		if (err == nil) != (r.Schema != nil) {
+			t.Fatal(r, err)
+		}
+	})
+}

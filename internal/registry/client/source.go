@@ -1,0 +1,126 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+var _ serde.Source = (*Client)(nil)
+
+// SchemaByID is that of serde.Source.
+func (c *Client) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
+	v, err := c.ByID(ctx, id, subject)
+	if err != nil {
+		return serde.Registered{}, err
+	}
+	v.Subject = cmp.Or(v.Subject, subject)
+	return c.resolve(ctx, v)
+}
+
+// SchemaByGUID is that of serde.Source.
+func (c *Client) SchemaByGUID(ctx context.Context, guid string) (serde.Registered, error) {
+	v := Version{GUID: guid}
+	if err := c.call(ctx, http.MethodGet, "/schemas/guids/"+segment(guid), nil, &v); err != nil {
+		return serde.Registered{}, err
+	}
+	return c.resolve(ctx, v)
+}
+
+// Newest is that of serde.Source.
+func (c *Client) Newest(ctx context.Context, subject string) (serde.Registered, error) {
+	v, err := c.Version(ctx, subject, Latest)
+	if err != nil {
+		return serde.Registered{}, err
+	}
+	return c.resolve(ctx, v)
+}
+
+// resolve fetches what a registered schema refers to, and parses it.
+func (c *Client) resolve(ctx context.Context, v Version) (serde.Registered, error) {
+	r := resolution{client: c, parsed: map[place]*schema.Schema{}}
+	s, err := r.parse(ctx, v.Subject, v.Definition, schema.ParseStored)
+	if err != nil {
+		return serde.Registered{}, err
+	}
+	return serde.Registered{ID: v.ID, GUID: v.GUID, Schema: s}, nil
+}
+
+// Parse fetches what a schema for this subject refers to, and parses it with all checks. It registers nothing.
+func (c *Client) Parse(ctx context.Context, subject string, d Definition) (*schema.Schema, error) {
+	r := resolution{client: c, parsed: map[place]*schema.Schema{}}
+	return r.parse(ctx, subject, d, schema.Parse)
+}
+
+// contextOf returns the ":.context:" that a subject begins with, or "".
+func contextOf(subject string) string {
+	if name, _, ok := strings.Cut(strings.TrimPrefix(subject, ":"), ":"); ok && strings.HasPrefix(subject, ":.") {
+		return ":" + name + ":"
+	}
+	return ""
+}
+
+type place struct {
+	subject string
+	version int
+}
+
+// resolution follows the references of one schema, and fetches each once.
+type resolution struct {
+	client *Client
+	// parsed has nil for a schema whose own references are still being followed.
+	parsed map[place]*schema.Schema
+	bytes  int
+}
+
+type parseFunc func(schema.Type, string, []schema.Reference) (*schema.Schema, error)
+
+func (r *resolution) parse(ctx context.Context, subject string, d Definition, parse parseFunc) (*schema.Schema, error) {
+	refs := make([]schema.Reference, len(d.References))
+	for i, ref := range d.References {
+		at := place{ref.Subject, ref.Version}
+		if contextOf(at.subject) == "" {
+			at.subject = contextOf(subject) + at.subject
+		}
+		s, err := r.fetch(ctx, at)
+		if err != nil {
+			return nil, err
+		}
+		refs[i] = schema.Reference{Name: ref.Name, Schema: s}
+	}
+	s, err := parse(d.Type, d.Text, refs)
+	if err != nil {
+		return nil, fmt.Errorf("the schema of the subject %.200q is invalid: %w", subject, err)
+	}
+	return s, nil
+}
+
+func (r *resolution) fetch(ctx context.Context, at place) (*schema.Schema, error) {
+	if s, met := r.parsed[at]; met {
+		if s == nil {
+			return nil, fmt.Errorf("the references of version %d of %.200q lead back to it", at.version, at.subject)
+		}
+		return s, nil
+	}
+	if len(r.parsed) >= schema.MaxReferences || r.bytes > schema.MaxTotalBytes {
+		return nil, fmt.Errorf("%w: it refers to more than %d schemas or %d bytes", schema.ErrTooLarge,
+			schema.MaxReferences, schema.MaxTotalBytes)
+	}
+	r.parsed[at] = nil
+	v, err := r.client.version(ctx, at.subject, "/versions/"+versionSegment(at.version)+"?deleted=true", nil)
+	if err != nil {
+		return nil, fmt.Errorf("its reference to version %d of %.200q: %w", at.version, at.subject, err)
+	}
+	r.bytes += len(v.Text)
+	for _, ref := range v.References {
+		r.bytes += len(ref.Name) + len(ref.Subject) + 1
+	}
+	s, err := r.parse(ctx, at.subject, v.Definition, schema.ParseStored)
+	r.parsed[at] = s
+	return s, err
+}

@@ -1,0 +1,86 @@
+package registry
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+)
+
+// maxKeptBytes bounds the records that Keep carries. They have to fit into one call between brokers.
+const maxKeptBytes = 32 << 20
+
+var errHeld = errors.New("the broker is being reset")
+
+type clientKey struct{}
+
+// ForClient marks the context of a client's request. Such requests wait while a reset is under way, so that they take
+// no id of the schemas that it brings back.
+func ForClient(ctx context.Context) context.Context { return context.WithValue(ctx, clientKey{}, true) }
+
+// holds reports whether a request has to wait.
+func (r *Registry) holds(ctx context.Context, b Broker) bool {
+	return (b.Resetting || r.kept.Load() > 0) && ctx.Value(clientKey{}) != nil
+}
+
+// Keep calls reset, which empties the brokers of these registries, and then writes the records again that the topic
+// had. Clients remember ids, so those that outlive a reset need the registry to do so, too.
+func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) {
+	if len(all) == 0 {
+		return reset()
+	}
+	for _, r := range all {
+		r.kept.Add(1)
+		defer r.kept.Add(-1)
+	}
+	var records []catalog.Record
+	for _, r := range all { // some may be cut off
+		if err = r.retry(ctx, readTime, func(ctx context.Context, b Broker) (err error) {
+			records, err = r.records(ctx, b)
+			return err
+		}); err == nil {
+			break
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := reset(); err != nil {
+		return err
+	}
+	replay := catalog.Change{Kind: catalog.Replay, Records: records}
+	_, err = all[0].Change(context.WithoutCancel(ctx), replay, Unrestricted)
+	return err
+}
+
+// records returns the topic's committed records.
+func (r *Registry) records(ctx context.Context, b Broker) (all []catalog.Record, err error) {
+	t, err := b.topic(ctx)
+	for at, size := (position{}), 0; t != nil; {
+		p, err := r.readPiece(ctx, b, t, at)
+		if err != nil || len(p.Batches) == 0 {
+			return all, err
+		}
+		if p.From != at {
+			all, size, at = nil, 0, p.From
+		}
+		for rest := p.Batches; len(rest) > 0; {
+			h, err := firstHeader(rest)
+			if err == nil {
+				err = eachRecord(&h, rest[:h.Size()], at.Next, func(_ int64, record catalog.Record) {
+					record.Key, record.Value = bytes.Clone(record.Key), bytes.Clone(record.Value)
+					all, size = append(all, record), size+len(record.Key)+len(record.Value)+recordRoom
+				})
+			}
+			if err != nil {
+				return nil, err
+			}
+			if size > maxKeptBytes {
+				return nil, catalog.Refuse(catalog.TooLarge, "A reset can't keep more than %d MiB of schemas", maxKeptBytes>>20)
+			}
+			at.Next, at.Epoch, rest = h.NextOffset(), h.LeaderEpoch, rest[h.Size():]
+		}
+	}
+	return nil, err
+}

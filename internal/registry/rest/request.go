@@ -1,0 +1,183 @@
+package rest
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+)
+
+// request is a request that has found its route.
+type request struct {
+	*Handler
+	http  *http.Request
+	query url.Values
+	// context is the one that the path names.
+	context string
+	// arguments are the segments of the path that its route leaves open, decoded.
+	arguments []string
+}
+
+// subject returns the subject that the path names. If it names none, that is the context, or "" for the registry.
+func (q *request) subject() string {
+	if len(q.arguments) == 0 {
+		return catalog.Qualify(q.context, "")
+	}
+	return catalog.Qualify(q.context, q.arguments[0])
+}
+
+// number returns the version that the path names after the subject.
+func (q *request) number() (int32, error) {
+	given := strings.TrimSpace(q.arguments[1])
+	n, err := strconv.ParseInt(given, 10, 32)
+	switch {
+	case strings.EqualFold(given, "latest"):
+		return catalog.Latest, nil
+	case err != nil || n < 1 && n != catalog.Latest:
+		return 0, catalog.Refuse(catalog.InvalidVersion, "The specified version '%s' is not a valid version id. Allowed "+
+			"values are between [1, 2^31-1] and the string \"latest\"", given)
+	}
+	return int32(n), nil
+}
+
+// flag reads a boolean of the query.
+func (q *request) flag(name string) bool { return strings.EqualFold(q.query.Get(name), "true") }
+
+// filter returns the versions that the query asks for.
+func (q *request) filter() catalog.Filter {
+	if q.flag("deleted") {
+		return catalog.All
+	}
+	return catalog.Live
+}
+
+// listFilter is filter for the routes that can also list only what is deleted.
+func (q *request) listFilter() catalog.Filter {
+	if q.flag("deletedOnly") {
+		return catalog.OnlyDeleted
+	}
+	return q.filter()
+}
+
+// prefix returns the prefix of the subjects that the query asks for.
+func (q *request) prefix() string {
+	given := q.query.Get("subjectPrefix")
+	switch {
+	case q.context != catalog.DefaultContext:
+		return catalog.Qualify(q.context, strings.TrimPrefix(given, catalog.AllContexts))
+	case q.query.Has("subjectPrefix") || strings.HasPrefix(q.http.URL.Path, "/contexts/"):
+		return given
+	}
+	return catalog.AllContexts
+}
+
+// window returns the part of a list that the query asks for. limit is negative for all.
+func (q *request) window() (offset, limit int, err error) {
+	values := []int{0, -1}
+	for i, name := range []string{"offset", "limit"} {
+		if given := q.query.Get(name); given != "" {
+			if values[i], err = strconv.Atoi(given); err != nil {
+				return 0, 0, catalog.Refuse(http.StatusBadRequest, "The parameter %s is not a number", name)
+			}
+		}
+	}
+	return max(values[0], 0), values[1], nil
+}
+
+// page returns the part of a list that the query asks for, or err if there is one.
+func page[T any](q *request, list []T, err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	offset, limit, err := q.window()
+	list = list[min(offset, len(list)):]
+	if limit >= 0 {
+		list = list[:min(limit, len(list))]
+	}
+	return append([]T{}, list...), err
+}
+
+// body reads the request's body, a JSON object.
+func (q *request) body(into any) error {
+	raw, err := io.ReadAll(io.LimitReader(q.http.Body, maxBodyBytes+1))
+	if len(raw) > maxBodyBytes {
+		return bodyTooLarge()
+	}
+	var document string
+	if err == nil {
+		document, err = text.Decode(raw)
+	}
+	if err == nil {
+		err = text.CheckUTF8(document)
+	}
+	if document = strings.TrimSpace(document); err == nil && (document == "" || document == "null") {
+		return catalog.Refuse(http.StatusUnprocessableEntity, "The request needs a body")
+	}
+	if err == nil {
+		err = json.Unmarshal([]byte(document), into)
+	}
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		field := strings.TrimPrefix(strings.TrimPrefix(wrong.Field, "Draft."), "Content.")
+		switch field {
+		case "":
+			return catalog.Refuse(http.StatusBadRequest, "The request's body must be a JSON object, and its numbers whole ones")
+		case "schema":
+			return catalog.Refuse(http.StatusBadRequest, "The field schema must be a string that holds the schema's text")
+		}
+		return catalog.Refuse(http.StatusBadRequest, "The field %s can't be this %s", field, wrong.Value)
+	}
+	if err != nil {
+		return catalog.Refuse(http.StatusBadRequest, "The request's body can't be read: %v", err)
+	}
+	return nil
+}
+
+// draft reads a schema from the request's body.
+func (q *request) draft() (catalog.Draft, error) {
+	var body struct {
+		catalog.Draft
+		TagsToAdd    []json.RawMessage `json:"schemaTagsToAdd"`
+		TagsToRemove []json.RawMessage `json:"schemaTagsToRemove"`
+	}
+	err := q.body(&body)
+	if err == nil && len(body.TagsToAdd)+len(body.TagsToRemove) > 0 {
+		err = catalog.Refuse(catalog.InvalidSchema, "Tags can't be added to a schema here: write them into its text, or "+
+			"into metadata.tags")
+	}
+	return body.Draft, err
+}
+
+// ask answers a question by the newest catalog.
+func ask[T any](q *request, question func(*catalog.Catalog) (T, error)) (found T, err error) {
+	err = q.cfg.Registry.Ask(q.http.Context(), func(c *catalog.Catalog) (err error) {
+		found, err = question(c)
+		return err
+	})
+	return found, err
+}
+
+func (q *request) change(change catalog.Change) (catalog.Outcome, error) {
+	return q.cfg.Registry.Change(q.http.Context(), change, q.cfg.Rights(q.http))
+}
+
+// shown returns a version in the form that the query asks for, or err if there is one.
+func (q *request) shown(c *catalog.Catalog, v catalog.Version, err error) (catalog.Version, error) {
+	if err != nil {
+		return v, err
+	}
+	if strings.EqualFold(q.query.Get("referenceFormat"), "qualified") {
+		context, _ := catalog.Split(v.Subject)
+		v.References = append([]catalog.Reference{}, v.References...)
+		for i, r := range v.References {
+			v.References[i].Subject = catalog.Qualify(context, r.Subject)
+		}
+	}
+	v.Text, err = c.Formatted(v, q.query.Get("format"))
+	return v, err
+}

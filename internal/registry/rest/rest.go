@@ -1,0 +1,194 @@
+// Package rest serves the schema registry by HTTP, with the routes, objects and codes of Confluent's registry.
+//
+// routes.go lists the routes. A subject may contain any character, so paths are split before they are decoded, and
+// never cleaned: don't put a Handler behind an http.ServeMux. Every error is a JSON object with error_code and message.
+package rest
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/kbroker/kbroker/internal/registry"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+)
+
+const (
+	// maxBodyBytes bounds a request's body. It has room for the largest schema.
+	maxBodyBytes = 10 << 20
+	// bodyBudget bounds the bodies of all requests that are being answered. Each counts as minBodyBytes at least, which
+	// bounds how many schemas are parsed at once.
+	bodyBudget, minBodyBytes = 128 << 20, 256 << 10
+	// budgetTime is how long a request waits for its part of the budget.
+	budgetTime = 5 * time.Second
+	// maxRequestID is the longest X-Request-ID that is given back.
+	maxRequestID = 256
+)
+
+// The types that bodies and answers may have.
+const (
+	versionedType   = "application/vnd.schemaregistry.v1+json"
+	unversionedType = "application/vnd.schemaregistry+json"
+	jsonType        = "application/json"
+	bytesType       = "application/octet-stream"
+)
+
+// Config configures a Handler.
+type Config struct {
+	Registry *registry.Registry
+	// Rights returns the rights of a request's caller.
+	Rights func(*http.Request) registry.Rights
+	// Version is the broker's.
+	Version string
+}
+
+// Handler answers the registry's routes.
+type Handler struct {
+	cfg    Config
+	routes func() []route
+	bodies *semaphore.Weighted
+
+	mu       sync.Mutex
+	refusals map[catalog.Code]uint64
+}
+
+// New makes a Handler.
+func New(cfg Config) *Handler {
+	return &Handler{cfg: cfg, routes: sync.OnceValue(routes), bodies: semaphore.NewWeighted(bodyBudget),
+		refusals: map[catalog.Code]uint64{}}
+}
+
+// Refusals counts the errors that were answered, by their codes.
+func (h *Handler) Refusals() map[catalog.Code]uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return maps.Clone(h.refusals)
+}
+
+// Refuse answers a request that isn't let in. It is a door.Refusal.
+func (h *Handler) Refuse(w http.ResponseWriter, status int, reason string) {
+	h.answer(w, versionedType, nil, &catalog.Error{Code: catalog.Code(status), Message: reason})
+}
+
+// bare is an answer that is sent as it is.
+type bare string
+
+// noContent is an answer without a body.
+type noContent struct{}
+
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	id := r.Header.Get("X-Request-ID")
+	if id == "" || len(id) > maxRequestID {
+		var random catalog.GUID
+		_, _ = rand.Read(random[:]) // never fails
+		id = random.String()
+	}
+	w.Header().Set("X-Request-ID", id)
+	answerType, acceptable := negotiate(r.Header.Values("Accept"))
+	result, err := h.serve(w.Header(), r, acceptable)
+	h.answer(w, answerType, result, err)
+}
+
+func (h *Handler) serve(header http.Header, r *http.Request, acceptable bool) (any, error) {
+	q := &request{Handler: h, http: r.WithContext(registry.ForClient(r.Context())), query: r.URL.Query(),
+		context: catalog.DefaultContext}
+	found, allowed := q.match(h.routes())
+	switch {
+	case allowed == nil:
+		return nil, statusError(http.StatusNotFound)
+	case found == nil:
+		header.Set("Allow", strings.Join(allowed, ", "))
+		if r.Method == http.MethodOptions {
+			return bare(""), nil
+		}
+		return nil, statusError(http.StatusMethodNotAllowed)
+	case !acceptable:
+		return nil, statusError(http.StatusNotAcceptable)
+	}
+	if r.Method == http.MethodPost || r.Method == http.MethodPut {
+		release, err := h.admitBody(r)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+	}
+	return found.answer(q)
+}
+
+// admitBody checks a body's type and size, and waits until there is memory for it.
+func (h *Handler) admitBody(r *http.Request) (release func(), err error) {
+	switch mediaType(r.Header.Get("Content-Type")) {
+	case "", versionedType, unversionedType, jsonType, bytesType:
+	default:
+		return nil, catalog.Refuse(http.StatusUnsupportedMediaType, "HTTP 415 Unsupported Media Type: send the header "+
+			"Content-Type: %s", jsonType)
+	}
+	weight := max(r.ContentLength, minBodyBytes)
+	if r.ContentLength > maxBodyBytes {
+		return nil, bodyTooLarge()
+	} else if r.ContentLength < 0 {
+		weight = maxBodyBytes
+	}
+	if !h.bodies.TryAcquire(weight) {
+		ctx, cancel := context.WithTimeout(r.Context(), budgetTime)
+		defer cancel()
+		if h.bodies.Acquire(ctx, weight) != nil {
+			return nil, catalog.Refuse(http.StatusServiceUnavailable, "Too many requests at the same time; try again")
+		}
+	}
+	return func() { h.bodies.Release(weight) }, nil
+}
+
+func bodyTooLarge() error {
+	return catalog.Refuse(catalog.TooLarge, "The request is too large (allowed: %d MiB)", maxBodyBytes>>20)
+}
+
+func statusError(status int) error {
+	return catalog.Refuse(catalog.Code(status), "HTTP %d %s", status, http.StatusText(status))
+}
+
+func (h *Handler) answer(w http.ResponseWriter, answerType string, result any, err error) {
+	status := http.StatusOK
+	if err != nil {
+		refusal, ok := errors.AsType[*catalog.Error](err)
+		if !ok {
+			refusal = &catalog.Error{Code: http.StatusInternalServerError, Message: err.Error()}
+		}
+		h.mu.Lock()
+		h.refusals[refusal.Code]++
+		h.mu.Unlock()
+		status, result = refusal.Code.Status(), refusal
+	}
+	if _, empty := result.(noContent); empty {
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	w.Header().Set("Content-Type", answerType)
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	if text, ok := result.(bare); ok {
+		_, _ = io.WriteString(w, string(text)) // fails if the client has gone
+		return
+	}
+	e := json.NewEncoder(withoutNewline{w})
+	e.SetEscapeHTML(false)
+	_ = e.Encode(result) // fails if the client has gone
+}
+
+// withoutNewline drops the end of the line that a json.Encoder adds: clients read the answer to a delete as a number.
+type withoutNewline struct{ io.Writer }
+
+func (w withoutNewline) Write(line []byte) (int, error) {
+	_, err := w.Writer.Write(line[:len(line)-1])
+	return len(line), err
+}

@@ -1,0 +1,224 @@
+package avro
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
+)
+
+// Compare reports why reader can't read what writer wrote, by the schema resolution of Avro's specification. Names are
+// compared without their namespace, only the reader's aliases count, and logical types don't matter.
+func Compare(reader, writer *Schema, report *verdict.Report) {
+	c := comparison{report: report, told: map[pair]bool{}, unions: map[*node]*branchIndex{}}
+	c.tell(reader.root, writer.root, nil)
+}
+
+type pair struct{ reader, writer *node }
+
+// comparison looks at a pair of types for the verdict, and if that is no, once more for the reasons.
+type comparison struct {
+	report *verdict.Report
+	known  verdict.Memo[pair]
+	told   map[pair]bool
+	unions map[*node]*branchIndex
+}
+
+// reads reports whether r can read w.
+func (c *comparison) reads(r, w *node) bool {
+	if r.kind.primitive() && w.kind.primitive() {
+		return c.report.Spend(1) && promotes(r.kind, w.kind)
+	}
+	return c.known.Decide(c.report, pair{r, w}, func() bool {
+		ok := true
+		c.parts(r, w, nil, func(r, w *node, _ *verdict.Path) { ok = ok && c.reads(r, w) },
+			func(func() (string, string, string)) { ok = false })
+		return ok
+	})
+}
+
+// tell adds the reasons why r can't read w to the report.
+func (c *comparison) tell(r, w *node, at *verdict.Path) {
+	if c.reads(r, w) || c.told[pair{r, w}] || c.report.Full() || !c.report.Enter() {
+		return
+	}
+	defer c.report.Leave()
+	c.told[pair{r, w}] = true
+	c.parts(r, w, at, c.tell, func(reason func() (string, string, string)) {
+		if !c.report.Full() {
+			c.report.Add(reason())
+		}
+	})
+}
+
+func promotes(reader, writer kind) bool {
+	switch reader {
+	case kindLong, kindFloat, kindDouble:
+		return writer >= kindInt && writer <= reader
+	case kindBytes, kindString:
+		return writer == kindBytes || writer == kindString
+	}
+	return reader == writer
+}
+
+// parts holds the rules. It calls needs for each pair of types below r and w that must fit, and fails for each rule
+// that r and w break themselves. A reason's texts are only made when it is told.
+func (c *comparison) parts(r, w *node, at *verdict.Path, needs func(r, w *node, at *verdict.Path),
+	fails func(reason func() (name, description, info string))) {
+	reader, writer := c.report.Reader, c.report.Writer
+	switch {
+	case r.kind == kindUnion:
+		written := w.branches
+		if w.kind != kindUnion {
+			written = []*node{w}
+		}
+		for i, branch := range written {
+			if c.someBranchReads(r, branch) {
+				continue
+			}
+			fails(func() (string, string, string) {
+				if w.kind == kindUnion {
+					return missingBranch(reader, writer, at.To(strconv.Itoa(i)), branch)
+				}
+				return missingBranch(reader, writer, at, branch)
+			})
+		}
+		return
+	case w.kind == kindUnion:
+		for _, branch := range w.branches {
+			needs(r, branch, at)
+		}
+		return
+	case !promotes(r.kind, w.kind):
+		fails(func() (string, string, string) {
+			return "TYPE_MISMATCH", fmt.Sprintf("The type (path '%s') of a field in the %s schema does not match with "+
+					"the %s schema", at, reader, writer),
+				fmt.Sprintf("reader type: %s not compatible with writer type: %s", upper(r.kind), upper(w.kind))
+		})
+		return
+	}
+	if !c.report.Spend(len(r.aliases) + len(r.fields) + len(w.symbols)) {
+		return
+	}
+	if r.kind.named() && r.name.short != w.name.short && !slices.Contains(r.aliases, w.name) {
+		fails(func() (string, string, string) {
+			return "NAME_MISMATCH", fmt.Sprintf("The name of the schema has changed (path '%s')", at.To("name")),
+				"expected: " + w.fullName
+		})
+	}
+	switch r.kind {
+	case kindArray:
+		needs(r.element, w.element, at.To("items"))
+	case kindMap:
+		needs(r.element, w.element, at.To("values"))
+	case kindFixed:
+		if r.size != w.size {
+			fails(func() (string, string, string) {
+				return "FIXED_SIZE_MISMATCH", fmt.Sprintf("The size of FIXED type field at path '%s' in the %s schema "+
+						"does not match with the %s schema", at.To("size"), reader, writer),
+					fmt.Sprintf("expected: %d, found: %d", w.size, r.size)
+			})
+		}
+	case kindEnum:
+		if missing := missingSymbols(r, w); len(missing) > 0 {
+			fails(func() (string, string, string) {
+				list := "[" + jsontree.Excerpt(strings.Join(missing, ", ")) + "]"
+				return "MISSING_ENUM_SYMBOLS", fmt.Sprintf("The %s schema is missing enum symbols '%s' at path '%s' in "+
+					"the %s schema", reader, list, at.To("symbols"), writer), list
+			})
+		}
+	case kindRecord:
+		for i, f := range r.fields {
+			here := at.To("fields", strconv.Itoa(i))
+			switch written := c.writtenAs(f, w); {
+			case len(written) == 1:
+				needs(f.typ, written[0].typ, here.To("type"))
+			case len(written) > 1:
+				fails(func() (string, string, string) {
+					return "NAME_MISMATCH", fmt.Sprintf("The field '%s' at path '%s' in the %s schema stands for several "+
+						"fields of the %s schema, by its aliases", f.name, here, reader, writer), f.name
+				})
+			case f.fallback == nil:
+				fails(func() (string, string, string) {
+					return "READER_FIELD_MISSING_DEFAULT_VALUE", fmt.Sprintf("The field '%s' at path '%s' in the %s "+
+						"schema has no default value and is missing in the %s schema", f.name, here, reader, writer), f.name
+				})
+			}
+		}
+	}
+}
+
+func upper(k kind) string { return strings.ToUpper(k.String()) }
+
+func missingBranch(reader, writer string, at *verdict.Path, branch *node) (name, description, info string) {
+	return "MISSING_UNION_BRANCH", fmt.Sprintf("The %s schema is missing a type inside a union field at path '%s' in "+
+		"the %s schema", reader, at, writer), "reader union lacking writer type: " + upper(branch.kind)
+}
+
+func missingSymbols(r, w *node) (missing []string) {
+	if _, ok := r.defaultSymbol(); ok {
+		return nil
+	}
+	for _, symbol := range w.symbols {
+		if _, ok := r.position[symbol]; !ok {
+			missing = append(missing, symbol)
+		}
+	}
+	return missing
+}
+
+// writtenAs returns the fields of the record w that have the name of f, or one of its aliases.
+func (c *comparison) writtenAs(f *field, w *node) (found []*field) {
+	c.report.Spend(len(f.aliases))
+	if i, ok := w.position[f.name]; ok {
+		found = append(found, w.fields[i])
+	}
+	for _, alias := range f.aliases {
+		if i, ok := w.position[alias]; ok && alias != f.name {
+			found = append(found, w.fields[i])
+		}
+	}
+	return found
+}
+
+// branchIndex finds the branches of a union that may read a type, so that large unions aren't compared each with each.
+type branchIndex struct {
+	unnamed []*node
+	byShort map[string][]*node
+	byAlias map[name][]*node
+}
+
+func (c *comparison) someBranchReads(union, w *node) bool {
+	index := c.unions[union]
+	if index == nil {
+		index = &branchIndex{byShort: map[string][]*node{}, byAlias: map[name][]*node{}}
+		for _, branch := range union.branches {
+			if !c.report.Spend(1 + len(branch.aliases)) {
+				return false
+			}
+			if !branch.kind.named() {
+				index.unnamed = append(index.unnamed, branch)
+				continue
+			}
+			index.byShort[branch.name.short] = append(index.byShort[branch.name.short], branch)
+			for _, alias := range branch.aliases {
+				index.byAlias[alias] = append(index.byAlias[alias], branch)
+			}
+		}
+		c.unions[union] = index
+	}
+	reads := func(branch *node) bool { return c.reads(branch, w) }
+	if i, ok := union.position[w.label()]; ok && reads(union.branches[i]) {
+		return true
+	}
+	if !c.report.Spend(1) {
+		return false
+	}
+	if !w.kind.named() {
+		return slices.ContainsFunc(index.unnamed, reads)
+	}
+	return slices.ContainsFunc(index.byShort[w.name.short], reads) || slices.ContainsFunc(index.byAlias[w.name], reads)
+}

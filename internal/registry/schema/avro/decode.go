@@ -1,0 +1,346 @@
+package avro
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+)
+
+// Style is a way to write a record as JSON. In both, bytes are a string with one character for each byte.
+type Style uint8
+
+const (
+	// Readable has times as text and decimals as numbers. A union's value stands bare, unless another branch could
+	// be meant.
+	Readable Style = iota
+	// Standard is the JSON encoding of Avro's specification: logical types are ignored, and a union's value stands in an
+	// object that names its branch.
+	Standard
+)
+
+var errShort = errors.New("the data ends too early")
+
+// ToJSON converts a record in Avro's binary encoding. As with Confluent's serializers, a record of the schema "bytes"
+// has no length before it.
+func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
+	d := decoder{data: data, style: style, limit: jsontree.OutputLimit(len(data))}
+	if s.root.kind == kindBytes {
+		err := d.binary(s.root, data)
+		return d.out, err
+	}
+	d.out = make([]byte, 0, 64+2*len(data))
+	if err := d.value(s.root, 0); err != nil {
+		return nil, err
+	}
+	if len(d.data) > 0 {
+		return nil, fmt.Errorf("%d bytes are left after the end of the record", len(d.data))
+	}
+	return d.out, nil
+}
+
+// placedError is an error with the place in the record where it was met.
+type placedError struct {
+	// path has the names from the inside out.
+	path []string
+	err  error
+}
+
+func (e *placedError) Unwrap() error { return e.err }
+
+func (e *placedError) Error() string {
+	var path []byte
+	for _, name := range slices.Backward(e.path) {
+		path = append(append(path, '/'), jsontree.Excerpt(name)...)
+	}
+	return fmt.Sprintf("at %s: %v", jsontree.Excerpt(string(path)), e.err)
+}
+
+// inside adds the name of a field, a key or an index to the place of an error.
+func inside(name string, err error) error {
+	var placed *placedError
+	if !errors.As(err, &placed) {
+		placed = &placedError{err: err}
+	}
+	placed.path = append(placed.path, name)
+	return placed
+}
+
+// decoder writes at least a byte for each value, so the limit of the output bounds its time too.
+type decoder struct {
+	data, out []byte
+	style     Style
+	limit     int
+}
+
+func (d *decoder) value(n *node, depth int) error {
+	if len(d.out) > d.limit {
+		return fmt.Errorf("as JSON it is longer than %d bytes, the limit for a record of its size", d.limit)
+	}
+	switch n.kind {
+	case kindNull:
+		d.out = append(d.out, "null"...)
+		return nil
+	case kindBoolean:
+		b, err := d.take(1)
+		if err != nil {
+			return err
+		}
+		if b[0] > 1 {
+			return fmt.Errorf("%d is no boolean", b[0])
+		}
+		d.out = strconv.AppendBool(d.out, b[0] == 1)
+		return nil
+	case kindInt, kindLong:
+		return d.integer(n)
+	case kindFloat, kindDouble:
+		return d.float(n.bits())
+	case kindString:
+		s, err := d.string()
+		d.out = jsontree.AppendString(d.out, s)
+		return err
+	case kindBytes, kindFixed:
+		b, err := d.take(int64(n.size))
+		if n.kind == kindBytes {
+			b, err = d.counted()
+		}
+		if err == nil {
+			err = d.binary(n, b)
+		}
+		return err
+	case kindEnum:
+		i, err := d.choice(n, len(n.symbols))
+		if err == nil {
+			d.out = jsontree.AppendString(d.out, n.symbols[i])
+		}
+		return err
+	}
+	if depth >= jsontree.MaxDepth {
+		return jsontree.ErrTooDeep
+	}
+	switch n.kind {
+	case kindUnion:
+		return d.union(n, depth+1)
+	case kindRecord:
+		d.out = append(d.out, '{')
+		for _, f := range n.fields {
+			d.out = jsontree.AppendKey(d.out, f.name)
+			if err := d.value(f.typ, depth+1); err != nil {
+				return inside(f.name, err)
+			}
+		}
+		d.out = append(d.out, '}')
+		return nil
+	}
+	return d.blocks(n, depth+1)
+}
+
+func (d *decoder) take(n int64) ([]byte, error) {
+	if n < 0 {
+		return nil, fmt.Errorf("%d is no length", n)
+	}
+	if n > int64(len(d.data)) {
+		return nil, errShort
+	}
+	b := d.data[:n]
+	d.data = d.data[n:]
+	return b, nil
+}
+
+func (d *decoder) long() (int64, error) {
+	n, size := binary.Varint(d.data)
+	if size == 0 {
+		return 0, errShort
+	}
+	if size < 0 {
+		return 0, errors.New("a number has more than 64 bits")
+	}
+	d.data = d.data[size:]
+	return n, nil
+}
+
+// counted reads a length and as many bytes.
+func (d *decoder) counted() ([]byte, error) {
+	n, err := d.long()
+	if err != nil {
+		return nil, err
+	}
+	return d.take(n)
+}
+
+func (d *decoder) string() (string, error) {
+	b, err := d.counted()
+	if err == nil && !utf8.Valid(b) {
+		return "", errors.New("a string isn't UTF-8")
+	}
+	return string(b), err
+}
+
+// choice reads the index of a symbol or a branch.
+func (d *decoder) choice(n *node, count int) (int, error) {
+	i, err := d.long()
+	if err == nil && (i < 0 || i >= int64(count)) {
+		err = fmt.Errorf("the %s %s has no index %d", n.kind, n.describe(), i)
+	}
+	return int(i), err
+}
+
+func (d *decoder) integer(n *node) error {
+	i, err := d.long()
+	if err != nil {
+		return err
+	}
+	if n.kind == kindInt && int64(int32(i)) != i {
+		return fmt.Errorf("%d is too large for an int", i)
+	}
+	if n.logical != logicalNone && d.style == Readable {
+		if text, ok := n.logical.formatTime(i); ok {
+			d.out = jsontree.AppendString(d.out, text)
+			return nil
+		}
+	}
+	d.out = strconv.AppendInt(d.out, i, 10)
+	return nil
+}
+
+func (d *decoder) float(bits int) error {
+	b, err := d.take(int64(bits / 8))
+	if err != nil {
+		return err
+	}
+	f := float64(math.Float32frombits(binary.LittleEndian.Uint32(b)))
+	if bits == 64 {
+		f = math.Float64frombits(binary.LittleEndian.Uint64(b))
+	}
+	if abs := math.Abs(f); d.style == Readable && (abs == 0 || abs >= 1e-6 && abs < 1e21) {
+		d.out = strconv.AppendFloat(d.out, f, 'f', -1, bits)
+	} else {
+		d.out = append(d.out, jsontree.JavaFloat(f, bits)...)
+	}
+	return nil
+}
+
+func (d *decoder) binary(n *node, data []byte) error {
+	if d.style == Readable && n.logical == logicalUUID {
+		d.out = jsontree.AppendString(d.out, formatUUID(data))
+		return nil
+	}
+	if d.style == Readable && n.logical == logicalDecimal {
+		if literal, ok := n.formatDecimal(data); ok {
+			d.out = append(d.out, literal...)
+			return nil
+		}
+		if isNumber(string(data)) { // as a string, these bytes would be taken for another number
+			return fmt.Errorf("a decimal has more than the %d digits of its type", n.precision)
+		}
+	}
+	d.out = append(d.out, '"')
+	for _, c := range data {
+		switch {
+		case c == '"' || c == '\\':
+			d.out = append(d.out, '\\', c)
+		case c < ' ' || c > '~' && d.style == Readable:
+			d.out = jsontree.AppendEscape(d.out, c)
+		default:
+			d.out = utf8.AppendRune(d.out, rune(c))
+		}
+	}
+	d.out = append(d.out, '"')
+	return nil
+}
+
+func (d *decoder) union(n *node, depth int) error {
+	i, err := d.choice(n, len(n.branches))
+	if err != nil {
+		return err
+	}
+	branch, start := n.branches[i], len(d.out)
+	if branch.kind == kindNull {
+		return d.value(branch, depth)
+	}
+	tagged := d.style == Standard || branch.takes(jsontree.Object) && n.looks[jsontree.Object] > 1
+	if tagged {
+		d.out = jsontree.AppendKey(append(d.out, '{'), branch.label())
+	}
+	if err := d.value(branch, depth); err != nil {
+		return err
+	}
+	if !tagged && n.isAmbiguous(branch, d.out[start:]) {
+		d.out, tagged = slices.Insert(d.out, start, jsontree.AppendKey([]byte{'{'}, branch.label())...), true
+	}
+	if tagged {
+		d.out = append(d.out, '}')
+	}
+	return nil
+}
+
+// isAmbiguous reports whether the JSON of a union's branch could be taken for another branch.
+func (n *node) isAmbiguous(branch *node, value []byte) bool {
+	switch value[0] {
+	case '{':
+		key, _, _ := bytes.Cut(bytes.TrimPrefix(value, []byte(`{"`)), []byte(`"`))
+		_, namesBranch := n.position[string(key)]
+		return namesBranch
+	case '"':
+		if branch.kind == kindFloat || branch.kind == kindDouble {
+			return n.looks[jsontree.String] > 0 || n.looks[jsontree.Number] > 1
+		}
+		return n.looks[jsontree.String] > 1
+	case '[', 't', 'f':
+		return false
+	}
+	return n.looks[jsontree.Number] > 1
+}
+
+// blocks reads an array or a map.
+func (d *decoder) blocks(n *node, depth int) error {
+	brackets := "[]"
+	if n.kind == kindMap {
+		brackets = "{}"
+	}
+	d.out = append(d.out, brackets[0])
+	for index := 0; ; {
+		count, err := d.long()
+		if err == nil && count < 0 { // the block's size in bytes follows
+			count = -max(count, -math.MaxInt64)
+			_, err = d.long()
+		}
+		if err != nil {
+			return err
+		}
+		if count == 0 {
+			d.out = append(d.out, brackets[1])
+			return nil
+		}
+		for ; count > 0; count, index = count-1, index+1 {
+			if err := d.element(n, index, depth); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (d *decoder) element(n *node, index, depth int) error {
+	if n.kind == kindArray {
+		d.out = jsontree.Comma(d.out)
+		if err := d.value(n.element, depth); err != nil {
+			return inside(strconv.Itoa(index), err)
+		}
+		return nil
+	}
+	key, err := d.string()
+	if err != nil {
+		return err
+	}
+	d.out = jsontree.AppendKey(d.out, key)
+	if err := d.value(n.element, depth); err != nil {
+		return inside(key, err)
+	}
+	return nil
+}

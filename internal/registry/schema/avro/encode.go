@@ -1,0 +1,341 @@
+package avro
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+)
+
+// Finding the branches of unions for bare values means trying them, which must end.
+const (
+	baseEncodeSteps    = 1 << 20
+	encodeStepsPerByte = 32
+)
+
+// FromJSON converts JSON of either style to Avro's binary encoding. The style only settles what a decimal's string
+// means if it looks like a number. A field that is left out gets its default, or null if it may be null.
+func (s *Schema) FromJSON(text []byte, style Style) ([]byte, error) {
+	v, err := jsontree.Parse(string(text))
+	if err != nil {
+		return nil, err
+	}
+	e := encoder{style: style, limit: jsontree.OutputLimit(len(text)),
+		steps: baseEncodeSteps + encodeStepsPerByte*int64(len(text))}
+	if s.root.kind == kindBytes {
+		return e.binary(s.root, v)
+	}
+	e.out = make([]byte, 0, len(text)/2)
+	err = e.value(s.root, v, 0)
+	if e.fatal != nil {
+		return nil, e.fatal
+	}
+	if err != nil {
+		return nil, err
+	}
+	return e.out, nil
+}
+
+type encoder struct {
+	out   []byte
+	style Style
+	// inDefault is set inside a default, where unions are always bare.
+	inDefault bool
+	limit     int
+	// steps is what is left of the work allowed.
+	steps int64
+	// fatal is a limit that was met: no other branch is tried then.
+	fatal error
+}
+
+// misfit is the error for a value that isn't of its type. Most are dropped, so its text is made late.
+type misfit struct {
+	typ   *node
+	value *jsontree.Value
+}
+
+func (m misfit) Error() string {
+	wanted := m.typ.describe()
+	switch n := m.typ; {
+	case n.logical == logicalDecimal:
+		wanted += fmt.Sprintf(" of %d digits, %d of them after the point", n.precision, n.scale)
+	case n.logical >= logicalDate:
+		example, _ := n.logical.formatTime(0)
+		wanted += fmt.Sprintf(", which takes a number or a text like %q", example)
+	case n.kind == kindFixed:
+		wanted += fmt.Sprintf(" of %d bytes", n.size)
+	case n.kind == kindEnum:
+		wanted += " " + jsontree.Excerpt(fmt.Sprint(n.symbols))
+	}
+	return fmt.Sprintf("%s doesn't fit the type %s", jsontree.Describe(m.value), wanted)
+}
+
+// spend counts work, and returns an error once a limit has been met.
+func (e *encoder) spend(steps, depth int) error {
+	switch e.steps -= int64(steps); {
+	case e.fatal != nil:
+	case e.steps < 0:
+		e.fatal = errors.New(`it takes too many steps for a record of its size; name the branches of unions, as in ` +
+			`{"string": "a"}, and give the fields that have large defaults`)
+	case len(e.out) > e.limit:
+		e.fatal = fmt.Errorf("with its defaults it is longer than %d bytes, the limit for a record of its size", e.limit)
+	case depth > jsontree.MaxDepth:
+		e.fatal = jsontree.ErrTooDeep
+	}
+	return e.fatal
+}
+
+func (e *encoder) value(n *node, v *jsontree.Value, depth int) error {
+	if err := e.spend(1+len(v.Text)/8, depth); err != nil {
+		return err
+	}
+	switch {
+	case n.kind == kindUnion:
+		return e.union(n, v, depth+1)
+	case n.kind == kindFloat || n.kind == kindDouble:
+		return e.float(n, v)
+	case !n.takes(v.Kind):
+		return misfit{n, v}
+	}
+	switch n.kind {
+	case kindBoolean:
+		if e.out = append(e.out, 0); v.IsTrue() {
+			e.out[len(e.out)-1] = 1
+		}
+	case kindInt, kindLong:
+		i, ok := integerOf(n, v)
+		if !ok || n.kind == kindInt && int64(int32(i)) != i {
+			return misfit{n, v}
+		}
+		e.out = binary.AppendVarint(e.out, i)
+	case kindString:
+		e.string(v.Text)
+	case kindBytes, kindFixed:
+		data, err := e.binary(n, v)
+		if err != nil {
+			return err
+		}
+		if n.kind == kindBytes {
+			e.count(len(data))
+		}
+		e.out = append(e.out, data...)
+	case kindEnum:
+		i, ok := n.position[v.Text]
+		if !ok {
+			return misfit{n, v}
+		}
+		e.count(i)
+	case kindRecord:
+		return e.record(n, v, depth+1)
+	case kindArray, kindMap:
+		return e.block(n, v, depth+1)
+	}
+	return nil
+}
+
+func (e *encoder) count(n int) { e.out = binary.AppendVarint(e.out, int64(n)) }
+
+func (e *encoder) string(s string) {
+	e.count(len(s))
+	e.out = append(e.out, s...)
+}
+
+// longDigits is the number of digits of the largest long.
+const longDigits = 19
+
+func integerOf(n *node, v *jsontree.Value) (int64, bool) {
+	if v.Kind == jsontree.String {
+		return n.logical.parseTime(v.Text)
+	}
+	if i, err := strconv.ParseInt(v.Text, 10, 64); err == nil {
+		return i, true
+	}
+	i, ok := jsontree.DecimalOf(v.Text).Scaled(0, longDigits) // 1.0 and 1e3 are whole too
+	if !ok {
+		return 0, false
+	}
+	return i.Int64(), i.IsInt64()
+}
+
+func (e *encoder) float(n *node, v *jsontree.Value) error {
+	f, ok := specialFloat(v)
+	if v.Kind == jsontree.Number {
+		var err error
+		f, err = strconv.ParseFloat(v.Text, n.bits())
+		ok = err == nil
+	}
+	switch {
+	case !ok:
+		return misfit{n, v}
+	case n.kind == kindFloat:
+		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(f)))
+	case math.IsNaN(f):
+		e.out = binary.LittleEndian.AppendUint64(e.out, 0x7FF8<<48) // the NaN that Java writes; Go's has a further bit
+	default:
+		e.out = binary.LittleEndian.AppendUint64(e.out, math.Float64bits(f))
+	}
+	return nil
+}
+
+// binary returns the content of bytes or a fixed.
+func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
+	if n.logical == logicalDecimal && (v.Kind == jsontree.Number || e.isQuotedNumber(v)) {
+		if data, ok := n.parseDecimal(v.Text); ok {
+			return data, nil
+		}
+		return nil, misfit{n, v}
+	}
+	if v.Kind != jsontree.String {
+		return nil, misfit{n, v}
+	}
+	if n.logical == logicalUUID {
+		if data, ok := parseUUID(v.Text); ok {
+			return data, nil
+		}
+	}
+	data := make([]byte, 0, len(v.Text))
+	for _, r := range v.Text {
+		if r > math.MaxUint8 {
+			return nil, fmt.Errorf(`%q is no byte (allowed: characters from \u0000 to \u00FF)`, r)
+		}
+		data = append(data, byte(r))
+	}
+	if n.kind == kindFixed && len(data) != n.size {
+		return nil, misfit{n, v}
+	}
+	return data, nil
+}
+
+func (e *encoder) isQuotedNumber(v *jsontree.Value) bool {
+	return v.Kind == jsontree.String && e.style == Readable && !e.inDefault && isNumber(v.Text)
+}
+
+// isNumber says whether a text is a number of JSON, and nothing else.
+func isNumber(text string) bool {
+	if len(text) > jsontree.MaxNumberLength {
+		return false
+	}
+	v, err := jsontree.Parse(text)
+	return err == nil && v.Kind == jsontree.Number && v.Text == text
+}
+
+func (e *encoder) record(n *node, v *jsontree.Value, depth int) error {
+	if err := e.spend(len(v.Keys), depth); err != nil {
+		return err
+	}
+	for _, key := range v.Keys {
+		if _, ok := n.position[key]; !ok && !e.inDefault {
+			return fmt.Errorf("the record %s has no field %q", n.fullName, jsontree.Excerpt(key))
+		}
+	}
+	for _, f := range n.fields {
+		var err error
+		null, nullable := f.typ.position["null"]
+		switch given := v.Get(f.name); {
+		case given != nil:
+			err = e.value(f.typ, given, depth)
+		case f.fallback != nil:
+			outer := e.inDefault
+			e.inDefault = true
+			err = e.value(f.typ, f.fallback, depth)
+			e.inDefault = outer
+		case f.typ.kind == kindUnion && nullable:
+			e.count(null)
+			err = e.spend(1, depth)
+		default:
+			return fmt.Errorf("the field %q of the record %s is missing, and has no default", f.name, n.fullName)
+		}
+		if err != nil {
+			return inside(f.name, err)
+		}
+	}
+	return nil
+}
+
+// block writes an array or a map.
+func (e *encoder) block(n *node, v *jsontree.Value, depth int) error {
+	if len(v.Items) > 0 {
+		e.count(len(v.Items))
+	}
+	for i, item := range v.Items {
+		if n.kind == kindMap {
+			e.string(v.Keys[i])
+			e.steps -= int64(len(v.Keys[i]) / 8)
+		}
+		if err := e.value(n.element, item, depth); err != nil {
+			if n.kind == kindMap {
+				return inside(v.Keys[i], err)
+			}
+			return inside(strconv.Itoa(i), err)
+		}
+	}
+	e.count(0)
+	return nil
+}
+
+// union takes the branch that the value names, or else the first that it fits.
+func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
+	start := len(e.out)
+	try := func(i int, v *jsontree.Value) error {
+		e.out = e.out[:start]
+		e.count(i)
+		return e.value(n.branches[i], v, depth)
+	}
+	// told is the error of the branch that was meant, if it is clear which one that is.
+	var told error
+	if len(v.Keys) == 1 && !e.inDefault {
+		if i, ok := n.branchNamed(v.Keys[0], &e.steps); ok {
+			if told = try(i, v.Items[0]); told == nil {
+				return nil
+			}
+		}
+	}
+	if err := e.spend(len(n.branches)/8, depth); err != nil {
+		return err
+	}
+	for i, branch := range n.branches {
+		if !branch.takes(v.Kind) {
+			continue
+		}
+		err := try(i, v)
+		if err == nil || e.fatal != nil {
+			return err
+		}
+		if told == nil && n.looks[v.Kind] == 1 {
+			told = err
+		}
+	}
+	if _, special := specialFloat(v); special {
+		for _, label := range [...]string{"double", "float"} {
+			if i, ok := n.position[label]; ok {
+				return try(i, v)
+			}
+		}
+	}
+	if told != nil {
+		return told
+	}
+	return misfit{n, v}
+}
+
+// branchNamed finds a union's branch by its label, or by its name without the namespace if only one has that.
+func (n *node) branchNamed(label string, steps *int64) (int, bool) {
+	if i, ok := n.position[label]; ok {
+		return i, true
+	}
+	*steps -= int64(len(n.branches) / 8)
+	found, count := 0, 0
+	for i, branch := range n.branches {
+		// A record with a field of that name is more likely meant as it stands.
+		if _, isField := branch.position[label]; branch.kind == kindMap || branch.kind == kindRecord && isField {
+			return 0, false
+		}
+		if branch.kind.named() && branch.name.short == label {
+			found, count = i, count+1
+		}
+	}
+	return found, count == 1
+}

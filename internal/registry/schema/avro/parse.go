@@ -1,0 +1,514 @@
+package avro
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+)
+
+const (
+	// maxNameBytes is the length of a full name. A namespace is written once and is part of every name inside it.
+	maxNameBytes = 4096
+	// maxAllNamesBytes is the length of all full names of a schema together.
+	maxAllNamesBytes = 16 << 20
+	// maxDefaultSteps bounds the check of all defaults, which tries each branch of each union.
+	maxDefaultSteps = 10_000_000
+)
+
+// Parse reads a schema that may use the named types of others. Those are all that it refers to, directly or not.
+func Parse(text string, others []*Schema) (*Schema, error) { return parse(text, others, true) }
+
+// ParseStored is Parse without the checks of names and defaults, which older registries didn't make.
+func ParseStored(text string, others []*Schema) (*Schema, error) { return parse(text, others, false) }
+
+type parser struct {
+	strict bool
+	types  map[name]*node
+	// defined are the types that the text brings, again those that it defines once more.
+	defined, again []*node
+	// used are the names that were used before their definition.
+	used []*node
+	// unions are checked when all names are known.
+	unions       []*node
+	defaultSteps int
+	namesBytes   int
+}
+
+func parse(text string, others []*Schema, strict bool) (*Schema, error) {
+	tree, err := jsontree.Parse(withoutComments(text))
+	if err != nil {
+		return nil, err
+	}
+	p := parser{strict: strict, types: map[name]*node{}}
+	for _, other := range others {
+		for _, n := range other.defined {
+			if p.types[n.name] == nil {
+				p.types[n.name] = n
+			} else {
+				p.again = append(p.again, n)
+			}
+		}
+	}
+	root, err := p.node(tree, "")
+	if err != nil {
+		return nil, err
+	}
+	if err := p.finish(); err != nil {
+		return nil, err
+	}
+	s := &Schema{root: root, defined: p.defined}
+	s.canonical, err = s.print(printer{})
+	return s, err
+}
+
+// withoutComments blanks out // and /* */ comments, which Java takes and .avsc files often begin with.
+func withoutComments(text string) string {
+	if !strings.Contains(text, "/*") && !strings.Contains(text, "//") {
+		return text
+	}
+	out := []byte(text)
+	for i, quoted := 0, false; i < len(out); i++ {
+		length := 0
+		switch rest := text[i:]; {
+		case quoted && rest[0] == '\\':
+			i++
+		case rest[0] == '"':
+			quoted = !quoted
+		case quoted:
+		case strings.HasPrefix(rest, "//"):
+			if length = strings.IndexAny(rest, "\r\n"); length < 0 {
+				length = len(rest)
+			}
+		case strings.HasPrefix(rest, "/*"):
+			if length = strings.Index(rest[2:], "*/") + 4; length < 4 {
+				return string(out)
+			}
+		}
+		for j := i; j < i+length; j++ {
+			if out[j] != '\n' {
+				out[j] = ' '
+			}
+		}
+		i += max(length-1, 0)
+	}
+	return string(out)
+}
+
+func (p *parser) node(v *jsontree.Value, space string) (*node, error) {
+	switch v.Kind {
+	case jsontree.String:
+		return p.use(v.Text, space)
+	case jsontree.Array:
+		n := &node{kind: kindUnion}
+		for _, item := range v.Items {
+			branch, err := p.node(item, space)
+			if err != nil {
+				return nil, err
+			}
+			n.branches = append(n.branches, branch)
+		}
+		p.unions = append(p.unions, n)
+		return n, nil
+	case jsontree.Object:
+		return p.object(v, space)
+	}
+	return nil, fmt.Errorf("%s is no type (allowed: a name in quotes, an object, an array)", jsontree.Describe(v))
+}
+
+// use returns the type that a name stands for.
+func (p *parser) use(written, space string) (*node, error) {
+	if k, ok := kindOf(written); ok && k.primitive() {
+		return &node{kind: k}, nil
+	}
+	full := nameIn(space, written)
+	if n := p.types[full]; n != nil {
+		return n, nil
+	}
+	if n := p.types[name{"", written}]; n != nil && n.kind != kindUndefined {
+		return n, nil
+	}
+	if err := p.count(full); err != nil {
+		return nil, err
+	}
+	n := &node{kind: kindUndefined, name: full, fullName: full.String()}
+	p.types[full] = n
+	p.used = append(p.used, n)
+	return n, nil
+}
+
+// count applies the limits on names to a new one.
+func (p *parser) count(n name) error {
+	length := len(n.space) + len(n.short)
+	if length > maxNameBytes {
+		return fmt.Errorf("the name %q is longer than %d bytes", jsontree.Excerpt(n.String()), maxNameBytes)
+	}
+	if p.namesBytes += length; p.namesBytes > maxAllNamesBytes {
+		return fmt.Errorf("its full names together are longer than %d bytes", maxAllNamesBytes)
+	}
+	return nil
+}
+
+func (p *parser) object(v *jsontree.Value, space string) (*node, error) {
+	typeName, ok := v.GetString("type")
+	if !ok {
+		return nil, errors.New(`an object that stands for a type needs "type" with a name in quotes`)
+	}
+	k, ok := kindOf(typeName)
+	if typeName == "error" {
+		k = kindRecord
+	} else if !ok || k == kindUnion {
+		return p.use(typeName, space)
+	}
+	if k.named() {
+		return p.define(k, v, space)
+	}
+	n := &node{kind: k, source: v}
+	if k.primitive() {
+		n.findLogicalType()
+		return n, nil
+	}
+	key := "items"
+	if k == kindMap {
+		key = "values"
+	}
+	if v.Get(key) == nil {
+		return nil, fmt.Errorf("the type %s needs %q", k, key)
+	}
+	var err error
+	n.element, err = p.node(v.Get(key), space)
+	return n, err
+}
+
+func (p *parser) define(k kind, v *jsontree.Value, space string) (*node, error) {
+	written, ok := v.GetString("name")
+	if !ok {
+		return nil, fmt.Errorf(`the type %s needs a "name"`, k)
+	}
+	if own, ok := v.GetString("namespace"); ok {
+		space = own
+	}
+	full := nameIn(space, written)
+	if err := p.checkName(full); err != nil {
+		return nil, err
+	}
+	if primitive, ok := kindOf(full.short); ok && primitive.primitive() && full.space == "" {
+		return nil, fmt.Errorf("a %s can't have the name of the primitive type %s", k, primitive)
+	}
+	first := p.types[full]
+	n := first
+	switch {
+	case first == nil:
+		n = new(node)
+		first, p.types[full] = n, n
+		fallthrough
+	case first.kind == kindUndefined:
+		p.defined = append(p.defined, n)
+	default:
+		n = new(node)
+		p.again = append(p.again, n)
+	}
+	*n = node{kind: k, source: v, name: full, fullName: full.String()}
+	aliases, err := aliasesOf(v)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", full, err)
+	}
+	for _, alias := range aliases {
+		a := nameIn(full.space, alias)
+		if err := p.count(a); err != nil {
+			return nil, err
+		}
+		n.aliases = append(n.aliases, a)
+	}
+	n.aliases = unique(n.aliases)
+	switch k {
+	case kindRecord:
+		err = p.fields(n)
+	case kindEnum:
+		err = p.symbols(n)
+	default:
+		err = n.readSize()
+	}
+	return first, err
+}
+
+func (p *parser) checkName(n name) error {
+	if err := p.count(n); err != nil {
+		return err
+	}
+	if n.space != "" {
+		for part := range strings.SplitSeq(n.space, ".") {
+			if err := p.checkIdentifier(part); err != nil {
+				return fmt.Errorf("namespace %q: %w", jsontree.Excerpt(n.space), err)
+			}
+		}
+	}
+	return p.checkIdentifier(n.short)
+}
+
+func (p *parser) checkIdentifier(s string) error {
+	valid := s != "" && len(s) <= maxNameBytes
+	for i := 0; i < len(s) && valid && p.strict; i++ {
+		c := s[i]
+		valid = c == '_' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || i > 0 && c >= '0' && c <= '9'
+	}
+	if !valid {
+		return fmt.Errorf("%q is no name (allowed: up to %d of A-Z, a-z, _ and, after the first, 0-9)",
+			jsontree.Excerpt(s), maxNameBytes)
+	}
+	return nil
+}
+
+func aliasesOf(v *jsontree.Value) ([]string, error) {
+	if v.Get("aliases") == nil {
+		return nil, nil
+	}
+	aliases, ok := stringsOf(v.Get("aliases"))
+	if !ok {
+		return nil, errors.New(`"aliases" must be an array of names`)
+	}
+	return unique(aliases), nil
+}
+
+func stringsOf(v *jsontree.Value) ([]string, bool) {
+	if !v.Is(jsontree.Array) {
+		return nil, false
+	}
+	all := make([]string, len(v.Items))
+	for i, item := range v.Items {
+		if item.Kind != jsontree.String {
+			return nil, false
+		}
+		all[i] = item.Text
+	}
+	return all, true
+}
+
+// unique drops repetitions and keeps the order.
+func unique[T comparable](all []T) []T {
+	seen := map[T]bool{}
+	return slices.DeleteFunc(all, func(item T) bool {
+		repeated := seen[item]
+		seen[item] = true
+		return repeated
+	})
+}
+
+func (p *parser) fields(n *node) error {
+	list := n.source.Get("fields")
+	if !list.Is(jsontree.Array) {
+		return fmt.Errorf(`the record %s needs an array of "fields"`, n.name)
+	}
+	n.position = make(map[string]int, len(list.Items))
+	for i, v := range list.Items {
+		f := &field{source: v, fallback: v.Get("default")}
+		var ok bool
+		if f.name, ok = v.GetString("name"); !ok {
+			return fmt.Errorf(`field %d of the record %s needs a "name"`, i+1, n.name)
+		}
+		if err := p.attributes(f); err != nil {
+			return fmt.Errorf("field %s.%s: %w", n.name, jsontree.Excerpt(f.name), err)
+		}
+		if _, twice := n.position[f.name]; twice {
+			return fmt.Errorf("the record %s has the field %s twice", n.name, f.name)
+		}
+		var err error
+		if f.typ, err = p.node(v.Get("type"), n.name.space); err != nil {
+			return err
+		}
+		// Java takes a float's default in quotes, since NaN can't be written without.
+		if (f.typ.kind == kindFloat || f.typ.kind == kindDouble) && f.fallback.Is(jsontree.String) {
+			if x, err := strconv.ParseFloat(f.fallback.Text, 64); err == nil {
+				f.fallback, _ = jsontree.Parse(jsontree.JavaFloat(x, 64))
+			}
+		}
+		n.position[f.name] = i
+		n.fields = append(n.fields, f)
+	}
+	return nil
+}
+
+// attributes checks and reads what a field has beside its type and default.
+func (p *parser) attributes(f *field) (err error) {
+	if err := p.checkIdentifier(f.name); err != nil {
+		return err
+	}
+	if f.source.Get("type") == nil {
+		return errors.New(`it needs a "type"`)
+	}
+	if order := f.source.Get("order"); order != nil {
+		switch lower := strings.ToLower(order.Text); lower {
+		case "ascending":
+		case "descending", "ignore":
+			f.order = lower
+		default:
+			return fmt.Errorf("%s is no order (allowed: ascending, descending, ignore)", jsontree.Describe(order))
+		}
+	}
+	f.aliases, err = aliasesOf(f.source)
+	return err
+}
+
+func (p *parser) symbols(n *node) error {
+	var ok bool
+	if n.symbols, ok = stringsOf(n.source.Get("symbols")); !ok {
+		return fmt.Errorf(`the enum %s needs an array of names as "symbols"`, n.name)
+	}
+	n.position = make(map[string]int, len(n.symbols))
+	for i, symbol := range n.symbols {
+		if err := p.checkIdentifier(symbol); err != nil {
+			return fmt.Errorf("enum %s: %w", n.name, err)
+		}
+		if _, twice := n.position[symbol]; twice {
+			return fmt.Errorf("the enum %s has the symbol %s twice", n.name, symbol)
+		}
+		n.position[symbol] = i
+	}
+	if symbol, ok := n.defaultSymbol(); ok {
+		if _, known := n.position[symbol]; !known {
+			return fmt.Errorf("the default %q of the enum %s is none of its symbols", jsontree.Excerpt(symbol), n.name)
+		}
+	}
+	return nil
+}
+
+func (n *node) readSize() error {
+	size, ok := smallNumber(n.source.Get("size"))
+	if !ok {
+		return fmt.Errorf(`the fixed %s needs a "size" from 0 to %d`, n.name, math.MaxInt32)
+	}
+	n.size = size
+	n.findLogicalType()
+	return nil
+}
+
+// smallNumber returns v if it is a whole number from 0 to the largest int of Avro.
+func smallNumber(v *jsontree.Value) (int, bool) {
+	if !v.IsInteger() {
+		return 0, false
+	}
+	n, err := strconv.ParseInt(v.Text, 10, 32)
+	return int(n), err == nil && n >= 0
+}
+
+// finish makes the checks that need all definitions.
+func (p *parser) finish() error {
+	for _, n := range p.used {
+		if n.kind == kindUndefined {
+			return fmt.Errorf("the type %q is defined neither in the schema nor in a reference",
+				jsontree.Excerpt(n.fullName))
+		}
+	}
+	for _, union := range p.unions {
+		union.position = make(map[string]int, len(union.branches))
+		for i, branch := range union.branches {
+			if branch.kind == kindUnion {
+				return errors.New("a union can't have a union as a branch")
+			}
+			if _, twice := union.position[branch.label()]; twice {
+				return fmt.Errorf("a union has the branch %s twice", branch.label())
+			}
+			union.position[branch.label()] = i
+			union.countLooks(branch)
+		}
+	}
+	first := map[name]string{}
+	for _, n := range p.again {
+		if first[n.name] == "" {
+			first[n.name] = definition(p.types[n.name])
+		}
+		if definition(n) != first[n.name] {
+			return fmt.Errorf("the type %s is defined twice, in different ways", n.name)
+		}
+	}
+	if !p.strict {
+		return nil
+	}
+	for _, n := range p.defined {
+		for _, f := range n.fields {
+			if f.fallback == nil || p.fits(f.typ, f.fallback, 0) {
+				continue
+			}
+			if p.defaultSteps > maxDefaultSteps {
+				return fmt.Errorf("the default of the field %s.%s can't be checked within %d steps and %d levels",
+					n.name, f.name, maxDefaultSteps, jsontree.MaxDepth)
+			}
+			return fmt.Errorf("the default of the field %s.%s, %s, doesn't fit its type %s",
+				n.name, f.name, jsontree.Describe(f.fallback), f.typ.describe())
+		}
+	}
+	return nil
+}
+
+// fits reports whether Java takes v as a default for the type. It doesn't look into strings.
+func (p *parser) fits(n *node, v *jsontree.Value, depth int) bool {
+	if p.defaultSteps++; depth > jsontree.MaxDepth {
+		p.defaultSteps += maxDefaultSteps
+	}
+	if v == nil || p.defaultSteps > maxDefaultSteps {
+		return false
+	}
+	allFit := func() bool {
+		return !slices.ContainsFunc(v.Items, func(item *jsontree.Value) bool { return !p.fits(n.element, item, depth+1) })
+	}
+	switch n.kind {
+	case kindNull:
+		return v.Kind == jsontree.Null
+	case kindBoolean:
+		return v.Kind == jsontree.Bool
+	case kindInt, kindLong:
+		_, err := strconv.ParseInt(v.Text, 10, n.bits())
+		return v.Kind == jsontree.Number && err == nil
+	case kindFloat, kindDouble:
+		_, special := specialFloat(v)
+		return v.Kind == jsontree.Number || special
+	case kindArray:
+		return v.Kind == jsontree.Array && allFit()
+	case kindMap:
+		return v.Kind == jsontree.Object && allFit()
+	case kindUnion:
+		return slices.ContainsFunc(n.branches, func(branch *node) bool { return p.fits(branch, v, depth) })
+	case kindRecord:
+		return v.Kind == jsontree.Object && !slices.ContainsFunc(n.fields, func(f *field) bool {
+			given := v.Get(f.name)
+			if given == nil {
+				given = f.fallback
+			}
+			return !p.fits(f.typ, given, depth+1)
+		})
+	}
+	return v.Kind == jsontree.String
+}
+
+// bits returns the size of a number.
+func (n *node) bits() int {
+	if n.kind == kindInt || n.kind == kindFloat {
+		return 32
+	}
+	return 64
+}
+
+// describedBranches is how many of a union's branches an error message lists.
+const describedBranches = 8
+
+// describe names the type for an error message.
+func (n *node) describe() string {
+	if n.logical != logicalNone {
+		return fmt.Sprintf("%s (%s)", n.label(), logicalNames[n.logical])
+	}
+	if n.kind != kindUnion {
+		return n.label()
+	}
+	var labels []string
+	for _, branch := range n.branches[:min(len(n.branches), describedBranches)] {
+		labels = append(labels, branch.describe())
+	}
+	if len(n.branches) > describedBranches {
+		labels = append(labels, "...")
+	}
+	return "[" + strings.Join(labels, ", ") + "]"
+}

@@ -1,0 +1,237 @@
+package avro
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+)
+
+// maxPrintBytes bounds a print, which spells out full names that the text left to a namespace.
+const maxPrintBytes = 64 << 20
+
+// Normalized returns the canonical print with own attributes and aliases sorted, and 1.0 for a float's default 1.
+func (s *Schema) Normalized() string {
+	text, _ := s.print(printer{sorted: true}) // about as long, and as deep as the canonical print, which has succeeded
+	return text
+}
+
+// Resolved returns the canonical print with the types of references put in.
+func (s *Schema) Resolved() (string, error) { return s.print(printer{resolve: true}) }
+
+// Identity returns a text that is the same for schemas that differ only in the order of own attributes and aliases, or
+// in which of their types come from references.
+func (s *Schema) Identity() string {
+	text, err := s.print(printer{resolve: true, sorted: true})
+	if err != nil {
+		return s.Normalized()
+	}
+	return text
+}
+
+type printer struct {
+	// resolve defines the types of references too; sorted sorts own attributes and aliases.
+	resolve, sorted bool
+	// pending are the types that are still to be defined, if not all are; done are those that have been.
+	pending, done map[name]bool
+	out           []byte
+	err           error
+}
+
+func (s *Schema) print(p printer) (string, error) {
+	p.pending, p.done = make(map[name]bool, len(s.defined)), map[name]bool{}
+	for _, n := range s.defined {
+		p.pending[n.name] = true
+	}
+	p.node(s.root, "", 0)
+	return string(p.out), p.err
+}
+
+// definition prints one named type, with all others in it by name.
+func definition(n *node) string {
+	p := printer{sorted: true, pending: map[name]bool{n.name: true}, done: map[name]bool{}}
+	p.node(n, "", 0)
+	return string(p.out)
+}
+
+func (p *printer) node(n *node, space string, depth int) {
+	switch {
+	case p.err != nil:
+	case len(p.out) > maxPrintBytes:
+		p.err = fmt.Errorf("its print is longer than %d bytes", maxPrintBytes)
+	case n.kind.named() && (p.done[n.name] || !p.resolve && !p.pending[n.name]):
+		p.out = jsontree.AppendString(p.out, n.name.within(space))
+	case n.kind.primitive() && len(p.ownAttributes(n.source, n.reserves)) == 0:
+		p.out = jsontree.AppendString(p.out, n.kind.String())
+	case depth >= jsontree.MaxDepth:
+		p.err = jsontree.ErrTooDeep
+	case n.kind == kindUnion:
+		p.out = append(p.out, '[')
+		for _, branch := range n.branches {
+			p.out = jsontree.Comma(p.out)
+			p.node(branch, space, depth+1)
+		}
+		p.out = append(p.out, ']')
+	default:
+		p.object(n, space, depth+1)
+	}
+}
+
+func (p *printer) object(n *node, space string, depth int) {
+	p.out = append(p.out, '{')
+	p.copyString(n.source, "type")
+	if n.kind.named() {
+		p.done[n.name] = true
+		p.string("name", n.name.short)
+		if n.name.space != space {
+			p.string("namespace", n.name.space)
+		}
+		p.copyString(n.source, "doc")
+	}
+	switch n.kind {
+	case kindRecord:
+		p.out = append(p.out, `,"fields":[`...)
+		for _, f := range n.fields {
+			p.field(f, n.name.space, depth+2)
+		}
+		p.out = append(p.out, ']')
+	case kindEnum:
+		p.strings("symbols", n.symbols)
+		p.copyString(n.source, "default")
+	case kindFixed:
+		p.out = strconv.AppendInt(append(p.out, `,"size":`...), int64(n.size), 10)
+	case kindArray:
+		p.out = append(p.out, `,"items":`...)
+		p.node(n.element, space, depth)
+	case kindMap:
+		p.out = append(p.out, `,"values":`...)
+		p.node(n.element, space, depth)
+	}
+	p.attributes(n.source, n.reserves)
+	if len(n.aliases) > 0 {
+		aliases, names := make([]string, len(n.aliases)), n.aliases
+		if p.sorted {
+			names = slices.SortedFunc(slices.Values(names), func(a, b name) int { return cmp.Compare(a.String(), b.String()) })
+		}
+		for i, alias := range names {
+			if aliases[i] = alias.within(n.name.space); alias.space == "" && n.name.space != "" {
+				aliases[i] = "." + alias.short
+			}
+		}
+		p.strings("aliases", aliases)
+	}
+	p.out = append(p.out, '}')
+}
+
+func (p *printer) field(f *field, space string, depth int) {
+	p.out = append(jsontree.Comma(p.out), '{')
+	p.string("name", f.name)
+	p.out = append(p.out, `,"type":`...)
+	p.node(f.typ, space, depth)
+	p.copyString(f.source, "doc")
+	if f.fallback != nil {
+		form := jsontree.Form{Number: javaNumber}
+		if p.sorted && (f.typ.kind == kindFloat || f.typ.kind == kindDouble) {
+			form.Number = javaDouble
+		}
+		p.out = form.Append(append(p.out, `,"default":`...), f.fallback)
+	}
+	if f.order != "" {
+		p.string("order", f.order)
+	}
+	if aliases := f.aliases; len(aliases) > 0 {
+		if p.sorted {
+			aliases = slices.Sorted(slices.Values(aliases))
+		}
+		p.strings("aliases", aliases)
+	}
+	p.attributes(f.source, fieldReserves)
+	p.out = append(p.out, '}')
+}
+
+// within returns the name as it is written inside a namespace.
+func (n name) within(space string) string {
+	if _, keyword := kindOf(n.short); n.space == space && !keyword {
+		return n.short
+	}
+	return n.String()
+}
+
+// reserves reports whether a key has a meaning in some type. Java drops it where it has none.
+func (n *node) reserves(key string) bool {
+	switch key {
+	case "type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", "items", "values":
+		return true
+	}
+	return key == "default" && n.kind == kindEnum
+}
+
+func fieldReserves(key string) bool {
+	switch key {
+	case "name", "type", "doc", "default", "order", "aliases":
+		return true
+	}
+	return false
+}
+
+func (p *printer) ownAttributes(source *jsontree.Value, reserved func(string) bool) []string {
+	if source == nil {
+		return nil
+	}
+	keys := slices.DeleteFunc(slices.Clone(source.Keys), reserved)
+	if p.sorted {
+		// Confluent's normalized form begins with the attributes of the logical type.
+		var first []string
+		if logical, _ := source.GetString("logicalType"); logical == "decimal" {
+			first = []string{"scale", "precision", "logicalType"}
+		} else if slices.Contains(logicalNames[1:], logical) {
+			first = []string{"logicalType"}
+		}
+		slices.SortFunc(keys, func(a, b string) int {
+			return cmp.Or(slices.Index(first, b)-slices.Index(first, a), cmp.Compare(a, b))
+		})
+	}
+	return keys
+}
+
+func (p *printer) attributes(source *jsontree.Value, reserved func(string) bool) {
+	for _, key := range p.ownAttributes(source, reserved) {
+		p.out = jsontree.Form{Sorted: p.sorted, Number: javaNumber}.Append(jsontree.AppendKey(p.out, key), source.Get(key))
+	}
+}
+
+func (p *printer) string(key, s string) {
+	p.out = jsontree.AppendString(jsontree.AppendKey(p.out, key), s)
+}
+
+func (p *printer) copyString(source *jsontree.Value, key string) {
+	if s, ok := source.GetString(key); ok {
+		p.string(key, s)
+	}
+}
+
+func (p *printer) strings(key string, all []string) {
+	p.out = append(jsontree.AppendKey(p.out, key), '[')
+	for _, s := range all {
+		p.out = jsontree.AppendString(jsontree.Comma(p.out), s)
+	}
+	p.out = append(p.out, ']')
+}
+
+// javaNumber returns a number as it comes back from Java, which keeps whole numbers and makes doubles of the rest.
+func javaNumber(literal string) string {
+	if literal == "-0" {
+		return "0"
+	}
+	if (&jsontree.Value{Kind: jsontree.Number, Text: literal}).IsInteger() {
+		return literal
+	}
+	return javaDouble(literal)
+}
+
+func javaDouble(literal string) string {
+	f, _ := strconv.ParseFloat(literal, 64) // out of range gives infinity, as in Java
+	return jsontree.JavaFloat(f, 64)
+}

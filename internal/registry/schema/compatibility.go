@@ -1,0 +1,58 @@
+package schema
+
+import (
+	"fmt"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/avro"
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
+	"github.com/kbroker/kbroker/internal/registry/schema/jsonschema"
+	"github.com/kbroker/kbroker/internal/registry/schema/protobuf"
+)
+
+// Policy says how JSON Schemas are compared. It means nothing to the other languages.
+type Policy uint8
+
+const (
+	// Strict assumes that an open object may have had any further property.
+	Strict Policy = iota
+	// Lenient assumes that records have only the properties that their schema names, so that optional ones can be
+	// added and removed.
+	Lenient
+)
+
+// Incompatibilities returns why reader can't read all records of writer, or nothing if it can. Each reason has the form
+// {errorType:'NAME', description:'...'}, with the name that Confluent's registry gives it. Schemas that are too complex
+// to compare are incompatible, with the name TOO_COMPLEX.
+func Incompatibilities(reader, writer *Schema, p Policy) []string {
+	return compare(reader, writer, p, &verdict.Report{Reader: "reader", Writer: "writer"})
+}
+
+// Backward is Incompatibilities(newer, older, p), with descriptions that speak of the new and the old schema.
+func Backward(newer, older *Schema, p Policy) []string {
+	return compare(newer, older, p, &verdict.Report{Reader: "new", Writer: "old"})
+}
+
+// Forward is Incompatibilities(older, newer, p), with descriptions that speak of the new and the old schema.
+func Forward(newer, older *Schema, p Policy) []string {
+	return compare(older, newer, p, &verdict.Report{Reader: "old", Writer: "new"})
+}
+
+func compare(reader, writer *Schema, p Policy, report *verdict.Report) []string {
+	if reader.typ != writer.typ {
+		return []string{fmt.Sprintf("Incompatible because of different schema type: the %s schema is %s, the %s one %s",
+			report.Reader, reader.typ, report.Writer, writer.typ)}
+	}
+	switch r := reader.parsed.(type) {
+	case *avro.Schema:
+		avro.Compare(r, writer.parsed.(*avro.Schema), report)
+	case *protobuf.Schema:
+		protobuf.Compare(r, writer.parsed.(*protobuf.Schema), report)
+	case *jsonschema.Schema:
+		if p == Lenient {
+			jsonschema.CompareLeniently(r, writer.parsed.(*jsonschema.Schema), report)
+		} else {
+			jsonschema.Compare(r, writer.parsed.(*jsonschema.Schema), report)
+		}
+	}
+	return report.Reasons()
+}

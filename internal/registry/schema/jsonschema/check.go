@@ -1,0 +1,343 @@
+package jsonschema
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
+)
+
+// A check tries each branch of each anyOf and oneOf, which must end.
+const (
+	baseCheckSteps    = 1 << 21
+	checkStepsPerByte = 64
+	maxCheckDepth     = 10 * jsontree.MaxDepth
+)
+
+// Check returns a record's JSON without spaces, or the first thing about it that the schema doesn't allow.
+func (s *Schema) Check(text []byte) ([]byte, error) {
+	v, err := jsontree.Parse(string(text))
+	if err != nil {
+		return nil, err
+	}
+	c := checker{steps: baseCheckSteps + checkStepsPerByte*int64(len(text))}
+	f := c.check(s.root, v, nil, nil)
+	if c.steps < 0 {
+		return nil, fmt.Errorf("it can't be checked within %d levels and the steps allowed for a record of its size",
+			maxCheckDepth)
+	}
+	if f != nil {
+		return nil, f
+	}
+	return jsontree.Form{}.Append(make([]byte, 0, len(text)), v), nil
+}
+
+// failure is a broken rule. Most are dropped, so the text is made late.
+type failure struct {
+	at    *verdict.Path
+	value *jsontree.Value
+	// rule follows the value in a sentence; detail stands for its %s.
+	rule, detail string
+}
+
+const wrongType = "isn't of the type %s"
+
+func (f *failure) Error() string {
+	text := jsontree.Describe(f.value) + " " + strings.Replace(f.rule, "%s", jsontree.Excerpt(f.detail), 1)
+	if f.at == nil {
+		return text
+	}
+	return fmt.Sprintf("at %s: %s", f.at, text)
+}
+
+type checker struct {
+	// steps is what is left of the work allowed. Below 0, outcomes mean nothing.
+	steps int64
+	depth int
+}
+
+// evaluated has the indexes of the items or properties that keywords have looked at. It is nil where nobody asks.
+type evaluated map[int]bool
+
+func (e evaluated) add(i int) {
+	if e != nil {
+		e[i] = true
+	}
+}
+
+func (c *checker) spend(steps int) bool {
+	c.steps -= int64(steps)
+	return c.steps >= 0
+}
+
+// check returns nil if v fits n, and then adds to seen.
+func (c *checker) check(n *node, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
+	if n == nil {
+		return nil
+	}
+	if c.depth >= maxCheckDepth {
+		c.steps = -1
+	}
+	if !c.spend(1+len(v.Text)/32) || n.never {
+		return &failure{at, v, "isn't allowed", ""}
+	}
+	var own evaluated
+	rest := n.unevaluatedOf(v)
+	if seen != nil || rest != nil {
+		own = evaluated{}
+	}
+	c.depth++
+	defer func() { c.depth-- }()
+	f := c.itself(n, v, at)
+	if f == nil && v.Kind == jsontree.Array && n.array != nil {
+		f = c.items(n.array, v, at, own)
+	}
+	if f == nil && v.Kind == jsontree.Object && n.object != nil {
+		f = c.properties(n.object, v, at, own)
+	}
+	if f == nil {
+		f = c.combined(n, v, at, own)
+	}
+	for i := 0; f == nil && rest != nil && i < len(v.Items); i++ {
+		if !own[i] {
+			f, own[i] = c.check(rest, v.Items[i], below(at, v, i), nil), true
+		}
+	}
+	if f == nil && seen != nil && c.spend(len(own)) {
+		maps.Copy(seen, own)
+	}
+	return f
+}
+
+func (n *node) unevaluatedOf(v *jsontree.Value) *node {
+	switch {
+	case v.Kind == jsontree.Array && n.array != nil:
+		return n.array.unevaluated
+	case v.Kind == jsontree.Object && n.object != nil:
+		return n.object.unevaluated
+	}
+	return nil
+}
+
+// below returns the path of an item or a property.
+func below(at *verdict.Path, v *jsontree.Value, i int) *verdict.Path {
+	if v.Kind == jsontree.Object {
+		return at.To(v.Keys[i])
+	}
+	return at.To(strconv.Itoa(i))
+}
+
+func decimalOf(n int) jsontree.Decimal { return jsontree.DecimalOf(strconv.Itoa(n)) }
+
+// key returns keyOf(v), and counts the work.
+func (c *checker) key(v *jsontree.Value) string {
+	key := keyOf(v)
+	c.spend(len(key) / 4)
+	return key
+}
+
+// itself checks the keywords that need no other schema.
+func (c *checker) itself(n *node, v *jsontree.Value, at *verdict.Path) *failure {
+	fits := func(t jsonType) bool {
+		return t == jsonType(v.Kind) || t == typeInteger && v.Kind == jsontree.Number &&
+			(v.IsInteger() || n.draft > draft4 && jsontree.DecimalOf(v.Text).IsWhole())
+	}
+	if len(n.types) > 0 && !slices.ContainsFunc(n.types, fits) {
+		names := n.types[0].String()
+		for _, t := range n.types[1:] {
+			names += " or " + t.String()
+		}
+		return &failure{at, v, wrongType, names}
+	}
+	for _, set := range n.enums {
+		if !set[c.key(v)] {
+			return &failure{at, v, "is none of the values that enum or const allows", ""}
+		}
+	}
+	for _, b := range n.bounds {
+		if b.of != jsonType(v.Kind) {
+			continue
+		}
+		measure := decimalOf(len(v.Items))
+		switch v.Kind {
+		case jsontree.Number:
+			measure = jsontree.DecimalOf(v.Text)
+		case jsontree.String:
+			measure = decimalOf(utf8.RuneCountInString(v.Text))
+		}
+		if b.beyond(measure) || b.exclusive && measure == b.value {
+			return &failure{at, v, "is beyond " + b.keyword + " %s", b.literal}
+		}
+	}
+	if m := n.multipleOf; m != nil && v.Kind == jsontree.Number && c.spend(len(m.Digits)+len(v.Text)) &&
+		!jsontree.DecimalOf(v.Text).IsMultipleOf(*m) {
+		return &failure{at, v, "is no multiple of %s", n.source.Get("multipleOf").Text}
+	}
+	if p := n.pattern; p != nil && p.compiled != nil && v.Kind == jsontree.String && !c.matches(p, v.Text) {
+		return &failure{at, v, "doesn't match the pattern %s", p.text}
+	}
+	return nil
+}
+
+func (c *checker) matches(p *pattern, s string) bool {
+	return c.spend(p.cost(s)) && p.compiled != nil && p.compiled.MatchString(s)
+}
+
+func (c *checker) items(a *arrayRules, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
+	var keys map[string]bool
+	if a.unique {
+		keys = map[string]bool{}
+	}
+	contained := 0
+	for i := 0; i < len(v.Items) && c.spend(1); i++ {
+		item, schema := v.Items[i], a.rest
+		if i < len(a.prefix) {
+			schema = a.prefix[i]
+		}
+		if schema != nil {
+			if f := c.check(schema, item, below(at, v, i), nil); f != nil {
+				return f
+			}
+			seen.add(i)
+		}
+		if a.contains != nil && c.check(a.contains, item, nil, nil) == nil {
+			if contained++; a.contains.draft >= draft2020 {
+				seen.add(i)
+			}
+		}
+		if a.unique {
+			if keys[c.key(item)] = true; len(keys) <= i {
+				return &failure{below(at, v, i), item, "is in the array twice, against uniqueItems", ""}
+			}
+		}
+	}
+	if count := decimalOf(contained); a.contains != nil &&
+		(count.Compare(a.minContains) < 0 || a.hasMaxContains && count.Compare(a.maxContains) > 0) {
+		return &failure{at, v, `has too few or too many items that fit "contains": %s`, strconv.Itoa(contained)}
+	}
+	return nil
+}
+
+func (c *checker) has(v *jsontree.Value, at *verdict.Path, required []string) *failure {
+	for _, name := range required {
+		if !c.spend(1+len(name)/32) || v.Get(name) == nil {
+			return &failure{at, v, `lacks the required property "%s"`, name}
+		}
+	}
+	return nil
+}
+
+func (c *checker) properties(o *objectRules, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
+	if f := c.has(v, at, o.required); f != nil {
+		return f
+	}
+	for i := 0; i < len(v.Keys) && c.spend(1+len(v.Keys[i])/32); i++ {
+		if f := c.property(o, v, i, at, seen); f != nil {
+			return f
+		}
+	}
+	for _, d := range o.dependencies {
+		if !c.spend(1+len(d.property)/32) || v.Get(d.property) == nil {
+			continue
+		}
+		if f := c.has(v, at, d.required); f != nil {
+			return f
+		}
+		if f := c.check(d.schema, v, at, seen); f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+func (c *checker) property(o *objectRules, v *jsontree.Value, i int, at *verdict.Path, seen evaluated) *failure {
+	name := v.Keys[i]
+	if o.propertyNames != nil {
+		if f := c.check(o.propertyNames, &jsontree.Value{Kind: jsontree.String, Text: name}, at, nil); f != nil {
+			return f
+		}
+	}
+	covered := o.properties[name] != nil
+	f := c.check(o.properties[name], v.Items[i], at.To(name), nil)
+	for _, p := range o.patterns {
+		if f != nil || c.steps < 0 {
+			break
+		}
+		if c.matches(p.pattern, name) {
+			f, covered = c.check(p.schema, v.Items[i], at.To(name), nil), true
+		}
+		covered = covered || p.pattern.compiled == nil // it might match
+	}
+	if f == nil && !covered && o.additional != nil {
+		if o.additional.never {
+			return &failure{at, v, `has the property "%s", which the schema doesn't allow`, name}
+		}
+		f, covered = c.check(o.additional, v.Items[i], at.To(name), nil), true
+	}
+	if covered {
+		seen.add(i)
+	}
+	return f
+}
+
+// combined checks the keywords that apply other schemas to v itself.
+func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
+	if f := c.check(n.ref, v, at, seen); f != nil {
+		return f
+	}
+	for _, part := range n.allOf {
+		if f := c.check(part, v, at, seen); f != nil {
+			return f
+		}
+	}
+	if n.anyOf != nil {
+		enough := 1
+		if seen != nil { // each branch that fits has a say in what is evaluated
+			enough = len(n.anyOf)
+		}
+		if fitting, meant := c.branches(n.anyOf, enough, v, at, seen); fitting == 0 {
+			return cmp.Or(meant, &failure{at, v, "fits no branch of anyOf", ""})
+		}
+	}
+	if n.oneOf != nil {
+		if fitting, meant := c.branches(n.oneOf, 2, v, at, seen); fitting == 0 {
+			return cmp.Or(meant, &failure{at, v, "fits no branch of oneOf", ""})
+		} else if fitting > 1 {
+			return &failure{at, v, "fits more than one branch of oneOf", ""}
+		}
+	}
+	if n.not != nil && c.check(n.not, v, at, nil) == nil {
+		return &failure{at, v, `fits the schema of "not"`, ""}
+	}
+	if n.condition == nil {
+		return nil
+	}
+	if c.check(n.condition, v, at, seen) == nil {
+		return c.check(n.then, v, at, seen)
+	}
+	return c.check(n.otherwise, v, at, seen)
+}
+
+// branches counts those that v fits, up to enough. If v has the type of only one, that one's failure is returned too.
+func (c *checker) branches(all []*node, enough int, v *jsontree.Value, at *verdict.Path,
+	seen evaluated) (fitting int, meant *failure) {
+	candidates := 0
+	for i := 0; i < len(all) && fitting < enough && c.steps >= 0; i++ {
+		switch f := c.check(all[i], v, at, seen); {
+		case f == nil:
+			fitting++
+		case f.value != v || f.rule != wrongType:
+			candidates, meant = candidates+1, f
+		}
+	}
+	if candidates != 1 {
+		return fitting, nil
+	}
+	return fitting, meant
+}

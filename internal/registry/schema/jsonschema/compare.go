@@ -1,0 +1,326 @@
+package jsonschema
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
+)
+
+// Compare reports why reader may refuse a record that writer allows. Like Confluent's registry, it compares keyword
+// with keyword, and doesn't look at format, if, contains, propertyNames and the unevaluated ones.
+func Compare(reader, writer *Schema, report *verdict.Report) {
+	(&comparison{report: report}).run(reader, writer)
+}
+
+// CompareLeniently is Compare for records that have no properties but those that their schema names.
+func CompareLeniently(reader, writer *Schema, report *verdict.Report) {
+	(&comparison{report: report, lenient: true}).run(reader, writer)
+}
+
+type pair struct{ reader, writer *shape }
+
+// comparison looks at a pair of shapes for the verdict, and if that is no, once more for the reasons.
+type comparison struct {
+	report  *verdict.Report
+	lenient bool
+	shapes  shapes
+	known   verdict.Memo[pair]
+	told    map[pair]bool
+}
+
+func (c *comparison) run(reader, writer *Schema) {
+	c.shapes, c.told = shapes{}, map[pair]bool{}
+	c.tell(c.shapes.of(reader.root), c.shapes.of(writer.root), nil)
+}
+
+// accepts reports whether r allows all that w allows.
+func (c *comparison) accepts(r, w *shape) bool {
+	if r == w || r.kind == shapeAnything || w.kind == shapeNothing {
+		return c.report.Spend(1)
+	}
+	return c.known.Decide(c.report, pair{r, w}, func() bool {
+		j := judgement{comparison: c}
+		j.rules(r, w, nil)
+		return !j.failed
+	})
+}
+
+func (c *comparison) acceptsNode(r, w *node) bool { return c.accepts(c.shapes.of(r), c.shapes.of(w)) }
+
+// tell adds the reasons why r doesn't accept w to the report.
+func (c *comparison) tell(r, w *shape, at *verdict.Path) {
+	if c.accepts(r, w) || c.told[pair{r, w}] || c.report.Full() || !c.report.Enter() {
+		return
+	}
+	defer c.report.Leave()
+	c.told[pair{r, w}] = true
+	j := judgement{comparison: c, telling: true}
+	j.rules(r, w, at)
+}
+
+// judgement is one pass through the rules for one pair.
+type judgement struct {
+	*comparison
+	// telling is set in the pass for the reasons.
+	telling bool
+	failed  bool
+}
+
+// done reports whether the rest of the rules can't add anything.
+func (j *judgement) done() bool { return j.failed && !j.telling || j.telling && j.report.Full() }
+
+// fail notes a broken rule. In its description, %[1]s is the place, %[2]s the reader and %[3]s the writer.
+func (j *judgement) fail(name string, at *verdict.Path, description string) {
+	if j.failed = true; j.telling && !j.report.Full() {
+		j.report.Add(name, fmt.Sprintf(description, "#"+at.String(), j.report.Reader, j.report.Writer), "")
+	}
+}
+
+// need notes that r must accept w.
+func (j *judgement) need(r, w *shape, at *verdict.Path) {
+	if !j.done() && !j.accepts(r, w) {
+		if j.failed = true; j.telling {
+			j.tell(r, w, at)
+		}
+	}
+}
+
+func (j *judgement) needNode(r, w *node, at *verdict.Path) {
+	j.need(j.shapes.of(r), j.shapes.of(w), at)
+}
+
+func (j *judgement) rules(r, w *shape, at *verdict.Path) {
+	switch {
+	case r.kind == shapeAllOf:
+		j.allOf(r, w, at)
+	case w.kind == shapeAllOf && j.acceptsAPart(r, w):
+	case w.isUnion() && len(w.parts) == 1:
+		j.need(r, j.shapes.ofPart(w.parts[0]), at)
+	case r.isUnion() && w.isUnion():
+		j.unions(r, w, at)
+	case r.isUnion():
+		if !slices.ContainsFunc(r.parts, func(p part) bool { return j.accepts(j.shapes.ofPart(p), w) }) {
+			j.subschemasChanged(r.parts, w, at)
+		}
+	case w.kind == shapeAllOf:
+		if like := j.likeOne(w.parts, r); like >= 0 {
+			j.need(r, j.shapes.ofPart(w.parts[like]), at)
+		} else {
+			j.typeChanged(r, w, at)
+		}
+	case !alike(r, w):
+		j.typeChanged(r, w, at)
+	case r.kind == shapeEnum:
+		j.enums(r.enum, w.enum, at.To("enum"))
+	case r.kind == shapeNot:
+		if !j.acceptsNode(w.n.not, r.n.not) {
+			j.fail("NOT_TYPE_EXTENDED", at.To("not"), "The %[2]s schema excludes more at path '%[1]s' than the %[3]s schema")
+		}
+	default:
+		j.typed(r, w, at)
+	}
+}
+
+// alike reports whether two shapes are of the same kind and type, with integers as numbers.
+func alike(a, b *shape) bool {
+	isNumber := func(s *shape) bool { return s.typ == typeNumber || s.typ == typeInteger }
+	return a.kind == b.kind && (a.typ == b.typ || isNumber(a) && isNumber(b))
+}
+
+// likeOne returns the index of the first part that is like s, or -1.
+func (j *judgement) likeOne(parts []part, s *shape) int {
+	j.report.Spend(len(parts) / 8)
+	return slices.IndexFunc(parts, func(p part) bool { return alike(j.shapes.ofPart(p), s) })
+}
+
+func (j *judgement) typeChanged(r, w *shape, at *verdict.Path) {
+	if j.failed = true; j.telling {
+		j.fail("TYPE_CHANGED", at, "A type at path '%[1]s' is different between the %[2]s schema ("+r.String()+
+			") and the %[3]s schema ("+w.String()+")")
+	}
+}
+
+// subschemasChanged fails because none of the reader's parts accepts w, and tells why the most likely one doesn't.
+func (j *judgement) subschemasChanged(parts []part, w *shape, at *verdict.Path) {
+	j.fail("COMBINED_TYPE_SUBSCHEMAS_CHANGED", at,
+		"A type that the %[3]s schema allows at path '%[1]s' has no counterpart in the %[2]s schema")
+	if j.done() {
+		return
+	}
+	if like := j.likeOne(parts, w); like >= 0 {
+		j.need(j.shapes.ofPart(parts[like]), w, at.To(parts[like].path...))
+	}
+}
+
+func (j *judgement) acceptsAPart(r, w *shape) bool {
+	return slices.ContainsFunc(w.parts, func(p part) bool { return j.accepts(r, j.shapes.ofPart(p)) })
+}
+
+// allOf needs each of the reader's parts to accept the writer, or one of the writer's parts.
+func (j *judgement) allOf(r, w *shape, at *verdict.Path) {
+	for i := 0; i < len(r.parts) && !j.done(); i++ {
+		p, path := j.shapes.ofPart(r.parts[i]), at.To(r.parts[i].path...)
+		inPlace := w.kind == shapeAllOf && i < len(w.parts)
+		if inPlace && j.accepts(p, j.shapes.ofPart(w.parts[i])) || j.accepts(p, w) {
+			continue
+		}
+		if len(r.parts) > 1 && (w.kind != shapeAllOf || len(r.parts) > len(w.parts)) {
+			j.fail("PRODUCT_TYPE_EXTENDED", path,
+				"The %[2]s schema has a condition at path '%[1]s' that the %[3]s schema lacks")
+		} else if inPlace && alike(p, j.shapes.ofPart(w.parts[i])) {
+			j.need(p, j.shapes.ofPart(w.parts[i]), path)
+		} else {
+			j.need(p, w, path)
+		}
+	}
+}
+
+// unions needs a branch of the reader for each of the writer's, and another for each.
+func (j *judgement) unions(r, w *shape, at *verdict.Path) {
+	if r.kind == shapeOneOf && w.kind == shapeAnyOf {
+		j.fail("COMBINED_TYPE_CHANGED", at, "The %[2]s schema has oneOf at path '%[1]s', where the %[3]s schema has "+
+			"anyOf or a list of types")
+		return
+	}
+	if len(r.parts) < len(w.parts) {
+		j.fail("SUM_TYPE_NARROWED", at, "The %[2]s schema allows fewer types at path '%[1]s' than the %[3]s schema")
+		return
+	}
+	m := matching{comparison: j.comparison, readers: r.parts, writers: w.parts, partner: make([]int, len(r.parts)),
+		visited: make([]int, len(r.parts))}
+	j.report.Spend(len(r.parts) / 8)
+	var left []int
+	for i := range w.parts {
+		if !m.place(i, i+1) {
+			if j.failed, left = true, append(left, i); !j.telling || len(left) >= verdict.MaxReasons {
+				break
+			}
+		}
+	}
+	if !j.telling {
+		return
+	}
+	var free []part
+	for i, p := range r.parts {
+		if m.partner[i] == 0 {
+			free = append(free, p)
+		}
+	}
+	for _, i := range left {
+		j.subschemasChanged(free, j.shapes.ofPart(w.parts[i]), at)
+	}
+}
+
+// matching pairs branches by augmenting paths, in polynomial time. Branches that kept their order are found at once.
+type matching struct {
+	*comparison
+	readers, writers []part
+	// partner has for each reader the index of its writer plus one, and visited the last round that tried to move it.
+	partner, visited []int
+	// next is where the search begins: behind the last match.
+	next int
+}
+
+// place finds a reader for a writer: a free one, or else one whose writer can have another.
+func (m *matching) place(writer, round int) bool {
+	if !m.report.Enter() {
+		return false
+	}
+	defer m.report.Leave()
+	w, start := m.shapes.ofPart(m.writers[writer]), m.next
+	for _, wantFree := range [...]bool{true, false} {
+		for step := 0; step < len(m.readers) && m.report.Spend(1); step++ {
+			i := (start + step) % len(m.readers)
+			if (m.partner[i] == 0) != wantFree || m.visited[i] == round || !m.accepts(m.shapes.ofPart(m.readers[i]), w) {
+				continue
+			}
+			if m.visited[i] = round; wantFree || m.place(m.partner[i]-1, round) {
+				m.partner[i], m.next = writer+1, i+1
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (j *judgement) enums(r, w map[string]bool, at *verdict.Path) {
+	lost := 0
+	for key := range w {
+		if j.report.Spend(1 + len(key)/64); !r[key] {
+			lost++
+		}
+	}
+	name := "ENUM_ARRAY_CHANGED"
+	if len(r) == len(w)-lost {
+		name = "ENUM_ARRAY_NARROWED"
+	}
+	if lost > 0 {
+		j.fail(name, at, "The %[2]s schema lacks values at path '%[1]s' that the %[3]s schema allows")
+	}
+}
+
+const (
+	keywordAdded    = "The keyword at path '%[1]s' in the %[2]s schema is not present in the %[3]s schema"
+	keywordNarrowed = "The value at path '%[1]s' in the %[2]s schema allows less than its value in the %[3]s schema"
+	keywordChanged  = "The value at path '%[1]s' is different between the %[2]s and the %[3]s schema"
+)
+
+// typed compares two shapes of the same type.
+func (j *judgement) typed(r, w *shape, at *verdict.Path) {
+	t := r.typ
+	if t == typeInteger {
+		if t = typeNumber; w.typ == typeNumber {
+			j.fail("TYPE_NARROWED", at, "The %[2]s schema allows only integers at path '%[1]s', and the %[3]s schema "+
+				"all numbers")
+		}
+	}
+	for _, b := range r.n.bounds {
+		switch i := slices.IndexFunc(w.n.bounds, func(other bound) bool { return other.limit == b.limit }); {
+		case b.of != t:
+		case i < 0:
+			j.fail(b.reason+"_ADDED", at.To(b.keyword), keywordAdded)
+		case b.beyond(w.n.bounds[i].value) && b.upper:
+			j.fail(b.reason+"_DECREASED", at.To(b.keyword), keywordNarrowed)
+		case b.beyond(w.n.bounds[i].value):
+			j.fail(b.reason+"_INCREASED", at.To(b.keyword), keywordNarrowed)
+		}
+	}
+	switch t {
+	case typeNumber:
+		j.multiples(r.n.multipleOf, w.n.multipleOf, at.To("multipleOf"))
+	case typeString:
+		switch p, other := r.n.pattern, w.n.pattern; {
+		case p == nil:
+		case other == nil:
+			j.fail("PATTERN_ADDED", at.To("pattern"), keywordAdded)
+		case !j.report.Spend(len(p.text)/1024) || p.text != other.text:
+			j.fail("PATTERN_CHANGED", at.To("pattern"), keywordChanged)
+		}
+	case typeArray:
+		j.arrays(orEmpty(r.n.array), orEmpty(w.n.array), at)
+	case typeObject:
+		j.objects(orEmpty(r.n.object), orEmpty(w.n.object), at)
+	}
+}
+
+func orEmpty[T any](rules *T) *T {
+	if rules == nil {
+		return new(T)
+	}
+	return rules
+}
+
+func (j *judgement) multiples(r, w *jsontree.Decimal, at *verdict.Path) {
+	switch {
+	case r == nil:
+	case w == nil:
+		j.fail("MULTIPLE_OF_ADDED", at, keywordAdded)
+	case !j.report.Spend(len(r.Digits)+len(w.Digits)) || w.IsMultipleOf(*r):
+	case r.IsMultipleOf(*w):
+		j.fail("MULTIPLE_OF_EXPANDED", at, keywordNarrowed)
+	default:
+		j.fail("MULTIPLE_OF_CHANGED", at, keywordChanged)
+	}
+}

@@ -1,0 +1,171 @@
+// Package jsonschema reads JSON Schemas of the drafts 4, 6, 7, 2019-09 and 2020-12, prints and compares them as
+// Confluent's registry does, and checks records against them. It does no I/O: a $ref is found in the schema or its
+// references, never at its URL. A Schema never changes.
+//
+// A schema that names no draft is of draft 7. "format" is a remark, not a rule. $dynamicRef and $recursiveRef are read
+// as $ref. A pattern that Go's regexp can't express, such as one that looks ahead, is compared but not checked.
+//
+// No library does this work: those that know all drafts compile their meta-schemas at each start of the program, and
+// none bounds the time that a check takes.
+package jsonschema
+
+import (
+	"net/url"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+)
+
+// Schema is a parsed schema.
+type Schema struct {
+	tree      *jsontree.Value
+	root      *node
+	canonical string
+	// nodes has what was made of each part of the tree that is a schema.
+	nodes map[*jsontree.Value]*node
+	// named has the parts that have a URI: the whole, those with an $id, and anchors.
+	named map[string]*node
+	// references are all that it refers to, by their names.
+	references map[string]*Schema
+}
+
+// Canonical returns the JSON without spaces.
+func (s *Schema) Canonical() string { return s.canonical }
+
+// Normalized returns the canonical print with the keys of all objects sorted.
+func (s *Schema) Normalized() string { return jsontree.Form{Sorted: true}.Print(s.tree) }
+
+// Title returns the title, or "".
+func (s *Schema) Title() string {
+	title, _ := s.tree.GetString("title")
+	return title
+}
+
+type draft uint8
+
+const (
+	draft4 draft = iota
+	draft6
+	draft7
+	draft2019
+	draft2020
+)
+
+// jsonType is a value of the keyword "type": a jsontree.Kind, or integer.
+type jsonType uint8
+
+const (
+	typeNumber  = jsonType(jsontree.Number)
+	typeString  = jsonType(jsontree.String)
+	typeArray   = jsonType(jsontree.Array)
+	typeObject  = jsonType(jsontree.Object)
+	typeInteger = typeObject + 1
+)
+
+func (t jsonType) String() string {
+	if t == typeInteger {
+		return "integer"
+	}
+	return jsontree.Kind(t).String()
+}
+
+// limit is a keyword that bounds a number, or the size of a string, an array or an object.
+type limit struct {
+	keyword string
+	// reason begins the names of the reasons for a limit that is added or narrowed.
+	reason           string
+	of               jsonType
+	upper, exclusive bool
+}
+
+var limits = [...]limit{
+	{"minimum", "MINIMUM", typeNumber, false, false},
+	{"maximum", "MAXIMUM", typeNumber, true, false},
+	{"exclusiveMinimum", "EXCLUSIVE_MINIMUM", typeNumber, false, true},
+	{"exclusiveMaximum", "EXCLUSIVE_MAXIMUM", typeNumber, true, true},
+	{"minLength", "MIN_LENGTH", typeString, false, false},
+	{"maxLength", "MAX_LENGTH", typeString, true, false},
+	{"minItems", "MIN_ITEMS", typeArray, false, false},
+	{"maxItems", "MAX_ITEMS", typeArray, true, false},
+	{"minProperties", "MIN_PROPERTIES", typeObject, false, false},
+	{"maxProperties", "MAX_PROPERTIES", typeObject, true, false},
+}
+
+// bound is a limit with its value.
+type bound struct {
+	*limit
+	value   jsontree.Decimal
+	literal string
+}
+
+// beyond reports whether x is further out than the bound's value.
+func (b bound) beyond(x jsontree.Decimal) bool {
+	order := x.Compare(b.value)
+	return b.upper && order > 0 || !b.upper && order < 0
+}
+
+// place is what the surroundings of a part say about how to read it.
+type place struct {
+	document *Schema
+	draft    draft
+	// base is the URI against which $ref and $id are resolved.
+	base *url.URL
+}
+
+// node is a schema or a part of one, in the terms of the newest draft. Through ref, nodes form loops.
+type node struct {
+	source *jsontree.Value
+	place
+	// never is set for the schema false.
+	never bool
+	ref   *node
+
+	types []jsonType
+	// enums has a set of values for "enum" and one for "const", by their keys.
+	enums      []map[string]bool
+	bounds     []bound
+	multipleOf *jsontree.Decimal
+	pattern    *pattern
+
+	// array and object are nil if the schema has none of their keywords.
+	array  *arrayRules
+	object *objectRules
+
+	allOf, anyOf, oneOf             []*node
+	not, condition, then, otherwise *node
+}
+
+type arrayRules struct {
+	// prefix is for the first items, rest for the others.
+	prefix                      []*node
+	rest, contains, unevaluated *node
+	minContains, maxContains    jsontree.Decimal
+	hasMaxContains, unique      bool
+}
+
+type objectRules struct {
+	// names are the keys of properties, in their order.
+	names      []string
+	properties map[string]*node
+	patterns   []patternProperty
+	required   []string
+
+	additional, propertyNames, unevaluated *node
+	dependencies                           []dependency
+}
+
+type patternProperty struct {
+	pattern *pattern
+	schema  *node
+}
+
+// dependency is what an object must have or be if it has the property.
+type dependency struct {
+	property string
+	required []string
+	schema   *node
+}
+
+// keyOf returns a text that is the same for values that JSON Schema counts as equal.
+func keyOf(v *jsontree.Value) string {
+	return jsontree.Form{Sorted: true, Number: func(s string) string { return jsontree.DecimalOf(s).String() }}.Print(v)
+}

@@ -1,0 +1,335 @@
+package jsonschema
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
+)
+
+// Parse reads a schema. references has all that it refers to, directly or not, by their names.
+func Parse(text string, references map[string]*Schema) (*Schema, error) {
+	return parse(text, references, true)
+}
+
+// ParseStored is Parse, but ignores keywords whose values make no sense, and takes anything for a $ref that leads
+// nowhere: Confluent's registry would have fetched it.
+func ParseStored(text string, references map[string]*Schema) (*Schema, error) {
+	return parse(text, references, false)
+}
+
+// maxParts is how many schemas a schema may hold.
+const maxParts = 200_000
+
+type parser struct {
+	schema *Schema
+	strict bool
+	// unresolved are the nodes whose $ref is still to be followed.
+	unresolved []unresolved
+	// byID has the parts of references by their URIs; it is made when a $ref is no reference's name.
+	byID     map[string]*node
+	patterns patternSet
+	// uriBytes is the length of the URIs that were resolved.
+	uriBytes int
+	// err is the first mistake. Nodes that are made after it stay empty.
+	err error
+}
+
+func parse(text string, references map[string]*Schema, strict bool) (*Schema, error) {
+	tree, err := jsontree.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	if tree.Kind != jsontree.Object && tree.Kind != jsontree.Bool {
+		return nil, fmt.Errorf("%s is no schema (allowed: an object, true, false)", jsontree.Describe(tree))
+	}
+	s := &Schema{tree: tree, canonical: jsontree.Form{}.Print(tree), references: references,
+		nodes: map[*jsontree.Value]*node{}, named: map[string]*node{}}
+	p := parser{schema: s, strict: strict}
+	base := &url.URL{Scheme: ownScheme, Path: "/"}
+	s.root = p.node(tree, place{s, draft7, base}, nil)
+	s.named[base.String()] = s.root
+	p.resolveAll()
+	if p.err != nil {
+		return nil, p.err
+	}
+	return s, nil
+}
+
+// mistake notes what makes the schema invalid.
+func (p *parser) mistake(at *verdict.Path, format string, args ...any) {
+	if p.strict {
+		p.refuse(at, format, args...)
+	}
+}
+
+// refuse notes what makes even a stored schema unusable.
+func (p *parser) refuse(at *verdict.Path, format string, args ...any) {
+	if p.err == nil {
+		p.err = fmt.Errorf("at #%s: %w", at, fmt.Errorf(format, args...))
+	}
+}
+
+func draftOf(uri string) (draft, bool) {
+	_, rest, _ := strings.Cut(strings.TrimSuffix(uri, "#"), "://json-schema.org/")
+	i := slices.Index([]string{"draft-04/schema", "draft-06/schema", "draft-07/schema", "draft/2019-09/schema",
+		"draft/2020-12/schema"}, rest)
+	return draft(i), i >= 0
+}
+
+func (p *parser) node(v *jsontree.Value, in place, at *verdict.Path) *node {
+	if n := p.schema.nodes[v]; n != nil {
+		return n
+	}
+	n := &node{source: v, place: in}
+	if len(p.schema.nodes) >= maxParts {
+		p.refuse(at, "it has more than %d parts", maxParts)
+	}
+	if p.err != nil {
+		return n
+	}
+	p.schema.nodes[v] = n
+	if v.Kind != jsontree.Object {
+		if n.never = v.Kind == jsontree.Bool && !v.IsTrue(); v.Kind != jsontree.Bool {
+			p.mistake(at, "%s is no schema (allowed: an object, true, false)", jsontree.Describe(v))
+		}
+		return n
+	}
+	k := keywords{p, n, at}
+	if uri := k.get("$schema", jsontree.String); uri != nil {
+		if d, known := draftOf(uri.Text); known {
+			n.draft = d
+		}
+	}
+	// Up to draft 7, what stands beside a $ref doesn't count. Definitions there are used all the same.
+	onlyRef := n.draft <= draft7 && v.Get("$ref") != nil
+	if !onlyRef || at == nil {
+		k.identifiers()
+	}
+	k.references()
+	for _, keyword := range [...]string{"definitions", "$defs"} {
+		k.schemaMap(keyword, func(string, *node) {})
+	}
+	if !onlyRef {
+		k.general()
+		k.numbers()
+		k.arrays()
+		k.objects()
+	}
+	return n
+}
+
+// keywords reads the keywords of one node.
+type keywords struct {
+	*parser
+	n  *node
+	at *verdict.Path
+}
+
+// get returns a keyword's value if it is of the kind.
+func (k keywords) get(keyword string, kind jsontree.Kind) *jsontree.Value {
+	v := k.n.source.Get(keyword)
+	if v != nil && v.Kind != kind {
+		k.mistake(k.at.To(keyword), "%s isn't of the type %s", jsontree.Describe(v), kind)
+		return nil
+	}
+	return v
+}
+
+// since reports whether the keyword is there, and the node's draft knows it.
+func (k keywords) since(d draft, keyword string) bool {
+	return k.n.draft >= d && k.n.source.Get(keyword) != nil
+}
+
+func (k keywords) child(v *jsontree.Value, path ...string) *node {
+	return k.node(v, k.n.place, k.at.To(path...))
+}
+
+// schemaSince returns the schema of a keyword that came with the draft, or nil.
+func (k keywords) schemaSince(d draft, keyword string) *node {
+	if !k.since(d, keyword) {
+		return nil
+	}
+	return k.child(k.n.source.Get(keyword), keyword)
+}
+
+func (k keywords) schemaList(keyword string) (all []*node) {
+	if list := k.get(keyword, jsontree.Array); list != nil {
+		all = make([]*node, len(list.Items))
+		for i := 0; i < len(all) && k.err == nil; i++ {
+			all[i] = k.child(list.Items[i], keyword, strconv.Itoa(i))
+		}
+	}
+	return all
+}
+
+func (k keywords) schemaMap(keyword string, each func(key string, schema *node)) {
+	if object := k.get(keyword, jsontree.Object); object != nil {
+		for i, key := range object.Keys {
+			each(key, k.child(object.Items[i], keyword, key))
+		}
+	}
+}
+
+func (k keywords) names(list *jsontree.Value, path ...string) (all []string) {
+	for _, item := range list.Items {
+		if item.Kind != jsontree.String {
+			k.mistake(k.at.To(path...), "%s is no name in quotes", jsontree.Describe(item))
+			continue
+		}
+		all = append(all, item.Text)
+	}
+	return all
+}
+
+func (k keywords) general() {
+	n := k.n
+	k.get("title", jsontree.String)
+	k.get("description", jsontree.String)
+	k.types()
+	if list := k.get("enum", jsontree.Array); list != nil {
+		set := make(map[string]bool, len(list.Items))
+		for _, item := range list.Items {
+			set[keyOf(item)] = true
+		}
+		n.enums = append(n.enums, set)
+	}
+	if k.since(draft6, "const") {
+		n.enums = append(n.enums, map[string]bool{keyOf(n.source.Get("const")): true})
+	}
+	if text := k.get("pattern", jsontree.String); text != nil {
+		n.pattern = k.pattern(text.Text, k.at.To("pattern"))
+	}
+	n.allOf, n.anyOf, n.oneOf = k.schemaList("allOf"), k.schemaList("anyOf"), k.schemaList("oneOf")
+	n.not, n.condition = k.schemaSince(draft4, "not"), k.schemaSince(draft7, "if")
+	n.then, n.otherwise = k.schemaSince(draft7, "then"), k.schemaSince(draft7, "else")
+}
+
+func (k keywords) types() {
+	v := k.n.source.Get("type")
+	if v == nil {
+		return
+	}
+	written := []*jsontree.Value{v}
+	if v.Kind == jsontree.Array {
+		written = v.Items
+	}
+	for _, name := range written {
+		t := jsonType(0)
+		for t <= typeInteger && t.String() != name.Text {
+			t++
+		}
+		if t > typeInteger || name.Kind != jsontree.String {
+			k.mistake(k.at.To("type"), "%s is no type (allowed, in quotes: null, boolean, integer, number, string, "+
+				"array, object)", jsontree.Describe(name))
+		} else if !slices.Contains(k.n.types, t) {
+			k.n.types = append(k.n.types, t)
+		}
+	}
+}
+
+// count returns the value of a keyword that must be a whole number from 0 on.
+func (k keywords) count(keyword string) (jsontree.Decimal, bool) {
+	v := k.get(keyword, jsontree.Number)
+	if v == nil {
+		return jsontree.Decimal{}, false
+	}
+	d := jsontree.DecimalOf(v.Text)
+	if !d.IsWhole() || d.Negative {
+		k.mistake(k.at.To(keyword), "%s is no whole number from 0 on", jsontree.Describe(v))
+		return d, false
+	}
+	return d, true
+}
+
+func (k keywords) numbers() {
+	source := k.n.source
+	for i := range limits {
+		l := &limits[i]
+		keyword, ok := l.keyword, false
+		switch {
+		case l.of != typeNumber:
+			_, ok = k.count(keyword)
+		case l.exclusive && source.Get(keyword).Is(jsontree.Bool): // as in draft 4, where it changes the plain limit
+			keyword = limits[i-2].keyword
+			ok = source.Get(l.keyword).IsTrue() && source.Get(keyword).Is(jsontree.Number)
+		default:
+			ok = k.get(keyword, jsontree.Number) != nil
+		}
+		if ok {
+			literal := source.Get(keyword).Text
+			k.n.bounds = append(k.n.bounds, bound{l, jsontree.DecimalOf(literal), literal})
+		}
+	}
+	if v := k.get("multipleOf", jsontree.Number); v != nil {
+		if d := jsontree.DecimalOf(v.Text); d.Sign() > 0 {
+			k.n.multipleOf = &d
+		} else {
+			k.mistake(k.at.To("multipleOf"), "%s isn't greater than 0", jsontree.Describe(v))
+		}
+	}
+}
+
+func (k keywords) arrays() {
+	a := arrayRules{contains: k.schemaSince(draft6, "contains"), unevaluated: k.schemaSince(draft2019, "unevaluatedItems"),
+		unique: k.get("uniqueItems", jsontree.Bool).IsTrue(), minContains: jsontree.Decimal{Digits: "1"}}
+	if k.n.source.Get("items").Is(jsontree.Array) {
+		a.prefix, a.rest = k.schemaList("items"), k.schemaSince(draft4, "additionalItems")
+	} else if a.rest = k.schemaSince(draft4, "items"); k.n.draft >= draft2020 {
+		a.prefix = k.schemaList("prefixItems")
+	}
+	if k.n.draft >= draft2019 {
+		if least, ok := k.count("minContains"); ok {
+			a.minContains = least
+		}
+		a.maxContains, a.hasMaxContains = k.count("maxContains")
+	}
+	if a.prefix != nil || a.rest != nil || a.contains != nil || a.unevaluated != nil || a.unique {
+		k.n.array = new(a)
+	}
+}
+
+func (k keywords) objects() {
+	o := objectRules{additional: k.schemaSince(draft4, "additionalProperties"),
+		propertyNames: k.schemaSince(draft6, "propertyNames"),
+		unevaluated:   k.schemaSince(draft2019, "unevaluatedProperties")}
+	k.schemaMap("properties", func(name string, schema *node) {
+		if o.properties == nil {
+			o.properties = map[string]*node{}
+		}
+		o.names, o.properties[name] = append(o.names, name), schema
+	})
+	k.schemaMap("patternProperties", func(text string, schema *node) {
+		o.patterns = append(o.patterns, patternProperty{k.pattern(text, k.at.To("patternProperties")), schema})
+	})
+	if list := k.get("required", jsontree.Array); list != nil {
+		o.required = k.names(list, "required")
+	}
+	o.dependencies = k.dependencies("dependencies")
+	if k.n.draft >= draft2019 {
+		o.dependencies = slices.Concat(o.dependencies, k.dependencies("dependentRequired"),
+			k.dependencies("dependentSchemas"))
+	}
+	if len(o.names)+len(o.patterns)+len(o.required)+len(o.dependencies) > 0 || o.additional != nil ||
+		o.propertyNames != nil || o.unevaluated != nil {
+		k.n.object = new(o)
+	}
+}
+
+func (k keywords) dependencies(keyword string) (all []dependency) {
+	object := k.get(keyword, jsontree.Object)
+	for i := 0; object != nil && i < len(object.Keys); i++ {
+		d := dependency{property: object.Keys[i]}
+		if v := object.Items[i]; v.Kind == jsontree.Array {
+			d.required = k.names(v, keyword, d.property)
+		} else {
+			d.schema = k.child(v, keyword, d.property)
+		}
+		all = append(all, d)
+	}
+	return all
+}

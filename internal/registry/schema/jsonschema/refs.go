@@ -1,0 +1,175 @@
+package jsonschema
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
+)
+
+const (
+	// ownScheme is that of the URI of a schema without an $id.
+	ownScheme = "schema"
+	// maxURIBytes is the length of an $id after it was resolved. Each $ref below it is resolved against it.
+	maxURIBytes = 2048
+	// maxAllURIsBytes is the length of all resolved URIs of a schema together.
+	maxAllURIsBytes = 16 << 20
+)
+
+type unresolved struct {
+	n   *node
+	ref string
+	at  *verdict.Path
+}
+
+// resolve returns the URI that a $ref or $id means, and its fragment apart.
+func resolve(base *url.URL, written string) (*url.URL, string) {
+	written, fragment, _ := strings.Cut(written, "#")
+	if plain, err := url.PathUnescape(fragment); err == nil {
+		fragment = plain
+	}
+	if written == "" {
+		return base, fragment
+	}
+	u, err := url.Parse(written)
+	if err != nil { // generators write names with any characters
+		u = &url.URL{Path: written}
+	}
+	return base.ResolveReference(u), fragment
+}
+
+// countURI applies the limit on all URIs to one more.
+func (p *parser) countURI(uri string, at *verdict.Path) string {
+	if p.uriBytes += len(uri); p.uriBytes > maxAllURIsBytes {
+		p.refuse(at, "its URIs together are longer than %d bytes", maxAllURIsBytes)
+	}
+	return uri
+}
+
+// identifiers notes the URIs that a node gives itself.
+func (k keywords) identifiers() {
+	n, named := k.n, k.schema.named
+	if n.document != k.schema { // a part of a reference that only this schema takes for a schema
+		named = map[string]*node{}
+	}
+	keyword := "$id"
+	if n.draft == draft4 {
+		keyword = "id"
+	}
+	if id, ok := n.source.GetString(keyword); ok {
+		base, fragment := resolve(n.base, id)
+		uri := k.countURI(base.String(), k.at)
+		if len(uri) > maxURIBytes {
+			k.refuse(k.at.To(keyword), "the URI is longer than %d bytes", maxURIBytes)
+			return
+		}
+		if n.base = base; named[uri] == nil && id != "" && id[0] != '#' {
+			named[uri] = n
+		}
+		if fragment != "" {
+			named[uri+"#"+fragment] = n
+		}
+	}
+	for _, keyword := range [...]string{"$anchor", "$dynamicAnchor"} {
+		if anchor, ok := n.source.GetString(keyword); ok && n.draft >= draft2019 {
+			named[k.countURI(n.base.String(), k.at)+"#"+anchor] = n
+		}
+	}
+}
+
+func (k keywords) references() {
+	if ref := k.get("$ref", jsontree.String); ref != nil {
+		k.unresolved = append(k.unresolved, unresolved{k.n, ref.Text, k.at.To("$ref")})
+		return
+	}
+	for _, keyword := range [...]string{"$dynamicRef", "$recursiveRef"} {
+		if ref, ok := k.n.source.GetString(keyword); ok && k.n.draft >= draft2019 {
+			k.unresolved = append(k.unresolved, unresolved{k.n, ref, k.at.To(keyword)})
+		}
+	}
+}
+
+func (p *parser) resolveAll() {
+	for i := 0; i < len(p.unresolved) && p.err == nil; i++ { // following one may bring more
+		u := p.unresolved[i]
+		if _, isMetaSchema := draftOf(u.ref); isMetaSchema {
+			continue
+		}
+		if u.n.ref = p.follow(u); u.n.ref == nil {
+			p.mistake(u.at, "%q is neither in the schema nor among its references", jsontree.Excerpt(u.ref))
+		}
+	}
+	// A loop of nothing but $ref says nothing, and a check would never end.
+	const onTheWay, ends = 1, 2
+	state := map[*node]int{}
+	for _, u := range p.unresolved {
+		var way []*node
+		for n := u.n; n.ref != nil && state[n] != ends; n = n.ref {
+			state[n], way = onTheWay, append(way, n)
+			if state[n.ref] == onTheWay {
+				p.mistake(u.at, "%q leads in a circle, without a schema on the way", jsontree.Excerpt(u.ref))
+				n.ref = nil
+				break
+			}
+		}
+		for _, n := range way {
+			state[n] = ends
+		}
+	}
+}
+
+// follow returns what a $ref points at, or nil.
+func (p *parser) follow(u unresolved) *node {
+	uri, fragment := resolve(u.n.base, u.ref)
+	written, _, _ := strings.Cut(u.ref, "#")
+	from := u.n.document
+	whole := p.countURI(uri.String(), u.at)
+	start := from.named[whole]
+	for _, name := range [...]string{written, whole, strings.TrimPrefix(uri.Path, "/"), u.ref} {
+		if other := from.references[name]; start == nil && other != nil {
+			start = other.root
+		}
+	}
+	if start == nil {
+		start = p.findByID(whole)
+	}
+	switch {
+	case start == nil || fragment == "":
+		return start
+	case fragment[0] != '/':
+		return start.document.named[p.countURI(start.base.String(), u.at)+"#"+fragment]
+	}
+	v, in := start.source, start.place
+	for token := range strings.SplitSeq(fragment[1:], "/") {
+		if i, err := strconv.Atoi(token); err == nil && v.Kind == jsontree.Array && i >= 0 && i < len(v.Items) {
+			v = v.Items[i]
+		} else if v = v.Get(strings.ReplaceAll(strings.ReplaceAll(token, "~1", "/"), "~0", "~")); v == nil {
+			return nil
+		}
+		if n := start.document.nodes[v]; n != nil {
+			in = n.place
+		}
+	}
+	if n := start.document.nodes[v]; n != nil {
+		return n
+	}
+	return p.node(v, in, u.at) // under a keyword that isn't known, such as OpenAPI's "components"
+}
+
+// findByID finds a reference by its name as a URI, or a part of one by its $id.
+func (p *parser) findByID(uri string) *node {
+	if p.byID == nil {
+		p.byID = map[string]*node{}
+		for _, name := range slices.Sorted(maps.Keys(p.schema.references)) {
+			other := p.schema.references[name]
+			maps.Copy(p.byID, other.named)
+			asURI, _ := resolve(p.schema.root.base, name)
+			p.byID[asURI.String()] = other.root
+		}
+	}
+	return p.byID[uri]
+}

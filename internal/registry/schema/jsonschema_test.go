@@ -1,0 +1,197 @@
+package schema_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+const (
+	draft4    = "'$schema':'http://json-schema.org/draft-04/schema#',"
+	draft2020 = "'$schema':'https://json-schema.org/draft/2020-12/schema',"
+)
+
+func braces(s string) string { return "{" + s + "}" }
+
+func TestJSON_PrintsWithoutSpacesAndSortsOnRequest(t *testing.T) {
+	s := parse(t, schema.JSON, "{ 'title': 'a <b> \\u00e9',\n 'properties': { 'z': { 'maximum': 1.50 }, 'a': true } }")
+	wantText(t, s.Canonical(), "{'title':'a <b> é','properties':{'z':{'maximum':1.50},'a':true}}")
+	wantText(t, s.Normalized(), "{'properties':{'a':true,'z':{'maximum':1.50}},'title':'a <b> é'}")
+	wantText(t, s.Name(nil), "a <b> é")
+}
+
+func TestJSON_RefusesInvalidSchemas(t *testing.T) {
+	refused(t, schema.JSON, map[string]string{
+		"{'type':'string'":                     "isn't JSON",
+		"[]":                                   "an array is no schema",
+		"{'properties':{'a':{'type':'text'}}}": `at #/properties/a/type: "text" is no type`,
+		"{'properties':{'a':'string'}}":        "is no schema",
+		"{'required':true}":                    "isn't of the type array",
+		"{'minLength':-1}":                     "no whole number",
+		"{'maximum':'5'}":                      "isn't of the type number",
+		"{'multipleOf':0}":                     "greater than 0",
+		"{'pattern':'('}":                      "no regular expression",
+		"{'$ref':'#/definitions/none'}":        "neither in the schema nor among its references",
+		"{'$ref':'file:///etc/passwd'}":        "neither in the schema nor among its references",
+		"{'$ref':'https://example.invalid/a'}": "neither in the schema nor among its references",
+		"{'not':{'$ref':'#/$defs/a'},'$defs':{'a':{'$ref':'#/not'}}}": "in a circle",
+	})
+}
+
+func TestJSON_StoredSchemasMayReferToWhatARegistryFetched(t *testing.T) {
+	s, err := schema.ParseStored(schema.JSON, js("{'items':{'$ref':'https://example.invalid/a'},'required':true}"), nil)
+	if err == nil {
+		_, err = s.ToJSON([]byte("[1]"), nil, schema.Readable)
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestJSON_FindsReferencesByNameAndByID(t *testing.T) {
+	const text = "{'$id':'https://example.invalid/s/id.json','type':'integer','components':{'a/b':{'$ref':'#'}},'definitions':{'n':{'$id':'#n','type':'integer'}}}"
+	id := parse(t, schema.JSON, text)
+	for name, user := range map[string]string{
+		"id.json":       "{'items':{'$ref':'id.json'}}",
+		"./dir/id.json": "{'items':{'$ref':'./dir/id.json#/components/a~1b'}}",
+		"the id":        "{'items':{'$ref':'the id#n'}}",
+		"unrelated":     "{'$id':'https://example.invalid/s/list.json','items':{'$ref':'id.json#/definitions/n'}}",
+	} {
+		s := parse(t, schema.JSON, user, ref(name, id))
+		_, err := s.FromJSON([]byte("[1,true]"), nil, schema.Readable)
+		wantError(t, err, "at /1: true isn't of the type integer")
+		other := parse(t, schema.JSON, user, ref(name, parse(t, schema.JSON, strings.ReplaceAll(text, "integer", "number"))))
+		wantText(t, reasonNames(schema.Forward(other, s, schema.Strict)), "TYPE_NARROWED")
+	}
+}
+
+func TestJSON_ChecksRecords(t *testing.T) {
+	for _, c := range []struct{ keywords, good, bad, part string }{
+		{"'type':['integer','null']", "1.0", "1.5", "isn't of the type integer or null"},
+		{"'enum':[{'a':1,'b':2}]", "{'b':2.0,'a':1}", "{'a':1}", "none of the values"},
+		{"'maximum':9007199254740992", "9007199254740992", "9007199254740993", "beyond maximum"},
+		{draft4 + "'minimum':0,'exclusiveMinimum':true", "1e-999999", "0", "beyond exclusiveMinimum 0"},
+		{"'multipleOf':0.01", "1e999999999", "0.075", "no multiple of 0.01"},
+		{"'maxLength':1", "'😀'", "'ab'", "beyond maxLength 1"},
+		{`'pattern':'^\\u00e9'`, "'é!'", "'e'", "doesn't match"},
+		{"'pattern':'^(?!a)','type':'string'", "'a'", "1", "isn't of the type"},
+		{"'uniqueItems':true", "[1,'1']", "[1,1.0]", "at /1: 1.0 is in the array twice"},
+		{"'items':[true],'additionalItems':false", "[1]", "[1,2]", "at /1: 2 isn't allowed"},
+		{"'required':['a']", "{'a':null}", "{}", `lacks the required property "a"`},
+		{"'patternProperties':{'^x':true},'additionalProperties':false", "{'x1':1}", "{'y':1}", `has the property "y"`},
+		{"'dependencies':{'a':['b']}", "{'b':1}", "{'a':1}", `required property "b"`},
+		{"'oneOf':[{'type':'null'},{'type':'object','properties':{'a':{'type':'string'}}}]", "null", "{'a':1}", "at /a: 1 isn't"},
+		{"'oneOf':[{'minimum':1},{'maximum':3}]", "4", "2", "more than one branch"},
+		{"'if':{'minimum':5},'then':{'const':7},'else':{'not':{'const':0}}", "7", "0", `"not"`},
+		{"'items':{'$ref':'#','maxItems':0},'type':'array'", "[[[]]]", "[[1]]", "at /0/0"},
+		{draft2020 + "'items':{'$ref':'#','maxItems':0}", "[[]]", "[[[]]]", "beyond maxItems"},
+		{draft2020 + "'contains':{'const':1},'maxContains':1", "[1,2]", "[1,1]", `fit "contains": 2`},
+		{draft2020 + "'anyOf':[{'properties':{'a':true}}],'unevaluatedProperties':false", "{'a':1}", "{'b':1}", "at /b"},
+	} {
+		s := parse(t, schema.JSON, braces(c.keywords))
+		got, err := s.ToJSON([]byte(js(" "+c.good+"\n")), nil, schema.Readable)
+		if string(got) != js(c.good) {
+			t.Errorf("%s: %s gives %s, %v", c.keywords, c.good, got, err)
+		}
+		_, err = s.FromJSON([]byte(js(c.bad)), nil, schema.Readable)
+		wantError(t, err, c.part)
+	}
+}
+
+func TestJSON_CompatibilityOfValues(t *testing.T) {
+	const changed = "COMBINED_TYPE_SUBSCHEMAS_CHANGED"
+	checkChanges(t, schema.JSON, schema.Strict, braces, []change{
+		{"remarks don't count", "'type':'string','format':'date'", "'type':'string','default':'','description':'d'", "", ""},
+		{"integers become numbers", "'type':'integer'", "'type':'number'", "", "TYPE_NARROWED"},
+		{"anything goes", "'type':'null'", "", "", "TYPE_CHANGED"},
+		{"a limit comes", "'type':'string'", "'type':'string','minLength':1", "MIN_LENGTH_ADDED", ""},
+		{"limits widen", "'minimum':1,'exclusiveMaximum':5", "'minimum':-1,'exclusiveMaximum':5.5", "",
+			"EXCLUSIVE_MAXIMUM_DECREASED MINIMUM_INCREASED"},
+		{"a limit becomes exclusive", draft4 + "'maximum':5", draft4 + "'maximum':5,'exclusiveMaximum':true",
+			"EXCLUSIVE_MAXIMUM_ADDED", ""},
+		{"steps get finer", "'multipleOf':0.5", "'multipleOf':0.1", "", "MULTIPLE_OF_EXPANDED"},
+		{"steps change", "'multipleOf':2", "'multipleOf':3", "MULTIPLE_OF_CHANGED", "MULTIPLE_OF_CHANGED"},
+		{"a pattern goes", "'type':'string','pattern':'x'", "'type':'string'", "", "PATTERN_ADDED"},
+		{"a value comes", "'type':'string','enum':['x']", "'type':'string','enum':['y','x']", "", "ENUM_ARRAY_NARROWED"},
+		{"a constant changes", "'const':1", "'const':2", "ENUM_ARRAY_CHANGED", "ENUM_ARRAY_CHANGED"},
+		{"an enum goes", "'type':'string','enum':['x']", "'type':'string'", "", "PRODUCT_TYPE_EXTENDED"},
+		{"less is excluded", "'not':{'type':'number'}", "'not':{'type':'integer'}", "", "NOT_TYPE_EXTENDED"},
+		{"a type joins a list", "'type':'boolean'", "'type':['null','boolean']", "", "TYPE_CHANGED"},
+		{"a list grows", "'type':['null','boolean']", "'type':['boolean','array','null']", "", "SUM_TYPE_NARROWED"},
+		{"oneOf becomes a list", "'oneOf':[{'type':'null'},{'type':'string'}]", "'type':['string','null']", "",
+			"COMBINED_TYPE_CHANGED"},
+		{"a branch narrows", "'anyOf':[{'type':'null'},{'maxLength':2}]", "'anyOf':[{'maxLength':1},{'type':'null'}]",
+			changed + " MAX_LENGTH_DECREASED", ""},
+		{"branches are paired anew", "'anyOf':[{'maxLength':1},{'maxLength':3}]",
+			"'anyOf':[{'maxLength':3},{'maxLength':1}]", "", ""},
+		{"two branches can't share one", "'anyOf':[{'maxLength':1},{'maxLength':2}]",
+			"'anyOf':[{'maxLength':2},{'type':'null'}]",
+			changed, changed},
+		{"a part of allOf goes", "'allOf':[{'minimum':1},{'maximum':2},{'multipleOf':1}]",
+			"'allOf':[{'multipleOf':1},{'minimum':1}]",
+			"", "PRODUCT_TYPE_EXTENDED"},
+		{"a schema moves behind a $ref", "'items':{'type':'string'}", "'items':{'$ref':'#/$defs/s'},'$defs':{'s':{'type':'string'}}", "", ""},
+		{"a loop changes", "'items':{'$ref':'#'},'maxItems':1", "'items':{'$ref':'#'},'maxItems':2", "",
+			"MAX_ITEMS_DECREASED"},
+		{"items must differ", "'type':'array'", "'type':'array','uniqueItems':true", "UNIQUE_ITEMS_ADDED", ""},
+		{"an open tuple grows", "'items':[true]", "'items':[true,{'type':'null'}]", "ITEM_ADDED_TO_OPEN_CONTENT_MODEL", ""},
+		{"a closed tuple grows", draft2020 + "'prefixItems':[true],'items':false",
+			draft2020 + "'prefixItems':[true,true],'items':false",
+			"", "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL"},
+		{"a tuple closes", "'items':[true]", "'items':[true],'additionalItems':false", "ADDITIONAL_ITEMS_REMOVED", ""},
+	})
+}
+
+const (
+	withN, withoutN = "'type':'object','properties':{'n':{'type':'number'}}", "'type':'object'"
+	closed, numbers = ",'additionalProperties':false", ",'additionalProperties':{'type':'integer'}"
+)
+
+func TestJSON_CompatibilityOfObjects(t *testing.T) {
+	const removed = "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL"
+	checkChanges(t, schema.JSON, schema.Strict, braces, []change{
+		{"open, a property comes", withoutN, withN, "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", ""},
+		{"open, a property for anything comes", withoutN, withoutN + ",'properties':{'n':{'title':'N'}}", "", ""},
+		{"closed, a property comes", withoutN + closed, withN + closed, "", removed},
+		{"closed, a required property comes", withoutN + closed, withN + closed + ",'required':['n']",
+			"REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", removed},
+		{"partly open, a wider property comes", withoutN + numbers, withN + numbers, "",
+			"PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL"},
+		{"a pattern covers more than the property", "'patternProperties':{'^n':{'type':['number','null']}}",
+			withN + ",'patternProperties':{'^n':{'type':['number','null']}}",
+			"PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", ""},
+		{"it closes", withN, withN + closed, "ADDITIONAL_PROPERTIES_REMOVED", ""},
+		{"it closes partly", withN, withN + numbers, "ADDITIONAL_PROPERTIES_NARROWED", ""},
+		{"a property becomes required", withN, withN + ",'required':['n']", "REQUIRED_ATTRIBUTE_ADDED", ""},
+		{"a property with a default becomes required", "'properties':{'n':{}}",
+			"'properties':{'n':{'default':1}},'required':['n']", "", ""},
+		{"a dependency grows", "'dependencies':{'a':['b']}", "'dependencies':{'a':['b','c']}",
+			"DEPENDENCY_ARRAY_EXTENDED", ""},
+		{"dependencies come", withoutN, "'dependencies':{'a':['b'],'c':{'required':['d']}}",
+			"DEPENDENCY_ARRAY_ADDED DEPENDENCY_SCHEMA_ADDED", ""},
+	})
+}
+
+func TestJSON_TheLenientPolicyLetsOptionalPropertiesCome(t *testing.T) {
+	checkChanges(t, schema.JSON, schema.Lenient, braces, []change{
+		{"an optional one", withoutN, withN, "", ""},
+		{"a required one", withoutN, withN + ",'required':['n']", "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", ""},
+		{"it closes", withN, withN + closed, "", ""},
+		{"types still count", withN, "'properties':{'n':{'type':'string'}}", "TYPE_CHANGED", "TYPE_CHANGED"},
+		{"a map's values still count", withoutN + numbers, withoutN + ",'additionalProperties':{'type':'number'}", "",
+			"TYPE_NARROWED"},
+	})
+}
+
+// A first try assumes that T accepts U, and concludes that lists of them do. The second property mustn't rely on it.
+func TestJSON_AFailedAssumptionAboutALoopIsTakenBack(t *testing.T) {
+	whole := func(limit string) string {
+		return `{'properties':{'a':{'anyOf':[{'$ref':'#/$defs/t'},{'type':'object'}]},'b':{'$ref':'#/$defs/list'}},
+			'$defs':{'list':{'items':{'$ref':'#/$defs/t'}},
+				't':{'properties':{'more':{'$ref':'#/$defs/list'},'n':{'maximum':` + limit + `}}}}}`
+	}
+	older := parse(t, schema.JSON, strings.Replace(whole("2"), "{'anyOf':[{'$ref':'#/$defs/t'},{'type':'object'}]}",
+		"{'$ref':'#/$defs/t'}", 1))
+	wantText(t, reasonNames(schema.Backward(parse(t, schema.JSON, whole("1")), older, schema.Strict)), "MAXIMUM_DECREASED")
+}

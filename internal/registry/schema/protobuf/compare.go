@@ -1,0 +1,206 @@
+package protobuf
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
+)
+
+// Compare reports why reader can't read what writer wrote. Messages are matched by name, and fields by number.
+func Compare(reader, writer *Schema, report *verdict.Report) {
+	c := comparison{report: report, reader: reader.file, writer: writer.file, seen: map[protoreflect.FullName]bool{}}
+	if r, w := reader.file.Package(), writer.file.Package(); r != w {
+		report.Add("PACKAGE_CHANGED", fmt.Sprintf("The package of the %s schema is \"%s\", and that of the %s schema \"%s\"",
+			report.Reader, r, report.Writer, w), "")
+	}
+	c.messages(reader.file.Messages(), writer.file.Messages())
+	for ; len(c.imported) > 0; c.imported = c.imported[1:] {
+		c.message(c.imported[0][0], c.imported[0][1])
+	}
+}
+
+type comparison struct {
+	report         *verdict.Report
+	reader, writer protoreflect.FileDescriptor
+	// imported are the reader's and the writer's form of messages from other files that fields use, still to compare.
+	imported [][2]protoreflect.MessageDescriptor
+	seen     map[protoreflect.FullName]bool
+}
+
+// localName returns a name without its package if it is from one of the two files, whose packages may differ.
+func (c *comparison) localName(d protoreflect.Descriptor) string {
+	if file := d.ParentFile(); (file == c.reader || file == c.writer) && file.Package() != "" {
+		return string(d.FullName()[len(file.Package())+1:])
+	}
+	return string(d.FullName())
+}
+
+// fail adds a reason. In its description, %[1]s is the place, %[2]s the reader and %[3]s the writer.
+func (c *comparison) fail(name string, at protoreflect.Descriptor, description, info string) {
+	if c.report.Full() {
+		return
+	}
+	last := ""
+	if f, ok := at.(protoreflect.FieldDescriptor); ok {
+		at, last = f.Parent(), "/"+strconv.Itoa(int(f.Number()))
+	}
+	path := "#/" + strings.ReplaceAll(c.localName(at), ".", "/") + last
+	c.report.Add(name, fmt.Sprintf(description, path, c.report.Reader, c.report.Writer), info)
+}
+
+func (c *comparison) messages(readers, writers protoreflect.MessageDescriptors) {
+	for i := range writers.Len() {
+		switch w := writers.Get(i); {
+		case w.IsMapEntry():
+		case readers.ByName(w.Name()) == nil:
+			c.fail("MESSAGE_REMOVED", w, "The %[2]s schema is missing the message at path '%[1]s' in the %[3]s schema", "")
+		default:
+			r := readers.ByName(w.Name())
+			c.message(r, w)
+			c.messages(r.Messages(), w.Messages())
+		}
+	}
+}
+
+func (c *comparison) message(r, w protoreflect.MessageDescriptor) {
+	if !c.report.Spend(1 + r.Fields().Len() + w.Fields().Len()) {
+		return
+	}
+	for i := range w.Fields().Len() {
+		written := w.Fields().Get(i)
+		read := r.Fields().ByNumber(written.Number())
+		if oneof := realOneof(written); oneof != nil {
+			if kept := r.Oneofs().ByName(oneof.Name()); kept != nil && (read == nil || read.ContainingOneof() != kept) {
+				c.fail("ONEOF_FIELD_REMOVED", written,
+					"The %[2]s schema is missing a oneof field at path '%[1]s' in the %[3]s schema", string(written.Name()))
+			}
+		}
+		if read != nil {
+			c.field(read, written)
+		} else if written.Cardinality() == protoreflect.Required {
+			c.fail("REQUIRED_FIELD_REMOVED", written,
+				"The %[2]s schema is missing a required field at path '%[1]s' in the %[3]s schema", string(written.Name()))
+		}
+	}
+	for i := range r.Fields().Len() {
+		if read := r.Fields().Get(i); read.Cardinality() == protoreflect.Required &&
+			w.Fields().ByNumber(read.Number()) == nil {
+			c.fail("REQUIRED_FIELD_ADDED", read,
+				"A required field at path '%[1]s' in the %[2]s schema is missing in the %[3]s schema", string(read.Name()))
+		}
+	}
+	for i := range r.Oneofs().Len() {
+		c.oneof(r.Oneofs().Get(i), w)
+	}
+}
+
+// realOneof leaves out the oneofs that proto3's "optional" makes.
+func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
+	if oneof := f.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
+		return oneof
+	}
+	return nil
+}
+
+// oneof fails if the writer could set two of the oneof's fields at once, since the reader would lose one.
+func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.MessageDescriptor) {
+	// Each field that stood alone counts, and each oneof that fields come from.
+	origins := map[protoreflect.Descriptor]bool{}
+	for i := range r.Fields().Len() {
+		switch written := w.Fields().ByNumber(r.Fields().Get(i).Number()); {
+		case written == nil:
+		case realOneof(written) != nil:
+			origins[realOneof(written)] = true
+		default:
+			origins[written] = true
+		}
+	}
+	switch {
+	case len(origins) < 2:
+	case origins[w.Oneofs().ByName(r.Name())]:
+		c.fail("FIELD_MOVED_TO_EXISTING_ONEOF", r,
+			"The oneof at path '%[1]s' in the %[2]s schema has a field that is outside it in the %[3]s schema", "")
+	default:
+		c.fail("MULTIPLE_FIELDS_MOVED_TO_ONEOF", r,
+			"Multiple fields in the oneof at path '%[1]s' in the %[2]s schema are outside it in the %[3]s schema", "")
+	}
+}
+
+// family returns one kind for all that can read each other's values.
+func family(k protoreflect.Kind) protoreflect.Kind {
+	switch k {
+	case protoreflect.Int32Kind, protoreflect.Uint32Kind, protoreflect.Uint64Kind, protoreflect.BoolKind,
+		protoreflect.EnumKind:
+		return protoreflect.Int64Kind
+	case protoreflect.Sint32Kind:
+		return protoreflect.Sint64Kind
+	case protoreflect.Sfixed32Kind:
+		return protoreflect.Fixed32Kind
+	case protoreflect.Sfixed64Kind:
+		return protoreflect.Fixed64Kind
+	case protoreflect.StringKind:
+		return protoreflect.BytesKind
+	}
+	return k
+}
+
+func typeName(f protoreflect.FieldDescriptor) string {
+	switch {
+	case f.IsMap():
+		return "map<" + typeName(f.MapKey()) + ", " + typeName(f.MapValue()) + ">"
+	case f.Message() != nil:
+		return string(f.Message().FullName())
+	}
+	return f.Kind().String()
+}
+
+func hasLabel(f protoreflect.FieldDescriptor) bool {
+	return f.Cardinality() != protoreflect.Optional || f.HasOptionalKeyword()
+}
+
+func (c *comparison) field(r, w protoreflect.FieldDescriptor) {
+	name := c.typeChange(r, w)
+	if name == "" && r.IsMap() {
+		if name = c.typeChange(r.MapKey(), w.MapKey()); name == "" {
+			name = c.typeChange(r.MapValue(), w.MapValue())
+		}
+	}
+	if name != "" {
+		c.fail(name, w, "The type of the field at path '%[1]s' in the %[2]s schema does not match its type in the "+
+			"%[3]s schema", fmt.Sprintf("reader type: %s, writer type: %s", typeName(r), typeName(w)))
+	}
+	isNumber := r.Message() == nil && family(r.Kind()) != protoreflect.BytesKind
+	if name == "" && isNumber && hasLabel(r) && hasLabel(w) && r.Cardinality() != w.Cardinality() {
+		c.fail("FIELD_NUMERIC_LABEL_CHANGED", w, "The label of the numeric field at path '%[1]s' in the %[2]s schema "+
+			"does not match its label in the %[3]s schema",
+			fmt.Sprintf("reader label: %s, writer label: %s", r.Cardinality(), w.Cardinality()))
+	}
+}
+
+// typeChange returns the name of the reason why r's type can't read w's, or "". It doesn't look into maps.
+func (c *comparison) typeChange(r, w protoreflect.FieldDescriptor) string {
+	rm, wm := r.Message(), w.Message()
+	switch {
+	case rm == nil && wm == nil:
+		if family(r.Kind()) != family(w.Kind()) {
+			return "FIELD_SCALAR_KIND_CHANGED"
+		}
+	case r.Kind() != w.Kind() || r.IsMap() != w.IsMap():
+		return "FIELD_KIND_CHANGED"
+	case r.IsMap():
+	case rm.ParentFile() == c.reader && wm.ParentFile() == c.writer:
+		if c.localName(rm) != c.localName(wm) {
+			return "FIELD_NAMED_TYPE_CHANGED"
+		}
+	case rm.FullName() != wm.FullName():
+		return "FIELD_NAMED_TYPE_CHANGED"
+	case rm != wm && !c.seen[rm.FullName()]:
+		c.seen[rm.FullName()] = true
+		c.imported = append(c.imported, [2]protoreflect.MessageDescriptor{rm, wm})
+	}
+	return ""
+}

@@ -1,0 +1,76 @@
+package schema
+
+import (
+	"bytes"
+
+	"github.com/kbroker/kbroker/internal/registry/schema/avro"
+	"github.com/kbroker/kbroker/internal/registry/schema/jsonschema"
+	"github.com/kbroker/kbroker/internal/registry/schema/protobuf"
+)
+
+// Style is a way to write a record as JSON.
+type Style uint8
+
+const (
+	// Readable is for people. Avro: times are text, decimals are numbers, and a union's value stands bare unless
+	// another branch could be meant. Protobuf: the JSON mapping, with the names of the .proto file, and with the fields
+	// that have their zero value.
+	Readable Style = iota
+	// Confluent is what Confluent's console tools print: the JSON encodings of Avro's and Protobuf's specifications.
+	Confluent
+)
+
+func (s Style) avro() avro.Style {
+	if s == Confluent {
+		return avro.Standard
+	}
+	return avro.Readable
+}
+
+// ToJSON converts a record's data, without the id before it, to JSON on one line. indexes are the path to a Protobuf
+// message in its file; none mean the first. The other languages ignore them.
+func (s *Schema) ToJSON(data []byte, indexes []int, style Style) ([]byte, error) {
+	switch parsed := s.parsed.(type) {
+	case *avro.Schema:
+		return parsed.ToJSON(data, style.avro())
+	case *protobuf.Schema:
+		if style == Confluent {
+			return parsed.ToJSON(data, indexes, protobuf.CamelCase)
+		}
+		return parsed.ToJSON(data, indexes, protobuf.Written)
+	}
+	return s.parsed.(*jsonschema.Schema).Check(data)
+}
+
+// FromJSON is the reverse of ToJSON. It takes both styles; style settles what could mean two things.
+func (s *Schema) FromJSON(text []byte, indexes []int, style Style) ([]byte, error) {
+	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
+	switch parsed := s.parsed.(type) {
+	case *avro.Schema:
+		return parsed.FromJSON(text, style.avro())
+	case *protobuf.Schema:
+		return parsed.FromJSON(text, indexes)
+	}
+	return s.parsed.(*jsonschema.Schema).Check(text)
+}
+
+// Name returns what records of the schema are called: the full name of the Avro type or of the Protobuf message at the
+// indexes, or the title of the JSON Schema. It may be empty.
+func (s *Schema) Name(indexes []int) string {
+	switch parsed := s.parsed.(type) {
+	case *avro.Schema:
+		return parsed.Name()
+	case *protobuf.Schema:
+		return parsed.Name(indexes)
+	}
+	return s.parsed.(*jsonschema.Schema).Title()
+}
+
+// Indexes returns the path to the Protobuf message with this name, with or without its package. An empty name means the
+// first message. For the other languages it returns nothing.
+func (s *Schema) Indexes(message string) ([]int, error) {
+	if parsed, ok := s.parsed.(*protobuf.Schema); ok {
+		return parsed.Indexes(message)
+	}
+	return nil, nil
+}

@@ -1,0 +1,123 @@
+package serde
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+const (
+	magicID, idBytes     = 0, 4
+	magicGUID, guidBytes = 1, 16
+	// maxIndexes is the length of the path to a Protobuf message. Messages can't nest that deep.
+	maxIndexes = 100
+)
+
+// frame is a key or value, taken apart as far as that can be done without its schema.
+type frame struct {
+	// One of id and guid is set.
+	id   int
+	guid string
+	// rest is what follows the id or GUID: a Protobuf message's indexes, and the data unless that is apart.
+	rest []byte
+	// apart is the data if a header names the schema, and else nil.
+	apart []byte
+}
+
+func readFrame(part Part, data []byte, headers []Header) (frame, error) {
+	if data == nil {
+		return frame{}, ErrNoSchema
+	}
+	for _, h := range slices.Backward(headers) {
+		if h.Key != part.HeaderKey() || h.Value == nil {
+			continue
+		}
+		f, ok := readID(h.Value)
+		if len(h.Value) > guidBytes && h.Value[0] == magicGUID {
+			x := hex.EncodeToString(h.Value[1 : 1+guidBytes])
+			guid := x[:8] + "-" + x[8:12] + "-" + x[12:16] + "-" + x[16:20] + "-" + x[20:]
+			f, ok = frame{guid: guid, rest: h.Value[1+guidBytes:]}, true
+		}
+		if !ok {
+			return frame{}, fmt.Errorf("its header %s holds neither a schema's GUID nor an id", h.Key)
+		}
+		f.apart = data
+		return f, nil
+	}
+	if f, ok := readID(data); ok {
+		return f, nil
+	}
+	return frame{}, ErrNoSchema
+}
+
+// readID takes only ids from 1 on, so that most numbers of 8 bytes, which begin with zeros too, aren't taken for one.
+func readID(data []byte) (frame, bool) {
+	if len(data) <= idBytes || data[0] != magicID {
+		return frame{}, false
+	}
+	id := int32(binary.BigEndian.Uint32(data[1:]))
+	return frame{id: int(id), rest: data[1+idBytes:]}, id > 0
+}
+
+// content returns the path to the message, if the schema is Protobuf, and the data.
+func (f frame) content(s *schema.Schema) (indexes []int, data []byte, err error) {
+	data = f.rest
+	if s.Type() == schema.Protobuf && (f.apart == nil || len(f.rest) > 0) {
+		indexes, data, err = readIndexes(f.rest, binary.Varint)
+		if err != nil || s.Name(indexes) == "" {
+			// Old Python clients wrote the path without zigzag.
+			if old, rest, oldErr := readIndexes(f.rest, plainVarint); oldErr == nil && s.Name(old) != "" {
+				indexes, data, err = old, rest, nil
+			}
+		}
+	}
+	if f.apart != nil {
+		data = f.apart
+	}
+	return indexes, data, err
+}
+
+func plainVarint(data []byte) (int64, int) {
+	n, size := binary.Uvarint(data)
+	return int64(n), size
+}
+
+var errIndexes = errors.New("the path to its Protobuf message is missing or broken")
+
+func readIndexes(data []byte, varint func([]byte) (int64, int)) (indexes []int, rest []byte, err error) {
+	count, size := varint(data)
+	if size <= 0 || count < 0 || count > maxIndexes {
+		return nil, nil, errIndexes
+	}
+	for data = data[size:]; count > 0; count-- {
+		index, size := varint(data)
+		if size <= 0 || index < 0 || index > math.MaxInt32 {
+			return nil, nil, errIndexes
+		}
+		indexes, data = append(indexes, int(index)), data[size:]
+	}
+	return indexes, data, nil
+}
+
+func appendID(out []byte, id int) []byte {
+	return binary.BigEndian.AppendUint32(append(out, magicID), uint32(id))
+}
+
+func (e *Encoder) appendIndexes(out []byte) []byte {
+	if e.Schema.Type() != schema.Protobuf {
+		return out
+	}
+	if len(e.indexes) == 1 && e.indexes[0] == 0 {
+		return append(out, 0)
+	}
+	out = binary.AppendVarint(out, int64(len(e.indexes)))
+	for _, index := range e.indexes {
+		out = binary.AppendVarint(out, int64(index))
+	}
+	return out
+}

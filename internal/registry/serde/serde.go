@@ -1,0 +1,180 @@
+// Package serde turns keys and values that Confluent's serializers wrote into JSON, and JSON into such keys and values.
+//
+// A key or value is the byte 0, the schema's id in 4 bytes, big-endian, and the data. For Protobuf the path to the
+// message in its file stands before the data: a count and as many indexes, as zigzag varints, or the single byte 0 for
+// the first message. Or the value is the data alone, and the header __value_schema_id (for a key, __key_schema_id) has
+// the byte 1, the schema's GUID in 16 bytes, and the path.
+package serde
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+// ErrNotFound is in a Source's error if the registry has no such schema or subject.
+var ErrNotFound = errors.New("not found in the registry")
+
+// ErrNoSchema is Decode's error for a key or value that names no schema: plain text or bytes, or nil.
+var ErrNoSchema = errors.New("it names no schema")
+
+// Registered is a schema in a registry.
+type Registered struct {
+	// ID is 0 if the schema was found by its GUID and the registry didn't say.
+	ID int
+	// GUID is a UUID in its usual form, or empty if the registry has none.
+	GUID   string
+	Schema *schema.Schema
+}
+
+// Source is a registry. Its methods may be called concurrently.
+type Source interface {
+	// SchemaByID returns a schema even if it was soft-deleted. subject, which may be empty, only says in which
+	// context to look first.
+	SchemaByID(ctx context.Context, id int, subject string) (Registered, error)
+	// SchemaByGUID takes a UUID in lower case, with hyphens.
+	SchemaByGUID(ctx context.Context, guid string) (Registered, error)
+	// Newest returns the latest version of a subject.
+	Newest(ctx context.Context, subject string) (Registered, error)
+}
+
+// Part is a record's key or its value.
+type Part uint8
+
+// The parts of a record.
+const (
+	Value Part = iota
+	Key
+)
+
+func (p Part) String() string {
+	if p == Key {
+		return "key"
+	}
+	return "value"
+}
+
+// Subject returns the subject that serializers use by default for this part of a topic's records.
+func (p Part) Subject(topic string) string { return topic + "-" + p.String() }
+
+// HeaderKey returns the name of the header that may name this part's schema.
+func (p Part) HeaderKey() string {
+	if p == Key {
+		return "__key_schema_id"
+	}
+	return "__value_schema_id"
+}
+
+// Header is a record's header. kgo.RecordHeader converts to it.
+type Header struct {
+	Key   string
+	Value []byte
+}
+
+// Codec decodes and encodes by the schemas of one registry, and is safe for concurrent use. It remembers which schema
+// an id stands for, and a reset of the broker gives ids out again: inside a broker, make a Codec for each request.
+// That is cheap.
+type Codec struct {
+	source Source
+	style  schema.Style
+	cache  cache
+}
+
+// New returns a Codec that writes JSON in this style. It reads both.
+func New(source Source, style schema.Style) *Codec { return &Codec{source: source, style: style} }
+
+// Decoded is a key or value as JSON, and the schema that it names.
+type Decoded struct {
+	// JSON is one line.
+	JSON []byte
+	ID   int
+	GUID string
+	Type schema.Type
+	// Name is the full name of the Avro type or Protobuf message, or the JSON Schema's title. It may be empty.
+	Name string
+}
+
+// Decode converts the key or value of a record of the topic, which may be empty. The error is ErrNoSchema if the data
+// doesn't claim to have a schema. Any other error is a reason to show beside the bytes, and comes with as much of
+// Decoded as is known.
+func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte, headers []Header) (Decoded, error) {
+	f, err := readFrame(part, data, headers)
+	if err != nil {
+		return Decoded{}, err
+	}
+	d := Decoded{ID: f.id, GUID: f.guid}
+	key := lookup{id: f.id, guid: f.guid}
+	if topic != "" && f.guid == "" {
+		key.subject = part.Subject(topic)
+	}
+	found, err := c.find(ctx, key)
+	if err != nil {
+		return d, err
+	}
+	s := found.Schema
+	if d.Type = s.Type(); f.guid != "" {
+		d.ID = found.ID
+	} else {
+		d.GUID = found.GUID
+	}
+	indexes, payload, err := f.content(s)
+	if err == nil {
+		d.Name = s.Name(indexes)
+		d.JSON, err = s.ToJSON(payload, indexes, c.style)
+	}
+	if err != nil {
+		return d, fmt.Errorf("it doesn't fit %s: %w", key, err)
+	}
+	return d, nil
+}
+
+// Target says by which schema to encode: the one with the ID if that isn't 0, else the newest of the Subject.
+type Target struct {
+	Subject string
+	ID      int
+	// Message is the name of a Protobuf message; empty means the first in its file.
+	Message string
+}
+
+// Encoder encodes by one schema, and is safe for concurrent use.
+type Encoder struct {
+	Registered
+	indexes []int
+	style   schema.Style
+}
+
+// Encoder finds the target's schema. The newest of a subject is asked for each time, so keep the Encoder for a run of
+// records.
+func (c *Codec) Encoder(ctx context.Context, t Target) (*Encoder, error) {
+	var found Registered
+	var err error
+	if t.ID != 0 {
+		found, err = c.find(ctx, lookup{id: t.ID, subject: t.Subject})
+	} else if found, err = c.source.Newest(ctx, t.Subject); err != nil {
+		err = fmt.Errorf("subject %q: %w", t.Subject, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return newEncoder(found, t.Message, c.style)
+}
+
+// newEncoder returns an Encoder for a schema that the caller has found or registered.
+func newEncoder(r Registered, message string, style schema.Style) (*Encoder, error) {
+	indexes, err := r.Schema.Indexes(message)
+	if err != nil {
+		return nil, fmt.Errorf("schema %d: %w", r.ID, err)
+	}
+	return &Encoder{Registered: r, indexes: indexes, style: style}, nil
+}
+
+// Encode converts JSON of either style to a key or value that begins with the schema's id.
+func (e *Encoder) Encode(json []byte) ([]byte, error) {
+	data, err := e.Schema.FromJSON(json, e.indexes, e.style)
+	if err != nil {
+		return nil, fmt.Errorf("it doesn't fit schema %d: %w", e.ID, err)
+	}
+	return append(e.appendIndexes(appendID(make([]byte, 0, len(data)+8), e.ID)), data...), nil
+}

@@ -1,0 +1,208 @@
+package serde
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+const guidPrefix = "00112233-4455-6677-8899-aabbccddee0"
+
+// registry has an Avro, a Protobuf and a JSON Schema with the ids 1 to 3, and takes all ids from 1000 on for the first.
+type registry struct {
+	schemas []*schema.Schema
+	asked   int
+	subject string
+}
+
+func newRegistry(t testing.TB) *registry {
+	r := new(registry)
+	for i, text := range []string{
+		`{"type":"record","name":"a.User","fields":[{"name":"name","type":["null","string"]}]}`,
+		`syntax = "proto3"; package p; message First { int32 n = 1; } message Second { message Inner { bool ok = 1; } }`,
+		`{"title":"Count","type":"integer"}`,
+	} {
+		s, err := schema.Parse([]schema.Type{schema.Avro, schema.Protobuf, schema.JSON}[i], text, nil)
+		testkit.Check(t, err)
+		r.schemas = append(r.schemas, s)
+	}
+	return r
+}
+
+func (r *registry) SchemaByID(ctx context.Context, id int, subject string) (Registered, error) {
+	r.asked, r.subject = r.asked+1, subject
+	switch {
+	case ctx.Err() != nil:
+		return Registered{}, ctx.Err()
+	case id >= 1000:
+		return Registered{ID: id, Schema: r.schemas[0]}, nil
+	case id < 1 || id > len(r.schemas):
+		return Registered{}, ErrNotFound
+	}
+	return Registered{ID: id, GUID: guidPrefix + string(rune('0'+id)), Schema: r.schemas[id-1]}, nil
+}
+
+func (r *registry) SchemaByGUID(ctx context.Context, guid string) (Registered, error) {
+	return r.SchemaByID(ctx, int(strings.TrimPrefix(guid, guidPrefix)[0]-'0'), "")
+}
+
+func (r *registry) Newest(ctx context.Context, subject string) (Registered, error) {
+	return r.SchemaByID(ctx, map[string]int{"avro": 1, "protobuf": 2, "json": 3}[subject], subject)
+}
+
+func unhex(s string) []byte {
+	data, _ := hex.DecodeString(strings.ReplaceAll(s, " ", ""))
+	return data
+}
+
+func TestCodec_WritesAndReadsConfluentsForms(t *testing.T) {
+	for _, c := range []struct {
+		target                        Target
+		json, name, id, indexes, data string
+	}{
+		{Target{Subject: "avro"}, `{"name":"A"}`, "a.User", "1", "", "020241"},
+		{Target{ID: 2}, `{"n":0}`, "p.First", "2", "00", ""},
+		{Target{Subject: "protobuf", Message: "Second"}, `{}`, "p.Second", "2", "0202", ""},
+		{Target{Subject: "protobuf", Message: "p.Second.Inner"}, `{"ok":true}`, "p.Second.Inner", "2", "040200", "0801"},
+		{Target{Subject: "json"}, `7`, "Count", "3", "", "37"},
+	} {
+		codec := New(newRegistry(t), schema.Readable)
+		e, err := codec.Encoder(t.Context(), c.target)
+		testkit.Check(t, err)
+		whole, err := e.Encode([]byte(c.json))
+		if want := "000000000" + c.id + c.indexes + c.data; hex.EncodeToString(whole) != want {
+			t.Errorf("%s: %x (%v), want %s", c.name, whole, err, want)
+		}
+		bare := unhex(c.data)
+		header := Header{Key: "__key_schema_id", Value: unhex("01" + strings.ReplaceAll(guidPrefix, "-",
+			"") + c.id + c.indexes)}
+		for part, data := range map[Part][]byte{Value: whole, Key: bare} {
+			d, err := codec.Decode(t.Context(), "t", part, data, []Header{header})
+			if string(d.JSON) != c.json || d.Name != c.name || d.ID != e.ID || d.GUID != e.GUID || d.Type != e.Schema.Type() {
+				t.Errorf("%s, %s: %s %+v (%v)", c.name, part, d.JSON, d, err)
+			}
+		}
+	}
+}
+
+func TestDecode_PrintsAsConfluentsToolsOnRequest(t *testing.T) {
+	r := newRegistry(t)
+	d, _ := New(r, schema.Confluent).Decode(t.Context(), "users", Key, unhex("0000000001 020241"), nil)
+	if string(d.JSON) != `{"name":{"string":"A"}}` || r.subject != "users-key" {
+		t.Error(string(d.JSON), r.subject)
+	}
+}
+
+func TestDecode_ReadsTheIndexesOfOldPythonClients(t *testing.T) {
+	d, err := New(newRegistry(t), schema.Readable).Decode(t.Context(), "", Value, unhex("0000000002 0101"), nil)
+	if d.Name != "p.Second" {
+		t.Error(d, err)
+	}
+}
+
+func TestDecode_LeavesPlainRecordsAlone(t *testing.T) {
+	r := newRegistry(t)
+	for _, data := range [][]byte{nil, {}, []byte("hello"), unhex("00000001"), unhex("0000000000000007"),
+		unhex("00ffffffff00")} {
+		if _, err := New(r, schema.Readable).Decode(t.Context(), "t", Value, data, nil); !errors.Is(err, ErrNoSchema) {
+			t.Errorf("%x: %v", data, err)
+		}
+	}
+	if r.asked != 0 {
+		t.Error("the registry was asked")
+	}
+}
+
+func TestDecode_GivesAReason(t *testing.T) {
+	codec := New(newRegistry(t), schema.Readable)
+	for data, want := range map[string]string{
+		"0000000009 00":     "schema 9: not found in the registry",
+		"0000000001 0206":   "it doesn't fit schema 1: at /name: the data ends too early",
+		"0000000002":        "it doesn't fit schema 2: the path to its Protobuf message is missing or broken",
+		"0000000002 feff07": "it doesn't fit schema 2: the path to its Protobuf message is missing or broken",
+		"0000000002 020a":   "it doesn't fit schema 2: the schema has no message at the indexes [5]",
+		"0000000003 7b7d":   "it doesn't fit schema 3: an object isn't of the type integer",
+	} {
+		d, err := codec.Decode(t.Context(), "t", Value, unhex(data), nil)
+		if err == nil || err.Error() != want || d.ID != int(unhex(data)[4]) || d.JSON != nil {
+			t.Errorf("%s: %+v, %v", data, d, err)
+		}
+	}
+	_, err := codec.Decode(t.Context(), "t", Value, []byte("x"), []Header{{"__value_schema_id", []byte{1, 2}}})
+	if err == nil || !strings.Contains(err.Error(), "neither a schema's GUID nor an id") {
+		t.Error(err)
+	}
+}
+
+func TestEncoder_RefusesWhatItCannotFind(t *testing.T) {
+	codec := New(newRegistry(t), schema.Readable)
+	if _, err := codec.Encoder(t.Context(), Target{Subject: "none"}); !errors.Is(err, ErrNotFound) {
+		t.Error(err)
+	}
+	if _, err := codec.Encoder(t.Context(), Target{ID: 2, Message: "Third"}); err == nil {
+		t.Error("an unknown message is taken")
+	}
+}
+
+func TestCache_AsksAgainOnlyAfterAFailureHasExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegistry(t)
+		codec := New(r, schema.Readable)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		codec.find(ended, lookup{id: 1})
+		for _, want := range []int{3, 3, 4} {
+			if _, err := codec.find(t.Context(), lookup{id: 1}); err != nil {
+				t.Fatal(err)
+			}
+			if codec.find(t.Context(), lookup{id: 9}); r.asked != want {
+				t.Errorf("asked %d times, want %d", r.asked, want)
+			}
+			time.Sleep(failureLifetime * 2 / 3)
+		}
+	})
+}
+
+func TestCache_DropsWhatWasUsedLongestAgo(t *testing.T) {
+	r := newRegistry(t)
+	codec := New(r, schema.Readable)
+	for i := range 2 * maxCached {
+		codec.find(t.Context(), lookup{id: 1000 + i})
+		codec.find(t.Context(), lookup{id: 2})
+	}
+	if len(codec.cache.answers) != maxCached || r.asked != 2*maxCached+1 {
+		t.Error(len(codec.cache.answers), r.asked)
+	}
+	r.schemas[0], _ = schema.Parse(schema.JSON, `{"title":"`+strings.Repeat("x", 1<<20)+`"}`, nil)
+	for i := range 100 {
+		codec.find(t.Context(), lookup{id: 100_000 + i})
+	}
+	if len(codec.cache.answers) > maxCachedBytes>>20 {
+		t.Error(len(codec.cache.answers))
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(unhex("0000000001 020241"), []byte(nil))
+	f.Add(unhex("0000000002 040200 0801"), []byte(nil))
+	f.Add(unhex("0801"), unhex("01 00112233445566778899aabbccddee02 00"))
+	f.Add([]byte("7"), unhex("0000000003"))
+	codec := New(newRegistry(f), schema.Readable)
+	f.Fuzz(func(t *testing.T, data, header []byte) {
+		var headers []Header
+		if len(header) > 0 {
+			headers = []Header{{Value.HeaderKey(), header}}
+		}
+		if d, err := codec.Decode(t.Context(), "t", Value, data, headers); (err == nil) != json.Valid(d.JSON) {
+			t.Fatalf("%s, %v", d.JSON, err)
+		}
+	})
+}

@@ -1,0 +1,60 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// SchemaByID is part of serde.Source.
+func (r *Registry) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
+	if id < 0 || id > math.MaxInt32 {
+		return serde.Registered{}, serde.ErrNotFound
+	}
+	return registered(ctx, r.AskLasting, func(c *catalog.Catalog) (catalog.Version, error) {
+		return c.ByID(int32(id), catalog.Qualify(catalog.DefaultContext, subject))
+	})
+}
+
+// SchemaByGUID is part of serde.Source.
+func (r *Registry) SchemaByGUID(ctx context.Context, text string) (serde.Registered, error) {
+	var guid catalog.GUID
+	if guid.UnmarshalText([]byte(text)) != nil {
+		return serde.Registered{}, serde.ErrNotFound
+	}
+	return registered(ctx, r.AskLasting, func(c *catalog.Catalog) (catalog.Version, error) {
+		found, err := c.ByGUID(guid)
+		if err != nil {
+			return catalog.Version{}, err
+		}
+		return found[0], nil
+	})
+}
+
+// Newest is part of serde.Source.
+func (r *Registry) Newest(ctx context.Context, subject string) (serde.Registered, error) {
+	return registered(ctx, r.Ask, func(c *catalog.Catalog) (catalog.Version, error) {
+		return c.Version(c.Unalias(catalog.Qualify(catalog.DefaultContext, subject)), catalog.Latest, catalog.Live)
+	})
+}
+
+// registered finds a version and parses it.
+func registered(ctx context.Context, ask func(context.Context, func(*catalog.Catalog) error) error,
+	find func(*catalog.Catalog) (catalog.Version, error)) (found serde.Registered, err error) {
+	err = ask(ctx, func(c *catalog.Catalog) error {
+		v, err := find(c)
+		if err != nil {
+			return err
+		}
+		found = serde.Registered{ID: int(v.ID), GUID: v.GUID.String()}
+		found.Schema, err = c.Parsed(v)
+		return err
+	})
+	if refusal, ok := errors.AsType[*catalog.Error](err); ok && refusal.Code.Status() == 404 {
+		err = serde.ErrNotFound
+	}
+	return found, err
+}

@@ -1,0 +1,80 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+)
+
+const (
+	// replicas is how many replicas the topic gets, if there are as many brokers.
+	replicas      = 3
+	topicResource = int8(kmsg.ConfigResourceTypeTopic)
+	// A record with this header has catalog.Record.OurForm. If a canonical form ever changes, so must the header's name.
+	ourFormHeader = "kbroker.form.1"
+)
+
+var errNoLeader = errors.New("it has no leader")
+
+// topic returns the topic; nil if there is none.
+func (b Broker) topic(ctx context.Context) (*metadata.TopicInfo, error) {
+	if t := b.Node.Image().Topic(b.Topic); t != nil || b.Call == nil {
+		return t, nil
+	}
+	if err := b.Node.CatchUp(ctx); err != nil { // another broker may just have made it
+		return nil, err
+	}
+	return b.Node.Image().Topic(b.Topic), nil
+}
+
+func (b Broker) leads(t *metadata.TopicInfo) bool {
+	return t != nil && t.Partitions[0].Leader == b.Node.NodeID()
+}
+
+// writableTopic returns the topic, and first makes it a compacted one that exists. A copy of a registry may have gone
+// into a topic that was created with the defaults, from which schemas would expire.
+func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.TopicInfo, error) {
+	img, policy := b.Node.Image(), "compact"
+	if img.Topic(b.Topic) == nil {
+		result, err := b.Node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: b.Topic, Partitions: 1,
+			ReplicationFactor: replicas, ClampReplicas: true,
+			Configs: []metadata.ConfigValue{{Key: "cleanup.policy", Value: &policy}}}}})
+		if err != nil {
+			return nil, err
+		}
+		switch made := result.([]metadata.CreatedTopic)[0]; {
+		case made.Refusal == nil:
+			r.cfg.Logger.Info("topic created", "how", "for the first schema", "topic", b.Topic, "replicas", made.Replicas)
+		case made.Refusal.Kafka != kerr.TopicAlreadyExists:
+			return nil, catalog.Refuse(catalog.StoreFailed, "The topic %s can't be created: %v", b.Topic, made.Refusal)
+		}
+		img = b.Node.Image()
+	}
+	t := img.Topic(b.Topic)
+	if t == nil {
+		return nil, errors.New("it was deleted")
+	}
+	was := img.Layers(b.Static, b.Node.NodeID(), b.Topic).Effective(config.Topic, "cleanup.policy")
+	if was == policy {
+		return t, nil
+	}
+	result, err := b.Node.Do(ctx, metadata.AlterConfigs{Incremental: true, NodeID: b.Node.NodeID(),
+		Resources: []metadata.ConfigAlteration{{Resource: metadata.ConfigResource{Type: topicResource, Name: b.Topic},
+			Changes: []metadata.ConfigChange{{Key: "cleanup.policy", Value: &policy}}}}})
+	if err != nil {
+		return nil, err
+	}
+	if refusal := result.([]*metadata.Refusal)[0]; refusal != nil {
+		return nil, fmt.Errorf("it can't be made a compacted topic: %w", refusal)
+	}
+	r.cfg.Logger.Warn("the topic of schemas is compacted from now on, so that none expires", "topic", b.Topic,
+		"was", was)
+	return t, nil
+}

@@ -1,0 +1,223 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// recordRoom is what a record may take in a batch beside its key and value.
+const recordRoom = 64
+
+var (
+	// errUncertain is in the error of an attempt that may have written its records.
+	errUncertain = errors.New("the change may have been made or not")
+	errOvertaken = errors.New("another registry writes to it at the same time")
+)
+
+// Rights says whether a caller may write to a topic. Who may write to _schemas may change anything. Who may write to
+// another topic may register schemas for it: under its name, also with -key or -value behind it.
+type Rights func(topic string) bool
+
+// Unrestricted are the Rights of the broker itself.
+func Unrestricted(string) bool { return true }
+
+func (may Rights) check(kind catalog.Kind, subject, schemas string) error {
+	topic, isKey := strings.CutSuffix(subject, "-key")
+	if !isKey {
+		topic = strings.TrimSuffix(subject, "-value")
+	}
+	switch {
+	case may(schemas):
+		return nil
+	case kind != catalog.Register || strings.HasPrefix(subject, ":."):
+		return catalog.Refuse(catalog.Forbidden, "This needs the right Write on the topic %s", schemas)
+	case !may(topic):
+		return catalog.Refuse(catalog.Forbidden, "A new schema for %s needs the right Write on the topic %s or %s",
+			subject, topic, schemas)
+	}
+	return nil
+}
+
+// plan is a decision, and the reading that it rests on.
+type plan struct {
+	catalog.Decision
+	on *catalog.Catalog
+	at position
+}
+
+// decide decides a change on what is known. It returns an earlier plan if nothing has happened since.
+func (r *Registry) decide(change catalog.Change, earlier plan) (p plan, err error) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if p.on, p.at = r.known.catalog, r.known.at; earlier.on == p.on && earlier.at == p.at {
+		return earlier, nil
+	}
+	p.Decision, err = p.on.Decide(change)
+	return p, err
+}
+
+// Change makes a change, and returns when it is committed. Registering a schema that is there changes nothing, and
+// needs neither rights nor the leader's turn. The error is a *catalog.Error.
+func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights) (o catalog.Outcome, err error) {
+	schemas := r.cfg.Broker().Topic
+	if change.Kind != catalog.Register {
+		if err := may.check(change.Kind, change.Subject, schemas); err != nil {
+			return o, err
+		}
+	}
+	if err := r.retry(ctx, patience, r.readOn); err != nil {
+		return o, err
+	}
+	first, err := r.decide(change, plan{})
+	if err != nil || len(first.Records) == 0 {
+		return first.Outcome, err
+	}
+	if v := first.Outcome.Version; v != nil { // its subject is the one behind an alias
+		if err := may.check(change.Kind, v.Subject, schemas); err != nil {
+			return o, err
+		}
+	}
+	err = r.retry(ctx, patience, func(ctx context.Context, b Broker) error {
+		t, err := r.writableTopic(ctx, b)
+		switch {
+		case err != nil:
+			return err
+		case b.leads(t):
+			o, err = r.changeHere(ctx, b, change, first)
+		default:
+			o, err = r.forward(ctx, b, t, change)
+		}
+		if errors.Is(err, errUncertain) && !change.Kind.Repeatable() {
+			return r.givenUp(err)
+		}
+		return err
+	})
+	return o, err
+}
+
+// changeHere makes a change as the topic's leader.
+func (r *Registry) changeHere(ctx context.Context, b Broker, change catalog.Change, earlier plan) (o catalog.Outcome,
+	err error) {
+	if err := r.toWrite.take(ctx); err != nil {
+		return o, err
+	}
+	defer r.toWrite.leave()
+	p, err := b.Node.Partition(b.Topic, 0)
+	if err != nil {
+		return o, err
+	}
+	epoch := p.LeaderEpoch()
+	if err := p.Serving(); err != nil {
+		return o, err
+	}
+	start, end, err := p.LogRange()
+	if err == nil && end > start { // an earlier leader's last records, or those of a change that was given up, count too
+		err = awaitCommitted(ctx, p, end-1, epoch)
+	}
+	if err == nil {
+		err = r.readOn(ctx, b)
+	}
+	if err != nil {
+		return o, err
+	}
+	next, err := r.decide(change, earlier)
+	if err != nil || len(next.Records) == 0 {
+		return next.Outcome, err
+	}
+	if next.at.Topic != p.TopicID() || next.at.Next != p.LogEndOffset() {
+		return o, errOvertaken
+	}
+	if err := write(ctx, p, epoch, next, b.Node.WallMillis()); err != nil {
+		return o, err
+	}
+	_ = r.readOn(ctx, b) // so a new id is known even if the records are deleted soon; the next question tries again
+	return next.Outcome, nil
+}
+
+// write appends a plan's records, and waits until they are committed.
+func write(ctx context.Context, p *replica.Partition, epoch int32, next plan, nowMillis int64) error {
+	log, err := p.Log()
+	if err != nil {
+		return err
+	}
+	batches, err := batchesOf(next.Records, log.Config().MaxMessageBytes, nowMillis)
+	if err != nil {
+		return err
+	}
+	var info storage.AppendInfo
+	for i, b := range batches {
+		info, err = p.Append(replica.AppendRequest{Batch: b, Acks: -1, LeaderEpoch: &epoch, Lone: true})
+		switch refusal, refused := errors.AsType[*metadata.Refusal](err); {
+		case refused: // for example, the topic is a copy of another cluster's
+			return catalog.Refuse(catalog.NotPermitted, "%v", refusal)
+		case err != nil && i > 0:
+			return fmt.Errorf("%w: %w", errUncertain, err)
+		case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrFencedLeaderEpoch),
+			errors.Is(err, replica.ErrUnknownLeaderEpoch), errors.Is(err, replica.ErrNotEnoughReplicas),
+			errors.Is(err, replica.ErrShuttingDown), errors.Is(err, replica.ErrUnknownTopicOrPartition):
+			return err
+		case err != nil:
+			return catalog.Refuse(catalog.StoreFailed, "The topic %s can't be written: %v", p.Name().Topic, err)
+		}
+	}
+	err = awaitCommitted(ctx, p, info.LastOffset, epoch)
+	if err == nil && next.Outcome.Version != nil && info.LastOffset != next.at.Next+int64(len(next.Records))-1 {
+		err = errOvertaken // it may have taken the id; deciding again shows that
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUncertain, err)
+	}
+	return nil
+}
+
+// batchesOf puts records into as few batches as the topic allows. All but the largest deletions fit into one, and so
+// take effect together.
+func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches []batch.Batch, err error) {
+	for len(records) > 0 {
+		b := batch.NewBuilder()
+		for ; len(records) > 0; records = records[1:] {
+			r := records[0]
+			if b.Len() > 0 && b.Size()+len(r.Key)+len(r.Value)+recordRoom > maxBytes {
+				break
+			}
+			var headers []batch.RecordHeader
+			if r.OurForm {
+				headers = []batch.RecordHeader{{Key: ourFormHeader, Value: []byte{}}}
+			}
+			b.Append(nowMillis, r.Key, r.Value, headers...)
+		}
+		if b.Size() > maxBytes {
+			return nil, catalog.Refuse(catalog.TooLarge, "The schema is too large: its record has %d bytes, and "+
+				"max.message.bytes of the topic of schemas is %d", b.Size(), maxBytes)
+		}
+		parsed, err := batch.Parse(b.Build())
+		if err != nil {
+			return nil, err
+		}
+		batches = append(batches, parsed)
+	}
+	return batches, nil
+}
+
+func awaitCommitted(ctx context.Context, p *replica.Partition, offset int64, epoch int32) error {
+	ended := make(chan error, 1)
+	already, withdraw := p.AwaitCommitted(offset, epoch, func(err error) { ended <- err })
+	if already {
+		return nil
+	}
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+		withdraw()
+		return fmt.Errorf("its replicas don't confirm it: %w", ctx.Err())
+	}
+}

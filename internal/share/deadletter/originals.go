@@ -1,0 +1,51 @@
+package deadletter
+
+import (
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/share"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// originals reads records again, for letters that carry them. It keeps the records of one batch.
+type originals struct {
+	log share.Log
+	// maxBytes bounds a batch, as it is stored and unpacked: larger records don't fit into a letter.
+	maxBytes    int
+	first, last int64 // the offsets of the batch
+	records     map[int64]batch.Record
+}
+
+// record returns a record's key and value, nil if it can't be read.
+func (o *originals) record(offset int64) (key, value []byte) {
+	if o.records == nil || offset < o.first || offset > o.last {
+		o.first, o.last, o.records = offset, offset, map[int64]batch.Record{}
+		o.read(offset)
+	}
+	r := o.records[offset]
+	return r.Key, r.Value
+}
+
+func (o *originals) read(offset int64) {
+	r, err := o.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: 1, AtLeastOne: true, CurrentLeaderEpoch: -1,
+		LastFetchedEpoch: -1})
+	if err != nil {
+		return
+	}
+	defer r.Records.Release()
+	if r.Records.Bytes < batch.HeaderSize || r.Records.Bytes > int64(o.maxBytes) {
+		return
+	}
+	raw := make([]byte, r.Records.Bytes)
+	if share.ReadChunks(r.Records.Chunks, raw, 0) != nil {
+		return
+	}
+	h, err := batch.ParseHeader(raw)
+	if err != nil || h.BaseOffset > offset {
+		return
+	}
+	o.first, o.last = h.BaseOffset, h.LastOffset()
+	_ = batch.EachRecord(raw, o.maxBytes, func(_ int, r batch.Record) error {
+		o.records[h.BaseOffset+int64(r.OffsetDelta)] = r
+		return nil
+	})
+}

@@ -1,0 +1,392 @@
+package share
+
+import (
+	"container/list"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Log is the log of a partition, as its leader has it (*replica.Partition).
+type Log interface {
+	LeaderEpoch() int32
+	Serving() error
+	Read(r replica.ReadRequest) (replica.ReadResult, error)
+	Offsets() (logStart, highWatermark, lastStable int64)
+	// OffsetsKnown returns an error while a new leader doesn't know yet how far the log is committed.
+	OffsetsKnown() error
+	OffsetForTimestamp(timestampMillis int64, iso replica.Isolation) (storage.TimestampOffset, error)
+	Watch(w replica.Watcher)
+	Unwatch(w replica.Watcher)
+}
+
+// GroupPartition is a partition as one share group has it, on the broker that leads it.
+type GroupPartition struct {
+	svc   *Service
+	group *group
+	key   Key
+	log   Log
+	// epoch is the leader epoch in which it was loaded. It ends with it.
+	epoch int32
+
+	// reading is held while a fetch reads the log and acquires what it found, so that no two read the same in vain. It is
+	// locked before mu.
+	reading sync.Mutex
+
+	mu         sync.Mutex
+	state      *Partition  // nil while it is being loaded
+	failed     *kerr.Error // why it isn't of use any more
+	stateEpoch int32
+	// saving says that the share coordinator is storing something. What is acknowledged meanwhile is stored together.
+	saving bool
+	// saveAgain says that there may be more to store after that.
+	saveAgain bool
+	// saved are called once what is being stored is stored; unsaved wait for the next write.
+	saved, unsaved []func(*kerr.Error)
+	// mayBury says that there may be records for the dead-letter topic; burying counts the ranges that are being written
+	// there.
+	mayBury bool
+	burying int
+
+	timer   coord.Alarm   // ends locks
+	timerAt time.Duration // when the timer fires; 0 if it isn't set
+
+	// waiters are the parked fetches (Waiter), the one that has waited longest first.
+	waiters list.List
+	waiting atomic.Int32 // their number
+	// serving says that a goroutine serves the waiters, again that there may be more for them.
+	serving, again bool
+}
+
+// Waiter is a fetch that waits for records.
+type Waiter interface {
+	// Look makes the fetch look again for records. It may answer the fetch and end its waits.
+	Look()
+}
+
+// Wait has w look once there may be records for it. The fetches that wait for a partition are served one after the
+// other, as long as there are records: an append doesn't wake them all.
+func (p *GroupPartition) Wait(w Waiter) *list.Element {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiting.Add(1)
+	return p.waiters.PushBack(w)
+}
+
+// EndWait ends a wait.
+func (p *GroupPartition) EndWait(e *list.Element) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiters.Remove(e)
+	p.waiting.Add(-1)
+}
+
+// Wake is called when the log has changed (replica.Watcher).
+func (p *GroupPartition) Wake(more int64, now bool) {
+	if more == 0 {
+		p.svc.start(p.checkLeadership)
+		return
+	}
+	if p.waiting.Load() > 0 {
+		p.serve(now)
+	}
+}
+
+// checkLeadership drops the partition if this broker doesn't lead it any more, or leads it anew.
+func (p *GroupPartition) checkLeadership() {
+	if p.log.Serving() != nil || p.log.LeaderEpoch() != p.epoch {
+		p.fail(kerr.NotLeaderForPartition)
+		return
+	}
+	p.serve(false)
+}
+
+// fail ends the use of the partition. Those who wait for it learn why.
+func (p *GroupPartition) fail(why *kerr.Error) {
+	p.svc.drop(p)
+	p.mu.Lock()
+	if p.failed == nil {
+		p.failed = why
+		if p.timer != nil {
+			p.timer.Stop()
+		}
+	}
+	p.mu.Unlock()
+	p.log.Unwatch(p)
+	p.serve(false)
+}
+
+// serve has the waiting fetches look for records, on this goroutine if now is set.
+func (p *GroupPartition) serve(now bool) {
+	p.mu.Lock()
+	p.again = true
+	begin := !p.serving && p.waiters.Len() > 0
+	p.serving = p.serving || begin
+	p.mu.Unlock()
+	if !begin {
+		return
+	}
+	if now {
+		p.serveWaiters()
+	} else {
+		p.svc.start(p.serveWaiters)
+	}
+}
+
+func (p *GroupPartition) serveWaiters() {
+	for {
+		p.mu.Lock()
+		if !p.again || p.waiters.Len() == 0 {
+			p.serving = false
+			p.mu.Unlock()
+			return
+		}
+		p.again = false
+		left := p.waiters.Len()
+		p.mu.Unlock()
+		for ; left > 0 && p.hasMore(); left-- {
+			p.mu.Lock()
+			first := p.waiters.Front()
+			if first != nil {
+				p.waiters.MoveToBack(first)
+			}
+			p.mu.Unlock()
+			if first == nil {
+				break
+			}
+			first.Value.(Waiter).Look()
+		}
+	}
+}
+
+// hasMore says whether a fetch would find something: records, or an error.
+func (p *GroupPartition) hasMore() bool {
+	p.mu.Lock()
+	if p.failed != nil || p.state == nil {
+		defer p.mu.Unlock()
+		return p.failed != nil
+	}
+	g := p.group.settings.Load()
+	offset, _, ok := p.state.Next(1, &g.Rules)
+	p.mu.Unlock()
+	if !ok {
+		return false
+	}
+	r, err := p.log.Read(replica.ReadRequest{Offset: offset, Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch,
+		LastFetchedEpoch: -1})
+	if err != nil {
+		return true
+	}
+	return offset < readable(&r, g.Isolation)
+}
+
+// FetchRequest asks for records for a member.
+type FetchRequest struct {
+	Member string
+	// MaxBytes is exceeded by the first batch if AtLeastOne is set.
+	MaxBytes   int64
+	AtLeastOne bool
+	// MaxRecords, Exact and BatchSize are as in Acquisition.
+	MaxRecords int64
+	Exact      bool
+	BatchSize  int64
+	// Acknowledged is as in replica.ReadRequest.
+	Acknowledged bool
+}
+
+// Fetched is what a member got: whole batches of the log, and which of their records it has acquired.
+type Fetched struct {
+	Records    storage.Records
+	Deliveries []Delivery
+	Count      int64 // of the records that it has acquired
+}
+
+// Fetch acquires records for a member. It doesn't wait for any: the result may be empty. Errors are those of the log,
+// or a *kerr.Error.
+func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
+	p.reading.Lock()
+	defer p.reading.Unlock()
+	found := foundBatches.Get().(*batchLists)
+	defer foundBatches.Put(found)
+	for {
+		p.mu.Lock()
+		if p.failed != nil || p.state == nil {
+			defer p.mu.Unlock()
+			return Fetched{}, p.failure()
+		}
+		g := p.group.settings.Load()
+		offset, upTo, ok := p.state.Next(f.MaxRecords, &g.Rules)
+		p.mu.Unlock()
+		if !ok {
+			return Fetched{}, nil
+		}
+		r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: f.MaxBytes, AtLeastOne: f.AtLeastOne,
+			Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Acknowledged: f.Acknowledged})
+		if errors.Is(err, storage.ErrOffsetOutOfRange) {
+			if logStart, _, _ := p.log.Offsets(); logStart > offset {
+				p.logStartsAt(logStart)
+				continue
+			}
+		}
+		if err != nil {
+			return Fetched{}, err
+		}
+		if r.Records.Bytes == 0 {
+			r.Records.Release()
+			return Fetched{}, nil
+		}
+		if found.found, err = findBatches(found.found[:0], &r.Records, r.Aborted, upTo); err != nil {
+			r.Records.Release()
+			return Fetched{}, errors.Join(storage.ErrCorruptMessage, err)
+		}
+		got := p.acquire(&f, g, offset, r.LogStartOffset, found)
+		if len(got.Deliveries) > 0 {
+			from, to := found.around(got.Deliveries)
+			got.Records = storage.Records{Chunks: cutChunks(r.Records.Chunks, from, to), Bytes: to - from,
+				Release: r.Records.Release}
+			return got, nil
+		}
+		r.Records.Release() // all of it was aborted; or somebody's lock has ended, so there is something before it
+	}
+}
+
+// failure returns the reason why the partition can't be used, nil while it is being loaded.
+func (p *GroupPartition) failure() error {
+	if p.failed != nil {
+		return p.failed
+	}
+	return nil
+}
+
+func (p *GroupPartition) acquire(f *FetchRequest, g *Settings, offset, logStart int64,
+	found *batchLists) (got Fetched) {
+	found.batches = found.batches[:0]
+	for i := range found.found {
+		found.batches = append(found.batches, found.found[i].Batch)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.failed != nil {
+		return Fetched{}
+	}
+	p.state.logStartsAt(logStart)
+	now := p.svc.now()
+	got.Deliveries = p.state.acquire(Acquisition{Member: f.Member, Now: now, Rules: &g.Rules, MaxRecords: f.MaxRecords,
+		Exact: f.Exact, BatchSize: f.BatchSize, Offset: offset, Batches: found.batches})
+	for _, d := range got.Deliveries {
+		got.Count += d.Last - d.First + 1
+	}
+	if got.Count > 0 {
+		p.setTimer(now + g.LockDuration)
+	}
+	return got
+}
+
+func (p *GroupPartition) logStartsAt(offset int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.state != nil {
+		p.state.logStartsAt(offset)
+	}
+}
+
+// batchLists is room for the batches that a fetch finds.
+type batchLists struct {
+	found   []foundBatch
+	batches []Batch
+}
+
+var foundBatches = sync.Pool{New: func() any { return new(batchLists) }}
+
+// around returns the position of the batches that contain the deliveries.
+func (b *batchLists) around(deliveries []Delivery) (from, to int64) {
+	first, last := deliveries[0].First, deliveries[len(deliveries)-1].Last
+	from = -1
+	for i := range b.found {
+		f := &b.found[i]
+		if f.Last < first || f.First > last {
+			continue
+		}
+		if from < 0 {
+			from = f.from
+		}
+		to = f.to
+	}
+	return max(from, 0), to
+}
+
+// setTimer makes sure that the locks that end at the given time are ended.
+func (p *GroupPartition) setTimer(at time.Duration) {
+	if at == 0 || p.timerAt != 0 && p.timerAt <= at || p.failed != nil {
+		return
+	}
+	p.timerAt = at
+	wait := at - p.svc.now()
+	if p.timer == nil {
+		p.timer = p.svc.host.AfterFunc(wait, p.expire)
+	} else {
+		p.timer.Reset(wait)
+	}
+}
+
+// expire releases records whose locks have ended.
+func (p *GroupPartition) expire() {
+	p.mu.Lock()
+	p.timerAt = 0
+	if p.failed != nil || p.state == nil {
+		p.mu.Unlock()
+		return
+	}
+	released, next := p.state.expire(p.svc.now(), &p.group.settings.Load().Rules)
+	p.setTimer(next)
+	p.mu.Unlock()
+	if released {
+		p.svc.host.Note(clock.Due{LocksEnded: 1})
+		p.save()
+		p.serve(false)
+	}
+}
+
+// Available returns how many bytes a member could acquire that wants at least enough and at most most. It returns
+// enough if waiting wouldn't bring more at once, and if there is an error to be reported.
+func (p *GroupPartition) Available(enough, most int64) int64 {
+	p.mu.Lock()
+	if p.failed != nil || p.state == nil {
+		defer p.mu.Unlock()
+		if p.failed != nil {
+			return enough
+		}
+		return 0
+	}
+	g := p.group.settings.Load()
+	offset, _, ok := p.state.Next(1, &g.Rules)
+	p.mu.Unlock()
+	if !ok {
+		return 0
+	}
+	r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: most, AtLeastOne: true, Isolation: g.Isolation,
+		CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1})
+	if err != nil {
+		return enough
+	}
+	r.Records.Release()
+	if r.OlderSegment || r.Records.Bytes > 0 && r.Records.Next < readable(&r, g.Isolation) {
+		return enough
+	}
+	return r.Records.Bytes
+}
+
+// readable is the end of what a group may read.
+func readable(r *replica.ReadResult, iso replica.Isolation) int64 {
+	if iso == replica.ReadCommitted {
+		return r.LastStableOffset
+	}
+	return r.HighWatermark
+}

@@ -1,0 +1,107 @@
+package sharecoord
+
+import (
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
+)
+
+// Kinds of records in __share_group_state.
+const (
+	// snapshotRecord has all that is known of a share partition. Without a value it says that the partition is gone.
+	snapshotRecord int16 = 0
+	// updateRecord has what changed since the snapshot, or an update, before it.
+	updateRecord int16 = 1
+)
+
+// noCount is the delivery-complete count of a request or record that doesn't have one.
+const noCount = -1
+
+// Key identifies a share partition: what a share group has of a topic's partition.
+type Key struct {
+	Group     string
+	TopicID   [16]byte
+	Partition int32
+}
+
+// Fields lists the fields of Kafka's ShareSnapshotKey and ShareUpdateKey.
+func (k *Key) Fields(c *schema.Codec) {
+	c.String(&k.Group)
+	c.UUID(&k.TopicID)
+	c.Int32(&k.Partition)
+}
+
+// Fields lists the fields of a StateBatch.
+func (b *Batch) Fields(c *schema.Codec) {
+	c.Int64(&b.First)
+	c.Int64(&b.Last)
+	c.Int8(&b.State)
+	c.Int16(&b.Count)
+	c.Tags()
+}
+
+// snapshot is Kafka's ShareSnapshotValue.
+type snapshot struct {
+	snapshotEpoch, stateEpoch, leaderEpoch int32
+	// startOffset is the first record that the group hasn't finished; -1 until the group has read from the partition.
+	startOffset int64
+	// completeCount is how many records at or after the start offset are finished; -1 if unknown.
+	completeCount int32
+	// createdWall and writtenWall are in milliseconds since 1970.
+	createdWall, writtenWall int64
+	batches                  []Batch
+}
+
+func (s *snapshot) Fields(c *schema.Codec) {
+	c.Int32(&s.snapshotEpoch)
+	c.Int32(&s.stateEpoch)
+	c.Int32(&s.leaderEpoch)
+	c.Int64(&s.startOffset)
+	c.Int64(&s.createdWall)
+	c.Int64(&s.writtenWall)
+	schema.Array(c, &s.batches, func(c *schema.Codec, b *Batch) { b.Fields(c) })
+	c.Tags(countTag(&s.completeCount))
+}
+
+func countTag(count *int32) schema.Tag {
+	return schema.Tag{Number: 0, Present: *count != noCount, Field: func(c *schema.Codec) { c.Int32(count) }}
+}
+
+// update is Kafka's ShareUpdateValue.
+type update struct {
+	snapshotEpoch int32
+	leaderEpoch   int32 // -1: as before
+	startOffset   int64 // -1: as before
+	completeCount int32
+	batches       []Batch
+}
+
+func (u *update) Fields(c *schema.Codec) {
+	c.Int32(&u.snapshotEpoch)
+	c.Int32(&u.leaderEpoch)
+	c.Int64(&u.startOffset)
+	schema.Array(c, &u.batches, func(c *schema.Codec, b *Batch) { b.Fields(c) })
+	c.Tags(countTag(&u.completeCount))
+}
+
+// readSnapshot and readUpdate read a record's value.
+func readSnapshot(value []byte) (s snapshot, err error) {
+	s.completeCount = noCount
+	err = schema.ReadValue(value, &s)
+	return s, err
+}
+
+func readUpdate(value []byte) (u update, err error) {
+	u.completeCount = noCount
+	err = schema.ReadValue(value, &u)
+	return u, err
+}
+
+func (s *snapshot) record(k Key) coord.Record {
+	return coord.Record{Key: schema.Key(snapshotRecord, &k), Value: schema.Value(s)}
+}
+
+func (u *update) record(k Key) coord.Record {
+	return coord.Record{Key: schema.Key(updateRecord, &k), Value: schema.Value(u)}
+}
+
+func tombstone(k Key) coord.Record { return coord.Record{Key: schema.Key(snapshotRecord, &k)} }

@@ -1,0 +1,203 @@
+package sharecoord
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// pair is a cluster of two brokers. Broker 1 asks; leader coordinates everything.
+type pair struct {
+	leader  atomic.Int32 // -1: nobody
+	missing atomic.Bool  // the state topic doesn't exist
+	old     atomic.Bool  // broker 2 doesn't know the requests
+	lost    int          // how many requests are carried out without an answer
+	// requests counts what broker 2 was asked.
+	requests int
+	remote   Requests
+	router   *Router
+}
+
+func newPair(t *testing.T) *pair {
+	p := &pair{}
+	p.leader.Store(2)
+	service := func() *Service {
+		s := New(DefaultConfig(), slog.New(slog.DiscardHandler), Deps{Partitions: func() int32 { return 1 },
+			Topics: func([16]byte) (int32, bool) { return 10, true }, Prune: func(int32, int64) {}})
+		s.Runtime().LoadEmpty(0, 0, &coordtest.Log{})
+		t.Cleanup(s.Close)
+		return s
+	}
+	p.remote = Requests{Do: service().Do}
+	p.router = NewRouter(1, service(), p, p, coord.Host{})
+	t.Cleanup(p.router.Close)
+	return p
+}
+
+func (p *pair) Leader(int32) (int32, bool) { return p.leader.Load(), !p.missing.Load() }
+
+func (p *pair) CreateTopic(done func()) {
+	p.missing.Store(false)
+	done()
+}
+
+// Request is part of interbroker.Requester. It passes requests to broker 2, in their encoded form.
+func (p *pair) Request(_ int32, r kmsg.Request, done func(kmsg.Response, error)) {
+	if p.old.Load() {
+		done(nil, interbroker.ErrNotServed)
+		return
+	}
+	p.requests++
+	reply := func(resp kmsg.Response) {
+		if p.lost > 0 {
+			p.lost--
+			done(nil, errors.New("the connection has ended"))
+			return
+		}
+		again := r.ResponseKind()
+		if err := again.ReadFrom(resp.AppendTo(nil)); err != nil {
+			panic(err)
+		}
+		done(again, nil)
+	}
+	if err := r.ReadFrom(r.AppendTo(nil)); err != nil {
+		panic(err)
+	}
+	switch req := r.(type) {
+	case *kmsg.InitializeShareGroupStateRequest:
+		p.remote.Initialize(req, func(resp *kmsg.InitializeShareGroupStateResponse) { reply(resp) })
+	case *kmsg.ReadShareGroupStateRequest:
+		p.remote.Read(req, func(resp *kmsg.ReadShareGroupStateResponse) { reply(resp) })
+	case *kmsg.WriteShareGroupStateRequest:
+		p.remote.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) { reply(resp) })
+	case *kmsg.DeleteShareGroupStateRequest:
+		p.remote.Delete(req, func(resp *kmsg.DeleteShareGroupStateResponse) { reply(resp) })
+	case *kmsg.ReadShareGroupStateSummaryRequest:
+		p.remote.Summary(req, func(resp *kmsg.ReadShareGroupStateSummaryResponse) { reply(resp) })
+	}
+}
+
+// do carries out operations on broker 1 and waits for their answers.
+func (p *pair) do(ops ...*Operation) []Answer {
+	answers := make([]Answer, len(ops))
+	done := make(chan struct{})
+	for i, op := range ops {
+		op.Key.Group = "g"
+		op.Done = func(a Answer) {
+			answers[i] = a
+			done <- struct{}{}
+		}
+	}
+	go p.router.Do(ops)
+	for range ops {
+		<-done
+	}
+	return answers
+}
+
+func TestRouter_asks_other_brokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		second := Key{Partition: 1}
+		for i, a := range p.do(&Operation{Kind: Initialize, StartOffset: 5}, &Operation{Kind: Initialize, Key: second},
+			&Operation{Kind: Write, StartOffset: 6, Batches: []Batch{{6, 8, 2, 1}}},
+			&Operation{Kind: Write, Key: second, StartOffset: 7, CompleteCount: 3}) {
+			if a.Code != 0 {
+				t.Errorf("%d: %+v", i, a)
+			}
+		}
+		answers := p.do(&Operation{Kind: Read, LeaderEpoch: 3}, &Operation{Kind: Summarize, Key: second},
+			&Operation{Kind: Write, LeaderEpoch: 2}, &Operation{Kind: Delete, Key: second})
+		if a := answers[0]; a.StartOffset != 6 || !slices.Equal(a.Batches, []Batch{{6, 8, 2, 1}}) {
+			t.Errorf("read: %+v", a)
+		}
+		if a := answers[1]; a.StartOffset != 7 || a.CompleteCount != 3 {
+			t.Errorf("summary: %+v", a)
+		}
+		if answers[2].Code != kerr.FencedLeaderEpoch.Code || answers[3].Code != 0 {
+			t.Errorf("an earlier leader: %+v, delete: %+v", answers[2], answers[3])
+		}
+		if p.requests != 6 { // one for each kind that comes in a row
+			t.Errorf("%d requests", p.requests)
+		}
+	})
+}
+
+// While another broker runs an earlier version, its part of the state topic has no coordinator.
+func TestRouter_waits_for_an_upgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		p.old.Store(true)
+		if a := p.do(&Operation{Kind: Initialize})[0]; a.Code != kerr.CoordinatorNotAvailable.Code {
+			t.Errorf("%+v", a)
+		}
+		time.AfterFunc(time.Second, func() { p.old.Store(false) })
+		if a := p.do(&Operation{Kind: Initialize})[0]; a.Code != 0 {
+			t.Errorf("after its upgrade: %+v", a)
+		}
+	})
+}
+
+func TestRouter_finds_a_coordinator_that_moves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		p.missing.Store(true)
+		p.leader.Store(-1)
+		time.AfterFunc(time.Second, func() { p.leader.Store(1) })
+		if a := p.do(&Operation{Kind: Initialize, StartOffset: 9})[0]; a.Code != 0 || p.missing.Load() {
+			t.Errorf("%+v", a)
+		}
+		p.leader.Store(-1)
+		if a := p.do(&Operation{Kind: Read})[0]; a.Code != kerr.CoordinatorNotAvailable.Code {
+			t.Errorf("without a leader: %+v", a)
+		}
+	})
+}
+
+// If an answer is lost, nobody knows whether the request arrived. Only what does no harm twice is repeated.
+func TestRouter_repeats_what_is_harmless(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		p.do(&Operation{Kind: Initialize})
+		for kind, repeated := range map[Kind]bool{Initialize: false, Read: true, Write: true, Summarize: true,
+			Delete: false} {
+			p.do(&Operation{Kind: Initialize})
+			p.lost = 1
+			if a := p.do(&Operation{Kind: kind})[0]; a.Code == 0 != repeated {
+				t.Errorf("kind %d: %+v", kind, a)
+			}
+		}
+	})
+}
+
+// Another broker's request doesn't wait for a commit that doesn't come.
+func TestWithin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, log := newService(t, func(*Config) {})
+		log.Hold()
+		var codes []int16
+		note := func(a Answer) { codes = append(codes, a.Code) }
+		began := time.Now()
+		Within(time.Second, coord.Host{}, s.Do)(initialization("g", note))
+		time.Sleep(1100 * time.Millisecond)
+		log.Release()
+		synctest.Wait()
+		if !slices.Equal(codes, []int16{kerr.CoordinatorNotAvailable.Code}) || time.Since(began) > 2*time.Second {
+			t.Error(codes)
+		}
+		Within(time.Second, coord.Host{}, s.Do)(initialization("g", note))
+		if len(codes) != 2 || codes[1] != 0 {
+			t.Error(codes)
+		}
+	})
+}

@@ -1,0 +1,184 @@
+package sharecoord
+
+import (
+	"encoding/base64"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// StateTopic is the internal topic that holds the share partitions.
+const StateTopic = "__share_group_state"
+
+// Deps is what a Service needs from the broker.
+type Deps struct {
+	// Partitions returns how many partitions the state topic has; 0 if it doesn't exist yet.
+	Partitions func() int32
+	Topics     Topics
+	// Expected may be nil if no topic is expected to come.
+	Expected Expected
+	// Prune deletes the records of a partition of the state topic that stand before an offset.
+	Prune func(partition int32, before int64)
+	// Host defaults to the process's own.
+	Host coord.Host
+}
+
+// Service is the share coordinator of a broker. It carries out operations on the share partitions whose part of the
+// state topic this broker leads; others get NOT_COORDINATOR. All methods are safe for concurrent use.
+type Service struct {
+	cfg     Config
+	deps    Deps
+	runtime *coord.Runtime[*Shard]
+
+	mu     sync.Mutex
+	closed bool
+	queues map[int32]*shardQueue
+	// drains counts the goroutines that work on queues. None starts after closed is set.
+	drains sync.WaitGroup
+}
+
+// shardQueue has the operations that wait for a shard. While some are written, others gather, and share the next batch.
+type shardQueue struct {
+	waiting []*Operation
+	// busy says that a goroutine takes operations from the queue until it is empty.
+	busy bool
+}
+
+// New makes a coordinator that has no shards yet.
+func New(cfg Config, log *slog.Logger, deps Deps) *Service {
+	deps.Host = deps.Host.OrProcess()
+	if deps.Expected == nil {
+		deps.Expected = func() map[[16]byte]bool { return nil }
+	}
+	s := &Service{cfg: cfg, deps: deps, queues: map[int32]*shardQueue{}}
+	s.runtime = coord.New(coord.Config{Host: deps.Host, Logger: log, Codec: cfg.Codec,
+		CommitTimeout: time.Duration(cfg.WriteTimeoutMillis) * time.Millisecond},
+		func(partition, _ int32) *Shard {
+			return newShard(cfg, log, partition, deps.Topics, deps.Expected,
+				func(before int64) { deps.Prune(partition, before) })
+		})
+	return s
+}
+
+// Runtime returns the runtime that holds the shards. Its user loads and unloads them when this broker starts and stops
+// leading their partitions.
+func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
+
+// Close unloads all shards. Later operations get NOT_COORDINATOR.
+func (s *Service) Close() {
+	s.runtime.Close()
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	s.drains.Wait()
+}
+
+// String returns the key as FindCoordinator has it: group, topic id and partition (Kafka's SharePartitionKey).
+func (k Key) String() string {
+	return k.Group + ":" + base64.RawURLEncoding.EncodeToString(k.TopicID[:]) + ":" + strconv.Itoa(int(k.Partition))
+}
+
+// PartitionFor returns the partition of the state topic that is responsible for a share partition.
+func (s *Service) PartitionFor(k Key) int32 {
+	n := s.cfg.NumPartitions
+	if has := s.deps.Partitions(); has > 0 {
+		n = has
+	}
+	return coord.PartitionFor(k.String(), n)
+}
+
+// Do carries out operations. Those on the same share partition are carried out in the order of the calls.
+func (s *Service) Do(ops []*Operation) {
+	if len(ops) == 1 {
+		s.queue(s.PartitionFor(ops[0].Key), ops)
+		return
+	}
+	byShard := map[int32][]*Operation{}
+	for _, op := range ops {
+		shard := s.PartitionFor(op.Key)
+		byShard[shard] = append(byShard[shard], op)
+	}
+	for _, shard := range slices.Sorted(maps.Keys(byShard)) {
+		s.queue(shard, byShard[shard])
+	}
+}
+
+func (s *Service) queue(shard int32, ops []*Operation) {
+	s.mu.Lock()
+	q := s.queues[shard]
+	if q == nil {
+		q = &shardQueue{}
+		s.queues[shard] = q
+	}
+	full := len(q.waiting) >= s.cfg.Limits.Queued
+	if !full {
+		q.waiting = append(q.waiting, ops...)
+	}
+	busy := q.busy
+	q.busy = true
+	s.mu.Unlock()
+	if full {
+		fail(ops, kerr.CoordinatorNotAvailable.Code)
+	}
+	if busy || !s.carryOut(shard, q) {
+		return
+	}
+	// Others have come meanwhile. They are left to a goroutine, so that the caller goes on.
+	s.mu.Lock()
+	closed := s.closed
+	if !closed {
+		s.drains.Add(1)
+	}
+	s.mu.Unlock()
+	drain := func() {
+		for s.carryOut(shard, q) {
+		}
+	}
+	if closed {
+		drain()
+		return
+	}
+	s.deps.Host.Go(&s.drains, func() {
+		defer s.drains.Done()
+		drain()
+	})
+}
+
+// carryOut carries out the waiting operations. It returns false if no others have come meanwhile.
+func (s *Service) carryOut(shard int32, q *shardQueue) (more bool) {
+	s.mu.Lock()
+	ops := q.waiting
+	q.waiting = nil
+	s.mu.Unlock()
+	if err := s.runtime.Do(shard, func(m *Shard, out *coord.Output) { m.Do(out, ops) }); err != nil {
+		fail(ops, coord.ResponseCode(err))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q.busy = len(q.waiting) > 0
+	return q.busy
+}
+
+func fail(ops []*Operation, code int16) {
+	var a Answer
+	for i, op := range ops {
+		if i == 0 || op.Kind != ops[i-1].Kind {
+			a = op.Kind.failed(code)
+		}
+		op.Done(a)
+	}
+}
+
+// DeletedTopics forgets the share partitions of deleted topics.
+func (s *Service) DeletedTopics(ids map[[16]byte]bool) {
+	for _, shard := range s.runtime.Partitions() {
+		// A shard that is loading looks for deleted topics later.
+		_ = s.runtime.DoLoaded(shard, func(m *Shard, out *coord.Output) { m.deletedTopics(out, ids) })
+	}
+}

@@ -1,0 +1,100 @@
+package sharecoord
+
+import (
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// newService makes a coordinator whose state topic has one partition, which it leads.
+func newService(t *testing.T, change func(*Config)) (*Service, *coordtest.Log) {
+	cfg := DefaultConfig()
+	change(&cfg)
+	s := New(cfg, slog.New(slog.DiscardHandler), Deps{
+		Partitions: func() int32 { return 1 },
+		Topics:     func([16]byte) (int32, bool) { return 1, true },
+		Prune:      func(int32, int64) {},
+	})
+	t.Cleanup(s.Close)
+	log := &coordtest.Log{}
+	s.Runtime().LoadEmpty(0, 0, log)
+	return s, log
+}
+
+func initialization(group string, done func(Answer)) []*Operation {
+	return []*Operation{{Kind: Initialize, Key: Key{Group: group}, Done: done}}
+}
+
+// A record's key has no room for a longer name, so nothing could be kept of the group.
+func TestService_refuses_groups_that_no_record_can_name(t *testing.T) {
+	s, log := newService(t, func(*Config) {})
+	for length, want := range map[int]int16{1 << 15: kerr.InvalidRequest.Code, 1<<15 - 1: 0} {
+		code := int16(-1)
+		s.Do(initialization(strings.Repeat("g", length), func(a Answer) { code = a.Code }))
+		if code != want {
+			t.Errorf("%d bytes: code %d", length, code)
+		}
+	}
+	if log.Batches() != 1 {
+		t.Errorf("%d batches were written", log.Batches())
+	}
+}
+
+// Operations that come while others are written share the next batch.
+func TestService_gathers_operations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, log := newService(t, func(*Config) {})
+		var done atomic.Int32
+		count := func(a Answer) {
+			if a.Code == 0 {
+				done.Add(1)
+			}
+		}
+		s.Do(initialization("first", func(a Answer) {
+			count(a)
+			for _, group := range []string{"a", "b", "c", "d"} {
+				s.Do(initialization(group, count))
+			}
+		}))
+		synctest.Wait()
+		if done.Load() != 5 || log.Batches() != 2 {
+			t.Errorf("%d operations done, with %d batches", done.Load(), log.Batches())
+		}
+	})
+}
+
+func TestService_refuses_what_is_too_much(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := newService(t, func(c *Config) { c.Limits.Queued = 2 })
+		var codes []int16
+		s.Do(initialization("first", func(Answer) {
+			for _, group := range []string{"a", "b", "c"} {
+				s.Do(initialization(group, func(a Answer) { codes = append(codes, a.Code) }))
+			}
+		}))
+		synctest.Wait()
+		if len(codes) != 3 || codes[0] != kerr.CoordinatorNotAvailable.Code || codes[1] != 0 || codes[2] != 0 {
+			t.Error(codes)
+		}
+	})
+}
+
+func TestService_answers_after_its_end(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, log := newService(t, func(*Config) {})
+		log.Hold()
+		var codes []int16
+		note := func(a Answer) { codes = append(codes, a.Code) }
+		s.Do(initialization("waits for its commit", note))
+		s.Close()
+		s.Do(initialization("comes too late", note))
+		if len(codes) != 2 || codes[0] != kerr.NotCoordinator.Code || codes[1] != kerr.NotCoordinator.Code {
+			t.Error(codes)
+		}
+	})
+}

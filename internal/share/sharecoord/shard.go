@@ -1,0 +1,182 @@
+package sharecoord
+
+import (
+	"bytes"
+	"log/slog"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
+)
+
+// Topics returns how many partitions the topic with an id has; ok is false if there is no such topic.
+type Topics func(id [16]byte) (partitions int32, ok bool)
+
+// Expected returns the ids of topics that are expected to come (metadata.ExpectedTopic).
+type Expected func() map[[16]byte]bool
+
+// Shard holds the share partitions of one partition of __share_group_state. It is the coordinator's core: what it does
+// depends only on its state and its arguments. It is not safe for concurrent use.
+type Shard struct {
+	cfg       Config
+	log       *slog.Logger
+	partition int32
+	topics    Topics
+	expected  Expected
+	prune     func(before int64)
+
+	states map[Key]*state
+	// ofTopic counts the share partitions of each topic, so that few shards are searched when a topic is deleted.
+	ofTopic map[[16]byte]int
+	// batches is how many state batches all share partitions have together.
+	batches int
+	// end is the offset after the last record that was replayed.
+	end    int64
+	timers coord.Timers
+	upkeep *coord.Timer
+}
+
+// state is what is known of a share partition.
+type state struct {
+	snapshot
+	// fence is the highest leader epoch that was recorded. It is above leaderEpoch after an Initialize.
+	fence int32
+	// updates is how many updates were written since the last snapshot.
+	updates int
+	// at is the offset of the last snapshot. The share partition needs no earlier records.
+	at int64
+}
+
+// newShard makes an empty shard for a partition of __share_group_state. prune is called, with no lock held, when the
+// records below an offset aren't needed any more; everything that replaces them is committed.
+func newShard(cfg Config, log *slog.Logger, partition int32, topics Topics, expected Expected,
+	prune func(before int64)) *Shard {
+	s := &Shard{cfg: cfg, log: log, partition: partition, topics: topics, expected: expected, prune: prune,
+		states: map[Key]*state{}, ofTopic: map[[16]byte]int{}}
+	s.upkeep = coord.NewTimer(s.keepUp)
+	return s
+}
+
+// Deadline is part of coord.Machine.
+func (s *Shard) Deadline() (int64, bool) { return s.timers.Earliest() }
+
+// Patience is part of coord.Machine.
+func (s *Shard) Patience() (int64, bool) { return s.timers.EarliestReal() }
+
+// Tick is part of coord.Machine.
+func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
+
+// EndTransaction is part of coord.Machine. Nothing in __share_group_state is transactional.
+func (s *Shard) EndTransaction(int64, bool) {}
+
+// Replay is part of coord.Machine. A record that can't be read is logged and skipped, so that it doesn't cost the
+// shard's other share partitions.
+func (s *Shard) Replay(at coord.Position, key, value []byte) error {
+	s.end = at.Offset + 1
+	if err := s.replay(at.Offset, key, value); err != nil {
+		s.log.Error("skipping a record of __share_group_state", "partition", s.partition, "offset", at.Offset, "error", err)
+	}
+	return nil
+}
+
+func (s *Shard) replay(offset int64, key, value []byte) error {
+	kind, err := schema.KindOf(key)
+	if err != nil || kind != snapshotRecord && kind != updateRecord {
+		return err // later versions of Kafka may write other kinds
+	}
+	var k Key
+	if err := schema.ReadKey(key, &k); err != nil {
+		return err
+	}
+	switch {
+	case value == nil:
+		if old := s.states[k]; old != nil {
+			s.batches -= len(old.batches)
+			delete(s.states, k)
+			if s.ofTopic[k.TopicID]--; s.ofTopic[k.TopicID] == 0 {
+				delete(s.ofTopic, k.TopicID)
+			}
+		}
+		return nil
+	case kind == snapshotRecord:
+		v, err := readSnapshot(value)
+		if err != nil {
+			return err
+		}
+		v.batches = combine(nil, v.batches, v.startOffset)
+		next := &state{snapshot: v, fence: v.leaderEpoch, at: offset}
+		if old := s.states[k]; old != nil {
+			next.fence = max(next.fence, old.fence)
+			s.batches -= len(old.batches)
+		} else {
+			s.ofTopic[k.TopicID]++
+		}
+		s.batches += len(next.batches)
+		s.states[k] = next
+		return nil
+	}
+	v, err := readUpdate(value)
+	if err != nil {
+		return err
+	}
+	st := s.states[k]
+	if st == nil { // its snapshot was pruned, so a later record replaces this one
+		st = &state{snapshot: snapshot{snapshotEpoch: v.snapshotEpoch, startOffset: -1}, at: offset}
+		s.states[k] = st
+		s.ofTopic[k.TopicID]++
+	}
+	s.batches -= len(st.batches)
+	st.apply(&v)
+	s.batches += len(st.batches)
+	return nil
+}
+
+func (st *state) apply(u *update) {
+	if u.startOffset != -1 {
+		st.startOffset = u.startOffset
+	}
+	if u.leaderEpoch != -1 {
+		st.leaderEpoch = u.leaderEpoch
+		st.fence = max(st.fence, u.leaderEpoch)
+	}
+	st.completeCount = u.completeCount
+	st.batches = combine(st.batches, u.batches, st.startOffset)
+	st.updates++
+}
+
+// Loaded is part of coord.Machine.
+func (s *Shard) Loaded(out *coord.Output) {
+	if s.end > 0 {
+		s.wakeForUpkeep(out)
+	}
+}
+
+// Unloaded is part of coord.Machine.
+func (s *Shard) Unloaded(*coord.Output) { s.states, s.ofTopic, s.batches = nil, nil, 0 }
+
+// deletedTopics forgets the share partitions of deleted topics.
+func (s *Shard) deletedTopics(out *coord.Output, ids map[[16]byte]bool) {
+	found := false
+	for id := range ids {
+		found = found || s.ofTopic[id] > 0
+	}
+	if !found {
+		return
+	}
+	var records []coord.Record
+	for k := range s.states {
+		if ids[k.TopicID] {
+			records = append(records, tombstone(k))
+		}
+	}
+	slices.SortFunc(records, func(a, b coord.Record) int { return bytes.Compare(a.Key, b.Key) })
+	s.wakeForUpkeep(out)
+	out.Write(coord.Write{Records: records, Splits: true, Done: func(_ *coord.Output, err error) {
+		if err != nil {
+			s.log.Debug("share groups' state of deleted topics can't be deleted; the next upkeep tries again",
+				"partition", s.partition, "error", err)
+		}
+	}})
+}
+
+var _ coord.Machine = (*Shard)(nil)

@@ -1,0 +1,41 @@
+package brokers
+
+import (
+	"io"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/sim/seeds"
+)
+
+func (c Config) simulation() seeds.Simulation[Stats] {
+	return seeds.Simulation[Stats]{Alone: true, Run: func(seed uint64, trace io.Writer) Result {
+		if c.Faulty.ForgetVotes {
+			defer func() { _ = recover() }() // Raft gives up where two controllers share a term
+		}
+		c.Seed, c.Trace = seed, trace
+		return Run(c)
+	}}
+}
+
+func TestBrokers(t *testing.T) {
+	n := seeds.Count(200)
+	total := Config{}.simulation().Check(t, n)
+	total.MemberChanges *= 5 // few runs are long enough for a broker to leave in good order
+	seeds.Often(t, total, n, 10)
+}
+
+// Groups' coordinators are cut off while others take their place.
+func TestBrokers_handovers(t *testing.T) {
+	Config{Handovers: true}.simulation().Check(t, seeds.Count(200)/4)
+}
+
+// Members of a group use the classic protocol, the consumer protocol, or both.
+func TestBrokers_groups(t *testing.T) { Config{Groups: true}.simulation().Check(t, seeds.Count(200)/4) }
+
+// The group is a Kafka Streams application.
+func TestBrokers_streams(t *testing.T) {
+	Config{Streams: true}.simulation().Check(t, seeds.Count(200)/8)
+}
+
+// Nothing depends on the order of a map, a goroutine or the time of day.
+func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) { Config{}.simulation().Replays(t, 10) }

@@ -1,0 +1,128 @@
+package brokers
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/internal/txncoord"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// coordinators are a broker's coordinators, and what asks other brokers for them, put together as package broker does.
+type coordinators struct {
+	*txncoord.Service
+	groups *groupcoord.Service
+	// local writes markers into this broker's partitions. WriteTxnMarkers requests use it.
+	local     *txncoord.LocalMarkers
+	admission *txncoord.Admission
+	// transactions and offsets are the topics whose leaders the shards follow.
+	transactions, offsets *coord.Topic
+	// following says that the shards are being told of a change. Loads that begin now take some time.
+	following bool
+	// known says that the first change has come. It contains the whole metadata.
+	known bool
+}
+
+func (l *life) coordinate(logger *slog.Logger) {
+	t := &coordinators{}
+	l.coordinators = t
+	host := l.CoordinatorHost(l.n.wall)
+	host.Go = func(_ *sync.WaitGroup, f func()) {
+		if t.following {
+			l.Later(l.w.Between(0, 400*events.Millisecond), "load", f)
+			return
+		}
+		f()
+	}
+	gc := groupcoord.DefaultConfig()
+	gc.InitialRebalanceDelayMillis, gc.MinSessionTimeoutMillis = 100, 100
+	t.groups = groupcoord.NewHosted(host, func() string { return fmt.Sprintf("%016x", l.w.Rand.Uint64()) }, gc, logger,
+		groupcoord.ImageTopics(l.Image, l.w.static, l.n.id))
+	if !l.w.cfg.Faulty.OldOffsets {
+		t.groups.ReadNewest(l.awaitNewest)
+	}
+	t.local = &txncoord.LocalMarkers{
+		Partition:    func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) { return l.hosted(tp) },
+		OffsetsTopic: groupcoord.OffsetsTopic, EndTransaction: t.groups.EndTransaction, WallMillis: l.n.wall,
+	}
+	t.Service = txncoord.New(txncoord.DefaultConfig(), logger, txncoord.Deps{
+		Partitions: func() int32 {
+			if topic := l.img.Topic(txncoord.StateTopic); topic != nil {
+				return int32(len(topic.Partitions))
+			}
+			return 0
+		},
+		ProducerIDs: l, Host: host,
+		Markers: txncoord.NewClusterMarkers(l.n.id, t.local, l.leaderOf, l.newPeers()),
+	})
+	t.admission = txncoord.NewAdmission(l.n.id, t.Service, func(partition int32) (int32, bool) {
+		return l.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})
+	}, l.newPeers(), host)
+	t.transactions, t.offsets = l.coordinatorTopic(txncoord.StateTopic), l.coordinatorTopic(groupcoord.OffsetsTopic)
+}
+
+// coordinatorTopic describes a coordinator's topic on this broker.
+func (l *life) coordinatorTopic(name string) *coord.Topic {
+	return &coord.Topic{
+		Name: name, NodeID: l.n.id, MaxBatchBytes: func() int { return storage.DefaultLogConfig().MaxMessageBytes },
+		Partition: func(partition int32) (coord.Partition, error) {
+			p, err := l.hosted(storage.TopicPartition{Topic: name, Partition: partition})
+			if err != nil {
+				return nil, err
+			}
+			l.w.stats.Coordinators++
+			return p, nil
+		},
+		Failed: func(partition int32, err error) {
+			if !l.Dead && !l.missing[storage.TopicPartition{Topic: name, Partition: partition}] {
+				l.w.Broken("Progress", "node %d can't take up partition %d of %s: %v", l.n.id, partition, name, err)
+			}
+		},
+	}
+}
+
+// follow makes the coordinators' shards follow a change of the metadata.
+func (t *coordinators) follow(d metadata.Delta) {
+	t.following = true
+	coord.Follow(t.groups.Runtime(), t.offsets, d, t.known)
+	coord.Follow(t.Runtime(), t.transactions, d, t.known)
+	t.following, t.known = false, true
+}
+
+func (t *coordinators) close() {
+	t.admission.Close()
+	t.Close()
+	t.groups.Close()
+}
+
+// hosted returns a partition that this broker has.
+func (l *life) hosted(tp storage.TopicPartition) (*replica.Partition, error) {
+	switch {
+	case l.img.Partition(tp.Topic, tp.Partition) == nil:
+		return nil, replica.ErrUnknownTopicOrPartition
+	case l.replicas[tp] == nil:
+		return nil, replica.ErrNotLeader
+	}
+	return l.replicas[tp].p, nil
+}
+
+func (l *life) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
+	p := l.img.Partition(tp.Topic, tp.Partition)
+	if p == nil {
+		return -1, false
+	}
+	return p.Leader, true
+}
+
+// NextProducerID is part of txncoord.ProducerIDs. The controller gives blocks of them out, of which none comes twice.
+func (l *life) NextProducerID(context.Context) (int64, error) {
+	l.w.nextPID++
+	return l.w.nextPID, nil
+}

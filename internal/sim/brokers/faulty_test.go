@@ -1,0 +1,46 @@
+package brokers
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/sim/server"
+)
+
+func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		faulty Faulty
+		// seed finds it; the invariants are those of which it breaks at least one.
+		seed  uint64
+		shows []string
+	}{
+		{"REPL-03 followers cut their logs to their high watermark and believe the rest",
+			Faulty{TruncateToHighWatermark: true}, 4, []string{"One value", "In sync", "Lost write", "Durable"}},
+		{"PROD-22 an acknowledgement comes before those in sync have the record",
+			Faulty{Mistakes: server.Mistakes{AnswerBeforeCommit: true}}, 3,
+			[]string{"Lost write", "One value", "Dedup survives", "End offset"}},
+		{"a handler's wake-up is lost", Faulty{Mistakes: server.Mistakes{LostWakeUps: true}}, 1, []string{"Woken"}},
+		{"SESS-04 a session forgets a partition", Faulty{Mistakes: server.Mistakes{ForgetfulSessions: true}}, 1,
+			[]string{"Progress"}},
+		{"a leader is elected that isn't in sync", Faulty{ElectOutsideISR: true}, 10,
+			[]string{"Lost write", "One value", "In sync"}},
+		{"the quorum forgets its votes", Faulty{ForgetVotes: true}, 72, []string{"One leader"}},
+		{"TXN-16 a new leader lets records in whose transaction's coordinator doesn't know the partition",
+			Faulty{NewLeadersDontAsk: true}, 85, []string{"Aborted unseen", "Atomic"}},
+		{"TXN-23 a marker that comes late, when it was sent again, is written", Faulty{LateMarkers: true}, 26,
+			[]string{"Aborted unseen", "Atomic"}},
+		{"brokers that are let in ignore snapshots of the metadata that are older than they are",
+			Faulty{IgnoreOlderSnapshots: true}, 1, []string{"Progress"}},
+		{"a group's last coordinator doesn't ask whether there is another one", Faulty{OldOffsets: true}, 4,
+			[]string{"Commit register", "EOS copy"}},
+		{"followers tell of what they haven't synced", Faulty{TellBeforeSync: true}, 4,
+			[]string{"Lost write", "One value", "In sync", "Durable"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			sound := Config{Handovers: c.faulty.OldOffsets}
+			broken := sound
+			broken.Faulty = c.faulty
+			broken.simulation().Finds(t, sound.simulation(), c.seed, c.shows...)
+		})
+	}
+}

@@ -1,0 +1,176 @@
+package brokers
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/fetcher"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/internal/sim/events"
+)
+
+// link is the shell of a fetcher, in place of package replication's: a follower's connection to a leader.
+type link struct {
+	l          *life
+	leader     int32
+	f          *fetcher.Fetcher
+	partitions map[fetcher.Key]*replica.Partition
+	syncing    map[fetcher.Key]bool // are synced before they are followed
+	conn       *clients.Conn        // nil while there is none
+	wake       *events.Event
+}
+
+// fetchPatience is how long a follower waits for an answer.
+const fetchPatience = 2 * events.Second
+
+func (l *life) leaders() []int32 { return slices.Sorted(maps.Keys(l.fetchers)) }
+
+// follow makes a replica follow the leader that the metadata name.
+func (l *life) follow(r *hostedReplica) {
+	if at, ok := r.p.Following(); ok && at.Leader >= 0 && at.Leader != l.n.id && l.fetchers[at.Leader] == nil {
+		k := &link{l: l, leader: at.Leader, partitions: map[fetcher.Key]*replica.Partition{}, syncing: map[fetcher.Key]bool{}}
+		k.f = fetcher.New(fetcher.Config{
+			Self: l.n.id, Leader: at.Leader, MaxWaitMillis: 200, MinBytes: 1, MaxBytes: 4096, ResponseMaxBytes: 8192,
+			BackoffMillis: 100, BrokerEpoch: l.brokerEpoch,
+		})
+		l.fetchers[at.Leader] = k
+		l.Later(l.w.Delay(), "connect", k.connect)
+	}
+	for _, id := range l.leaders() {
+		l.fetchers[id].follow(r.p)
+		l.fetchers[id].pump()
+	}
+}
+
+func (k *link) connect() {
+	if w, id := k.l.w, k.l.n.id; w.reachable(id, k.leader) && w.reachable(k.leader, id) {
+		k.conn = k.l.dial(k.leader, 0)
+	}
+	if k.conn == nil {
+		k.lost()
+		return
+	}
+	k.f.Connect()
+	k.pump()
+}
+
+// lost ends the connection and makes a new one later.
+func (k *link) lost() {
+	if k.conn != nil {
+		k.conn.Cut()
+		k.conn = nil
+	}
+	at := k.f.Disconnect(k.l.Millis())
+	k.l.Later(k.l.Virtual(max(1, at-k.l.Millis())), "connect", k.connect)
+}
+
+// pump sends the requests that are due.
+func (k *link) pump() {
+	for c := k.conn; c != nil && !k.l.Dead; {
+		req, wakeAt := k.f.Next(k.l.Millis())
+		if req == nil {
+			k.l.w.Cancel(k.wake)
+			if wakeAt > 0 {
+				k.wake = k.l.Later(k.l.Virtual(max(1, wakeAt-k.l.Millis())), "fetch again", k.pump)
+			}
+			return
+		}
+		c.Send(req, fetchPatience, func(body []byte, err error) {
+			if k.conn == c && (err != nil || !k.answered(body)) {
+				k.lost()
+			}
+		})
+	}
+}
+
+// follow makes the link's fetcher follow a partition if the link's leader leads it, and otherwise stop.
+func (k *link) follow(p *replica.Partition) {
+	key := fetcher.KeyOf(p.TopicID(), p.Name().Partition)
+	at, ok := p.Following()
+	ok = ok && at.Leader == k.leader
+	if ok && at.Unsynced && k.l.syncsFollowers() && !k.f.Follows(key, at.LeaderEpoch) {
+		k.syncFirst(key, p)
+		ok = false
+	}
+	switch {
+	case ok:
+		k.partitions[key] = p
+		k.f.Follow(p, at, false)
+	case k.partitions[key] == p:
+		k.unfollow(p)
+	}
+}
+
+func (k *link) unfollow(p *replica.Partition) {
+	key := fetcher.KeyOf(p.TopicID(), p.Name().Partition)
+	delete(k.partitions, key)
+	k.f.Unfollow(key)
+}
+
+// syncFirst syncs a log and then tries again to follow: a fetch from the log's end says that all before it is synced.
+func (k *link) syncFirst(key fetcher.Key, p *replica.Partition) {
+	if k.syncing[key] {
+		return
+	}
+	k.syncing[key] = true
+	k.l.syncFollower(p, func(err error) {
+		again := func() {
+			delete(k.syncing, key)
+			k.follow(p)
+			k.pump()
+		}
+		if err == nil {
+			again()
+			return
+		}
+		k.l.Later(replica.SyncRetryMillis*events.Millisecond, "sync again", again)
+	})
+}
+
+// syncsFollowers says that a follower's log is synced before its leader hears of the records.
+func (l *life) syncsFollowers() bool { return l.w.fsync && !l.w.cfg.Faulty.TellBeforeSync }
+
+// syncFollower syncs a follower's log at a later time.
+func (l *life) syncFollower(p *replica.Partition, done func(error)) {
+	l.Later(l.w.Between(100, l.w.syncTime), "follower sync", func() { done(p.SyncFollower()) })
+}
+
+// answered does what the leader's answer asks for. It returns false if that makes no sense.
+func (k *link) answered(body []byte) bool {
+	work, err := k.f.Answered(k.l.Millis(), body, nil)
+	if err != nil {
+		k.l.w.Broken("Replication", "node %d can't make sense of node %d's answer: %v", k.l.n.id, k.leader, err)
+		return false
+	}
+	for i := range work {
+		k.do(&work[i])
+	}
+	for _, r := range k.l.sorted() {
+		k.l.look(r)
+	}
+	k.pump()
+	return true
+}
+
+func (k *link) do(w *fetcher.Work) {
+	p := k.partitions[w.Key()]
+	if p == nil {
+		return
+	}
+	err := w.CarryOut(p)
+	if err != nil || !w.Moves() || !k.l.syncsFollowers() {
+		k.report(w, p, err)
+		return
+	}
+	done := w.Done()
+	k.l.syncFollower(p, func(err error) {
+		k.report(&done, p, err)
+		k.pump()
+	})
+}
+
+func (k *link) report(w *fetcher.Work, p *replica.Partition, err error) {
+	at, following := p.Following()
+	_ = k.f.Report(k.l.Millis(), w, at, following, err) // the fetcher tries again
+}

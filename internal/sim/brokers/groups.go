@@ -1,0 +1,15 @@
+package brokers
+
+import (
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// internalTopics are those of the Kafka Streams application: what its tasks would write for each other, and its state.
+var internalTopics = []string{clients.Repartition(readGroup), clients.Changelog(readGroup)}
+
+// reads says whether the run has a group that only reads.
+func (w *world) reads() bool { return w.cfg.Groups || w.cfg.Streams }
+
+// read returns the partitions that the group reads.
+func (w *world) read() []storage.TopicPartition { return w.partitions(topicName, internalTopics[0]) }

@@ -1,0 +1,237 @@
+package brokers
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// look checks what must hold for a replica at any moment. Its high watermark and epochs don't fall. What is below a
+// leader's high watermark is the same on all in-sync replicas, and never changes.
+func (l *life) look(r *hostedReplica) {
+	w := l.w
+	if l.Dead || l.replicas[r.tp] != r || r.log == nil || r.log.Err() != nil {
+		return
+	}
+	_, highWatermark, _ := r.p.Offsets()
+	if highWatermark < r.highWatermark {
+		w.Broken("High watermark", "%v on node %d: it fell from %d to %d", r.tp, l.n.id, r.highWatermark, highWatermark)
+	}
+	if highWatermark == r.highWatermark {
+		return
+	}
+	from := r.highWatermark
+	r.highWatermark = highWatermark
+	known := w.committed[r.tp]
+	for i, v := range w.contents(l, r, from, highWatermark) {
+		offset := from + int64(i)
+		switch {
+		case offset < int64(len(known)) && known[offset] != v:
+			w.Broken("One value", "%v at %d: %q on node %d, and %q was committed", r.tp, offset, v, l.n.id, known[offset])
+		case offset == int64(len(known)):
+			known = append(known, v)
+			w.everywhere(l, r, offset, v)
+		}
+	}
+	w.committed[r.tp] = known
+}
+
+// everywhere checks that a record that was just committed is on every member of the ISR that the leader knows. Disks of
+// nodes that are down count.
+func (w *world) everywhere(l *life, r *hostedReplica, offset int64, value string) {
+	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+	if info == nil || info.Leader != l.n.id {
+		return
+	}
+	for _, id := range info.ISR {
+		o := w.nodes[id-1].life
+		if o == nil || o.Dead || id == l.n.id {
+			continue
+		}
+		other := o.replicas[r.tp]
+		if other == nil || other.log == nil {
+			continue
+		}
+		// The leader may not know yet that the replica was taken away, and made anew since.
+		if own := o.img.Partition(r.tp.Topic, r.tp.Partition); own.LeaderEpoch > info.LeaderEpoch &&
+			!slices.Contains(own.ISR, id) {
+			continue
+		}
+		if other.log.LogEndOffset() <= offset {
+			w.Broken("In sync", "%v at %d is committed by node %d, and node %d of the ISR %v ends at %d", r.tp, offset, l.n.id,
+				id, info.ISR, other.log.LogEndOffset())
+			continue
+		}
+		if got := w.contents(o, other, offset, offset+1); len(got) == 1 && got[0] != value {
+			w.Broken("In sync", "%v at %d is %q on node %d, and %q on node %d of the ISR", r.tp, offset, value, l.n.id, got[0],
+				id)
+		}
+	}
+}
+
+// contents reads a replica's log, committed or not.
+func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []string) {
+	for from < to {
+		result, err := r.p.Read(replica.ReadRequest{Offset: from, MaxBytes: 1 << 20, AtLeastOne: true,
+			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, ToLogEnd: true})
+		if err != nil {
+			if !l.Dead {
+				w.Broken("Durable", "%v can't be read at %d on node %d: %v", r.tp, from, l.n.id, err)
+			}
+			return values
+		}
+		next := from
+		err = clients.EachBatch(clients.BytesOf(result.Records), func(raw []byte, h batch.Header) error {
+			if next = h.NextOffset(); !batch.ValidCRC(raw) {
+				return errors.New("bad checksum")
+			}
+			return batch.EachRecord(raw, 1<<20, func(_ int, r batch.Record) error {
+				if offset := h.BaseOffset + int64(r.OffsetDelta); offset >= from && offset < to {
+					values = append(values, string(r.Value))
+				}
+				return nil
+			})
+		})
+		if err != nil || next <= from {
+			w.Broken("Durable", "%v at %d of %d on node %d: %v", r.tp, from, to, l.n.id, err)
+			return values
+		}
+		from = next
+	}
+	return values
+}
+
+// settled returns what isn't whole again after the last fault, or "" if all is.
+func (w *world) settled() string {
+	nodes := w.present()
+	for _, n := range w.nodes {
+		if !n.gone && n.voters == nil {
+			return "a node isn't let in"
+		}
+	}
+	for _, n := range nodes {
+		if n.life == nil || n.life.member.life.State() != quorum.BrokerUnfenced {
+			return "a node isn't back"
+		}
+	}
+	if left := w.quorumWhole(); left != "" {
+		return left
+	}
+	for _, t := range w.Tasks {
+		if !t.Done && (strings.HasPrefix(t.Name, "producer") || strings.HasPrefix(t.Name, "txn")) {
+			return t.Name + " isn't done"
+		}
+	}
+	for _, tp := range w.partitions() {
+		var ends []int64
+		for _, node := range nodes {
+			info := node.life.img.Partition(tp.Topic, tp.Partition)
+			if info == nil || info.Leader < 0 || len(info.ISR) < len(info.Replicas) || len(info.Adding)+len(info.Removing) > 0 {
+				return tp.String() + " has a leader and an ISR that aren't whole"
+			}
+			if r := node.life.replicas[tp]; r != nil {
+				_, highWatermark, lastStable := r.p.Offsets()
+				ends = append(ends, r.p.LogEndOffset(), highWatermark, lastStable)
+			}
+		}
+		slices.Sort(ends)
+		if len(slices.Compact(ends)) > 1 {
+			return tp.String() + " isn't equally long everywhere, or has an open transaction"
+		}
+		l := w.serving(tp)
+		if l == nil {
+			return "nobody serves " + tp.String()
+		}
+		if left := w.Unread(l.replicas[tp].p); left != "" {
+			return left
+		}
+	}
+	return w.done()
+}
+
+// done returns what the group hasn't copied or read yet, or "" if it has done everything.
+func (w *world) done() (left string) {
+	group := copyGroup
+	if w.reads() {
+		group = readGroup
+	} else if !w.copying {
+		return ""
+	}
+	w.looking = true
+	defer func() { w.looking = false }()
+	groups := w.serving(clients.OffsetsPartition).coordinators.groups
+	if w.cfg.Streams && !w.Over {
+		left = w.Unsettled(groups, readGroup)
+	}
+	for _, tp := range w.read() {
+		left = cmp.Or(left, clients.Undone(groups, group, w.serving(tp).replicas[tp].p))
+	}
+	return left
+}
+
+// serving returns the node that leads a partition and knows it.
+func (w *world) serving(tp storage.TopicPartition) *life {
+	for _, n := range w.present() {
+		if r := n.life.replicas[tp]; r != nil && r.p.Serving() == nil {
+			return n.life
+		}
+	}
+	return nil
+}
+
+// oneImage checks that nodes with the same index of the metadata log have the same metadata.
+func (w *world) oneImage() {
+	images := map[uint64][]byte{}
+	for _, n := range w.present() {
+		img := n.life.img
+		encoded := img.EncodeSnapshot()
+		if other := images[img.Index]; other != nil && !bytes.Equal(encoded, other) {
+			w.Broken("One image", "node %d has other metadata at index %d than the one before it", n.id, img.Index)
+		}
+		images[img.Index] = encoded
+	}
+}
+
+// final reads a whole partition from its leader, and checks that every replica has the same.
+func (w *world) final(tp storage.TopicPartition) {
+	l := w.serving(tp)
+	r := l.replicas[tp]
+	w.History.Finals = append(w.History.Finals, w.Final(r.p))
+	start, highWatermark, _ := r.p.Offsets()
+	values := w.contents(l, r, start, highWatermark)
+	for _, n := range w.present() {
+		if o := n.life.replicas[tp]; o != nil && !slices.Equal(w.contents(n.life, o, start, highWatermark), values) {
+			w.Broken("In sync", "%v on node %d isn't what it is on node %d", tp, n.id, l.n.id)
+		}
+	}
+}
+
+// describe writes the position of every replica to the trace.
+func (w *world) describe() {
+	for _, n := range w.nodes {
+		if n.life == nil {
+			w.Note("node %d is down", n.id)
+			continue
+		}
+		w.Note("node %d: %v, quorum %+v", n.id, n.life.member.life.State(), n.life.member.q.Quorum())
+		for _, r := range n.life.sorted() {
+			start, highWatermark, _ := r.p.Offsets()
+			at, follows := r.p.Following()
+			w.Note("  %v: %d to %d, durable %d, high watermark %d, failed %v; follows %v %+v", r.tp, start, r.p.LogEndOffset(),
+				r.log.DurableEndOffset(), highWatermark, r.log.Err(), follows, at)
+			w.Note("    %v", r.p)
+		}
+		for _, id := range n.life.leaders() {
+			k := n.life.fetchers[id]
+			w.Note("  fetches from %d: connected %v, %v", id, k.conn != nil, k.f)
+		}
+	}
+}

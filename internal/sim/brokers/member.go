@@ -1,0 +1,194 @@
+package brokers
+
+import (
+	"context"
+	"io"
+	"log/slog"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// member is a node's part in the metadata quorum, and its broker's life, as the simulation runs them. The simulation
+// passes it messages and the time, and is given messages, images and the broker's requests. An error ends the node, as
+// it would end the process.
+type member struct {
+	cfg   memberConfig
+	q     *quorum.Member
+	life  *quorum.Lifecycle
+	reads *quorum.NewestReads
+	ctx   context.Context
+	// leader is the controller, as the quorum has last reported it.
+	leader int32
+
+	// background is the work that a node does concurrently, in the order in which it was started.
+	background []backgroundWork
+	turns      int // the calls of turn
+}
+
+type memberConfig struct {
+	nodeID   int32
+	voters   []int32
+	newcomer bool
+	fs       vfs.FS
+	fsync    bool
+	static   *config.Static
+	logger   *slog.Logger
+	random   io.Reader
+	// monotonic is a clock that never jumps. wall is the time of day, which may.
+	monotonic, wall func() int64
+	send            func(to int32, message []byte)
+	// applied is called with each change, in order. The first call has everything there is when the node has caught up.
+	applied func(metadata.Delta, *metadata.Image)
+}
+
+const (
+	// Snapshots are taken often, so that they matter in a short simulation.
+	snapshotEntries, keptEntries = 15, 5
+	// backgroundTurns is how many calls of turn it takes to finish work in the background, such as storing a snapshot.
+	backgroundTurns = 3
+)
+
+// startMember opens the metadata log and starts the node.
+func startMember(cfg memberConfig) (*member, error) {
+	// This context has ended, so that the node doesn't wait for room on a full disk.
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	m := &member{cfg: cfg, ctx: ctx, leader: -1, reads: quorum.NewNewestReads(),
+		life: quorum.NewLifecycle(cfg.nodeID, quorum.HeartbeatMillis(cfg.static), quorum.SessionMillis(cfg.static))}
+	var err error
+	m.q, err = quorum.OpenMember(quorum.MemberConfig{
+		NodeID: cfg.nodeID, ClusterID: "sim", Voters: cfg.voters, Newcomer: cfg.newcomer, FS: cfg.fs, MetadataDir: dataDir,
+		Sync: cfg.fsync, Static: cfg.static, Logger: cfg.logger, Random: cfg.random,
+		NowMillis: cfg.monotonic, WallMillis: cfg.wall, Send: cfg.send, Reads: m.reads,
+		Changed: func(q quorum.Quorum) { m.leader = q.LeaderID },
+		TakeUp: func(img *metadata.Image) error {
+			m.show(img.Everything(), img)
+			return nil
+		},
+		Carry: func(c quorum.Committed) {
+			m.show(c.Delta, c.Image)
+			if c.Proposal != nil {
+				c.Proposal.Finish(c.Result, nil)
+			}
+		},
+		Background:      func(f func()) { m.background = append(m.background, backgroundWork{f, m.turns + backgroundTurns}) },
+		SnapshotEntries: snapshotEntries, KeptEntries: keptEntries,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return m, m.q.StartAmongOthers(ctx)
+}
+
+func (m *member) show(delta metadata.Delta, img *metadata.Image) {
+	m.cfg.applied(delta, img)
+	m.life.CarriedOut(m.cfg.monotonic(), img.Index, img.Broker(m.cfg.nodeID))
+}
+
+// close finishes pending work and closes the metadata log. A crash doesn't call it.
+func (m *member) close() error {
+	m.turns += backgroundTurns
+	m.doBackground()
+	return m.q.Close(replica.ErrShuttingDown)
+}
+
+// backgroundWork is done once turns has reached turn.
+type backgroundWork struct {
+	do   func()
+	turn int
+}
+
+func (m *member) doBackground() {
+	for len(m.background) > 0 && m.background[0].turn <= m.turns {
+		w := m.background[0]
+		m.background = m.background[1:]
+		w.do()
+	}
+}
+
+// turn does all work that is due, and returns after how many milliseconds to call it again at the latest. It is also
+// called after each other method.
+func (m *member) turn() (withinMillis int64, err error) {
+	before := m.leader
+	if err := m.q.Drive(m.ctx); err != nil {
+		return 0, err
+	}
+	m.turns++
+	m.doBackground()
+	select {
+	case s := <-m.q.Snapshots():
+		if err := m.q.SnapshotStored(s); err != nil {
+			return 0, err
+		}
+	default:
+	}
+	m.q.TakeSnapshot()
+	if err := m.q.Attend(m.ctx); err != nil {
+		return 0, err
+	}
+	if m.leader != before {
+		m.life.ControllerMoved(m.cfg.monotonic())
+	}
+	return m.q.UntilWake().Milliseconds(), nil
+}
+
+// propose lets this node decide an operation. done is called once with the outcome, maybe before propose returns.
+// quorum.ErrNotController means that the operation had no effect. index is the metadata's index that includes the
+// effect.
+func (m *member) propose(op metadata.Operation, done func(result any, index uint64, err error)) {
+	p := quorum.NewProposal(context.Background(), op)
+	p.Then(func() { done(p.Outcome()) })
+	if m.q.Busy() {
+		p.Finish(nil, quorum.ErrNotController) // another operation is under way: the caller tries again
+		return
+	}
+	m.q.Propose(p)
+}
+
+// join takes the next step to let another node into the cluster. It is repeated, at whichever node is the controller,
+// until in is true: then the other node can start with the answer.
+func (m *member) join(r quorum.JoinRequest) (a quorum.JoinAnswer, in bool, err error) {
+	if m.q.Busy() {
+		return a, false, quorum.ErrNotController
+	}
+	change, a, err := m.q.JoinStep(r)
+	if err != nil || change == nil {
+		return a, err == nil, err
+	}
+	m.q.Propose(quorum.NewChange(context.Background(), change))
+	return a, false, nil
+}
+
+// lifeStep says what the broker wants now: to be registered, or to send a heartbeat.
+type lifeStep struct {
+	register  bool
+	heartbeat *quorum.Heartbeat
+	sent      int64
+	// withinMillis is after how many milliseconds to call nextStep again at the latest.
+	withinMillis int64
+}
+
+func (m *member) nextStep() lifeStep {
+	now := m.now()
+	s := m.life.Next(now)
+	return lifeStep{register: s.Register, heartbeat: s.Heartbeat, sent: s.Sent, withinMillis: max(1, s.WakeAt-now)}
+}
+
+// now is the clock of the broker's life, which begins with 1.
+func (m *member) now() int64 { return m.cfg.monotonic() + 1 }
+
+// answered takes the answer to a heartbeat; nil: there was none.
+func (m *member) answered(step lifeStep, a *quorum.HeartbeatAnswer) {
+	if a == nil {
+		m.life.Failed(m.now(), step.sent)
+		return
+	}
+	if a.Status == quorum.HeartbeatAccepted {
+		m.q.Misses(a.Silent)
+	}
+	m.life.Answered(m.now(), step.sent, step.heartbeat.BrokerEpoch, *a)
+}

@@ -1,0 +1,338 @@
+package brokers
+
+import (
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// newNode makes a machine with an empty disk. voters are the first voters of its metadata log.
+func (w *world) newNode(id int32, voters []int32) *node {
+	n := &node{w: w, id: id, voters: voters, rate: 0.95 + 0.1*w.Rand.Float64(), jump: w.Rand.Int64N(2000)}
+	n.install()
+	return n
+}
+
+// install gives the node an empty disk.
+func (n *node) install() {
+	n.w.machines++
+	n.directory = metadata.TopicID{13: byte(n.w.machines), 14: 1, 15: byte(n.id)}
+	n.fs = vfs.NewMem(vfs.MemOptions{TrackSync: true, Now: func() time.Time { return time.UnixMilli(n.wall()) }})
+}
+
+// begin starts the first brokers: three that form a cluster, or one that the others join.
+func (w *world) begin() {
+	first := []int32{1, 2, 3}
+	if w.Chance(0.3) {
+		first = first[:1]
+	}
+	for id := int32(1); id <= numNodes; id++ {
+		if len(first) < int(id) {
+			w.add(nil)
+			continue
+		}
+		n := w.newNode(id, first)
+		w.nodes = append(w.nodes, n)
+		w.After(w.Between(0, 300*events.Millisecond), "start", n.start)
+	}
+}
+
+// add makes a new broker join.
+func (w *world) add(*life) {
+	if len(w.nodes) == maxNodes {
+		return
+	}
+	n := w.newNode(int32(len(w.nodes)+1), nil)
+	w.nodes = append(w.nodes, n)
+	w.After(w.Delay(), "join", n.join)
+}
+
+// join asks to be let into the cluster until the node is.
+func (n *node) join() {
+	w := n.w
+	if n.voters != nil {
+		return
+	}
+	w.After(w.Between(50*events.Millisecond, 500*events.Millisecond), "join", n.join)
+	l := w.nodes[w.Rand.IntN(len(w.nodes))].life
+	if l == nil {
+		return
+	}
+	if c := l.member.q.Quorum().LeaderID; c > 0 {
+		w.message(l, c, "join", func(c *life) {
+			a, in, err := c.member.join(quorum.JoinRequest{NodeID: n.id, Directory: n.directory, Internal: "localhost:1",
+				New: true})
+			if err == nil {
+				c.turn()
+			}
+			if !in || n.voters != nil {
+				return
+			}
+			w.Note("node %d may join: %+v", n.id, a)
+			w.stats.Joins++
+			n.voters, n.newcomer, n.joining, n.waited = a.Voters, true, true, 0
+			w.After(w.Delay(), "start", n.start)
+		})
+	}
+}
+
+const (
+	// rejoinMillis is how often a node without a leader asks to be let in again.
+	rejoinMillis = 2000
+	// readyWithin is how long a broker that was let in may take to become ready while there are no faults.
+	readyWithin = 20 * events.Second
+)
+
+// rejoin asks the voters that the node knows to let it in again, if it has no leader: the cluster may have removed it
+// while it was away.
+func (l *life) rejoin() {
+	l.Later(l.Virtual(rejoinMillis), "rejoin", l.rejoin)
+	q := l.member.q.Quorum()
+	if q.LeaderID >= 0 {
+		return
+	}
+	for _, id := range q.Voters {
+		if id == l.n.id {
+			continue
+		}
+		l.w.message(l, id, "rejoin", func(o *life) {
+			if c := o.member.q.Quorum().LeaderID; c > 0 {
+				l.w.message(o, c, "rejoin", func(c *life) {
+					_, _, err := c.member.join(quorum.JoinRequest{NodeID: l.n.id, Directory: l.n.directory, Internal: "localhost:1"})
+					if err == nil {
+						c.turn()
+					}
+				})
+			}
+		})
+	}
+}
+
+// progress checks that brokers that were let in become ready while all brokers are up and connected.
+func (w *world) progress() {
+	const step = 100 * events.Millisecond
+	w.After(step, "progress", w.progress)
+	whole := true
+	for _, n := range w.nodes {
+		whole = whole && (n.gone || n.voters == nil || n.life != nil && !n.life.Paused())
+	}
+	for _, until := range w.cut {
+		whole = whole && until <= w.Now
+	}
+	for _, n := range w.nodes {
+		switch {
+		case !n.joining:
+		case n.gone, n.life != nil && n.life.member.life.State() == quorum.BrokerUnfenced:
+			n.joining = false
+		case !whole:
+			n.waited = 0
+		default:
+			if n.waited += step; n.waited >= readyWithin {
+				n.joining = false
+				w.Broken("Progress", "node %d was let in and isn't ready after %d ms in which nothing stood in its way", n.id,
+					readyWithin/events.Millisecond)
+			}
+		}
+	}
+}
+
+// changeable reports whether an operator may replace, unregister or remove a broker. Doing that to more than one broker
+// at a time could lose data that only they have.
+func (w *world) changeable(n *node) bool {
+	if w.leaving != nil && !w.left {
+		return false
+	}
+	for _, o := range w.nodes {
+		if !o.gone && (o.life == nil || o.life.member.life.State() != quorum.BrokerUnfenced) {
+			return false
+		}
+	}
+	if w.quorumWhole() != "" {
+		return false
+	}
+	img := w.newestImage()
+	for _, tp := range w.partitions() {
+		if info := img.Partition(tp.Topic, tp.Partition); info != nil && slices.Contains(info.Replicas, n.id) &&
+			len(info.ISR) < minISR {
+			return false
+		}
+	}
+	return true
+}
+
+// newestImage returns the newest metadata image that any node has.
+func (w *world) newestImage() *metadata.Image {
+	img := &metadata.Image{}
+	for _, n := range w.nodes {
+		if n.life != nil && n.life.img.Index > img.Index {
+			img = n.life.img
+		}
+	}
+	return img
+}
+
+// replace makes a broker lose its machine. A new machine takes its place under the same id.
+func (w *world) replace(l *life) {
+	n := l.n
+	if !w.changeable(n) {
+		return
+	}
+	w.stats.Replacements++
+	l.Die(false)
+	l.bury()
+	n.install()
+	n.voters = nil
+	w.After(w.Between(0, 3*events.Second), "join", n.join)
+}
+
+// unregister removes the registration of a broker, mostly while it is down. The broker comes back with its data.
+func (w *world) unregister(l *life) {
+	if !w.changeable(l.n) {
+		return
+	}
+	if w.Chance(0.8) {
+		l.n.away = w.Between(events.Second, 16*events.Second)
+		l.Die(false)
+		l.bury()
+	}
+	w.After(w.Between(0, 3*events.Second), "unregister", func() {
+		if o := w.nodes[w.Rand.IntN(len(w.nodes))].life; o != nil && o.member.q.CaughtUp() {
+			o.Decide(metadata.UnregisterBroker{BrokerID: l.n.id}, func(_ any, err error) {
+				if err == nil {
+					w.stats.Unregistrations++
+				}
+			})
+		}
+	})
+}
+
+// dismiss removes a broker for good if there are more than needed. That happens once in a run at most.
+func (w *world) dismiss(l *life) {
+	if w.leaving == nil && len(w.nodes) > numNodes && w.changeable(l.n) {
+		w.leaving = l.n
+		w.leave()
+	}
+}
+
+// findMissing finds the replicas that the node has in its first image, but not on its disk.
+func (l *life) findMissing() {
+	l.missing = map[storage.TopicPartition]bool{}
+	for _, tp := range l.w.partitions() {
+		if info := l.img.Partition(tp.Topic, tp.Partition); info != nil && slices.Contains(info.Replicas, l.n.id) {
+			l.missing[tp] = true
+		}
+	}
+	for _, stored := range l.manager.Existing() {
+		delete(l.missing, stored.TP)
+	}
+}
+
+// makeMissing creates the missing replicas.
+func (l *life) makeMissing() {
+	missing := l.missing
+	l.missing = nil
+	for _, tp := range l.w.partitions() {
+		info := l.img.Partition(tp.Topic, tp.Partition)
+		if missing[tp] && l.replicas[tp] == nil && info != nil && slices.Contains(info.Replicas, l.n.id) {
+			l.host(tp, metadata.PartitionChange{Topic: l.img.Topic(tp.Topic), Partition: tp.Partition, New: info}, false)
+			l.follow(l.replicas[tp])
+		}
+	}
+}
+
+// leave removes a broker as an operator would: its replicas move to others, then it stops, then it is unregistered.
+// Steps that fail are repeated.
+func (w *world) leave() {
+	n := w.leaving
+	if w.left {
+		return
+	}
+	w.After(500*events.Millisecond, "leave", w.leave)
+	var l *life
+	asked := 0
+	for _, other := range w.nodes {
+		// Ask the node with the newest image in a majority: older images may list replicas that have moved since.
+		if o := other.life; o != nil && o.member.q.CaughtUp() {
+			if asked++; l == nil || o.img.Index > l.img.Index {
+				l = o
+			}
+		}
+	}
+	if asked <= len(w.nodes)/2 {
+		return
+	}
+	var move []metadata.TopicReassignment
+	hosts := false
+	for _, tp := range w.partitions() {
+		info := l.img.Partition(tp.Topic, tp.Partition)
+		switch {
+		case info == nil: // the topics aren't made yet, and may be made there
+			hosts = true
+		case slices.Contains(info.Replicas, n.id):
+			hosts = true
+			if !slices.Contains(info.Removing, n.id) {
+				move = append(move, metadata.TopicReassignment{Topic: tp.Topic,
+					Partitions: []metadata.Reassignment{{Partition: tp.Partition, Replicas: w.someReplicas()}}})
+			}
+		}
+	}
+	switch {
+	case len(move) > 0:
+		l.Decide(metadata.AlterReassignments{Topics: move}, func(any, error) {})
+	case hosts:
+	case !n.gone:
+		n.gone = true
+		if l := n.life; l != nil {
+			l.Do(func() {
+				l.member.life.Stop(l.member.now())
+				l.live()
+				l.stop(w.Now + 6*events.Second)
+			})
+		}
+	case n.life != nil:
+	case l.img.Broker(n.id) != nil:
+		l.Decide(metadata.UnregisterBroker{BrokerID: n.id}, func(any, error) {})
+	default:
+		w.stats.MemberChanges++
+		w.Note("node %d has left", n.id)
+		w.left = true
+	}
+}
+
+// present returns the nodes that were let in and haven't left for good.
+func (w *world) present() []*node {
+	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.gone || n.voters == nil })
+}
+
+// someReplicas draws three nodes that will stay.
+func (w *world) someReplicas() []int32 {
+	var replicas []int32
+	nodes := w.present()
+	for _, i := range w.Rand.Perm(len(nodes)) {
+		if n := nodes[i]; n != w.leaving && len(replicas) < numNodes {
+			replicas = append(replicas, n.id)
+		}
+	}
+	return replicas
+}
+
+// quorumWhole returns what is wrong with the voters, or "". There must be as many as the present nodes allow. A node
+// that has left may remain a learner for a while.
+func (w *world) quorumWhole() string {
+	if w.leaving != nil && !w.left {
+		return "a node is still about to leave"
+	}
+	nodes := w.present()
+	for _, n := range nodes {
+		q := n.life.member.q.Quorum()
+		if len(q.Voters) != len(nodes)-1+len(nodes)%2 || w.left && slices.Contains(q.Voters, w.leaving.id) {
+			return "the quorum isn't what it should be"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,216 @@
+package brokers
+
+import (
+	"path"
+	"syscall"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// fault is something bad that happens to a broker, or that an operator does to it. weight says how often it happens,
+// compared with other faults.
+type fault struct {
+	weight int
+	name   string
+	f      func(l *life)
+}
+
+// nemesis makes faults happen, one after the other, at random moments until the run heals.
+func (w *world) nemesis() {
+	faults := []fault{
+		{6, "kill", func(l *life) { l.Die(w.fsync && w.Chance(0.6)); l.bury() }},
+		{3, "crash in an operation", func(l *life) { l.DieWithin(l.n.fs, w.fsync && w.Chance(0.6)) }},
+		{4, "pause", func(l *life) {
+			l.Pause(w.Now + w.Between(0, 6*events.Second))
+			w.stats.Pauses++
+		}},
+		{4, "cut off", func(l *life) {
+			until := w.Now + w.Between(0, 8*events.Second)
+			for _, o := range w.nodes {
+				w.cut[[2]int32{l.n.id, o.id}], w.cut[[2]int32{o.id, l.n.id}] = until, until
+			}
+			w.stats.Cuts++
+		}},
+		{4, "one way", func(l *life) {
+			until := w.Now + w.Between(0, 8*events.Second)
+			o := w.nodes[w.Rand.IntN(len(w.nodes))]
+			w.cut[[2]int32{l.n.id, o.id}] = until
+			w.stats.Cuts++
+		}},
+		{4, "restart", func(l *life) {
+			l.member.life.Stop(l.member.now())
+			l.live()
+			l.stop(w.Now + 6*events.Second)
+		}},
+		{3, "clock", func(l *life) {
+			l.n.jump += w.Rand.Int64N(20_000) - 10_000
+			w.stats.Jumps++
+		}},
+		{3, "false alarm", func(l *life) {
+			w.stats.FalseAlarms++
+			l.member.q.Lost(w.nodes[w.Rand.IntN(len(w.nodes))].id)
+			l.turn()
+		}},
+		{3, "elect", func(l *life) {
+			l.Decide(metadata.ElectLeaders{Type: metadata.PreferredElection}, func(_ any, err error) {
+				if err == nil {
+					w.stats.Elections++
+				}
+			})
+		}},
+		{3, "reassign", w.reassign},
+		{3, "full disk", w.fullDisk},
+	}
+	if w.Chance(0.5) { // an operator changes who is in the cluster, who waits until all is well
+		w.calm = max(w.calm, 3*events.Second)
+		faults = append(faults, []fault{{15, "add", w.add}, {20, "replace", w.replace}, {15, "unregister", w.unregister},
+			{20, "dismiss", w.dismiss}}...)
+	}
+	if w.cfg.Handovers {
+		faults = append(faults, fault{40, "handover", w.handOver})
+	}
+	if w.cfg.Faulty.ElectOutsideISR {
+		faults = append(faults, fault{8, "elect anyone",
+			func(l *life) { l.Decide(electAnyone{w.Rand.Int32N(3)}, func(any, error) {}) }})
+	}
+	if w.cfg.Faulty.ForgetVotes {
+		faults = append(faults, fault{20, "election", w.election})
+	}
+	total := 0
+	for _, f := range faults {
+		total += f.weight
+	}
+	var next func()
+	next = func() {
+		if w.Healing {
+			return
+		}
+		l := w.nodes[w.Rand.IntN(len(w.nodes))].life
+		n := w.Rand.IntN(total)
+		if l != nil && !l.Dead && !l.Paused() && w.Now > 2*events.Second {
+			for _, f := range faults {
+				if n -= f.weight; n < 0 {
+					w.Note("-- %s: node %d", f.name, l.n.id)
+					f.f(l)
+					if l.Dead {
+						l.bury()
+					}
+					break
+				}
+			}
+		}
+		w.After(w.Between(0, w.calm), "nemesis", next)
+	}
+	w.After(w.Between(0, w.calm), "nemesis", next)
+}
+
+// handOver cuts off the groups' coordinator and tells the controller that it is dead. So it doesn't learn that another
+// coordinator takes its place. Clients still reach it.
+func (w *world) handOver(l *life) {
+	p := l.img.Partition(clients.OffsetsPartition.Topic, clients.OffsetsPartition.Partition)
+	controller := l.member.q.Quorum().LeaderID
+	if p == nil || p.Leader < 0 || controller < 0 || controller == p.Leader {
+		return
+	}
+	until := w.Now + w.Between(0, 4*events.Second)
+	for _, o := range w.nodes {
+		w.cut[[2]int32{p.Leader, o.id}], w.cut[[2]int32{o.id, p.Leader}] = until, until
+	}
+	if c := w.nodes[controller-1].life; c != nil {
+		c.Do(func() {
+			c.member.q.Lost(p.Leader)
+			c.turn()
+		})
+	}
+}
+
+// election makes two nodes campaign that can't reach each other. A third one, whose vote both need, is killed several
+// times meanwhile, and restarts at once.
+func (w *world) election(l *life) {
+	leader, between := l.member.q.Quorum().LeaderID, w.nodes[w.Rand.IntN(numNodes)]
+	for _, n := range w.nodes {
+		for _, o := range w.nodes {
+			if n != between && o != between {
+				w.cut[[2]int32{n.id, o.id}] = w.Now + events.Second
+			}
+		}
+		if o := n.life; o != nil {
+			o.Later(w.Between(0, 20*events.Millisecond), "lost", func() {
+				o.member.q.Lost(leader)
+				o.turn()
+			})
+		}
+	}
+	for range 5 {
+		w.After(w.Rand.Int64N(events.Second), "kill in an election", func() {
+			if o := between.life; o != nil {
+				o.Do(func() { o.Die(false) })
+			}
+		})
+	}
+}
+
+// fullDisk leaves no room for records for a while, but for a part of some. The metadata have their reserve, and what a
+// log writes once more after a start has its place.
+func (w *world) fullDisk(l *life) {
+	w.stats.FullDisks++
+	full := map[string]bool{}
+	for _, r := range l.sorted() {
+		if r.log != nil && r.log.DurableEndOffset() >= r.log.LogEndOffset() {
+			full[path.Join(dataDir, r.tp.String())] = true
+		}
+	}
+	l.n.fs.SetFault(func(op vfs.Op) error {
+		if op.Kind != vfs.OpWrite || path.Ext(op.Name) != ".log" || !full[path.Dir(op.Name)] {
+			return nil
+		}
+		return &vfs.PartialWrite{N: w.Rand.IntN(int(op.Len) + 1), Err: syscall.ENOSPC}
+	})
+	l.Later(w.Between(0, 6*events.Second), "room again", func() { l.n.fs.SetFault(nil) })
+}
+
+// reassign gives a partition its replicas in another order, or all but one of them.
+func (w *world) reassign(l *life) {
+	replicas := w.someReplicas()
+	if w.Chance(0.3) {
+		replicas = replicas[:numNodes-1]
+	}
+	all := w.partitions()
+	tp := all[w.Rand.IntN(len(all))]
+	op := metadata.AlterReassignments{Topics: []metadata.TopicReassignment{{Topic: tp.Topic,
+		Partitions: []metadata.Reassignment{{Partition: tp.Partition, Replicas: replicas}}}}}
+	l.Decide(op, func(_ any, err error) {
+		if err == nil {
+			w.stats.Reassignments++
+		}
+	})
+}
+
+// electAnyone makes a leader of a replica that isn't in sync, as no controller may.
+type electAnyone struct{ Partition int32 }
+
+// Decide makes the record of it.
+func (op electAnyone) Decide(img *metadata.Image, _ metadata.Env) (metadata.Decision, error) {
+	t := img.Topic(topicName)
+	if t == nil {
+		return metadata.Decision{}, nil
+	}
+	next := *t.Partitions[op.Partition]
+	for _, id := range next.Replicas {
+		in := false
+		for _, member := range next.ISR {
+			in = in || member == id
+		}
+		if b := img.Broker(id); !in && b != nil && !b.Fenced {
+			next.Leader, next.ISR = id, []int32{id}
+			next.LeaderEpoch++
+			next.PartitionEpoch++
+			return metadata.Decision{Records: []metadata.Record{metadata.PartitionRecord{TopicID: t.ID, Partition: op.Partition,
+				PartitionInfo: next}}}, nil
+		}
+	}
+	return metadata.Decision{}, nil
+}

@@ -1,0 +1,512 @@
+package brokers
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"os"
+	"path"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/internal/sim/process"
+	"github.com/kbroker/kbroker/internal/sim/server"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const dataDir = "/data"
+
+// node is a machine. It outlives the processes that run on it.
+type node struct {
+	w     *world
+	id    int32
+	fs    *vfs.Mem
+	life  *life // nil while it is down
+	lives int
+	// rate is the speed of its clock. jump is the error of its time of day in ms.
+	rate float64
+	jump int64
+	// voters are the first voters of its metadata log; nil until it is let into the cluster.
+	voters []int32
+	// newcomer says that it was let into an existing cluster.
+	newcomer bool
+	// directory is the id of its disk.
+	directory metadata.TopicID
+	// joining says that it was let in and hasn't been ready since. waited is how long no fault has kept it from that.
+	joining bool
+	waited  int64
+	// away is how long it stays down after its next end; 0 for a random time.
+	away int64
+	// gone says that it is never started again.
+	gone bool
+}
+
+// life is one process.
+type life struct {
+	*process.Process
+	w      *world
+	n      *node
+	number int
+
+	manager  *dirs.Manager
+	member   *member
+	img      *metadata.Image
+	replicas map[storage.TopicPartition]*hostedReplica
+	fetchers map[int32]*link
+	leased   bool
+	wake     *events.Event
+	lifeWake *events.Event
+
+	// missing are the replicas that the disk doesn't have. They are created only after the broker is registered.
+	missing map[storage.TopicPartition]bool
+
+	isr     []*replica.Partition
+	isrBusy bool
+	waiting []func() bool // are called with each new image until they say true
+
+	coordinators *coordinators
+	server       *server.Server  // nil until the broker has its metadata
+	conns        []*clients.Conn // those that it has accepted or made
+}
+
+type hostedReplica struct {
+	tp  storage.TopicPartition
+	p   *replica.Partition
+	log *storage.Log
+	// leader and epoch are those of the last change that the replica was told of.
+	leader, epoch int32
+	highWatermark int64
+}
+
+func (n *node) wall() int64 { return wallMillis + n.jump + int64(float64(n.w.Now)*n.rate)/1000 }
+
+// brokerEpoch is the broker's epoch in its own metadata, or -1.
+func (l *life) brokerEpoch() int64 {
+	if b := l.img.Broker(l.n.id); b != nil {
+		return b.Epoch
+	}
+	return -1
+}
+
+// start starts a process with what the disk has.
+func (n *node) start() {
+	w := n.w
+	if n.gone || n.voters == nil || n.life != nil {
+		return
+	}
+	n.lives++
+	l := &life{
+		Process: process.Start(w.Queue, n.rate), w: w, n: n, number: n.lives, img: &metadata.Image{},
+		replicas: map[storage.TopicPartition]*hostedReplica{}, fetchers: map[int32]*link{},
+	}
+	n.life, l.Ended = l, l.bury
+	w.Note("node %d starts, life %d", n.id, l.number)
+	if w.cfg.Faulty.ForgetVotes && n.lives > 1 {
+		forgetVotes(n.fs)
+	}
+	if err := l.open(); err != nil {
+		if !l.Dead {
+			w.Broken("Recovery", "node %d can't start: %v", n.id, err)
+			l.Dead = true
+		}
+		l.bury()
+		return
+	}
+	l.Later(w.Between(0, 100*events.Millisecond), "tick", l.tick)
+	l.Later(l.Virtual(200), "partitions", l.tickPartitions)
+	l.Later(l.Virtual(rejoinMillis), "rejoin", l.rejoin)
+	l.turn()
+	if l.Dead {
+		l.bury()
+	}
+}
+
+func (l *life) open() (err error) {
+	w, n := l.w, l.n
+	logger := l.Logger(slog.LevelInfo).With("node", n.id)
+	l.manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{
+		FS: n.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: n.id, NowMillis: n.wall, Logger: logger,
+		ProducerExpiryMillis: 24 * 3600_000,
+	})
+	if err != nil {
+		return err
+	}
+	l.coordinate(logger)
+	l.member, err = startMember(memberConfig{
+		nodeID: n.id, voters: n.voters, newcomer: n.newcomer, fs: n.fs, fsync: w.fsync, static: w.static, logger: logger,
+		random: seeded{w.Rand}, monotonic: l.Millis, wall: n.wall, send: l.sendRaft, applied: l.applied,
+	})
+	return err
+}
+
+// turn lets the quorum and the broker's life do what is due.
+func (l *life) turn() {
+	within, err := l.member.turn()
+	if err != nil {
+		if !l.Dead {
+			l.w.Broken("Progress", "node %d ends: %v", l.n.id, err)
+			l.Dead = true
+		}
+		return
+	}
+	l.w.Cancel(l.wake)
+	l.wake = l.Later(l.Virtual(max(within, 1)), "wake", l.turn)
+	if q := l.member.q.Quorum(); q.LeaderID == l.n.id {
+		if other, led := l.w.controllers[q.LeaderEpoch]; led && other != l.n.id {
+			l.w.Broken("One leader", "nodes %d and %d are controllers in term %d", other, l.n.id, q.LeaderEpoch)
+		} else if !led {
+			l.w.controllers[q.LeaderEpoch] = l.n.id
+			l.w.stats.Controllers++
+		}
+	}
+	l.live()
+}
+
+// live does what the broker's life asks for.
+func (l *life) live() {
+	if !l.member.q.CaughtUp() {
+		return
+	}
+	step := l.member.nextStep()
+	if step.register {
+		l.register()
+	}
+	if step.heartbeat != nil {
+		l.heartbeat(step)
+	}
+	l.w.Cancel(l.lifeWake)
+	l.lifeWake = l.Later(l.Virtual(step.withinMillis), "life", l.live)
+	leased := l.member.life.MayLead(l.member.now())
+	if l.leased && !leased {
+		for _, r := range l.sorted() {
+			r.p.LeaseEnded()
+		}
+	}
+	l.leased = leased
+}
+
+// register has the broker registered, never as unclean: a kill leaves what was acknowledged in the operating system's
+// memory, and power is cut only where it was synced first. A broker tells the two apart by the operating system's boot.
+func (l *life) register() {
+	op := metadata.RegisterBroker{Broker: metadata.BrokerInfo{
+		ID: l.n.id, Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "localhost", Port: 9092 + l.n.id}},
+		Internal:  "localhost:1",
+		Directory: l.n.directory, Incarnation: metadata.TopicID{13: byte(l.number >> 8), 14: byte(l.number),
+			15: byte(l.n.id)},
+	}}
+	for _, tp := range l.w.partitions() {
+		if l.missing[tp] {
+			op.Missing = append(op.Missing, tp)
+		}
+	}
+	l.Decide(op, func(result any, err error) {
+		var epoch int64
+		if err == nil {
+			epoch = result.(metadata.BrokerRegistration).Epoch
+			l.makeMissing()
+		}
+		l.member.life.Registered(l.member.now(), epoch, err)
+		l.live()
+	})
+}
+
+func (l *life) heartbeat(step lifeStep) {
+	h, answered := *step.heartbeat, false
+	finish := func(a *quorum.HeartbeatAnswer) {
+		if !answered {
+			answered = true
+			l.member.answered(step, a)
+			l.live()
+		}
+	}
+	l.Later(l.Virtual(500), "no heartbeat", func() { finish(nil) })
+	to := l.member.q.Quorum().LeaderID
+	if to < 0 {
+		return
+	}
+	l.w.message(l, to, "heartbeat", func(c *life) {
+		a := c.member.q.Heartbeat(h)
+		c.turn()
+		l.w.reply(c, l, "heartbeat answer", func() { finish(&a) })
+	})
+}
+
+func (l *life) tick() {
+	l.member.q.Tick()
+	l.turn()
+	l.Later(l.Virtual(100), "tick", l.tick)
+}
+
+// tickPartitions tells the leaders the time, sometimes writes checkpoints, and checks the invariants.
+func (l *life) tickPartitions() {
+	for _, r := range l.sorted() {
+		r.p.Tick(l.n.wall())
+		l.look(r)
+	}
+	if l.w.Chance(0.1) {
+		_ = l.manager.Checkpoint() // it is tried again
+	}
+	l.Later(l.Virtual(200), "partitions", l.tickPartitions)
+}
+
+func (l *life) sorted() []*hostedReplica {
+	return slices.SortedFunc(maps.Values(l.replicas), func(a, b *hostedReplica) int { return a.tp.Compare(b.tp) })
+}
+
+// bury carries out the consequences of the process's end: other nodes learn of it, the disk loses what a crash may
+// lose, and the node restarts later.
+func (l *life) bury() {
+	n, w := l.n, l.w
+	if n.life != l {
+		return
+	}
+	n.life = nil
+	for _, c := range l.conns {
+		c.Cut()
+	}
+	w.Note("node %d has ended", n.id)
+	if n.fs = l.Leaves(n.fs); l.LostPower {
+		w.stats.PowerCuts++
+	} else {
+		w.stats.Kills++
+	}
+	for _, other := range w.nodes {
+		if o := other.life; o != nil && w.Chance(0.8) && w.reachable(n.id, other.id) {
+			o.Later(w.Delay(), "lost", func() {
+				o.member.q.Lost(n.id)
+				o.turn()
+			})
+		}
+	}
+	away := w.Between(20*events.Millisecond, 6*events.Second)
+	if n.away > 0 {
+		away, n.away = n.away, 0
+	} else if w.cfg.Faulty.ForgetVotes || w.Chance(0.3) {
+		away = w.Between(0, 60*events.Millisecond)
+	}
+	w.After(away, "start", n.start)
+}
+
+// stop ends the process as SIGTERM does.
+func (l *life) stop(deadline int64) {
+	if l.Dead {
+		return
+	}
+	if l.member.life.State() != quorum.BrokerMayStop && l.w.Now < deadline {
+		l.Later(20*events.Millisecond, "draining", func() { l.stop(deadline) })
+		return
+	}
+	l.w.stats.Restarts++
+	l.w.Note("node %d stops", l.n.id)
+	l.coordinators.close()
+	for _, r := range l.sorted() {
+		r.p.Stop(replica.ErrShuttingDown)
+	}
+	for _, r := range l.sorted() {
+		if r.log != nil {
+			_ = r.log.Close(l.n.wall())
+		}
+	}
+	err := errors.Join(l.member.close(), l.manager.Close())
+	if err != nil && !l.Dead {
+		l.w.Note("stopping: %v", err)
+	}
+	l.Die(false)
+}
+
+// forgetVotes removes the node's vote in its current term from the disk.
+func forgetVotes(fs *vfs.Mem) {
+	name := path.Join(dataDir, quorum.MetadataTopic+"-0", "quorum-state")
+	f, err := fs.Open(name, os.O_RDWR)
+	if err != nil {
+		return // there is none yet
+	}
+	defer func() { _ = f.Close() }()
+	size, err := f.Size()
+	contents := make([]byte, size)
+	if err == nil {
+		_, err = f.ReadAt(contents, 0)
+	}
+	fields := map[string]json.RawMessage{}
+	if err != nil || json.Unmarshal(contents, &fields) != nil {
+		return
+	}
+	delete(fields, "vote")
+	if contents, err = json.Marshal(fields); err == nil && f.Truncate(0) == nil {
+		_, _ = f.WriteAt(contents, 0) // a start without it fails, and is seen
+		_ = f.Sync()
+	}
+}
+
+// awaitIndex calls f once the node has applied the metadata log up to an index.
+func (l *life) awaitIndex(index uint64, f func()) {
+	if l.img.Index >= index {
+		f()
+		return
+	}
+	l.waiting = append(l.waiting, func() bool {
+		if l.img.Index < index {
+			return false
+		}
+		f()
+		return true
+	})
+}
+
+// applied carries out a change of the metadata.
+func (l *life) applied(d metadata.Delta, img *metadata.Image) {
+	first := l.img.ClusterID == ""
+	l.img = img
+	if first {
+		l.findMissing()
+	}
+	for _, c := range d.Partitions {
+		l.change(c, img, first)
+	}
+	if len(d.Brokers) > 0 {
+		for _, r := range l.sorted() {
+			r.p.Tick(l.n.wall())
+		}
+	}
+	l.coordinators.follow(d)
+	if first {
+		l.serve()
+		l.member.life.SetReady(l.member.now())
+	} else {
+		l.server.Changed(d, img)
+	}
+	for _, r := range l.sorted() {
+		l.follow(r)
+	}
+	waiting := l.waiting
+	l.waiting = nil
+	l.waiting = append(slices.DeleteFunc(waiting, func(f func() bool) bool { return f() }), l.waiting...)
+}
+
+const minISR = 2
+
+func (l *life) change(c metadata.PartitionChange, img *metadata.Image, first bool) {
+	w, tp := l.w, storage.TopicPartition{Topic: c.Topic.Name, Partition: c.Partition}
+	hosted := slices.Contains(c.New.Replicas, l.n.id)
+	w.newest[tp] = max(w.newest[tp], c.New.LeaderEpoch)
+	r := l.replicas[tp]
+	w.Note("node %d hears: %v leader %d epoch %d isr %v of %v", l.n.id, tp, c.New.Leader, c.New.LeaderEpoch, c.New.ISR,
+		c.New.Replicas)
+	switch {
+	case r == nil && hosted:
+		if !l.missing[tp] {
+			l.host(tp, c, first)
+		}
+		return
+	case r != nil && !hosted:
+		delete(l.replicas, tp)
+		r.p.Stop(replica.ErrNotLeader)
+		for _, id := range l.leaders() {
+			l.fetchers[id].unfollow(r.p)
+			l.fetchers[id].pump()
+		}
+		if err := l.manager.Delete(tp); err != nil && !l.Dead {
+			w.Broken("Recovery", "node %d can't delete %v: %v", l.n.id, tp, err)
+		}
+		return
+	case r == nil:
+		return
+	}
+	if w.cfg.Faulty.TruncateToHighWatermark && c.New.Leader != l.n.id && c.New.LeaderEpoch > r.epoch && r.log != nil {
+		_, highWatermark, _ := r.p.Offsets()
+		if highWatermark < r.log.LogEndOffset() {
+			_ = r.log.TruncateTo(highWatermark)
+		}
+	}
+	if c.New.LeaderEpoch < r.epoch {
+		w.Broken("One leader", "%v: the leader epoch fell from %d to %d", tp, r.epoch, c.New.LeaderEpoch)
+	}
+	r.leader, r.epoch = c.New.Leader, c.New.LeaderEpoch
+	r.p.Update(c.New, minISR)
+}
+
+// host opens a replica.
+func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known bool) {
+	w := l.w
+	r := &hostedReplica{tp: tp, leader: c.New.Leader, epoch: c.New.LeaderEpoch}
+	cfg := storage.DefaultLogConfig()
+	cfg.SegmentBytes, cfg.IndexIntervalBytes = 2000, 200
+	later := func(f func()) { l.Later(w.Between(100, w.syncTime), "sync", f) }
+	host := &replica.Host{
+		NodeID: l.n.id, Fsync: w.fsync, NowMillis: l.n.wall, LagMillis: lagMillis,
+		Broker: func(id int32) *metadata.BrokerInfo { return l.img.Broker(id) },
+		Open: func(*replica.Partition) (*storage.Log, error) {
+			open := l.manager.Open
+			if known {
+				open = l.manager.OpenKnown
+			}
+			log, err := open(tp, c.Topic.ID, cfg)
+			r.log = log
+			return log, err
+		},
+		Background:                later,
+		FlushLater:                func(p *replica.Partition, _ int64) { later(p.Flush) },
+		CheckpointedHighWatermark: l.manager.CheckpointedHighWatermark,
+		OnISRChange:               l.isrChanged,
+		HasLease:                  func() bool { return l.member.life.MayLead(l.member.now()) },
+	}
+	r.p = replica.NewPartition(host, tp, c.Topic.ID, c.New, minISR, &replica.TopicStats{})
+	l.replicas[tp] = r
+	if err := r.p.Serving(); err != nil && !errors.Is(err, replica.ErrNotLeader) && !l.Dead {
+		w.Broken("Recovery", "node %d can't open %v: %v", l.n.id, tp, err)
+	}
+}
+
+const lagMillis = 1500
+
+// isrChanged sends the ISR changes that leaders want soon, all in one request.
+func (l *life) isrChanged(p *replica.Partition) {
+	l.isr = append(l.isr, p)
+	if len(l.isr) == 1 && !l.isrBusy {
+		l.Later(events.Millisecond, "isr", l.sendISR)
+	}
+}
+
+func (l *life) sendISR() {
+	if l.isrBusy || len(l.isr) == 0 {
+		return
+	}
+	changed := l.isr
+	l.isr = nil
+	op := metadata.AlterPartitions{BrokerID: l.n.id, BrokerEpoch: l.brokerEpoch()}
+	var of []*replica.Partition
+	for _, p := range changed {
+		if a, ok := p.ISRChange(); ok {
+			op.Partitions, of = append(op.Partitions, a), append(of, p)
+		}
+	}
+	if len(of) == 0 {
+		return
+	}
+	l.isrBusy = true
+	l.Decide(op, func(result any, err error) {
+		l.isrBusy = false
+		rows, _ := result.([]metadata.AlteredPartition)
+		for i, p := range of {
+			if err != nil || i >= len(rows) {
+				p.ISRAnswered(l.n.wall(), op.Partitions[i], nil)
+				continue
+			}
+			if rows[i].Refusal == nil {
+				l.w.stats.ISRChanges++
+			}
+			p.ISRAnswered(l.n.wall(), op.Partitions[i], &rows[i])
+		}
+		if len(l.isr) > 0 {
+			l.Later(events.Millisecond, "isr", l.sendISR)
+		}
+	})
+}

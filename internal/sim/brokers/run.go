@@ -1,0 +1,221 @@
+package brokers
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/internal/sim/history"
+	"github.com/kbroker/kbroker/internal/sim/server"
+	"github.com/kbroker/kbroker/internal/txncoord"
+	"github.com/kbroker/kbroker/storage"
+)
+
+const (
+	// copyGroup is the group that copies the log.
+	copyGroup = "copiers"
+	// readGroup is the group whose members only read. For Config.Streams it is the application.
+	readGroup = "readers"
+)
+
+// patience is how long after the last fault everything must be whole again. A voter that isn't known to be a broker is
+// kept for 120 s.
+const patience = 150 * events.Second
+
+// Run runs one seed. Raft draws its election timeouts from crypto/rand's Reader, which Run replaces by the run's own
+// generator. So a process can only do one run at a time.
+func Run(cfg Config) Result {
+	w := &world{
+		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
+		cfg:   cfg, cut: map[[2]int32]int64{},
+		leaders: map[leadership]int32{}, newest: map[storage.TopicPartition]int32{},
+		committed: map[storage.TopicPartition][]string{}, controllers: map[int32]int32{},
+	}
+	w.Cluster = w
+	defer w.Stop()
+	old := rand.Reader
+	rand.Reader = seeded{w.Rand}
+	defer func() { rand.Reader = old }()
+	w.choose()
+	w.begin()
+	w.After(events.Second, "topics", w.createTopics)
+	w.clients()
+	w.nemesis()
+	w.progress()
+	for w.Step(w.length) {
+	}
+	w.Now = w.length
+	w.heal()
+	if w.copying {
+		w.History.Copies = []history.Copy{{From: names(w.partitions(topicName)), To: names(w.partitions(copyName)),
+			Value: clients.Original}}
+	}
+	violations := append(w.Violations, history.Check(&w.History)...)
+	w.Sum()
+	for _, v := range violations {
+		w.Note("VIOLATION %v", v)
+	}
+	return Result{Hash: w.Hash, Violations: violations, Stats: w.counted()}
+}
+
+// choose draws the parameters of the run.
+func (w *world) choose() {
+	w.fsync = w.Chance(0.4)
+	w.length = 10*events.Second + w.Rand.Int64N(16*events.Second)
+	w.Slow = []int64{2 * events.Millisecond, 20 * events.Millisecond, 100 * events.Millisecond}[w.Rand.IntN(3)]
+	w.syncTime = []int64{events.Millisecond, 20 * events.Millisecond, 100 * events.Millisecond}[w.Rand.IntN(3)]
+	w.Loss = []float64{0, 0.002, 0.01}[w.Rand.IntN(3)]
+	w.calm = []int64{800 * events.Millisecond, 3 * events.Second, 8 * events.Second}[w.Rand.IntN(3)]
+	w.topics = []clients.Topic{{Name: topicName, Partitions: 3}, {Name: txncoord.StateTopic, Partitions: 2}}
+	if w.reads() {
+		w.topics = append(w.topics, clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
+	} else if w.copying = w.Chance(0.3) || w.cfg.Handovers; w.copying {
+		w.topics = append(w.topics, clients.Topic{Name: copyName, Partitions: 2},
+			clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
+	}
+	if w.cfg.Streams {
+		for _, name := range internalTopics {
+			w.topics = append(w.topics, clients.Topic{Name: name, Partitions: w.topics[0].Partitions})
+		}
+	}
+	w.txnTimeoutMillis = 2000 + w.Rand.Int64N(6000)
+	w.static = server.Settings(
+		config.Setting{Name: "min.insync.replicas", Value: fmt.Sprint(minISR)},
+		config.Setting{Name: "default.replication.factor", Value: fmt.Sprint(numNodes)},
+		config.Setting{Name: "replica.lag.time.max.ms", Value: fmt.Sprint(lagMillis)},
+		config.Setting{Name: "leader.imbalance.check.interval.seconds", Value: "5"},
+	)
+	w.Note("seed %d: fsync %v, length %d ms, delays up to %d µs, syncs up to %d µs, loss %v, a fault each %d ms at most",
+		w.cfg.Seed, w.fsync, w.length/events.Millisecond, w.Slow, w.syncTime, w.Loss, w.calm/events.Millisecond)
+}
+
+// createTopics creates the topics as soon as there are brokers for them. A node may die before it answers, so the
+// request is repeated.
+func (w *world) createTopics() {
+	for _, n := range w.nodes {
+		l := n.life
+		if l == nil || !l.member.q.CaughtUp() {
+			continue
+		}
+		var missing []metadata.NewTopic
+		for _, t := range w.topics {
+			if l.img.Topic(t.Name) == nil && !slices.Contains(internalTopics, t.Name) {
+				missing = append(missing, metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: numNodes})
+			}
+		}
+		if len(missing) == 0 {
+			return
+		}
+		l.Decide(metadata.CreateTopics{Topics: missing}, func(any, error) {})
+		break
+	}
+	w.After(300*events.Millisecond, "topics", w.createTopics)
+}
+
+func (w *world) clients() {
+	log := w.partitions(topicName)
+	for i := range 3 {
+		w.Spawn(fmt.Sprintf("producer-%d", i),
+			func(t *clients.Task) { clients.IdempotentProducer(t, w.read(), 10+w.Rand.IntN(40)) })
+	}
+	switch {
+	case w.cfg.Groups:
+		clients.Readers(&w.World, readGroup, w.topics[0])
+		return
+	case w.cfg.Streams:
+		clients.Streams(&w.World, readGroup, w.topics[0])
+		return
+	}
+	for i := range 2 {
+		v2 := w.Chance(0.5)
+		if w.copying {
+			w.Spawn(fmt.Sprintf("copier-%d", i), func(t *clients.Task) {
+				clients.Copier(t, copyGroup, w.topics[0], w.partitions(copyName), v2, w.txnTimeoutMillis)
+			})
+			continue
+		}
+		for _, instance := range []string{"a", "b"} {
+			w.Spawn(fmt.Sprintf("txn-%d%s", i, instance), func(t *clients.Task) {
+				clients.TransactionalProducer(t, fmt.Sprintf("txn-%d", i), v2, w.txnTimeoutMillis, log)
+			})
+		}
+	}
+	if w.copying {
+		w.Spawn("copy watcher", func(t *clients.Task) { clients.Committer(t, copyGroup, log[0], false) })
+	}
+	if w.cfg.Handovers {
+		for i := range 4 {
+			w.Spawn(fmt.Sprintf("committer-%d", i), func(t *clients.Task) { clients.Committer(t, "plain", log[0], i == 0) })
+		}
+	}
+	all := w.partitions(topicName, copyName)
+	w.Spawn("uncommitted", func(t *clients.Task) { clients.Consumer(t, all, replica.ReadUncommitted, 0.3) })
+	w.Spawn("committed", func(t *clients.Task) { clients.Consumer(t, all, replica.ReadCommitted, 0.3) })
+}
+
+// heal ends all faults, waits until all is done, and records what the partitions contain.
+func (w *world) heal() {
+	w.Note("-- the faults end")
+	w.Healing = true
+	w.Loss, w.Slow = 0, min(w.Slow, 5*events.Millisecond)
+	clear(w.cut)
+	for _, n := range w.nodes {
+		if n.life != nil {
+			n.life.GoOn()
+			n.fs.SetFault(nil)
+		}
+	}
+	if !w.settle() {
+		return
+	}
+	w.Over = true
+	for limit := w.Now + 5*events.Second; slices.ContainsFunc(w.Tasks, func(t *clients.Task) bool { return !t.Done }) &&
+		w.Step(limit); {
+	}
+	if !w.settle() { // leaders go back meanwhile
+		return
+	}
+	w.oneImage()
+	for _, tp := range append(w.read(), w.partitions(copyName)...) {
+		w.final(tp)
+	}
+}
+
+func names(of []storage.TopicPartition) (names []string) {
+	for _, tp := range of {
+		names = append(names, tp.String())
+	}
+	return names
+}
+
+// settle waits until everything is whole again.
+func (w *world) settle() bool {
+	for deadline := w.Now + patience; w.settled() != "" && w.Now < deadline; {
+		limit := w.Now + 500*events.Millisecond
+		for w.Step(limit) {
+		}
+		w.Now = limit
+	}
+	left := w.settled()
+	if left != "" {
+		w.Broken("Progress", "%d ms after the last fault %s", patience/events.Millisecond, left)
+		w.describe()
+	}
+	return left == ""
+}
+
+// counted returns the simulation's counts and those of its clients together.
+func (w *world) counted() Stats {
+	s := w.stats
+	s.Events = w.Ran
+	s.Copied, s.Rebalances, s.OffsetReads = w.Count.Copied, w.Count.Rebalances, w.Count.OffsetReads
+	s.Writes, s.Commits, s.Aborts, s.Fenced, s.Resends = w.Count.Writes, w.Count.Commits, w.Count.Aborts, w.Count.Fenced,
+		w.Count.Resends
+	return s
+}

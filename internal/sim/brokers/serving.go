@@ -1,0 +1,136 @@
+package brokers
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/sim/server"
+	"github.com/kbroker/kbroker/internal/txncoord"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// serve starts the handlers, once the broker has its metadata.
+func (l *life) serve() {
+	t := l.coordinators
+	h := &handlers.Handlers{
+		NodeID: l.n.id, Static: l.w.static, WallMillis: l.n.wall, CatchUp: l.catchUp,
+		ProducerIDs: l, Transactions: t.Service, Admission: t.admission, Markers: countedMarkers{l},
+	}
+	if l.w.cfg.Faulty.NewLeadersDontAsk {
+		h.Admission = trustingAdmission{l}
+	}
+	l.server = server.New(&l.w.World, l.Process, l, t.groups, h)
+	l.server.Mistakes, l.server.Fetched = l.w.cfg.Faulty.Mistakes, l.fetched
+}
+
+// catchUp waits for the newest metadata as long as a produce does. The context's deadline is on the machine's clock.
+func (l *life) catchUp(ctx context.Context) (err error) {
+	if !l.Await(ctx, 200*time.Millisecond, func(done func()) { l.awaitNewest(func(e error) { err = e; done() }) }) {
+		return context.DeadlineExceeded
+	}
+	return err
+}
+
+// Image is part of server.Broker.
+func (l *life) Image() *metadata.Image { return l.img }
+
+// fetched notes what a consumer is told about a partition.
+func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPartition) {
+	p := l.replicas[tp].p
+	// A new leader may know a lower high watermark than the last one, which may still answer for a while.
+	if p.Serving() == nil && p.OffsetsKnown() == nil && p.LeaderEpoch() == l.w.newest[tp] {
+		l.w.Marks(tp, row)
+	}
+	l.w.stats.Reads++
+	if len(row.RecordBatches) > 0 && errors.Is(p.Serving(), replica.ErrNotLeader) {
+		l.w.stats.FollowerReads++
+	}
+}
+
+// Partition is part of server.Broker.
+func (l *life) Partition(tp storage.TopicPartition) (handlers.Partition, error) {
+	p, err := l.hosted(tp)
+	return checkedPartition{p, l}, err
+}
+
+// checkedPartition is a partition as the handlers get it.
+type checkedPartition struct {
+	*replica.Partition
+	l *life
+}
+
+func (p checkedPartition) AppendTogether(rs []replica.AppendRequest, done []storage.Appended) {
+	w, id := p.l.w, p.l.n.id
+	p.Partition.AppendTogether(rs, done)
+	w.stats.Together += len(rs) - 1
+	for _, d := range done {
+		if d.Err != nil || d.Info.Duplicate {
+			continue
+		}
+		key := leadership{p.Name(), d.Info.LeaderEpoch}
+		if other, led := w.leaders[key]; led && other != id {
+			w.Broken("One leader", "%v: nodes %d and %d both append in epoch %d", key.tp, other, id, key.epoch)
+		}
+		w.leaders[key] = id
+	}
+}
+
+// AwaitCommitted checks the replicas at the moment of the commit.
+func (p checkedPartition) AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (bool, func()) {
+	return p.Partition.AwaitCommitted(offset, leaderEpoch, func(err error) {
+		if r := p.l.replicas[p.Name()]; r != nil {
+			p.l.look(r)
+		}
+		done(err)
+	})
+}
+
+func (p checkedPartition) ReadAsReplica(r replica.ReplicaRead) (replica.ReadResult, error) {
+	if p.l.w.cfg.Faulty.TruncateToHighWatermark {
+		r.LastFetchedEpoch = -1
+	}
+	result, err := p.Partition.ReadAsReplica(r)
+	if result.Diverging != nil {
+		p.l.w.stats.Truncations++
+	}
+	return result, err
+}
+
+// countedMarkers writes the markers of other brokers' coordinators.
+type countedMarkers struct{ l *life }
+
+func (m countedMarkers) WriteMarker(tp storage.TopicPartition, marker coord.Marker, done func(error)) {
+	m.l.w.Note("node %d: marker for %v: %+v", m.l.n.id, tp, marker)
+	m.l.w.stats.RemoteMarkers++
+	m.l.coordinators.local.WriteMarker(tp, marker, done)
+}
+
+// trustingAdmission asks no coordinator about partitions that had another leader before.
+type trustingAdmission struct{ l *life }
+
+func (a trustingAdmission) trusts(tp storage.TopicPartition) bool {
+	r := a.l.replicas[tp]
+	return r != nil && r.epoch > 0
+}
+
+func (a trustingAdmission) AddPartitions(r *txncoord.AddPartitions) {
+	if a.trusts(r.Partitions[0]) {
+		r.Reply(0)
+		return
+	}
+	a.l.coordinators.admission.AddPartitions(r)
+}
+
+func (a trustingAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
+	if a.trusts(r.Partitions[0]) {
+		r.Reply(make([]int16, len(r.Partitions)))
+		return
+	}
+	a.l.coordinators.admission.VerifyPartitions(r)
+}

@@ -1,0 +1,137 @@
+package brokers
+
+import (
+	"encoding/binary"
+	"io"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/internal/sim/history"
+	"github.com/kbroker/kbroker/internal/sim/server"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// Config is one run.
+type Config struct {
+	Seed   uint64
+	Faulty Faulty
+	// Handovers changes the groups' coordinator again and again while the previous one is cut off. Clients commit and
+	// read offsets meanwhile.
+	Handovers bool
+	// Groups has no transactions. Members of a group read the log, with the classic and the consumer protocol.
+	Groups bool
+	// Streams has no transactions either. Instances of a Kafka Streams application read the log.
+	Streams bool
+	// Trace gets a line for each thing that happens; nil for no trace.
+	Trace io.Writer
+}
+
+// Faulty are mistakes that the simulation makes on purpose, to prove that it finds them.
+type Faulty struct {
+	server.Mistakes
+	// TruncateToHighWatermark makes followers truncate their logs to the high watermark they know when the leader changes,
+	// without comparing the rest with the leader's log.
+	TruncateToHighWatermark bool
+	// ElectOutsideISR makes the controller elect leaders that aren't in sync.
+	ElectOutsideISR bool
+	// TellBeforeSync makes followers report records to their leaders before they are synced, although acknowledged means
+	// synced.
+	TellBeforeSync bool
+	// NewLeadersDontAsk makes leaders append transactional records without asking the transaction's coordinator, if the
+	// partition had another leader earlier.
+	NewLeadersDontAsk bool
+	// LateMarkers accepts markers from a connection that the sending broker has already replaced.
+	LateMarkers bool
+	// ForgetVotes makes nodes forget at each start whom they voted for. They restart while the election still goes on.
+	ForgetVotes bool
+	// IgnoreOlderSnapshots makes brokers ignore snapshots of the metadata that don't name them as members, as Raft does.
+	IgnoreOlderSnapshots bool
+	// OldOffsets makes a groups' coordinator return offsets without checking that no other one has taken its place.
+	OldOffsets bool
+}
+
+// Result is the outcome of a run.
+type Result = history.Result[Stats]
+
+// Stats counts what happened, so that a run that does nothing is seen.
+type Stats struct {
+	Events, Kills, PowerCuts, Pauses, Cuts, Restarts, Reassignments, Elections, ISRChanges int
+	Writes, Reads, FollowerReads, Truncations, Controllers, FalseAlarms, Jumps             int
+	Commits, Aborts, Fenced, Resends, Coordinators, RemoteMarkers, MemberChanges           int
+	Copied, Rebalances, OffsetReads, FullDisks                                             int
+	Joins, Replacements, Unregistrations, SnapshotsSent                                    int
+	// Together counts batches that were appended together with an earlier one.
+	Together int
+}
+
+// world is one run.
+type world struct {
+	clients.World
+	cfg   Config
+	stats Stats
+
+	fsync                  bool
+	length, syncTime, calm int64
+	txnTimeoutMillis       int64
+	static                 *config.Static
+	// copying says that a group copies the log, instead of producers that write transactions.
+	copying bool
+	// looking says that the simulation itself reads committed offsets. The coordinator then answers at once.
+	looking     bool
+	topics      []clients.Topic
+	nodes       []*node // by id-1
+	cut         map[[2]int32]int64
+	leaving     *node // is taken out of the cluster; left says that this is done
+	left        bool
+	machines    int // how many there have been
+	nextPID     int64
+	leaders     map[leadership]int32                // who appended under an epoch
+	newest      map[storage.TopicPartition]int32    // leader epochs
+	committed   map[storage.TopicPartition][]string // by offset, what was below a high watermark
+	controllers map[int32]int32                     // who was the controller in a term
+}
+
+type leadership struct {
+	tp    storage.TopicPartition
+	epoch int32
+}
+
+const (
+	// numNodes is how many brokers there are at first, and the replicas of a partition; maxNodes how many there are at
+	// most.
+	numNodes   = 3
+	maxNodes   = 5
+	topicName  = "log"
+	copyName   = "copy"
+	wallMillis = int64(1_700_000_000_000)
+)
+
+// reachable says whether messages pass from one node to another now.
+func (w *world) reachable(from, to int32) bool { return w.cut[[2]int32{from, to}] <= w.Now }
+
+// seeded is a reader of the run's own randomness.
+type seeded struct{ r *rand.Rand }
+
+func (s seeded) Read(b []byte) (int, error) {
+	for i := 0; i < len(b); i += 8 {
+		var x [8]byte
+		binary.LittleEndian.PutUint64(x[:], s.r.Uint64())
+		copy(b[i:], x[:])
+	}
+	return len(b), nil
+}
+
+// partitions are those of all topics, or of one, in order.
+func (w *world) partitions(of ...string) (all []storage.TopicPartition) {
+	for _, t := range w.topics {
+		if len(of) > 0 && !slices.Contains(of, t.Name) {
+			continue
+		}
+		for i := range t.Partitions {
+			all = append(all, storage.TopicPartition{Topic: t.Name, Partition: i})
+		}
+	}
+	return all
+}

@@ -1,0 +1,133 @@
+// Package clients are the simulated clients of a broker, or of a cluster: programs that run while an event lets them,
+// their connections, which break, and what they do over them as Kafka's clients do it. What they see goes into a
+// history. They send Kafka's requests; a simulation tells them where its brokers are (Cluster).
+package clients
+
+import (
+	"fmt"
+	"hash/fnv"
+	"io"
+
+	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/internal/sim/history"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// Durations in virtual microseconds.
+const (
+	millisecond = events.Millisecond
+	second      = events.Second
+)
+
+// World is the run that clients live in.
+type World struct {
+	*events.Queue
+	Cluster Cluster
+	// History is what the clients saw. Violations are faults that only the simulation can see.
+	History    history.History
+	Violations []history.Violation
+	Count      Counts
+	// Loss is the probability that a request breaks its connection. Slow is the longest delay of a message in µs.
+	Loss float64
+	Slow int64
+	// Healing says that the faults have ended, Over that all clients must end.
+	Healing, Over bool
+	// OneAtFirst makes a producer wait for its first acknowledgement before it sends more to a partition. A log accepts
+	// any first batch from an unknown producer. That may be the second batch, if the first went to another leader.
+	OneAtFirst bool
+	// Timeout is how long clients wait for an answer, in µs.
+	Timeout int64
+	Tasks   []*Task
+
+	cleanups  []func()
+	consumers []*consumer
+	nextValue int
+	// readers has the members of modern groups, by id.
+	readers map[string]*reader
+}
+
+// Counts counts what the clients did.
+type Counts struct {
+	Writes, Commits, Aborts, Fenced, Resends, Copied, Rebalances, OffsetReads int
+}
+
+// Cluster tells clients what they need to know about the brokers.
+type Cluster interface {
+	// Find returns the broker that a client would ask; ok is false if it knows of none.
+	Find(c *Client, to To) (id int32, ok bool)
+	// Dial connects a client to a broker. It returns false if the broker can't be reached.
+	Dial(cn *Conn, id int32) bool
+	// WallMillis returns the time of day.
+	WallMillis() int64
+	// Recorded reports whether a topic holds clients' values, Compacted whether compaction may remove them.
+	Recorded(topic string) bool
+	Compacted(topic string) bool
+}
+
+// To says which broker a request is for: the leader of a partition or, if ID is set, the coordinator of a transactional
+// id.
+type To struct {
+	Partition storage.TopicPartition
+	ID        string
+	// Group, if set, means the coordinator of this group.
+	Group string
+	// Follower says that any replica of the partition will do.
+	Follower bool
+
+	broker   int32 // this one, unless it is 0
+	promptly bool  // the request never arrives after its connection has broken
+}
+
+// Broken records a violation that only the simulation can see.
+func (w *World) Broken(invariant, format string, args ...any) {
+	v := history.Violation{Invariant: invariant, Detail: fmt.Sprintf(format, args...)}
+	w.Note("VIOLATION %v", v)
+	if len(w.Violations) < 10 {
+		w.Violations = append(w.Violations, v)
+	}
+}
+
+// Delay draws how long a message takes.
+func (w *World) Delay() int64 { return w.Between(50, w.Slow) }
+
+// values makes n new values, with keys from a small set.
+func (w *World) values(who string, n int) (keys, values []string) {
+	for range n {
+		w.nextValue++
+		keys = append(keys, fmt.Sprintf("k%d", w.Rand.IntN(12)))
+		values = append(values, fmt.Sprintf("%s:%d", who, w.nextValue))
+	}
+	return keys, values
+}
+
+// Cleanup has Stop call f.
+func (w *World) Cleanup(f func()) { w.cleanups = append(w.cleanups, f) }
+
+// Stop ends all clients and goroutines of brokers, whatever they are doing.
+func (w *World) Stop() {
+	for _, f := range w.cleanups {
+		f()
+	}
+}
+
+// Sum adds the history to the hash.
+func (w *World) Sum() {
+	for _, x := range w.History.Writes {
+		w.Mix(hashString(x.Value), uint64(x.Begin), uint64(x.End), uint64(x.Offset), uint64(x.Outcome))
+	}
+	for _, r := range w.History.Reads {
+		w.Mix(hashString(r.Value), uint64(r.Offset), uint64(r.At))
+	}
+	for _, h := range w.History.Holdings {
+		w.Mix(hashString(h.Partition), uint64(h.From), uint64(h.Until), uint64(h.Confirmed))
+	}
+	for _, f := range w.History.Finals {
+		w.Mix(uint64(f.LogStart), uint64(f.End), uint64(len(f.Committed)), uint64(len(f.Uncommitted)))
+	}
+}
+
+func hashString(s string) uint64 {
+	h := fnv.New64a()
+	_, _ = io.WriteString(h, s) // a hash takes all
+	return h.Sum64()
+}

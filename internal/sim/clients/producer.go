@@ -1,0 +1,281 @@
+package clients
+
+import (
+	"errors"
+
+	"github.com/kbroker/kbroker/internal/sim/history"
+	"github.com/kbroker/kbroker/internal/txncoord"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxInFlight is how many requests a producer may have under way to a partition
+// (max.in.flight.requests.per.connection).
+const maxInFlight = 5
+
+// outgoing is a batch that isn't acknowledged yet.
+type outgoing struct {
+	tp       storage.TopicPartition
+	number   int // of the partition's batches
+	records  []byte
+	writes   []*history.Write
+	attempts int
+	inFlight bool
+	via      *Conn // what it is under way on, or was
+	notUntil int64
+}
+
+// sender sends a producer's batches. The batches of a partition are sent in order, with more than one under way at a
+// time, and repeated until they are acknowledged or can't be.
+type sender struct {
+	c        *Client
+	txnID    string
+	v2       bool
+	producer txncoord.Producer
+	sequence map[storage.TopicPartition]int32
+	written  map[storage.TopicPartition]int // numbers the writes of the history
+	queue    []*outgoing                    // not acknowledged, in the order in which they were wanted
+	batches  map[storage.TopicPartition]int
+	known    map[storage.TopicPartition]bool // something of this producer was acknowledged there
+	// last is the batch that was acknowledged last, while its sequence is the partition's newest.
+	last   *outgoing
+	failed error // why nothing more can be sent
+}
+
+func newSender(c *Client, txnID string, v2 bool) *sender {
+	return &sender{c: c, txnID: txnID, v2: v2, sequence: map[storage.TopicPartition]int32{},
+		written: map[storage.TopicPartition]int{}, known: map[storage.TopicPartition]bool{},
+		batches: map[storage.TopicPartition]int{}}
+}
+
+// become sets a new producer id and epoch. Sequences start at 0 again.
+func (s *sender) become(p txncoord.Producer) {
+	s.producer, s.failed, s.queue, s.last = p, nil, nil, nil
+	clear(s.sequence)
+	clear(s.known)
+}
+
+// add queues values for a partition, as one batch.
+func (s *sender) add(tp storage.TopicPartition, t *history.Transaction, keys, values []string) {
+	w := s.c.w
+	o := &outgoing{tp: tp, number: s.batches[tp]}
+	s.batches[tp]++
+	b := batch.NewBuilder().SetProducer(s.producer.ID, s.producer.Epoch, s.sequence[tp])
+	if t != nil {
+		b.SetTransactional()
+	}
+	s.sequence[tp] = batch.AddSequence(s.sequence[tp], int32(len(values)))
+	for i, v := range values {
+		b.Append(w.Cluster.WallMillis(), []byte(keys[i]), []byte(v))
+		s.written[tp]++
+		x := &history.Write{
+			Partition: tp.String(), Key: keys[i], Value: v, Producer: s.c.Name, Seq: s.written[tp], Transaction: t,
+			Begin: w.Now, End: history.Never, Offset: -1,
+		}
+		if w.Cluster.Recorded(tp.Topic) {
+			w.History.Writes = append(w.History.Writes, x)
+			if t != nil {
+				t.Writes = append(t.Writes, x)
+			}
+		}
+		o.writes = append(o.writes, x)
+	}
+	w.Count.Writes += len(values)
+	o.records = b.Build()
+	s.queue = append(s.queue, o)
+	s.pump()
+}
+
+// pump sends all batches that may be sent now.
+func (s *sender) pump() {
+	if s.failed != nil {
+		return
+	}
+	// The oldest unacknowledged batch of each partition. A log only remembers the few batches after it.
+	first := map[storage.TopicPartition]int{}
+	waits := map[storage.TopicPartition]bool{}
+	for _, o := range s.queue {
+		if _, ok := first[o.tp]; !ok {
+			first[o.tp] = o.number
+		}
+		if waits[o.tp] || o.number-first[o.tp] >= s.limit(o.tp) || o.inFlight {
+			continue
+		}
+		if o.notUntil > s.c.w.Now {
+			waits[o.tp] = true // later ones wait for it
+			continue
+		}
+		s.send(o)
+	}
+}
+
+// limit is how many batches may be under way to a partition.
+func (s *sender) limit(tp storage.TopicPartition) int {
+	if s.c.w.OneAtFirst && !s.known[tp] {
+		return 1
+	}
+	return maxInFlight
+}
+
+func (s *sender) send(o *outgoing) {
+	o.attempts++
+	cn := s.c.connection(To{Partition: o.tp})
+	if cn == nil {
+		s.later(o)
+		return
+	}
+	for _, x := range s.queue {
+		if x.inFlight && x.tp == o.tp && x.via != cn { // what is under way to the leader before must not be overtaken
+			s.later(o)
+			return
+		}
+	}
+	o.inFlight, o.via = true, cn
+	producer := s.producer
+	cn.Ask(s.request(o), s.c.Timeout, func(resp kmsg.Response, err error) {
+		o.inFlight = false
+		offset := int64(-1)
+		if err == nil {
+			row := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+			offset, err = row.BaseOffset, kerr.ErrorForCode(row.ErrorCode)
+		}
+		if s.producer == producer {
+			s.answered(o, offset, err)
+		} else if err == nil {
+			s.acked(o, offset)
+		}
+		s.c.kick()
+	})
+}
+
+// request makes the Produce for a batch. The broker gives up before the client does.
+func (s *sender) request(o *outgoing) *kmsg.ProduceRequest {
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks, req.TimeoutMillis = 11, -1, int32(s.c.Timeout/millisecond/2)
+	if s.v2 {
+		req.Version = 12
+	}
+	if s.txnID != "" {
+		req.TransactionID = &s.txnID
+	}
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: o.tp.Topic,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: o.tp.Partition, Records: o.records}}}}
+	return req
+}
+
+func (s *sender) acked(o *outgoing, offset int64) {
+	for i, x := range o.writes {
+		x.Acked(s.c.w.Now, offset+int64(i))
+	}
+}
+
+// answered handles an answer.
+func (s *sender) answered(o *outgoing, offset int64, err error) {
+	at := -1
+	head := true
+	for i, x := range s.queue {
+		if x == o {
+			at = i
+			break
+		}
+		head = head && x.tp != o.tp
+	}
+	switch {
+	case err == nil:
+		s.acked(o, offset)
+		s.known[o.tp] = true
+		if at >= 0 {
+			s.queue = append(s.queue[:at:at], s.queue[at+1:]...)
+		}
+		s.last = o
+	case at < 0: // sent once more for the test's sake
+		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && s.last == o && s.failed == nil && !s.c.w.History.Lossy {
+			s.c.w.Broken("Dedup survives", "%s sends its last batch to %v again, and is told: %v", s.c.Name, o.tp, err)
+		}
+		return
+	case retriable(err), errors.Is(err, kerr.OutOfOrderSequenceNumber) && !head:
+		s.later(o)
+	default:
+		// Compaction takes a producer's batches but for the last one, and with them, after a crash, what is remembered
+		// of them.
+		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && !s.c.w.Cluster.Compacted(o.tp.Topic) && !s.c.w.History.Lossy {
+			s.c.w.Broken("Dedup survives", "%s sends its oldest batch without an answer to %v, producer %v, and is told: %v",
+				s.c.Name, o.tp, s.producer, err)
+		}
+		if o.attempts == 1 {
+			for _, x := range o.writes {
+				x.Outcome = history.Refused
+			}
+		}
+		s.c.w.Note("%s: %v: %v", s.c.Name, o.tp, err)
+		s.failed = err
+	}
+	s.pump()
+}
+
+// later sends a batch again after a while.
+func (s *sender) later(o *outgoing) {
+	w := s.c.w
+	o.inFlight = false
+	o.notUntil = w.Now + w.Between(10*millisecond, 200*millisecond)
+	w.At(o.notUntil, "again", s.pump)
+}
+
+// resend repeats the last acknowledged batch. The answer must be the same.
+func (s *sender) resend() {
+	if s.last != nil && len(s.queue) == 0 && s.failed == nil {
+		s.c.w.Count.Resends++
+		s.send(s.last)
+	}
+}
+
+// flush waits until all batches are acknowledged, or no more can be sent.
+func (s *sender) flush(d int64) bool {
+	return s.c.until(d, func() bool { return len(s.queue) == 0 || s.failed != nil }) && s.failed == nil
+}
+
+// fenced reports whether an error says that another producer has taken over.
+func fenced(err error) bool {
+	return errors.Is(err, kerr.InvalidProducerEpoch) || errors.Is(err, kerr.ProducerFenced) ||
+		errors.Is(err, kerr.InvalidProducerIDMapping)
+}
+
+// IdempotentProducer writes batches to partitions, and waits for all of them.
+func IdempotentProducer(t *Task, to []storage.TopicPartition, batches int) {
+	w := t.w
+	c := newClient(t, w.Timeout)
+	s := newSender(c, "", false)
+	for {
+		r, err := call[*kmsg.InitProducerIDResponse](c, To{}, initRequest(nobody))
+		if err == nil && r.ErrorCode == 0 {
+			s.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
+			break
+		}
+		c.sleep(50 * millisecond)
+	}
+	for range batches {
+		keys, values := w.values(t.Name, 1+w.Rand.IntN(3))
+		s.add(to[w.Rand.IntN(len(to))], nil, keys, values)
+		if w.Chance(0.3) {
+			c.sleep(w.Between(0, 500*millisecond))
+		}
+		if w.Chance(0.1) && s.flush(20*second) {
+			s.resend()
+			c.sleep(w.Between(0, 50*millisecond))
+		}
+		if s.failed != nil {
+			break
+		}
+	}
+	for !s.flush(second) {
+		if s.failed != nil {
+			if errors.Is(s.failed, kerr.OutOfOrderSequenceNumber) && w.Cluster.Compacted(to[0].Topic) {
+				return
+			}
+			w.Broken("Progress", "%s, an idempotent producer, can't go on: %v", t.Name, s.failed)
+			return
+		}
+	}
+}

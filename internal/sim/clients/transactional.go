@@ -1,0 +1,257 @@
+package clients
+
+import (
+	"fmt"
+
+	"github.com/kbroker/kbroker/internal/sim/history"
+	"github.com/kbroker/kbroker/internal/txncoord"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// nobody stands for no producer id.
+var nobody = txncoord.Producer{ID: -1, Epoch: -1}
+
+// transactional is a producer with a transactional id.
+type transactional struct {
+	*Client
+	*sender
+	// id is the transactional id. v2 says that it uses the second protocol.
+	id            string
+	v2            bool
+	timeoutMillis int32
+	// ready says that it has a producer id that isn't fenced, as far as it knows.
+	ready bool
+	added map[storage.TopicPartition]bool // of the first protocol: what is part of the transaction
+	// number counts the transactions.
+	number int
+	// doubted says that an InitProducerId was given up. It may still arrive, and fence this producer.
+	doubted bool
+}
+
+// newTransactional makes a producer that has no producer id yet.
+func newTransactional(c *Client, id string, v2 bool, timeoutMillis int32) *transactional {
+	return &transactional{Client: c, sender: newSender(c, id, v2), id: id, v2: v2, timeoutMillis: timeoutMillis,
+		added: map[storage.TopicPartition]bool{}}
+}
+
+// coordinator says where requests about the transaction go. The first protocol can't tell them from those of the next
+// transaction if they arrive late. In that protocol, they arrive while the client waits, or never.
+func (p *transactional) coordinator() To { return To{ID: p.id, promptly: !p.v2} }
+
+func initRequest(expected txncoord.Producer) *kmsg.InitProducerIDRequest {
+	return &kmsg.InitProducerIDRequest{Version: 5, ProducerID: expected.ID, ProducerEpoch: expected.Epoch}
+}
+
+// initialize gets a producer id, or raises the epoch of the expected one (KIP-360). It gives up after a while, or when
+// it is fenced.
+func (p *transactional) initialize(expected txncoord.Producer) bool {
+	req := initRequest(expected)
+	req.TransactionalID, req.TransactionTimeoutMillis = &p.id, p.timeoutMillis
+	for range 40 {
+		r, err := call[*kmsg.InitProducerIDResponse](p.Client, p.coordinator(), req)
+		p.doubted = p.doubted || err != nil
+		switch {
+		case err != nil || retriableCode(r.ErrorCode):
+			p.sleep(p.Client.w.Between(20*millisecond, 200*millisecond))
+		case r.ErrorCode != 0:
+			p.Client.w.Note("%s: InitProducerId: %v", p.Name, kerr.ErrorForCode(r.ErrorCode))
+			return false
+		default:
+			p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
+			p.ready = true
+			clear(p.added)
+			p.Client.w.Note("%s is producer %d epoch %d", p.Name, r.ProducerID, r.ProducerEpoch)
+			return true
+		}
+	}
+	return false
+}
+
+// begin begins a transaction of the history.
+func (p *transactional) begin() *history.Transaction {
+	p.number++
+	return &history.Transaction{Name: fmt.Sprintf("transaction %d of %s", p.number, p.Name), Begin: p.Client.w.Now,
+		CommitAsked: history.Never, End: history.Never}
+}
+
+// addPartition sends an AddPartitionsToTxn.
+func (p *transactional) addPartition(tp storage.TopicPartition) (code int16, err error) {
+	r, err := call[*kmsg.AddPartitionsToTxnResponse](p.Client, p.coordinator(), &kmsg.AddPartitionsToTxnRequest{
+		Version: 3, TransactionalID: p.id, ProducerID: p.producer.ID, ProducerEpoch: p.producer.Epoch,
+		Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}},
+	})
+	if err != nil {
+		return 0, err
+	}
+	return r.Topics[0].Partitions[0].ErrorCode, nil
+}
+
+// addOffsets sends an AddOffsetsToTxn.
+func (p *transactional) addOffsets(group string) (code int16, err error) {
+	r, err := call[*kmsg.AddOffsetsToTxnResponse](p.Client, p.coordinator(), &kmsg.AddOffsetsToTxnRequest{
+		Version: 4, TransactionalID: p.id, ProducerID: p.producer.ID, ProducerEpoch: p.producer.Epoch, Group: group,
+	})
+	return r.ErrorCode, err
+}
+
+// join makes a partition part of the transaction, with add if the protocol needs a request for that.
+func (p *transactional) join(tp storage.TopicPartition, add func() (code int16, err error)) bool {
+	if p.v2 || p.added[tp] {
+		p.added[tp] = true
+		return true
+	}
+	for range 30 {
+		code, err := add()
+		switch {
+		case err != nil || retriableCode(code) || code == kerr.UnknownTopicOrPartition.Code:
+			p.sleep(p.Client.w.Between(10*millisecond, 100*millisecond))
+		case code != 0:
+			p.failed = kerr.ErrorForCode(code)
+			return false
+		default:
+			p.added[tp] = true
+			return true
+		}
+	}
+	p.failed = kerr.RequestTimedOut
+	return false
+}
+
+// write writes values to a partition as part of a transaction.
+func (p *transactional) write(t *history.Transaction, tp storage.TopicPartition, keys, values []string) bool {
+	if !p.join(tp, func() (int16, error) { return p.addPartition(tp) }) {
+		return false
+	}
+	p.add(tp, t, keys, values)
+	return p.failed == nil
+}
+
+// end commits or aborts, and returns when the outcome is known. The caller may only ask for a commit if all writes are
+// acknowledged. Afterwards, ready says whether the producer can continue.
+func (p *transactional) end(t *history.Transaction, commit bool) {
+	w := p.Client.w
+	unresolved := len(p.queue) > 0 || p.failed != nil
+	if len(p.added) == 0 {
+		t.Outcome, t.End = history.Refused, w.Now
+		p.ready = !unresolved
+		return
+	}
+	if commit {
+		t.CommitAsked = w.Now
+	} else {
+		t.Outcome = history.Refused
+	}
+	clear(p.added)
+	r, attempts, answered := p.askEnd(commit)
+	switch {
+	case !answered:
+		p.ready = false
+	case r.ErrorCode == 0:
+		w.Note("%s: %s has ended, commit %v", p.Name, t.Name, commit)
+		t.End = w.Now
+		if commit {
+			t.Outcome = history.Done
+			w.Count.Commits++
+		} else {
+			w.Count.Aborts++
+		}
+		switch {
+		case p.v2:
+			p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
+		case unresolved: // what is under way must not be taken for the next transaction's
+			p.ready = p.initialize(p.producer)
+		}
+	default:
+		w.Count.Fenced++
+		w.Note("%s: %s can't be ended, commit %v: %v", p.Name, t.Name, commit, kerr.ErrorForCode(r.ErrorCode))
+		if attempts == 1 {
+			t.Outcome, t.End = history.Refused, w.Now
+		}
+		p.ready = false
+	}
+}
+
+// askEnd requests the end of the transaction until it gets a final answer, or gives up.
+func (p *transactional) askEnd(commit bool) (r *kmsg.EndTxnResponse, attempts int, answered bool) {
+	req := &kmsg.EndTxnRequest{Version: 4, TransactionalID: p.id, ProducerID: p.producer.ID,
+		ProducerEpoch: p.producer.Epoch, Commit: commit}
+	if p.v2 {
+		req.Version = 5
+	}
+	for attempts = 1; attempts <= 60; attempts++ {
+		r, err := call[*kmsg.EndTxnResponse](p.Client, p.coordinator(), req)
+		if err == nil && !retriableCode(r.ErrorCode) {
+			return r, attempts, true
+		}
+		p.sleep(p.Client.w.Between(10*millisecond, 200*millisecond))
+	}
+	return nil, attempts, false
+}
+
+// abortNothing aborts an empty transaction, as clients do if they don't know whether their records arrived (TXN-13).
+// Call it right after a transaction has ended: then only another instance can have fenced the producer.
+func (p *transactional) abortNothing() {
+	r, _, answered := p.askEnd(false)
+	if answered && r.ErrorCode == 0 {
+		p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
+		return
+	}
+	if answered && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted { // another error: the id has expired meanwhile
+		p.Client.w.Broken("Fencing", "%s can't abort nothing as producer %d epoch %d", p.Name, p.producer.ID,
+			p.producer.Epoch)
+	}
+	p.ready = false
+}
+
+// TransactionalProducer writes transactions, and commits most of them. Sometimes it is suspended in the middle of one
+// while another instance with the same id continues.
+func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to []storage.TopicPartition) {
+	w := t.w
+	p := newTransactional(newClient(t, w.Timeout), id, v2, int32(timeoutMillis))
+	for !w.Healing {
+		if !p.ready {
+			p.sleep(w.Between(0, 2*second))
+			if w.Healing || !p.initialize(nobody) {
+				continue
+			}
+		}
+		x := p.begin()
+		ok := true
+		for range 1 + w.Rand.IntN(4) {
+			keys, values := w.values(t.Name, 1+w.Rand.IntN(2))
+			if ok = p.write(x, to[w.Rand.IntN(len(to))], keys, values); !ok {
+				break
+			}
+			if w.Chance(0.2) {
+				p.sleep(w.Between(0, 300*millisecond))
+			}
+			if w.Chance(0.03) && !w.Healing {
+				w.Note("%s is suspended", t.Name)
+				p.sleep(w.Between(0, 2*timeoutMillis*millisecond))
+			}
+		}
+		if ok && w.Chance(0.15) && !w.Healing { // it loses its connection, and aborts: what it has sent may still arrive
+			p.disconnect()
+			p.sleep(w.Between(0, 2*w.Slow))
+			p.end(x, false)
+			continue
+		}
+		ok = ok && p.flush(10*second)
+		if ok && w.Chance(0.1) {
+			p.resend()
+		}
+		if !ok && p.failed != nil && fenced(p.failed) {
+			w.Note("%s is fenced: %v", t.Name, p.failed)
+			w.Count.Fenced++
+			x.Outcome, x.End = history.Refused, w.Now
+			p.ready = false
+			continue
+		}
+		p.end(x, ok && w.Chance(0.75))
+		if w.Chance(0.3) {
+			p.sleep(w.Between(0, 300*millisecond))
+		}
+	}
+}

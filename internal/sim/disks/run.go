@@ -1,0 +1,129 @@
+package disks
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/sim/history"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// starts is how often the broker is started in a run.
+const starts = 14
+
+// Config is one run.
+type Config struct {
+	Seed   uint64
+	Faulty Faulty
+	// Trace gets a line for each thing that happens; nil for no trace.
+	Trace io.Writer
+}
+
+// Faulty are mistakes on purpose, to prove that the simulation finds them.
+type Faulty struct {
+	// SkipCheck starts without dirs.Check.
+	SkipCheck bool
+	// ForgetDirs keeps the ids of the data directories out of the metadata.
+	ForgetDirs bool
+	// CountIDs gives out producer ids by the metadata alone, without the time.
+	CountIDs bool
+}
+
+// Result is the outcome of a run. It ends with its first violation.
+type Result struct {
+	Violations []history.Violation
+	// Happened counts the operator's changes and what came of them, by name.
+	Happened map[string]int
+}
+
+// truth is what clients were told: the values of each partition of each topic.
+type truth map[storage.TopicPartition][]string
+
+func (t truth) clone() truth {
+	c := truth{}
+	for tp, values := range t {
+		c[tp] = slices.Clone(values)
+	}
+	return c
+}
+
+func (t truth) partitions() []storage.TopicPartition {
+	return slices.SortedFunc(maps.Keys(t), storage.TopicPartition.Compare)
+}
+
+// world is one run.
+type world struct {
+	Config
+	Result
+	rand  *rand.Rand
+	fs    *vfs.Mem
+	fsync bool
+
+	machine
+	truth     truth
+	backup    *backup
+	producers []*producer
+	// stranger is a disk of another broker with the same cluster id and node id.
+	stranger disk
+	// names counts the disks, topics and values, so that each has a name of its own.
+	names int
+}
+
+// Run runs one seed.
+func Run(cfg Config) Result {
+	w := &world{Config: cfg, Result: Result{Happened: map[string]int{}}, rand: rand.New(rand.NewPCG(cfg.Seed, 0xd15c)),
+		fs: vfs.NewMem(vfs.MemOptions{TrackSync: true})}
+	w.beginAnew(2)
+	w.live(w.settings())
+	w.stranger, w.fsync = w.copyDisk(w.data[1]), w.chance(0.5)
+	w.beginAnew(1 + w.rand.IntN(3))
+	w.live(w.settings())
+	for range starts {
+		if w.Violations != nil {
+			break
+		}
+		time.Sleep(time.Second)
+		w.live(w.operate())
+	}
+	if w.Violations == nil {
+		w.live(w.settings())
+	}
+	return w.Result
+}
+
+func (w *world) chance(p float64) bool { return w.rand.Float64() < p }
+
+func (w *world) name(prefix string) string {
+	w.names++
+	return fmt.Sprint(prefix, w.names)
+}
+
+func (w *world) note(format string, args ...any) {
+	if w.Trace != nil {
+		fmt.Fprintf(w.Trace, format+"\n", args...)
+	}
+}
+
+func (w *world) count(what string) {
+	w.Happened[what]++
+	w.note("-- %s", what)
+}
+
+func (w *world) broken(invariant, format string, args ...any) {
+	if w.Violations == nil {
+		w.Violations = []history.Violation{{Invariant: invariant, Detail: fmt.Sprintf(format, args...)}}
+	}
+}
+
+// must reports an error that nothing in the simulation explains.
+func (w *world) must(err error) bool {
+	if err != nil {
+		w.broken("No error", "%v", err)
+	}
+	return err == nil
+}

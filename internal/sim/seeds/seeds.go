@@ -1,0 +1,152 @@
+// Package seeds runs a simulation for its tests. -seeds N and -seed FIRST select the seeds; -seeds 1 -v shows what
+// happens in one. -find N lists, of N seeds, those that find each mistake on purpose.
+package seeds
+
+import (
+	"cmp"
+	"flag"
+	"io"
+	"os"
+	"reflect"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/internal/sim/history"
+)
+
+var (
+	count = flag.Int("seeds", 0, "how many seeds a simulation's main test runs; others run a part of that")
+	first = flag.Uint64("seed", 1, "the first of them")
+	find  = flag.Int("find", 0, "list which of so many seeds find the mistakes on purpose")
+)
+
+const (
+	// maxFailed is after how many failed seeds a test ends.
+	maxFailed = 10
+	// raceSeeds is enough under the race detector, which finds little where only one goroutine runs at a time.
+	raceSeeds = 8
+	// maxSearched is within how many seeds a mistake on purpose must be found.
+	maxSearched = 1000
+)
+
+// Count returns how many seeds to run, if the flag doesn't say it.
+func Count(usual int) int {
+	switch {
+	case *count > 0:
+		return *count
+	case held.Checked:
+		return raceSeeds
+	}
+	return usual
+}
+
+// Simulation is a kind of run.
+type Simulation[Stats any] struct {
+	// Run runs a seed. trace, unless nil, gets a line for each thing that happens.
+	Run func(seed uint64, trace io.Writer) history.Result[Stats]
+	// Alone says that a process can only do one run at a time.
+	Alone bool
+}
+
+// Check runs n seeds, at least one, of which none may have a violation. It returns the sum of their counts.
+func (s Simulation[Stats]) Check(t *testing.T, n int) (total Stats) {
+	t.Helper()
+	var trace io.Writer
+	if *count == 1 && testing.Verbose() {
+		trace = os.Stdout
+	}
+	failed := 0
+	s.each(max(n, 1), trace, func(seed uint64, r history.Result[Stats]) bool {
+		sum, more := reflect.ValueOf(&total).Elem(), reflect.ValueOf(r.Stats)
+		for i := range sum.NumField() {
+			sum.Field(i).SetInt(sum.Field(i).Int() + more.Field(i).Int())
+		}
+		if len(r.Violations) > 0 {
+			failed++
+			t.Errorf("seed %d: %v\nagain, with what happens: -run '%s$' -seeds 1 -seed %d -v", seed, r.Violations, t.Name(),
+				seed)
+		}
+		return failed < maxFailed
+	})
+	t.Logf("%d seeds: %+v", n, total)
+	return total
+}
+
+// Often checks that each of the counts of n seeds is at least n/one. It takes 100 seeds to tell.
+func Often(t *testing.T, total any, n, one int) {
+	t.Helper()
+	for f, v := range reflect.ValueOf(total).Fields() {
+		if n >= 100 && !t.Failed() && v.Int() < int64(n/one) {
+			t.Errorf("%s: only %d in %d seeds", f.Name, v.Int(), n)
+		}
+	}
+}
+
+// Replays checks that two runs of each of n seeds are the same, event by event.
+func (s Simulation[Stats]) Replays(t *testing.T, n int) {
+	t.Helper()
+	s.each(n, nil, func(seed uint64, r history.Result[Stats]) bool {
+		if again := s.Run(seed, nil); !reflect.DeepEqual(r, again) {
+			t.Errorf("seed %d: %+v, then %+v; compare what -seeds 1 -v shows", seed, r, again)
+		}
+		return true
+	})
+}
+
+// Finds checks that a seed finds what is broken on purpose, as a violation of one of the invariants, and that the same
+// seed passes in sound. A change of the code changes what seeds do: if the known one no longer finds it, another one
+// must, and the test names it.
+func (s Simulation[Stats]) Finds(t *testing.T, sound Simulation[Stats], known uint64, invariants ...string) {
+	t.Helper()
+	finds := func(r history.Result[Stats]) bool {
+		return slices.ContainsFunc(r.Violations,
+			func(v history.Violation) bool { return slices.Contains(invariants, v.Invariant) })
+	}
+	by := []uint64{known}
+	if *find > 0 || !finds(s.Run(known, nil)) {
+		by = nil
+		s.each(cmp.Or(*find, maxSearched), nil, func(seed uint64, r history.Result[Stats]) bool {
+			if finds(r) {
+				by = append(by, seed)
+			}
+			return by == nil || *find > 0
+		})
+		if by == nil {
+			t.Fatal("no seed finds it")
+		}
+		slices.Sort(by)
+		t.Logf("the known seed is %d; found by %v", known, by)
+	}
+	if r := sound.Run(by[0], nil); len(r.Violations) > 0 {
+		t.Errorf("seed %d, with nothing broken: %v", by[0], r.Violations)
+	}
+}
+
+// each runs n seeds on all processors, and gives their results to see, one at a time, until that returns false.
+func (s Simulation[Stats]) each(n int, trace io.Writer, see func(seed uint64, r history.Result[Stats]) bool) {
+	workers := runtime.GOMAXPROCS(0)
+	if s.Alone {
+		workers = 1
+	}
+	var begun atomic.Int64
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for range workers {
+		all.Go(func() {
+			for i := begun.Add(1); i <= int64(n); i = begun.Add(1) {
+				seed := *first + uint64(i) - 1
+				r := s.Run(seed, trace)
+				mu.Lock()
+				if !see(seed, r) {
+					begun.Store(int64(n))
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	all.Wait()
+}

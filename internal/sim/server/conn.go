@@ -1,0 +1,79 @@
+package server
+
+import (
+	"net"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/wire"
+)
+
+// conn is the broker's end of a connection.
+type conn struct {
+	net.Conn // nil: wire calls only the methods below
+	s        *Server
+	client   *clients.Conn
+	reader   *wire.Socketless
+	unread   []byte
+	// reading says that a goroutine reads, or is about to. hungUp says that nothing comes after unread.
+	reading, hungUp bool
+}
+
+// Accept takes a connection. internal says that it comes from another broker.
+func (s *Server) Accept(client *clients.Conn, internal bool) clients.Socket {
+	c := &conn{s: s, client: client}
+	c.reader = s.wire.Attach(wire.Listener{Name: "PLAINTEXT", Internal: internal}, c)
+	return c
+}
+
+// Receive is part of clients.Socket.
+func (c *conn) Receive(frame []byte) {
+	c.unread = append(c.unread, frame...)
+	c.wake()
+}
+
+// HangUp is part of clients.Socket.
+func (c *conn) HangUp() {
+	c.hungUp = true
+	c.wake()
+}
+
+func (c *conn) wake() {
+	if !c.reading {
+		c.reading = true
+		c.s.p.Go(c.read)
+	}
+}
+
+// read handles what has arrived. More may arrive while a handler waits.
+func (c *conn) read() {
+	for len(c.unread) > 0 && !c.s.p.Dead {
+		bytes := c.unread
+		c.unread = nil
+		c.reader.Receive(bytes)
+	}
+	if c.hungUp && !c.s.p.Dead {
+		c.reader.Close()
+	}
+	c.reading = false
+}
+
+func (c *conn) Write(p []byte) (int, error) {
+	if !c.s.p.Dead {
+		c.client.Answer(p)
+	}
+	return len(p), nil
+}
+
+// SetDeadline is how wire ends a connection.
+func (c *conn) SetDeadline(time.Time) error {
+	if !c.hungUp && !c.s.p.Dead {
+		c.s.w.Broken("Answers", "the broker closes the connection of %s", c.client.Client)
+		c.client.Cut()
+	}
+	return nil
+}
+
+func (*conn) Close() error { return nil }
+
+func (*conn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }

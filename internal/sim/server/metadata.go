@@ -1,0 +1,47 @@
+package server
+
+import (
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// Settings returns the settings of simulated brokers: these, and sessions of groups as short as the classic members'.
+func Settings(more ...config.Setting) *config.Static {
+	return must(config.NewStatic(append(more,
+		config.Setting{Name: "group.consumer.min.session.timeout.ms", Value: "1500"},
+		config.Setting{Name: "group.consumer.session.timeout.ms", Value: "1500"},
+		config.Setting{Name: "group.consumer.assignment.interval.ms", Value: "200"},
+		config.Setting{Name: "group.streams.min.session.timeout.ms", Value: "1500"},
+		config.Setting{Name: "group.streams.session.timeout.ms", Value: "1500"},
+		config.Setting{Name: "group.streams.assignment.interval.ms", Value: "200"},
+		config.Setting{Name: "group.streams.initial.rebalance.delay.ms", Value: "100"},
+		config.Setting{Name: "group.streams.num.standby.replicas", Value: "1"},
+	)...))
+}
+
+// NewImage returns the first metadata of a cluster, for simulations without a controller.
+func NewImage() *metadata.Image {
+	empty := &metadata.Image{}
+	d := must(metadata.FormatCluster{ClusterID: "sim", MinInSyncReplicas: "1"}.Decide(empty, metadata.Env{}))
+	img, _, err := empty.Apply(1, d.Records)
+	return must(img, err)
+}
+
+// WithTopic returns the metadata with one more topic, whose partitions a node has alone.
+func WithTopic(img *metadata.Image, name string, id metadata.TopicID, partitions, node int32) *metadata.Image {
+	records := []metadata.Record{metadata.TopicRecord{Name: name, ID: id}}
+	for i := range partitions {
+		records = append(records, metadata.PartitionRecord{TopicID: id, Partition: i,
+			PartitionInfo: metadata.PartitionInfo{Replicas: []int32{node}, ISR: []int32{node}, Leader: node}})
+	}
+	img, _, err := img.Apply(img.Index+1, records)
+	return must(img, err)
+}
+
+// must is for what the simulation itself has written.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

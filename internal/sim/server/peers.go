@@ -1,0 +1,45 @@
+package server
+
+import (
+	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/internal/sim/process"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// peerPatience is how long a broker waits for another one's answer.
+const peerPatience = 3 * events.Second
+
+// Peers sends a broker's requests to others, over one connection to each, as package interbroker does.
+type Peers struct {
+	w     *clients.World
+	p     *process.Process
+	dial  func(node int32) *clients.Conn
+	conns map[int32]*clients.Conn
+}
+
+// NewPeers makes Peers without connections. dial returns nil if the other broker isn't there.
+func NewPeers(w *clients.World, p *process.Process, dial func(node int32) *clients.Conn) *Peers {
+	return &Peers{w: w, p: p, dial: dial, conns: map[int32]*clients.Conn{}}
+}
+
+// Request is part of interbroker.Requester.
+func (p *Peers) Request(node int32, r kmsg.Request, done func(kmsg.Response, error)) {
+	if p.p.Dead {
+		return
+	}
+	if p.conns[node] == nil {
+		p.conns[node] = p.dial(node)
+	}
+	cn := p.conns[node]
+	if cn == nil {
+		p.p.Later(p.w.Delay(), "refused", func() { done(nil, clients.ErrDisconnected) })
+		return
+	}
+	cn.Ask(r, peerPatience, func(resp kmsg.Response, err error) {
+		if err != nil && p.conns[node] == cn {
+			delete(p.conns, node)
+		}
+		done(resp, err)
+	})
+}

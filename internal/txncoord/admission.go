@@ -1,0 +1,235 @@
+package txncoord
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// admissionPatienceMillis is how long an Admission looks for a coordinator that can answer. It is shorter than the
+	// time that a producer waits for its broker.
+	admissionPatienceMillis = 5_000
+	// concurrentPatienceMillis is how long an Admission waits for the previous transaction's markers. A coordinator on
+	// this broker waits equally long (Limits.ParkMillis).
+	concurrentPatienceMillis = 1_000
+	// admissionRetryMin is the first wait before a coordinator is asked again; each further wait is twice as long.
+	// Kafka's add.partitions.to.txn.retry.backoff.ms has the same value.
+	admissionRetryMin = 20 * time.Millisecond
+	// admissionRetryMax is the longest such wait.
+	admissionRetryMax = 320 * time.Millisecond
+	// maxAdmissions is how many requests may wait for coordinators.
+	maxAdmissions = 10_000
+	// maxTransactionsPerRequest is how many transactions one request to a coordinator may ask about.
+	maxTransactionsPerRequest = 500
+	// admissionVersion is the version of AddPartitionsToTxn that brokers send each other. Clients of the newest
+	// protocol use it, too.
+	admissionVersion = 5
+)
+
+// Coordinator has the methods of this broker's own coordinator (*Service) that an Admission calls.
+type Coordinator interface {
+	PartitionFor(id string) int32
+	AddPartitions(r *AddPartitions)
+	VerifyPartitions(r *VerifyPartitions)
+}
+
+// Admission asks a transaction's coordinator before this broker appends a record of the transaction to a partition
+// (KIP-890). It asks to add the partition to the transaction, or whether the transaction has it already. The
+// coordinator may be on any broker.
+//
+// Questions for the same other broker share a request (AddPartitionsToTxn). While the coordinator moves, or writes the
+// previous transaction's markers, Admission asks again. After some time it gives up and returns the coordinator's last
+// answer.
+type Admission struct {
+	nodeID int32
+	local  Coordinator
+	leader func(partition int32) (node int32, ok bool)
+	host   coord.Host
+
+	waiting atomic.Int32
+	remote  interbroker.Queue[*question]
+	repeats coord.Alarms
+}
+
+// question is a question to a coordinator.
+type question struct {
+	id         string
+	producer   Producer
+	partitions []TopicPartition
+	// add says that the partitions are to be added to the transaction, not only looked up.
+	add   bool
+	reply func(codes []int16)
+	begun int64         // when the question was first asked, in ms on the host's clock
+	wait  time.Duration // how long to wait before it is asked again
+}
+
+func (x *question) all(code int16) []int16 { return slices.Repeat([]int16{code}, len(x.partitions)) }
+
+// NewAdmission makes an Admission. leader returns the broker that leads a partition of the state topic, or -1 if it has
+// no leader; ok is false if the topic doesn't exist. The zero Host uses the process's own.
+func NewAdmission(nodeID int32, local Coordinator, leader func(partition int32) (node int32, ok bool),
+	peers interbroker.Requester, host coord.Host) *Admission {
+	a := &Admission{nodeID: nodeID, local: local, leader: leader, host: host.OrProcess()}
+	a.remote.Peers, a.remote.MaxWaiting = peers, maxAdmissions
+	a.remote.Request, a.remote.Answered = admissionRequest, a.answeredRemotely
+	return a
+}
+
+// AddPartitions adds partitions to a transaction. If any of them fail, the last one's error code is the answer.
+func (a *Admission) AddPartitions(r *AddPartitions) {
+	a.begin(&question{id: r.ID, producer: r.Producer, partitions: r.Partitions, add: true, reply: func(codes []int16) {
+		code := int16(0)
+		for _, c := range codes {
+			if c != 0 {
+				code = c
+			}
+		}
+		r.Reply(code)
+	}})
+}
+
+// VerifyPartitions asks which of the partitions are part of a transaction.
+func (a *Admission) VerifyPartitions(r *VerifyPartitions) {
+	a.begin(&question{id: r.ID, producer: r.Producer, partitions: r.Partitions, reply: r.Reply})
+}
+
+func (a *Admission) begin(x *question) {
+	x.begun, x.wait = a.host.RealMillis(), admissionRetryMin
+	if a.waiting.Add(1) > maxAdmissions {
+		a.finish(x, x.all(kerr.CoordinatorNotAvailable.Code))
+		return
+	}
+	a.ask(x)
+}
+
+func (a *Admission) finish(x *question, codes []int16) {
+	a.waiting.Add(-1)
+	x.reply(codes)
+}
+
+// ask sends a question to the current coordinator.
+func (a *Admission) ask(x *question) {
+	node, ok := a.leader(a.local.PartitionFor(x.id))
+	answered := a.answered
+	switch {
+	case !ok:
+		// No transaction has ever begun. This broker's coordinator gives the right error for that.
+		answered = a.finish
+	case node < 0:
+		answered(x, x.all(kerr.CoordinatorNotAvailable.Code))
+		return
+	case node != a.nodeID:
+		a.remote.Ask(interbroker.Lane{Node: node}, x)
+		return
+	}
+	if x.add {
+		a.local.AddPartitions(&AddPartitions{ID: x.id, Producer: x.producer, Partitions: x.partitions, Implicit: true,
+			Reply: func(code int16) { answered(x, x.all(code)) }})
+		return
+	}
+	a.local.VerifyPartitions(&VerifyPartitions{ID: x.id, Producer: x.producer, Partitions: x.partitions,
+		Reply: func(codes []int16) { answered(x, codes) }})
+}
+
+// answered answers a question, or asks it again later if the coordinator may soon answer differently.
+func (a *Admission) answered(x *question, codes []int16) {
+	patience := int64(0)
+	for _, code := range codes {
+		patience = max(patience, patienceFor(code))
+	}
+	if a.host.RealMillis()+x.wait.Milliseconds() >= x.begun+patience {
+		a.finish(x, codes)
+		return
+	}
+	wait := x.wait
+	x.wait = min(2*wait, admissionRetryMax)
+	a.repeats.After(a.host, wait, func(closed bool) {
+		if closed {
+			a.finish(x, x.all(kerr.CoordinatorNotAvailable.Code))
+			return
+		}
+		a.ask(x)
+	})
+}
+
+// patienceFor returns how long a question is repeated that a coordinator answers with code. It is 0 if a later answer
+// would be the same.
+func patienceFor(code int16) (millis int64) {
+	switch code {
+	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code,
+		kerr.UnknownTopicOrPartition.Code: // this broker leads the partition, so the coordinator's metadata are behind
+		return admissionPatienceMillis
+	case kerr.ConcurrentTransactions.Code:
+		return concurrentPatienceMillis
+	}
+	return 0
+}
+
+// answeredRemotely passes another broker's answer on.
+func (a *Admission) answeredRemotely(questions []*question, resp kmsg.Response, err error) {
+	for i, x := range questions {
+		codes := x.all(kerr.CoordinatorNotAvailable.Code)
+		if err == nil {
+			codes = admissionCodes(resp.(*kmsg.AddPartitionsToTxnResponse), i, x)
+		}
+		a.answered(x, codes)
+	}
+}
+
+// admissionRequest makes a request of the first n questions.
+func admissionRequest(questions []*question) (r kmsg.Request, n int) {
+	n = min(len(questions), maxTransactionsPerRequest)
+	req := kmsg.NewPtrAddPartitionsToTxnRequest()
+	req.Version = admissionVersion
+	for _, x := range questions[:n] {
+		t := kmsg.NewAddPartitionsToTxnRequestTransaction()
+		t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = x.id, x.producer.ID, x.producer.Epoch, !x.add
+		places := map[string]int{}
+		for _, p := range x.partitions {
+			i, ok := places[p.Topic]
+			if !ok {
+				topic := kmsg.NewAddPartitionsToTxnRequestTransactionTopic()
+				topic.Topic = p.Topic
+				i = len(t.Topics)
+				places[p.Topic] = i
+				t.Topics = append(t.Topics, topic)
+			}
+			t.Topics[i].Partitions = append(t.Topics[i].Partitions, p.Partition)
+		}
+		req.Transactions = append(req.Transactions, t)
+	}
+	return req, n
+}
+
+// admissionCodes returns the error codes of the partitions of x, the i-th transaction in the response.
+func admissionCodes(resp *kmsg.AddPartitionsToTxnResponse, i int, x *question) []int16 {
+	codes := x.all(kerr.UnknownServerError.Code)
+	if resp.ErrorCode != 0 {
+		return x.all(resp.ErrorCode)
+	}
+	if i >= len(resp.Transactions) || resp.Transactions[i].TransactionalID != x.id {
+		return codes
+	}
+	answers := map[TopicPartition]int16{}
+	for _, t := range resp.Transactions[i].Topics {
+		for _, p := range t.Partitions {
+			answers[TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.ErrorCode
+		}
+	}
+	for j, p := range x.partitions {
+		if code, ok := answers[p]; ok {
+			codes[j] = code
+		}
+	}
+	return codes
+}
+
+// Close answers the questions that wait to be repeated. Those under way are answered by the coordinator, or when the
+// client for other brokers is closed.
+func (a *Admission) Close() { a.repeats.Close() }

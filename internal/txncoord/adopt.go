@@ -1,0 +1,76 @@
+package txncoord
+
+import (
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Owner is the producer that has a transactional id.
+type Owner struct {
+	TransactionalID string
+	Producer
+	// LastEpoch is the epoch before the last raise, which the producer still has if the answer was lost; -1: none.
+	LastEpoch     int16
+	TimeoutMillis int32
+	// Open says that its transaction is open.
+	Open bool
+}
+
+// Owners lists the producers of all transactional ids.
+func (s *Shard) Owners() []Owner {
+	all := make([]Owner, 0, len(s.transactions))
+	for _, id := range s.ids() {
+		t := s.transactions[id]
+		all = append(all, Owner{id, t.producer(), t.lastProducerEpoch, t.timeoutMillis, t.state == Ongoing})
+	}
+	return all
+}
+
+// Adopt gives a transactional id the producer that it had with an earlier coordinator, since that producer lives on.
+// Its last transaction counts as aborted. done gets an error code.
+func (s *Service) Adopt(o Owner, done func(code int16)) {
+	if err := s.do(o.TransactionalID, func(m *Shard, out *coord.Output) { m.adopt(out, o, done) }); err != nil {
+		done(coord.ResponseCode(err))
+	}
+}
+
+// adopt is Service.Adopt. If the id exists, as it was at an earlier time, an open transaction is aborted first.
+func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
+	id, p := o.TransactionalID, o.Producer
+	t := s.transactions[id]
+	answer := func(out *coord.Output, code int16) { out.Reply(func() { done(code) }) }
+	again := func(out *coord.Output) { s.adopt(out, o, done) }
+	if s.busy(out, t, again, answer) || s.owesMarkers(out, t, again, answer) {
+		return
+	}
+	switch {
+	case t == nil && !s.makeRoom(out):
+		answer(out, kerr.PolicyViolation.Code)
+		return
+	case t == nil:
+		t = s.newTransaction(id, image{})
+	case t.deciding():
+		s.park(out, t, s.cfg.Limits.ParkMillis, again, answer)
+		return
+	case t.state == Ongoing: // markers with a higher epoch would fence the producer in their partitions
+		aborted := t.image
+		aborted.state, aborted.version = PrepareAbort, 0
+		s.decide(out, t, aborted, noProducerEpoch, func(out *coord.Output, err error) {
+			if err != nil {
+				answer(out, coord.ResponseCode(err))
+				return
+			}
+			again(out)
+		})
+		return
+	}
+	next := image{
+		producerID: p.ID, previousProducerID: noProducerID, nextProducerID: noProducerID, producerEpoch: p.Epoch,
+		timeoutMillis: o.TimeoutMillis, state: CompleteAbort, startWall: -1,
+	}
+	s.write(out, t, next, func(out *coord.Output) {
+		s.transactions[id] = t
+		t.lastProducerEpoch = o.LastEpoch
+		s.awake(out)
+	}, func(out *coord.Output, err error) { answer(out, coord.ResponseCode(err)) })
+}

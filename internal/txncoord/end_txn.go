@@ -1,0 +1,287 @@
+package txncoord
+
+import (
+	"math"
+
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// ProtocolV2 is the transaction.version of KIP-890. There each end raises the epoch, so a marker's epoch is higher than
+// the epoch of the transaction's records.
+const ProtocolV2 = 2
+
+// EndTxn is a request to commit or abort a transaction.
+type EndTxn struct {
+	ID       string
+	Producer Producer
+	Commit   bool
+	// V2 says that the client speaks the second protocol (TXN-14).
+	V2 bool
+	// Fresh is an unused producer id, in case the client needs a new one; -1 for none.
+	Fresh int64
+	// Reply is called once, with the producer that the client must use from now on.
+	Reply func(p Producer, code int16)
+	// NeedsID is called instead of Reply if a new producer id is needed and Fresh is -1.
+	NeedsID func()
+}
+
+func (r *EndTxn) answer(out *coord.Output, p Producer, code int16) {
+	answerProducer(out, r.Reply, p, code)
+}
+
+// endTxn commits or aborts a transaction (TXN-11 to -13).
+func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
+	if r.ID == "" {
+		r.answer(out, noProducer, kerr.InvalidRequest.Code)
+		return
+	}
+	t := s.transactions[r.ID]
+	refuse := func(out *coord.Output, code int16) { r.answer(out, noProducer, code) }
+	again := func(out *coord.Output) { s.endTxn(out, r) }
+	if s.busy(out, t, again, refuse) || s.owesMarkers(out, t, again, refuse) {
+		return
+	}
+	// In the second protocol, the epoch distinguishes a repeated request from the end of the next transaction.
+	repeated := r.V2 && t != nil && (t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch+1 ||
+		t.previousProducerID == r.Producer.ID && r.Producer.Epoch == epochLimit && t.producerEpoch == 0)
+	switch {
+	case t != nil && t.becomes(r.Producer): // the end of the next transaction
+		s.park(out, t, s.cfg.Limits.ParkMillis, again, refuse)
+	case t == nil, t.producerID != r.Producer.ID && !repeated:
+		r.answer(out, noProducer, kerr.InvalidProducerIDMapping.Code)
+	case r.V2 && !s.validEpoch(t, r, repeated), !r.V2 && t.producerEpoch != r.Producer.Epoch:
+		r.answer(out, noProducer, kerr.ProducerFenced.Code)
+	case repeated && t.producerEpoch > epochLimit && t.nextProducerID < 0:
+		r.answer(out, noProducer, kerr.ProducerFenced.Code) // fenced with the epoch that no client ever gets
+	case t.state == Ongoing:
+		s.end(out, t, r)
+	case t.deciding() && (t.state == PrepareCommit) == r.Commit:
+		s.park(out, t, s.cfg.Limits.ParkMillis, again, refuse)
+	case !t.deciding() && t.state != Empty && (t.state == CompleteCommit) == r.Commit && (!r.V2 || repeated):
+		s.done(out, t, r)
+	case r.V2 && !r.Commit && !t.deciding() && !repeated:
+		s.end(out, t, r) // nothing to abort, only the epoch is raised (TXN-13)
+	default:
+		r.answer(out, noProducer, kerr.InvalidTxnState.Code)
+	}
+}
+
+// done answers an EndTxn whose result is already recorded: the request is a repeated one. In the first protocol it may
+// also be the end of a later transaction, known only to a newer coordinator on another broker. So the state is written
+// again. That succeeds only if this broker still leads, confirmed by all in-sync replicas.
+func (s *Shard) done(out *coord.Output, t *transaction, r *EndTxn) {
+	p := t.producer()
+	if r.V2 {
+		r.answer(out, p, 0)
+		return
+	}
+	answer := func(out *coord.Output, err error) { r.answer(out, p, coord.ResponseCode(err)) }
+	s.write(out, t, t.image, nil, func(out *coord.Output, err error) {
+		if err != nil {
+			answer(out, err)
+			return
+		}
+		s.committed(out, answer)
+	})
+}
+
+// validEpoch says whether the epoch of an EndTxn of the second protocol is valid: the current one, or the previous one
+// if the request is a repeated one.
+func (s *Shard) validEpoch(t *transaction, r *EndTxn, again bool) bool {
+	current := t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch
+	switch t.state {
+	case Ongoing, Empty:
+		return current
+	case PrepareCommit, PrepareAbort:
+		return again
+	default:
+		return current || again
+	}
+}
+
+// end writes the producer's decision to commit or abort a transaction.
+func (s *Shard) end(out *coord.Output, t *transaction, r *EndTxn) {
+	next, last := t.image, t.lastProducerEpoch
+	next.state, next.version = PrepareAbort, 0
+	if r.Commit {
+		next.state = PrepareCommit
+	}
+	if t.state != Ongoing {
+		next.partitions, next.startWall = nil, out.Wall
+	}
+	if r.V2 {
+		if t.exhausted() {
+			if r.Fresh < 0 {
+				out.Reply(r.NeedsID)
+				return
+			}
+			next.nextProducerID = r.Fresh
+		}
+		next.version = ProtocolV2
+		next.producerEpoch, last = t.producerEpoch+1, t.producerEpoch
+	}
+	then := next.successor()
+	s.decide(out, t, next, last, func(out *coord.Output, err error) {
+		if err != nil {
+			r.answer(out, noProducer, coord.ResponseCode(err))
+			return
+		}
+		answer := func(out *coord.Output) { r.answer(out, then, 0) }
+		if !t.deciding() || t.image.producerEpoch != next.producerEpoch {
+			answer(out)
+			return
+		}
+		s.park(out, t, s.cfg.Limits.EndPatienceMillis, answer, func(out *coord.Output, _ int16) { answer(out) })
+	})
+}
+
+// fence aborts an open transaction on behalf of someone other than its producer, and fences the producer by raising the
+// epoch.
+func (s *Shard) fence(out *coord.Output, t *transaction, done func(out *coord.Output, err error)) {
+	next := t.image
+	next.state, next.version = PrepareAbort, ProtocolV2
+	next.producerEpoch = min(t.producerEpoch, math.MaxInt16-1) + 1
+	s.decide(out, t, next, t.producerEpoch, done)
+}
+
+// timedOut aborts a transaction that has exceeded its timeout (TXN-25).
+func (s *Shard) timedOut(out *coord.Output, t *transaction) {
+	again := func(out *coord.Output) { s.timedOut(out, t) }
+	later := func(out *coord.Output, _ int16) { s.timers.SetReal(t.timeout, out.Real+s.cfg.Limits.AbortRetryMillis) }
+	if s.busy(out, t, again, func(*coord.Output, int16) {}) || t.state != Ongoing || s.owesMarkers(out, t, again, later) {
+		return
+	}
+	id, producer := t.id, t.producer()
+	s.fence(out, t, func(out *coord.Output, err error) {
+		switch {
+		case err == nil:
+			out.Due.TransactionsAborted++
+			s.log.Info("a transaction's time was over; it is aborted", "transactional_id", id, "producer_id", producer.ID,
+				"producer_epoch", producer.Epoch)
+		case t.state == Ongoing: // the decision didn't even reach the log
+			s.log.Warn("a transaction whose time is over can't be aborted yet", "transactional_id", id, "error", err)
+			later(out, 0)
+		}
+	})
+}
+
+// decide writes a decision, and carries it out once it is committed. done is called when it is committed or has failed.
+func (s *Shard) decide(out *coord.Output, t *transaction, next image, last int16,
+	done func(out *coord.Output, err error)) {
+	s.write(out, t, next, func(out *coord.Output) {
+		t.lastProducerEpoch = last
+		s.decided(out, t)
+	}, done)
+}
+
+// decided starts to carry out a decision that is in the log.
+func (s *Shard) decided(out *coord.Output, t *transaction) {
+	t.decision++
+	t.lazy, t.begun = false, nil
+	t.unmarked = make(map[TopicPartition]struct{}, len(t.partitions))
+	for _, p := range t.partitions {
+		t.unmarked[p] = struct{}{}
+	}
+	s.carryOut(out, t)
+}
+
+// carryOut writes the markers of a decision, once the decision is committed.
+func (s *Shard) carryOut(out *coord.Output, t *transaction) {
+	decision := t.decision
+	s.committed(out, func(out *coord.Output, err error) {
+		switch {
+		case t.decision != decision || !t.deciding():
+		case err != nil:
+			s.retryLater(out, t)
+		case len(t.unmarked) == 0:
+			s.complete(out, t)
+		default:
+			var left []TopicPartition
+			for _, p := range t.partitions {
+				if _, ok := t.unmarked[p]; ok {
+					left = append(left, p)
+				}
+			}
+			m := s.markers(t, left)
+			m.Lazy = s.mayLeaveOut(t)
+			t.lazy = t.lazy || m.Lazy
+			out.Reply(func() { s.effects.WriteMarkers(m) })
+		}
+	})
+}
+
+// markers are the markers of a transaction's last decision for some of its partitions.
+func (s *Shard) markers(t *transaction, partitions []TopicPartition) Markers {
+	return Markers{
+		Shard: s.partition, CoordinatorEpoch: s.leaderEpoch, ID: t.id, Decision: t.decision, ProducerID: t.producerID,
+		Epoch: t.producerEpoch, Commit: t.state == PrepareCommit, TransactionVersion: t.version, Partitions: partitions,
+	}
+}
+
+// begun reports partitions that have refused their marker because the next transaction has begun there. So an earlier
+// coordinator has written the marker already.
+func (s *Shard) begun(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
+	if s.awaits(id, decision) {
+		t := s.transactions[id]
+		t.begun = union(t.begun, partitions)
+		s.marked(out, id, decision, partitions)
+	}
+}
+
+// marked reports partitions whose markers are committed, or that are gone for good (TXN-23).
+func (s *Shard) marked(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
+	if !s.awaits(id, decision) {
+		return
+	}
+	t := s.transactions[id]
+	for _, p := range partitions {
+		delete(t.unmarked, p)
+	}
+	if len(t.unmarked) == 0 {
+		s.complete(out, t)
+	}
+}
+
+// awaits says whether a decision still waits for markers.
+func (s *Shard) awaits(id string, decision uint64) bool {
+	t := s.transactions[id]
+	return t != nil && t.decision == decision && t.deciding()
+}
+
+// complete records that all markers of a decision are written. If the next transaction has begun already, it is open
+// and its time begins anew.
+func (s *Shard) complete(out *coord.Output, t *transaction) {
+	if s.busy(out, t, func(out *coord.Output) { s.complete(out, t) }, func(*coord.Output, int16) {}) || !t.deciding() {
+		return
+	}
+	next, decision := t.image, t.decision
+	next.state, next.partitions = CompleteAbort, nil
+	if t.state == PrepareCommit {
+		next.state = CompleteCommit
+	}
+	if t.nextProducerID >= 0 { // the epochs of the producer id are used up (TXN-06)
+		next.previousProducerID, next.producerID, next.nextProducerID, next.producerEpoch = t.producerID, t.nextProducerID,
+			noProducerID, 0
+	}
+	if len(t.begun) > 0 {
+		next.state, next.partitions, next.startWall = Ongoing, t.begun, out.Wall
+	}
+	completed := func(out *coord.Output) {
+		t.unmarked = nil
+		if t.state == Ongoing {
+			s.startClock(out, t)
+		}
+		s.resume(out, t)
+	}
+	if t.lazy {
+		s.leaveOut(out, t, next)
+		completed(out)
+		return
+	}
+	s.write(out, t, next, completed, func(out *coord.Output, err error) {
+		if err != nil && t.decision == decision && t.deciding() {
+			s.retryLater(out, t)
+		}
+	})
+}

@@ -1,0 +1,95 @@
+package txncoord
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/coord"
+)
+
+// awake starts the regular search for expired ids if it isn't running. A shard without ids has no timer.
+func (s *Shard) awake(out *coord.Output) {
+	if !s.cleanup.Pending() {
+		s.timers.Set(s.cleanup, out.Now+s.cfg.RemoveExpiredIntervalMillis)
+	}
+}
+
+// expireIDs removes ids that were idle for transactional.id.expiration.ms (TXN-26).
+func (s *Shard) expireIDs(out *coord.Output) {
+	expired := s.idleFor(out, s.cfg.IDExpirationMillis)
+	s.forget(out, expired)
+	out.Due.IDsExpired += len(expired)
+	if len(s.transactions) > len(expired) {
+		s.awake(out)
+	}
+}
+
+const (
+	// earlyIdleMillis is how long an id must have been idle before it may be removed early.
+	earlyIdleMillis = 3600 * 1000
+	// fullMillis is how long a full shard refuses new ids before it looks for idle ones again.
+	fullMillis = 1000
+)
+
+// makeRoom says whether there is room for another id. If every producer uses an id of its own, a shard fills up before
+// the first id expires. Then the ids that were idle longest are removed early, some at a time.
+func (s *Shard) makeRoom(out *coord.Output) bool {
+	most := s.cfg.Limits.IDsPerShard
+	if len(s.transactions) < most {
+		return true
+	}
+	if out.Real < s.fullUntil {
+		return false
+	}
+	idle := s.idleFor(out, earlyIdleMillis)
+	if len(idle) == 0 {
+		s.fullUntil = out.Real + fullMillis
+		return false
+	}
+	s.forget(out, idle[:min(len(idle), len(s.transactions)-most+max(1, most/32))])
+	return true
+}
+
+// idleFor returns the transactions that have been idle for at least millis, the longest idle ones first.
+func (s *Shard) idleFor(out *coord.Output, millis int64) (idle []*transaction) {
+	for _, t := range s.transactions {
+		if t.idle() && !t.writing && !s.owes(t) && out.Wall-t.updateWall >= millis {
+			idle = append(idle, t)
+		}
+	}
+	slices.SortFunc(idle, func(a, b *transaction) int {
+		return cmp.Or(cmp.Compare(a.updateWall, b.updateWall), cmp.Compare(a.id, b.id))
+	})
+	return idle
+}
+
+// forget removes the ids of idle transactions, also from the log.
+func (s *Shard) forget(out *coord.Output, idle []*transaction) {
+	if len(idle) == 0 {
+		return
+	}
+	records := make([]coord.Record, 0, len(idle))
+	for _, t := range idle {
+		records = append(records, tombstone(t.id))
+	}
+	out.Write(coord.Write{
+		Records: records, NoReplay: true, Splits: true,
+		Appended: func(*coord.Output) {
+			for _, t := range idle {
+				s.drop(t)
+			}
+		},
+		Done: func(_ *coord.Output, err error) {
+			if err != nil {
+				s.log.Warn("transactional ids that expired can't be removed", "partition", s.partition, "ids", len(records),
+					"error", err)
+			}
+		},
+	})
+}
+
+func (s *Shard) drop(t *transaction) {
+	s.timers.Cancel(t.timeout)
+	s.timers.Cancel(t.wake)
+	delete(s.transactions, t.id)
+}

@@ -1,0 +1,139 @@
+package txncoord
+
+import (
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Producer is a producer id and its epoch. Both are -1 for no producer.
+type Producer struct {
+	ID    int64
+	Epoch int16
+}
+
+var noProducer = Producer{noProducerID, noProducerEpoch}
+
+// InitProducerID is a request for the producer of a transactional id.
+type InitProducerID struct {
+	ID            string
+	TimeoutMillis int32
+	// Expected is the producer that the client already has (KIP-360); noProducer if it has none.
+	Expected Producer
+	// Fresh is an unused producer id, in case a new one is needed; -1 for none.
+	Fresh int64
+	// Reply is called once.
+	Reply func(p Producer, code int16)
+	// NeedsID is called instead of Reply if a new producer id is needed and Fresh is -1.
+	NeedsID func()
+}
+
+func (r *InitProducerID) answer(out *coord.Output, p Producer, code int16) {
+	answerProducer(out, r.Reply, p, code)
+}
+
+// answerProducer answers with p, or with no producer if code is an error.
+func answerProducer(out *coord.Output, reply func(p Producer, code int16), p Producer, code int16) {
+	if code != 0 {
+		p = noProducer
+	}
+	out.Reply(func() { reply(p, code) })
+}
+
+// initProducerID gives a transactional id a producer with an unused epoch, which fences the id's earlier producer
+// (TXN-02). An open transaction is aborted first (TXN-03).
+func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
+	t := s.transactions[r.ID]
+	refuse := func(out *coord.Output, code int16) { r.answer(out, noProducer, code) }
+	again := func(out *coord.Output) { s.initProducerID(out, r) }
+	if s.busy(out, t, again, refuse) || s.owesMarkers(out, t, again, refuse) {
+		return
+	}
+	switch {
+	case t == nil:
+		s.initNew(out, r)
+	case t.becomes(r.Expected):
+		s.parkInit(out, t, r)
+	case r.Expected != noProducer && r.Expected.ID != t.producerID &&
+		!(r.Expected.ID == t.previousProducerID && r.Expected.Epoch >= epochLimit):
+		// TXN-05
+		r.answer(out, noProducer, kerr.ProducerFenced.Code)
+	case t.deciding():
+		s.parkInit(out, t, r)
+	case t.state == Ongoing:
+		s.fence(out, t, func(out *coord.Output, err error) {
+			if err != nil {
+				r.answer(out, noProducer, coord.ResponseCode(err))
+				return
+			}
+			s.parkInit(out, t, r)
+		})
+	default:
+		s.initIdle(out, t, r)
+	}
+}
+
+func (s *Shard) parkInit(out *coord.Output, t *transaction, r *InitProducerID) {
+	again := func(out *coord.Output) { s.initProducerID(out, r) }
+	if !t.deciding() { // the markers are already written
+		again(out)
+		return
+	}
+	s.park(out, t, s.cfg.Limits.ParkMillis, again, func(out *coord.Output, code int16) { r.answer(out, noProducer, code) })
+}
+
+func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
+	if !s.makeRoom(out) {
+		r.answer(out, noProducer, kerr.PolicyViolation.Code)
+		return
+	}
+	if r.Fresh < 0 {
+		out.Reply(r.NeedsID)
+		return
+	}
+	t := s.newTransaction(r.ID, image{})
+	next := image{
+		producerID: r.Fresh, previousProducerID: noProducerID, nextProducerID: noProducerID, producerEpoch: 0,
+		timeoutMillis: r.TimeoutMillis, state: Empty, startWall: -1,
+	}
+	s.write(out, t, next, func(out *coord.Output) {
+		s.transactions[t.id] = t
+		s.awake(out)
+	}, initDone(r, next))
+}
+
+// initIdle raises the epoch of an id without an open transaction. If its epochs are used up, the id gets a new producer
+// id (TXN-06).
+func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
+	next, last := t.image, noProducerEpoch
+	expected := r.Expected != noProducer
+	// again says that the client repeats a request whose answer was lost. No other client has asked since: that would
+	// have set lastProducerEpoch to -1.
+	again := expected && r.Expected.Epoch != t.producerEpoch && r.Expected.Epoch == t.lastProducerEpoch
+	switch {
+	case t.exhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), again && t.producerEpoch > epochLimit:
+		if r.Fresh < 0 {
+			out.Reply(r.NeedsID)
+			return
+		}
+		next.producerID, next.producerEpoch = r.Fresh, 0
+		if expected {
+			last = t.producerEpoch
+		}
+	case !expected:
+		next.producerEpoch++
+	case r.Expected.Epoch == t.producerEpoch:
+		next.producerEpoch, last = t.producerEpoch+1, t.producerEpoch
+	case again:
+		last = t.lastProducerEpoch
+	default:
+		r.answer(out, noProducer, kerr.ProducerFenced.Code)
+		return
+	}
+	next.previousProducerID = t.producerID
+	next.timeoutMillis, next.state, next.partitions, next.startWall = r.TimeoutMillis, Empty, nil, -1
+	s.write(out, t, next, func(*coord.Output) { t.lastProducerEpoch = last }, initDone(r, next))
+}
+
+func initDone(r *InitProducerID, next image) func(*coord.Output, error) {
+	return func(out *coord.Output, err error) { r.answer(out, next.producer(), coord.ResponseCode(err)) }
+}

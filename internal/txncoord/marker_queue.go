@@ -1,0 +1,180 @@
+package txncoord
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// ErrGone says that a partition needs no marker: it was deleted, or its producer already has a later epoch there.
+var ErrGone = errors.New("the partition needs no marker")
+
+// ErrBegun says that a partition has the marker already, and that the producer's next transaction has begun there.
+var ErrBegun = fmt.Errorf("%w: the producer's next transaction has begun in the partition",
+	storage.ErrInvalidProducerEpoch)
+
+const (
+	// markerRetryMin is the first wait before a failed marker is written again; each further wait is twice as long.
+	markerRetryMin = 20 * time.Millisecond
+	// markerRetryMax is the longest such wait.
+	markerRetryMax = 500 * time.Millisecond
+	// lazyMarkerPatience is how long a lazy marker waits for another append that it can be synced with.
+	lazyMarkerPatience = time.Millisecond
+	// unreadMarkerPatience is the same where no client waits to read what the marker ends.
+	unreadMarkerPatience = 10 * time.Millisecond
+)
+
+// markerQueue writes markers, retrying until they are written, and reports them to their shards. It is bounded by the
+// number of transactions in the shards, since each has only one decision at a time.
+type markerQueue struct {
+	s       *Service
+	repeats coord.Alarms
+}
+
+// write writes the markers of a decision. Partitions that succeed in the same attempt are reported together.
+func (q *markerQueue) write(m Markers) { q.attempt(m, markerRetryMin, q.s.deps.Host.Hold()) }
+
+// attempt writes markers. wait is how long to wait before the next attempt. Who moves the clock waits for hold.
+func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
+	marker := coord.Marker{
+		ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
+		RaisedEpoch: m.TransactionVersion >= ProtocolV2, Lazy: m.Lazy,
+	}
+	var mu sync.Mutex
+	var done, begun, failed []TopicPartition
+	left := len(m.Partitions)
+	q.s.deps.Markers.WriteMarkers(m.Partitions, marker, func(tp TopicPartition, err error) {
+		mu.Lock()
+		switch {
+		case errors.Is(err, ErrBegun):
+			begun = append(begun, tp)
+		case err == nil, needless(err):
+			done = append(done, tp)
+		default:
+			q.s.log.Debug("a transaction's marker can't be written yet", "transactional_id", m.ID, "partition", tp.String(),
+				"error", err)
+			failed = append(failed, tp)
+		}
+		left--
+		last := left == 0
+		mu.Unlock()
+		if last {
+			q.report(m, done, begun)
+			q.finish(m, failed, wait, hold)
+		}
+	})
+}
+
+// needless says whether an error means that the marker isn't needed: the partition is gone, or a later epoch of the
+// producer was written there. That can only happen after the transaction has ended.
+func needless(err error) bool {
+	return errors.Is(err, ErrGone) || errors.Is(err, storage.ErrInvalidProducerEpoch)
+}
+
+// report tells the shard which markers are written, and where the next transaction has begun.
+func (q *markerQueue) report(m Markers, done, begun []TopicPartition) {
+	if len(done)+len(begun) == 0 {
+		return
+	}
+	// A shard that was unloaded doesn't need the report: the next coordinator writes the markers again.
+	_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, out *coord.Output) {
+		if len(begun) > 0 {
+			s.begun(out, m.ID, m.Decision, begun)
+		}
+		if len(done) > 0 {
+			s.marked(out, m.ID, m.Decision, done)
+		}
+	})
+	if m.Lazy && !q.s.MarkersCommitted(m.ProducerID, done) {
+		q.syncLater(m, done)
+	}
+}
+
+// writtenMarker says where a marker is.
+type writtenMarker struct {
+	tp     TopicPartition
+	offset int64
+}
+
+// syncLater has lazy markers synced, unless later appends are synced before. Where the producer has a later marker by
+// then, that one has its own time: a sync for it could delay the next transaction's records.
+func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
+	own := q.s.deps.Own
+	var read, unread []writtenMarker
+	for _, tp := range written {
+		marker := writtenMarker{tp, own.LastMarker(tp, m.ProducerID)}
+		if own.HasReaders(tp) {
+			read = append(read, marker)
+		} else {
+			unread = append(unread, marker)
+		}
+	}
+	after := func(patience time.Duration, markers []writtenMarker) {
+		if len(markers) == 0 {
+			return
+		}
+		q.repeats.After(q.s.deps.Host, patience, func(bool) {
+			for _, w := range markers {
+				if own.LastMarker(w.tp, m.ProducerID) == w.offset {
+					own.AwaitCommitted(w.tp, m.ProducerID, func(error) {})
+				}
+			}
+		})
+	}
+	after(lazyMarkerPatience, read)
+	after(unreadMarkerPatience, unread)
+}
+
+// await reports to the shard once all markers are committed. If some can't be, the shard asks again a little later.
+func (q *markerQueue) await(m Markers) {
+	var mu sync.Mutex
+	left, failed := len(m.Partitions), false
+	tell := func(bool) {
+		_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, out *coord.Output) { s.markersAwaited(out, m.ID, m.Decision) })
+	}
+	for _, tp := range m.Partitions {
+		q.s.deps.Own.AwaitCommitted(tp, m.ProducerID, func(err error) {
+			mu.Lock()
+			left--
+			failed = failed || err != nil
+			last, wait := left == 0, failed
+			mu.Unlock()
+			switch {
+			case last && wait:
+				q.repeats.After(q.s.deps.Host, markerRetryMax, tell)
+			case last:
+				tell(false)
+			}
+		})
+	}
+}
+
+// finish writes the markers again that have failed.
+func (q *markerQueue) finish(m Markers, failed []TopicPartition, wait time.Duration, hold clock.Hold) {
+	if len(failed) == 0 || wait == markerRetryMax { // a partition may have no leader for long
+		hold.Release()
+		hold = clock.Hold{}
+	}
+	if len(failed) == 0 {
+		return
+	}
+	m.Partitions = failed
+	q.repeats.After(q.s.deps.Host, wait, func(closed bool) {
+		if closed {
+			hold.Release()
+			return
+		}
+		waiting := false
+		_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, _ *coord.Output) { waiting = s.awaits(m.ID, m.Decision) })
+		if waiting {
+			q.attempt(m, min(2*wait, markerRetryMax), hold)
+		} else {
+			hold.Release()
+		}
+	})
+}

@@ -1,0 +1,155 @@
+package txncoord
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// AddPartitions is a request to add partitions to a producer's transaction.
+type AddPartitions struct {
+	ID         string
+	Producer   Producer
+	Partitions []TopicPartition
+	// Implicit says that the partition's leader asks, right before it appends a record of the transaction. If it doesn't,
+	// the transaction can do without the partition.
+	Implicit bool
+	// NoWait answers CONCURRENT_TRANSACTIONS at once while the previous transaction's markers are being written. It is
+	// for brokers that ask about several transactions in one request: none may delay the others.
+	NoWait bool
+	// Reply is called once, when the partitions are committed as part of the transaction or can't be added.
+	Reply func(code int16)
+}
+
+func (r *AddPartitions) answer(out *coord.Output, code int16) { out.Reply(func() { r.Reply(code) }) }
+
+// refusal returns the error code if the producer may not use the transaction, otherwise 0 (TXN-08).
+func refusal(t *transaction, p Producer) int16 {
+	switch {
+	case t != nil && t.becomes(p):
+		return 0
+	case t == nil, t.producerID != p.ID:
+		return kerr.InvalidProducerIDMapping.Code
+	case t.producerEpoch != p.Epoch:
+		return kerr.ProducerFenced.Code
+	}
+	return 0
+}
+
+// addPartitions adds partitions to a transaction. If none is open, it opens one.
+func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
+	if r.ID == "" {
+		r.answer(out, kerr.InvalidRequest.Code)
+		return
+	}
+	t := s.transactions[r.ID]
+	again := func(out *coord.Output) { s.addPartitions(out, r) }
+	if s.busy(out, t, again, r.answer) {
+		return
+	}
+	if code := refusal(t, r.Producer); code != 0 {
+		r.answer(out, code)
+		return
+	}
+	if t.deciding() {
+		if r.NoWait {
+			r.answer(out, kerr.ConcurrentTransactions.Code)
+			return
+		}
+		s.park(out, t, s.cfg.Limits.ParkMillis, again, r.answer)
+		return
+	}
+	done := func(out *coord.Output, err error) { r.answer(out, addCode(err)) }
+	next := t.image
+	if t.state != Ongoing {
+		next.state, next.partitions, next.startWall = Ongoing, nil, out.Wall
+	}
+	newPartitions := next.missing(r.Partitions)
+	if len(newPartitions) == 0 && t.state == Ongoing {
+		s.committed(out, done) // the request that added them may not be committed yet
+		return
+	}
+	if len(next.partitions)+len(newPartitions) > s.cfg.Limits.PartitionsPerTransaction {
+		r.answer(out, kerr.PolicyViolation.Code)
+		return
+	}
+	opens := t.state != Ongoing
+	next.partitions = union(next.partitions, newPartitions)
+	added := func(out *coord.Output) {
+		if opens {
+			s.startClock(out, t)
+		}
+	}
+	if r.Implicit && t.unwritten != nil && t.unwritten.coversAll(newPartitions) {
+		next.updateWall = out.Wall
+		t.image = next
+		added(out)
+		r.answer(out, 0)
+		return
+	}
+	if !s.owesMarkers(out, t, again, r.answer) {
+		s.write(out, t, next, added, done)
+	}
+}
+
+// addCode returns the error code of a failed AddPartitions. If the transaction doesn't fit into a record of
+// __transaction_state, it has too many partitions.
+func addCode(err error) int16 {
+	if errors.Is(err, coord.ErrTooLarge) {
+		return kerr.PolicyViolation.Code
+	}
+	return coord.ResponseCode(err)
+}
+
+// VerifyPartitions is a question whether partitions are part of a producer's transaction (KIP-890, part 1).
+type VerifyPartitions struct {
+	ID         string
+	Producer   Producer
+	Partitions []TopicPartition
+	// NoWait has the same meaning as in AddPartitions.
+	NoWait bool
+	// Reply is called once, with a code for each of the partitions.
+	Reply func(codes []int16)
+}
+
+// verifyPartitions says which partitions are part of the transaction (TXN-16).
+func (s *Shard) verifyPartitions(out *coord.Output, r *VerifyPartitions) {
+	answer := func(out *coord.Output, all int16) {
+		out.Reply(func() { r.Reply(slices.Repeat([]int16{all}, len(r.Partitions))) })
+	}
+	if r.ID == "" {
+		answer(out, kerr.InvalidRequest.Code)
+		return
+	}
+	t := s.transactions[r.ID]
+	if s.busy(out, t, func(out *coord.Output) { s.verifyPartitions(out, r) }, answer) {
+		return
+	}
+	if code := refusal(t, r.Producer); code != 0 {
+		answer(out, code)
+		return
+	}
+	if t.deciding() {
+		if r.NoWait {
+			answer(out, kerr.ConcurrentTransactions.Code)
+			return
+		}
+		s.park(out, t, s.cfg.Limits.ParkMillis, func(out *coord.Output) { s.verifyPartitions(out, r) }, answer)
+		return
+	}
+	codes := make([]int16, len(r.Partitions))
+	for i, p := range r.Partitions {
+		if t.state != Ongoing || !t.has(p) {
+			codes[i] = kerr.TransactionAbortable.Code
+		}
+	}
+	s.committed(out, func(out *coord.Output, err error) {
+		if err != nil {
+			answer(out, coord.ResponseCode(err))
+			return
+		}
+		out.Reply(func() { r.Reply(codes) })
+	})
+}

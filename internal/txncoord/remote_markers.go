@@ -1,0 +1,195 @@
+package txncoord
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// maxQueuedMarkers is how many markers may wait for the next request to a broker.
+	maxQueuedMarkers = 50_000
+	// maxMarkersPerRequest is how many markers one request may carry, counting each partition.
+	maxMarkersPerRequest = 2_000
+	// markersVersion is the version of WriteTxnMarkers that brokers send each other. It is the first one that names the
+	// transaction's protocol.
+	markersVersion = 2
+)
+
+// MarkerWriter writes a transaction's marker into a partition that this broker leads.
+type MarkerWriter interface {
+	// WriteMarker calls done once: with nil when the marker is committed, otherwise with the reason why not.
+	WriteMarker(tp TopicPartition, m coord.Marker, done func(error))
+}
+
+// ClusterMarkers is the MarkersWriter of a cluster. It sends WriteTxnMarkers to the leaders of other brokers'
+// partitions, and writes into those of this broker meanwhile.
+//
+// ClusterMarkers doesn't retry. When its caller does, the marker goes to whoever leads the partition by then.
+type ClusterMarkers struct {
+	nodeID int32
+	local  MarkerWriter
+	leader func(tp TopicPartition) (node int32, ok bool)
+	remote interbroker.Queue[queuedMarker]
+}
+
+// NewClusterMarkers makes a ClusterMarkers. local writes into this broker's partitions. leader returns the broker that
+// leads a partition, or -1 if it has no leader; ok is false if the partition doesn't exist.
+func NewClusterMarkers(nodeID int32, local MarkerWriter, leader func(tp TopicPartition) (node int32, ok bool),
+	peers interbroker.Requester) *ClusterMarkers {
+	c := &ClusterMarkers{nodeID: nodeID, local: local, leader: leader}
+	c.remote.Peers, c.remote.MaxWaiting = peers, maxQueuedMarkers
+	c.remote.Request, c.remote.Answered = markersRequest, markersAnswered
+	return c
+}
+
+type queuedMarker struct {
+	tp   TopicPartition
+	m    coord.Marker
+	done func(tp TopicPartition, err error)
+}
+
+// WriteMarkers is part of MarkersWriter.
+func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done func(tp TopicPartition, err error)) {
+	local := make([]TopicPartition, 0, len(tps))
+	remote := map[int32][]queuedMarker{}
+	for _, tp := range tps {
+		leader, ok := c.leader(tp)
+		switch {
+		case !ok:
+			done(tp, ErrGone)
+		case leader == c.nodeID:
+			local = append(local, tp)
+		case leader < 0:
+			done(tp, replica.ErrNotLeader)
+		default:
+			if remote[leader] == nil {
+				remote[leader] = make([]queuedMarker, 0, min(len(tps), 16))
+			}
+			remote[leader] = append(remote[leader], queuedMarker{tp, m, done})
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(remote)) {
+		c.remote.Ask(interbroker.Lane{Node: node}, remote[node]...)
+	}
+	for _, tp := range local {
+		c.local.WriteMarker(tp, m, func(err error) { done(tp, err) })
+	}
+}
+
+// markersAnswered tells the writers of markers another broker's answer.
+func markersAnswered(markers []queuedMarker, resp kmsg.Response, err error) {
+	var codes map[markerRow]int16
+	if err == nil {
+		codes = markerCodes(resp.(*kmsg.WriteTxnMarkersResponse))
+	}
+	for _, x := range markers {
+		if err != nil {
+			x.done(x.tp, err)
+			continue
+		}
+		code, ok := codes[markerRow{x.m.ProducerID, x.tp}]
+		if !ok {
+			code = kerr.UnknownServerError.Code
+		}
+		x.done(x.tp, markerError(code))
+	}
+}
+
+// markerRow identifies a marker in a response.
+type markerRow struct {
+	producerID int64
+	tp         TopicPartition
+}
+
+// countForRequest returns how many of the waiting markers can go into one request. The response names only producer and
+// partition, so a request can't carry two different markers for the same pair.
+//
+// That pair can occur twice: an earlier coordinator's marker may still wait when a later coordinator's marker for the
+// next transaction comes. If both went into one request, the error for the fenced marker could be taken for the other
+// one's, which would then never be written.
+func countForRequest(waiting []queuedMarker) (n int) {
+	seen := map[markerRow]coord.Marker{}
+	for n < min(len(waiting), maxMarkersPerRequest) {
+		x := waiting[n]
+		row := markerRow{x.m.ProducerID, x.tp}
+		if other, there := seen[row]; there && other != x.m {
+			return n
+		}
+		seen[row] = x.m
+		n++
+	}
+	return n
+}
+
+// markersRequest makes a request of the first n markers. It groups partitions with the same marker.
+func markersRequest(waiting []queuedMarker) (r kmsg.Request, n int) {
+	n = countForRequest(waiting)
+	req := kmsg.NewPtrWriteTxnMarkersRequest()
+	req.Version = markersVersion
+	type topicOf struct {
+		m     coord.Marker
+		topic string
+	}
+	markers, topics := map[coord.Marker]int{}, map[topicOf]int{}
+	for _, x := range waiting[:n] {
+		i, ok := markers[x.m]
+		if !ok {
+			m := kmsg.NewWriteTxnMarkersRequestMarker()
+			m.ProducerID, m.ProducerEpoch, m.Committed, m.CoordinatorEpoch = x.m.ProducerID, x.m.Epoch, x.m.Commit,
+				x.m.CoordinatorEpoch
+			if x.m.RaisedEpoch {
+				m.TransactionVersion = ProtocolV2
+			}
+			i = len(req.Markers)
+			markers[x.m] = i
+			req.Markers = append(req.Markers, m)
+		}
+		m := &req.Markers[i]
+		j, ok := topics[topicOf{x.m, x.tp.Topic}]
+		if !ok {
+			t := kmsg.NewWriteTxnMarkersRequestMarkerTopic()
+			t.Topic = x.tp.Topic
+			j = len(m.Topics)
+			topics[topicOf{x.m, x.tp.Topic}] = j
+			m.Topics = append(m.Topics, t)
+		}
+		m.Topics[j].Partitions = append(m.Topics[j].Partitions, x.tp.Partition)
+	}
+	return req, n
+}
+
+func markerCodes(resp *kmsg.WriteTxnMarkersResponse) map[markerRow]int16 {
+	codes := map[markerRow]int16{}
+	for _, m := range resp.Markers {
+		for _, t := range m.Topics {
+			for _, p := range t.Partitions {
+				codes[markerRow{m.ProducerID, TopicPartition{Topic: t.Topic, Partition: p.Partition}}] = p.ErrorCode
+			}
+		}
+	}
+	return codes
+}
+
+// markerError converts a leader's error code. It never returns ErrGone: a partition that the leader doesn't know may be
+// newer than the leader's metadata. Only this broker's own metadata tell that a partition is gone.
+func markerError(code int16) error {
+	switch code {
+	case 0:
+		return nil
+	case kerr.InvalidProducerEpoch.Code:
+		return storage.ErrInvalidProducerEpoch
+	case kerr.TransactionCoordinatorFenced.Code:
+		return storage.ErrCoordinatorFenced
+	default:
+		return kerr.ErrorForCode(code)
+	}
+}
+
+var _ MarkersWriter = (*ClusterMarkers)(nil)

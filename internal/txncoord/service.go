@@ -1,0 +1,254 @@
+package txncoord
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// StateTopic is the internal topic that holds the transactional ids.
+const StateTopic = "__transaction_state"
+
+// ProducerIDs hands out producer ids. It never hands out the same one twice.
+type ProducerIDs interface {
+	NextProducerID(ctx context.Context) (int64, error)
+}
+
+// MarkersWriter writes a transaction's marker into its partitions, whichever brokers lead them.
+type MarkersWriter interface {
+	// WriteMarkers calls done once for each partition: with nil when the marker is committed, otherwise with the reason
+	// why not. ErrGone means that the partition was deleted or doesn't need the marker.
+	WriteMarkers(tps []TopicPartition, m coord.Marker, done func(tp TopicPartition, err error))
+}
+
+// OwnMarkers says what became of markers in the partitions that this broker leads.
+type OwnMarkers interface {
+	// Committed reports whether a producer's last marker in a partition is committed. It is if the partition was deleted.
+	Committed(tp TopicPartition, producerID int64) bool
+	// LastMarker returns the offset of that marker; -1 if the partition can't tell.
+	LastMarker(tp TopicPartition, producerID int64) int64
+	// AwaitCommitted calls done once the marker is committed, or with the reason why it can't be now.
+	AwaitCommitted(tp TopicPartition, producerID int64, done func(error))
+	// HasReaders reports whether clients may wait to read a partition. Offsets of groups are answered from memory.
+	HasReaders(tp TopicPartition) bool
+}
+
+// Deps is what a Service needs from the broker.
+type Deps struct {
+	// Partitions returns how many partitions the state topic has; 0 if it doesn't exist yet.
+	Partitions  func() int32
+	ProducerIDs ProducerIDs
+	Markers     MarkersWriter
+	// Own are the partitions of this broker if it is alone; nil if there may be others. Then the coordinator leaves out
+	// records and syncs that other brokers would need.
+	Own OwnMarkers
+	// Host defaults to the process's own.
+	Host coord.Host
+}
+
+// Service is the transaction coordinator of a broker. It passes each request to the shard that is responsible for it.
+// All methods are safe for concurrent use. A Reply is called exactly once, possibly before the method returns, and
+// never with locks held.
+type Service struct {
+	cfg     Config
+	log     *slog.Logger
+	deps    Deps
+	runtime *coord.Runtime[*Shard]
+	// lives numbers the shards, see Shard.life.
+	lives atomic.Uint32
+	// ctx ends when Close is called.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// background counts the goroutines that fetch producer ids. None starts after closed is set.
+	background sync.WaitGroup
+	mu         sync.Mutex
+	closed     bool
+	markers    markerQueue
+	hold       hold
+}
+
+// New makes a coordinator that has no shards yet.
+func New(cfg Config, log *slog.Logger, deps Deps) *Service {
+	deps.Host = deps.Host.OrProcess()
+	s := &Service{cfg: cfg, log: log, deps: deps}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.markers.s = s
+	s.runtime = coord.New(coord.Config{Host: deps.Host, Logger: log,
+		CommitTimeout: time.Duration(cfg.CommitTimeoutMillis) * time.Millisecond},
+		func(partition, leaderEpoch int32) *Shard {
+			return newShard(cfg, log, partition, leaderEpoch, s.lives.Add(1), s)
+		})
+	return s
+}
+
+// Runtime returns the runtime that holds the shards. Its user loads and unloads them when this broker starts and stops
+// leading their partitions.
+func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
+
+// Close fails the parked requests and stops writing markers. Later requests get NOT_COORDINATOR.
+func (s *Service) Close() {
+	for _, partition := range s.runtime.Partitions() {
+		// What a shard leaves out that is loading, the next coordinator finds out.
+		_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.WriteOut(out) })
+	}
+	s.cancel()
+	s.runtime.Close()
+	s.markers.repeats.Close()
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	s.background.Wait()
+}
+
+// PartitionFor returns the partition of the state topic that is responsible for a transactional id (TXN-01).
+func (s *Service) PartitionFor(id string) int32 {
+	n := s.cfg.NumPartitions
+	if has := s.deps.Partitions(); has > 0 {
+		n = has
+	}
+	return coord.PartitionFor(id, n)
+}
+
+func (s *Service) do(id string, op func(m *Shard, out *coord.Output)) error {
+	return s.runtime.Do(s.PartitionFor(id), op)
+}
+
+// producerIDPatience is how long to wait for the controller when a new block of producer ids is needed.
+const producerIDPatience = 3 * time.Second
+
+// withID gets a new producer id and calls then with it. If there is none, it calls fail with the error code for the
+// client.
+func (s *Service) withID(then func(id int64), fail func(code int16)) {
+	s.mu.Lock()
+	closed := s.closed
+	if !closed {
+		s.background.Add(1)
+	}
+	s.mu.Unlock()
+	if closed {
+		fail(kerr.NotCoordinator.Code)
+		return
+	}
+	s.deps.Host.Go(&s.background, func() {
+		defer s.background.Done()
+		ctx, cancel := context.WithTimeout(s.ctx, producerIDPatience)
+		id, err := s.deps.ProducerIDs.NextProducerID(ctx)
+		cancel()
+		switch {
+		case err == nil:
+			then(id)
+		case s.ctx.Err() != nil:
+			fail(kerr.NotCoordinator.Code)
+		default: // the controller can't hand out ids now; as in Kafka, clients retry
+			s.log.Warn("no producer id for a transactional id", "error", err)
+			fail(kerr.CoordinatorLoadInProgress.Code)
+		}
+	})
+}
+
+// InitProducerID gives a transactional id its producer. The caller sets only ID, TimeoutMillis, Expected and Reply.
+func (s *Service) InitProducerID(r InitProducerID) {
+	r.Fresh = noProducerID
+	s.initProducerID(&r)
+}
+
+func (s *Service) initProducerID(r *InitProducerID) {
+	r.NeedsID = func() {
+		s.withID(func(id int64) {
+			again := *r
+			again.Fresh = id
+			s.initProducerID(&again)
+		}, func(code int16) { r.Reply(noProducer, code) })
+	}
+	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.initProducerID(out, r) }); err != nil {
+		r.Reply(noProducer, coord.ResponseCode(err))
+	}
+}
+
+// AddPartitions adds partitions to a transaction.
+func (s *Service) AddPartitions(r *AddPartitions) {
+	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.addPartitions(out, r) }); err != nil {
+		r.Reply(coord.ResponseCode(err))
+	}
+}
+
+// VerifyPartitions says which of the partitions are part of a transaction.
+func (s *Service) VerifyPartitions(r *VerifyPartitions) {
+	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.verifyPartitions(out, r) }); err != nil {
+		r.Reply(slices.Repeat([]int16{coord.ResponseCode(err)}, len(r.Partitions)))
+	}
+}
+
+// EndTxn commits or aborts a transaction. The caller sets only ID, Producer, Commit, V2 and Reply.
+func (s *Service) EndTxn(r EndTxn) {
+	r.Fresh = noProducerID
+	if !s.hold.delays(&r) {
+		s.endTxn(&r)
+	}
+}
+
+func (s *Service) endTxn(r *EndTxn) {
+	r.NeedsID = func() {
+		s.withID(func(id int64) {
+			again := *r
+			again.Fresh = id
+			s.endTxn(&again)
+		}, func(code int16) { r.Reply(noProducer, code) })
+	}
+	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.endTxn(out, r) }); err != nil {
+		r.Reply(noProducer, coord.ResponseCode(err))
+	}
+}
+
+// Describe returns the state of a transactional id. found is false if there is no such id; err says why the coordinator
+// can't tell.
+func (s *Service) Describe(id string) (d Description, found bool, err error) {
+	err = s.do(id, func(m *Shard, _ *coord.Output) { d, found = m.describe(id) })
+	return d, found, err
+}
+
+// List returns the transactional ids of all shards on this broker. loading says that some shards couldn't be asked yet.
+func (s *Service) List() (list []Description, loading bool) {
+	for _, partition := range s.runtime.Partitions() {
+		if err := s.runtime.Do(partition, func(m *Shard, _ *coord.Output) { list = append(list, m.List()...) }); err != nil {
+			loading = true
+		}
+	}
+	return list, loading
+}
+
+// Stats counts the transactional ids of each loaded shard on this broker.
+func (s *Service) Stats() (stats []Stats) {
+	for _, partition := range s.runtime.Partitions() {
+		// Shards that are loading or being unloaded are left out.
+		_ = s.runtime.DoLoaded(partition, func(m *Shard, _ *coord.Output) { stats = append(stats, m.stats()) })
+	}
+	return stats
+}
+
+// WriteMarkers is part of effects.
+func (s *Service) WriteMarkers(m Markers) { s.markers.write(m) }
+
+// AwaitMarkers is part of effects.
+func (s *Service) AwaitMarkers(m Markers) { s.markers.await(m) }
+
+// MarkersCommitted is part of effects.
+func (s *Service) MarkersCommitted(producerID int64, partitions []TopicPartition) bool {
+	for _, tp := range partitions {
+		if !s.deps.Own.Committed(tp, producerID) {
+			return false
+		}
+	}
+	return true
+}
+
+// Alone is part of effects.
+func (s *Service) Alone() bool { return s.deps.Own != nil }
+
+var _ effects = (*Service)(nil)

@@ -1,0 +1,288 @@
+package txncoord
+
+import (
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Markers are the markers to write for one decision. Shard.marked reports the partitions where they are written.
+type Markers struct {
+	// Shard is the partition of __transaction_state that holds the transactional id.
+	Shard int32
+	// CoordinatorEpoch is the leader epoch under which the shard was loaded. By it, partitions refuse a coordinator
+	// that was replaced.
+	CoordinatorEpoch int32
+	ID               string
+	// Decision distinguishes this decision from the transaction's others.
+	Decision   uint64
+	ProducerID int64
+	Epoch      int16
+	Commit     bool
+	// TransactionVersion is the protocol with which the transaction was ended. From 2 on, Epoch is higher than the
+	// epoch of the transaction's records.
+	TransactionVersion int16
+	Partitions         []TopicPartition
+	// Lazy asks only that the markers are in the logs of their partitions.
+	Lazy bool
+}
+
+// effects is what a shard makes happen outside itself.
+type effects interface {
+	// WriteMarkers writes markers, and reports the written ones with Shard.marked until all partitions are reported. It is
+	// called with no lock held.
+	WriteMarkers(m Markers)
+	// AwaitMarkers calls Shard.markersAwaited once lazily written markers are committed. It is called with no lock held.
+	AwaitMarkers(m Markers)
+	// MarkersCommitted reports whether a producer's last markers in these partitions are committed.
+	MarkersCommitted(producerID int64, partitions []TopicPartition) bool
+	// Alone reports whether no other broker may coordinate transactions, or lead a partition.
+	Alone() bool
+}
+
+// Shard holds the transactional ids of one partition of __transaction_state. It is the coordinator's core: what it does
+// depends only on its state and its arguments. It is not safe for concurrent use.
+type Shard struct {
+	cfg       Config
+	log       *slog.Logger
+	partition int32
+	// leaderEpoch is the partition's leader epoch under which this shard coordinates.
+	leaderEpoch int32
+	// life distinguishes this shard from earlier ones of the same partition, so that it ignores reports about their
+	// markers.
+	life    uint32
+	effects effects
+
+	transactions map[string]*transaction
+	timers       coord.Timers
+	// cleanup removes expired ids.
+	cleanup *coord.Timer
+	// fullUntil is the Output.Real until which a full shard refuses new ids without looking for idle ones.
+	fullUntil int64
+}
+
+// newShard makes an empty shard for a partition under a leader epoch. life must differ from that of every other shard
+// of the partition in this process.
+func newShard(cfg Config, log *slog.Logger, partition, leaderEpoch int32, life uint32, effects effects) *Shard {
+	s := &Shard{cfg: cfg, log: log, partition: partition, leaderEpoch: leaderEpoch, life: life, effects: effects,
+		transactions: map[string]*transaction{}}
+	s.cleanup = coord.NewTimer(s.expireIDs)
+	return s
+}
+
+// Deadline is part of coord.Machine.
+func (s *Shard) Deadline() (int64, bool) { return s.timers.Earliest() }
+
+// Patience is part of coord.Machine.
+func (s *Shard) Patience() (int64, bool) { return s.timers.EarliestReal() }
+
+// Tick is part of coord.Machine.
+func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
+
+// EndTransaction is part of coord.Machine. Nothing in __transaction_state is transactional.
+func (s *Shard) EndTransaction(int64, bool) {}
+
+// Replay is part of coord.Machine. Only loads call it: an active shard has already applied its changes when it writes
+// them. A record that can't be read is logged and skipped, so that it doesn't cost the shard's other ids.
+func (s *Shard) Replay(at coord.Position, key, value []byte) error {
+	id, m, err := decodeRecord(key, value)
+	switch {
+	case err != nil:
+		s.log.Error("skipping a record of __transaction_state", "partition", s.partition, "offset", at.Offset, "error", err)
+	case id == "":
+	case m == nil:
+		delete(s.transactions, id)
+	default:
+		s.transactions[id] = s.newTransaction(id, *m)
+	}
+	return nil
+}
+
+func (s *Shard) newTransaction(id string, m image) *transaction {
+	t := &transaction{id: id, image: m, lastProducerEpoch: noProducerEpoch, decision: uint64(s.life) << 32}
+	t.timeout = coord.NewTimer(func(out *coord.Output) { s.timedOut(out, t) })
+	t.wake = coord.NewTimer(func(out *coord.Output) { s.wake(out, t) })
+	return t
+}
+
+// Loaded is part of coord.Machine. It carries out pending decisions (TXN-27) and restarts the timeouts of open
+// transactions, which still count from their start.
+func (s *Shard) Loaded(out *coord.Output) {
+	if len(s.transactions) > 0 {
+		s.awake(out)
+	}
+	for _, id := range s.ids() {
+		t := s.transactions[id]
+		switch {
+		case t.deciding():
+			s.decided(out, t)
+		case t.state == Ongoing:
+			s.startClock(out, t)
+		}
+	}
+}
+
+// Unloaded is part of coord.Machine. Parked requests get NOT_COORDINATOR, so that their clients look for the new one.
+func (s *Shard) Unloaded(out *coord.Output) {
+	for _, id := range s.ids() {
+		t := s.transactions[id]
+		for _, p := range t.parked {
+			p.end(out, kerr.NotCoordinator.Code)
+		}
+		t.parked = nil
+	}
+	s.transactions = nil
+}
+
+func (s *Shard) ids() []string { return slices.Sorted(maps.Keys(s.transactions)) }
+
+// startClock aborts an open transaction when it exceeds its timeout, counted from when its first partition was added
+// (TXN-10).
+func (s *Shard) startClock(out *coord.Output, t *transaction) {
+	left := t.startWall + int64(t.timeoutMillis) - out.Wall
+	s.timers.Set(t.timeout, out.Now+max(left, 0))
+}
+
+// write writes a transaction's next image, which becomes current as soon as it is in the log. then is called right
+// after that; done is called once the image is committed, or has failed. Both may be nil.
+func (s *Shard) write(out *coord.Output, t *transaction, next image, then func(out *coord.Output),
+	done func(out *coord.Output, err error)) {
+	next.updateWall = out.Wall
+	t.writing = true
+	// An open transaction must leave room for the record of its end. Otherwise it could be neither committed nor
+	// aborted.
+	reserve, applied := 0, false
+	if next.state == Ongoing {
+		reserve = endReserveBytes
+	}
+	out.Write(coord.Write{
+		Records: []coord.Record{next.record(t.id)}, NoReplay: true, ReserveBytes: reserve,
+		Lazy: next.state == CompleteCommit || next.state == CompleteAbort,
+		Appended: func(out *coord.Output) {
+			t.writing, applied = false, true
+			t.image, t.unwritten = next, nil
+			if next.state != Ongoing {
+				s.timers.Cancel(t.timeout)
+			}
+			if then != nil {
+				then(out)
+			}
+		},
+		Done: func(out *coord.Output, err error) {
+			if !applied {
+				t.writing = false
+			}
+			if done != nil {
+				done(out, err)
+			}
+		},
+	})
+}
+
+// endReserveBytes is how much larger the record of a transaction's end may be than the record that added the last
+// partition, because of its tagged fields.
+const endReserveBytes = 64
+
+// busy delays an operation if an earlier one has asked to write the transaction's next image, and that isn't in the log
+// yet. again runs the operation after that write; end is called if it can't run. busy returns false, and calls neither,
+// if there is no such write.
+func (s *Shard) busy(out *coord.Output, t *transaction, again func(out *coord.Output),
+	end func(out *coord.Output, code int16)) bool {
+	if t == nil || !t.writing {
+		return false
+	}
+	ran := false
+	out.Write(coord.Write{
+		Appended: func(out *coord.Output) {
+			ran = true
+			again(out)
+		},
+		Done: func(out *coord.Output, err error) {
+			if !ran {
+				end(out, coord.ResponseCode(err))
+			}
+		},
+	})
+	return true
+}
+
+// committed calls done once everything written so far is committed.
+func (s *Shard) committed(out *coord.Output, done func(out *coord.Output, err error)) {
+	out.Write(coord.Write{Done: done})
+}
+
+// park delays a request until the transaction's markers are written, then calls resume. If that takes longer than
+// waitMillis, it calls end with CONCURRENT_TRANSACTIONS.
+func (s *Shard) park(out *coord.Output, t *transaction, waitMillis int64, resume func(out *coord.Output),
+	end func(out *coord.Output, code int16)) {
+	if len(t.parked) >= s.cfg.Limits.ParkedPerTransaction {
+		end(out, kerr.ConcurrentTransactions.Code)
+		return
+	}
+	t.parked = append(t.parked, parked{at: out.Real + waitMillis, resume: resume, end: end})
+	s.armWake(t)
+}
+
+// resume continues all parked requests.
+func (s *Shard) resume(out *coord.Output, t *transaction) {
+	waiting := t.parked
+	t.parked = nil
+	s.armWake(t)
+	for _, p := range waiting {
+		p.resume(out)
+	}
+}
+
+func (s *Shard) armWake(t *transaction) {
+	next := int64(math.MaxInt64)
+	for _, p := range t.parked {
+		next = min(next, p.at)
+	}
+	if t.retryAt > 0 {
+		next = min(next, t.retryAt)
+	}
+	if t.unwritten != nil {
+		next = min(next, t.unwritten.writeAt)
+	}
+	if next == math.MaxInt64 {
+		s.timers.Cancel(t.wake)
+		return
+	}
+	s.timers.SetReal(t.wake, next)
+}
+
+// wake answers parked requests that have waited too long, retries a decision that couldn't be carried out, and writes
+// what was left out.
+func (s *Shard) wake(out *coord.Output, t *transaction) {
+	waiting := t.parked
+	t.parked = nil
+	for _, p := range waiting {
+		if p.at <= out.Real {
+			p.end(out, kerr.ConcurrentTransactions.Code)
+		} else {
+			t.parked = append(t.parked, p)
+		}
+	}
+	if t.retryAt > 0 && t.retryAt <= out.Real {
+		t.retryAt = 0
+		if t.deciding() {
+			s.carryOut(out, t)
+		}
+	}
+	if u := t.unwritten; u != nil && u.writeAt <= out.Real {
+		u.writeAt = math.MaxInt64
+		s.writeOut(out, t)
+	}
+	s.armWake(t)
+}
+
+func (s *Shard) retryLater(out *coord.Output, t *transaction) {
+	t.retryAt = out.Real + s.cfg.Limits.RetryMillis
+	s.armWake(t)
+}
+
+var _ coord.Machine = (*Shard)(nil)

@@ -1,0 +1,151 @@
+package txncoord
+
+import (
+	"math"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// State is a transaction's state. The numbers are Kafka's.
+type State int8
+
+const (
+	Empty          State = 0
+	Ongoing        State = 1
+	PrepareCommit  State = 2
+	PrepareAbort   State = 3
+	CompleteCommit State = 4
+	CompleteAbort  State = 5
+	Dead           State = 6
+	// PrepareEpochFence is one of Kafka's states. This coordinator never uses it.
+	PrepareEpochFence State = 7
+)
+
+var stateNames = [...]string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort",
+	"Dead", "PrepareEpochFence"}
+
+func (s State) String() string {
+	if s < 0 || int(s) >= len(stateNames) {
+		return "Unknown"
+	}
+	return stateNames[s]
+}
+
+// KnownState says whether name is the name of a state, as Kafka writes it. Case matters.
+func KnownState(name string) bool { return slices.Contains(stateNames[:], name) }
+
+const (
+	noProducerID    = int64(-1)
+	noProducerEpoch = int16(-1)
+	// epochLimit is the largest epoch that a client gets. The one above is reserved for fencing that client.
+	epochLimit = math.MaxInt16 - 1
+)
+
+// TopicPartition names a partition.
+type TopicPartition = storage.TopicPartition
+
+// image is what a record holds about a transactional id. It is copied, changed and written as a whole.
+type image struct {
+	producerID         int64
+	previousProducerID int64
+	// nextProducerID replaces producerID, whose epochs are used up, once the markers are written.
+	nextProducerID int64
+	producerEpoch  int16
+	timeoutMillis  int32
+	state          State
+	partitions     []TopicPartition // sorted; replaced as a whole, never changed
+	startWall      int64            // ms since 1970; -1: no transaction yet
+	updateWall     int64            // ms since 1970
+	// version is the protocol (transaction.version) with which the last transaction was ended.
+	version int16
+}
+
+func (m *image) producer() Producer { return Producer{m.producerID, m.producerEpoch} }
+
+// transaction is what a shard holds about a transactional id.
+type transaction struct {
+	id string
+	image
+	// lastProducerEpoch is the epoch before the last raise. A client that got no answer may repeat its request with it.
+	// -1 if no client may. As in Kafka, it isn't in the log.
+	lastProducerEpoch int16
+
+	// unmarked are the partitions whose markers are still to be written, while a decision is carried out.
+	unmarked map[TopicPartition]struct{}
+	// decision is the number of the last decision. It distinguishes reports about its markers from those of earlier
+	// decisions.
+	decision uint64
+	parked   []parked
+	// writing says that an operation has asked to write the next image, and that it isn't in the log yet.
+	writing bool
+	// timeout aborts an open transaction. wake answers parked requests that waited too long, and carries on a decision
+	// at retryAt.
+	timeout, wake *coord.Timer
+	retryAt       int64 // Output.Real at which to carry on the decision; 0: nothing to retry
+
+	// lazy says that markers of the decision may be in their logs without being committed.
+	lazy bool
+	// begun are partitions where the next transaction has begun, as the decision's markers found out.
+	begun []TopicPartition
+	// unwritten is nil if image is in the log.
+	unwritten *unwritten
+}
+
+// parked is a request that waits for a transaction's markers.
+type parked struct {
+	at int64 // Output.Real at which the request gives up
+	// resume continues the request once the markers are written.
+	resume func(out *coord.Output)
+	// end answers the request with an error code instead.
+	end func(out *coord.Output, code int16)
+}
+
+func (t *transaction) exhausted() bool { return t.producerEpoch >= epochLimit }
+
+// deciding says that the transaction is decided, but not all of its markers are written yet.
+func (t *transaction) deciding() bool { return t.state == PrepareCommit || t.state == PrepareAbort }
+
+// successor returns the producer that replaces this one once the markers of a decision are written.
+func (m *image) successor() Producer {
+	if m.nextProducerID >= 0 {
+		return Producer{m.nextProducerID, 0}
+	}
+	return m.producer()
+}
+
+// becomes says whether p becomes the transaction's producer once its markers are written. In the second protocol, the
+// answer to EndTxn already names p.
+func (t *transaction) becomes(p Producer) bool {
+	return t.deciding() && t.version == ProtocolV2 && p == t.successor()
+}
+
+// idle says that the transactional id has no open transaction.
+func (t *transaction) idle() bool {
+	return t.state == Empty || t.state == CompleteCommit || t.state == CompleteAbort
+}
+
+// missing returns the partitions that aren't in the transaction yet, sorted and without duplicates.
+func (m *image) missing(partitions []TopicPartition) []TopicPartition {
+	var newPartitions []TopicPartition
+	for _, p := range partitions {
+		if !m.has(p) {
+			newPartitions = append(newPartitions, p)
+		}
+	}
+	slices.SortFunc(newPartitions, TopicPartition.Compare)
+	return slices.Compact(newPartitions)
+}
+
+func (m *image) has(p TopicPartition) bool {
+	_, ok := slices.BinarySearchFunc(m.partitions, p, TopicPartition.Compare)
+	return ok
+}
+
+// union returns both as one sorted list.
+func union(partitions, newPartitions []TopicPartition) []TopicPartition {
+	all := slices.Concat(partitions, newPartitions)
+	slices.SortFunc(all, TopicPartition.Compare)
+	return all
+}

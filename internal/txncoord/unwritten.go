@@ -1,0 +1,118 @@
+package txncoord
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/coord"
+)
+
+// unwritten is a transaction's state that isn't in the log yet: the last record there is still that of its last
+// decision. The log may do without the decision's completion, and without the next transaction's beginning if all of
+// its partitions had markers of that decision. A coordinator that comes up and finds the decision writes these markers
+// again. A partition where the next transaction has begun refuses its marker, and so tells the coordinator of it
+// (ErrBegun).
+//
+// That needs the second protocol, where the next transaction's records have the same epoch as these markers. A client
+// that has added a partition by a request of its own can rely on it without writing there, so that isn't left out.
+type unwritten struct {
+	// partitions had markers of the decision.
+	partitions []TopicPartition
+	// writeAt is the Output.Real at which the state is written.
+	writeAt int64
+	// awaited says that the shard will be told when the decision's markers are committed.
+	awaited bool
+}
+
+// unwrittenMillis is how long a state may stay unwritten.
+const unwrittenMillis = 1000
+
+// mayLeaveOut says whether the records after a transaction's decision may be left out. Other brokers may be older ones,
+// whose coordinators wouldn't understand what the partitions tell them.
+func (s *Shard) mayLeaveOut(t *transaction) bool {
+	return t.version == ProtocolV2 && t.nextProducerID == noProducerID && s.effects.Alone()
+}
+
+// leaveOut makes next current without a record. The markers of its decision are in their logs.
+func (s *Shard) leaveOut(out *coord.Output, t *transaction, next image) {
+	next.updateWall = out.Wall
+	t.unwritten = &unwritten{partitions: t.partitions, writeAt: out.Real + unwrittenMillis}
+	t.image = next
+}
+
+// coversAll says whether all partitions had markers of the decision.
+func (u *unwritten) coversAll(partitions []TopicPartition) bool {
+	for _, p := range partitions {
+		if _, ok := slices.BinarySearchFunc(u.partitions, p, TopicPartition.Compare); !ok {
+			return false
+		}
+	}
+	return true
+}
+
+// owes says whether a loss of power could still take markers of the last decision, although later records may be left
+// out. Until they are committed, that decision must stay the last record.
+func (s *Shard) owes(t *transaction) bool {
+	return t.unwritten != nil && !s.effects.MarkersCommitted(t.producerID, t.unwritten.partitions)
+}
+
+// owesMarkers delays an operation that may write a record while the transaction owes markers. again runs the
+// operation after that; end is called if that takes too long. owesMarkers returns false, and calls neither, if there
+// is nothing to wait for.
+func (s *Shard) owesMarkers(out *coord.Output, t *transaction, again func(out *coord.Output),
+	end func(out *coord.Output, code int16)) bool {
+	if t == nil || !s.owes(t) {
+		return false
+	}
+	s.park(out, t, s.cfg.Limits.ParkMillis, again, end)
+	if !t.unwritten.awaited {
+		t.unwritten.awaited = true
+		m := s.markers(t, t.unwritten.partitions)
+		out.Reply(func() { s.effects.AwaitMarkers(m) })
+	}
+	return true
+}
+
+// markersAwaited goes on with what waited for a decision's markers to be committed. If they still aren't, it waits
+// again.
+func (s *Shard) markersAwaited(out *coord.Output, id string, decision uint64) {
+	t := s.transactions[id]
+	if t == nil || t.decision != decision {
+		return
+	}
+	if t.unwritten != nil {
+		t.unwritten.awaited = false
+	}
+	s.resume(out, t)
+}
+
+// writeOut writes a state that is unwritten.
+func (s *Shard) writeOut(out *coord.Output, t *transaction) {
+	if t.unwritten == nil {
+		return
+	}
+	later := func(out *coord.Output, _ int16) {
+		if t.unwritten != nil {
+			t.unwritten.writeAt = out.Real + s.cfg.Limits.RetryMillis
+			s.armWake(t)
+		}
+	}
+	again := func(out *coord.Output) { s.writeOut(out, t) }
+	if s.busy(out, t, again, later) || s.owesMarkers(out, t, again, later) {
+		return
+	}
+	s.write(out, t, t.image, nil, func(out *coord.Output, err error) {
+		if err != nil {
+			later(out, 0)
+		}
+	})
+}
+
+// WriteOut writes what is unwritten, unless it would have to wait. It is for a coordinator that ends.
+func (s *Shard) WriteOut(out *coord.Output) {
+	for _, id := range s.ids() {
+		t := s.transactions[id]
+		if !s.owes(t) {
+			s.writeOut(out, t)
+		}
+	}
+}
