@@ -74,13 +74,13 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 	for t in $$(grep -oE '^func Fuzz[A-Za-z0-9_]+' $$f | cut -c6-); do echo "== $$d $$t"; \
 	$(GO) test $$d -run '^$$' -fuzz "^$$t$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x; done; done
 
-bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction costs (docs/performance.md)
+bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction costs (docs/reference/performance.md)
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./storage/... ./wire/... ./handlers/...
 	bench/run.sh
 	bench/growth.sh
 	bench/clean.sh
 
-bench-tls: build ## produce and fetch over TLS, beside Apache Kafka and a plain Go server (docs/performance.md)
+bench-tls: build ## produce and fetch over TLS, beside Apache Kafka and a plain Go server (docs/reference/performance.md)
 	bench/tls.sh
 
 compat: build ## real clients against the built binary: franz-go, kcat, Java and Python where there are any, and kill -9
@@ -105,7 +105,7 @@ chaos: build ## an hour: CHAOSTIME (20m) each of kill -9 under load, of that wit
 	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
 
 docs: ## write the generated pages again: configuration reference, compatibility table, description of the control API
-	$(GO) run ./cmd/kbroker docs --out docs
+	$(GO) run ./cmd/kbroker docs --out docs/reference
 	$(GO) run ./internal/control/openapi >internal/control/openapi.json.new && mv internal/control/openapi.json.new internal/control/openapi.json
 
 docker: ## build the container images: kbroker:latest with the broker alone, kbroker:kafka in the place of Kafka's images

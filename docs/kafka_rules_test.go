@@ -22,7 +22,7 @@ var (
 )
 
 func TestKafkaRules_each_that_is_cited_is_there(t *testing.T) {
-	page, err := os.ReadFile("kafka-rules.md")
+	page, err := os.ReadFile("contributing/kafka-rules.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -109,7 +109,7 @@ func TestManifests_name_settings_that_exist(t *testing.T) {
 	config.AddFlags(flags)
 	known := map[string]bool{}
 	flags.VisitAll(func(f *pflag.Flag) { known[config.Environment(f.Name)] = true })
-	used := regexp.MustCompile(`name: (KBROKER_\w+)`).FindAllStringSubmatch(read(t, "../docs/kubernetes.md"), -1)
+	used := regexp.MustCompile(`name: (KBROKER_\w+)`).FindAllStringSubmatch(read(t, "../docs/running/kubernetes.md"), -1)
 	for _, name := range used {
 		if !known[name[1]] {
 			t.Errorf("there is no %s", name[1])

@@ -23,7 +23,7 @@
 //
 // An answered heartbeat is a lease: as long as it holds nobody else leads what this broker leads. Without one the
 // broker turns its clients away. Partitions that are given away on purpose, or because the process seemed to be gone,
-// are led by others at once, lease or not; what that costs is said in docs/operations.md.
+// are led by others at once, lease or not; what that costs is said in docs/running/operations.md.
 //
 // # Elections of the controller
 //

@@ -214,6 +214,6 @@ func (p program) docsCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&out, "out", "docs", "the folder of the pages")
+	cmd.Flags().StringVar(&out, "out", "docs/reference", "the directory of the pages")
 	return cmd
 }

@@ -253,7 +253,7 @@ func TestReachable(t *testing.T) {
 
 func TestDocs_the_generated_pages_are_up_to_date(t *testing.T) {
 	for name, page := range pages() {
-		b, err := os.ReadFile(filepath.Join("..", "..", "docs", name))
+		b, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", name))
 		if err != nil || string(b) != page {
 			t.Errorf("docs/%s is stale (%v); make docs writes it again", name, err)
 		}

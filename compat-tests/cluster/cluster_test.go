@@ -1,4 +1,4 @@
-// Package cluster runs the procedures of docs/operations.md on clusters of processes, while clients work.
+// Package cluster runs the procedures of docs/running/operations.md on clusters of processes, while clients work.
 package cluster
 
 import (
@@ -224,7 +224,7 @@ func TestStatus_REPL_05_REPL_10_a_broker_that_is_killed_and_comes_back(t *testin
 	wantStatus(t, c.Nodes[2], 0, "under-replicated 0")
 }
 
-// docs/operations.md: a rolling restart. Producers get no error, and leaders are spread again at the end.
+// docs/running/operations.md: a rolling restart. Producers get no error, and leaders are spread again at the end.
 func TestRollingRestart_REPL_07_REPL_09_nobody_is_told_of_an_error(t *testing.T) {
 	c := start(t)
 	testkit.MakeTopic(t, client(t, c), "t", 6, 3)
@@ -246,7 +246,7 @@ func TestRollingRestart_REPL_07_REPL_09_nobody_is_told_of_an_error(t *testing.T)
 	l.check(t, c)
 }
 
-// docs/operations.md: growing and shrinking again.
+// docs/running/operations.md: growing and shrinking again.
 func TestGrowAndShrink_REPL_08_a_fourth_broker_comes_takes_partitions_and_goes(t *testing.T) {
 	c := start(t)
 	adm := kadm.NewClient(client(t, c))
@@ -303,7 +303,8 @@ func TestGrowAndShrink_REPL_08_a_fourth_broker_comes_takes_partitions_and_goes(t
 	l.check(t, c)
 }
 
-// docs/operations.md: a broker whose disk is lost is replaced under the same id. Nobody can take the id while it runs.
+// docs/running/operations.md: a broker whose disk is lost is replaced under the same id. Nobody can take the id while
+// it runs.
 func TestReplace_REPL_05_a_broker_without_its_data(t *testing.T) {
 	c := start(t)
 	testkit.MakeTopic(t, client(t, c), "t", 3, 3)
@@ -335,7 +336,7 @@ func TestReplace_REPL_05_a_broker_without_its_data(t *testing.T) {
 	l.check(t, c)
 }
 
-// docs/operations.md: without a majority nobody leads. The brokers say so, and nothing is lost.
+// docs/running/operations.md: without a majority nobody leads. The brokers say so, and nothing is lost.
 func TestQuorum_a_majority_is_gone_and_comes_back(t *testing.T) {
 	c := start(t)
 	testkit.MakeTopic(t, client(t, c), "t", 3, 3)
@@ -357,7 +358,7 @@ func TestQuorum_a_majority_is_gone_and_comes_back(t *testing.T) {
 	l.check(t, c)
 }
 
-// docs/operations.md: a single broker becomes a cluster with its data.
+// docs/running/operations.md: a single broker becomes a cluster with its data.
 func TestGrow_REPL_08_a_single_broker_becomes_a_cluster(t *testing.T) {
 	alone := proc.Start(t)
 	c := &proc.Cluster{Nodes: []*proc.Broker{alone}}

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// manifest has the fields of a resource in docs/kubernetes.md that the test needs.
+// manifest has the fields of a resource in docs/running/kubernetes.md that the test needs.
 type manifest struct {
 	Kind     string
 	Metadata struct{ Name string }
@@ -42,7 +42,7 @@ var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 
 // TestKubernetes checks the manifests: the program accepts the settings, and has what it needs to form a cluster.
 func TestKubernetes(t *testing.T) {
-	page, image := testkit.ReadFile(t, "../../docs/kubernetes.md"), testkit.ReadFile(t, "../../Dockerfile")
+	page, image := testkit.ReadFile(t, "../../docs/running/kubernetes.md"), testkit.ReadFile(t, "../../Dockerfile")
 	bin := proc.Binary(t)
 	blocks := yamlBlock.FindAllStringSubmatch(page, -1)
 	if len(blocks) != 2 {

@@ -13,8 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// docs/operations.md: upgrading. $KBROKER_RELEASED_BIN is an older build (`make upgrade FROM=COMMIT`). Its brokers are
-// replaced by new ones while a classic group reads. After that, the group's members change to the new protocol.
+// docs/running/operations.md: upgrading. $KBROKER_RELEASED_BIN is an older build (`make upgrade FROM=COMMIT`). Its
+// brokers are replaced by new ones while a classic group reads. After that, the group's members change to the new
+// protocol.
 func TestUpgrade_from_a_released_version(t *testing.T) {
 	released := os.Getenv("KBROKER_RELEASED_BIN")
 	if released == "" {

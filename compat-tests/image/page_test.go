@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// block returns the first block of code of a language after a heading of docs/containers.md.
+// block returns the first block of code of a language after a heading of docs/running/containers.md.
 func block(t *testing.T, heading, language string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/containers.md")
+	page, err := os.ReadFile("../../docs/running/containers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func block(t *testing.T, heading, language string) string {
 	return strings.ReplaceAll(text, "kbroker:kafka", image(t))
 }
 
-// TestPage runs what docs/containers.md says, without its names and ports, which others may use.
+// TestPage runs what docs/running/containers.md says, without its names and ports, which others may use.
 func TestPage(t *testing.T) {
 	const name = "kbroker-image-page"
 	lines := strings.NewReplacer("-p 9092:9092", "-p 127.0.0.1::9092", "--name kafka", "--name "+name,

@@ -61,7 +61,7 @@ func (s *settler) awaitMetadata(ctx context.Context) error {
 }
 
 // awaitLed waits until the broker leads all partitions of a new topic. Before that it can refuse a producer's first
-// batch and take the second, and the producer is stuck for minutes (docs/differences.md).
+// batch and take the second, and the producer is stuck for minutes (docs/reference/differences.md).
 func (s *settler) awaitLed(ctx context.Context, topic string) error {
 	for ; ctx.Err() == nil; time.Sleep(settlePause) {
 		ends, err := kadm.NewClient(s.cl).ListEndOffsets(ctx, topic)

@@ -96,10 +96,10 @@ func TestRules_in_real_time(t *testing.T) {
 
 func TestAlerts_are_all_tried_and_documented(t *testing.T) {
 	read := func(name string) string { return string(testkit.Must(os.ReadFile(name))) }
-	tests, page := read("faults_test.go")+read("testdata/rules.yml"), read("../../docs/monitoring.md")
+	tests, page := read("faults_test.go")+read("testdata/rules.yml"), read("../../docs/running/monitoring.md")
 	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(read(shipped+"alerts.yml"), -1) {
 		if !strings.Contains(tests, `"`+alert[1]+`"`) || !strings.Contains(page, "`"+alert[1]+"`") {
-			t.Errorf("%s lacks a test, or its line in docs/monitoring.md", alert[1])
+			t.Errorf("%s lacks a test, or its line in docs/running/monitoring.md", alert[1])
 		}
 	}
 }

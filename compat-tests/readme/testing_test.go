@@ -16,10 +16,10 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// testingPage returns the code blocks in a language that the sections of docs/testing.md have, in their order.
+// testingPage returns the code blocks in a language that the sections of docs/testing/testing.md have, in their order.
 func testingPage(t *testing.T, language string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/testing.md")
+	page, err := os.ReadFile("../../docs/testing/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}

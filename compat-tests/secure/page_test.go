@@ -16,8 +16,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// page is docs/security.md. Its lines are run as they are, but for addresses, folders and passwords. Every password is
-// "secret".
+// page is docs/running/security.md. Its lines are run as they are, but for addresses, folders and passwords. Every
+// password is "secret".
 type page struct {
 	*place
 	text  string
@@ -29,7 +29,7 @@ type page struct {
 
 func newPage(t *testing.T) *page {
 	t.Helper()
-	text := testkit.ReadFile(t, "../../docs/security.md")
+	text := testkit.ReadFile(t, "../../docs/running/security.md")
 	p := &page{place: newPlace(t), text: text, mains: map[string]string{}}
 	p.jvm = startJVM(t, p.dir)
 	names := []string{"kafka-topics", "kafka-configs", "kafka-acls", "kafka-delegation-tokens"}
@@ -109,7 +109,7 @@ func (p *page) expect(t *testing.T, b *broker, uses ...use) {
 	}
 }
 
-// TestPage runs what docs/security.md tells people to do.
+// TestPage runs what docs/running/security.md tells people to do.
 func TestPage(t *testing.T) {
 	p := newPage(t)
 	t.Run("a password and encryption", func(t *testing.T) {

@@ -1,5 +1,5 @@
-// Package backup copies a running broker or cluster, and makes data directories of the copy. docs/backup.md is the
-// manual.
+// Package backup copies a running broker or cluster, and makes data directories of the copy. docs/running/backup.md is
+// the manual.
 //
 // # The cut
 //

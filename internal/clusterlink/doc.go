@@ -1,5 +1,5 @@
-// Package clusterlink copies topics from another Kafka while it runs, record for record at the same offsets, and makes them
-// this cluster's own when it is told to. docs/following.md describes it for users.
+// Package clusterlink copies topics from another Kafka while it runs, record for record at the same offsets, and makes
+// them this cluster's own when it is told to. docs/running/following.md describes it for users.
 //
 // A link (metadata.Link) names a source and its topics. All that has to survive is in the metadata: the link, each
 // topic's state, and notes that brokers leave for each other. Every broker runs each link, and does three jobs for it:

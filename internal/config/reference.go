@@ -12,7 +12,7 @@ import (
 //go:embed reference.md
 var referencePage string
 
-// Reference returns the reference page of all settings, docs/configuration.md.
+// Reference returns the reference page of all settings, docs/reference/configuration.md.
 func Reference() string {
 	return strings.NewReplacer("{program}\n", programTable(), "{kafka}\n", keyTables(Keys), "{own}\n", ownTables(),
 		"{dev}", profileText(ProfileDev), "{production}", profileText(ProfileProduction)).Replace(referencePage)

@@ -1,4 +1,5 @@
-// Package kafkaclient makes clients of any Kafka for the command-line tools, with the settings that Java's clients have.
+// Package kafkaclient makes clients of any Kafka for the command-line tools, with the settings that Java's clients
+// have.
 package kafkaclient
 
 import (

@@ -1,5 +1,5 @@
-// Package localcluster runs clusters of one or more brokers in this process. Each has its own data, addresses and network
-// between its brokers, so clusters don't notice each other.
+// Package localcluster runs clusters of one or more brokers in this process. Each has its own data, addresses and
+// network between its brokers, so clusters don't notice each other.
 //
 // The brokers of a cluster know each other beforehand and are connected in memory. So they need no gossip and no port,
 // and the first of them becomes the controller at once. Their data are in memory, too, unless the settings name a

@@ -1,5 +1,5 @@
-// Package kubernetes checks the manifests of docs/kubernetes.md and the Helm chart against Kubernetes' own types. It is
-// a module of its own, so that kbroker doesn't depend on these.
+// Package kubernetes checks the manifests of docs/running/kubernetes.md and the Helm chart against Kubernetes' own
+// types. It is a module of its own, so that kbroker doesn't depend on these.
 package kubernetes
 
 import (
@@ -18,7 +18,7 @@ import (
 // manifests returns the documents of each YAML block of the page.
 func manifests(t *testing.T) (blocks [][]string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/kubernetes.md")
+	page, err := os.ReadFile("../../docs/running/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

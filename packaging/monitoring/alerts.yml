@@ -1,4 +1,4 @@
-# Alert rules for kbroker; docs/monitoring.md explains them. A cluster is one job, whose name begins with "kbroker".
+# Alert rules for kbroker; docs/running/monitoring.md explains them. A cluster is one job, whose name begins with "kbroker".
 groups:
   - name: kbroker-brokers
     rules:

@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// What may change between two starts. A has the metadata log, B is another data directory. docs/storage.md has the same
-// table for operators.
+// What may change between two starts. A has the metadata log, B is another data directory. docs/running/storage.md has
+// the same table for operators.
 //
 //	change                                        the start                                       rule
 //	--------------------------------------------  ----------------------------------------------  ------------------

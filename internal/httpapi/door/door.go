@@ -1,5 +1,5 @@
 // Package door is the one rule for all that a broker serves by HTTP: from where a request may come, who its caller is,
-// and what that caller may do. docs/security.md states it for users.
+// and what that caller may do. docs/running/security.md states it for users.
 //
 // Guard stands before every path and refuses what web pages of other sites make a browser send. Login stands before
 // the paths that show records or change something. Behind it, CallerOf returns who asks, and Caller.May what the
