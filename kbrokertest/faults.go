@@ -3,25 +3,92 @@ package kbrokertest
 import (
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/control/faults"
 )
 
-// Fault says which requests fail, and how. What isn't given doesn't matter. It hits one request, unless Times says
-// otherwise.
-type Fault = faults.Rule
+// Fault selects requests and describes how they fail. A zero field matches every request. A fault hits one request
+// unless Times is set.
+//
+// Set at most one of Error, Close, NoAnswer and Observe. Delay, Jitter, Bandwidth and Throttle work on their own or
+// with Error.
+type Fault struct {
+	API             string `json:"api,omitempty"`       // name or key of an API, such as OffsetCommit
+	Version         *int16 `json:"version,omitempty"`   // request version
+	Topic           string `json:"topic,omitempty"`     // also matches requests by topic ID; need not exist yet
+	Partition       *int32 `json:"partition,omitempty"` // requires Topic
+	Group           string `json:"group,omitempty"`
+	TransactionalID string `json:"transactionalId,omitempty"`
+	ClientID        string `json:"clientId,omitempty"`
+	Broker          *int32 `json:"broker,omitempty"` // node ID of the broker that receives the request
+	From            Sender `json:"from,omitempty"`   // FromClients (the default) or FromBrokers
+
+	// These match Produce requests by their records. The whole batch of a matching record fails.
+	Key      Data     `json:"key,omitempty"`
+	Value    Data     `json:"value,omitempty"`
+	Contains string   `json:"contains,omitempty"` // a substring of the value
+	Headers  []Header `json:"headers,omitempty"`  // a header without a value matches any value
+
+	Times       Times  `json:"times,omitempty"`       // number of requests to hit: 0 means one, Always means all
+	Skip        int    `json:"skip,omitempty"`        // number of matching requests that pass before the first hit
+	Probability Chance `json:"probability,omitempty"` // of a hit, at most 1; 0 means 1
+	Seed        uint64 `json:"seed,omitempty"`        // makes Probability and Jitter repeatable
+
+	// Error is the name or code of a Kafka error, such as NOT_LEADER_OR_FOLLOWER. Only the topics, partitions and
+	// groups that the fault names fail; the rest of the request is processed.
+	Error     string        `json:"error,omitempty"`
+	Delay     time.Duration `json:"delay,omitempty"`     // delays the response; the request is processed immediately
+	Jitter    time.Duration `json:"jitter,omitempty"`    // upper bound of an additional random delay
+	Bandwidth int64         `json:"bandwidth,omitempty"` // bytes per second, shared by all hits and their responses
+	Throttle  time.Duration `json:"throttle,omitempty"`  // throttle time in the response
+	Close     Moment        `json:"close,omitempty"`     // closes the connection Before or After processing
+	NoAnswer  bool          `json:"noAnswer,omitempty"`  // processes the request and never responds
+	Observe   bool          `json:"observe,omitempty"`   // only counts requests; later faults still apply
+}
+
+type (
+	// Times is the type of [Fault.Times], an integer.
+	Times = faults.Times
+	// Chance is the type of [Fault.Probability], a float64.
+	Chance = faults.Chance
+	// Moment is the type of [Fault.Close]: Before or After.
+	Moment = faults.Moment
+	// Sender is the type of [Fault.From]: FromClients or FromBrokers.
+	Sender = faults.Sender
+	// Rule is the name under which FaultState embeds a Fault.
+	Rule = Fault
+	// FaultHit is a request that a fault has hit: its Time, Broker, API, Version, ClientID, Address and Request.
+	FaultHit = faults.Hit
+)
 
 // Always, as Fault.Times, makes a fault hit all requests.
 const Always = faults.Always
 
-// Before and After are for Fault.Close: the connection ends before the request is done, or once it is.
+// Values of Fault.Close: the connection closes before or after the broker processes the request.
 const (
 	Before = faults.Before
 	After  = faults.After
 )
 
-// FromBrokers, as Fault.From, makes a fault hit the requests that brokers send to each other.
-const FromBrokers = faults.Brokers
+// Values of Fault.From: requests from clients, or requests that brokers send to each other.
+const (
+	FromClients = faults.Clients
+	FromBrokers = faults.Brokers
+)
+
+// FaultState is a fault and the requests that it has hit.
+type FaultState struct {
+	ID int `json:"id"`
+	Rule
+	Hits     int        `json:"hits"`
+	Left     int        `json:"left"`     // remaining hits; -1 is unlimited
+	Requests []FaultHit `json:"requests"` // the last 20 hits, oldest first
+}
+
+func faultState(f faults.Fault) FaultState {
+	return FaultState{ID: f.ID, Rule: Fault(f.Rule), Hits: f.Hits, Left: f.Left, Requests: f.Requests}
+}
 
 // Failure is a fault that was set.
 type Failure struct {
@@ -35,7 +102,7 @@ type Failure struct {
 //	b.Fail(t, kbrokertest.Fault{API: "OffsetCommit", Group: "billing", Error: "COORDINATOR_NOT_AVAILABLE", Times: 2})
 func (c *Control) Fail(t testing.TB, f Fault) *Failure {
 	t.Helper()
-	made, err := c.c.Fail(t.Context(), f)
+	made, err := c.c.Fail(t.Context(), faults.Rule(f))
 	check(t, err)
 	failure := &Failure{faults: c.c.Faults(), id: made.ID}
 	t.Cleanup(failure.Remove)

@@ -8,9 +8,13 @@ import (
 )
 
 type (
-	// GroupInfo is a group as its coordinator sees it.
+	// GroupInfo describes a group: its ID, Type, State, Protocol, Members, Partitions and Lag.
 	GroupInfo = control.Group
-	// NewOffset says where a group goes on in a topic.
+	// GroupMember describes a member of a group: its ID, InstanceID, ClientID, Host and assigned Partitions.
+	GroupMember = control.Member
+	// GroupPartition has a group's Committed offset, EndOffset and Lag in one Partition of a Topic.
+	GroupPartition = control.GroupPartition
+	// NewOffset is an Offset to commit for a Topic, or for one Partition of it: start, end, a number or a time.
 	NewOffset = control.NewOffset
 )
 

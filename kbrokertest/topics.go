@@ -8,25 +8,29 @@ import (
 )
 
 type (
-	// NewTopic is a topic to make.
+	// NewTopic is a topic to create: its Name and, optionally, Partitions, Replicas, Config and initial Records.
 	NewTopic = control.NewTopic
-	// TopicInfo is a topic as it is.
+	// TopicInfo describes a topic: its Name, ID, Config and Partitions.
 	TopicInfo = control.Topic
-	// NewRecord is a record to write.
+	// PartitionInfo describes a Partition: its Leader, Replicas, InSync replicas, StartOffset and EndOffset.
+	PartitionInfo = control.Partition
+	// NewRecord is a record to produce: its Key, Value and, optionally, Headers, Partition, Timestamp and Schemas.
 	NewRecord = control.NewRecord
-	// Record is a record of a topic.
+	// Record is a stored record: its Partition, Offset, Timestamp, Key, Value, Headers, DecodedKey and DecodedValue.
 	Record = control.Record
-	// Data is a key or value; nil is null.
+	// Data is the bytes of a key or value; nil is null.
 	Data = control.Data
-	// Header is a header of a record.
+	// Header is the Key and Value of a record header.
 	Header = control.Header
-	// Schemas says by which subjects of the registry a new record is encoded.
+	// Schemas names the registry subjects that encode a new record (KeySchema, ValueSchema) and, for Protobuf, the
+	// messages (KeyMessage, ValueMessage).
 	Schemas = control.Schemas
-	// Decoded is a key or value that names a schema, as JSON.
+	// Decoded is a key or value decoded by its schema: its JSON, SchemaID, Type and Name, or an Error.
 	Decoded = control.Decoded
-	// Written is where a record is.
+	// Written is the Partition and Offset of a produced record.
 	Written = control.Written
-	// RecordFilter selects records of a topic.
+	// RecordFilter selects records of a Topic by From, Partition, Key and Contains. Limit caps the result; Count and
+	// Timeout wait for records.
 	RecordFilter = control.RecordFilter
 )
 

@@ -18,10 +18,12 @@ type Control struct {
 	c  *control.Control
 	in *localcluster.Cluster
 	// reporting has the names of the tests that get a report if they fail.
-	reporting sync.Map
+	reporting *sync.Map // a pointer keeps Control comparable
 }
 
-func steer(c *localcluster.Cluster) *Control { return &Control{c: c.Control(), in: c} }
+func steer(c *localcluster.Cluster) *Control {
+	return &Control{c: c.Control(), in: c, reporting: new(sync.Map)}
+}
 
 // Condition is something that Wait waits for. Its methods return a condition that is narrower, so that they can be
 // written one behind the other: Group("billing").Members(2).CaughtUp().
@@ -74,8 +76,16 @@ func Connected(clientID string) Condition { return Condition{of: control.Conditi
 // Within is how long Wait waits, instead of 10 seconds. With 0, things have to be so already.
 func Within(d time.Duration) Condition { return Condition{within: max(d, rest.AtOnce)} }
 
-// Reached is how things are when a wait ends.
-type Reached = control.Reached
+// Reached is the state of the topics, groups and faults that a wait named, at the moment that it completed.
+type Reached struct {
+	Topics  []TopicState `json:"topics,omitempty"`
+	Groups  []GroupInfo  `json:"groups,omitempty"`
+	Faults  []FaultState `json:"faults,omitempty"`
+	Missing []string     `json:"missing,omitempty"` // conditions that don't hold; empty after a successful wait
+}
+
+// TopicState has the Records and EndOffset of a Topic, or of one Partition of it.
+type TopicState = control.TopicState
 
 // Wait waits until all conditions hold at the same time. What they name needn't exist yet.
 //
@@ -93,7 +103,11 @@ func (c *Control) Wait(t testing.TB, conditions ...Condition) Reached {
 	}
 	reached, err := c.c.Wait(t.Context(), a)
 	check(t, err)
-	return reached
+	r := Reached{Topics: reached.Topics, Groups: reached.Groups, Missing: reached.Missing}
+	for _, f := range reached.Faults {
+		r.Faults = append(r.Faults, faultState(f))
+	}
+	return r
 }
 
 // maxAllowed is up to how many names an error lists what would have been right.
