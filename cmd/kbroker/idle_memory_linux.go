@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"runtime/debug"
 	"syscall"
 	"time"
 )
@@ -13,13 +12,6 @@ const (
 	// idleShare is the share of one CPU below which a broker was idle. Heartbeats take a fifth to half of it.
 	idleShare = 0.02
 )
-
-// releaseMemory gives back what an idle broker doesn't need. Heartbeats go on while no client has work: they leave
-// garbage, and for every page of the program's file that they touch, the kernel maps the 15 pages around it, too.
-func releaseMemory() {
-	debug.FreeOSMemory()
-	unmapProgram() // last, because a garbage collection needs many pages
-}
 
 // whenIdle calls f whenever the broker was idle for idleInterval, until ctx ends.
 func whenIdle(ctx context.Context, f func()) {

@@ -4,6 +4,4 @@ package main
 
 import "context"
 
-func releaseMemory() {}
-
 func whenIdle(context.Context, func()) {}

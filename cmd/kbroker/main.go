@@ -16,7 +16,6 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"time"
 
 	"github.com/kbroker/kbroker/cmd/kbroker/version"
 	"github.com/kbroker/kbroker/internal/base/text"
@@ -54,23 +53,16 @@ func main() {
 				defer dontWaitForOthers(log, othersTime)()
 				ballast := make([]byte, ballastBytes)
 				defer runtime.KeepAlive(ballast)
-				go whenIdle(ctx, releaseMemory)
+				go whenIdle(ctx, debug.FreeOSMemory) // heartbeats leave garbage even without clients
 			}
 			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log}
 			defer func() { _ = clusters.CloseAll() }() // the process ends anyway
-			ready := func(b *broker.Broker) {
-				announce(cfg, b, log, os.Stdout)
-				time.AfterFunc(settlingTime, unmapProgram)
-			}
+			ready := func(b *broker.Broker) { announce(cfg, b, log, os.Stdout) }
 			return broker.Run(ctx, cfg, log, broker.Options{Ready: ready,
 				Surroundings: broker.Surroundings{Clusters: clusters}})
 		}}
 	os.Exit(p.main(ctx, os.Args[1:]))
 }
-
-// settlingTime is how long after the start the program's pages are unmapped. By then the first clients have connected,
-// and the work that follows the start is done.
-const settlingTime = 500 * time.Millisecond
 
 // kafkaTool says which of Kafka's tools the program is called as: by its own name, as a link has it, or by its first
 // argument.
