@@ -20,6 +20,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"sort"
 	"strconv"
 	"strings"
@@ -175,7 +176,7 @@ func (g *generator) object(list []ast.Stmt) error {
 				if len(st.Body.List) != 1 {
 					return fmt.Errorf("tags: %s", g.text(st))
 				}
-				if g.text(st.Body.List[0]) == "s.UnknownTags = internalReadTags(&b)" {
+				if g.text(st.Body.List[0]) == "internalReadTags(&b, &s.UnknownTags)" {
 					continue
 				}
 				loop, ok := st.Body.List[0].(*ast.ForStmt)
@@ -253,18 +254,45 @@ var fixed = map[string]int{"Bool": 1, "Int8": 1, "Int16": 2, "Uint16": 2, "Int32
 var goSizes = map[string]int{"bool": 1, "int8": 1, "int16": 2, "uint16": 2, "int32": 4, "uint32": 4, "int64": 8,
 	"float64": 8, "[16]byte": 16, "string": 16, "*string": 8, "[]byte": 24}
 
+// The statements that read one value.
+var (
+	readsFixed  = regexp.MustCompile(`^(?:s\.\w+|a\[i\]) = (?:\w+\()?(?:read(\w+)\(&b\)|b\.(\w+)\(\))\)?$`)
+	readsLength = regexp.MustCompile(`^read(Nullable)?(String|Bytes)\(&b, &(?:s\.\w+|a\[i\]), `)
+	// readsLaterNullable matches a string that is nullable only in later versions.
+	readsLaterNullable = regexp.MustCompile(
+		`^if version < (\d+) \{\s+v := new\(string\)\s+readString\([^}]+\} else \{\s+readNullableString\(`)
+)
+
+// scalar writes the field that a statement reads, if it is a number, a string or bytes.
+func (g *generator) scalar(statement, versions string) bool {
+	if m := readsFixed.FindStringSubmatch(statement); m != nil && fixed[m[1]+m[2]] > 0 {
+		fmt.Fprintf(&g.out, "{kind: fixed, size: %d, %s},\n", fixed[m[1]+m[2]], versions)
+		return true
+	}
+	if m := readsLaterNullable.FindStringSubmatch(statement); m != nil {
+		fmt.Fprintf(&g.out, "{kind: text, pointer: true, nullFrom: %s, %s},\n", m[1], versions)
+		return true
+	}
+	m := readsLength.FindStringSubmatch(statement)
+	if m == nil {
+		return false
+	}
+	fmt.Fprintf(&g.out, "{%s, %s},\n", map[string]string{
+		"String":         "kind: text, nullFrom: never",
+		"NullableString": "kind: text, pointer: true, nullFrom: 0",
+		"Bytes":          "kind: data, nullFrom: never",
+		"NullableBytes":  "kind: data, nullFrom: 0",
+	}[m[1]+m[2]], versions)
+	return true
+}
+
 // field writes the one field that these statements read.
 func (g *generator) field(list []ast.Stmt, versions string) error {
 	first := g.text(list[0])
-	switch {
-	case strings.HasPrefix(first, "v := b."):
-		method := strings.TrimSuffix(strings.TrimPrefix(first, "v := b."), "()")
-		size, ok := fixed[method]
-		if !ok {
-			return fmt.Errorf("method %s", method)
-		}
-		fmt.Fprintf(&g.out, "{kind: fixed, size: %d, %s},\n", size, versions)
+	if len(list) == 1 && g.scalar(first, versions) {
 		return nil
+	}
+	switch {
 	case strings.HasPrefix(first, "v := &"):
 		if g.text(list[1]) != "v.Default()" || g.text(list[2]) != "s := v" {
 			return fmt.Errorf("struct: %s", first)
@@ -277,10 +305,6 @@ func (g *generator) field(list []ast.Stmt, versions string) error {
 		return nil
 	case strings.HasPrefix(first, "v := s."):
 		return g.array(list, versions)
-	case strings.HasPrefix(first, "var t "): // an enumeration
-		return g.declared(list, "", versions)
-	case strings.HasPrefix(first, "var v "):
-		return g.declared(list, strings.TrimPrefix(first, "var v "), versions)
 	case strings.HasPrefix(first, "if present := b.Int8(); present != -1 && b.Ok() {"):
 		body := list[0].(*ast.IfStmt).Body.List
 		made := g.text(body[0])
@@ -299,55 +323,15 @@ func (g *generator) field(list []ast.Stmt, versions string) error {
 	return fmt.Errorf("field: %s", first)
 }
 
-// declared writes a field of the form "var v T; ...".
-func (g *generator) declared(list []ast.Stmt, typ, versions string) error {
-	body := ""
-	for _, st := range list[1:] {
-		body += g.text(st) + "\n"
-	}
-	nullFrom := 0
-	if before, after, ok := strings.Cut(body, "if version < "); ok && strings.TrimSpace(before) == "" {
-		if _, err := fmt.Sscanf(after, "%d", &nullFrom); err != nil {
-			return err
-		}
-	}
-	switch typ {
-	case "string":
-		fmt.Fprintf(&g.out, "{kind: text, nullFrom: never, %s},\n", versions)
-	case "*string":
-		fmt.Fprintf(&g.out, "{kind: text, pointer: true, nullFrom: %d, %s},\n", nullFrom, versions)
-	case "[]byte":
-		null := "never"
-		if strings.Contains(body, "NullableBytes") {
-			null = strconv.Itoa(nullFrom)
-		}
-		fmt.Fprintf(&g.out, "{kind: data, nullFrom: %s, %s},\n", null, versions)
-	default:
-		_, method, ok := strings.Cut(body, "v := b.")
-		if !ok {
-			return fmt.Errorf("type %s: %s", typ, body)
-		}
-		method, _, _ = strings.Cut(method, "()")
-		size, ok := fixed[method]
-		if !ok {
-			return fmt.Errorf("type %s: %s", typ, body)
-		}
-		fmt.Fprintf(&g.out, "{kind: fixed, size: %d, %s},\n", size, versions)
-	}
-	return nil
-}
-
 // array writes a field of the form "v := s.X; a := v; var l int32; ...".
 func (g *generator) array(list []ast.Stmt, versions string) error {
 	nullFrom, elem := "never", ""
-	var loop *ast.ForStmt
+	var loop *ast.RangeStmt
 	for i, st := range list[1:] {
 		s := g.text(st)
 		switch {
 		case s == "a := v", s == "var l int32", s == "a = a[:0]", s == "v = a", strings.HasPrefix(s, "s."),
-			s == "l = b.ArrayLen()", strings.HasPrefix(s,
-				"if isFlexible {\n\tl = b.CompactArrayLen()\n} else {\n\tl = b.ArrayLen()\n}"),
-			strings.HasPrefix(s, "if !b.Ok() {"):
+			s == "l = b.ArrayLen()", s == "l = readArrayLen(&b, isFlexible)", strings.HasPrefix(s, "if !b.Ok() "):
 		case strings.HasPrefix(s, "if version < "):
 			var n int
 			if _, err := fmt.Sscanf(s, "if version < %d || l == 0 {", &n); err != nil {
@@ -360,8 +344,8 @@ func (g *generator) array(list []ast.Stmt, versions string) error {
 				return fmt.Errorf("array: %s", s)
 			}
 			elem, _, _ = strings.Cut(after, ", l)")
-		case strings.HasPrefix(s, "for i := int32(0); i < l; i++ {"):
-			loop = st.(*ast.ForStmt)
+		case strings.HasPrefix(s, "for i := range a {"):
+			loop = st.(*ast.RangeStmt)
 		default:
 			return fmt.Errorf("array, statement %d: %s", i, s)
 		}
@@ -388,12 +372,9 @@ func (g *generator) array(list []ast.Stmt, versions string) error {
 			return fmt.Errorf("array of %s", elem)
 		}
 	}
-	if g.text(body[len(body)-1]) != "a[i] = v" {
-		return fmt.Errorf("array: %s", g.text(loop))
-	}
 	fmt.Fprintf(&g.out, "{kind: array, nullFrom: %s, %s object: &object{size: %d, bare: true, fields: []field{", nullFrom,
 		versions, size)
-	if err := g.field(body[:len(body)-1], fmt.Sprintf("min: 0, max: %d, ", math.MaxInt16)); err != nil {
+	if err := g.field(body, fmt.Sprintf("min: 0, max: %d, ", math.MaxInt16)); err != nil {
 		return err
 	}
 	g.out.WriteString("}}},\n")
