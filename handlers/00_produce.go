@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -155,7 +156,7 @@ func (p *produceCall) finish() {
 	req := p.r.Body.(*kmsg.ProduceRequest)
 	if req.Acks == 0 {
 		if p.errs {
-			p.r.Close(nil) // PROD-02: without an answer, this is all that the client can notice
+			p.r.Close(p.firstError()) // PROD-02: without a response, this is all that the client can notice
 		} else {
 			p.r.NoReply()
 		}
@@ -164,6 +165,24 @@ func (p *produceCall) finish() {
 	if !p.wait(time.Duration(req.TimeoutMillis) * time.Millisecond) {
 		p.answer()
 	}
+}
+
+// firstError describes the first partition that failed, as the reason for closing a connection.
+func (p *produceCall) firstError() error {
+	for _, t := range p.topics {
+		for _, row := range t.rows {
+			if row.code == 0 {
+				continue
+			}
+			name := t.name
+			if topic := p.h.Metadata.Image().TopicByID(t.id); topic != nil {
+				name = topic.Name
+			}
+			return fmt.Errorf("a produce request with acks=0 failed for %s-%d: %w", name, row.partition,
+				kerr.ErrorForCode(row.code))
+		}
+	}
+	return nil
 }
 
 // refusesTransaction reports whether batches belong to a transaction without an id, or with one that the client may not

@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math"
 	"net"
 	"net/netip"
@@ -15,6 +16,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
+
+var errConnectionRate = errors.New("the address exceeds its connection_creation_rate quota")
 
 // accept accepts the connections of a listener until the server stops. If descriptors or memory run out, it tries again
 // after a pause.
@@ -116,6 +119,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	}
 	if s.admit != nil && !l.Internal {
 		if wait := s.admit(c.ip); wait > 0 {
+			c.reportClose(errConnectionRate)
 			s.turnAway(nc, wait)
 			return nil
 		}
@@ -133,13 +137,19 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 		most = limits.MaxConnectionsPerIP
 	}
 	if s.stopping || s.cut {
+		cause := errCutOff
+		if s.stopping {
+			cause = errShutdown
+		}
 		s.mu.Unlock()
+		c.reportClose(cause)
 		abort(nc)
 		return nil
 	}
 	if !l.Internal && s.perIP[c.ip] >= most {
 		s.mu.Unlock()
 		s.refused.Add(1) // counted before the peer can notice
+		c.reportClose(fmt.Errorf("%s already has %d connections (max.connections.per.ip)", c.ip, most))
 		_ = nc.Close()
 		return nil
 	}

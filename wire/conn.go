@@ -2,8 +2,7 @@ package wire
 
 import (
 	"errors"
-	"io"
-	"log/slog"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
@@ -87,17 +86,18 @@ type Conn struct {
 	writeErr   error
 }
 
-// Reasons for which a connection ends.
+// Reasons for closing a connection.
 var (
-	errIdle         = errors.New("idle for too long")
-	errSlowFrame    = errors.New("a request took too long to arrive")
-	errStalledFrame = errors.New("a request stood still while others waited for its memory")
-	errSlowPeer     = errors.New("the peer takes no answers")
-	errShutdown     = errors.New("the server ends")
-	errDone         = errors.New("all was answered")
-	errPeerGone     = errors.New("the peer is gone")
-	errWithheld     = errors.New("a request was to have no answer")
-	errSurplus      = errors.New("more connections than max.connections, and silent for the longest time")
+	errIdle         = errors.New("idle for longer than connections.max.idle.ms")
+	errSlowFrame    = errors.New("timed out reading a request")
+	errStalledFrame = errors.New("an incomplete request stalled while others were waiting for its memory")
+	errSlowPeer     = errors.New("timed out writing a response: the client isn't reading")
+	errShutdown     = errors.New("the server is shutting down")
+	errDone         = errors.New("the connection is closed")
+	errPeerGone     = errors.New("the peer has disconnected")
+	errNoReason     = errors.New("closed by the request handler")
+	errWithheld     = fmt.Errorf("a response was withheld: %w", ErrInjected)
+	errSurplus      = errors.New("max.connections was lowered, and this connection has been idle the longest")
 )
 
 // ID is unique among the server's connections.
@@ -383,6 +383,7 @@ func (c *Conn) teardown() {
 		r.state.onGone = nil
 	}
 	c.mu.Unlock()
+	c.reportClose(cause)
 	if !sent && errors.Is(cause, errShutdown) || errors.Is(cause, errCutOff) {
 		abort(c.nc)
 	} else {
@@ -408,14 +409,6 @@ func (c *Conn) teardown() {
 	}
 	for _, f := range callbacks {
 		c.guarded(f)
-	}
-	level := slog.LevelDebug
-	if errors.Is(cause, io.EOF) || errors.Is(cause, errDone) {
-		cause = nil
-	}
-	if cause != nil && c.srv.log.Enabled(c.srv.ctx, level) {
-		c.srv.log.Log(c.srv.ctx, level, "connection closed", "remote", c.nc.RemoteAddr(), "listener", c.listener, "reason",
-			cause)
 	}
 	c.srv.remove(c)
 }

@@ -19,9 +19,9 @@ const apiVersionsKey = 18
 
 var (
 	errHeader      = errors.New("malformed request header")
-	errNotServed   = errors.New("an API or a version that isn't served")
-	errTooMuchWork = errors.New("it would take too much memory to answer")
-	errPanic       = errors.New("the handler panicked")
+	errNotServed   = errors.New("unsupported request")
+	errTooMuchWork = errors.New("the response would need too much memory")
+	errPanic       = errors.New("the request handler panicked")
 )
 
 // servedAPI is an API of the table, with values that are computed once.
@@ -145,6 +145,29 @@ func (s *Server) api(key int16) *servedAPI {
 	return s.apis[key]
 }
 
+// unsupported returns the reason for rejecting a request whose API key or version isn't served.
+func (s *Server) unsupported(key, version int16) error {
+	err := fmt.Errorf("%w: %s version %d", errNotServed, apiName(key), version)
+	if a := s.api(key); a != nil {
+		err = fmt.Errorf("%w, this broker supports versions %d to %d", err, a.MinVersion, a.MaxVersion)
+	}
+	if s.hint == nil {
+		return err
+	}
+	if hint := s.hint(key, version); hint != "" {
+		return fmt.Errorf("%w. %s", err, hint)
+	}
+	return err
+}
+
+// apiName returns the name of an API, or its key if it has none.
+func apiName(key int16) string {
+	if kmsg.RequestForKey(key) == nil {
+		return fmt.Sprintf("API key %d", key)
+	}
+	return kmsg.NameForKey(key)
+}
+
 func (s *Server) flexibleRequest(key, version int16) bool {
 	a := s.api(key)
 	return a != nil && version >= a.requestFlexibleFrom
@@ -164,12 +187,12 @@ func (c *Conn) begin(frame []byte, now time.Time) (*Request, *servedAPI, []byte,
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	a := c.srv.api(h.key)
-	if a == nil {
-		return nil, nil, nil, fmt.Errorf("%w: key %d", errNotServed, h.key)
-	}
 	if string(h.clientID) != c.clientID {
 		c.clientID = string(h.clientID)
+	}
+	a := c.srv.api(h.key)
+	if a == nil {
+		return nil, nil, nil, c.srv.unsupported(h.key, h.version)
 	}
 	r := &Request{
 		Conn: c, Key: h.key, Version: h.version, CorrelationID: h.correlationID, ClientID: c.clientID,
@@ -201,7 +224,7 @@ func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) erro
 	case r.Key == apiVersionsKey:
 		r.UnsupportedVersion, r.state.flexible = true, false
 	default:
-		return fmt.Errorf("%w: %s (%d) version %d", errNotServed, a.Name, r.Key, r.Version)
+		return s.unsupported(r.Key, r.Version)
 	}
 	work := int64(size.Bytes) + int64(size.Elements)*int64(a.RowBytes)
 	light := work <= freeWorkBytes || c.internal // what clients do must not keep brokers from hearing of each other

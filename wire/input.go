@@ -1,8 +1,10 @@
 package wire
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"sync"
 )
 
@@ -76,9 +78,12 @@ type input struct {
 }
 
 var (
-	errFrameSize  = errors.New("invalid frame size")
+	errFrameSize  = errors.New("invalid request size")
 	errGaveUp     = errors.New("the connection ended while it waited for memory")
 	errNoProgress = errors.New("no progress")
+
+	errUnexpectedTLS  = errors.New("the client started a TLS handshake, but the listener doesn't use TLS")
+	errUnexpectedHTTP = errors.New("the client sent an HTTP request to a Kafka listener")
 )
 
 // space returns the free end of the buffer, for bytes to come. If the buffer is full of a frame that is still arriving,
@@ -230,6 +235,19 @@ func (c *Conn) shrink() {
 	}
 }
 
+// invalidFrame returns err, or a more helpful error if the input, of at least 4 bytes, is another protocol.
+func invalidFrame(input []byte, err error) error {
+	const tlsHandshake = "\x16\x03"
+	if bytes.HasPrefix(input, []byte(tlsHandshake)) {
+		return errUnexpectedTLS
+	}
+	switch string(input[:4]) {
+	case "GET ", "HEAD", "POST", "PUT ", "PRI ":
+		return errUnexpectedHTTP
+	}
+	return err
+}
+
 // next returns the next complete frame in the buffer, without its size prefix, or nil. It may wait until the queues of
 // connections take less memory.
 func (c *Conn) next() ([]byte, error) {
@@ -241,12 +259,15 @@ func (c *Conn) next() ([]byte, error) {
 	}
 	b := in.buf.b[in.r:in.w]
 	size := int(int32(binary.BigEndian.Uint32(b)))
-	if size < 0 || size > c.srv.limits.Load().MaxRequestBytes {
-		return nil, errFrameSize
+	if limit := c.srv.limits.Load().MaxRequestBytes; size < 0 || size > limit {
+		return nil, invalidFrame(b, fmt.Errorf("%w: %d bytes, socket.request.max.bytes is %d", errFrameSize, size, limit))
 	}
 	if have < 4+size {
-		if in.login != nil && in.login.tooLong(size) || in.login == nil && c.srv.strange(b) {
-			return nil, errFrameSize
+		if in.login != nil && in.login.tooLong(size) {
+			return nil, invalidFrame(b, in.login.frameTooLarge(size))
+		}
+		if in.login == nil && c.srv.strange(b) {
+			return nil, invalidFrame(b, c.srv.unsupported(keyOf(b[4:]), versionOf(b[4:])))
 		}
 		in.need = 4 + size
 		return nil, nil

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth"
@@ -25,11 +26,11 @@ const (
 )
 
 var (
-	errBeforeLogin   = errors.New("a request before the login")
-	errSlowLogin     = errors.New("the login took too long")
-	errSessionOver   = errors.New("the client didn't log in again in time")
-	errMechanism     = errors.New("an unknown SASL mechanism")
-	errMechanismElse = errors.New("another SASL mechanism than at the first login")
+	errBeforeLogin   = errors.New("the listener requires SASL, but the client sent a request before it authenticated")
+	errSlowLogin     = errors.New("SASL authentication timed out")
+	errSessionOver   = errors.New("the SASL session expired, and the client did not re-authenticate")
+	errMechanism     = errors.New("unsupported SASL mechanism")
+	errMechanismElse = errors.New("the client changed its SASL mechanism when it re-authenticated")
 )
 
 // login handles the frames of a connection whose client has to log in, now or later. Its connection's reader owns it. A
@@ -70,6 +71,11 @@ func (c *Conn) requireLogin(s *sasl.Server) {
 // tooLong reports whether a frame is larger than a client without a login may send.
 func (l *login) tooLong(bytes int) bool { return l.state != inSession && bytes > l.sasl.MaxFrameBytes }
 
+func (l *login) frameTooLarge(bytes int) error {
+	return fmt.Errorf("%w: %d bytes before SASL authentication, sasl.server.max.receive.size is %d", errFrameSize, bytes,
+		l.sasl.MaxFrameBytes)
+}
+
 // handle handles a frame. An error ends the connection at once.
 func (l *login) handle(frame []byte, now time.Time) error {
 	if l.state == inSession {
@@ -100,7 +106,7 @@ func (l *login) step(frame []byte, now time.Time) error {
 	c, key := l.conn, keyOf(frame)
 	switch {
 	case len(frame) > l.sasl.MaxFrameBytes:
-		return errFrameSize
+		return l.frameTooLarge(len(frame))
 	case l.state == exchanging && l.exchange == nil:
 		return errMechanismElse
 	case l.state == exchanging && l.bare:
@@ -109,7 +115,7 @@ func (l *login) step(frame []byte, now time.Time) error {
 		return c.request(frame, now, l.authenticate)
 	case l.state == exchanging:
 		return c.request(frame, now, func(r *Request) {
-			l.fail(r, refusal(r.Body, kerr.IllegalSaslState), fmt.Errorf("%w (key %d)", errBeforeLogin, key))
+			l.fail(r, refusal(r.Body, kerr.IllegalSaslState), fmt.Errorf("%w (%s)", errBeforeLogin, apiName(key)))
 		})
 	case key == saslHandshakeKey:
 		return c.request(frame, now, l.handshake)
@@ -119,7 +125,7 @@ func (l *login) step(frame []byte, now time.Time) error {
 			l.asked = !r.UnsupportedVersion && r.state.result == 0
 		})
 	}
-	return fmt.Errorf("%w (key %d)", errBeforeLogin, key)
+	return fmt.Errorf("%w (%s)", errBeforeLogin, apiName(key))
 }
 
 // keyOf returns the key of a request's API, or -1.
@@ -130,6 +136,9 @@ func keyOf(frame []byte) int16 {
 	return int16(binary.BigEndian.Uint16(frame))
 }
 
+// versionOf returns the version of a request, or -1.
+func versionOf(frame []byte) int16 { return keyOf(frame[min(2, len(frame)):]) }
+
 // handshake begins a login with the mechanism that the client names.
 func (l *login) handshake(r *Request) {
 	req := r.Body.(*kmsg.SASLHandshakeRequest)
@@ -138,7 +147,8 @@ func (l *login) handshake(r *Request) {
 	m := l.sasl.Mechanism(req.Mechanism)
 	if m == nil {
 		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
-		l.fail(r, resp, errMechanism)
+		l.fail(r, resp, fmt.Errorf("%w %.64q, the listener has %s", errMechanism, req.Mechanism,
+			strings.Join(l.sasl.Names(), ", ")))
 		return
 	}
 	before := l.conn.Session()
@@ -156,7 +166,7 @@ func (l *login) authenticate(r *Request) {
 	if err != nil {
 		told := sasl.ClientText(err, l.mechanism, l.conn.Session().Mechanism != "")
 		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, &told
-		l.fail(r, resp, err)
+		l.fail(r, resp, l.authenticationFailed(err))
 		return
 	}
 	resp.SASLAuthBytes, resp.SessionLifetimeMillis, resp.ErrorMessage = answer, lifetime.Milliseconds(), new("")
@@ -170,7 +180,7 @@ func (l *login) authenticate(r *Request) {
 func (l *login) bareToken(token []byte, now time.Time) error {
 	answer, _, err := l.token(token, now)
 	if err != nil {
-		return err
+		return l.authenticationFailed(err)
 	}
 	c := l.conn
 	r := &Request{Conn: c}
@@ -212,6 +222,10 @@ func (l *login) token(token []byte, now time.Time) (answer []byte, lifetime time
 		c.in.login = nil
 	}
 	return answer, lifetime, nil
+}
+
+func (l *login) authenticationFailed(err error) error {
+	return fmt.Errorf("SASL %s authentication failed: %w", l.mechanism, err)
 }
 
 // dotted is how Kafka writes principals in this one place.

@@ -1,9 +1,9 @@
 package wire
 
-import "errors"
+import "fmt"
 
 // errCutOff ends the connections of a server that is cut off. They end as broken ones do.
-var errCutOff = errors.New("the server is cut off")
+var errCutOff = fmt.Errorf("the broker is isolated from its clients: %w", ErrInjected)
 
 // SetSuspended makes the server act as if its process were stopped, or ends that. While it is suspended, no request is
 // handled and no answer is sent. Connections stay open.

@@ -25,7 +25,7 @@ type Pause struct {
 	held map[*Request]struct{}
 }
 
-var errReplaced = errors.New("a request of the former state wasn't answered in time")
+var errReplaced = errors.New("a request was still pending when the broker was reset")
 
 // Pause begins a pause. Nothing changes until the handler calls Hold.
 func (s *Server) Pause() *Pause {

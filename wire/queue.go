@@ -342,7 +342,7 @@ func (c *Conn) answered(r *Request) {
 		case h.state.closes:
 			c.last, c.cause = true, h.state.err
 			if c.cause == nil {
-				c.cause = errDone
+				c.cause = errNoReason
 			}
 			h.observe(0)
 			c.pop()

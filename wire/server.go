@@ -67,6 +67,8 @@ type Config struct {
 	// Admit, unless nil, is asked about each new connection of a client. If its address has made too many, Admit returns
 	// for how long the connection waits before it is closed, else 0.
 	Admit func(address netip.Addr) time.Duration
+	// VersionHint, unless nil, returns advice for the log when a request is rejected for its API key or version, or "".
+	VersionHint func(key, version int16) string
 }
 
 // Server serves the Kafka protocol on any number of listeners.
@@ -81,6 +83,8 @@ type Server struct {
 	work     budget // memory for decoding and handling large requests
 	slowWork budget // the same, for handlers that may wait for others (API.MayBlock)
 	buffers  buffers
+	closures closureHistory
+	hint     func(key, version int16) string
 	batches  sync.Pool
 	clock    func() time.Time
 	start    time.Time
@@ -117,7 +121,7 @@ var ErrServed = errors.New("the server was started before")
 // mistake in the program.
 func New(cfg Config) *Server {
 	s := &Server{
-		handler: cfg.Handle, observe: cfg.Observe, admit: cfg.Admit, log: cfg.Logger,
+		handler: cfg.Handle, observe: cfg.Observe, admit: cfg.Admit, hint: cfg.VersionHint, log: cfg.Logger,
 		batches: newBatchPool(), clock: cfg.Now,
 		conns: map[*Conn]struct{}{}, perIP: map[netip.Addr]int{}, perName: map[string]int{}, stop: make(chan struct{}),
 		inUse: make(chan struct{}, 1),

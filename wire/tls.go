@@ -28,8 +28,6 @@ const (
 	farewellTime = 100 * time.Millisecond
 	// recordBytes is the most that one TLS record carries.
 	recordBytes = 16 << 10
-	// complaintEvery is the shortest time between two log lines about failed handshakes of a listener.
-	complaintEvery = 10 * time.Second
 )
 
 // TLS is how the connections of a listener are encrypted.
@@ -40,9 +38,6 @@ type TLS struct {
 	Principal func(*x509.Certificate) (auth.Principal, error)
 	// HandshakeTime is how long a client may take for its handshake; 0 is handshakeTime.
 	HandshakeTime time.Duration
-
-	complained atomic.Int64 // when the log last had a failed handshake, in Server.nanos
-	unsaid     atomic.Int64 // failed handshakes since then
 }
 
 // Encrypted returns a listener whose connections are encrypted. The handshake is made by each connection's reader, so
@@ -74,8 +69,8 @@ type secureConn struct {
 }
 
 var (
-	errHandshakeTime = errors.New("the TLS handshake took too long")
-	errNotTLS        = errors.New("the client doesn't speak TLS, but the listener does")
+	errHandshakeTime = errors.New("the TLS handshake timed out")
+	errNotTLS        = errors.New("the listener requires TLS, but the client sent plaintext")
 )
 
 // Read reads decrypted bytes. The first call makes the handshake.
@@ -84,7 +79,6 @@ func (s *secureConn) Read(p []byte) (int, error) {
 	if session == nil {
 		var err error
 		if session, err = s.handshake(); err != nil {
-			s.complain(err)
 			return 0, err
 		}
 	}
@@ -140,20 +134,6 @@ func (s *secureConn) awaitAlert(err error) {
 		return
 	}
 	_, _ = io.CopyN(io.Discard, s.Conn, alertInput)
-}
-
-// complain logs why a handshake failed, but not more often than every complaintEvery.
-func (s *secureConn) complain(err error) {
-	if errors.Is(err, errDone) || errors.Is(err, io.EOF) { // port checks come and go
-		return
-	}
-	now, last := s.conn.srv.nanos(), s.tls.complained.Load()
-	if last != 0 && now-last < int64(complaintEvery) || !s.tls.complained.CompareAndSwap(last, now) {
-		s.tls.unsaid.Add(1)
-		return
-	}
-	s.conn.srv.log.Info("a TLS client was refused", "remote", s.RemoteAddr(), "listener", s.conn.listener, "reason", err,
-		"others", s.tls.unsaid.Swap(0))
 }
 
 // Write encrypts and writes.

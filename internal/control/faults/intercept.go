@@ -135,14 +135,14 @@ func (c *action) act(q *request, r *wire.Request, handle func(*wire.Request)) {
 		r.Throttle(c.Throttle)
 	}
 	if c.Close == Before {
-		r.Close(nil)
+		r.Close(wire.ErrInjected)
 		return
 	}
 	r.OnAnswer(func(a *wire.Answer) {
 		a.LetGoWith(c.lasts)
 		switch {
 		case c.Close == After:
-			a.Close(nil)
+			a.Close(wire.ErrInjected)
 		case a.Outcome != wire.Replied: // there is no answer to hold back
 		case c.NoAnswer:
 			a.Withhold()

@@ -114,7 +114,7 @@ func (c *checked) refuse(q *request, r *wire.Request, handle func(*wire.Request)
 	case taken:
 		refused, rest := f.Take(q.body)
 		if p, ok := q.body.(*kmsg.ProduceRequest); ok && p.Acks == 0 { // the client can notice an error only by this
-			r.OnAnswer(func(a *wire.Answer) { a.Close(nil) })
+			r.OnAnswer(func(a *wire.Answer) { a.Close(wire.ErrInjected) })
 			if !rest {
 				r.NoReply()
 				return

@@ -1,0 +1,158 @@
+package wire
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	// maxClosures is how many distinct closures a server remembers.
+	maxClosures = 100
+	// maxClosureText is the most bytes of a client ID or reason that are kept and logged.
+	maxClosureText = 512
+
+	// Clients that reconnect in a loop must not flood the log. In each closureLogWindow, at most maxLinesPerClosure
+	// lines are logged for the same client ID and reason, and maxClosureLines in total.
+	closureLogWindow   = 10 * time.Second
+	maxLinesPerClosure = 5
+	maxClosureLines    = 100
+)
+
+// Closure describes connections that the server closed for the same reason, with the same listener and client ID.
+// Connections that the peer closed, or that were closed by a shutdown, aren't closures.
+type Closure struct {
+	Listener string
+	// ClientID is that of the connection's last request, or empty.
+	ClientID string
+	Reason   string
+	// Count is the number of connections.
+	Count int
+	// Time and Remote are the closing time and the peer's address of the latest one.
+	Time   time.Time
+	Remote string
+}
+
+// Closures returns the most recent closures, oldest first.
+func (s *Server) Closures() []Closure {
+	s.closures.mu.Lock()
+	defer s.closures.mu.Unlock()
+	list := make([]Closure, len(s.closures.entries))
+	for i, e := range s.closures.entries {
+		list[i] = e.Closure
+	}
+	return list
+}
+
+// ClearClosures empties the list that Closures returns.
+func (s *Server) ClearClosures() {
+	s.closures.mu.Lock()
+	defer s.closures.mu.Unlock()
+	s.closures.entries = nil
+}
+
+// closureHistory remembers closures and limits how often they are logged.
+type closureHistory struct {
+	mu          sync.Mutex
+	entries     []closureEntry // oldest first
+	windowStart time.Time
+	lines       int // logged in this window
+	suppressed  int // closures since the last line that weren't logged
+}
+
+type closureEntry struct {
+	Closure
+	lines int // logged in this window
+}
+
+// add records one closed connection. It reports whether to log it, and how many weren't logged before it.
+func (h *closureHistory) add(c Closure) (log bool, suppressed int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c.Time.Sub(h.windowStart) >= closureLogWindow {
+		h.windowStart, h.lines = c.Time, 0
+		for i := range h.entries {
+			h.entries[i].lines = 0
+		}
+	}
+	entry := closureEntry{Closure: c}
+	i := slices.IndexFunc(h.entries, func(e closureEntry) bool {
+		return e.Listener == c.Listener && e.ClientID == c.ClientID && e.Reason == c.Reason
+	})
+	if i >= 0 {
+		entry.Count, entry.lines = h.entries[i].Count, h.entries[i].lines
+		h.entries = slices.Delete(h.entries, i, i+1)
+	} else if len(h.entries) == maxClosures {
+		h.entries = slices.Delete(h.entries, 0, 1)
+	}
+	entry.Count++
+	log = entry.lines < maxLinesPerClosure && h.lines < maxClosureLines
+	if log {
+		entry.lines++
+		h.lines++
+		suppressed, h.suppressed = h.suppressed, 0
+	} else {
+		h.suppressed++
+	}
+	h.entries = append(h.entries, entry)
+	return log, suppressed
+}
+
+// reportClose logs why a connection is closed, and records it as a closure if that was the server's decision. It is
+// called before the socket is closed, so that a client that sees the end finds the reason.
+func (c *Conn) reportClose(cause error) {
+	s := c.srv
+	if errors.Is(cause, io.EOF) || errors.Is(cause, errDone) {
+		return
+	}
+	if errors.Is(cause, errShutdown) || closedByPeer(cause) {
+		if s.log.Enabled(s.ctx, slog.LevelDebug) {
+			s.log.Debug("connection closed", "remote", c.nc.RemoteAddr(), "listener", c.listener, "reason", cause)
+		}
+		return
+	}
+	closure := Closure{Listener: c.listener, ClientID: truncateText(c.clientID), Reason: truncateText(cause.Error()),
+		Time: s.clock()}
+	if remote := c.nc.RemoteAddr(); remote != nil {
+		closure.Remote = remote.String()
+	}
+	log, suppressed := s.closures.add(closure)
+	if !log {
+		return
+	}
+	level := slog.LevelWarn
+	if c.internal || errors.Is(cause, errIdle) || errors.Is(cause, ErrInjected) {
+		level = slog.LevelInfo
+	}
+	attrs := []any{"remote", closure.Remote, "listener", c.listener, "client_id", closure.ClientID, "reason",
+		closure.Reason}
+	if suppressed > 0 {
+		attrs = append(attrs, "suppressed", suppressed)
+	}
+	s.log.Log(s.ctx, level, "closing connection", attrs...)
+}
+
+// ErrInjected is the reason for closing a connection because a test has asked for it.
+var ErrInjected = errors.New("a test injected this fault")
+
+// closedByPeer reports whether an error means that the peer or the network has closed the connection.
+func closedByPeer(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && (op.Op == "read" || op.Op == "write") {
+		return true
+	}
+	return slices.ContainsFunc([]error{errPeerGone, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
+		syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ETIMEDOUT, syscall.ENOTCONN},
+		func(target error) bool { return errors.Is(err, target) })
+}
+
+func truncateText(s string) string {
+	if len(s) <= maxClosureText {
+		return s
+	}
+	return s[:maxClosureText] + "..."
+}
