@@ -401,10 +401,15 @@ func (b *builder) static(c *Config) error {
 	for _, name := range sortedKeys(b.kafka) {
 		settings = append(settings, b.kafka[name])
 	}
-	var err error
-	if c.Static, err = NewStatic(settings...); err != nil {
+	version, err := b.kafkaVersion()
+	if err != nil {
 		return err
 	}
+	static, err := NewStatic(settings...)
+	if err != nil {
+		return err
+	}
+	c.Static = static.WithKafkaVersion(version)
 	return c.Static.checkTogether()
 }
 

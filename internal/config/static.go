@@ -66,7 +66,8 @@ type Setting struct {
 
 // Static holds the broker's static properties. It is immutable. A nil Static has only defaults.
 type Static struct {
-	settings map[string]Setting
+	settings     map[string]Setting
+	kafkaVersion KafkaVersion // 0 means LatestKafka
 }
 
 // NewStatic checks the settings. If a name occurs twice, the later one counts. The error names the setting and what is
@@ -88,7 +89,11 @@ func NewStatic(settings ...Setting) (*Static, error) {
 
 // With returns a copy with further settings, which override earlier ones.
 func (s *Static) With(settings ...Setting) (*Static, error) {
-	return NewStatic(append(s.Settings(), settings...)...)
+	next, err := NewStatic(append(s.Settings(), settings...)...)
+	if err != nil {
+		return nil, err
+	}
+	return next.WithKafkaVersion(s.KafkaVersion()), nil
 }
 
 // Settings lists the settings that are set, sorted by name.
