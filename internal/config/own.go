@@ -99,7 +99,7 @@ var ownSettings = slices.Concat([]ownSetting{
 	{name: ownReadyText, argument: "TEXT",
 		doc: "A line for standard output when the broker is ready, whatever is logged, for programs that wait for it. " +
 			"{listen} and {registry} in it stand for the broker's addresses and the schema registry's URL."},
-}, httpSettings, followSettings, consoleSettings, registrySettings, tlsSettings, userSettings, clusterSettings)
+}, kafkaVersionSettings, httpSettings, followSettings, consoleSettings, registrySettings, tlsSettings, userSettings, clusterSettings)
 
 // ownValue is the value of one of the program's own settings, and its source.
 type ownValue struct {
