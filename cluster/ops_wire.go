@@ -57,6 +57,8 @@ func operations() []operationKind {
 		{"FollowTopics", metadata.FollowTopics{}, []*metadata.Refusal(nil)},
 		{"MoveFollowed", metadata.MoveFollowed{}, nil},
 		{"ShareAuthority", metadata.ShareAuthority{}, nil},
+		{"PinVoter", metadata.PinVoter{}, nil},
+		{"MarkRebalanced", metadata.MarkRebalanced{}, nil},
 	}
 }
 

@@ -154,6 +154,8 @@ func releasedOperations() []releasedCall {
 			Promotion: metadata.Promotion{BegunMillis: 1799999900000, DeadlineMillis: 1800000000000}}, nil),
 		call("ShareAuthority", metadata.ShareAuthority{Certificate: "-----BEGIN CERTIFICATE-----", SealedKey: "c2VhbGVk"},
 			nil),
+		call("PinVoter", metadata.PinVoter{NodeID: 4, Pin: metadata.VoterAdded, Voters: []int32{1, 2, 3}}, nil),
+		call("MarkRebalanced", metadata.MarkRebalanced{Brokers: []int32{1, 2, 3}}, nil),
 		call("RegisterController", metadata.RegisterController{TakesOver: true, Controller: metadata.ControllerInfo{
 			ID: 2, Epoch: 31, Internal: "controller-2:9093", Directory: someID(3), Incarnation: someID(4)}}, nil),
 		call("AlterClientQuotas", metadata.AlterClientQuotas{ValidateOnly: true, Entities: []metadata.QuotaAlteration{

@@ -41,6 +41,10 @@ func (i *Image) Renewed(r Renewal) (*Image, error) {
 			continue
 		case ProducerIDsRecord:
 			continue
+		case ConfigRecord:
+			if old.IsNodeMark() {
+				continue
+			}
 		case TopicRecord:
 			topic = old.Name
 		case PartitionRecord:

@@ -208,10 +208,11 @@ type UnregisterBroker struct{ BrokerID int32 }
 // Decide makes the records that give the broker's partitions to others, or to nobody, and then remove the broker.
 func (op UnregisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	if img.Controller(op.BrokerID) != nil {
-		return Decision{Records: []Record{removeController(op.BrokerID)}}, nil
+		return Decision{Records: append(clearNodeMarks(img, op.BrokerID), removeController(op.BrokerID))}, nil
 	}
 	if img.Broker(op.BrokerID) == nil {
 		return Decision{}, Refuse(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered", op.BrokerID)
 	}
-	return Decision{Records: append(newElections(img, env).leave(op.BrokerID), RemoveBrokerRecord(op))}, nil
+	records := append(newElections(img, env).leave(op.BrokerID), clearNodeMarks(img, op.BrokerID)...)
+	return Decision{Records: append(records, RemoveBrokerRecord(op))}, nil
 }

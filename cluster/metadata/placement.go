@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"math/rand/v2"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -9,19 +10,23 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// placement spreads the replicas of new partitions over the brokers (KIP-36): each broker leads in turn, partitions
-// with the same leader have their followers on different brokers, and the replicas of a partition are in different
-// racks where possible. It depends on nothing but its inputs.
+// placement assigns the replicas of new partitions to brokers (KIP-36). Active brokers lead in turn. The replicas of a
+// partition go to as many racks as possible, even if all brokers of a rack are down: an outage must not leave a topic
+// without that rack permanently. The followers of each leader are spread evenly over the other brokers.
+//
+// A placement counts what it has assigned, so it serves one topic. Its results depend only on its inputs.
 type placement struct {
 	ring   []*BrokerInfo // brokers that may lead; neighbours are in different racks where possible
-	others []*BrokerInfo // fenced brokers and those about to stop: used only if the others are too few
-	racks  int
+	others []*BrokerInfo // brokers that are fenced or shutting down
+	// follows counts the follower replicas of each broker, and pairs those of each leader and follower.
+	follows map[int32]int
+	pairs   map[[2]int32]int
 }
 
 // newPlacement returns a placement for topics with this many replicas, or why there can't be one. Cordoned brokers get
 // no replicas (KIP-1066).
 func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) (*placement, *Refusal) {
-	p := &placement{}
+	p := &placement{follows: map[int32]int{}, pairs: map[[2]int32]int{}}
 	byRack := map[string][]*BrokerInfo{}
 	var racks []string
 	for _, b := range img.Brokers() {
@@ -39,7 +44,6 @@ func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) 
 		byRack[rack] = append(byRack[rack], b)
 	}
 	slices.Sort(racks)
-	p.racks = len(racks)
 	for more := true; more; {
 		more = false
 		for _, rack := range racks {
@@ -104,64 +108,78 @@ func rackOf(b *BrokerInfo) string {
 // place returns the replicas of a partition, the leader first. n is the partition's number plus the topic's
 // placementStart.
 func (p *placement) place(n, replicas int) []int32 {
-	size := len(p.ring)
-	first := n % size
-	placed := []int32{p.ring[first].ID}
-	usedRacks := map[string]bool{rackOf(p.ring[first]): true}
-	taken := map[int]bool{first: true}
-	if size > 1 {
-		shift := n / size % (size - 1) // the first follower moves on by one with every round
-		for len(placed) < replicas && len(placed) < size {
-			next := -1
-			for step := range size - 1 {
-				at := (first + 1 + (shift+step)%(size-1)) % size
-				if taken[at] {
-					continue
-				}
-				if len(usedRacks) < p.racks && usedRacks[rackOf(p.ring[at])] {
-					if next < 0 {
-						next = at
-					}
-					continue
-				}
-				next = at
-				break
-			}
-			taken[next] = true
-			usedRacks[rackOf(p.ring[next])] = true
-			placed = append(placed, p.ring[next].ID)
-		}
-	}
-	for i := 0; len(placed) < replicas; i++ {
-		placed = append(placed, p.others[i].ID)
+	placed := []int32{p.ring[n%len(p.ring)].ID}
+	for len(placed) < replicas {
+		next, _ := p.nextFollower(n, placed)
+		placed = p.addFollower(placed, next)
 	}
 	return placed
 }
 
-// grown returns the replicas of a partition that gets more of them, as long as there are brokers that may lead. Each
-// broker leads in turn, as with place.
+// grown returns the replicas of a partition that gets more of them. An inactive broker is used only if it adds a rack.
+// Brokers lead in turn, as with place.
 func (p *placement) grown(n int, has []int32, replicas int) []int32 {
-	size := len(p.ring)
-	grown, racks := slices.Clone(has), map[string]bool{}
-	for _, b := range p.ring {
-		if slices.Contains(has, b.ID) {
-			racks[rackOf(b)] = true
-		}
+	grown, leader := slices.Clone(has), p.ring[n%len(p.ring)]
+	if len(grown) < replicas && !slices.Contains(grown, leader.ID) && p.replicasByRack(grown)[rackOf(leader)] == 0 {
+		grown = append(grown, leader.ID)
 	}
-	for _, anyRack := range []bool{false, true} { // first racks without a replica
-		for step := 0; step < size && len(grown) < replicas; step++ {
-			b := p.ring[(n+step)%size]
-			if slices.Contains(grown, b.ID) || !anyRack && racks[rackOf(b)] {
-				continue
-			}
-			racks[rackOf(b)] = true
-			grown = append(grown, b.ID)
+	for len(grown) < replicas {
+		next, addsRack := p.nextFollower(n, grown)
+		if next == nil || !next.Active() && !addsRack {
+			break
 		}
+		if !addsRack && !slices.Contains(grown, leader.ID) {
+			next = leader
+		}
+		grown = p.addFollower(grown, next)
 	}
-	if first := p.ring[n%size].ID; slices.Contains(grown, first) {
-		grown = append([]int32{first}, withoutID(grown, first)...)
+	if slices.Contains(grown, leader.ID) {
+		grown = append([]int32{leader.ID}, withoutID(grown, leader.ID)...)
 	}
 	return grown
+}
+
+func (p *placement) addFollower(placed []int32, b *BrokerInfo) []int32 {
+	p.follows[b.ID]++
+	p.pairs[[2]int32{placed[0], b.ID}]++
+	return append(placed, b.ID)
+}
+
+// nextFollower returns the best broker for another replica of partition n, or nil if every broker has one.
+func (p *placement) nextFollower(n int, placed []int32) (best *BrokerInfo, addsRack bool) {
+	inRack := p.replicasByRack(placed)
+	var bestRank [6]int
+	for _, brokers := range [][]*BrokerInfo{p.ring, p.others} {
+		for _, b := range brokers {
+			if slices.Contains(placed, b.ID) {
+				continue
+			}
+			inactive := 0
+			if !b.Active() {
+				inactive = 1
+			}
+			// Ties are broken pseudo-randomly. The next broker on the ring would favour those that follow a skipped one.
+			tie := rand.NewPCG(uint64(n), uint64(b.ID)).Uint64()
+			rank := [...]int{min(inRack[rackOf(b)], 1), inactive, inRack[rackOf(b)], p.pairs[[2]int32{placed[0], b.ID}],
+				p.follows[b.ID], int(tie >> 33)}
+			if best == nil || slices.Compare(rank[:], bestRank[:]) < 0 {
+				best, bestRank = b, rank
+			}
+		}
+	}
+	return best, bestRank[0] == 0
+}
+
+func (p *placement) replicasByRack(placed []int32) map[string]int {
+	counts := map[string]int{}
+	for _, brokers := range [][]*BrokerInfo{p.ring, p.others} {
+		for _, b := range brokers {
+			if slices.Contains(placed, b.ID) {
+				counts[rackOf(b)]++
+			}
+		}
+	}
+	return counts
 }
 
 // newPartition returns a partition with these replicas; ok is false if none of their brokers can lead.

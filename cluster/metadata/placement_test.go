@@ -1,0 +1,66 @@
+package metadata
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// imageOfRacks returns a cluster with one broker for each letter, which is its rack. Upper case means fenced.
+func imageOfRacks(racks string) *Image {
+	img := &Image{brokers: map[int32]*BrokerInfo{}}
+	for id, letter := range racks {
+		rack := strings.ToLower(string(letter))
+		img.brokers[int32(id)] = &BrokerInfo{ID: int32(id), Rack: &rack, Fenced: rack != string(letter)}
+	}
+	return img
+}
+
+func TestPlacement_includes_a_rack_whose_brokers_are_down(t *testing.T) {
+	for _, c := range []struct {
+		racks         string
+		replicas      int
+		racksUsed     int
+		fencedAllowed int
+	}{{"aabbCC", 3, 3, 1}, {"aabbCC", 2, 2, 0}, {"aabbcC", 3, 3, 0}, {"aabbCC", 4, 3, 1}, {"aaaA", 3, 1, 0}} {
+		img := imageOfRacks(c.racks)
+		p, _ := newPlacement(img, c.replicas, noneCordoned)
+		for n := range 24 {
+			placed := p.place(n, c.replicas)
+			for _, replicas := range [][]int32{placed, p.grown(n, placed[:1], c.replicas)} {
+				fenced := len(keepIDs(replicas, func(id int32) bool { return img.Broker(id).Fenced }))
+				if len(replicas) != c.replicas || len(p.replicasByRack(replicas)) != c.racksUsed || fenced != c.fencedAllowed ||
+					img.Broker(replicas[0]).Fenced {
+					t.Fatalf("racks %s, %d replicas: partition %d is on %v", c.racks, c.replicas, n, replicas)
+				}
+			}
+		}
+	}
+}
+
+func TestPlacement_is_even_within_each_rack(t *testing.T) {
+	const total = 15_000
+	for _, racks := range []string{"aabbc", "aaabbcc", "aaabbbccc", "abbccc", "aabbccdd", "aaaaa"} {
+		// Within one topic the counts are balanced. Across topics only chance evens them out.
+		for partitions, percent := range map[int]int{total: 1, 10: 5, 1: 5} {
+			img, counts := imageOfRacks(racks), map[int32]int{}
+			for start := 0; start < total; start += partitions {
+				p, _ := newPlacement(img, 3, noneCordoned)
+				for n := range partitions {
+					for _, id := range p.place(start+n, 3) {
+						counts[id]++
+					}
+				}
+			}
+			byRack := map[byte][]int{}
+			for id := range len(racks) {
+				byRack[racks[id]] = append(byRack[racks[id]], counts[int32(id)])
+			}
+			for rack, c := range byRack {
+				if 100*slices.Max(c) > (100+percent)*slices.Min(c) {
+					t.Errorf("racks %s, topics of %d partitions: the brokers of rack %c have %v", racks, partitions, rack, c)
+				}
+			}
+		}
+	}
+}

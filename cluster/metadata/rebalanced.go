@@ -1,0 +1,46 @@
+package metadata
+
+import "strconv"
+
+// The brokers that an automatic rebalance has taken into account are stored as settings of a private resource type,
+// which older brokers keep and ignore. The key is the broker ID.
+const resourceRebalanced int8 = -10
+
+var rebalancedBrokers = ConfigResource{Type: resourceRebalanced}
+
+// Rebalanced reports whether an automatic rebalance has completed since the broker joined the cluster.
+func (i *Image) Rebalanced(id int32) bool {
+	_, ok := i.Configs(rebalancedBrokers)[strconv.Itoa(int(id))]
+	return ok
+}
+
+// MarkRebalanced records that an automatic rebalance over these brokers has completed. It has no result.
+type MarkRebalanced struct {
+	Brokers []int32 `json:"Brokers"`
+}
+
+// Decide returns a record for each registered broker that is not marked yet.
+func (op MarkRebalanced) Decide(img *Image, _ Env) (d Decision, err error) {
+	for _, id := range op.Brokers {
+		if img.Broker(id) != nil && !img.Rebalanced(id) {
+			d.Records = append(d.Records, ConfigRecord{rebalancedBrokers, strconv.Itoa(int(id)), new("true")})
+		}
+	}
+	return d, nil
+}
+
+// clearNodeMarks returns the records that remove the voter pin and the rebalance mark of a node that is unregistered,
+// so that they do not apply to the next node with its ID.
+func clearNodeMarks(img *Image, id int32) []Record {
+	records := pinRecords(img, id, VoterAutomatic)
+	if img.Rebalanced(id) {
+		records = append(records, ConfigRecord{Resource: rebalancedBrokers, Key: strconv.Itoa(int(id))})
+	}
+	return records
+}
+
+// IsNodeMark reports whether the record is a voter pin or a rebalance mark. These describe the nodes of one cluster and
+// must not be carried into a restored one.
+func (r ConfigRecord) IsNodeMark() bool {
+	return r.Resource == voterPins || r.Resource == rebalancedBrokers
+}

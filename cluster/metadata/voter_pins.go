@@ -1,0 +1,87 @@
+package metadata
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// VoterPin is an operator's decision about a node's vote in the metadata quorum (KIP-853).
+type VoterPin string
+
+const (
+	// VoterAutomatic leaves the decision to the controller.
+	VoterAutomatic VoterPin = ""
+	// VoterAdded makes the node a voter whenever it is running and has caught up.
+	VoterAdded VoterPin = "added"
+	// VoterRemoved keeps the node from voting.
+	VoterRemoved VoterPin = "removed"
+)
+
+// Pins are stored as settings of a private resource type, which older brokers keep and ignore. The key is the node ID.
+const resourceVoterPins int8 = -9
+
+var voterPins = ConfigResource{Type: resourceVoterPins}
+
+// maxPinnedVoters is the largest quorum that an operator can build.
+const maxPinnedVoters = 9
+
+// VoterPin returns the operator's decision about a node's vote.
+func (i *Image) VoterPin(id int32) VoterPin {
+	pins := i.Configs(voterPins)
+	if len(pins) == 0 {
+		return VoterAutomatic
+	}
+	return VoterPin(pins[strconv.Itoa(int(id))])
+}
+
+// PinVoter adds a node to the voters of the metadata quorum or removes it. The other voters are pinned too, so that the
+// controller does not make up for the change by demoting one of them. Brokers that only stand in for missing dedicated
+// controllers are not. A pin lasts until its node is unregistered. The operation has no result.
+type PinVoter struct {
+	NodeID int32    `json:"NodeID"`
+	Pin    VoterPin `json:"Pin"`
+	// Voters are the current voters.
+	Voters []int32 `json:"Voters"`
+}
+
+// Decide returns the records of the pins that change.
+func (op PinVoter) Decide(img *Image, _ Env) (Decision, error) {
+	registered := func(id int32) bool { return img.Broker(id) != nil || img.Controller(id) != nil }
+	others := keepIDs(op.Voters, func(id int32) bool {
+		return id != op.NodeID && registered(id) && img.VoterPin(id) != VoterRemoved
+	})
+	switch {
+	case op.Pin != VoterAdded && op.Pin != VoterRemoved:
+		return Decision{}, Refuse(kerr.InvalidRequest, "Unknown voter change %q.", op.Pin)
+	case !registered(op.NodeID):
+		return Decision{}, Refuse(kerr.VoterNotFound, "Node %d is not registered.", op.NodeID)
+	case op.Pin == VoterRemoved && len(others) == 0:
+		return Decision{}, Refuse(kerr.InvalidRequest, "Node %d is the only voter. Add another controller first.",
+			op.NodeID)
+	case op.Pin == VoterAdded && len(others) >= maxPinnedVoters:
+		return Decision{}, Refuse(kerr.InvalidRequest, "The quorum already has %d voters. Remove one first.", len(others))
+	}
+	var d Decision
+	if len(img.controllers) > 0 {
+		others = slices.DeleteFunc(slices.Clone(others), func(id int32) bool { return img.Controller(id) == nil })
+	}
+	for _, id := range others {
+		d.Records = append(d.Records, pinRecords(img, id, VoterAdded)...)
+	}
+	d.Records = append(d.Records, pinRecords(img, op.NodeID, op.Pin)...)
+	return d, nil
+}
+
+// pinRecords returns the record that sets a node's pin, or none if the node already has that pin.
+func pinRecords(img *Image, id int32, pin VoterPin) []Record {
+	if img.VoterPin(id) == pin {
+		return nil
+	}
+	r := ConfigRecord{Resource: voterPins, Key: strconv.Itoa(int(id))}
+	if pin != VoterAutomatic {
+		r.Value = new(string(pin))
+	}
+	return []Record{r}
+}
