@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/auth/quota"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,6 +47,8 @@ type Handlers struct {
 	Admission   Admission
 	Markers     Markers
 	ProducerIDs ProducerIDs
+	// Ingest decides which records a topic accepts from clients.
+	Ingest ingest.Gate
 	// Authorizer decides what clients may do; nil allows everything.
 	Authorizer Authorizer
 	// OwnUsers are the users of --user, whose passwords only a restart changes.

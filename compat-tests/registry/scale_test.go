@@ -89,7 +89,7 @@ func orderSchema(subject, version int) string {
 }
 
 // cpuOf returns how long the broker's threads have run.
-func cpuOf(t *testing.T, b *proc.Broker) (sum time.Duration) {
+func cpuOf(t testing.TB, b *proc.Broker) (sum time.Duration) {
 	tasks := fmt.Sprintf("/proc/%d/task/", b.Pid())
 	for _, task := range must(os.ReadDir(tasks))(t) {
 		stat := must(os.ReadFile(tasks + task.Name() + "/schedstat"))(t)

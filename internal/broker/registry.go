@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/registry/rest"
@@ -53,6 +54,12 @@ func (b *Broker) forRegistry() registry.Broker {
 	return found
 }
 
+// ingest returns the path for clients' records. It validates against the schemas topic even if the registry's HTTP API
+// is off, since another registry may write that topic.
+func (b *Broker) ingest() ingest.Gate { return ingest.Gate{Schemas: b.registry.service} }
+
+func (s steeredState) Ingest() ingest.Gate { return s.ingest() }
+
 func topicsToWrite(r *http.Request) registry.Rights {
 	caller := door.CallerOf(r.Context())
 	return func(topic string) bool { return caller.May(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, topic) }
@@ -84,16 +91,22 @@ func (b *Broker) serveRegistry(start, serving context.Context) error {
 	return nil
 }
 
-// forHTTP returns the registry as package httpapi sees it; nil if it is off.
+// forHTTP returns the registry as package httpapi sees it.
 func (r *schemaRegistry) forHTTP() *httpapi.Registry {
 	if r.routes == nil {
-		return nil
+		return &httpapi.Registry{Stats: r.stats}
 	}
 	return &httpapi.Registry{Handler: r.handler, Refuse: r.routes.Refuse, Stats: r.stats}
 }
 
 func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {
 	stats := httpapi.RegistryStats{Refusals: map[string]uint64{}}
+	for k, n := range r.service.Rejections() {
+		stats.Rejections = append(stats.Rejections, httpapi.RejectedRecords{Topic: k.Topic, Reason: k.Reason, Count: n})
+	}
+	if r.routes == nil {
+		return stats
+	}
 	for code, n := range r.routes.Refusals() {
 		stats.Refusals[strconv.Itoa(int(code))] = n
 	}

@@ -134,8 +134,9 @@ func TestTable_is_sound(t *testing.T) {
 			if k.Scope != scope || k.Doc == "" {
 				t.Errorf("%s: scope %v, doc %q", k.Name, k.Scope, k.Doc)
 			}
-			if k.Own != strings.HasPrefix(k.Name, "kbroker.") { // no later Kafka takes such a name
-				t.Errorf(`%s: the names of our own settings, and no others, begin with "kbroker."`, k.Name)
+			vendor, _, _ := strings.Cut(k.Name, ".") // no later Kafka will use a vendor's prefix
+			if k.Own != (vendor == "kbroker" || vendor == "confluent" || vendor == "redpanda") {
+				t.Errorf("%s: the settings that Kafka does not have, and no others, start with a vendor's name", k.Name)
 			}
 			if k.HasDefault && k.Valid != "non-empty list" {
 				if err := k.Check(k.Default); err != nil {

@@ -1,7 +1,7 @@
 package config
 
-// topicKeys are a topic's settings, sorted by name.
-var topicKeys = []Key{
+// topicKeys are a topic's settings.
+var topicKeys = append([]Key{
 	{Name: "cleanup.policy", Type: TypeList, Default: "delete", HasDefault: true, Valid: "[compact, delete]",
 		Synonyms: []string{"log.cleanup.policy"}, Effect: true,
 		Doc: "What happens to old segments: delete, compact, both or nothing."},
@@ -110,4 +110,4 @@ var topicKeys = []Key{
 	{Name: "unclean.leader.election.enable", Type: TypeBoolean, Default: "false", HasDefault: true,
 		Synonyms: []string{"unclean.leader.election.enable"}, Effect: true,
 		Doc: "Whether a replica that may lack records can become leader where no other is left."},
-}
+}, topicSchemaKeys...)

@@ -21,6 +21,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
@@ -39,6 +40,8 @@ type Broker interface {
 	// Registry is the schema registry, and Schemas the same for those who decode; nil if there is none.
 	Registry() *registry.Registry
 	Schemas() serde.Source
+	// Ingest is the path by which clients' records are appended.
+	Ingest() ingest.Gate
 	// Addrs lists the addresses of the listeners for clients.
 	Addrs() []string
 }

@@ -4,13 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -67,9 +71,17 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 	if len(p.Records) == 0 {
 		return nil, rest.Refuse(`there are no records (allowed: {"value": "text"}, or a list)`)
 	}
+	if ingest.CheckTopic(p.Topic, "") != nil {
+		return nil, rest.Refuse("cannot produce to %s: it is an internal topic that only the broker writes to", p.Topic)
+	}
 	brokers, img, err := c.view()
 	if err != nil {
 		return nil, err
+	}
+	for i := range p.Records {
+		if err := p.Records[i].check(); err != nil {
+			return nil, err
+		}
 	}
 	if p.Records, err = p.encoded(ctx, brokers); err != nil {
 		return nil, err
@@ -88,28 +100,29 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 	}
 	places := map[int32][]int{} // indexes of records, by partition
 	for i := range p.Records {
-		if err := p.Records[i].check(); err != nil {
-			return nil, err
-		}
 		partition, err := c.partitionOf(t, &p.Records[i])
 		if err != nil {
 			return nil, err
 		}
 		places[partition] = append(places[partition], i)
 	}
+	newest := newestOf(brokers)
+	records := ingestRecords(p.Records, newest.Node().WallMillis())
+	if err := checkSchemas(ctx, newest, p.Topic, records); err != nil {
+		return nil, err
+	}
 	written := make([]Written, len(p.Records))
 	for partition := range int32(len(t.Partitions)) {
 		if len(places[partition]) == 0 {
 			continue
 		}
-		now := newestOf(brokers).Node().WallMillis()
 		for left := places[partition]; len(left) > 0; {
 			n, err := 0, error(nil)
 			retry, cancel := context.WithTimeout(ctx, leaderTime)
 			_, _ = c.await(retry, func(_ *waiter, brokers []Broker) (bool, error) {
 				to, moves := leaderOf(brokers, p.Topic, partition)
 				if err = moves; err == nil {
-					n, err = c.appendBatch(retry, to, now, p.Records, left, written)
+					n, err = c.appendBatch(retry, newestOf(brokers), to, records, left, written)
 				}
 				return !c.passes(err), nil
 			})
@@ -130,45 +143,59 @@ func (c *Control) partitionOf(t *metadata.TopicInfo, r *NewRecord) (int32, error
 	case r.Partition == nil && r.Key == nil:
 		return int32((c.keyless.Add(1) - 1) % uint32(n)), nil
 	case r.Partition == nil:
-		return int32(murmur2(r.Key)&0x7fffffff) % n, nil
+		return int32(kgo.StickyKeyPartitioner(nil).ForTopic(t.Name).Partition(&kgo.Record{Key: r.Key}, int(n))), nil
 	}
 	return *r.Partition, checkPartition(t, r.Partition)
 }
 
-// batchRoom is what a batch may take beside its records' own sizes.
-const batchRoom = 128
+func ingestRecords(records []NewRecord, nowMillis int64) []ingest.Record {
+	out := make([]ingest.Record, len(records))
+	for i, r := range records {
+		out[i] = ingest.Record{TimestampMillis: nowMillis, Key: r.Key, Value: r.Value}
+		if !r.Timestamp.IsZero() {
+			out[i].TimestampMillis = r.Timestamp.UnixMilli()
+		}
+		for _, h := range r.Headers {
+			out[i].Headers = append(out[i].Headers, batch.RecordHeader{Key: h.Key, Value: h.Value})
+		}
+	}
+	return out
+}
 
-// appendBatch writes as many of the records at some indexes into a partition as fit into a batch, and waits until they
-// are committed. It returns how many these are: 0 if another broker has taken over and doesn't have them.
-func (c *Control) appendBatch(ctx context.Context, p *replica.Partition, now int64, records []NewRecord, indexes []int,
-	written []Written) (n int, err error) {
+// checkSchemas validates all records of a request before any is written, so that an invalid one changes no partition.
+func checkSchemas(ctx context.Context, b Broker, topic string, records []ingest.Record) error {
+	img := b.Node().Image()
+	if !ingest.SchemaRulesOf(img, topic).Enabled() {
+		return nil
+	}
+	all, _, err := ingest.NextBatch(records, math.MaxInt32)
+	if err == nil {
+		err = b.Ingest().Check(ctx, img, topic, "", all)
+	}
+	if invalid, ok := errors.AsType[*storage.AppendError](err); ok && len(invalid.RecordErrors) > 0 {
+		first := invalid.RecordErrors[0]
+		return rest.Refuse("record %d failed schema validation. %s", first.BatchIndex+1, first.Message)
+	}
+	return refusedBatch(err)
+}
+
+// appendBatch appends as many of the records at the given indexes as fit into a batch, and waits until they are
+// committed. It returns their number, which is 0 if another broker has become the leader and does not have them.
+func (c *Control) appendBatch(ctx context.Context, broker Broker, p *replica.Partition, records []ingest.Record,
+	indexes []int, written []Written) (n int, err error) {
 	l, err := p.Log()
 	if err != nil {
 		return 0, err
 	}
-	limit := l.Config().MaxMessageBytes
-	b := batch.NewBuilder()
-	for ; n < len(indexes); n++ {
-		r := &records[indexes[n]]
-		headers, size := make([]batch.RecordHeader, len(r.Headers)), len(r.Key)+len(r.Value)+batchRoom
-		for i, h := range r.Headers {
-			headers[i] = batch.RecordHeader{Key: h.Key, Value: h.Value}
-			size += len(h.Key) + len(h.Value) + 10
-		}
-		if n > 0 && b.Size()+size > limit {
-			break
-		}
-		at := now
-		if !r.Timestamp.IsZero() {
-			at = r.Timestamp.UnixMilli()
-		}
-		b.Append(at, r.Key, r.Value, headers...)
+	selected := make([]ingest.Record, len(indexes))
+	for i, at := range indexes {
+		selected[i] = records[at]
 	}
-	parsed, err := batch.Parse(b.Build())
+	b, n, err := ingest.NextBatch(selected, l.Config().MaxMessageBytes)
 	if err != nil {
 		return 0, err
 	}
-	info, err := p.Append(replica.AppendRequest{Batch: parsed, Acks: -1, Origin: storage.OriginClient, Lone: true})
+	info, err := broker.Ingest().Append(ctx, broker.Node().Image(), p, b, nil)
 	switch {
 	case errors.Is(err, replica.ErrNotLeader):
 		return 0, errMoved
@@ -188,6 +215,9 @@ func (c *Control) appendBatch(ctx context.Context, p *replica.Partition, now int
 func refusedBatch(err error) error {
 	var why *storage.AppendError
 	switch {
+	case errors.Is(err, ingest.ErrRegistryUnavailable):
+		return &rest.Problem{Status: http.StatusServiceUnavailable,
+			Text: "the topic validates schemas, and the schema registry is unavailable; try again"}
 	case errors.Is(err, storage.ErrInvalidTimestamp), errors.Is(err, storage.ErrInvalidRecord):
 		if errors.As(err, &why) && len(why.RecordErrors) > 0 {
 			return rest.Refuse("the records are refused: %s", why.RecordErrors[0].Message)
@@ -225,24 +255,4 @@ func (c *Control) awaitCommitted(ctx context.Context, p *replica.Partition, info
 			"too few replicas are in sync"}
 	}
 	return kept && err == nil, err
-}
-
-// murmur2 is the hash by which Kafka's Java clients choose a partition for a key.
-func murmur2(b []byte) uint32 {
-	const m = 0x5bd1e995
-	h := uint32(0x9747b28c) ^ uint32(len(b))
-	for ; len(b) >= 4; b = b[4:] {
-		k := uint32(b[0]) | uint32(b[1])<<8 | uint32(b[2])<<16 | uint32(b[3])<<24
-		k *= m
-		h = h*m ^ (k^k>>24)*m
-	}
-	for i := len(b) - 1; i >= 0; i-- {
-		h ^= uint32(b[i]) << (8 * i)
-	}
-	if len(b) > 0 {
-		h *= m
-	}
-	h ^= h >> 13
-	h *= m
-	return h ^ h>>15
 }

@@ -19,7 +19,8 @@ const registryOff = `{"error_code":403,"message":"The schema registry is off: st
 
 // Registry is the schema registry.
 type Registry struct {
-	// Handler gets paths that begin behind RegistryPath. It asks for the login itself.
+	// Handler gets paths that begin behind RegistryPath. It authenticates requests itself. It is nil if the
+	// registry's API is off.
 	Handler http.Handler
 	// Refuse writes an error in the form that the registry's clients read.
 	Refuse door.Refusal
@@ -34,11 +35,19 @@ type RegistryStats struct {
 	Subjects, Versions int
 	// Refusals counts the errors that this broker has answered, by their codes.
 	Refusals map[string]uint64
+	// Rejections counts the records that failed schema validation on this broker.
+	Rejections []RejectedRecords
+}
+
+// RejectedRecords counts the records of a topic that failed schema validation for one reason.
+type RejectedRecords struct {
+	Topic, Reason string
+	Count         uint64
 }
 
 // registry returns what answers the registry's paths, behind the door's guard.
 func (s *Server) registry() http.Handler {
-	if r := s.deps.Registry; r != nil {
+	if r := s.deps.Registry; r != nil && r.Handler != nil {
 		return s.deps.Door.Guard(r.Handler, r.Refuse)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -80,5 +89,10 @@ func (stats RegistryStats) collect(page *prom.Page) {
 	refusals := prom.New("kbroker_registry_refusals_total", "Errors that the schema registry has answered.", "code")
 	for _, code := range slices.Sorted(maps.Keys(stats.Refusals)) {
 		page.Counter(refusals, float64(stats.Refusals[code]), code)
+	}
+	rejected := prom.New("kbroker_schema_validation_rejected_records_total", "Records that failed schema validation.",
+		"topic", "reason")
+	for _, r := range stats.Rejections {
+		page.Counter(rejected, float64(r.Count), r.Topic, r.Reason)
 	}
 }

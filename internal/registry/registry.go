@@ -90,11 +90,15 @@ type Registry struct {
 
 	mu    sync.RWMutex
 	known *reading // nil until the first question
+
+	created    time.Time
+	validation validationState
 }
 
 // New makes a Registry. It reads nothing yet.
 func New(cfg Config) *Registry {
-	return &Registry{cfg: cfg, toRead: make(turn, 1), toWrite: make(turn, 1), toForward: make(turn, 1)}
+	return &Registry{cfg: cfg, toRead: make(turn, 1), toWrite: make(turn, 1), toForward: make(turn, 1),
+		created: time.Now()}
 }
 
 // turn is a lock for which one can stop waiting.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -135,7 +136,7 @@ func (r *Registry) changeHere(ctx context.Context, b Broker, change catalog.Chan
 	if next.at.Topic != p.TopicID() || next.at.Next != p.LogEndOffset() {
 		return o, errOvertaken
 	}
-	if err := write(ctx, p, epoch, next, b.Node.WallMillis()); err != nil {
+	if err := r.write(ctx, b, p, epoch, next); err != nil {
 		return o, err
 	}
 	_ = r.readOn(ctx, b) // so a new id is known even if the records are deleted soon; the next question tries again
@@ -143,18 +144,18 @@ func (r *Registry) changeHere(ctx context.Context, b Broker, change catalog.Chan
 }
 
 // write appends a plan's records, and waits until they are committed.
-func write(ctx context.Context, p *replica.Partition, epoch int32, next plan, nowMillis int64) error {
+func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partition, epoch int32, next plan) error {
 	log, err := p.Log()
 	if err != nil {
 		return err
 	}
-	batches, err := batchesOf(next.Records, log.Config().MaxMessageBytes, nowMillis)
+	batches, err := batchesOf(next.Records, log.Config().MaxMessageBytes, broker.Node.WallMillis())
 	if err != nil {
 		return err
 	}
 	var info storage.AppendInfo
 	for i, b := range batches {
-		info, err = p.Append(replica.AppendRequest{Batch: b, Acks: -1, LeaderEpoch: &epoch, Lone: true})
+		info, err = ingest.Gate{Schemas: r}.Append(ctx, broker.Node.Image(), p, b, &epoch)
 		switch refusal, refused := errors.AsType[*metadata.Refusal](err); {
 		case refused: // for example, the topic is a copy of another cluster's
 			return catalog.Refuse(catalog.NotPermitted, "%v", refusal)
@@ -181,28 +182,23 @@ func write(ctx context.Context, p *replica.Partition, epoch int32, next plan, no
 // batchesOf puts records into as few batches as the topic allows. All but the largest deletions fit into one, and so
 // take effect together.
 func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches []batch.Batch, err error) {
-	for len(records) > 0 {
-		b := batch.NewBuilder()
-		for ; len(records) > 0; records = records[1:] {
-			r := records[0]
-			if b.Len() > 0 && b.Size()+len(r.Key)+len(r.Value)+recordRoom > maxBytes {
-				break
-			}
-			var headers []batch.RecordHeader
-			if r.OurForm {
-				headers = []batch.RecordHeader{{Key: ourFormHeader, Value: []byte{}}}
-			}
-			b.Append(nowMillis, r.Key, r.Value, headers...)
+	left := make([]ingest.Record, len(records))
+	for i, r := range records {
+		left[i] = ingest.Record{TimestampMillis: nowMillis, Key: r.Key, Value: r.Value}
+		if r.OurForm {
+			left[i].Headers = []batch.RecordHeader{{Key: ourFormHeader, Value: []byte{}}}
 		}
-		if b.Size() > maxBytes {
-			return nil, catalog.Refuse(catalog.TooLarge, "The schema is too large: its record has %d bytes, and "+
-				"max.message.bytes of the topic of schemas is %d", b.Size(), maxBytes)
-		}
-		parsed, err := batch.Parse(b.Build())
+	}
+	for len(left) > 0 {
+		b, n, err := ingest.NextBatch(left, maxBytes)
 		if err != nil {
 			return nil, err
 		}
-		batches = append(batches, parsed)
+		if b.Size() > maxBytes {
+			return nil, catalog.Refuse(catalog.TooLarge, "The schema is too large: its record has %d bytes, and "+
+				"max.message.bytes of the schemas topic is %d", b.Size(), maxBytes)
+		}
+		batches, left = append(batches, b), left[n:]
 	}
 	return batches, nil
 }

@@ -74,3 +74,9 @@ func (s *Schema) Indexes(message string) ([]int, error) {
 	}
 	return nil, nil
 }
+
+// Validate returns an error unless data, without the ID before it, is a valid record of the schema.
+func (s *Schema) Validate(data []byte, indexes []int) error {
+	_, err := s.ToJSON(data, indexes, Confluent)
+	return err
+}

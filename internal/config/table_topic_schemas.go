@@ -1,0 +1,32 @@
+package config
+
+const (
+	strategyPackage = "io.confluent.kafka.serializers.subject."
+	// subjectStrategies has the class names that Confluent uses and the short names that Redpanda uses.
+	subjectStrategies = "[" + strategyPackage + "TopicNameStrategy, " + strategyPackage + "RecordNameStrategy, " +
+		strategyPackage + "TopicRecordNameStrategy, TopicNameStrategy, RecordNameStrategy, TopicRecordNameStrategy]"
+)
+
+// topicSchemaKeys are the topic settings for broker-side schema validation. Apache Kafka has none of them.
+var topicSchemaKeys = append(schemaKeysOf("key"), schemaKeysOf("value")...)
+
+// schemaKeysOf returns the settings for a part of a record: "key" or "value".
+func schemaKeysOf(part string) []Key {
+	flag := func(name, doc string) Key {
+		return Key{Name: name, Type: TypeBoolean, Default: "false", HasDefault: true, Own: true, Effect: true, Doc: doc}
+	}
+	strategy := func(name, fallback, doc string) Key {
+		return Key{Name: name, Type: TypeString, Default: fallback, HasDefault: true, Valid: subjectStrategies, Own: true,
+			Effect: true, Doc: doc}
+	}
+	validation, subject := "confluent."+part+".schema.validation", "confluent."+part+".subject.name.strategy"
+	return []Key{
+		flag(validation, "Reject records whose "+part+" has no schema ID that is registered under the subject."),
+		flag("redpanda."+part+".schema.id.validation", "Redpanda's name for "+validation+". Either one enables it."),
+		flag("kbroker."+part+".schema.payload.validation",
+			"Like "+validation+", and also reject records whose "+part+" does not decode with its schema."),
+		strategy(subject, strategyPackage+"TopicNameStrategy", "How schema validation derives the "+part+"'s subject."),
+		strategy("redpanda."+part+".subject.name.strategy", "TopicNameStrategy",
+			"Redpanda's name for "+subject+", which takes precedence."),
+	}
+}

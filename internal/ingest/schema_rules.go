@@ -1,0 +1,70 @@
+package ingest
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// Strategy derives the subject under which a record's schema must be registered.
+type Strategy uint8
+
+// The subject name strategies of Confluent's serializers.
+const (
+	TopicName       Strategy = iota // TOPIC-key or TOPIC-value
+	RecordName                      // the record's full name
+	TopicRecordName                 // TOPIC-NAME
+)
+
+// SchemaRule is what a topic requires of its keys, or of its values. Null always passes.
+type SchemaRule struct {
+	// ID requires the ID of a schema that is registered under the subject. Payload, which implies ID, also requires that
+	// the data decodes with that schema.
+	ID, Payload bool
+	Strategy    Strategy
+}
+
+// SchemaRules is what a topic requires of its records.
+type SchemaRules struct{ Key, Value SchemaRule }
+
+// Enabled reports whether the topic validates anything.
+func (r SchemaRules) Enabled() bool { return r.Key.ID || r.Value.ID }
+
+// ruleSettings names the topic settings for keys, or for values.
+type ruleSettings struct{ confluent, redpanda, payload, confluentStrategy, redpandaStrategy string }
+
+var (
+	keySettings = ruleSettings{"confluent.key.schema.validation", "redpanda.key.schema.id.validation",
+		"kbroker.key.schema.payload.validation", "confluent.key.subject.name.strategy",
+		"redpanda.key.subject.name.strategy"}
+	valueSettings = ruleSettings{"confluent.value.schema.validation", "redpanda.value.schema.id.validation",
+		"kbroker.value.schema.payload.validation", "confluent.value.subject.name.strategy",
+		"redpanda.value.subject.name.strategy"}
+)
+
+// SchemaRulesOf returns the rules that a topic's settings define. These settings have no broker-wide defaults.
+func SchemaRulesOf(img *metadata.Image, topic string) SchemaRules {
+	set := img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic})
+	if len(set) == 0 {
+		return SchemaRules{}
+	}
+	return SchemaRules{Key: keySettings.read(set), Value: valueSettings.read(set)}
+}
+
+func (s *ruleSettings) read(set map[string]string) (rule SchemaRule) {
+	isTrue := func(name string) bool { return strings.EqualFold(strings.TrimSpace(set[name]), "true") }
+	rule.Payload = isTrue(s.payload)
+	rule.ID = rule.Payload || isTrue(s.confluent) || isTrue(s.redpanda)
+	if !rule.ID {
+		return rule
+	}
+	class := strings.TrimSpace(cmp.Or(set[s.confluentStrategy], set[s.redpandaStrategy]))
+	switch class[strings.LastIndexByte(class, '.')+1:] {
+	case "RecordNameStrategy":
+		rule.Strategy = RecordName
+	case "TopicRecordNameStrategy":
+		rule.Strategy = TopicRecordName
+	}
+	return rule
+}

@@ -1,0 +1,19 @@
+package catalog
+
+import "slices"
+
+// IsRegistered reports whether a subject has a version with the GUID, or with the ID if the GUID is zero. Soft-deleted
+// versions count, because running producers still use their IDs.
+func (c *Catalog) IsRegistered(subject string, id int32, guid GUID) (Version, bool) {
+	subject = c.Unalias(subject)
+	candidates := c.byGUID[guid]
+	if guid == (GUID{}) {
+		candidates = []*entry{c.entry(contextOf(subject), id)}
+	}
+	for _, e := range slices.Backward(candidates) {
+		if v := c.useIn(e, subject); v != nil {
+			return v.public(), true
+		}
+	}
+	return Version{}, false
+}

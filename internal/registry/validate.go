@@ -1,0 +1,316 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/ingest"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+const (
+	// validationTimeout is how long a produce request waits for the registry when it has an ID that is not known yet.
+	validationTimeout = 3 * time.Second
+	// validationBackoff is how long such requests fail immediately after one has timed out.
+	validationBackoff = time.Second
+	// validationRefresh is how often validation reads the topic although it knows all IDs. It bounds how long a broker
+	// keeps accepting an ID that was permanently deleted through another broker.
+	validationRefresh = 5 * time.Second
+	// maxRecordErrors is how many invalid records of one batch are reported. Validation stops there.
+	maxRecordErrors = 1000
+	// maxRejectionSeries bounds the metric's label sets. Further topics are counted under the empty topic name.
+	maxRejectionSeries = 10_000
+)
+
+// Rejection is a kind of record that schema validation rejects.
+type Rejection struct {
+	Topic string
+	// Reason is no_schema_id, unregistered_schema or invalid_payload.
+	Reason string
+}
+
+const noSchemaID, unregisteredSchema, invalidPayload = "no_schema_id", "unregistered_schema", "invalid_payload"
+
+// validationState is what validations of different batches share.
+type validationState struct {
+	// refreshedAt and failedAt are in nanoseconds since the Registry was created.
+	refreshedAt, failedAt atomic.Int64
+	mu                    sync.Mutex
+	rejections            map[Rejection]uint64
+}
+
+// Rejections returns how many records this broker has rejected, for topics that still exist.
+func (r *Registry) Rejections() map[Rejection]uint64 {
+	node := r.cfg.Broker().Node
+	r.validation.mu.Lock()
+	defer r.validation.mu.Unlock()
+	maps.DeleteFunc(r.validation.rejections, func(k Rejection, _ uint64) bool {
+		return k.Topic != "" && node != nil && node.Image().Topic(k.Topic) == nil
+	})
+	return maps.Clone(r.validation.rejections)
+}
+
+func (s *validationState) count(k Rejection) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.rejections == nil {
+		s.rejections = map[Rejection]uint64{}
+	}
+	if s.rejections[k] == 0 && len(s.rejections) >= maxRejectionSeries {
+		k.Topic = ""
+	}
+	k.Topic = strings.Clone(k.Topic) // it points into the request's buffer
+	s.rejections[k]++
+}
+
+// invalidRecord is why one record is rejected.
+type invalidRecord struct{ reason, message string }
+
+func (e *invalidRecord) Error() string { return e.message }
+
+func reject(reason, format string, args ...any) error {
+	return &invalidRecord{reason, fmt.Sprintf(format, args...)}
+}
+
+var errEnoughErrors = errors.New("too many invalid records")
+
+// Validate implements ingest.SchemaValidator. IDs that this broker knows are accepted without I/O. Before it rejects
+// an ID, it reads the topic to its end, so a schema can be used as soon as any broker has acknowledged it.
+func (r *Registry) Validate(ctx context.Context, topic string, rules ingest.SchemaRules, b batch.Batch) error {
+	v := validator{registry: r, ctx: ctx, topic: topic}
+	key, value := partValidator{part: serde.Key, rule: rules.Key}, partValidator{part: serde.Value, rule: rules.Value}
+	if (!rules.Key.ID || v.acceptsAll(&key, b)) && (!rules.Value.ID || v.acceptsAll(&value, b)) {
+		return nil
+	}
+	if !batch.ValidCRC(b.Bytes()) { // corruption is retriable, so it must not be reported as an invalid record
+		return batch.ErrCorrupt
+	}
+	var failures []storage.RecordError
+	err := batch.ScanRecords(b.Bytes(), batch.DefaultMaxDecompressedBytes,
+		func(i int, record batch.Record, headers batch.Headers) error {
+			err := v.check(&key, record.Key, headers)
+			if err == nil {
+				err = v.check(&value, record.Value, headers)
+			}
+			if err == nil {
+				return nil
+			}
+			invalid, ok := errors.AsType[*invalidRecord](err)
+			if !ok {
+				return err
+			}
+			r.validation.count(Rejection{topic, invalid.reason})
+			failures = append(failures, storage.RecordError{BatchIndex: int32(i), Message: invalid.message})
+			if len(failures) == maxRecordErrors {
+				return errEnoughErrors
+			}
+			return nil
+		})
+	if len(failures) == 0 {
+		return err
+	}
+	return &storage.AppendError{Err: storage.ErrInvalidRecord, RecordErrors: failures, LogStartOffset: -1,
+		Message: fmt.Sprintf("Record %d of the batch failed schema validation. %s", failures[0].BatchIndex,
+			failures[0].Message)}
+}
+
+// validator validates one batch.
+type validator struct {
+	registry *Registry
+	ctx      context.Context
+	topic    string
+	// fresh is set once the registry's topic has been read to its end for this batch.
+	fresh bool
+}
+
+// partValidator validates the keys, or the values, of one batch. It remembers the last schema that it has accepted.
+type partValidator struct {
+	part serde.Part
+	rule ingest.SchemaRule
+
+	accepted bool
+	ref      schemaRef
+	subject  string
+	schema   *schema.Schema // nil if the rule does not need it
+}
+
+// schemaRef identifies a schema by its GUID, or by its ID if the GUID is empty.
+type schemaRef struct {
+	id   int
+	guid string
+}
+
+func (r schemaRef) String() string {
+	if r.guid != "" {
+		return "GUID " + r.guid
+	}
+	return fmt.Sprint("ID ", r.id)
+}
+
+// acceptsAll is the fast path for the usual batch, in which all records start with the same schema ID. If it returns
+// false, the records must be checked one by one.
+func (v *validator) acceptsAll(p *partValidator, b batch.Batch) bool {
+	if p.rule.Payload || p.rule.Strategy != ingest.TopicName {
+		return false
+	}
+	prefix, ok := batch.CommonPrefix(b, p.part == serde.Key, p.part.HeaderKey())
+	return ok && v.check(p, prefix, batch.Headers{}) == nil
+}
+
+func (v *validator) check(p *partValidator, data []byte, headers batch.Headers) error {
+	if !p.rule.ID || data == nil {
+		return nil
+	}
+	var last [1]serde.Header
+	named := last[:0]
+	for key, value := range headers.All() {
+		if string(key) == p.part.HeaderKey() && value != nil {
+			named = append(last[:0], serde.Header{Key: p.part.HeaderKey(), Value: value})
+		}
+	}
+	envelope, err := serde.Open(p.part, data, named)
+	if errors.Is(err, serde.ErrNoSchema) {
+		return reject(noSchemaID, "The %s has no schema ID. Topic %s only accepts %ss that were written with a schema "+
+			"registry serializer.", p.part, v.topic, p.part)
+	}
+	if err != nil {
+		return reject(noSchemaID, "The %s has no valid schema ID: %v.", p.part, err)
+	}
+	var ref schemaRef
+	ref.id, ref.guid = envelope.Schema()
+	known := p.accepted && p.ref == ref
+	if !known {
+		p.accepted, p.ref = false, ref
+		if err := v.resolve(p); err != nil {
+			return err
+		}
+	}
+	if p.schema == nil {
+		p.accepted = true
+		return nil
+	}
+	indexes, payload, err := envelope.Content(p.schema)
+	if err != nil {
+		return reject(invalidPayload, "The %s does not match the schema with %s: %v.", p.part, ref, err)
+	}
+	if p.rule.Strategy != ingest.TopicName {
+		if err := v.checkRecordName(p, p.schema.Name(indexes)); err != nil {
+			return err
+		}
+	}
+	p.accepted = true
+	if !p.rule.Payload {
+		return nil
+	}
+	if err := p.schema.Validate(payload, indexes); err != nil {
+		return reject(invalidPayload, "The %s does not match the schema with %s: %v.", p.part, ref, err)
+	}
+	return nil
+}
+
+// resolve looks up p.ref, and sets p.schema if the rule needs it. With the topic name strategy it also checks the
+// subject. The other strategies need the record's name for that.
+func (v *validator) resolve(p *partValidator) error {
+	p.schema, p.subject = nil, ""
+	if p.rule.Strategy == ingest.TopicName {
+		return v.requireRegistered(p, p.part.Subject(v.topic))
+	}
+	return v.query(func(c *catalog.Catalog) (err error) {
+		found, err := c.ByID(int32(p.ref.id), "")
+		if all, _ := c.ByGUID(p.ref.parsedGUID()); p.ref.guid != "" && len(all) > 0 {
+			found, err = all[0], nil
+		} else if err != nil || p.ref.guid != "" {
+			return reject(unregisteredSchema, "The %s has the schema %s, which is not in the registry.", p.part, p.ref)
+		}
+		return p.parse(c, found)
+	})
+}
+
+func (r schemaRef) parsedGUID() (guid catalog.GUID) {
+	if r.guid != "" {
+		_ = guid.UnmarshalText([]byte(r.guid)) // serde has formatted it
+	}
+	return guid
+}
+
+func (p *partValidator) parse(c *catalog.Catalog, found catalog.Version) (err error) {
+	p.schema, err = c.Parsed(found)
+	if err != nil {
+		return reject(invalidPayload, "The %s cannot be validated. %v.", p.part, err)
+	}
+	return nil
+}
+
+func (v *validator) checkRecordName(p *partValidator, name string) error {
+	if name == "" {
+		return reject(unregisteredSchema, "The %s has no record name in the schema with %s, and the topic's subject "+
+			"name strategy needs one.", p.part, p.ref)
+	}
+	if p.rule.Strategy == ingest.TopicRecordName {
+		name = v.topic + "-" + name
+	}
+	if name == p.subject {
+		return nil
+	}
+	return v.requireRegistered(p, name)
+}
+
+func (v *validator) requireRegistered(p *partValidator, subject string) error {
+	return v.query(func(c *catalog.Catalog) error {
+		found, ok := c.IsRegistered(subject, int32(p.ref.id), p.ref.parsedGUID())
+		if !ok {
+			return reject(unregisteredSchema, "The %s has the schema %s, which is not registered under subject %s.",
+				p.part, p.ref, subject)
+		}
+		p.subject = subject
+		if p.rule.Payload && p.schema == nil {
+			return p.parse(c, found)
+		}
+		return nil
+	})
+}
+
+// query runs fn on the cached catalog. If that fails, it reads the topic to its end, once per batch, and runs fn again.
+func (v *validator) query(fn func(*catalog.Catalog) error) error {
+	r, state := v.registry, &v.registry.validation
+	now, last := int64(time.Since(r.created)), state.refreshedAt.Load()
+	if now-last > int64(validationRefresh) && state.refreshedAt.CompareAndSwap(last, now) {
+		v.fresh = r.retry(v.ctx, shortPatience, r.readOn) == nil // otherwise the cached catalog will do
+	}
+	if cached, err := r.queryCached(fn); cached && (err == nil || v.fresh) {
+		return err
+	}
+	if failed := state.failedAt.Load(); failed > 0 && now-failed < int64(validationBackoff) {
+		return ingest.ErrRegistryUnavailable
+	}
+	if err := r.retry(v.ctx, validationTimeout, r.readOn); err != nil {
+		state.failedAt.Store(int64(time.Since(r.created)))
+		return ingest.ErrRegistryUnavailable
+	}
+	v.fresh = true
+	if cached, err := r.queryCached(fn); cached {
+		return err
+	}
+	return ingest.ErrRegistryUnavailable // the broker was reset meanwhile
+}
+
+// queryCached runs fn on the catalog as last read. cached is false if there is none for the broker's current state.
+func (r *Registry) queryCached(fn func(*catalog.Catalog) error) (cached bool, err error) {
+	node := r.cfg.Broker().Node
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if !r.known.isOf(node) {
+		return false, nil
+	}
+	return true, fn(r.known.catalog)
+}

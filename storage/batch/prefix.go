@@ -1,0 +1,75 @@
+package batch
+
+import "encoding/binary"
+
+// PrefixSize is the length of what CommonPrefix compares: a magic byte and a schema ID.
+const PrefixSize = 5
+
+// CommonPrefix returns the first PrefixSize bytes of the values of an uncompressed batch (of its keys, if ofKeys is
+// set), provided that they are the same in all records. Nulls are skipped; if all are null, so is the prefix. ok is
+// false if the records differ, one is too short or has a header named header, or the batch is compressed or malformed.
+func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) {
+	if b.Codec() != None {
+		return nil, false
+	}
+	records := b.Bytes()[HeaderSize:]
+	var s span
+	pos, size, tries := 0, 0, fruitless
+	for left := b.NumRecords; left > 0; left-- {
+		if scan(records, pos, &s) != nil || s.numHeaders > 0 && s.headersOf(records).has(header) {
+			return nil, false
+		}
+		start, end := s.valueStart, s.valueEnd
+		if ofKeys {
+			start, end = s.keyStart, s.keyEnd
+		}
+		next := s.end
+		if start >= 0 {
+			if end-start < PrefixSize {
+				return nil, false
+			}
+			if prefix == nil {
+				prefix = records[start : start+PrefixSize]
+			}
+			if [PrefixSize]byte(prefix) != [PrefixSize]byte(records[start:]) {
+				return nil, false
+			}
+			if next-pos == size && tries > 0 && left > worthwhile {
+				found := countWithPrefix(records, pos, start-pos, left-1)
+				if found == 0 {
+					tries--
+				}
+				left, pos, next = left-found, pos+int(found)*size, next+int(found)*size
+			}
+		}
+		size, pos = next-pos, next
+	}
+	return prefix, pos == len(records)
+}
+
+// countWithPrefix returns how many of the records that follow the one at pos, at most n, have its layout and its bytes
+// at prefixAt.
+func countWithPrefix(b []byte, pos, prefixAt int, n int32) (found int32) {
+	a, ok := alikeTo(b, pos)
+	if !ok {
+		return 0
+	}
+	prefix := [PrefixSize]byte(b[pos+prefixAt:])
+	for b = b[pos+a.size:]; found < n && len(b) >= a.size; b = b[a.size:] {
+		if binary.LittleEndian.Uint64(b)&a.headBits != a.head || b[a.size-1] != 0 ||
+			binary.LittleEndian.Uint16(b[a.valueAt:])&a.valueBits != a.value || [PrefixSize]byte(b[prefixAt:]) != prefix {
+			break
+		}
+		found++
+	}
+	return found
+}
+
+func (h Headers) has(name string) bool {
+	for key := range h.All() {
+		if string(key) == name {
+			return true
+		}
+	}
+	return false
+}
