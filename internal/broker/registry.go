@@ -48,6 +48,7 @@ func (b *Broker) forRegistry() registry.Broker {
 	}
 	found := registry.Broker{Node: s.node, Static: s.cfg.Static, Topic: b.registry.topic}
 	found.Resetting = len(b.turn) > 0 && b.ready.Load() // a broker that stops has the turn, too
+	found.BeforeChange = s.links.BeforeSchemaChange
 	if s.membership != nil {
 		found.Call = s.membership.peers.Call
 	}

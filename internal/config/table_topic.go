@@ -20,7 +20,7 @@ var topicKeys = append([]Key{
 	{Name: "delete.retention.ms", Type: TypeLong, Default: "86400000", HasDefault: true, Valid: "[0,...]",
 		Synonyms: []string{"log.cleaner.delete.retention.ms"}, Effect: true,
 		Doc: "How long compaction keeps a key's deletion visible."},
-	{Name: "errors.deadletterqueue.group.enable", Type: TypeBoolean, Default: "false", HasDefault: true,
+	{Name: "errors.deadletterqueue.group.enable", Type: TypeBoolean, Default: "false", HasDefault: true, Effect: true,
 		Doc: "Whether the topic takes dead letters of share groups."},
 	{Name: "file.delete.delay.ms", Type: TypeLong, Default: "60000", HasDefault: true, Valid: "[0,...]",
 		Synonyms: []string{"log.segment.delete.delay.ms"}, Effect: true,

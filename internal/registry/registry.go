@@ -63,6 +63,9 @@ type Broker struct {
 	Topic string
 	// Resetting says that Node is being replaced, or is new and still being filled.
 	Resetting bool
+	// BeforeChange, unless nil, is called before a change other than a replay is written. It can reject the change, or
+	// return the lowest ID that a new schema may get.
+	BeforeChange func(ctx context.Context, subject string) (minID int32, err error)
 }
 
 // Config configures a Registry.

@@ -30,7 +30,7 @@ type Rights func(topic string) bool
 // Unrestricted are the Rights of the broker itself.
 func Unrestricted(string) bool { return true }
 
-func (may Rights) check(kind catalog.Kind, subject, schemas string) error {
+func (may Rights) check(change catalog.Change, subject, schemas string) error {
 	topic, isKey := strings.CutSuffix(subject, "-key")
 	if !isKey {
 		topic = strings.TrimSuffix(subject, "-value")
@@ -38,7 +38,7 @@ func (may Rights) check(kind catalog.Kind, subject, schemas string) error {
 	switch {
 	case may(schemas):
 		return nil
-	case kind != catalog.Register || strings.HasPrefix(subject, ":."):
+	case change.Kind != catalog.Register || change.Force || strings.HasPrefix(subject, ":."):
 		return catalog.Refuse(catalog.Forbidden, "This needs the right Write on the topic %s", schemas)
 	case !may(topic):
 		return catalog.Refuse(catalog.Forbidden, "A new schema for %s needs the right Write on the topic %s or %s",
@@ -70,7 +70,7 @@ func (r *Registry) decide(change catalog.Change, earlier plan) (p plan, err erro
 func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights) (o catalog.Outcome, err error) {
 	schemas := r.cfg.Broker().Topic
 	if change.Kind != catalog.Register {
-		if err := may.check(change.Kind, change.Subject, schemas); err != nil {
+		if err := may.check(change, change.Subject, schemas); err != nil {
 			return o, err
 		}
 	}
@@ -81,9 +81,20 @@ func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights
 	if err != nil || len(first.Records) == 0 {
 		return first.Outcome, err
 	}
-	if v := first.Outcome.Version; v != nil { // its subject is the one behind an alias
-		if err := may.check(change.Kind, v.Subject, schemas); err != nil {
+	subject := change.Subject
+	if v := first.Outcome.Version; v != nil {
+		subject = v.Subject // the one behind an alias
+		if err := may.check(change, subject, schemas); err != nil {
 			return o, err
+		}
+	}
+	if before := r.cfg.Broker().BeforeChange; before != nil && change.Kind != catalog.Replay {
+		minID, err := before(ctx, subject)
+		if err != nil {
+			return o, catalog.Refuse(catalog.NotPermitted, "%v", err)
+		}
+		if minID > 0 {
+			change.MinID, first = minID, plan{}
 		}
 	}
 	err = r.retry(ctx, patience, func(ctx context.Context, b Broker) error {

@@ -40,12 +40,15 @@ type Change struct {
 	// Draft and Normalize are for Register.
 	Draft     Draft `json:"draft,omitzero"`
 	Normalize bool  `json:"normalize,omitempty"`
+	// MinID is the lowest ID that Register may assign to a new schema.
+	MinID int32 `json:"minId,omitempty"`
 	// Version is for DeleteVersion; Permanent also for DeleteSubject.
 	Version   int32 `json:"version,omitempty"`
 	Permanent bool  `json:"permanent,omitempty"`
 	// Settings are the fields of a request for SetSettings.
 	Settings map[string]json.RawMessage `json:"settings,omitempty"`
-	// Mode and Force are for SetMode.
+	// Mode is for SetMode. Force lets SetMode start an import over existing subjects, and lets Register skip the
+	// compatibility check.
 	Mode  Mode `json:"mode,omitempty"`
 	Force bool `json:"force,omitempty"`
 	// Records are for Replay.
@@ -78,7 +81,7 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 	name := change.Subject
 	switch change.Kind {
 	case Register:
-		return c.register(c.Unalias(name), change.Draft, change.Normalize)
+		return c.register(c.Unalias(name), change)
 	case DeleteSubject:
 		return c.deleteSubject(c.Unalias(name), change.Permanent)
 	case DeleteVersion:

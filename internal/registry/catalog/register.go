@@ -145,13 +145,16 @@ func (c *Catalog) inherit(n *candidate) {
 	n.RuleSet = mergeRules(n.settings.DefaultRuleSet, n.RuleSet, n.settings.OverrideRuleSet)
 }
 
-func (c *Catalog) register(name string, d Draft, normalize bool) (Decision, error) {
+func (c *Catalog) register(name string, change Change) (Decision, error) {
 	if err := checkSubject(name); err != nil {
 		return Decision{}, err
 	}
-	n, err := c.newCandidate(name, d, normalize)
+	n, err := c.newCandidate(name, change.Draft, change.Normalize)
 	if err != nil {
 		return Decision{}, err
+	}
+	if change.Force {
+		n.settings.Level = None
 	}
 	mode, sent := c.EffectiveMode(name), n.Text
 	v, invalid := c.existing(n, Live)
@@ -177,7 +180,7 @@ func (c *Catalog) register(name string, d Draft, normalize bool) (Decision, erro
 	if mode == Import {
 		return c.imported(n)
 	}
-	return c.nextVersion(n, sent)
+	return c.nextVersion(n, sent, change.MinID)
 }
 
 // nextNumber returns the number of a subject's next version.
@@ -193,7 +196,7 @@ func (c *Catalog) nextNumber(name string) (int32, error) {
 }
 
 // nextVersion decides a registration outside an import. sent is the text as the request had it.
-func (c *Catalog) nextVersion(n *candidate, sent string) (Decision, error) {
+func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision, error) {
 	number, err := c.nextNumber(n.subject)
 	if err != nil {
 		return Decision{}, err
@@ -218,7 +221,7 @@ func (c *Catalog) nextVersion(n *candidate, sent string) (Decision, error) {
 		if x.highestID == math.MaxInt32 {
 			return Decision{}, Refuse(NotPermitted, "Context %s has no ids left", x.name)
 		}
-		e = &entry{id: x.highestID + 1, guid: n.guid(), Content: n.Content}
+		e = &entry{id: max(x.highestID+1, minID), guid: n.guid(), Content: n.Content}
 	}
 	d := c.addition(n.subject, number, e)
 	for _, v := range c.subjects[n.subject].all() {

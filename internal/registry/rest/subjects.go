@@ -98,7 +98,7 @@ func (q *request) register() (any, error) {
 		return nil, err
 	}
 	o, err := q.change(catalog.Change{Kind: catalog.Register, Subject: q.subject(), Draft: draft,
-		Normalize: q.flag("normalize")})
+		Normalize: q.flag("normalize"), Force: q.flag("force")})
 	if err != nil {
 		return nil, err
 	}
