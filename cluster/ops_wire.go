@@ -57,6 +57,7 @@ func operations() []operationKind {
 		{"FollowTopics", metadata.FollowTopics{}, []*metadata.Refusal(nil)},
 		{"MoveFollowed", metadata.MoveFollowed{}, nil},
 		{"ShareAuthority", metadata.ShareAuthority{}, nil},
+		{"RecordBackup", metadata.RecordBackup{}, nil},
 		{"PinVoter", metadata.PinVoter{}, nil},
 		{"MarkRebalanced", metadata.MarkRebalanced{}, nil},
 	}

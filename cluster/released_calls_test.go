@@ -154,6 +154,7 @@ func releasedOperations() []releasedCall {
 			Promotion: metadata.Promotion{BegunMillis: 1799999900000, DeadlineMillis: 1800000000000}}, nil),
 		call("ShareAuthority", metadata.ShareAuthority{Certificate: "-----BEGIN CERTIFICATE-----", SealedKey: "c2VhbGVk"},
 			nil),
+		call("RecordBackup", metadata.RecordBackup{Millis: 1772334004120}, nil),
 		call("PinVoter", metadata.PinVoter{NodeID: 4, Pin: metadata.VoterAdded, Voters: []int32{1, 2, 3}}, nil),
 		call("MarkRebalanced", metadata.MarkRebalanced{Brokers: []int32{1, 2, 3}}, nil),
 		call("RegisterController", metadata.RegisterController{TakesOver: true, Controller: metadata.ControllerInfo{

@@ -1,0 +1,20 @@
+package metadata
+
+import "strconv"
+
+// RecordBackup stores the time of a complete backup, for Image.LastBackupMillis. It has no result.
+type RecordBackup struct {
+	// Millis is the backup's consistent point, in milliseconds since the epoch.
+	Millis int64 `json:"Millis"`
+}
+
+// Decide keeps the later of the two times, because concurrent backups finish in any order. A stored time in the future,
+// from a clock that was wrong, is replaced: it would hide that backups have stopped.
+func (op RecordBackup) Decide(img *Image, env Env) (Decision, error) {
+	millis := min(op.Millis, env.NowMillis)
+	if last, ok := img.LastBackupMillis(); ok && millis <= last && last <= env.NowMillis {
+		return Decision{}, nil
+	}
+	value := strconv.FormatInt(millis, 10)
+	return Decision{Records: []Record{ConfigRecord{ConfigResource{Type: resourceBackup}, lastBackupKey, &value}}}, nil
+}
