@@ -22,9 +22,6 @@ import (
 //	v9   flexible                      v10  the leader, if it is another broker (KIP-951)
 //	v13  topic ids instead of names
 
-// adminClientID is the client id that may write to internal topics (Kafka's AdminUtils).
-const adminClientID = "__admin_client"
-
 // zstdSince is the first version whose clients know zstd (KIP-110).
 const zstdSince = 7
 
@@ -225,8 +222,11 @@ func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, se
 		return nil, nil, sent.err
 	case req.Acks < -1 || req.Acks > 1:
 		return nil, nil, kerr.InvalidRequiredAcks // PROD-01
-	case metadata.IsInternalTopic(topic) && p.r.ClientID != adminClientID:
-		return nil, nil, kerr.InvalidTopicException // PROD-30
+	}
+	if err := p.checkRecords(part, topic, sent); err != nil {
+		return nil, nil, err
+	}
+	switch {
 	case admitted == nil || !sent.IsTransactional():
 		return part, nil, nil
 	case admitted.err != nil:

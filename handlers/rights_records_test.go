@@ -70,7 +70,7 @@ func TestProduce_ACL_06_PROD_30_internal_topics_need_a_right_of_the_admin_client
 		may := allow()
 		b.h.Authorizer = may
 		admin := b.dial()
-		admin.id = adminClientID
+		admin.id = "__admin_client"
 		produced := func(c *client) int16 { return c.produced(9, "__consumer_offsets", values([]byte("v"))).ErrorCode }
 		wantCode(t, "without a right", produced(admin), topicRefused)
 		may.set("write topic __consumer_offsets")

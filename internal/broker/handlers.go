@@ -29,6 +29,7 @@ func (b *state) newHandlers() {
 		ClampReplicas: b.cfg.ClampReplicas, LogDirs: b.logDirs, Quorum: b.node.Quorum, DescribeQuorum: b.node.DescribeQuorum,
 		Context: reqCtx, Links: b.links, Authorizer: b.newAuthorizer(), OwnUsers: b.cfg.Users(),
 	}
+	h.Ingest = b.ingest()
 	if b.membership != nil {
 		h.CatchUp = b.node.CatchUp
 	}
