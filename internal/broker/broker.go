@@ -37,13 +37,13 @@ import (
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/gossip"
-	"github.com/kbroker/kbroker/handlers"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -144,6 +144,9 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 	if options.Clock == nil {
 		options.Clock = clock.New()
 	}
+	if options.History == nil {
+		options.History = new(reset.History)
+	}
 	loggers := logger.New(log.Handler(), cfg.LogLevel, partLoggers...)
 	b := &Broker{cfg: cfg, options: options, loggers: loggers, log: loggers.Logger("broker"), view: &clusterView{cfg: cfg},
 		turn: make(chan struct{}, 1), stopWire: func() {}, stopHTTP: func() {}}
@@ -231,46 +234,6 @@ func (b *Broker) openToClients(ctx context.Context, s *state) (err error) {
 	return b.startWire(ctx)
 }
 
-func (b *Broker) startWire(ctx context.Context) error {
-	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
-	if err != nil {
-		return err
-	}
-	b.server = wire.New(wire.Config{
-		APIs: handlers.WireAPIs(), Handle: b.handle, Limits: limits, Logger: b.loggers.Logger("wire"),
-		Observe: b.http.Observe, Admit: b.admit,
-	})
-	s := b.current.Load()
-	b.use(s)
-	b.follow(s.node)
-	b.up.Store(true)
-	reserved := b.reserved
-	b.reserved = nil
-	openUp(reserved)
-	bound, err := open(reserved)
-	if err != nil {
-		return err
-	}
-	for i := range bound {
-		bound[i].SASL = b.logins[bound[i].Name]
-		bound[i].Net = b.encryption.encrypt(bound[i].Name, bound[i].Net)
-	}
-	b.listeners = bound
-	wireCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	b.stopWire = stop
-	b.runLogins(wireCtx)
-	b.obeyFaults(wireCtx)
-	b.parts.Go(func() error { return b.encryption.run(wireCtx) })
-	b.parts.Go(func() error {
-		err := b.server.Serve(wireCtx, bound)
-		if errors.Is(err, wire.ErrServed) { // Stop was faster than Serve
-			return nil
-		}
-		return err
-	})
-	return nil
-}
-
 // live returns the current state, nil until all of its parts exist.
 func (b *Broker) live() *state {
 	if !b.up.Load() {
@@ -285,7 +248,7 @@ func (b *Broker) handle(r *wire.Request) { (*b.answer.Load())(r) }
 // use makes s the state that clients work with.
 func (b *Broker) use(s *state) {
 	b.current.Store(s)
-	answer := s.answerer()
+	answer := s.requestHandler()
 	b.answer.Store(&answer)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -77,8 +78,8 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	c.questions = b.peers(interbroker.Config{})
 	var coordinator txncoord.Coordinator = c.transactions
 	if b.past != nil {
-		b.formerProducers = &formerProducers{Service: c.transactions, past: b.past}
-		coordinator = b.formerProducers
+		b.returning = reset.NewReturning(b.past, b.node, c.transactions, b.log)
+		coordinator = b.returning.Transactions()
 	}
 	c.admission = txncoord.NewAdmission(b.cfg.NodeID, coordinator, func(partition int32) (int32, bool) {
 		return b.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})

@@ -157,7 +157,7 @@ func TestDataDirs_one_that_was_given_up_takes_no_records_when_it_is_back(t *test
 // The reset had made the new contents count, but not yet removed the old ones from the second directory.
 func TestDataDirs_what_a_killed_reset_has_left_is_removed(t *testing.T) {
 	d := newDisks(t)
-	left := d.path("b/" + stashFolder)
+	left := d.path("b/kbroker-replaced")
 	d.must(os.MkdirAll(left+"/old-0", 0o755))
 	d.whole("a,b", nil)
 	if _, err := os.Stat(left); err == nil {
@@ -168,12 +168,12 @@ func TestDataDirs_what_a_killed_reset_has_left_is_removed(t *testing.T) {
 // Released versions left that folder, and couldn't start after the next reset was killed, too.
 func TestDataDirs_two_killed_resets(t *testing.T) {
 	d := newDisks(t)
-	d.must(os.MkdirAll(d.path("b/"+stashFolder+"/old-0"), 0o755))
+	d.must(os.MkdirAll(d.path("b/kbroker-replaced/old-0"), 0o755))
 	for _, dir := range []string{"a", "b"} {
-		d.must(os.Mkdir(d.path(dir+"/"+stashMoving), 0o755))
+		d.must(os.Mkdir(d.path(dir+"/kbroker-replaced.moving"), 0o755))
 		folders, _ := filepath.Glob(d.path(dir + "/*-[01]"))
 		for _, f := range folders {
-			d.must(os.Rename(f, d.path(dir+"/"+stashMoving+"/"+filepath.Base(f))))
+			d.must(os.Rename(f, d.path(dir+"/kbroker-replaced.moving/"+filepath.Base(f))))
 		}
 	}
 	d.whole("a,b", nil)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/reset"
 )
 
 // operator stops, kills, pauses and cuts off a broker that is alone in its process. The process and HTTP go on, so that
@@ -99,32 +100,32 @@ func (o *operator) Connect(int) error { return o.change(func() error { o.cut = f
 
 // Stop is part of control.Operator.
 func (o *operator) Stop(int) error {
-	return o.change(func() error { return o.end(&Together{Running: []*Broker{o.b}}) })
+	return o.change(func() error { return o.end(&reset.Cluster{}) })
 }
 
 // Kill is part of control.Operator.
 func (o *operator) Kill(int) error {
-	return o.change(func() error { return o.end(&Together{Running: []*Broker{o.b}, Hurry: true, crash: true}) })
+	return o.change(func() error { return o.end(&reset.Cluster{SkipCommitWait: true, Crash: true}) })
 }
 
 // end ends the broker's state, and keeps the next one from beginning until start.
-func (o *operator) end(t *Together) error {
+func (o *operator) end(c *reset.Cluster) error {
 	if o.down != nil {
 		return nil
 	}
 	b := o.b
+	c.Running = []reset.Broker{b.Resettable()}
 	o.paused = false
 	b.control.BrokerEnds()
-	b.Disturb(false, o.cut || t.crash)
+	b.Disturb(false, o.cut || c.Crash)
 	down, ended := &outage{make(chan struct{}), make(chan error, 1)}, make(chan struct{})
 	go func() {
-		down.begun <- t.replace(context.Background(), inSamePlace, func([]*state, *past) error {
+		down.begun <- c.Restart(context.Background(), func() {
 			b.ready.Store(false)
 			b.up.Store(false)
 			close(ended)
 			<-down.wake
-			return nil
-		}, nil)
+		})
 	}()
 	select {
 	case <-ended:
@@ -166,7 +167,7 @@ func (o *operator) restore() error {
 
 // errDisturbed refuses a snapshot.
 var errDisturbed = &rest.Problem{Status: http.StatusConflict,
-	Text: "there is no snapshot while the broker is stopped, paused or cut off (allowed: start, resume or connect it first)"}
+	Text: "can't take a snapshot while the broker is stopped, paused or cut off. Start, resume or connect it first"}
 
 // disturbed reports whether the broker is stopped, paused or cut off.
 func (o *operator) disturbed() bool {

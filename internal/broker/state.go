@@ -40,7 +40,6 @@ type state struct {
 	tokens          *tokens.Book // nil if there are no delegation tokens
 	handlers        *handlers.Handlers
 	links           *clusterlink.Service
-	formerProducers *formerProducers // nil before the first reset
 
 	running  *errgroup.Group    // all running parts of the state
 	broken   context.Context    // ends when the first of them fails
@@ -54,7 +53,7 @@ type state struct {
 func newState(b *Broker) *state {
 	s := &state{Broker: b, stopNode: func() {}, stopBrokers: func() {}, stopReqs: func() {}}
 	s.running, s.broken = errgroup.WithContext(context.Background())
-	s.succeed()
+	s.past = b.options.History.Latest()
 	return s
 }
 

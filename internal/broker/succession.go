@@ -1,54 +1,163 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"sync/atomic"
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/reset"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/wire"
 )
 
-// succession is what a state has of those that it replaces.
+var errClusterRestore = errors.New("a member of a cluster can't start from a snapshot. Use a standalone broker")
+
+// succession is what a state inherits from the states that it replaces.
 type succession struct {
-	past     *past // what clients remember; nil: nothing
-	replaces bool  // the broker had another state before
-	resumes  bool  // begins with data, so no topics are seeded
-	// restoredAtStart says that the broker's first state begins with a snapshot.
+	past      *reset.Past      // nil before the first reset
+	returning *reset.Returning // nil without a past
+	replaces  bool             // the broker had another state before
+	resumes   bool             // the state starts with data, so no topics are seeded
+	// restoredAtStart is set if the broker's first state starts from a snapshot.
 	restoredAtStart bool
-	// incarnation identifies the broker in the metadata that the state begins with, so that it goes on leading. Zero: it
-	// registers anew, or is alone.
+	// incarnation identifies the broker in the state's initial metadata, so that it remains the leader. It is zero if the
+	// broker registers again or is standalone.
 	incarnation metadata.TopicID
-	// retired says that the state is being ended, and another one takes its place.
+	// retired is set when the state is being replaced.
 	retired atomic.Bool
-	takenUp takenUp // nil without a past
 }
 
-// succeed takes over what earlier states have left.
-func (b *state) succeed() { b.past = b.remembered() }
-
-// failsBroker reports whether the cause for which the state's parts have ended is an error of the broker. What goes
-// wrong while a state is retired isn't: the next one recovers the logs, or doesn't need them.
+// failsBroker reports whether the reason why the state's parts ended is a failure of the broker. Errors of a retired
+// state are not: the next one recovers the logs, or doesn't need them.
 func (b *state) failsBroker(cause error) bool {
-	return !errors.Is(cause, context.Canceled) && !b.retired.Load() // Canceled: all have ended without an error
+	return !errors.Is(cause, context.Canceled) && !b.retired.Load() // Canceled: all ended without an error
 }
 
-// goOn makes a state go on with the data of one that has ended.
-func (b *state) goOn(old *state) {
+// continueFrom gives the state the data of one that has ended.
+func (b *state) continueFrom(old *state) {
 	b.memory, b.metadataFS, b.resumes = old.memory, old.metadataFS, true
-	b.begins(old.node.Image())
+	b.takeIncarnation(old.node.Image())
 }
 
-// begins notes the metadata with which the state begins.
-func (b *state) begins(img *metadata.Image) {
+func (b *state) takeIncarnation(img *metadata.Image) {
 	if info := img.Broker(b.cfg.NodeID); info != nil {
 		b.incarnation = info.Incarnation
 	}
 }
 
-// nodeSuccession is succession for the state's node. Brokers of one process start at the same moment, or soon hear of
+// nodeSuccession is succession for the state's node. In-process brokers start at the same time, or soon hear from
 // their leader.
 func (b *state) nodeSuccession() cluster.Succession {
-	return cluster.Succession{Former: b.past.forMetadata(), Incarnation: b.incarnation,
-		Together: b.options.Cluster != nil}
+	return cluster.Succession{Former: b.past.Metadata(), Incarnation: b.incarnation, Together: b.options.Cluster != nil}
+}
+
+// clusterID returns the ID that a new cluster gets and that an existing one must have. "" accepts any.
+func (b *state) clusterID() string { return cmp.Or(b.past.ClusterID(), b.cfg.ClusterID) }
+
+// welcomeBack lets the clients of earlier states continue with h.
+func (b *state) welcomeBack(h *handlers.Handlers) { b.returning.Install(h, b.groups, b.admission) }
+
+// requestHandler returns the handler for client requests. It is called once, after the coordinators have started.
+func (b *state) requestHandler() func(*wire.Request) {
+	if b.options.Control != nil { // the broker may be stopped or killed before a reset
+		b.watchShards()
+	}
+	if b.returning == nil {
+		return b.handlers.Handle
+	}
+	return b.returning.Handler()
+}
+
+func (b *state) watchShards() { b.options.History.Watch(b.node, b.groups, b.transactions) }
+
+func (b *state) newStash(sync bool) reset.Stash {
+	return reset.Stash{FS: b.fs, Dirs: b.layout().All(), Sync: sync}
+}
+
+// recoverStash completes or rolls back a reset that a crash of the previous process interrupted.
+func (b *state) recoverStash() error {
+	if b.cfg.InMemory() || b.replaces { // within this process, swap does that
+		return nil
+	}
+	s, err := b.newStash(true).Readable()
+	if err != nil {
+		return dataDirProblem(err)
+	}
+	if !s.Interrupted() {
+		return nil
+	}
+	lock, err := b.lockMetadata()
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.Recover(), lock.Close())
+}
+
+// putContents writes the snapshot that the state starts with, if any, into its directories.
+func (b *state) putContents() error {
+	c := b.past.Take(b.cfg.NodeID)
+	if c != nil {
+		b.resumes = true
+	} else if !b.replaces {
+		var err error
+		if c, err = b.startingContents(); err != nil {
+			return err
+		}
+		b.restoredAtStart = c != nil
+	}
+	if c == nil {
+		return nil
+	}
+	b.takeIncarnation(c.Image)
+	return c.Write(b.fs, b.dirs, b.metadataFS, b.metadataDir)
+}
+
+// startingContents returns the snapshot of --restore, or nil if that isn't set or the broker already has data.
+func (b *state) startingContents() (*reset.Contents, error) {
+	name := b.cfg.Restore()
+	if name == "" {
+		return nil, nil
+	}
+	if has, err := b.hasData(); err != nil || has {
+		if has {
+			b.log.Info("not restoring the snapshot: the broker already has data", "restore", name)
+		}
+		return nil, err
+	}
+	if b.cfg.Cluster != nil {
+		return nil, fmt.Errorf("--restore %s: %w", name, errClusterRestore)
+	}
+	all, err := SnapshotTarget(b.cfg, 1).InitialContents([]metadata.BrokerInfo{{ID: b.cfg.NodeID}}, b.past)
+	return all[b.cfg.NodeID], err
+}
+
+// hasData reports whether a broker has ever used one of the directories. The remains of an interrupted restore don't
+// count.
+func (b *state) hasData() (bool, error) {
+	if _, err := b.metadataFS.Stat(b.metadataDir + "/" + metadataLog); !errors.Is(err, fs.ErrNotExist) {
+		return err == nil, err
+	}
+	for _, dir := range b.dirs {
+		if _, err := b.fs.Stat(dir + "/" + string(dirs.FileMeta)); !errors.Is(err, fs.ErrNotExist) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// vacateRestored removes the group members of the snapshot that the first state started with. The coordinators must be
+// running.
+func (b *state) vacateRestored(ctx context.Context) error {
+	if !b.restoredAtStart {
+		return nil
+	}
+	own := control.New(control.Config{Brokers: func() []control.Broker { return []control.Broker{steeredState{b}} }})
+	return own.Vacate(ctx, func(string) bool { return false })
 }

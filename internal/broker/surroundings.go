@@ -7,11 +7,12 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // Surroundings are what a program that runs several brokers gives each of them in place of the machine's network and
-// disk (package fleet). The zero value leaves a broker with those.
+// disk (package localcluster). The zero value leaves a broker with those.
 type Surroundings struct {
 	// Listen opens a listener for clients, by its name and the address that the settings have for it. nil: the machine's
 	// network.
@@ -19,9 +20,9 @@ type Surroundings struct {
 	// Memory has the data of a broker that keeps them in memory. They outlive the broker with it. nil: they end with the
 	// broker.
 	Memory *Memory
-	// Past is what clients remember of before a reset. All brokers of a cluster share it, and it outlives them. nil: it
-	// ends with the broker.
-	Past *Past
+	// History is what clients remember from before a reset. All brokers of a cluster share it, and it outlives them. If
+	// nil, the broker has its own.
+	History *reset.History
 	// Cluster is the broker's cluster, if all of its brokers run in this program. nil: the settings say how to find them.
 	Cluster *Cluster
 	// Control steers the whole cluster, of which Steered returns this broker's part. nil: the broker gets one of its own.
@@ -58,7 +59,7 @@ type Cluster struct {
 	// Founders are all brokers, with their addresses in the network of Listener and Dial.
 	Founders []formation.Founder
 	// Listener accepts the other brokers' connections. When a reset replaces what a broker holds, it ends, and there
-	// has to be another one before the broker begins anew (Together.Join).
+	// has to be another one before the broker begins anew (reset.Cluster.Reconnect).
 	Listener net.Listener
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 }

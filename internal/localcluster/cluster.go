@@ -16,6 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
@@ -30,7 +31,7 @@ type Cluster struct {
 	founders []formation.Founder
 	control  *control.Control
 	clock    *clock.Clock // all brokers share it
-	past     broker.Past
+	history  reset.History
 	filled   []control.NewTopic
 	schemas  []Schema
 	registry registryPort
@@ -251,7 +252,7 @@ func (m *member) listen() error {
 
 func (m *member) start(ctx context.Context) error {
 	options := broker.Options{Clock: m.cluster.clock, Surroundings: broker.Surroundings{
-		Listen: m.doors.listen, Memory: &m.memory, Past: &m.cluster.past, Control: m.cluster.control}}
+		Listen: m.doors.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control}}
 	if len(m.cluster.members) > 1 {
 		options.Cluster = &m.links
 	}

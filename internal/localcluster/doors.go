@@ -90,7 +90,7 @@ func (l *twoListeners) accept(from net.Listener) {
 		case l.came <- accepted{nc, err}:
 		case <-l.closed:
 			if nc != nil {
-				reset(nc)
+				resetConn(nc)
 			}
 			return
 		}

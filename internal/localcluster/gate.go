@@ -59,7 +59,7 @@ func (g *gate) close() {
 	}
 	g.mu.Unlock()
 	for _, c := range conns {
-		reset(c.Conn)
+		resetConn(c.Conn)
 	}
 }
 
@@ -81,7 +81,7 @@ func (g *gate) through(nc net.Conn) net.Conn {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.cut {
-		reset(nc)
+		resetConn(nc)
 		return nil
 	}
 	if g.conns == nil {
@@ -91,8 +91,8 @@ func (g *gate) through(nc net.Conn) net.Conn {
 	return c
 }
 
-// reset ends a connection as a broken one ends.
-func reset(nc net.Conn) {
+// resetConn ends a connection as a broken one ends.
+func resetConn(nc net.Conn) {
 	if t, ok := nc.(interface{ SetLinger(seconds int) error }); ok {
 		_ = t.SetLinger(0)
 	}

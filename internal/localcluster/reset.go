@@ -7,24 +7,25 @@ import (
 
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/reset"
 )
 
 // Reset brings the brokers back to how they started, those that are stopped, paused or cut off as well. The clock shows
 // the machine's time again, unless keepClock is set. Clients stay connected, and go on.
 func (c *Cluster) Reset(ctx context.Context, keepClock bool) error {
-	return c.replace(ctx, func(t *broker.Together) error { return t.Reset(ctx, keepClock) })
+	return c.replace(ctx, func(t *reset.Cluster) error { return t.Reset(ctx, keepClock) })
 }
 
 // replace calls do with the brokers, none of which changes meanwhile. Those that are paused or cut off can be reached
 // again.
-func (c *Cluster) replace(ctx context.Context, do func(*broker.Together) error) error {
+func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) error {
 	for _, m := range c.members {
 		m.turn.Lock()
 		defer m.turn.Unlock()
 	}
 	defer c.control.BrokersChanged()
 	var stopped []*member
-	t := &broker.Together{Fill: c.fill}
+	t := &reset.Cluster{Fill: c.fill}
 	for _, m := range c.members {
 		b := c.Broker(m.id)
 		if b == nil {
@@ -34,15 +35,15 @@ func (c *Cluster) replace(ctx context.Context, do func(*broker.Together) error) 
 			stopped = append(stopped, m)
 			continue
 		}
-		t.Running = append(t.Running, b)
-		t.Hurry = t.Hurry || m.unreachable()
+		t.Running = append(t.Running, b.Resettable())
+		t.SkipCommitWait = t.SkipCommitWait || m.unreachable()
 	}
 	if len(t.Running) == 0 { // what clients remember is in the data
 		if err := c.startAll(ctx); err != nil {
 			return err
 		}
 		for _, m := range c.members {
-			t.Running = append(t.Running, c.Broker(m.id))
+			t.Running = append(t.Running, c.Broker(m.id).Resettable())
 		}
 		stopped = nil
 	}
@@ -50,8 +51,8 @@ func (c *Cluster) replace(ctx context.Context, do func(*broker.Together) error) 
 		m.connect()
 	}
 	if len(c.members) > 1 {
-		t.Part = c.part
-		t.Join = func() error { return c.join(stopped) }
+		t.Disconnect = c.part
+		t.Reconnect = func() error { return c.join(stopped) }
 		former := make([]broker.Memory, len(stopped))
 		t.StartOthers = func(ctx context.Context) error {
 			for i, m := range stopped {
@@ -113,4 +114,4 @@ func (c *Cluster) join(others []*member) error {
 }
 
 // FormerGroups lists the groups that had members at the last reset.
-func (c *Cluster) FormerGroups() []control.Group { return c.past.Groups() }
+func (c *Cluster) FormerGroups() []control.Group { return c.history.Groups() }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/reset"
 )
 
 // Snapshot returns everything that the cluster holds as one file, in the format of package statefile. Clients stay
@@ -22,7 +23,7 @@ func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 				"first)", m.id)
 		}
 	}
-	err = c.replace(ctx, func(t *broker.Together) (err error) {
+	err = c.replace(ctx, func(t *reset.Cluster) (err error) {
 		file, err = t.Snapshot(ctx)
 		return err
 	})
@@ -36,11 +37,11 @@ func conflict(format string, args ...any) error {
 
 // CheckSnapshot says why the cluster can't hold what a snapshot has; nil if it can.
 func (c *Cluster) CheckSnapshot(file []byte) error {
-	return broker.CheckSnapshot(c.members[0].cfg, file, len(c.members))
+	return broker.SnapshotTarget(c.members[0].cfg, len(c.members)).Check(file)
 }
 
 // Restore makes the brokers hold what was held when the snapshot was taken, in this cluster or in another one with as
 // many brokers. Clients stay connected, and go on, as after a Reset. If the file can't be used, nothing changes.
 func (c *Cluster) Restore(ctx context.Context, file []byte) error {
-	return c.replace(ctx, func(t *broker.Together) error { return t.Restore(ctx, file) })
+	return c.replace(ctx, func(t *reset.Cluster) error { return t.Restore(ctx, file) })
 }

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/broker"
-	"github.com/kbroker/kbroker/internal/broker/statefile"
 	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/reset"
+	"github.com/kbroker/kbroker/internal/reset/statefile"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -65,14 +65,14 @@ func TestCluster_Snapshot_needs_all_brokers(t *testing.T) {
 }
 
 // A broker that can neither begin anew nor go back ends, and says why.
-func TestTogether_ends_a_broker_without_a_state(t *testing.T) {
+func TestReset_ends_a_broker_without_a_state(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := localcluster.Start(t.Context(), localcluster.Spec{InProcess: true})
 		testkit.Check(t, err)
 		broken := errors.New("broken")
 		b := c.Broker(1)
-		together := broker.Together{Running: []*broker.Broker{b}, Join: func() error { return broken }}
-		if err := together.Reset(t.Context(), false); !errors.Is(err, broken) {
+		cluster := reset.Cluster{Running: []reset.Broker{b.Resettable()}, Reconnect: func() error { return broken }}
+		if err := cluster.Reset(t.Context(), false); !errors.Is(err, broken) {
 			t.Error(err)
 		}
 		<-b.Failed()

@@ -36,7 +36,7 @@ func TestBrokers_the_one_that_was_started_can_be_lost(t *testing.T) {
 				{"stop", "stopped", "start"}, {"cutoff", "cutOff", "connect"}} {
 				expect(t, b, "POST /v1/brokers/1/"+c.begin, "", http.StatusOK, c.state)
 				expect(t, b, "POST /v1/brokers/1/"+c.begin, "", http.StatusOK, c.state)
-				expect(t, b, "PUT /v1/snapshots/s", "", http.StatusConflict, "no snapshot while")
+				expect(t, b, "PUT /v1/snapshots/s", "", http.StatusConflict, "a snapshot while")
 				acknowledged := make(chan error, 1)
 				cl.Produce(ctx, kgo.StringRecord(c.begin), func(_ *kgo.Record, err error) { acknowledged <- err })
 				select {

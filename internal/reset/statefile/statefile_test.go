@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/broker/statefile"
+	"github.com/kbroker/kbroker/internal/reset/statefile"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 

@@ -1,15 +1,13 @@
-package broker
+package reset
 
 import (
 	"sync"
 
-	"github.com/kbroker/kbroker/groupcoord"
-	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// unloaded keeps what the shards of a coordinator had when they were given up, by partition. A reset learns from it who
-// the clients are, also those of a shard whose broker was killed a moment ago and that nobody has loaded yet.
+// unloaded keeps what a coordinator's shards held when they were unloaded, by partition. It tells a reset who the
+// clients are, including those of a shard whose broker was just killed and that no other broker has loaded yet.
 type unloaded[T any] struct {
 	mu     sync.Mutex
 	shards map[int32]unloadedShard[T]
@@ -51,17 +49,6 @@ func (u *unloaded[T]) clear() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.shards = nil
-}
-
-// noteUnloads makes the state's shards leave their members and producers in the Past from now on.
-func (b *state) noteUnloads() {
-	p := b.options.Past
-	b.groups.Runtime().OnUnload(func(partition, leaderEpoch int32, s *groupcoord.Shard) {
-		p.members.note(partition, leaderEpoch, control.GroupsWithMembers(s, b.node.Image()), nil)
-	})
-	b.transactions.Runtime().OnUnload(func(partition, leaderEpoch int32, s *txncoord.Shard) {
-		p.producers.note(partition, leaderEpoch, s.Owners(), inheritLastEpochs)
-	})
 }
 
 // inheritLastEpochs adds the epochs that producers may still have. They aren't in the log that a coordinator loads.

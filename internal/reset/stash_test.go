@@ -1,4 +1,4 @@
-package broker
+package reset
 
 import (
 	"errors"
@@ -26,8 +26,8 @@ func TestStash_crashes(t *testing.T) {
 			found := map[string]int{}
 			for n := int64(1); ; n++ {
 				fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
-				s := stash{fsys, []string{"/a", "/b"}, c.sync}
-				for _, dir := range s.dirs {
+				s := Stash{fsys, []string{"/a", "/b"}, c.sync}
+				for _, dir := range s.Dirs {
 					write(t, fsys, dir, "old")
 				}
 				fsys.SetFault(vfs.CrashAt(fsys.Ops() + n))
@@ -35,7 +35,7 @@ func TestStash_crashes(t *testing.T) {
 				if err != nil && !errors.Is(err, vfs.ErrCrashed) {
 					t.Fatal(err)
 				}
-				after := stash{fsys.Crash(c.opts), s.dirs, c.sync}
+				after := Stash{fsys.Crash(c.opts), s.Dirs, c.sync}
 				crashAgain(t, &after, n)
 				what := contentsOf(t, after)
 				if committed && what != "new new" || what != "old old" && what != "new new" {
@@ -54,34 +54,34 @@ func TestStash_crashes(t *testing.T) {
 }
 
 // crashAgain crashes the recovery once, too, and lets the next one end.
-func crashAgain(t *testing.T, s *stash, n int64) {
+func crashAgain(t *testing.T, s *Stash, n int64) {
 	t.Helper()
-	fsys := s.fs.(*vfs.Mem)
+	fsys := s.FS.(*vfs.Mem)
 	fsys.SetFault(vfs.CrashAt(fsys.Ops() + 1 + n%7))
-	if err := s.recover(); err != nil {
+	if err := s.Recover(); err != nil {
 		if !errors.Is(err, vfs.ErrCrashed) {
 			t.Fatal(err)
 		}
-		s.fs = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
+		s.FS = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
 	} else {
 		fsys.SetFault(nil)
 	}
-	testkit.Check(t, s.recover())
+	testkit.Check(t, s.Recover())
 }
 
-func replaceFiles(s stash) (committed bool, err error) {
-	if err := s.put(); err != nil {
+func replaceFiles(s Stash) (committed bool, err error) {
+	if err := s.Put(); err != nil {
 		return false, err
 	}
-	for _, dir := range s.dirs {
-		if err := writeContents(s.fs, dir, "new"); err != nil {
+	for _, dir := range s.Dirs {
+		if err := writeContents(s.FS, dir, "new"); err != nil {
 			return false, err
 		}
 	}
-	if err := s.commit(); err != nil {
+	if err := s.Commit(); err != nil {
 		return false, err
 	}
-	return true, s.clean()
+	return true, s.Clean()
 }
 
 func write(t *testing.T, fsys vfs.FS, dir, what string) {
@@ -99,13 +99,13 @@ func writeContents(fsys vfs.FS, dir, what string) error {
 	return nil
 }
 
-func contentsOf(t *testing.T, s stash) string {
+func contentsOf(t *testing.T, s Stash) string {
 	t.Helper()
 	var found []any
-	for _, dir := range s.dirs {
-		entries, err := s.fs.ReadDir(dir)
+	for _, dir := range s.Dirs {
+		entries, err := s.FS.ReadDir(dir)
 		testkit.Check(t, err)
-		b, err := vfs.ReadFile(s.fs, dir+"/orders-0/partition.metadata", 100)
+		b, err := vfs.ReadFile(s.FS, dir+"/orders-0/partition.metadata", 100)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			t.Fatal(err)
 		}

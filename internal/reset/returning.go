@@ -1,15 +1,18 @@
-package broker
+package reset
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/handlers"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/wire"
@@ -22,15 +25,41 @@ const (
 	staleFetchPause = 100 * time.Millisecond
 )
 
-// answerer returns what answers the requests of clients. It is called once, when the coordinators have started.
-func (b *state) answerer() func(*wire.Request) {
-	if b.options.Control != nil { // it may be stopped or killed before a reset
-		b.noteUnloads()
-	}
-	if b.past == nil {
-		return b.handlers.Handle
-	}
-	b.node.Subscribe(b.takenUp.note) // behind the coordinators
+// coordinatorTimeout is how long creating a coordinator's topic may take.
+const coordinatorTimeout = 3 * time.Second
+
+// Returning handles the requests of one state so that clients of earlier states continue.
+type Returning struct {
+	past      *Past
+	node      *cluster.Node
+	handlers  *handlers.Handlers
+	log       *slog.Logger
+	producers *formerProducers
+	takenUp   takenUp
+}
+
+// NewReturning returns the Returning for a state. Install must be called before it handles requests.
+func NewReturning(p *Past, node *cluster.Node, transactions *txncoord.Service, log *slog.Logger) *Returning {
+	b := &Returning{past: p, node: node, log: log, takenUp: newTakenUp()}
+	b.producers = &formerProducers{Service: transactions, past: p, createTopic: b.makeCoordinator}
+	return b
+}
+
+// Transactions returns the transaction coordinator that re-creates earlier transactional IDs on demand.
+func (b *Returning) Transactions() txncoord.Coordinator { return b.producers }
+
+// Install wraps the coordinators of h.
+func (b *Returning) Install(h *handlers.Handlers, groups *groupcoord.Service, admission *txncoord.Admission) {
+	b.handlers = h
+	b.node.Subscribe(b.past.forget)
+	members := formerMembers{groups}
+	h.Groups, h.ConsumerGroups, h.ShareGroups, h.StreamsGroups = members, members, members, members
+	h.Transactions, h.Admission = b.producers, formerAdmission{b.producers, admission}
+}
+
+// Handler returns the request handler. It must be called once, after the coordinators have started.
+func (b *Returning) Handler() func(*wire.Request) {
+	b.node.Subscribe(b.takenUp.note) // after the coordinators' subscriptions
 	return b.handleReturning
 }
 
@@ -60,8 +89,8 @@ func (t takenUp) has(topic string) bool {
 }
 
 // makeCoordinator makes the topic of a coordinator, if there is none, and waits until its partitions are taken up.
-func (b *state) makeCoordinator(ctx context.Context, topic string) error {
-	ctx, cancel := context.WithTimeout(ctx, adoptTime)
+func (b *Returning) makeCoordinator(ctx context.Context, topic string) error {
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
 	if err := b.handlers.EnsureInternalTopic(ctx, topic); err != nil {
 		return err
@@ -75,7 +104,7 @@ func (b *state) makeCoordinator(ctx context.Context, topic string) error {
 }
 
 // handleReturning handles a request of a client that may have known an earlier state.
-func (b *state) handleReturning(r *wire.Request) {
+func (b *Returning) handleReturning(r *wire.Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		if b.past.absent.has(r.ClientID) {
@@ -115,7 +144,7 @@ func (b *state) handleReturning(r *wire.Request) {
 
 // keepCoordinator makes the topic that holds groups again, for a client that knows its coordinator from before. It
 // would get NOT_COORDINATOR, after which librdkafka can wait for ever for the answer to a commit.
-func (b *state) keepCoordinator(r *wire.Request) {
+func (b *Returning) keepCoordinator(r *wire.Request) {
 	if !b.past.hadGroups || b.takenUp.has(groupcoord.OffsetsTopic) {
 		return
 	}

@@ -1,4 +1,4 @@
-package broker
+package reset
 
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -9,13 +9,12 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/streams"
 )
 
-// formerMembers answers members of groups that a reset has removed. Kafka's answer to a heartbeat in a group that
-// doesn't exist is GROUP_ID_NOT_FOUND, with which clients give up for good. With UNKNOWN_MEMBER_ID they join the group
-// anew.
+// formerMembers responds to members of groups that a reset has removed. Kafka responds to a heartbeat for an unknown
+// group with GROUP_ID_NOT_FOUND, which is fatal for clients. UNKNOWN_MEMBER_ID makes them rejoin.
 type formerMembers struct{ *groupcoord.Service }
 
-// joinAnew replaces the code for a member. Members that join have epoch 0, those that leave a negative one.
-func joinAnew(code *int16, member bool) {
+// askToRejoin replaces the code for a member. A joining member has epoch 0, a leaving one a negative epoch.
+func askToRejoin(code *int16, member bool) {
 	if member && *code == kerr.GroupIDNotFound.Code {
 		*code = kerr.UnknownMemberID.Code
 	}
@@ -26,7 +25,7 @@ func (f formerMembers) ConsumerGroupHeartbeat(c groupcoord.Caller, r *kmsg.Consu
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	member := r.MemberEpoch != 0
 	f.Service.ConsumerGroupHeartbeat(c, r, func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
-		joinAnew(&resp.ErrorCode, member)
+		askToRejoin(&resp.ErrorCode, member)
 		done(resp)
 	})
 }
@@ -36,7 +35,7 @@ func (f formerMembers) ShareGroupHeartbeat(c groupcoord.Caller, r *kmsg.ShareGro
 	done func(*kmsg.ShareGroupHeartbeatResponse)) {
 	member := r.MemberEpoch != 0
 	f.Service.ShareGroupHeartbeat(c, r, func(resp *kmsg.ShareGroupHeartbeatResponse) {
-		joinAnew(&resp.ErrorCode, member)
+		askToRejoin(&resp.ErrorCode, member)
 		done(resp)
 	})
 }
@@ -48,7 +47,7 @@ func (f formerMembers) OffsetCommit(c groupcoord.Caller, r *kmsg.OffsetCommitReq
 	f.Service.OffsetCommit(c, r, func(resp *kmsg.OffsetCommitResponse) {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
-				joinAnew(&resp.Topics[i].Partitions[j].ErrorCode, member)
+				askToRejoin(&resp.Topics[i].Partitions[j].ErrorCode, member)
 			}
 		}
 		done(resp)
@@ -61,7 +60,7 @@ func (f formerMembers) StreamsGroupHeartbeat(c groupcoord.Caller, r *kmsg.Stream
 	member := r.MemberEpoch != 0
 	f.Service.StreamsGroupHeartbeat(c, r,
 		func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic) {
-			joinAnew(&resp.ErrorCode, member)
+			askToRejoin(&resp.ErrorCode, member)
 			done(resp, missing)
 		})
 }

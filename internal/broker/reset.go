@@ -1,0 +1,252 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/reset"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+	"github.com/kbroker/kbroker/wire"
+)
+
+var (
+	errStopped = error(&rest.Problem{Status: http.StatusServiceUnavailable,
+		Text: "the broker isn't ready yet, or is shutting down"})
+	errSeveralProcesses = error(&rest.Problem{Status: http.StatusConflict,
+		Text: "a cluster that runs in several processes can't be reset and has no snapshots. Use a standalone broker, or " +
+			"an in-process cluster (POST /v1/clusters)"})
+)
+
+// standalone returns the broker as a cluster of one. A stopped, paused or disconnected broker runs again.
+func (b *Broker) standalone() (*reset.Cluster, error) {
+	if b.cfg.Cluster != nil {
+		return nil, errSeveralProcesses
+	}
+	return &reset.Cluster{Running: []reset.Broker{b.Resettable()}}, b.operator.restore()
+}
+
+// Reset is part of control.States.
+func (b *Broker) Reset(ctx context.Context, keepClock bool) error {
+	c, err := b.standalone()
+	if err != nil {
+		return err
+	}
+	return c.Reset(ctx, keepClock)
+}
+
+// FormerGroups is part of control.States.
+func (b *Broker) FormerGroups() []control.Group { return b.options.History.Groups() }
+
+// Snapshot is part of control.States.
+func (b *Broker) Snapshot(ctx context.Context) ([]byte, error) {
+	if b.operator.disturbed() {
+		return nil, errDisturbed
+	}
+	c, err := b.standalone()
+	if err != nil {
+		return nil, err
+	}
+	return c.Snapshot(ctx)
+}
+
+// CheckSnapshot is part of control.States.
+func (b *Broker) CheckSnapshot(file []byte) error {
+	if b.cfg.Cluster != nil {
+		return errSeveralProcesses
+	}
+	return SnapshotTarget(b.cfg, 1).Check(file)
+}
+
+// Restore is part of control.States.
+func (b *Broker) Restore(ctx context.Context, file []byte) error {
+	c, err := b.standalone()
+	if err != nil {
+		return err
+	}
+	return c.Restore(ctx, file)
+}
+
+// SnapshotTarget describes a cluster of brokers with this configuration.
+func SnapshotTarget(cfg *config.Config, brokers int) reset.Target {
+	t := reset.Target{Config: cfg, Brokers: brokers}
+	if cfg.InMemory() {
+		t.MemoryBudget = memoryBudget(cfg)
+	}
+	return t
+}
+
+// Resettable returns the broker as package reset sees it.
+func (b *Broker) Resettable() reset.Broker { return resettable{b} }
+
+type resettable struct{ b *Broker }
+
+func (r resettable) Shared() reset.Shared {
+	b := r.b
+	shared := reset.Shared{History: b.options.History, Clock: b.options.Clock, Control: b.control}
+	if c := b.options.Cluster; c != nil {
+		for _, f := range c.Founders {
+			shared.NodeIDs = append(shared.NodeIDs, f.NodeID)
+		}
+	}
+	shared.Target = SnapshotTarget(b.cfg, max(len(shared.NodeIDs), 1))
+	return shared
+}
+
+func (r resettable) Lock(ctx context.Context) (func(), error) {
+	b := r.b
+	select {
+	case b.turn <- struct{}{}:
+	case <-b.failed.Done():
+		return nil, errStopped
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	unlock, err := func() { <-b.turn }, errStopped
+	if b.ready.Load() {
+		err = b.current.Load().checkFreeSpace()
+	}
+	if err != nil {
+		unlock()
+		return nil, err
+	}
+	return unlock, nil
+}
+
+func (r resettable) Pause() reset.Swap {
+	b := r.b
+	s := &swap{b: b, pause: b.server.Pause(), old: b.current.Load()}
+	hold := func(request *wire.Request) {
+		if s.pause.Hold(request) {
+			b.handle(request)
+		}
+	}
+	b.answer.Store(&hold)
+	return s
+}
+
+// swap implements reset.Swap.
+type swap struct {
+	b         *Broker
+	pause     *wire.Pause
+	old, next *state
+	stash     reset.Stash // has the old state's files while the new one starts in empty directories
+}
+
+func (s *swap) AwaitHandlers(ctx context.Context) { s.pause.AwaitHandlers(ctx) }
+func (s *swap) AwaitCommits(ctx context.Context)  { s.old.awaitCommits(ctx) }
+func (s *swap) Image() *metadata.Image            { return s.old.node.Image() }
+func (s *swap) Commit() error                     { return s.stash.Commit() }
+func (s *swap) Serve()                            { s.b.use(s.next) }
+func (s *swap) Resume()                           { s.pause.End() }
+
+func (s *swap) FailParked(ctx context.Context) {
+	s.old.watchShards()
+	s.old.answerParked()
+	s.b.server.LetGo()
+	s.pause.AwaitAnswers(ctx)
+}
+
+func (s *swap) End() {
+	s.old.retired.Store(true)
+	s.old.stopBrokers()
+	s.old.membership.cut()
+	s.old.end()
+}
+
+func (s *swap) Close(next reset.Location, crash bool) {
+	if crash || next == reset.NoData && !s.b.cfg.InMemory() { // only a rollback would read the files
+		s.old.abandon()
+		return
+	}
+	if err := s.old.close(); err != nil { // a full disk, for example
+		s.b.log.Warn("failed to close the logs cleanly; they will be recovered", "error", err)
+	}
+}
+
+func (s *swap) ReadFiles(maxBytes int64) ([]dirs.StoredFile, error) {
+	return dirs.ReadContents(s.old.fs, s.old.dirs, maxBytes)
+}
+
+// ResetLoggers undoes changes of log levels, which belong to the process and not to the state.
+func (s *swap) ResetLoggers() {
+	for _, name := range s.b.loggers.Names() {
+		s.b.loggers.Unset(name)
+	}
+	s.b.loggers.SetLevel(logger.Root, s.b.cfg.LogLevel)
+}
+
+func (s *swap) Start(ctx context.Context, where reset.Location) error {
+	s.next = newState(s.b)
+	s.next.replaces = true
+	if err := s.locate(where); err != nil {
+		return err
+	}
+	if err := s.next.bindMembership(ctx); err != nil {
+		return err
+	}
+	if err := s.next.open(ctx); err != nil {
+		return err
+	}
+	s.next.newHandlers()
+	return s.next.serve(ctx)
+}
+
+// locate gives the new state its data.
+func (s *swap) locate(where reset.Location) error {
+	cfg := s.b.cfg
+	switch {
+	case where == reset.SameData:
+		stash := s.stash
+		s.stash = reset.Stash{}
+		s.next.continueFrom(s.old)
+		return stash.Recover()
+	case cfg.InMemory():
+		s.next.memory, s.next.metadataFS = newMemoryKeeper(memoryBudget(cfg), s.b.log), vfs.NewMem(vfs.MemOptions{})
+		return nil
+	}
+	s.stash = s.old.newStash(cfg.Durability == config.DurabilityFsync)
+	return s.stash.Put()
+}
+
+func (s *swap) Discard() {
+	if next := s.next; next != nil {
+		s.next = nil
+		next.answerParked()
+		next.end()
+		next.abandon()
+	}
+}
+
+func (s *swap) Activate() {
+	b, next := s.b, s.next
+	b.applySettings(next.node.Image().Layers(b.cfg.Static, b.cfg.NodeID, ""))
+	b.follow(next.node)
+	if metadata, ok := next.metadataFS.(*vfs.Mem); ok {
+		b.options.Memory.replace(next.memory, metadata)
+	}
+	next.rely()
+	b.current.Store(next)
+	if s.stash.Dirs == nil {
+		return
+	}
+	b.parts.Go(func() error {
+		if err := s.stash.Clean(); err != nil {
+			b.log.Warn("failed to remove the data from before a reset; the next start tries again", "error", err)
+		}
+		return nil
+	})
+}
+
+func (s *swap) Fail(err error) {
+	err = fmt.Errorf("the broker's state can't be replaced: %w", err)
+	reject := func(r *wire.Request) { r.Close(err) }
+	s.b.answer.Store(&reject)
+	s.b.parts.Go(func() error { return err })
+}

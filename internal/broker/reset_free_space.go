@@ -1,0 +1,33 @@
+package broker
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+const (
+	// bytesToStart is the free space that a state needs in each directory for metadata and checkpoints.
+	bytesToStart = 256 << 10
+	// bytesPerLog is what closing a log and opening it again may write: a block each for its indexes, its epochs and its
+	// producers, and for a temporary file.
+	bytesPerLog = 24 << 10
+)
+
+// checkFreeSpace rejects a replacement if the disk is too full for a rollback to start the old state again.
+func (b *state) checkFreeSpace() error {
+	if b.cfg.InMemory() {
+		return nil
+	}
+	needed := bytesToStart + bytesPerLog*int64(len(b.manager.Logs()))
+	for _, dir := range slices.Concat([]string{b.metadataDir}, b.dirs) {
+		if total, free := b.fs.Usage(dir); total > 0 && free >= 0 && free < needed {
+			return &rest.Problem{Status: http.StatusInsufficientStorage,
+				Text: fmt.Sprintf("the disk of %s has %d KiB free, and the broker needs %d KiB to continue afterwards. "+
+					"Delete topics or other files first", dir, free>>10, needed>>10)}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,291 @@
+package reset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/storage/dirs"
+)
+
+const (
+	// responseTimeout is how long an ending state may take to respond to its requests. Connections that still wait after
+	// that are closed.
+	responseTimeout = time.Second
+	// startTimeout is how long the new states may take to start.
+	startTimeout = 30 * time.Second
+)
+
+// Broker is a running broker whose state can be replaced.
+type Broker interface {
+	Shared() Shared
+	// Lock waits until no other replacement is in progress. It fails if the state can't be replaced now.
+	Lock(ctx context.Context) (unlock func(), err error)
+	// Pause holds back new requests until Swap.Resume.
+	Pause() Swap
+}
+
+// Shared is what the brokers of a cluster have in common.
+type Shared struct {
+	Target
+	History *History
+	Clock   *clock.Clock
+	Control *control.Control
+	// NodeIDs lists all brokers of the cluster, running or not. It is nil for a standalone broker.
+	NodeIDs []int32
+}
+
+// Swap replaces the state of one broker. The methods are listed in the order in which they are called.
+type Swap interface {
+	// AwaitHandlers, AwaitCommits and FailParked complete the old state's requests. End stops it; its logs stay open.
+	AwaitHandlers(context.Context)
+	AwaitCommits(context.Context)
+	FailParked(context.Context)
+	End()
+	// Close closes the old state's logs. With crash, it leaves them as a killed process would.
+	Close(next Location, crash bool)
+	// Image and ReadFiles return the old state's metadata and files.
+	Image() *metadata.Image
+	ReadFiles(maxBytes int64) ([]dirs.StoredFile, error)
+	ResetLoggers()
+	// Start starts a new state. Commit makes its data permanent; Discard ends it instead, and Start may be called again.
+	Start(context.Context, Location) error
+	Commit() error
+	Discard()
+	// Activate makes the new state the current one, and Serve passes requests to it. Fail stops a broker that is left
+	// without a state.
+	Activate()
+	Serve()
+	Fail(error)
+	Resume()
+}
+
+// Location is the data that a new state starts with.
+type Location int8
+
+const (
+	// SameData is the old state's data. After a failed start on NoData, it is moved back first.
+	SameData Location = iota
+	// NoData is empty directories.
+	NoData
+)
+
+// Cluster replaces the states of all brokers of an in-process cluster at the same time. A standalone broker is a
+// cluster of one and needs only Running.
+//
+// Clients stay connected. Parked requests fail with retriable errors, and requests that arrive in the meantime are
+// handled by the new states. After a method has returned, no earlier request is acknowledged.
+type Cluster struct {
+	// Running lists the running brokers by node ID. There is at least one.
+	Running []Broker
+	// SkipCommitWait is set if some brokers were unreachable, so that records may take long to commit. Waiting producers
+	// then get a retriable error.
+	SkipCommitWait bool
+	// Crash leaves the data as a killed process would.
+	Crash bool
+	// Disconnect closes the connections between the brokers, so that none takes over from one that ends slightly earlier.
+	// Reconnect allows them again, and gives each starting broker a new listener.
+	Disconnect func()
+	Reconnect  func() error
+	// StartOthers starts the stopped brokers without data, concurrently with the new states. If one fails, it stops them
+	// all. StopOthers stops them because a new state failed.
+	StartOthers func(context.Context) error
+	StopOthers  func() error
+	// Fill creates the initial data other than --topic and --restore. Reset calls it before clients are served.
+	Fill func(context.Context) error
+}
+
+func (c *Cluster) shared() Shared { return c.Running[0].Shared() }
+
+// Reset returns the brokers to their initial state. Records, topics, groups, transactions, users, ACLs, quotas and
+// dynamic configs are removed; the topics of --topic and the snapshot of --restore are back. The clock returns to the
+// system time unless keepClock is set.
+func (c *Cluster) Reset(ctx context.Context, keepClock bool) error {
+	shared := c.shared()
+	return c.replace(ctx, NoData, func(all swaps, next *Past) (err error) {
+		if next.contents, err = shared.InitialContents(c.brokers(all), next); err != nil {
+			return err
+		}
+		if !keepClock {
+			shared.Clock.Reset()
+		}
+		for _, s := range all {
+			s.ResetLoggers()
+		}
+		return nil
+	}, func(ctx context.Context) error {
+		if shared.Config.Restore() != "" {
+			if err := c.removeSnapshotClients(ctx); err != nil {
+				return err
+			}
+		}
+		if c.Fill == nil {
+			return nil
+		}
+		return c.Fill(ctx)
+	})
+}
+
+// Restart ends the states, calls whileDown, and starts new states with the same data.
+func (c *Cluster) Restart(ctx context.Context, whileDown func()) error {
+	return c.replace(ctx, SameData, func(swaps, *Past) error { whileDown(); return nil }, nil)
+}
+
+// replace ends the current states and starts new ones. prepare runs in between; it gets what the new states will
+// remember. If they can't start, the brokers continue with their old data. finish, unless nil, runs before clients are
+// served.
+func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all swaps, next *Past) error,
+	finish func(context.Context) error) error {
+	for _, b := range c.Running {
+		unlock, err := b.Lock(ctx)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
+	ctx = context.WithoutCancel(ctx) // a replacement that has started must complete
+	all := make(swaps, 0, len(c.Running))
+	for _, b := range c.Running {
+		s := b.Pause()
+		defer s.Resume()
+		all = append(all, s)
+	}
+	c.retire(all)
+	history := c.shared().History
+	previous := history.Latest()
+	next := previous
+	if where == NoData {
+		next = history.next(all.latestImage())
+	}
+	all.do(func(s Swap) { s.Close(where, c.Crash) })
+	err := prepare(all, next)
+	if err == nil {
+		history.latest.Store(next)
+		if err = c.start(ctx, all, where); err == nil {
+			err = all.try(Swap.Commit)
+		}
+		if err == nil {
+			if where == NoData {
+				history.clearShards()
+			}
+			all.inOrder(Swap.Activate)
+			defer all.inOrder(Swap.Serve)
+			if finish != nil {
+				return finish(ctx)
+			}
+			return nil
+		}
+		if c.StopOthers != nil {
+			err = errors.Join(err, c.StopOthers())
+		}
+		c.discard(all)
+	}
+	history.latest.Store(previous)
+	return c.rollBack(ctx, all, err)
+}
+
+// rollBack starts states with the old data and returns cause. If that fails too, the brokers stop.
+func (c *Cluster) rollBack(ctx context.Context, all swaps, cause error) error {
+	running := Cluster{Running: c.Running, Reconnect: c.Reconnect}
+	if err := running.start(ctx, all, SameData); err != nil {
+		c.discard(all)
+		err = errors.Join(cause, err)
+		all.inOrder(func(s Swap) { s.Fail(err) })
+		return err
+	}
+	all.inOrder(Swap.Activate)
+	all.inOrder(Swap.Serve)
+	return cause
+}
+
+// retire ends the current states. Their logs stay open.
+func (c *Cluster) retire(all swaps) {
+	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
+	defer cancel()
+	all.do(func(s Swap) { s.AwaitHandlers(ctx) })
+	if !c.SkipCommitWait {
+		all.do(func(s Swap) { s.AwaitCommits(ctx) })
+	}
+	all.do(func(s Swap) { s.FailParked(ctx) })
+	c.disconnect()
+	all.do(Swap.End)
+}
+
+// discard ends new states that no client has used.
+func (c *Cluster) discard(all swaps) {
+	c.disconnect()
+	all.do(Swap.Discard)
+}
+
+func (c *Cluster) disconnect() {
+	if c.Disconnect != nil {
+		c.Disconnect()
+	}
+}
+
+// start starts the new states.
+func (c *Cluster) start(ctx context.Context, all swaps, where Location) error {
+	if c.Reconnect != nil {
+		if err := c.Reconnect(); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	starts, ctx := errgroup.WithContext(ctx) // if one fails, the others needn't wait for it
+	for i, s := range all {
+		starts.Go(func() error {
+			err := s.Start(ctx, where)
+			if err != nil && len(all) > 1 {
+				return fmt.Errorf("broker %d: %w", c.Running[i].Shared().Config.NodeID, err)
+			}
+			return err
+		})
+	}
+	if c.StartOthers != nil {
+		starts.Go(func() error { return c.StartOthers(ctx) })
+	}
+	return starts.Wait()
+}
+
+// swaps has one Swap for each broker of Cluster.Running, in the same order.
+type swaps []Swap
+
+// try calls f for all of them concurrently.
+func (all swaps) try(f func(Swap) error) error {
+	errs := make([]error, len(all))
+	var done sync.WaitGroup
+	for i, s := range all[1:] {
+		done.Go(func() { errs[i+1] = f(s) })
+	}
+	errs[0] = f(all[0])
+	done.Wait()
+	return errors.Join(errs...)
+}
+
+// do is try for a step that can't fail.
+func (all swaps) do(f func(Swap)) { _ = all.try(func(s Swap) error { f(s); return nil }) }
+
+func (all swaps) inOrder(f func(Swap)) {
+	for _, s := range all {
+		f(s)
+	}
+}
+
+// latestImage returns the latest metadata that any of the old states has applied.
+func (all swaps) latestImage() *metadata.Image {
+	latest := &metadata.Image{}
+	for _, s := range all {
+		if img := s.Image(); img.Index >= latest.Index {
+			latest = img
+		}
+	}
+	return latest
+}

@@ -1,0 +1,154 @@
+package reset
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/txncoord"
+)
+
+// formerProducer is the producer that a transactional id had before a reset.
+type formerProducer struct {
+	txncoord.Owner
+	// adopting is set while the coordinator re-creates the ID. waiting has the requests that arrived in the meantime;
+	// they continue with the resulting error code.
+	adopting bool
+	waiting  []func(code int16)
+}
+
+// formerProducers is a transaction coordinator that lets producers continue across a reset. For clients it is a fatal
+// error if the coordinator doesn't know their producer, and since KIP-890 they write without contacting it first. So a
+// transactional ID is re-created as soon as its producer uses it. A transaction that was open can only be aborted.
+type formerProducers struct {
+	*txncoord.Service
+	past        *Past
+	createTopic func(context.Context, string) error
+}
+
+// adopt calls then once the coordinator knows the ID again. It calls reject instead if another broker is the
+// coordinator, or if the ID's transaction was open before the reset and aborts is false.
+func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func(code int16)) {
+	f.past.mu.Lock()
+	p := f.past.producers[id]
+	switch {
+	case p == nil:
+		f.past.mu.Unlock()
+		then()
+	case p.Open && !aborts:
+		f.past.mu.Unlock()
+		reject(kerr.TransactionAbortable.Code)
+	case p.adopting:
+		p.waiting = append(p.waiting, func(code int16) {
+			if code != 0 {
+				reject(code)
+				return
+			}
+			then()
+		})
+		f.past.mu.Unlock()
+	default:
+		p.adopting = true
+		f.past.mu.Unlock()
+		f.withTopic(func() {
+			f.Adopt(p.Owner, func(code int16) { f.adopted(id, p, code, then, reject) })
+		},
+			func(code int16) { f.adopted(id, p, code, then, reject) })
+	}
+}
+
+// adopted completes an adoption with an error code, and resumes the requests that waited for it.
+func (f *formerProducers) adopted(id string, p *formerProducer, code int16, then func(), reject func(code int16)) {
+	f.past.mu.Lock()
+	waiting := p.waiting
+	p.adopting, p.waiting = false, nil
+	if code == 0 {
+		delete(f.past.producers, id)
+	}
+	f.past.mu.Unlock()
+	if code == 0 {
+		then()
+	} else {
+		reject(code)
+	}
+	for _, w := range waiting {
+		w(code)
+	}
+}
+
+// awaits reports whether a transactional ID from before the reset hasn't been used since.
+func (p *Past) awaits(id string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.producers[id] != nil
+}
+
+// withTopic calls then, on another goroutine, once __transaction_state exists.
+func (f *formerProducers) withTopic(then func(), reject func(code int16)) {
+	go func() {
+		if err := f.createTopic(context.Background(), txncoord.StateTopic); err != nil {
+			reject(kerr.CoordinatorNotAvailable.Code)
+			return
+		}
+		then()
+	}()
+}
+
+// InitProducerID is part of handlers.Transactions.
+func (f *formerProducers) InitProducerID(r txncoord.InitProducerID) {
+	f.adopt(r.ID, true, func() { f.Service.InitProducerID(r) },
+		func(code int16) { r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, code) })
+}
+
+// EndTxn is part of handlers.Transactions. If a commit is the producer's first request, it belongs to a transaction
+// from before the reset, even if that one had completed and only the response was lost.
+func (f *formerProducers) EndTxn(r txncoord.EndTxn) {
+	if r.Commit && f.past.awaits(r.ID) {
+		r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, kerr.TransactionAbortable.Code)
+		return
+	}
+	f.adopt(r.ID, !r.Commit, func() { f.Service.EndTxn(r) },
+		func(code int16) { r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, code) })
+}
+
+// AddPartitions is part of handlers.Transactions and txncoord.Coordinator.
+func (f *formerProducers) AddPartitions(r *txncoord.AddPartitions) {
+	f.adopt(r.ID, false, func() { f.Service.AddPartitions(r) }, r.Reply)
+}
+
+// VerifyPartitions is part of handlers.Transactions and txncoord.Coordinator.
+func (f *formerProducers) VerifyPartitions(r *txncoord.VerifyPartitions) {
+	f.adopt(r.ID, false, func() { f.Service.VerifyPartitions(r) }, sameCode(r))
+}
+
+// sameCode responds with the same code for each partition.
+func sameCode(r *txncoord.VerifyPartitions) func(code int16) {
+	return func(code int16) { r.Reply(slices.Repeat([]int16{code}, len(r.Partitions))) }
+}
+
+// formerAdmission contacts the coordinator before records are appended. It creates __transaction_state first, which
+// determines the coordinator.
+type formerAdmission struct {
+	producers *formerProducers
+	*txncoord.Admission
+}
+
+// AddPartitions is part of handlers.Admission.
+func (f formerAdmission) AddPartitions(r *txncoord.AddPartitions) {
+	f.once(r.ID, func() { f.Admission.AddPartitions(r) }, r.Reply)
+}
+
+// VerifyPartitions is part of handlers.Admission.
+func (f formerAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
+	f.once(r.ID, func() { f.Admission.VerifyPartitions(r) }, sameCode(r))
+}
+
+// once calls then once the id's coordinator can be found.
+func (f formerAdmission) once(id string, then func(), reject func(code int16)) {
+	if !f.producers.past.awaits(id) {
+		then()
+		return
+	}
+	f.producers.withTopic(then, reject)
+}

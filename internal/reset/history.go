@@ -1,0 +1,168 @@
+package reset
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/txncoord"
+)
+
+const (
+	// maxFormerTopics is how many topics of replaced states are remembered.
+	maxFormerTopics = 10_000
+	// maxFormerProducers is how many transactional IDs of replaced states are remembered.
+	maxFormerProducers = 10_000
+)
+
+// History is what clients remember of replaced states. All brokers of a cluster share it, and it outlives them. The
+// zero History is ready for use.
+type History struct {
+	latest atomic.Pointer[Past]
+	// groups and producers are what the coordinators have known since the last replacement.
+	groups    unloaded[control.Group]
+	producers unloaded[txncoord.Owner]
+}
+
+// Latest returns what a starting state must take into account, or nil if no state was ever replaced.
+func (h *History) Latest() *Past { return h.latest.Load() }
+
+// Groups lists the groups that had members at the last replacement.
+func (h *History) Groups() []control.Group {
+	if p := h.Latest(); p != nil {
+		return p.groups
+	}
+	return nil
+}
+
+// Watch records the members and producers of the coordinators' shards whenever one is unloaded.
+func (h *History) Watch(node *cluster.Node, groups *groupcoord.Service, transactions *txncoord.Service) {
+	groups.Runtime().OnUnload(func(partition, leaderEpoch int32, s *groupcoord.Shard) {
+		h.groups.note(partition, leaderEpoch, control.GroupsWithMembers(s, node.Image()), nil)
+	})
+	transactions.Runtime().OnUnload(func(partition, leaderEpoch int32, s *txncoord.Shard) {
+		h.producers.note(partition, leaderEpoch, s.Owners(), inheritLastEpochs)
+	})
+}
+
+func (h *History) clearShards() {
+	h.groups.clear()
+	h.producers.clear()
+}
+
+// Past is what carries over from one generation of states to the next. A nil Past is empty.
+type Past struct {
+	// clusterID stays the same. Clients send it with ApiVersions to detect that they have reached the wrong cluster
+	// (KIP-1242).
+	clusterID string
+	// nextProducerID keeps a new producer from getting the ID of one that is still running, whose records the broker
+	// would then drop as duplicates.
+	nextProducerID int64
+	// hadGroups reports that clients may know a group coordinator. groups lists those that had members.
+	hadGroups bool
+	groups    []control.Group
+	absent    *absentMembers
+
+	mu sync.Mutex // guards the fields below
+	// topics has the topics that no longer exist, by name.
+	topics map[string]metadata.FormerTopic
+	// producers has the transactional IDs that haven't been used since.
+	producers map[string]*formerProducer
+	// contents has the data that each broker starts with, by node ID, until the broker takes it.
+	contents map[int32]*Contents
+}
+
+// next returns what the next states must know about those that have ended with img. Their shards must be unloaded.
+func (h *History) next(img *metadata.Image) *Past {
+	p := &Past{clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
+		topics: map[string]metadata.FormerTopic{}, producers: map[string]*formerProducer{}}
+	for t := range img.Topics() {
+		epoch := int32(0)
+		for _, partition := range t.Partitions {
+			epoch = max(epoch, partition.LeaderEpoch+1)
+		}
+		if len(p.topics) < maxFormerTopics {
+			p.topics[t.Name] = metadata.FormerTopic{ID: t.ID, LeaderEpoch: epoch}
+		}
+	}
+	p.absent = newAbsentMembers(p.groups)
+	for _, o := range h.producers.all() {
+		p.addProducer(o)
+	}
+	if before := h.Latest(); before != nil {
+		p.inherit(before)
+	}
+	_, p.hadGroups = p.topics[groupcoord.OffsetsTopic]
+	return p
+}
+
+// ClusterID returns the ID that clients know, or "".
+func (p *Past) ClusterID() string {
+	if p == nil {
+		return ""
+	}
+	return p.clusterID
+}
+
+// inherit adds the topics and producers that haven't come back since an earlier replacement.
+func (p *Past) inherit(before *Past) {
+	before.mu.Lock()
+	defer before.mu.Unlock()
+	p.nextProducerID = max(p.nextProducerID, before.nextProducerID)
+	for name, t := range before.topics {
+		if _, newer := p.topics[name]; !newer && len(p.topics) < maxFormerTopics {
+			p.topics[name] = t
+		}
+	}
+	for _, producer := range before.producers { // a coordinator knows these only from a snapshot, as they were earlier
+		p.addProducer(producer.Owner)
+	}
+}
+
+// addProducer adds a transactional ID, or replaces its producer.
+func (p *Past) addProducer(o txncoord.Owner) {
+	if p.producers[o.TransactionalID] != nil || len(p.producers) < maxFormerProducers {
+		p.producers[o.TransactionalID] = &formerProducer{Owner: o}
+	}
+}
+
+// Metadata returns what the new metadata must continue from, or nil.
+func (p *Past) Metadata() *metadata.Former {
+	if p == nil {
+		return nil
+	}
+	return &metadata.Former{NextProducerID: p.nextProducerID, Topic: p.topic}
+}
+
+func (p *Past) topic(name string) metadata.FormerTopic {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.topics[name]
+}
+
+// forget drops topics that exist again: if they are deleted and re-created later, they get new IDs, as in Kafka.
+func (p *Past) forget(d metadata.Delta, _ *metadata.Image) {
+	if len(d.CreatedTopics) == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range d.CreatedTopics {
+		delete(p.topics, t.Name)
+	}
+}
+
+// Take returns the data that a broker starts with, once. nil means empty directories.
+func (p *Past) Take(node int32) *Contents {
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c := p.contents[node]
+	delete(p.contents, node)
+	return c
+}

@@ -1,0 +1,178 @@
+package reset
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/reset/statefile"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+var errSnapshot = errors.New("the snapshot can't be restored")
+
+// Contents is the data that a broker starts with instead of empty directories.
+type Contents struct {
+	Image *metadata.Image // the same for all brokers of a cluster
+	files []dirs.StoredFile
+}
+
+// Write puts the contents into empty directories.
+func (c *Contents) Write(dataFS vfs.FS, dataDirs []string, metadataFS vfs.FS, metadataDir string) error {
+	if err := dirs.WriteContents(dataFS, dataDirs, c.files); err != nil {
+		return err
+	}
+	var voters []int32
+	for _, info := range c.Image.Brokers() {
+		voters = append(voters, info.ID)
+	}
+	return quorum.SeedImage(metadataFS, metadataDir, c.Image, voters...)
+}
+
+// snapshot is a decoded snapshot file.
+type snapshot struct {
+	brokers []statefile.Broker
+	image   *metadata.Image
+}
+
+// Target describes the brokers that a snapshot is restored to.
+type Target struct {
+	Config  *config.Config
+	Brokers int
+	// MemoryBudget limits the data of each broker that runs in memory, in bytes.
+	MemoryBudget int64
+}
+
+// Check returns why the snapshot doesn't fit these brokers, or nil.
+func (t Target) Check(file []byte) error {
+	_, err := t.read(file)
+	return err
+}
+
+func (t Target) read(file []byte) (s snapshot, err error) {
+	if s.brokers, err = statefile.Decode(file); err == nil {
+		s.image, err = metadata.DecodeSnapshot(s.brokers[0].Metadata)
+	}
+	if err == nil {
+		_, err = s.image.Renewed(metadata.Renewal{Brokers: make([]metadata.BrokerInfo, t.Brokers),
+			LeaderEpoch: func(string) int32 { return 0 }})
+	}
+	if err == nil && len(s.brokers) != t.Brokers {
+		err = fmt.Errorf("it has the data of %d brokers instead of %d", len(s.brokers), t.Brokers)
+	}
+	for _, b := range s.brokers {
+		if size := b.Size(); err == nil && t.Config.InMemory() && size > t.MemoryBudget {
+			err = fmt.Errorf("it has %d bytes, and --memory-budget allows %d", size, t.MemoryBudget)
+		}
+	}
+	if err != nil {
+		return s, fmt.Errorf("%w: %w", errSnapshot, err)
+	}
+	return s, nil
+}
+
+// InitialContents returns each broker's part of the snapshot that --restore names, by node ID, or nil without that
+// flag. p may be nil.
+func (t Target) InitialContents(brokers []metadata.BrokerInfo, p *Past) (map[int32]*Contents, error) {
+	name := t.Config.Restore()
+	if name == "" {
+		return nil, nil
+	}
+	file, err := os.ReadFile(name)
+	var s snapshot
+	if err == nil {
+		s, err = t.read(file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--restore %s: %w", name, err)
+	}
+	return s.contents(t.Config, brokers, p)
+}
+
+// contents returns each broker's part of the snapshot, by node ID. p may be nil.
+func (s snapshot) contents(cfg *config.Config, brokers []metadata.BrokerInfo, p *Past) (map[int32]*Contents, error) {
+	r := metadata.Renewal{ClusterID: cfg.ClusterID, Brokers: brokers, LeaderEpoch: func(string) int32 { return 0 }}
+	if p != nil {
+		r.ClusterID, r.NextProducerID = cmp.Or(p.clusterID, r.ClusterID), p.nextProducerID
+		r.LeaderEpoch = func(topic string) int32 { return p.topic(topic).LeaderEpoch }
+	}
+	img, err := s.image.Renewed(r)
+	if err != nil {
+		return nil, err
+	}
+	all := map[int32]*Contents{}
+	for i, b := range brokers {
+		all[b.ID] = &Contents{img, s.brokers[i].Files}
+	}
+	return all, nil
+}
+
+// Snapshot returns all data of the cluster as one file, in the format of package statefile. All brokers must be
+// running.
+func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
+	failed := c.replace(ctx, SameData, func(all swaps, _ *Past) error {
+		file, err = c.encodeSnapshot(all)
+		return nil // the brokers continue either way
+	}, nil)
+	return file, errors.Join(err, failed)
+}
+
+func (c *Cluster) encodeSnapshot(all swaps) ([]byte, error) {
+	img, remaining := all.latestImage().EncodeSnapshot(), int64(statefile.MaxBytes)
+	var brokers []statefile.Broker
+	for i, s := range all {
+		files, err := s.ReadFiles(remaining)
+		if err != nil {
+			return nil, err
+		}
+		b := statefile.Broker{NodeID: c.Running[i].Shared().Config.NodeID, Metadata: img, Files: files}
+		remaining -= b.Size()
+		brokers = append(brokers, b)
+	}
+	return statefile.Encode(brokers, c.shared().Config.Version)
+}
+
+// Restore replaces the brokers' data with a snapshot of this cluster, or of another one with as many brokers. If the
+// file is unusable, nothing changes.
+func (c *Cluster) Restore(ctx context.Context, file []byte) error {
+	s, err := c.shared().read(file)
+	if err != nil {
+		return err
+	}
+	return c.replace(ctx, NoData, func(all swaps, next *Past) (err error) {
+		next.contents, err = s.contents(c.shared().Config, c.brokers(all), next)
+		return err
+	}, c.removeSnapshotClients)
+}
+
+// removeSnapshotClients removes the group members and producer state of a restored snapshot.
+func (c *Cluster) removeSnapshotClients(ctx context.Context) error {
+	shared := c.shared()
+	return shared.Control.Vacate(ctx, shared.History.Latest().awaits)
+}
+
+// brokers returns the brokers as the new metadata has them: already registered, so that they can lead immediately.
+func (c *Cluster) brokers(old swaps) (all []metadata.BrokerInfo) {
+	shared := c.shared()
+	if shared.NodeIDs == nil {
+		return []metadata.BrokerInfo{{ID: shared.Config.NodeID}}
+	}
+	img, newID := old.latestImage(), metadata.RandomUUIDs(rand.Reader)
+	for _, id := range slices.Sorted(slices.Values(shared.NodeIDs)) {
+		info := metadata.BrokerInfo{ID: id}
+		if known := img.Broker(id); known != nil {
+			info = *known
+		}
+		info.Incarnation = newID()
+		all = append(all, info)
+	}
+	return all
+}

@@ -1,0 +1,206 @@
+package reset
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// Stash keeps the previous contents of the data directories until a new state has replaced them. A crash leaves either
+// the old or the new contents; Recover determines which. Each data directory can have these subdirectories:
+//
+//	kbroker-replaced.moving   contents are being moved into it, or back. Nothing new exists yet.
+//	kbroker-replaced          has all previous contents. Everything beside it is new.
+//	kbroker-replaced-delete   is no longer needed.
+//
+// The first data directory decides: once it has neither of the first two, the new contents are committed in all.
+type Stash struct {
+	FS   vfs.FS
+	Dirs []string
+	// Sync makes each step durable, so that the above also holds after a power failure.
+	Sync bool
+}
+
+const (
+	stashDir     = "kbroker-replaced"
+	stashMoving  = stashDir + ".moving"
+	stashDeleted = stashDir + "-delete"
+)
+
+// Readable returns the stash without the directories that can't be read, which the broker takes offline. It fails if
+// that is the first one.
+func (s Stash) Readable() (Stash, error) {
+	if _, _, err := s.has(s.Dirs[0]); err != nil {
+		return s, err
+	}
+	s.Dirs = slices.DeleteFunc(s.Dirs, func(dir string) bool {
+		_, _, err := s.has(dir)
+		return err != nil
+	})
+	return s, nil
+}
+
+// Interrupted reports whether any directory still has previous contents.
+func (s Stash) Interrupted() bool {
+	return slices.ContainsFunc(s.Dirs, func(dir string) bool {
+		replaced, moving, _ := s.has(dir)
+		return replaced || moving
+	})
+}
+
+func (s Stash) syncDir(dir string) error {
+	if !s.Sync {
+		return nil
+	}
+	return s.FS.SyncDir(dir)
+}
+
+// Put moves all contents away. No log may be open.
+func (s Stash) Put() error {
+	if s.Interrupted() { // what an earlier commit has left must not be taken for these contents
+		if err := s.Recover(); err != nil {
+			return err
+		}
+	}
+	for _, dir := range s.Dirs {
+		if err := s.FS.MkdirAll(dir + "/" + stashMoving); err != nil {
+			return err
+		}
+		if err := s.syncDir(dir); err != nil {
+			return err
+		}
+	}
+	for _, dir := range s.Dirs {
+		if err := s.move(dir, dir+"/"+stashMoving); err != nil {
+			return err
+		}
+	}
+	for _, dir := range s.Dirs {
+		if err := s.rename(dir, stashMoving, stashDir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// move moves the contents of one directory to another.
+func (s Stash) move(from, to string) error {
+	entries, err := s.FS.ReadDir(from)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if dirs.IsContent(e) && e.Name() != stashDeleted {
+			if err := s.FS.Rename(from+"/"+e.Name(), to+"/"+e.Name()); err != nil {
+				return err
+			}
+		}
+	}
+	if err := s.syncDir(to); err != nil {
+		return err
+	}
+	return s.syncDir(from)
+}
+
+func (s Stash) rename(dir, from, to string) error {
+	if err := s.FS.Rename(dir+"/"+from, dir+"/"+to); err != nil {
+		return err
+	}
+	return s.syncDir(dir)
+}
+
+// Commit makes the new contents permanent.
+func (s Stash) Commit() error {
+	for i, dir := range s.Dirs {
+		if err := s.FS.RemoveAll(dir + "/" + stashDeleted); err != nil && i == 0 {
+			return err
+		}
+		if err := s.rename(dir, stashDir, stashDeleted); err != nil && i == 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+// Clean removes the previous contents after Commit. The next start removes what an error leaves behind.
+func (s Stash) Clean() (err error) {
+	for _, dir := range s.Dirs {
+		err = errors.Join(err, s.FS.RemoveAll(dir+"/"+stashDeleted))
+	}
+	return err
+}
+
+// Recover completes or rolls back a replacement that a crash or an error interrupted.
+func (s Stash) Recover() error {
+	if len(s.Dirs) == 0 {
+		return nil
+	}
+	replaced, moving, err := s.has(s.Dirs[0])
+	if err != nil {
+		return err
+	}
+	back := replaced || moving
+	for _, dir := range slices.Backward(s.Dirs) { // the first one last, as it decides
+		replaced, moving, err := s.has(dir)
+		switch {
+		case err != nil:
+			return err
+		case !replaced && !moving:
+			continue
+		case !back:
+			err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.FS.RemoveAll(dir+"/"+stashMoving), s.syncDir(dir))
+		case replaced && moving:
+			// An earlier version has left kbroker-replaced of the reset before. Nothing new exists yet.
+			if err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.syncDir(dir)); err == nil {
+				err = s.back(dir, false)
+			}
+		default:
+			err = s.back(dir, replaced)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.Clean()
+}
+
+func (s Stash) has(dir string) (replaced, moving bool, err error) {
+	for name, found := range map[string]*bool{stashDir: &replaced, stashMoving: &moving} {
+		_, e := s.FS.Stat(dir + "/" + name)
+		*found = e == nil
+		if e != nil && !errors.Is(e, fs.ErrNotExist) {
+			err = e
+		}
+	}
+	return replaced, moving, err
+}
+
+// back removes new contents of a directory, if there can be any, and moves the previous ones back.
+func (s Stash) back(dir string, replaced bool) error {
+	if replaced {
+		entries, err := s.FS.ReadDir(dir)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if dirs.IsContent(e) {
+				if err := s.FS.RemoveAll(dir + "/" + e.Name()); err != nil {
+					return err
+				}
+			}
+		}
+		if err := errors.Join(s.syncDir(dir), s.rename(dir, stashDir, stashMoving)); err != nil {
+			return err
+		}
+	}
+	if err := s.move(dir+"/"+stashMoving, dir); err != nil {
+		return err
+	}
+	if err := s.FS.RemoveAll(dir + "/" + stashMoving); err != nil {
+		return err
+	}
+	return s.syncDir(dir)
+}
