@@ -69,6 +69,10 @@ func (r *Registry) records(ctx context.Context, b Broker) (all []catalog.Record,
 			h, err := firstHeader(rest)
 			if err == nil {
 				err = eachRecord(&h, rest[:h.Size()], at.Next, func(_ int64, record catalog.Record) {
+					record, counts := record.Relocatable()
+					if !counts {
+						return
+					}
 					record.Key, record.Value = bytes.Clone(record.Key), bytes.Clone(record.Value)
 					all, size = append(all, record), size+len(record.Key)+len(record.Value)+recordRoom
 				})

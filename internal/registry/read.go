@@ -114,6 +114,7 @@ func (r *Registry) beginAnew(b Broker, at position) *reading {
 	if last := cmp.Or(r.loading, r.known); last.isOf(b.Node) && last.at.Topic == at.Topic {
 		g.catalog = last.catalog.Successor()
 	}
+	g.catalog.UseArchive(r.cfg.History.get())
 	r.loading = g
 	return g
 }
@@ -171,7 +172,7 @@ func eachRecord(h *batch.Header, b []byte, from int64, fn func(offset int64, r c
 	}
 	return batch.EachRecord(b, maxDecompressedBytes, func(_ int, r batch.Record) error {
 		if offset := h.BaseOffset + int64(r.OffsetDelta); offset >= from && r.Key != nil {
-			fn(offset, catalog.Record{Key: r.Key, Value: r.Value, Millis: h.Timestamp(r),
+			fn(offset, catalog.Record{Key: r.Key, Value: r.Value, Millis: h.Timestamp(r), Offset: offset,
 				OurForm: len(r.Headers) > 0 && r.Headers[0].Key == ourFormHeader})
 		}
 		return nil

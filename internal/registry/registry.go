@@ -75,6 +75,8 @@ type Config struct {
 	// DefaultLevel holds where no level is set; empty means catalog.Backward.
 	DefaultLevel catalog.Level
 	Logger       *slog.Logger
+	// History has the IDs from before resets; see KeepIDs. If it is nil, the Registry has its own.
+	History *IDHistory
 }
 
 // Registry answers questions about schemas and makes changes. It is safe for concurrent use.
@@ -100,6 +102,9 @@ type Registry struct {
 
 // New makes a Registry. It reads nothing yet.
 func New(cfg Config) *Registry {
+	if cfg.History == nil {
+		cfg.History = new(IDHistory)
+	}
 	return &Registry{cfg: cfg, toRead: make(turn, 1), toWrite: make(turn, 1), toForward: make(turn, 1),
 		created: time.Now()}
 }

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 )
 
@@ -24,6 +26,7 @@ type Catalog struct {
 	versions    int
 	storedBytes int64
 	parsed      parsedSchemas
+	archive     *Archive
 }
 
 // context is a space of ids.
@@ -33,6 +36,8 @@ type context struct {
 	ids       map[int32]*entry
 	byContent map[digest][]*entry
 	highestID int32
+	// purged has the archived IDs that were permanently deleted from this catalog.
+	purged map[int32]bool
 }
 
 // entry is an id with its content.
@@ -75,7 +80,7 @@ func New(defaultLevel Level) *Catalog {
 func (c *Catalog) Successor() *Catalog {
 	next := New(c.defaultLevel)
 	for name, x := range c.contexts {
-		next.context(name).highestID = x.highestID
+		next.context(name).highestID, next.context(name).purged = x.highestID, maps.Clone(x.purged)
 	}
 	return next
 }
@@ -84,7 +89,8 @@ func (c *Catalog) Successor() *Catalog {
 func (c *Catalog) context(name string) *context {
 	x := c.contexts[name]
 	if x == nil {
-		x = &context{name: name, ids: map[int32]*entry{}, byContent: map[digest][]*entry{}}
+		x = &context{name: name, ids: map[int32]*entry{}, byContent: map[digest][]*entry{},
+			purged: map[int32]bool{}}
 		c.contexts[name] = x
 	}
 	return x
@@ -95,6 +101,11 @@ func (c *Catalog) Apply(r Record) error {
 	k, ours, err := decodeKey(r.Key)
 	if err != nil {
 		return fmt.Errorf("its key: %w", err)
+	}
+	if !ours {
+		if err := r.checkSequence(); err != nil {
+			return err
+		}
 	}
 	switch k.Type {
 	case schemaKey:
@@ -214,6 +225,9 @@ func (c *Catalog) remove(v *version) {
 	}
 	if e.uses = slices.DeleteFunc(e.uses, func(use *version) bool { return use == v }); len(e.uses) == 0 {
 		delete(e.context.ids, e.id)
+		if c.archivedByID(e.context.name, e.id) != nil {
+			e.context.purged[e.id] = true
+		}
 		unlist(e.context.byContent, e.digest, e)
 		unlist(c.byGUID, e.guid, e)
 		c.parsed.removed(e)
@@ -232,7 +246,7 @@ func (c *Catalog) applyDeleteSubject(name string, r Record) error {
 	if r.Value == nil {
 		return nil
 	}
-	var value deleteSubjectValue
+	value := deleteSubjectValue{Version: math.MaxInt32} // without a version, all are deleted
 	if err := json.Unmarshal(r.Value, &value); err != nil {
 		return fmt.Errorf("its value: %w", err)
 	}

@@ -28,7 +28,13 @@ func (c *Catalog) Incompatibilities(name string, number int32, d Draft, normaliz
 	if err != nil {
 		return nil, err
 	}
-	if c.inherit(n); number == ByLevel {
+	if n.legacy != nil {
+		if v, _ := c.existing(n, Live); v == nil { // it is parsed, so there is no error
+			return nil, n.legacy
+		}
+	}
+	c.inherit(n)
+	if number == ByLevel {
 		earlier = c.predecessors(n)
 	}
 	return c.incompatibilities(n, slices.DeleteFunc(earlier, func(v *version) bool { return !n.inGroupOf(v) })), nil

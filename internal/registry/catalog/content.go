@@ -58,6 +58,8 @@ type Version struct {
 	Millis  int64    `json:"ts,omitempty"`
 	Deleted bool     `json:"deleted"`
 	Aliases []string `json:"aliases,omitempty"`
+	// archived is nil unless the version is from before a reset.
+	archived *archived
 }
 
 // GUID names a content in every context and registry. Its text is that of a UUID.

@@ -69,7 +69,8 @@ func checkScope(name string) error {
 	case len(name) > maxSubjectBytes:
 		return Refuse(InvalidSubject, "The subject's name has %d bytes (allowed: %d).", len(name), maxSubjectBytes)
 	case !utf8.ValidString(name), strings.ContainsFunc(name, unicode.IsControl), strings.HasPrefix(name, AllContexts),
-		subject == "__GLOBAL", subject == "__EMPTY", subject == highestIDSubject:
+		subject == "__GLOBAL", subject == "__EMPTY", subject == highestIDSubject,
+		strings.HasPrefix(subject, archiveSubject):
 		return invalidSubject(name)
 	}
 	return nil

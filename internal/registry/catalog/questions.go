@@ -64,10 +64,13 @@ func (c *Catalog) find(name string, number int32, f Filter) (*version, error) {
 // Version returns a version of a subject. number may be Latest.
 func (c *Catalog) Version(name string, number int32, f Filter) (Version, error) {
 	v, err := c.find(name, number, f)
-	if err != nil {
-		return Version{}, err
+	if err == nil {
+		return v.public(), nil
 	}
-	return v.public(), nil
+	if old, ok := c.archivedVersion(name, number); ok {
+		return old, nil
+	}
+	return Version{}, err
 }
 
 // Referrers returns the sorted ids of the schemas that refer to a version.
@@ -197,10 +200,13 @@ func (e *entry) anyUse() *version { return e.uses[max(0, slices.IndexFunc(e.uses
 // ByID returns a version that has an id, deleted or not. hint is a subject or a context, or empty.
 func (c *Catalog) ByID(id int32, hint string) (Version, error) {
 	v, err := c.useOf(id, hint)
-	if err != nil {
-		return Version{}, err
+	if err == nil {
+		return v.public(), nil
 	}
-	return v.public(), nil
+	if old := c.archivedByID(contextOf(hint), id); old != nil {
+		return old.served(), nil
+	}
+	return Version{}, err
 }
 
 // Uses returns all versions that have an id, sorted by subject and number. hint is as for ByID.
@@ -225,15 +231,18 @@ func (c *Catalog) ByGUID(guid GUID) (found []Version, err error) {
 	for _, e := range c.byGUID[guid] {
 		found = append(found, e.anyUse().public())
 	}
-	if found == nil {
-		return nil, Refuse(SchemaNotFound, "Schema %s not found", guid)
+	if found != nil {
+		return found, nil
 	}
-	return found, nil
+	if old := c.findArchived(func(_ string, s *archived) bool { return s.GUID == guid }); old != nil {
+		return []Version{old.served()}, nil
+	}
+	return nil, Refuse(SchemaNotFound, "Schema %s not found", guid)
 }
 
 // HighestID returns the highest id that the context of a subject has seen.
 func (c *Catalog) HighestID(name string) int32 {
-	return cmp.Or(c.contexts[contextOf(name)], &context{}).highestID
+	return c.highestID(contextOf(name))
 }
 
 // Contexts returns the sorted names of the contexts with a prefix.
@@ -248,8 +257,12 @@ func (c *Catalog) Contexts(prefix string) []string {
 }
 
 // Parsed returns the schema of a version that this catalog has just returned.
-func (c *Catalog) Parsed(v Version) (*schema.Schema, error) {
-	s, err := c.parser().stored(c.entry(contextOf(v.Subject), v.ID))
+func (c *Catalog) Parsed(v Version) (s *schema.Schema, err error) {
+	if v.archived != nil {
+		s, err = v.archived.parse()
+	} else {
+		s, err = c.parser().stored(c.entry(contextOf(v.Subject), v.ID))
+	}
 	if err != nil {
 		return nil, Refuse(InvalidSchema, "The stored schema %d can't be parsed: %v", v.ID, err)
 	}

@@ -13,6 +13,8 @@ type Record struct {
 	Value []byte `json:"value"`
 	// Millis is its timestamp; 0 in records that are still to be written.
 	Millis int64 `json:"-"`
+	// Offset is its offset in the topic; 0 in records that are still to be written.
+	Offset int64 `json:"-"`
 	// OurForm says that its schema is printed as we print it, so that it needn't be parsed to be compared.
 	OurForm bool `json:"ourForm,omitempty"`
 }
@@ -89,8 +91,8 @@ func (f fields) with(name string, value any) fields {
 // spelling is the last.
 type spellings map[key][]string
 
-// maxSpellings is how many spellings of one key are remembered.
-const maxSpellings = 8
+// maxSpellings is how many spellings of one key are remembered. Redpanda uses a new one for each write.
+const maxSpellings = 256
 
 // note is told of each record, before it is applied. had says whether the key has a value so far.
 func (s spellings) note(k key, r Record, had bool) {
@@ -111,8 +113,10 @@ func (s spellings) note(k key, r Record, had bool) {
 
 // put returns the record that gives a key a value.
 func (s spellings) put(k key, value any) Record {
-	if known := s[k]; known != nil {
-		return Record{Key: []byte(known[len(known)-1]), Value: compact(value)}
+	for _, spelling := range slices.Backward(s[k]) {
+		if _, pinned := sequenceOf([]byte(spelling)); !pinned { // a pinned key would not count at a new offset
+			return Record{Key: []byte(spelling), Value: compact(value)}
+		}
 	}
 	return Record{Key: k.bytes(), Value: compact(value)}
 }

@@ -23,6 +23,8 @@ type candidate struct {
 	// parsed is nil until parse has put Text into our form. identity is as in forms.
 	parsed   *schema.Schema
 	identity digest
+	// legacy is set if only the lenient rules for stored schemas accept it. It is the error for registering it.
+	legacy error
 }
 
 // newCandidate checks what can be checked without parsing, and gives references their numbers.
@@ -73,7 +75,7 @@ func (c *Catalog) parse(n *candidate, usable Filter) error {
 	}
 	refs, err := c.parser().references(context, n.References)
 	if err == nil {
-		n.parsed, err = schema.Parse(n.Type, n.Text, refs)
+		err = n.parseText(refs)
 	}
 	switch {
 	case errors.Is(err, schema.ErrTooLarge):
@@ -86,6 +88,25 @@ func (c *Catalog) parse(n *candidate, usable Filter) error {
 		if n.Text = n.parsed.Normalized(); n.Type != schema.Avro {
 			n.identity = digestOf(n.Text)
 		}
+	}
+	return nil
+}
+
+// parseText falls back to the rules for stored schemas: what a registry accepted years ago must still be found and
+// imported.
+func (n *candidate) parseText(refs []schema.Reference) (err error) {
+	n.parsed, err = schema.Parse(n.Type, n.Text, refs)
+	if err == nil || errors.Is(err, schema.ErrTooLarge) {
+		return err
+	}
+	lenient, broken := schema.ParseStored(n.Type, n.Text, refs)
+	if broken != nil {
+		return err
+	}
+	n.parsed = lenient
+	if validate := n.settings.ValidateNewSchemas; validate == nil || *validate {
+		n.legacy = Refuse(InvalidSchema, "Invalid schema: %v. To accept it anyway, set validateNewSchemas to false in "+
+			"the subject's config", err)
 	}
 	return nil
 }
@@ -180,6 +201,9 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 	if mode == Import {
 		return c.imported(n)
 	}
+	if n.legacy != nil {
+		return Decision{}, n.legacy
+	}
 	return c.nextVersion(n, sent, change.MinID)
 }
 
@@ -212,16 +236,9 @@ func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision,
 			"Schema being registered is incompatible with an earlier schema for subject \"%s\", details: [%s]", n.subject,
 			strings.Join(reasons, ", "))
 	}
-	x := cmp.Or(c.contexts[contextOf(n.subject)], &context{})
-	e := c.entryWith(x.name, &n.Content)
-	if verbatim := x.byContent[n.digestWith(sent)]; e == nil && len(verbatim) > 0 && !n.normalize {
-		e = verbatim[0]
-	}
-	if e == nil {
-		if x.highestID == math.MaxInt32 {
-			return Decision{}, Refuse(NotPermitted, "Context %s has no ids left", x.name)
-		}
-		e = &entry{id: max(x.highestID+1, minID), guid: n.guid(), Content: n.Content}
+	e, err := c.entryFor(n, sent, minID)
+	if err != nil {
+		return Decision{}, err
 	}
 	d := c.addition(n.subject, number, e)
 	for _, v := range c.subjects[n.subject].all() {
@@ -230,6 +247,29 @@ func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision,
 		}
 	}
 	return d, nil
+}
+
+// entryFor returns the entry that already has the candidate's content, or a new one with the ID that it is to get.
+func (c *Catalog) entryFor(n *candidate, sent string, minID int32) (*entry, error) {
+	context := contextOf(n.subject)
+	if e := c.entryWith(context, &n.Content); e != nil {
+		return e, nil
+	}
+	if x := c.contexts[context]; x != nil && !n.normalize {
+		if verbatim := x.byContent[n.digestWith(sent)]; len(verbatim) > 0 {
+			return verbatim[0], nil
+		}
+	}
+	e := &entry{id: c.archivedID(context, &n.Content), guid: n.guid(), Content: n.Content}
+	if e.id > 0 {
+		return e, nil
+	}
+	highest := c.highestID(context)
+	if highest == math.MaxInt32 {
+		return nil, Refuse(NotPermitted, "Context %s has no IDs left", context)
+	}
+	e.id = max(highest+1, minID)
+	return e, nil
 }
 
 // imported decides a registration that brings its id, and maybe its version.

@@ -1,0 +1,181 @@
+package catalog
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+const (
+	// archiveSubject starts the name of the subject under which an archived schema is served to those that reference
+	// it. Its own subject is gone, or has another schema under that version.
+	archiveSubject = "__archived_schema_"
+	// maxArchiveBytes bounds the text of the schemas in an Archive. Beyond it, further IDs are only reserved.
+	maxArchiveBytes = 64 << 20
+)
+
+// Archive holds the IDs of catalogs that a reset has discarded. Clients cache IDs, so a catalog with an Archive keeps
+// serving them, reuses them for the same schemas, and never assigns them to others. An Archive is immutable, and nil is
+// an empty one.
+type Archive struct {
+	all       []*archived // the index is in the name of the archive subject
+	ids       map[contextID]*archived
+	highestID map[string]int32 // by context
+	bytes     int
+}
+
+type contextID struct {
+	context string
+	id      int32
+}
+
+// archived is a schema with its ID. Its references point to other archived schemas, not to subjects.
+type archived struct {
+	Version
+	index      int
+	digest     digest
+	references []*archived
+	parse      func() (*schema.Schema, error)
+}
+
+// UseArchive makes a new catalog honor the IDs in a. It must be called before Apply.
+func (c *Catalog) UseArchive(a *Archive) { c.archive = a }
+
+// With returns an Archive that also has the IDs of c, which win where both have one.
+func (a *Archive) With(c *Catalog) *Archive {
+	next := &Archive{ids: map[contextID]*archived{}, highestID: map[string]int32{}}
+	if a != nil {
+		next.all, next.bytes = slices.Clone(a.all), a.bytes
+		maps.Copy(next.ids, a.ids)
+		maps.Copy(next.highestID, a.highestID)
+	}
+	added := map[*entry]*archived{}
+	for name, x := range c.contexts {
+		next.highestID[name] = max(next.highestID[name], x.highestID)
+		for id := range x.purged {
+			delete(next.ids, contextID{name, id})
+		}
+		for _, id := range slices.Sorted(maps.Keys(x.ids)) {
+			if next.add(c, x.ids[id], added) == nil {
+				delete(next.ids, contextID{name, id})
+			}
+		}
+	}
+	return next
+}
+
+// add archives e and all that it references. It returns nil if the archive is full or a reference is broken.
+func (a *Archive) add(c *Catalog, e *entry, added map[*entry]*archived) *archived {
+	if known, seen := added[e]; seen {
+		return known
+	}
+	added[e] = nil // in case the references form a cycle
+	s := &archived{Version: e.anyUse().public(), index: len(a.all), digest: e.digest}
+	for _, r := range e.References {
+		target := c.versionAt(r.target(e.context.name))
+		if target == nil || a.add(c, target.entry, added) == nil {
+			return nil
+		}
+		s.references = append(s.references, added[target.entry])
+	}
+	at := contextID{e.context.name, e.id}
+	if old := a.ids[at]; old != nil && old.digest == s.digest && slices.Equal(old.references, s.references) {
+		added[e] = old
+		return old
+	}
+	if a.bytes+len(e.Text) > maxArchiveBytes {
+		return nil
+	}
+	s.index, s.Deleted, s.archived, s.parse = len(a.all), false, s, sync.OnceValues(s.parseWithReferences)
+	a.all, a.ids[at], a.bytes, added[e] = append(a.all, s), s, a.bytes+len(e.Text), s
+	return s
+}
+
+func (s *archived) parseWithReferences() (*schema.Schema, error) {
+	var refs []schema.Reference
+	for i, target := range s.references {
+		parsed, err := target.parse()
+		if err != nil {
+			return nil, err
+		}
+		refs = append(refs, schema.Reference{Name: s.References[i].Name, Schema: parsed})
+	}
+	return schema.ParseStored(s.Type, s.Text, refs)
+}
+
+// served returns s with references that clients can follow, whatever has become of the subjects.
+func (s *archived) served() Version {
+	v := s.Version
+	v.References = slices.Clone(v.References)
+	for i, target := range s.references {
+		v.References[i].Subject, v.References[i].Version = archiveSubject+strconv.Itoa(target.index), 1
+	}
+	return v
+}
+
+// archivedByID returns the archived schema with an ID, unless c has used the ID itself.
+func (c *Catalog) archivedByID(context string, id int32) *archived {
+	if x := c.contexts[context]; c.archive == nil || x != nil && (x.ids[id] != nil || x.purged[id]) {
+		return nil
+	}
+	return c.archive.ids[contextID{context, id}]
+}
+
+// findArchived returns the archived schema with the lowest ID among those that match; nil if there is none.
+func (c *Catalog) findArchived(matches func(context string, s *archived) bool) (found *archived) {
+	if c.archive == nil {
+		return nil
+	}
+	for at, s := range c.archive.ids {
+		if (found == nil || s.ID < found.ID) && matches(at.context, s) && c.archivedByID(at.context, at.id) != nil {
+			found = s
+		}
+	}
+	return found
+}
+
+// archivedVersion returns the version of an archive subject.
+func (c *Catalog) archivedVersion(name string, number int32) (Version, bool) {
+	_, subject := Split(name)
+	digits, ok := strings.CutPrefix(subject, archiveSubject)
+	index, err := strconv.Atoi(digits)
+	if !ok || err != nil || c.archive == nil || index < 0 || index >= len(c.archive.all) ||
+		number != 1 && number != Latest {
+		return Version{}, false
+	}
+	v := c.archive.all[index].served()
+	v.Subject, v.Version = name, 1
+	return v, true
+}
+
+// archivedID returns the ID that a content had before a reset, or 0. Its references must have kept their IDs, too.
+func (c *Catalog) archivedID(context string, content *Content) int32 {
+	wanted := content.digestWith(content.Text)
+	found := c.findArchived(func(in string, s *archived) bool {
+		same := in == context && s.digest == wanted
+		for i := 0; same && i < len(s.references); i++ {
+			target := c.versionAt(content.References[i].target(context))
+			same = target != nil && target.id == s.references[i].ID && target.digest == s.references[i].digest
+		}
+		return same
+	})
+	if found == nil {
+		return 0
+	}
+	return found.ID
+}
+
+// highestID returns the highest ID that a context has seen, including before resets.
+func (c *Catalog) highestID(context string) (id int32) {
+	if x := c.contexts[context]; x != nil {
+		id = x.highestID
+	}
+	if c.archive != nil {
+		id = max(id, c.archive.highestID[context])
+	}
+	return id
+}

@@ -1,0 +1,81 @@
+package registry
+
+import (
+	"context"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+)
+
+// IDHistory remembers, in memory, the schema IDs that resets have removed from the topic. The brokers of an in-process
+// cluster share one. The zero value is empty and ready to use.
+type IDHistory struct {
+	mu      sync.Mutex
+	archive *catalog.Archive
+}
+
+func (h *IDHistory) get() *catalog.Archive {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.archive
+}
+
+func (h *IDHistory) add(c *catalog.Catalog) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.archive = h.archive.With(c)
+}
+
+// KeepIDs calls replace, which resets the brokers of these registries or restores a snapshot. Subjects and settings go
+// with the topic, but IDs keep their meaning, because clients cache them: an old ID still resolves, the same schema gets
+// it again, and no other schema does. IDs in a restored snapshot take precedence.
+//
+// If the topic's leader is down, the IDs that the running brokers have read are kept.
+func KeepIDs(ctx context.Context, all []*Registry, replace func() error) error {
+	for _, r := range all {
+		r.kept.Add(1)
+		defer r.kept.Add(-1)
+	}
+	if latest := mostAdvanced(ctx, all); latest != nil {
+		latest.mu.RLock()
+		done := map[*IDHistory]bool{}
+		for _, r := range all {
+			if !done[r.cfg.History] {
+				r.cfg.History.add(latest.known.catalog)
+				done[r.cfg.History] = true
+			}
+		}
+		latest.mu.RUnlock()
+	}
+	return replace()
+}
+
+// mostAdvanced returns the registry that has read the topic furthest; nil if there is no topic. The leader first reads
+// to the end, which needs no other broker.
+func mostAdvanced(ctx context.Context, all []*Registry) (latest *Registry) {
+	furthest := int64(0)
+	for _, r := range all {
+		b := r.cfg.Broker()
+		if b.Node == nil {
+			continue
+		}
+		if b.leads(b.Node.Image().Topic(b.Topic)) {
+			_ = r.retry(ctx, readTime, r.readAfterWrites) // on failure, what it has read so far must do
+		}
+		r.mu.RLock()
+		if r.known.isOf(b.Node) && r.known.at.Next > furthest {
+			latest, furthest = r, r.known.at.Next
+		}
+		r.mu.RUnlock()
+	}
+	return latest
+}
+
+// readAfterWrites reads the topic to its end once a write that is in progress has finished.
+func (r *Registry) readAfterWrites(ctx context.Context, b Broker) error {
+	if err := r.toWrite.take(ctx); err != nil {
+		return err
+	}
+	defer r.toWrite.leave()
+	return r.readOn(ctx, b)
+}
