@@ -23,7 +23,7 @@ func (m groupMetrics) EachGroup(fn func(httpapi.Group)) {
 	}
 	img := live.node.Image()
 	var all []httpapi.Group
-	unread, room := map[httpapi.PartitionID]bool{}, maxUnreadRows
+	consumed, room := map[httpapi.PartitionID]bool{}, maxUnreadRows
 	for _, partition := range live.groups.Runtime().Partitions() {
 		var groups []groupcoord.GroupSnapshot
 		var working []control.Group
@@ -44,14 +44,15 @@ func (m groupMetrics) EachGroup(fn func(httpapi.Group)) {
 				for p := range live.numPartitions(topic) {
 					if id := (httpapi.PartitionID{Topic: topic, Partition: p}); !committed[id] && room > 0 {
 						out.Offsets = append(out.Offsets, httpapi.CommittedOffset{Topic: topic, Partition: p, Offset: -1})
-						unread[id], room = true, room-1
+						consumed[id], room = true, room-1
 					}
 				}
 			}
+			maps.Copy(consumed, committed)
 			all = append(all, out)
 		}
 	}
-	starts := live.logStarts(unread)
+	starts := live.logStarts(consumed)
 	for _, g := range all {
 		g.LogStarts = starts
 		fn(g)

@@ -333,9 +333,10 @@ func (k *kafka) addLag(ctx context.Context, groups []*group) {
 				p.Next, p.End = p.Committed, unknown
 				continue
 			}
+			p.Next, p.End = s.clamp(p.Committed), s.end
 			// Only its coordinator knows which records a share group has finished.
-			if p.Next, p.End = s.clamp(p.Committed), s.end; g.Type != shareGroup {
-				p.Lag = p.End - p.Next
+			if g.Type != shareGroup {
+				p.Lag = s.asRange().Lag(p.Committed)
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/control/message"
 )
 
@@ -192,7 +193,9 @@ func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) 
 // span is the offsets from start up to, and without, end.
 type span struct{ start, end int64 }
 
-func (s span) clamp(offset int64) int64 { return max(s.start, min(offset, s.end)) }
+func (s span) asRange() offsets.Range { return offsets.Range{Start: s.start, End: s.end} }
+
+func (s span) clamp(offset int64) int64 { return s.asRange().Clamp(offset) }
 
 // spans returns the offsets that partitions have. A partition whose leader doesn't answer is missing.
 func (k *kafka) spans(ctx context.Context, ids []partitionID) map[partitionID]span {

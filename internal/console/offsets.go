@@ -62,14 +62,14 @@ func (c *call) planOffsets() (any, error) {
 			m.From = from
 		}
 		if shifts {
-			m.To = s.clamp(s.clamp(m.From) + shift)
+			m.To = s.asRange().Shift(s.clamp(m.From), shift)
 		} else {
 			m.To, known = targets[id]
 		}
 		if !known {
 			return nil, unreachable(id)
 		}
-		m.Skipped, m.Lag = m.To-s.clamp(m.From), s.end-m.To
+		m.Skipped, m.Lag = m.To-s.clamp(m.From), s.asRange().Lag(m.To)
 		moves = append(moves, m)
 	}
 	return map[string]any{"moves": moves, "members": len(g.Members), "cooperative": g.cooperative(),

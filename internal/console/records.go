@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"net/http"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -40,50 +41,26 @@ func rowOf(r *record, key, value content, limit int) *recordRow {
 	return &recordRow{r.Partition, r.offset, r.millis, key.show(limit), value.show(limit), r.headers.Len(), r.transaction}
 }
 
-// position is a place in partitions: start, end, an offset, or a time.
-type position struct {
-	offset int64
-	// millis is a time, latest or earliest. It counts if offset is unknown.
-	millis int64
+// parsePosition parses a position. A time without a zone is in UTC.
+func parsePosition(s string) (offsets.Position, error) {
+	p, err := offsets.ParsePosition(s, time.UTC)
+	if err != nil {
+		return p, invalid("%v", err)
+	}
+	return p, nil
 }
 
-func parsePosition(text string) (position, error) {
-	switch text = strings.TrimSpace(text); text {
-	case "start":
-		return position{unknown, earliest}, nil
-	case "end":
-		return position{unknown, latest}, nil
-	}
-	if offset, err := strconv.ParseInt(text, 10, 64); err == nil && offset >= 0 {
-		return position{offset: offset}, nil
-	}
-	if t, err := time.Parse(time.RFC3339Nano, text); err == nil {
-		return position{unknown, max(0, t.UnixMilli())}, nil
-	}
-	return position{}, invalid("%q is no place in a topic (allowed: start, end, an offset, or a time)", text)
-}
-
-// locate returns the offset of a position in each partition of spans. A partition whose leader doesn't answer is
-// missing.
-func (c *call) locate(p position, spans map[partitionID]span) map[partitionID]int64 {
+// locate returns the offset of a position in each partition of spans. It omits partitions whose leader doesn't respond.
+func (c *call) locate(p offsets.Position, spans map[partitionID]span) map[partitionID]int64 {
 	found := make(map[partitionID]int64, len(spans))
-	var ids []partitionID
-	for id, s := range spans {
-		switch {
-		case p.offset != unknown:
-			found[id] = s.clamp(p.offset)
-		case p.millis == earliest:
-			found[id] = s.start
-		case p.millis == latest:
-			found[id] = s.end
-		default:
-			ids = append(ids, id)
+	if millis, ok := p.Timestamp(); ok {
+		for id, offset := range c.offsetsAt(c.ctx, slices.Collect(maps.Keys(spans)), millis) {
+			found[id] = p.Resolve(spans[id].asRange(), offset)
 		}
+		return found
 	}
-	for id, offset := range c.offsetsAt(c.ctx, ids, p.millis) {
-		if found[id] = spans[id].clamp(offset); offset < 0 { // all records are older
-			found[id] = spans[id].end
-		}
+	for id, s := range spans {
+		found[id] = p.Resolve(s.asRange(), unknown)
 	}
 	return found
 }

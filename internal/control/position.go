@@ -1,58 +1,39 @@
 package control
 
 import (
-	"strconv"
+	"cmp"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// position is a place in a log, before it is known which log.
-type position struct {
-	// number is an offset; if it is negative, it counts from the end.
-	number int64
-	end    bool
-	time   time.Time
-}
+// position is a position in any partition.
+type position struct{ offsets.Position }
 
-// parsePosition reads start, end, an offset, a negative one that counts from the end, or a time.
+// parsePosition parses a position. The default is the log start offset, and a time without a zone is in UTC.
 func parsePosition(s string) (position, error) {
-	switch s {
-	case "", "start":
-		return position{}, nil
-	case "end":
-		return position{end: true}, nil
+	at, err := offsets.ParsePosition(cmp.Or(s, "start"), time.UTC)
+	if err != nil {
+		p := rest.Refuse("%q is not a position in a topic", s)
+		p.Allowed = []string{"start", "end", "an offset such as 17", "-5 for the last five offsets",
+			"a time such as 2026-01-31T12:00:00Z"}
+		return position{}, p
 	}
-	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
-		return position{number: n}, nil
-	}
-	if t, err := time.Parse(time.RFC3339, s); err == nil {
-		return position{time: t}, nil
-	}
-	p := rest.Refuse("%q is no place in a topic", s)
-	p.Allowed = []string{"start", "end", "an offset such as 17", "-5 for the last five offsets",
-		"a time such as 2026-01-31T12:00:00Z"}
-	return position{}, p
+	return position{at}, nil
 }
 
-// offset returns the place in a partition, between its first offset and its end.
+// offset returns the position's offset in a partition.
 func (at position) offset(p *replica.Partition) (int64, error) {
-	start, end, _ := p.Offsets()
-	switch {
-	case at.end:
-		return end, nil
-	case !at.time.IsZero():
-		found, err := p.OffsetForTimestamp(at.time.UnixMilli(), replica.ReadCommitted)
+	timestampOffset := int64(-1)
+	if millis, ok := at.Timestamp(); ok {
+		found, err := p.OffsetForTimestamp(millis, replica.ReadCommitted)
 		if err != nil {
 			return 0, err
 		}
-		if found.Offset < 0 {
-			return end, nil
-		}
-		return found.Offset, nil
-	case at.number < 0:
-		return max(start, end+at.number), nil
+		timestampOffset = found.Offset
 	}
-	return min(max(start, at.number), end), nil
+	start, end, _ := p.Offsets()
+	return at.Resolve(offsets.Range{Start: start, End: end}, timestampOffset), nil
 }

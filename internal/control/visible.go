@@ -6,6 +6,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -127,13 +128,14 @@ func (w *waiter) count(p *replica.Partition, enough int64) (int64, error) {
 // returns the difference of the offsets, which may be larger.
 func unread(p *replica.Partition, committed, enough int64) (int64, error) {
 	start, end, stable := p.Offsets()
-	from := max(committed, start)
-	if from >= end {
+	lag := offsets.Range{Start: start, End: end}.Lag(committed)
+	from := end - lag
+	if lag == 0 {
 		return 0, nil
 	}
 	open := end - max(stable, from)
 	if open > enough || from >= stable {
-		return end - from, nil
+		return lag, nil
 	}
 	var n int64
 	_, err := visible(p, from, func(h batch.Header, b []byte) (bool, error) {
@@ -145,7 +147,7 @@ func unread(p *replica.Partition, committed, enough int64) (int64, error) {
 		return n+open <= enough, err
 	})
 	if n+open > enough {
-		return end - from, err
+		return lag, err
 	}
 	return n + open, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // topicPartitions returns the partitions that --topic names; with --all-topics those that the group has offsets for.
@@ -149,10 +152,13 @@ func (c *call) howToReset() (func(group string) (kadm.Offsets, error), error) {
 		return c.moved(func(int64) int64 { return n }), err
 	case "shift-by":
 		n, err := c.number("shift-by", 0)
-		return c.moved(func(at int64) int64 { return at + n }), err
+		return c.moved(func(at int64) int64 { return anyOffset.Shift(at, n) }), err
 	}
 	return c.moved(func(at int64) int64 { return at }), nil
 }
+
+// anyOffset is the range of all valid offsets.
+var anyOffset = offsets.Range{End: math.MaxInt64}
 
 // since returns the time that --to-datetime or --by-duration means.
 func (c *call) since() (time.Time, error) {
@@ -202,10 +208,14 @@ func (c *call) listed(list func(topics []string) (kadm.ListedOffsets, error)) fu
 			}
 		}
 		if len(missing) > 0 {
-			return nil, fmt.Errorf("The partitions \"%s\" do not exist", strings.Join(missing, ","))
+			return nil, errNoPartitions(missing)
 		}
 		return offsets, nil
 	}
+}
+
+func errNoPartitions(names []string) error {
+	return fmt.Errorf("The partitions \"%s\" do not exist", strings.Join(names, ","))
 }
 
 // moved changes the committed offsets, within what the partitions have.
@@ -303,11 +313,19 @@ func (c *call) within(offsets kadm.Offsets) (kadm.Offsets, error) {
 	if err != nil {
 		return nil, err
 	}
-	moved := kadm.Offsets{}
+	moved, missing := kadm.Offsets{}, []string{}
 	for _, o := range offsets.Sorted() {
-		start, _ := starts.Lookup(o.Topic, o.Partition)
-		end, _ := ends.Lookup(o.Topic, o.Partition)
-		moved.AddOffset(o.Topic, o.Partition, min(max(o.At, start.Offset), end.Offset), -1)
+		r, err := kafkaclient.OffsetRange(starts, ends, o.Topic, o.Partition)
+		switch {
+		case errors.Is(err, kerr.UnknownTopicOrPartition):
+			missing = append(missing, fmt.Sprintf("%s-%d", o.Topic, o.Partition))
+		case err != nil:
+			return nil, err
+		}
+		moved.AddOffset(o.Topic, o.Partition, r.Clamp(o.At), -1)
+	}
+	if len(missing) > 0 {
+		return nil, errNoPartitions(missing)
 	}
 	return moved, nil
 }

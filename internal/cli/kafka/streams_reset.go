@@ -221,18 +221,21 @@ func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
 	}
 	offsets := kadm.Offsets{}
 	for _, start := range starts.Offsets().Sorted() {
-		end, _ := ends.Lookup(start.Topic, start.Partition)
+		r, err := kafkaclient.OffsetRange(starts, ends, start.Topic, start.Partition)
+		if err != nil {
+			return nil, err
+		}
 		o, named := wanted.Lookup(start.Topic, start.Partition)
 		switch {
 		case !named:
 			return nil, fmt.Errorf("there is no offset for %s", place{start.Topic, start.Partition})
 		case exact:
-		case o.At >= end.Offset:
-			c.printf("New offset (%d) is higher than latest offset. Value will be set to %d\n", o.At, end.Offset)
+		case o.At >= r.End:
+			c.printf("New offset (%d) is higher than latest offset. Value will be set to %d\n", o.At, r.End)
 		case o.At <= start.At:
 			c.printf("New offset (%d) is lower than earliest offset. Value will be set to %d\n", o.At, start.At)
 		}
-		offsets.AddOffset(start.Topic, start.Partition, min(max(o.At, start.At), end.Offset), -1)
+		offsets.AddOffset(start.Topic, start.Partition, r.Clamp(o.At), -1)
 	}
 	return offsets, nil
 }
@@ -280,7 +283,7 @@ func (c *call) wantedInput(topics []string, starts, ends kadm.ListedOffsets) (wa
 			if o, ok := committed.Lookup(end.Topic, end.Partition); ok && o.At >= 0 {
 				at = o.At
 			}
-			wanted.AddOffset(end.Topic, end.Partition, at+n, -1)
+			wanted.AddOffset(end.Topic, end.Partition, anyOffset.Shift(at, n), -1)
 		})
 		return wanted, false, err
 	}

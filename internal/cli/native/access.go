@@ -142,7 +142,7 @@ func (a *access) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error)
 		return nil, err
 	}
 	client, err := kafkaclient.New(ctx, settings, opts...)
-	if _, unknown := errors.AsType[*tls.CertificateVerificationError](err); unknown && settings.TLS != nil {
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted && settings.TLS != nil {
 		return nil, fmt.Errorf("%w (allowed: --tls-ca with its authority; kbroker's is tls-authority.pem in its data "+
 			"directory)", err)
 	}

@@ -18,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/base/offsets"
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -40,7 +42,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 			"it says so, and its exit code is 1.\nWith --follow it waits for more. " +
 			"Keys and values that name a schema are shown as JSON.", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if r.from, err = parsePlace(from); err != nil {
+			if r.from, err = offsets.ParseRelativePosition(from, time.Now()); err != nil {
 				return fmt.Errorf("from: %w", err)
 			}
 			r.topic, r.fromGiven = args[0], cmd.Flags().Changed("from")
@@ -66,7 +68,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 	f.Int64VarP(&r.most, "count", "n", 0, "End after so many records.")
 	f.BoolVarP(&r.follow, "follow", "f", false, "Wait for more records.")
 	f.Int32SliceVarP(&r.only, "partition", "p", nil, "Only these partitions.")
-	f.DurationVar(&r.timeout, "timeout", 0,
+	f.Var(text.NewDurationFlag(&r.timeout, 0), "timeout",
 		"End when no record has come for so long (default: 1m; with --follow, never).")
 	f.StringVar(&isolation, "isolation-level", "read_uncommitted",
 		"read_committed leaves out the records of open and aborted transactions.")
@@ -80,7 +82,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 type reading struct {
 	*Session
 	topic     string
-	from      place
+	from      offsets.Position
 	fromGiven bool
 	group     string // "" for none
 	most      int64  // 0 for all

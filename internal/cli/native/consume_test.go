@@ -41,7 +41,7 @@ func TestConsume_says_that_it_did_not_get_to_the_end(t *testing.T) {
 		{"Fetch", "NOT_LEADER_OR_FOLLOWER", "consume orders -p 1 --timeout 300ms", "partition 1 is at 0 of 1"},
 		{"Fetch", "OFFSET_OUT_OF_RANGE", "consume orders", "deleted before they were read"},
 		{"Fetch", "TOPIC_AUTHORIZATION_FAILED", "consume orders", "TOPIC_AUTHORIZATION_FAILED"},
-		{"ListOffsets", "UNKNOWN_SERVER_ERROR", "consume orders", "partition 1 of orders doesn't say"},
+		{"ListOffsets", "UNKNOWN_SERVER_ERROR", "consume orders", "cannot list the offsets of partition 1 of orders"},
 	} {
 		b.Fail(t, kbrokertest.Fault{API: test.api, Topic: "orders", Partition: &second, Error: test.refusal,
 			Times: kbrokertest.Always})

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -80,7 +82,7 @@ func (s *Session) listGroups(ctx context.Context, _ []string) error {
 	}
 	slices.SortFunc(all, func(a, b group) int { return strings.Compare(a.Name, b.Name) })
 	for _, g := range all {
-		rows = append(rows, []string{g.Name, g.Kind, g.State, strconv.Itoa(g.Members), strconv.FormatInt(g.Lag, 10)})
+		rows = append(rows, []string{g.Name, g.Kind, g.State, strconv.Itoa(g.Members), formatCount(g.Lag)})
 	}
 	if len(all) == 0 && !s.asJSON {
 		s.say("There are no consumer groups.")
@@ -146,20 +148,21 @@ func (s *Session) addProgress(ctx context.Context, g *group, found kafkaclient.G
 		return err
 	}
 	for topic, partitions := range owners {
-		for p, end := range ends[topic] { // what the group hasn't begun is lag, too
-			if _, known := partitions[p]; !known && end.Err == nil {
+		for p := range ends[topic] { // partitions without a committed offset count, too
+			if _, known := partitions[p]; !known && p >= 0 {
 				partitions[p] = kafkaclient.Member{}
 			}
 		}
 		for p, o := range partitions {
 			row := progress{Topic: topic, Partition: p, Committed: -1, Client: o.Client, Host: o.Host, member: o.ID}
-			start, _ := starts.Lookup(topic, p)
-			end, _ := ends.Lookup(topic, p)
-			row.End, row.Lag = end.Offset, end.Offset-start.Offset
 			if o, ok := committed.Lookup(topic, p); ok && o.At >= 0 {
-				row.Committed, row.Lag = o.At, end.Offset-max(o.At, start.Offset)
+				row.Committed = o.At
 			}
-			g.Lag += row.Lag
+			row.End, row.Lag = unknown, unknown
+			if r, err := kafkaclient.OffsetRange(starts, ends, topic, p); err == nil {
+				row.End, row.Lag = r.End, r.Lag(row.Committed)
+			}
+			g.Lag = addCounts(g.Lag, row.Lag)
 			g.Rows = append(g.Rows, row)
 		}
 	}
@@ -174,21 +177,21 @@ func (s *Session) showGroup(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	s.say("%s is %s and has %d members. Its lag is %d.", g.Name, g.State, g.Members, g.Lag)
+	s.say("%s is %s and has %d members. Its lag is %s.", g.Name, g.State, g.Members, formatCount(g.Lag))
 	rows := [][]string{{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "CLIENT", "HOST"}}
 	for _, r := range g.Rows {
 		committed := "-"
 		if r.Committed >= 0 {
 			committed = strconv.FormatInt(r.Committed, 10)
 		}
-		rows = append(rows, []string{r.Topic, strconv.Itoa(int(r.Partition)), committed, strconv.FormatInt(r.End, 10),
-			strconv.FormatInt(r.Lag, 10), r.Client, r.Host})
+		rows = append(rows, []string{r.Topic, strconv.Itoa(int(r.Partition)), committed, formatCount(r.End),
+			formatCount(r.Lag), r.Client, r.Host})
 	}
 	return s.show(g, rows)
 }
 
 func (s *Session) moveGroup(ctx context.Context, name string, topics []string, to string, create bool) error {
-	at, err := parsePlace(to)
+	at, err := offsets.ParseRelativePosition(to, time.Now())
 	if err != nil {
 		return fmt.Errorf("to: %w", err)
 	}
@@ -198,17 +201,17 @@ func (s *Session) moveGroup(ctx context.Context, name string, topics []string, t
 	} else if err != nil && !none {
 		return err
 	}
-	offsets := kadm.Offsets{}
+	targets := kadm.Offsets{}
 	for _, topic := range topics {
 		spans, err := s.spans(ctx, topic, nil, at, s.admin.ListEndOffsets)
 		if err != nil {
 			return err
 		}
 		for p, span := range spans {
-			offsets.AddOffset(topic, p, span.at, -1)
+			targets.AddOffset(topic, p, span.at, -1)
 		}
 	}
-	if err := s.admin.CommitAllOffsets(ctx, name, offsets); err != nil {
+	if err := s.admin.CommitAllOffsets(ctx, name, targets); err != nil {
 		return fmt.Errorf("%s can't be moved; a group with members can't: %w", name, err)
 	}
 	return s.showGroup(ctx, []string{name})

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -76,6 +77,24 @@ func (s *Session) show(value any, rows [][]string) error {
 		fmt.Fprintln(w, strings.Join(row, "\t"))
 	}
 	return w.Flush()
+}
+
+// unknown is the value of an offset, a lag or a record count that is unavailable.
+const unknown = -1
+
+// addCounts returns a + b, or unknown if either is unknown.
+func addCounts(a, b int64) int64 {
+	if a == unknown || b == unknown {
+		return unknown
+	}
+	return a + b
+}
+
+func formatCount(n int64) string {
+	if n == unknown {
+		return "unknown"
+	}
+	return strconv.FormatInt(n, 10)
 }
 
 func (s *Session) printJSON(value any) error {

@@ -94,13 +94,12 @@ func (s *Session) listTopics(ctx context.Context, internal bool) error {
 		}
 		shown := topic{Name: t.Topic, Partitions: len(t.Partitions), Replicas: t.Partitions.NumReplicas()}
 		for p := range t.Partitions {
-			start, _ := starts.Lookup(t.Topic, p)
-			end, _ := ends.Lookup(t.Topic, p)
-			shown.Records += end.Offset - start.Offset
+			_, _, records := partitionOffsets(starts, ends, t.Topic, p)
+			shown.Records = addCounts(shown.Records, records)
 		}
 		all = append(all, shown)
 		rows = append(rows, []string{t.Topic, strconv.Itoa(shown.Partitions), strconv.Itoa(shown.Replicas),
-			strconv.FormatInt(shown.Records, 10)})
+			formatCount(shown.Records)})
 	}
 	if len(all) == 0 && !s.asJSON {
 		s.say("There are no topics.")
@@ -114,6 +113,16 @@ func (s *Session) offsets(ctx context.Context, topics ...string) (starts, ends k
 		ends, err = s.admin.ListEndOffsets(ctx, topics...)
 	}
 	return starts, ends, err
+}
+
+// partitionOffsets returns a partition's start and end offset and their difference. All are unknown if the partition
+// is unavailable.
+func partitionOffsets(starts, ends kadm.ListedOffsets, topic string, partition int32) (start, end, records int64) {
+	r, err := kafkaclient.OffsetRange(starts, ends, topic, partition)
+	if err != nil {
+		return unknown, unknown, unknown
+	}
+	return r.Start, r.End, r.End - r.Start
 }
 
 // known returns a topic; an error with similar names if there is none.
@@ -141,12 +150,11 @@ func (s *Session) showTopic(ctx context.Context, args []string) error {
 		Settings: map[string]string{}}
 	rows := [][]string{{"PARTITION", "LEADER", "REPLICAS", "IN SYNC", "START", "END"}}
 	for _, p := range t.Partitions.Sorted() {
-		start, _ := starts.Lookup(t.Topic, p.Partition)
-		end, _ := ends.Lookup(t.Topic, p.Partition)
-		shown.Records += end.Offset - start.Offset
-		shown.Rows = append(shown.Rows, partition{p.Partition, p.Leader, p.Replicas, p.ISR, start.Offset, end.Offset})
+		start, end, records := partitionOffsets(starts, ends, t.Topic, p.Partition)
+		shown.Records = addCounts(shown.Records, records)
+		shown.Rows = append(shown.Rows, partition{p.Partition, p.Leader, p.Replicas, p.ISR, start, end})
 		rows = append(rows, []string{strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)), kafkaclient.IDs(p.Replicas),
-			kafkaclient.IDs(p.ISR), strconv.FormatInt(start.Offset, 10), strconv.FormatInt(end.Offset, 10)})
+			kafkaclient.IDs(p.ISR), formatCount(start), formatCount(end)})
 	}
 	own, err := s.ownSettings(ctx, t.Topic)
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/kbroker/kbroker/internal/base/text"
 )
 
 // fromText makes JSON's value of a field from the text of a query or path. A field of bytes gets the text as it is.
@@ -145,14 +147,14 @@ func inside(at, name string) string {
 	return at + "." + name
 }
 
-// timeOfDay reads a time such as 2026-01-31T12:00:00Z, or milliseconds since 1970.
+// timeOfDay parses a time, in UTC if it has no zone, or milliseconds since 1970.
 func timeOfDay(s, at string) (any, error) {
 	if ms, err := strconv.ParseInt(s, 10, 64); err == nil {
 		return time.UnixMilli(ms).UTC(), nil
 	}
-	t, err := time.Parse(time.RFC3339, s)
+	t, err := text.ParseTime(s, time.UTC)
 	if err != nil {
-		return nil, Refuse("%s: %v isn't a time (allowed: such as 2026-01-31T12:00:00Z, or milliseconds since 1970)", at, s)
+		return nil, Refuse("%s: %v, or milliseconds since 1970", at, err)
 	}
 	return t, nil
 }

@@ -81,7 +81,7 @@ func TestHandler(t *testing.T) {
 		{"a duration may be in ISO 8601", "GET /dishes/soup?bakes=PT0.0015S", "",
 			`200 {"name":"soup","bakes":"1.5ms","bakesMillis":1.5,"bakesIso":"PT0.0015S"}`},
 		{"a month is no duration", "GET /dishes/soup?bakes=P1M", "",
-			`400 {"error":"bakes: P1M isn't a duration (allowed: such as 500ms, 5s, 2h30m, 7d, PT5S)"}`},
+			`400 {"error":"bakes: \"P1M\" is not a duration: use a number with a unit, such as 500ms, 5s, 2h30m, 7d or PT5S"}`},
 		{"a surrogate pair is a character", "POST /menu", `{"name":"\\ud83d \ud83d\ude00"}`,
 			`200 [{"name":"\\ud83d 😀"}]`},
 		{"half a surrogate pair", "POST /menu", `{"name":"\ud83d\u0041"}`, `400 {"error":"name: \\ud83d is half a ` +
@@ -118,9 +118,9 @@ func TestHandler(t *testing.T) {
 		{"an unknown part of the query", "GET /dishes/soup?salt=1", "", `400 {"error":"\"salt\" isn't known here",` +
 			`"allowed":["name","portion","hot","bakes","made","sides","tags","notes","photo"]}`},
 		{"a duration without a unit", "POST /dishes/soup", `{"bakes":5}`,
-			`400 {"error":"bakes: 5 isn't a duration (allowed: such as 500ms, 5s, 2h30m, 7d, PT5S)"}`},
+			`400 {"error":"bakes: \"5\" is not a duration: use a number with a unit, such as 500ms, 5s, 2h30m, 7d or PT5S"}`},
 		{"a time that is none", "POST /dishes/soup", `{"made":"noon"}`,
-			`400 {"error":"made: noon isn't a time (allowed: such as 2026-01-31T12:00:00Z, or milliseconds since 1970)"}`},
+			`400 {"error":"made: \"noon\" is not a date or time: use a format such as 2026-03-01T14:30:00Z, '2026-03-01 14:30' or 2026-03-01, or milliseconds since 1970"}`},
 		{"a text in place of a number", "GET /dishes/soup?portion=two", "",
 			`400 {"error":"portion can't be \"two\" (allowed: a whole number of 32 bits)"}`},
 		{"a number that is too large", "POST /dishes/soup", `{"portion":3000000000}`,

@@ -1,0 +1,38 @@
+package native_test
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/kbrokertest"
+)
+
+func TestGroup_lag_is_never_negative(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	b.ProduceText(t, "orders", "one")
+	beyondEnd := kadm.Offsets{}
+	beyondEnd.AddOffset("orders", 0, 7, -1)
+	testkit.Check(t, kadm.NewClient(testkit.ClientOf(t, b.Addr())).CommitAllOffsets(t.Context(), "billing", beyondEnd))
+	shell{t, b.Addr()}.want("", "group show billing --json", `"members":0,"lag":0`)
+}
+
+func TestCommands_do_not_count_an_unavailable_partition_as_empty(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
+	s := shell{t, b.Addr()}
+	s.want("", "group move billing orders --create --json", `"members":0,"lag":0`)
+	b.Fail(t, kbrokertest.Fault{API: "ListOffsets", Topic: "orders", Partition: new(int32(1)),
+		Error: "UNKNOWN_SERVER_ERROR", Times: kbrokertest.Always})
+	s.want("", "group show billing --json", `"members":0,"lag":-1`)
+	s.want("", "group", "unknown")
+	s.want("", "topic --json", `"records":-1`)
+	s.want("", "topic show orders", "unknown")
+	s.refused("group move billing orders --to end", "cannot list the offsets of partition 1")
+}
+
+func TestConsume_accepts_days(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	b.ProduceText(t, "orders", "one")
+	shell{t, b.Addr()}.prints("consume orders --from 7d --timeout 1d", "one\n")
+}
