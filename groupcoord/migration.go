@@ -2,7 +2,7 @@ package groupcoord
 
 import (
 	"github.com/kbroker/kbroker/groupcoord/consumer"
-	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,7 +15,7 @@ import (
 // upgrades says why a classic group can't become a consumer group; nil if it can (MIGR-02).
 func (s *Shard) upgrades(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (refused *kerr.Error, message string) {
 	settings := s.host.Settings(g.id)
-	size := min(settings.Int(config.Broker, "group.consumer.max.size"), s.cfg.Limits.MembersPerGroup)
+	size := s.host.MaxSize(modern.Consumer, g.id)
 	switch policy := consumer.Policy(settings); {
 	case policy != "bidirectional" && policy != "upgrade":
 		message = "group.consumer.migration.policy doesn't let a classic group become a consumer group."

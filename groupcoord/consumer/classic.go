@@ -130,7 +130,7 @@ func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	g, r := h.g, h.r
 	known, static := g.Members[r.MemberID], g.Static(r.InstanceID)
 	switch {
-	case static == nil && known == nil && g.Full():
+	case g.Rejects(r.MemberID, r.InstanceID):
 		return kerr.GroupMaxSizeReached
 	case r.InstanceID != nil && static != nil && isNew:
 		h.replace(static)

@@ -38,7 +38,7 @@ func (r *Roster[M]) Find(memberID string, instanceID *string, epoch int32) (m M,
 	}
 	var nobody M
 	switch known, static := r.Members[memberID], r.Static(instanceID); {
-	case static == nobody && known == nobody && r.Full():
+	case r.Rejects(memberID, instanceID):
 		return nobody, false, kerr.GroupMaxSizeReached
 	case static == nobody:
 		return known, false, nil

@@ -43,7 +43,17 @@ func (r *Roster[M]) HeartbeatIntervalMillis(settings config.Layers) int32 {
 	return int32(r.names.heartbeatInterval.of(settings))
 }
 
-// Full says whether the group may have no further member (NGRP-25, SHARE-24).
-func (r *Roster[M]) Full() bool {
-	return len(r.Members) >= min(r.Settings().Int(config.Broker, "group."+r.kind.Type+".max.size"), r.Host.MaxMembers)
+// MaxSize returns how many members a group of this type may have (NGRP-25, SHARE-24).
+func (h *Host) MaxSize(groupType, groupID string) int {
+	return min(h.Settings(groupID).Int(config.Broker, "group."+groupType+".max.size"), h.MaxMembers)
+}
+
+// Full reports whether the group has reached its maximum size.
+func (r *Roster[M]) Full() bool { return len(r.Members) >= r.Host.MaxSize(r.kind.Type, r.ID) }
+
+// Rejects reports whether the group is too full for a member to join. A current member, or one that replaces a static
+// member, always fits.
+func (r *Roster[M]) Rejects(memberID string, instanceID *string) bool {
+	var none M
+	return r.Members[memberID] == none && r.Static(instanceID) == none && r.Full()
 }
