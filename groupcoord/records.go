@@ -2,30 +2,23 @@ package groupcoord
 
 import (
 	"bytes"
-	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The version of a key in __consumer_offsets says what kind of record it is.
+// Versions of the values that are written.
 const (
-	keyOffsetCommit0 = 0
-	keyOffsetCommit  = 1
-	keyGroupMetadata = 2
-	// Versions of the values that are written.
-	valueOffset       = 4 // flexible, has the topic's id
+	valueOffset       = 4 // flexible, has the topic's ID
 	valueOffsetExpiry = 1 // the only version with an expiry time for each offset
 	valueGroup        = 3
 )
 
-var errBadRecord = errors.New("record of __consumer_offsets can't be decoded")
-
 func offsetKey(group, topic string, partition int32) []byte {
 	k := kmsg.NewOffsetCommitKey()
-	k.Version, k.Group, k.Topic, k.Partition = keyOffsetCommit, group, topic, partition
+	k.Version, k.Group, k.Topic, k.Partition = schema.KindOffsetCommit, group, topic, partition
 	return k.AppendTo(nil)
 }
 
@@ -46,7 +39,7 @@ func offsetTombstone(group, topic string, partition int32) coord.Record {
 
 func groupKey(group string) []byte {
 	k := kmsg.NewGroupMetadataKey()
-	k.Version, k.Group = keyGroupMetadata, group
+	k.Version, k.Group = schema.KindGroupMetadata, group
 	return k.AppendTo(nil)
 }
 
@@ -106,25 +99,23 @@ type (
 
 // decodeRecord reads a record. Both results are nil for an unknown kind of record.
 func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
-	if len(key) < 2 {
-		return nil, nil, fmt.Errorf("%w: a key of %d bytes", errBadRecord, len(key))
+	kind, err := schema.KindOf(key)
+	if err != nil {
+		return nil, nil, err
 	}
-	switch kind := int16(binary.BigEndian.Uint16(key)); kind {
-	case keyOffsetCommit0, keyOffsetCommit:
+	switch kind {
+	case schema.KindOffsetCommitV0, schema.KindOffsetCommit:
 		var k kmsg.OffsetCommitKey
 		if err := k.ReadFrom(key); err != nil {
-			return nil, nil, fmt.Errorf("%w: offset's key: %w", errBadRecord, err)
+			return nil, nil, fmt.Errorf("%w: offset commit key: %w", schema.ErrMalformed, err)
 		}
 		r := &replayedOffset{group: k.Group, topic: k.Topic, partition: k.Partition}
 		if value == nil {
 			return r, nil, nil
 		}
-		if err := knownVersion(value, valueOffset); err != nil {
-			return nil, nil, err
-		}
-		var v kmsg.OffsetCommitValue
-		if err := v.ReadFrom(value); err != nil {
-			return nil, nil, fmt.Errorf("%w: offset: %w", errBadRecord, err)
+		v, err := schema.ReadOffsetCommit(value)
+		if err != nil {
+			return nil, nil, fmt.Errorf("offset commit: %w", err)
 		}
 		r.value = &offset{offset: v.Offset, leaderEpoch: -1, metadata: v.Metadata, commitWall: v.CommitTimestamp,
 			expireWall: -1, topicID: v.TopicID}
@@ -135,41 +126,27 @@ func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
 			r.value.expireWall = v.ExpireTimestamp
 		}
 		return r, nil, nil
-	case keyGroupMetadata:
+	case schema.KindGroupMetadata:
 		var k kmsg.GroupMetadataKey
 		if err := k.ReadFrom(key); err != nil {
-			return nil, nil, fmt.Errorf("%w: group's key: %w", errBadRecord, err)
+			return nil, nil, fmt.Errorf("%w: group metadata key: %w", schema.ErrMalformed, err)
 		}
 		r := &replayedGroup{group: k.Group}
 		if value == nil {
 			return nil, r, nil
 		}
-		const newest = 4 // flexible; newer versions of Kafka write it
-		if err := knownVersion(value, newest); err != nil {
-			return nil, nil, err
-		}
-		v := new(kmsg.GroupMetadataValue)
-		if err := v.ReadFrom(value); err != nil {
-			return nil, nil, fmt.Errorf("%w: group: %w", errBadRecord, err)
+		v, err := schema.ReadGroupMetadata(value)
+		if err != nil {
+			return nil, nil, fmt.Errorf("group metadata: %w", err)
 		}
 		// The members must not keep the record's bytes.
 		for i := range v.Members {
 			v.Members[i].Subscription = bytes.Clone(v.Members[i].Subscription)
 			v.Members[i].Assignment = bytes.Clone(v.Members[i].Assignment)
 		}
-		r.value = v
+		r.value = &v
 		return nil, r, nil
 	default:
 		return nil, nil, nil
 	}
-}
-
-func knownVersion(value []byte, newest int16) error {
-	if len(value) < 2 {
-		return fmt.Errorf("%w: a value of %d bytes", errBadRecord, len(value))
-	}
-	if v := int16(binary.BigEndian.Uint16(value)); v < 0 || v > newest {
-		return fmt.Errorf("%w: version %d, this program knows %d", errBadRecord, v, newest)
-	}
-	return nil
 }

@@ -1,26 +1,20 @@
 package txncoord
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const (
-	keyVersion = 0
-	// valueVersion is the version that Kafka writes with transaction.version 1 and above. It is flexible and has the
-	// previous and next producer ids (KIP-915).
-	valueVersion = 1
-)
-
-var errBadRecord = errors.New("record of __transaction_state can't be decoded")
+// valueVersion is the version that Kafka writes with transaction.version 1 and above. It is flexible and has the
+// previous and next producer IDs (KIP-915).
+const valueVersion = 1
 
 func recordKey(id string) []byte {
 	k := kmsg.NewTxnMetadataKey()
-	k.Version, k.TransactionalID = keyVersion, id
+	k.Version, k.TransactionalID = schema.KindTxnMetadata, id
 	return k.AppendTo(nil)
 }
 
@@ -50,28 +44,19 @@ func (m *image) record(id string) coord.Record {
 
 // decodeRecord reads a record. The image is nil for a tombstone. id is empty for an unknown kind of record.
 func decodeRecord(key, value []byte) (id string, m *image, err error) {
-	if len(key) < 2 {
-		return "", nil, fmt.Errorf("%w: a key of %d bytes", errBadRecord, len(key))
-	}
-	if v := int16(binary.BigEndian.Uint16(key)); v != keyVersion {
-		return "", nil, nil
+	if kind, err := schema.KindOf(key); err != nil || kind != schema.KindTxnMetadata {
+		return "", nil, err
 	}
 	var k kmsg.TxnMetadataKey
 	if err := k.ReadFrom(key); err != nil {
-		return "", nil, fmt.Errorf("%w: key: %w", errBadRecord, err)
+		return "", nil, fmt.Errorf("%w: key: %w", schema.ErrMalformed, err)
 	}
 	if value == nil {
 		return k.TransactionalID, nil, nil
 	}
-	if len(value) < 2 {
-		return "", nil, fmt.Errorf("%w: a value of %d bytes", errBadRecord, len(value))
-	}
-	if v := int16(binary.BigEndian.Uint16(value)); v < 0 || v > valueVersion {
-		return "", nil, fmt.Errorf("%w: value of version %d", errBadRecord, v)
-	}
-	v := kmsg.NewTxnMetadataValue()
-	if err := v.ReadFrom(value); err != nil {
-		return "", nil, fmt.Errorf("%w: value: %w", errBadRecord, err)
+	v, err := schema.ReadTxnMetadata(value)
+	if err != nil {
+		return "", nil, fmt.Errorf("transaction metadata: %w", err)
 	}
 	m = &image{
 		producerID: v.ProducerID, producerEpoch: v.ProducerEpoch, previousProducerID: v.PreviousProducerID,

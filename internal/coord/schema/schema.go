@@ -10,6 +10,9 @@
 //
 // A record's key begins with its kind, its value with its version. Keys have fixed lengths, values are flexible:
 // compact lengths, and each struct ends with its tagged fields. Numbers are big endian.
+//
+// The records of committed offsets, classic groups and transactions have several versions, and kmsg has generated types
+// for them. The Read functions in classic.go decode those.
 package schema
 
 import (
@@ -24,6 +27,12 @@ var ErrMalformed = errors.New("malformed record")
 
 // Record lists its fields, in the order in which they stand in the record.
 type Record interface{ Fields(c *Codec) }
+
+// FieldsFunc is a Record whose fields a function lists.
+type FieldsFunc func(c *Codec)
+
+// Fields calls f.
+func (f FieldsFunc) Fields(c *Codec) { f(c) }
 
 // Codec reads or writes fields. After the first error it does nothing.
 type Codec struct {
@@ -75,12 +84,10 @@ func Value(value Record) []byte {
 
 // ReadValue reads a value. It keeps nothing of b.
 func ReadValue(b []byte, value Record) error {
-	c := Codec{b: b, reading: true, flexible: true}
-	var version int16
-	c.Int16(&version)
-	if c.err == nil && version != 0 {
-		return fmt.Errorf("%w: version %d, this program knows 0", ErrMalformed, version)
+	if err := checkVersion(b, 0); err != nil {
+		return err
 	}
+	c := Codec{b: b[2:], reading: true, flexible: true}
 	value.Fields(&c)
 	return c.err
 }

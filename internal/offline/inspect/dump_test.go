@@ -178,7 +178,7 @@ func TestDump_decodes_the_records_of_internal_topics(t *testing.T) {
 		{"a commit's tombstone", offsetsTopic, commit.AppendTo(nil), nil, `"partition":3,"tombstone":true}`},
 		{"a commit that is cut", offsetsTopic, commit.AppendTo(nil), []byte{0, 3, 0}, `"undecodable":`},
 		{"a commit of a version to come", offsetsTopic, commit.AppendTo(nil), []byte{0, 99},
-			`"undecodable":"version 99 of the value isn't known"`},
+			`"undecodable":"malformed record: unsupported value version 99 (the latest is 4)"`},
 		{"a member of a next-generation group", offsetsTopic, nextGen, member,
 			`{"type":"consumer-group-member-metadata","group":"modern","member":"m1","version":0,"instance":null,"rack":null,"client":"client","host":"/10.0.0.1","topics":["orders"],"topic_regex":null,"rebalance_timeout_ms":45000,"assignor":null}`},
 		{"an unknown kind", offsetsTopic, []byte{0, 99}, nil, `"undecodable":"unknown kind"`},

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -208,7 +209,7 @@ func groupKey(kind int16) (name string, fields []string) {
 func decodeOffsets(key, value []byte) *decoded {
 	kind := int16(binary.BigEndian.Uint16(key))
 	switch kind {
-	case 0, 1:
+	case schema.KindOffsetCommitV0, schema.KindOffsetCommit:
 		d := &decoded{kind: "offset-commit"}
 		var k kmsg.OffsetCommitKey
 		if d.err = k.ReadFrom(key); d.err != nil {
@@ -220,10 +221,7 @@ func decodeOffsets(key, value []byte) *decoded {
 			return d
 		}
 		var v kmsg.OffsetCommitValue
-		const newest = 4
-		if d.err = knownVersion(value, newest); d.err == nil {
-			d.err = v.ReadFrom(value)
-		}
+		v, d.err = schema.ReadOffsetCommit(value)
 		d.value = object{{"version", v.Version}, {"offset", v.Offset}}
 		if v.Version >= 3 {
 			d.value = d.value.and("leader_epoch", v.LeaderEpoch)
@@ -236,7 +234,7 @@ func decodeOffsets(key, value []byte) *decoded {
 			d.value = d.value.and("topic_id", storage.FormatID(v.TopicID))
 		}
 		return d
-	case 2:
+	case schema.KindGroupMetadata:
 		return decodeClassicGroup(key, value)
 	}
 	name, fields := groupKey(kind)
@@ -244,13 +242,14 @@ func decodeOffsets(key, value []byte) *decoded {
 		return &decoded{kind: fmt.Sprintf("record of kind %d", kind), err: fmt.Errorf("unknown kind")}
 	}
 	d := &decoded{kind: name}
-	r := kbin.Reader{Src: key[2:]}
-	for _, f := range fields {
-		s := r.String()
-		d.names = append(d.names, s)
-		d.key = d.key.and(f, s)
-	}
-	if d.err = r.Complete(); d.err != nil || value == nil {
+	d.err = schema.ReadKey(key, schema.FieldsFunc(func(c *schema.Codec) {
+		for _, name := range fields {
+			s := next(c.String)
+			d.names = append(d.names, s)
+			d.key = d.key.and(name, s)
+		}
+	}))
+	if d.err != nil || value == nil {
 		return d
 	}
 	d.value, d.err = decodeConsumerGroup(kind, value)
@@ -269,11 +268,7 @@ func decodeClassicGroup(key, value []byte) *decoded {
 		return d
 	}
 	var v kmsg.GroupMetadataValue
-	const newest = 4
-	if d.err = knownVersion(value, newest); d.err == nil {
-		d.err = v.ReadFrom(value)
-	}
-	if d.err != nil {
+	if v, d.err = schema.ReadGroupMetadata(value); d.err != nil {
 		return d
 	}
 	d.value = object{{"version", v.Version}, {"protocol_type", v.ProtocolType}, {"generation", v.Generation},
@@ -330,55 +325,53 @@ func consumerProtocol(subscription, assignment []byte) object {
 // decodeConsumerGroup decodes the values of groups with KIP-848's protocol (version 0, flexible). For other kinds, it
 // returns only the version and the length.
 func decodeConsumerGroup(kind int16, value []byte) (object, error) {
-	r := &kbin.Reader{Src: value}
-	version := r.Int16()
+	if len(value) < 2 {
+		return nil, fmt.Errorf("%w: the value has only %d bytes", schema.ErrMalformed, len(value))
+	}
+	version := int16(binary.BigEndian.Uint16(value))
 	o := object{{"version", version}}
 	if version != 0 || kind == 4 || kind > 8 {
-		if len(value) < 2 {
-			return nil, r.Complete()
-		}
 		return o.and("bytes", len(value)), nil
 	}
-	switch kind {
-	case 3:
-		o = o.and("epoch", r.Int32())
-	case 5:
-		o = o.and("instance", r.CompactNullableString()).and("rack", r.CompactNullableString()).and("client",
-			r.CompactString()).
-			and("host", r.CompactString())
-		topics := []string{}
-		for range r.CompactArrayLen() {
-			topics = append(topics, r.CompactString())
+	err := schema.ReadValue(value, schema.FieldsFunc(func(c *schema.Codec) {
+		switch kind {
+		case 3:
+			o = o.and("epoch", next(c.Int32))
+		case 5:
+			o = o.and("instance", next(c.NullableString)).and("rack", next(c.NullableString)).
+				and("client", next(c.String)).and("host", next(c.String))
+			topics := []string{}
+			schema.Array(c, &topics, (*schema.Codec).String)
+			o = o.and("topics", topics).and("topic_regex", next(c.NullableString)).
+				and("rebalance_timeout_ms", next(c.Int32)).and("assignor", next(c.NullableString))
+		case 6:
+			o = o.and("assignment_epoch", next(c.Int32))
+		case 7:
+			o = o.and("partitions", topicPartitions(c))
+		case 8:
+			o = o.and("member_epoch", next(c.Int32)).and("previous_member_epoch", next(c.Int32)).
+				and("state", next(c.Int8)).and("assigned", topicPartitions(c)).and("pending_revocation", topicPartitions(c))
 		}
-		o = o.and("topics", topics).and("topic_regex", r.CompactNullableString()).and("rebalance_timeout_ms", r.Int32()).
-			and("assignor", r.CompactNullableString())
-	case 6:
-		o = o.and("assignment_epoch", r.Int32())
-	case 7:
-		o = o.and("partitions", topicPartitions(r))
-	case 8:
-		o = o.and("member_epoch", r.Int32()).and("previous_member_epoch", r.Int32()).and("state", r.Int8()).
-			and("assigned", topicPartitions(r)).and("pending_revocation", topicPartitions(r))
-	}
-	skipTags(r)
-	return o, r.Complete()
+		c.Tags()
+	}))
+	return o, err
 }
 
-// topicPartitions reads a flexible array of topic ids and their partitions.
-func topicPartitions(r *kbin.Reader) object {
+// next returns the next field, which one of a schema.Codec's methods reads.
+func next[T any](read func(*T)) (v T) {
+	read(&v)
+	return v
+}
+
+// topicPartitions reads an array of topic IDs and their partitions.
+func topicPartitions(c *schema.Codec) object {
 	o := object{}
-	for range r.CompactArrayLen() {
-		id := r.Uuid()
-		partitions := []int32{}
-		for range r.CompactArrayLen() {
-			partitions = append(partitions, r.Int32())
-		}
-		skipTags(r)
-		if !r.Ok() {
-			break
-		}
+	schema.Array(c, new([]struct{}), func(c *schema.Codec, _ *struct{}) {
+		id, partitions := next(c.UUID), []int32{}
+		schema.Array(c, &partitions, (*schema.Codec).Int32)
+		c.Tags()
 		o = o.and(storage.FormatID(id), partitions)
-	}
+	})
 	return o
 }
 
@@ -393,19 +386,9 @@ func skipTags(r *kbin.Reader) {
 	}
 }
 
-func knownVersion(value []byte, newest int16) error {
-	if len(value) < 2 {
-		return fmt.Errorf("a value of %d bytes", len(value))
-	}
-	if v := int16(binary.BigEndian.Uint16(value)); v < 0 || v > newest {
-		return fmt.Errorf("version %d of the value isn't known", v)
-	}
-	return nil
-}
-
 func decodeTxn(key, value []byte) *decoded {
 	d := &decoded{kind: "transaction"}
-	if kind := int16(binary.BigEndian.Uint16(key)); kind != 0 {
+	if kind := int16(binary.BigEndian.Uint16(key)); kind != schema.KindTxnMetadata {
 		d.kind, d.err = fmt.Sprintf("record of kind %d", kind), fmt.Errorf("unknown kind")
 		return d
 	}
@@ -419,11 +402,7 @@ func decodeTxn(key, value []byte) *decoded {
 		return d
 	}
 	var v kmsg.TxnMetadataValue
-	const newest = 1
-	if d.err = knownVersion(value, newest); d.err == nil {
-		d.err = v.ReadFrom(value)
-	}
-	if d.err != nil {
+	if v, d.err = schema.ReadTxnMetadata(value); d.err != nil {
 		return d
 	}
 	d.value = object{{"version", v.Version}, {"producer_id", v.ProducerID}, {"producer_epoch", v.ProducerEpoch},

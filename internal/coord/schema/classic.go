@@ -1,0 +1,67 @@
+package schema
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The kinds of records that kmsg has types for. A kind is the version of the record's key.
+const (
+	// In __consumer_offsets.
+	KindOffsetCommitV0 int16 = 0
+	KindOffsetCommit   int16 = 1
+	KindGroupMetadata  int16 = 2
+	// In __transaction_state.
+	KindTxnMetadata int16 = 0
+)
+
+// The latest versions of these records' values. kmsg would decode a later version without an error, but incorrectly.
+const (
+	maxOffsetCommitVersion  = 4
+	maxGroupMetadataVersion = 4
+	maxTxnMetadataVersion   = 1
+)
+
+// ReadOffsetCommit decodes the value of a committed offset.
+func ReadOffsetCommit(b []byte) (v kmsg.OffsetCommitValue, err error) {
+	if err = checkVersion(b, maxOffsetCommitVersion); err == nil {
+		err = malformed(v.ReadFrom(b))
+	}
+	return v, err
+}
+
+// ReadGroupMetadata decodes the value of a classic group. Its subscriptions and assignments point into b.
+func ReadGroupMetadata(b []byte) (v kmsg.GroupMetadataValue, err error) {
+	if err = checkVersion(b, maxGroupMetadataVersion); err == nil {
+		err = malformed(v.ReadFrom(b))
+	}
+	return v, err
+}
+
+// ReadTxnMetadata decodes the value of a transactional ID.
+func ReadTxnMetadata(b []byte) (v kmsg.TxnMetadataValue, err error) {
+	if err = checkVersion(b, maxTxnMetadataVersion); err == nil {
+		err = malformed(v.ReadFrom(b))
+	}
+	return v, err
+}
+
+// checkVersion rejects a value whose version is missing or later than latest.
+func checkVersion(value []byte, latest int16) error {
+	if len(value) < 2 {
+		return fmt.Errorf("%w: the value has only %d bytes", ErrMalformed, len(value))
+	}
+	if v := int16(binary.BigEndian.Uint16(value)); v < 0 || v > latest {
+		return fmt.Errorf("%w: unsupported value version %d (the latest is %d)", ErrMalformed, v, latest)
+	}
+	return nil
+}
+
+func malformed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrMalformed, err)
+}
