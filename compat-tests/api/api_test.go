@@ -1,0 +1,145 @@
+// Package api compares the public Go API with that of each released commit. It is a separate module, so that users of
+// kbrokertest don't depend on its tools.
+package api
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+)
+
+const root = "../.."
+
+// public lists the directories of the public packages, and the released commits that have them.
+var public = map[string][]string{
+	"kbrokertest": {"a7f620c", "d140190", "7bf09ef"},
+	"sdk/go":      {"7bf09ef"},
+}
+
+// load type-checks a package from source, which is much faster than compiling it and its dependencies.
+func load(t *testing.T, dir string) *types.Package {
+	t.Helper()
+	loaded, err := packages.Load(&packages.Config{Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"),
+		Mode: packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax,
+		ParseFile: parseDeclarations}, ".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for p := range packages.Postorder(loaded) {
+		for _, err := range p.Errors {
+			if !strings.HasSuffix(err.Msg, "and not used") { // imports that only the dropped bodies use
+				t.Fatal(err)
+			}
+		}
+	}
+	return loaded[0].Types
+}
+
+// parseDeclarations parses a file and replaces each function body with an endless loop, which fits any signature.
+func parseDeclarations(fset *token.FileSet, name string, src []byte) (*ast.File, error) {
+	file, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	for _, declaration := range file.Decls {
+		if f, ok := declaration.(*ast.FuncDecl); ok && f.Body != nil {
+			f.Body.List = []ast.Stmt{&ast.ForStmt{Body: &ast.BlockStmt{}}}
+		}
+	}
+	return file, nil
+}
+
+func checkout(t *testing.T, commit string) string {
+	t.Helper()
+	dir := t.TempDir()
+	const script = `set -o pipefail; git archive "$0" | tar -x -C "$1"`
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", script, commit, dir)
+	cmd.Dir = root
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("checking out %s, which needs the full git history: %v\n%s", commit, err, out)
+	}
+	return dir
+}
+
+func incompatible(old, current *types.Package) (changes []string) {
+	for _, c := range apidiff.Changes(flatten(old).pkg, flatten(current).pkg).Changes {
+		if !c.Compatible {
+			changes = append(changes, c.Message)
+		}
+	}
+	return changes
+}
+
+// accepted lists incompatible changes by commit. Each needs a reason.
+var accepted = map[string][]string{
+	// Fault has had slice fields (Key, Value, Headers) since 7bf09ef, so it can't be compatible with both.
+	"d140190": {"faults_Rule: old is comparable, new is not"},
+}
+
+func TestPublicAPI(t *testing.T) {
+	for dir, commits := range public {
+		current := load(t, filepath.Join(root, dir))
+		t.Run(dir+" names every type that it exposes", func(t *testing.T) {
+			for _, name := range unnamed(current) {
+				t.Errorf("%s is reachable from the API, but the package has no name for it", name)
+			}
+		})
+		for _, commit := range commits {
+			t.Run(dir+" is compatible with "+commit, func(t *testing.T) {
+				for _, change := range incompatible(load(t, filepath.Join(checkout(t, commit), dir)), current) {
+					if !slices.Contains(accepted[commit], change) {
+						t.Error(change)
+					}
+				}
+			})
+		}
+	}
+}
+
+// example builds a package that exposes a type of an internal package.
+func example(t *testing.T, internal string) *types.Package {
+	t.Helper()
+	dir := t.TempDir()
+	for name, content := range map[string]string{
+		"go.mod":        "module " + module + "\ngo 1.26\n",
+		"p.go":          "package p\nimport \"" + module + "/internal\"\nfunc F() []internal.T { return nil }",
+		"internal/t.go": "package internal\n" + internal,
+	} {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return load(t, dir)
+}
+
+func TestChangesToExposedInternalTypesAreFound(t *testing.T) {
+	old := example(t, "type T struct{ A int; b int }\nfunc (T) M() {}")
+	if got := unnamed(old); len(got) != 1 {
+		t.Errorf("unnamed types are %v, want internal.T", got)
+	}
+	for source, want := range map[string]string{
+		"type T struct{ A, C int; d string }\nfunc (T) M() {}": "",
+		"type T struct{ b int }\nfunc (T) M() {}":              "A: removed",
+		"type T struct{ A int; b []int }\nfunc (T) M() {}":     "old is comparable, new is not",
+		"type T struct{ A int; b int }":                        "removed",
+	} {
+		got := strings.Join(incompatible(old, example(t, source)), "\n")
+		if !strings.Contains(got, want) || (want == "") != (got == "") {
+			t.Errorf("%s: changes are %q, want %q", source, got, want)
+		}
+	}
+}
