@@ -1,0 +1,117 @@
+// Package layers defines which packages of this module may import which. Its test checks every package; test files are
+// exempt.
+package layers
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A pattern is a package's path in the module, or a path followed by "/..." for it and all packages below it.
+type rule struct {
+	packages string   // a pattern; the longest one that matches a package applies
+	imports  []string // patterns, separated by spaces; the packages of the rule itself and base are always allowed
+}
+
+// base may be imported by any package.
+const base = "internal/base/..."
+
+// The layers from the bottom up. Each includes those below it.
+const (
+	logs         = "internal/config/... storage/..."
+	metadata     = logs + " cluster/metadata"
+	node         = logs + " cluster/..."
+	coordinators = node + " internal/coord/... groupcoord/... internal/txncoord/... internal/share/..."
+	protocol     = coordinators + " internal/auth/... internal/ingest wire/... handlers/..."
+	clients      = "internal/config/... internal/auth/... internal/kafkaclient/... internal/registry/client " +
+		"internal/registry/schema/... internal/registry/serde"
+	services = protocol + " " + clients + " internal/registry/... internal/control/... internal/httpapi/... " +
+		"internal/console/... internal/clusterlink/... internal/offline/... internal/backup/..."
+	brokers = services + " internal/broker/... internal/localcluster/... internal/testutil/memnet"
+)
+
+var rules = []rule{
+	{base, nil},
+	{"internal/config/...", nil},
+	{"internal/objectstore/...", nil},
+
+	{"storage/vfs", nil},
+	{"storage/batch/...", nil},
+	{"storage", []string{"storage/batch storage/vfs"}},
+	{"storage/dirs", []string{"storage/..."}},
+
+	{"cluster/gossip", nil},
+	{"cluster/peers", nil},
+	{"cluster/interbroker", nil},
+	{"cluster/metadata/...", []string{logs}},
+	{"cluster/quorum", []string{metadata}},
+	{"cluster/replica", []string{metadata}},
+	{"cluster/fetcher", []string{metadata, "cluster/replica"}},
+	{"cluster/replication", []string{metadata, "cluster/replica cluster/fetcher cluster/interbroker"}},
+	{"cluster", []string{metadata, "cluster/quorum cluster/replica cluster/fetcher cluster/replication"}},
+	{"cluster/formation", []string{metadata, "cluster cluster/quorum cluster/gossip"}},
+
+	{"internal/coord/...", []string{node}},
+	{"internal/coord/coordtest", []string{node, "internal/coord internal/testutil/scenario"}},
+	{"groupcoord/...", []string{node, "internal/coord/..."}},
+	{"internal/txncoord/...", []string{node, "internal/coord/..."}},
+	{"internal/share/...", []string{node, "internal/coord/..."}},
+
+	{"internal/ingest", []string{node}},
+	{"internal/auth/...", []string{"internal/config cluster/metadata"}},
+	{"wire/...", []string{"internal/auth/... storage/vfs"}},
+	{"handlers/...", []string{protocol}},
+
+	{"internal/registry/schema/...", nil},
+	{"internal/registry/catalog", []string{"internal/registry/schema"}},
+	{"internal/registry/...", []string{node, "internal/ingest"}},
+	{"internal/kafkaclient/...", []string{clients}},
+	{"internal/clusterlink/...", []string{node, clients}},
+	{"internal/backup/...", []string{node, "internal/objectstore/..."}},
+	{"internal/offline/...", []string{node, "internal/coord/schema"}},
+	{"internal/httpapi/...", []string{node, "internal/auth/... wire"}},
+	{"internal/control/...", []string{coordinators, "internal/auth/... internal/ingest wire internal/registry/..."}},
+	{"internal/console/...", []string{coordinators, "internal/control/... internal/httpapi/... internal/registry/..."}},
+
+	{"internal/broker/...", []string{services, "internal/testutil/memnet"}},
+	{"internal/localcluster/...", []string{brokers}},
+	{"internal/cli/...", []string{clients}},
+	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/..."}},
+	{"kbrokertest", []string{brokers}},
+	{"control/...", []string{"kbrokertest"}},
+
+	{"internal/sim/...", []string{protocol}},
+	{"internal/testutil/...", nil},
+	{"bench/...", nil},
+	{"docs", nil},
+	{"packaging/...", nil},
+	{"compat-tests/...", []string{"internal/testutil/... internal/sim/history", services}},
+}
+
+func matches(pattern, pkg string) bool {
+	tree, recursive := strings.CutSuffix(pattern, "/...")
+	return pkg == tree || recursive && strings.HasPrefix(pkg, tree+"/")
+}
+
+// Check returns an error if a package has no rule, or an import that its rule forbids. Paths are relative to the
+// module.
+func Check(pkg string, imports []string) error {
+	var own rule
+	for _, r := range rules {
+		if matches(r.packages, pkg) && len(r.packages) > len(own.packages) {
+			own = r
+		}
+	}
+	if own.packages == "" {
+		return fmt.Errorf("%s has no layer rule; add one to internal/testutil/layers", pkg)
+	}
+	allowed := append(strings.Fields(strings.Join(own.imports, " ")), own.packages, base)
+	forbidden := slices.DeleteFunc(slices.Clone(imports), func(imported string) bool {
+		return slices.ContainsFunc(allowed, func(pattern string) bool { return matches(pattern, imported) })
+	})
+	if len(forbidden) > 0 {
+		return fmt.Errorf("%s must not import %s", pkg, strings.Join(forbidden, ", "))
+	}
+	return nil
+}
