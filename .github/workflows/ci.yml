@@ -8,6 +8,7 @@ jobs:
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
+        with: {fetch-depth: 0} # make api reads the released commits
       - uses: actions/setup-go@v5
         with: {go-version-file: go.mod}
       - uses: actions/setup-java@v4
@@ -22,3 +23,17 @@ jobs:
       - uses: actions/setup-java@v4
         with: {distribution: temurin, java-version: "17"}
       - run: make lint
+  other-systems:
+    strategy:
+      fail-fast: false
+      matrix: {os: [windows-latest, macos-latest]}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 40
+    defaults: {run: {shell: bash}}
+    steps:
+      - run: git config --global core.autocrlf false # test data is compared byte for byte
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with: {go-version-file: go.mod}
+      - run: go build -o bin/ ./cmd/kbroker && packaging/smoke.sh bin/kbroker
+      - run: go test -p 3 -timeout 30m $(go list ./... | grep -v /compat-tests/)
