@@ -8,6 +8,14 @@ FUZZTIME ?= 20s
 SIMSEEDS ?= 10000
 SIMSEED ?= 1
 CHAOSTIME ?= 20m
+MUTANTS ?= 60
+MUTATESEED ?= 1
+MUTATE ?= storage cluster/replica cluster/quorum groupcoord internal/txncoord internal/clusterlink internal/backup \
+	internal/registry/catalog internal/console
+UNIT = $(shell $(GO) list ./... | grep -v /compat-tests/)
+# The suites with real clients that make test runs; make test-more runs the others.
+QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
+COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
 # The commit whose brokers `make upgrade` replaces.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
@@ -17,7 +25,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster cluster-down build test unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster upgrade compose image-test chaos docs docker dist sdk clean
+.PHONY: help run cluster cluster-down build test test-all test-more api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster upgrade compose image-test chaos docs docker dist sdk clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -35,23 +43,38 @@ build: ## build the static binary into bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/kbroker
 
 # With the flags of the build, each package is compiled once.
-test: export CGO_ENABLED := 0
-test: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
-test: ## everything that CI runs: linters, unit tests, other systems, real clients (installs kcat), Kafka's answers beside ours where Java and Maven are
-	$(MAKE) build
-	nice $(MAKE) lint cross & checks=$$!; $(MAKE) kdiff unit; tests=$$?; wait $$checks && exit $$tests # kdiff mostly waits
-	$(MAKE) compat
+test test-all test-more: export CGO_ENABLED := 0
+test test-all test-more: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and is quiet unless something fails
+	@$(MAKE) --no-print-directory --silent build
+	@compat-tests/kcat/install.sh
+	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -p 3 -timeout 10m $(QUICK_COMPAT) $(UNIT) | \
+	awk '/^ok  /{n++; next} /^\?/{next} {print; fflush()} /^FAIL\t/{f++} END{print "packages: " n+0 " passed, " f+0 " failed"}'
+
+test-all: ## everything that CI runs: make test, then make test-more
+	$(MAKE) test
+	$(MAKE) test-more
+
+test-more: build ## the slower checks: linters, other systems, the public API, Kafka's responses beside ours, Java, Python and Node.js clients
+	nice $(MAKE) lint cross api & checks=$$!; $(MAKE) kdiff; tests=$$?; wait $$checks && exit $$tests # kdiff mostly waits
+	$(MAKE) compat COMPAT_SKIP='$(QUICK_COMPAT)'
 
 unit: ## vet and the tests of every package, without external clients
 	$(GO) vet ./...
-	$(GO) test -p 3 -timeout 10m $$($(GO) list ./... | grep -v /compat-tests/)
+	$(GO) test -p 3 -timeout 10m $(UNIT)
+
+api: ## compare the public Go API with that of each released commit; needs the git history
+	cd compat-tests/api && $(GO) test -count=1 ./...
+
+mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); takes hours
+	$(GO) run ./internal/testutil/mutate -n $(MUTANTS) -seed $(MUTATESEED) $(MUTATE)
 
 cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
 	$(GO) run ./internal/testutil/cross $(SYSTEMS) ./cmd/kbroker
 	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/} $(GO) vet ./storage/vfs; done
 
 race: ## the unit tests under the race detector
-	$(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v /compat-tests/)
+	$(GO) test -race -timeout 30m $(UNIT)
 
 sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link and of a cluster (SIMSEEDS), from SIMSEED on
 	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
@@ -85,13 +108,13 @@ bench-tls: build ## produce and fetch over TLS, beside Apache Kafka and a plain 
 
 compat: build ## real clients against the built binary: franz-go, kcat, Java and Python where there are any, and kill -9
 	compat-tests/kcat/install.sh
-	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 3 -timeout 20m ./compat-tests/java ./compat-tests/... # java takes longest, so it begins
+	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 3 -timeout 20m ./compat-tests/java $(COMPAT) # java takes longest, so it starts first
 
 kdiff: build ## the same requests to Apache Kafka and to us, and every difference (needs Java and Maven)
 	compat-tests/kdiff.sh
 	compat-tests/kdiff_secure.sh
 
-kdiff-cluster: build ## the same with three brokers on each side, one of which stops; takes minutes and memory for three JVMs, and isn't part of make test
+kdiff-cluster: build ## the same with three brokers on each side, one of which stops; takes minutes and memory for three JVMs, and isn't part of make test-all
 	compat-tests/kdiff_cluster.sh
 
 upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
@@ -104,7 +127,7 @@ compose: ## build and run docker-compose.yml's three brokers, kill one after the
 chaos: build ## an hour: CHAOSTIME (20m) each of kill -9 under load, of that with transactions and clients that are killed too, and of a cluster whose nodes are killed, paused and cut off; checked
 	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
 
-docs: ## write the generated pages again: configuration reference, compatibility table, description of the control API
+docs: ## regenerate: configuration reference, compatibility table, description of the control API
 	$(GO) run ./cmd/kbroker docs --out docs/reference
 	$(GO) run ./internal/control/openapi >internal/control/openapi.json.new && mv internal/control/openapi.json.new internal/control/openapi.json
 
