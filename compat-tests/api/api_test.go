@@ -30,7 +30,7 @@ var public = map[string][]string{
 func load(t *testing.T, dir string) *types.Package {
 	t.Helper()
 	loaded, err := packages.Load(&packages.Config{Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"),
-		Mode: packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax,
+		Mode:      packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax,
 		ParseFile: parseDeclarations}, ".")
 	if err != nil {
 		t.Fatal(err)
