@@ -16,7 +16,7 @@ const controllerListener = "CONTROLLER"
 
 // DescribeQuorum (key 55) describes the only partition of the metadata log (KIP-595). The leader epoch is Raft's term,
 // and offsets are those of the log. If a request names anything else, alone or in addition, nothing is described.
-// Voters have no directory ids, as in Kafka if the voters are fixed (kraft.version 0).
+// A single broker reports no directory ID, like Kafka with a static quorum.
 //
 //	v1  times of the voters' last fetches   v2  messages, the voters' endpoints
 func (h *Handlers) describeQuorum(r *wire.Request) {
@@ -93,6 +93,9 @@ func (h *Handlers) quorumRow(q quorum.Quorum) kmsg.DescribeQuorumResponseTopicPa
 	replica := func(id int32) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
 		r := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 		r.ReplicaID, r.LogEndOffset = id, -1
+		if h.inCluster() {
+			_, r.ReplicaDirectoryID, _ = voterDirectory(h.Metadata.Image(), id)
+		}
 		if id == q.LeaderID {
 			r.LogEndOffset = q.LogEndOffset
 			r.LastFetchTimestamp = h.WallMillis()

@@ -4,16 +4,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AddRaftVoter (key 80, KIP-853) is always refused. The metadata log's voters are those that the cluster was started
-// with, as in Kafka with kraft.version 0.
+// AddRaftVoter (key 80, KIP-853) makes a running node a voter of the metadata quorum, and responds once it votes. Unlike
+// in Kafka, adding a voter again succeeds: the controller may have promoted the node by itself. A single broker responds
+// like Kafka with a static quorum.
 //
-//	v1  the client may ask for an answer before the change is committed
+//	v1  the client may ask for a response before the change is committed; it is sent afterwards anyway
 func (h *Handlers) addRaftVoter(r *wire.Request) {
 	req := r.Body.(*kmsg.AddRaftVoterRequest)
 	resp := req.ResponseKind().(*kmsg.AddRaftVoterResponse)
@@ -24,11 +27,17 @@ func (h *Handlers) addRaftVoter(r *wire.Request) {
 		resp.ErrorCode, resp.ErrorMessage = h.inconsistentCluster(*req.ClusterID)
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
 		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code, text("Add voter request didn't include a valid voter")
-	case !listens(req.Listeners, controllerListener):
+	case len(req.Listeners) == 0 || !h.inCluster() && !listens(req.Listeners, controllerListener):
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		resp.ErrorMessage = text(
 			fmt.Sprintf("Add voter request didn't include the endpoint (%s) for the default listener ListenerName(%s)",
 				voterEndpoints(req.Listeners), controllerListener))
+	case h.inCluster():
+		err := h.changeVoter(req.VoterID, req.VoterDirectoryID, metadata.VoterAdded,
+			time.Duration(req.TimeoutMillis)*time.Millisecond)
+		if err != nil {
+			resp.ErrorCode, resp.ErrorMessage = h.failure(err)
+		}
 	default:
 		resp.ErrorCode, resp.ErrorMessage = kerr.UnsupportedVersion.Code,
 			text("Cluster doesn't support adding voter because the kraft.version feature is 0")

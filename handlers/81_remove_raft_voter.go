@@ -1,12 +1,14 @@
 package handlers
 
 import (
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// RemoveRaftVoter (key 81, KIP-853) is always refused, like AddRaftVoter, because the voters don't change.
+// RemoveRaftVoter (key 81, KIP-853) makes a voter of the metadata quorum an observer, and responds once it is one. The
+// node stays an observer until it is added again or unregistered.
 func (h *Handlers) removeRaftVoter(r *wire.Request) {
 	req := r.Body.(*kmsg.RemoveRaftVoterRequest)
 	resp := req.ResponseKind().(*kmsg.RemoveRaftVoterResponse)
@@ -18,6 +20,10 @@ func (h *Handlers) removeRaftVoter(r *wire.Request) {
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
 		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code,
 			text("Remove voter request didn't include a valid voter")
+	case h.inCluster():
+		if err := h.changeVoter(req.VoterID, req.VoterDirectoryID, metadata.VoterRemoved, removeVoterTimeout); err != nil {
+			resp.ErrorCode, resp.ErrorMessage = h.failure(err)
+		}
 	default:
 		resp.ErrorCode, resp.ErrorMessage = kerr.UnsupportedVersion.Code,
 			text("Cluster doesn't support removing voter because the kraft.version feature is 0")

@@ -13,8 +13,8 @@ const FeatureEligibleLeaderReplicas = "eligible.leader.replicas.version"
 // FeatureMetadataVersion is the feature whose level is the version of the metadata.
 const FeatureMetadataVersion = "metadata.version"
 
-// featureKRaftVersion is the feature that lets the voters of the metadata quorum change (KIP-853). It is never
-// finalized above 0.
+// featureKRaftVersion is the feature that lets the voters of the metadata quorum change (KIP-853). Its level is
+// informational: the voters of a cluster can always change, and those of a single broker cannot.
 const featureKRaftVersion = "kraft.version"
 
 // Feature is a feature of the cluster and the levels that this broker supports: those of Kafka 4.4.
@@ -127,7 +127,7 @@ func (u FeatureUpdate) check(img *Image, env Env) string {
 			"Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.")
 	case u.Level > current && u.Type != Upgrade:
 		return invalid("Can't downgrade to a newer version.")
-	case u.Level > current && feature.Name == featureKRaftVersion:
+	case u.Level > current && feature.Name == featureKRaftVersion && len(img.brokers)+len(img.controllers) < 2:
 		return invalid("The voters of this cluster's metadata are fixed.")
 	case u.Level < current && feature.Name == FeatureMetadataVersion && u.Type == SafeDowngrade:
 		return "Unsupported metadata.version downgrade from " + strconv.Itoa(int(current)) + " to " +

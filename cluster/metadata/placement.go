@@ -196,3 +196,6 @@ func newPartition(img *Image, replicas []int32) (PartitionInfo, bool) {
 	p.Leader = p.ISR[0]
 	return p, true
 }
+
+// NumBrokers returns the number of registered brokers.
+func (i *Image) NumBrokers() int { return len(i.brokers) }

@@ -50,6 +50,12 @@ func (v *clusterView) known() (*cluster.Node, bool) {
 	return n, n != nil && n.Image().ClusterID != ""
 }
 
+// hasPeers reports whether more than one broker is registered.
+func (v *clusterView) hasPeers() bool {
+	n, ok := v.known()
+	return ok && n.Image().NumBrokers() > 1
+}
+
 // Status returns what GET /cluster shows.
 func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStatus, bool) {
 	n, ok := v.known()

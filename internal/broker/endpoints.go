@@ -21,10 +21,15 @@ type hostPort struct {
 // the address set at run time for the listener, the configured one, and the automatic one ("auto"). The automatic
 // address is the one that the client connected to, or localhost with the listener's port if it came through a
 // container's published port. For other brokers, it is the address that they registered.
+//
+// A broker that has peers advertises its registered address in place of the automatic one. Otherwise a client would get
+// different addresses for it from different brokers, which KafkaJS takes for a replaced broker.
 type endpoints struct {
 	nodeID int32
 	// container is asked when the first client comes from another machine or container.
 	container func() containerNetwork
+	// hasPeers reports whether other brokers are registered. It may be nil.
+	hasPeers  func() bool
 	listeners []string
 
 	mu         sync.RWMutex
@@ -47,12 +52,7 @@ func newEndpoints(cfg *config.Config) *endpoints {
 // Endpoint returns the address at which the client of c can reach broker b.
 func (e *endpoints) Endpoint(c *wire.Conn, b *metadata.BrokerInfo) (host string, port int32, ok bool) {
 	if b.ID != e.nodeID {
-		for _, ep := range b.Endpoints {
-			if ep.Listener == c.Listener() {
-				return ep.Host, ep.Port, true
-			}
-		}
-		return "", 0, false
+		return registeredEndpoint(b, c.Listener())
 	}
 	e.mu.RLock()
 	hp, found := e.override[c.Listener()]
@@ -63,7 +63,21 @@ func (e *endpoints) Endpoint(c *wire.Conn, b *metadata.BrokerInfo) (host string,
 	if found {
 		return hp.host, hp.port, true
 	}
+	if e.hasPeers != nil && e.hasPeers() {
+		if host, port, ok := registeredEndpoint(b, c.Listener()); ok {
+			return host, port, true
+		}
+	}
 	return e.auto(c.LocalAddr(), c.RemoteAddr())
+}
+
+func registeredEndpoint(b *metadata.BrokerInfo, listener string) (host string, port int32, ok bool) {
+	for _, ep := range b.Endpoints {
+		if ep.Listener == listener {
+			return ep.Host, ep.Port, true
+		}
+	}
+	return "", 0, false
 }
 
 // auto derives the address from the connection itself.

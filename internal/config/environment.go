@@ -26,6 +26,7 @@ var containerOnly = map[string]bool{
 	"KAFKA_ENABLE_KRAFT": true, "KAFKA_CLIENT_LISTENER_NAME": true, "KAFKA_CLIENT_SASL_MECHANISM": true,
 	"KAFKA_CONTROLLER_USER": true, "KAFKA_CONTROLLER_PASSWORD": true, "KAFKA_CERTIFICATE_PASSWORD": true,
 	"KAFKA_TLS_TYPE": true, "KAFKA_TLS_TRUSTSTORE_FILE": true, "KAFKA_SKIP_KRAFT_STORAGE_INIT": true,
+	initialControllersVariable: true,
 }
 
 // forScripts reports whether a variable is meant for the scripts of an image or for Java, and so is no property.

@@ -56,6 +56,15 @@ func Load(flags *pflag.FlagSet) (*Config, error) { return LoadFrom(flags, os.Env
 
 // LoadFrom is Load with the variables of another process, as NAME=VALUE. Of two with one name, the later counts.
 func LoadFrom(flags *pflag.FlagSet, variables []string) (*Config, error) {
+	b, err := readSources(flags, variables)
+	if err != nil {
+		return nil, err
+	}
+	return b.build()
+}
+
+// readSources collects the settings of the flags, the environment and the configuration file.
+func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 	environ, err := withFiles(variables)
 	if err != nil {
 		return nil, err
@@ -122,7 +131,7 @@ func LoadFrom(flags *pflag.FlagSet, variables []string) (*Config, error) {
 	if err := b.readPaths(); err != nil {
 		return nil, err
 	}
-	return b.build()
+	return b, b.checkDataLocation()
 }
 
 // addFile adds the Kafka properties of the file that --config names.

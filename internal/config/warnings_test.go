@@ -53,8 +53,9 @@ func TestWarnings_name_the_setting_and_what_was_meant(t *testing.T) {
 		"KBROKER_ADVERTISE: it is ignored": variables("KBROKER_ADVERTISE=a:1", "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://b:1"),
 		"has an entry twice":               serverProperties("log.cleanup.policy=delete, delete"),
 		"nothing has filled":               variables("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://_{HOSTNAME_COMMAND}:9092"),
-		"serves alone": variables("KAFKA_PROCESS_ROLES=broker", "KAFKA_NODE_ID=2",
-			"KAFKA_CONTROLLER_QUORUM_VOTERS=1@controller:9093"),
+		"log.dirs is ignored":              variables("KAFKA_LOG_DIRS=/a", "KBROKER_DATA_DIR=/b"),
+		"metadata.log.dir is ignored":      variables("KAFKA_METADATA_LOG_DIR=/a", "KBROKER_DATA_DIR=memory:"),
+		"tiered storage":                   variables("KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true"),
 	} {
 		t.Run(want, func(t *testing.T) {
 			got := mustLoad(t, g).Warnings

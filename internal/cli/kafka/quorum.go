@@ -15,17 +15,30 @@ import (
 
 func quorumTool() tool {
 	return tool{"This tool describes kraft metadata quorum status.", slices.Concat(connection, []option{
-		{"describe", "", "Show the quorum."},
+		{"describe", "", "Describe the metadata quorum."},
 		{"status", "", "A short summary."},
-		{"replication", "", "How far each node is."},
-		{"human-readable", "", "With --replication: how long ago instead of times."},
-	}), (*call).describeQuorum}
+		{"replication", "", "The replication state of each node."},
+		{"human-readable", "", "With --replication: relative times instead of timestamps."},
+		{"add-controller", "", "Make the node of --command-config a voter."},
+		{"remove-controller", "", "Remove a node from the voters."},
+		{"controller-id", "<ID>", "The node to remove."}, {"i", "<ID>", "The same."},
+		{"controller-directory-id", "<ID>", "Its directory ID, as describe shows it."}, {"d", "<ID>", "The same."},
+		{"dry-run", "", "Print what would be done, and change nothing."},
+	}), func(c *call) error {
+		switch action, err := c.one("describe", "add-controller", "remove-controller"); action {
+		case "describe":
+			return c.describeQuorum()
+		case "add-controller":
+			return c.addController()
+		case "remove-controller":
+			return c.removeController()
+		default:
+			return err
+		}
+	}}
 }
 
 func (c *call) describeQuorum() error {
-	if !c.has("describe") {
-		return wrong("only describe is possible")
-	}
 	if c.has("status") == c.has("replication") {
 		return errors.New("One of --status or --replication must be specified with describe sub-command")
 	}

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -14,47 +15,64 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// storageTool makes ids, and users for a broker's first start. kbroker formats its directories itself, so nothing else
-// of format has an effect.
+// storageTool generates cluster IDs and prepares a node's first start. kbroker formats its directories itself, so format
+// only stores what Kafka's settings do not contain: the first users, and the node's part in a new cluster.
 func storageTool() tool {
-	return tool{"The Kafka storage tool.", []option{{"random-uuid", "", "Print a new cluster id."},
-		{"format", "", "Keep the users of --add-scram. kbroker formats a directory when it starts."},
+	const same = "The same."
+	return tool{"The Kafka storage tool.", []option{{"random-uuid", "", "Print a new cluster ID."},
+		{"format", "", "Store the options below for the node's first start."},
 		{"info", "", "Has no effect."},
-		{"config", "<FILE>", "The broker's settings."}, {"c", "<FILE>", "The same."},
-		{"add-scram", "<USER>", "A user for the first start, as SCRAM-SHA-512=[name=alice,password=secret]."},
-		{"S", "<USER>", "The same."},
-		{"cluster-id", "<ID>", ignored}, {"t", "<ID>", ignored},
-		{"ignore-formatted", "", ignored}, {"g", "", ignored}, {"standalone", "", ignored}, {"s", "", ignored},
-		{"no-initial-controllers", "", ignored}, {"N", "", ignored}, {"initial-controllers", "<LIST>", ignored},
-		{"I", "<LIST>", ignored}, {"release-version", "<VERSION>", ignored}, {"r", "<VERSION>", ignored},
+		{"config", "<FILE>", "The node's settings."}, {"c", "<FILE>", same},
+		{"add-scram", "<USER>", "A user to create, as SCRAM-SHA-512=[name=alice,password=secret]."}, {"S", "<USER>", same},
+		{"cluster-id", "<ID>", "The ID of the cluster. A single node ignores it."}, {"t", "<ID>", same},
+		{"standalone", "", "This node bootstraps the cluster as its only voter."}, {"s", "", same},
+		{"initial-controllers", "<LIST>", "The nodes that bootstrap the cluster, as ID@HOST:PORT:DIRECTORY-ID,..."},
+		{"I", "<LIST>", same},
+		{"no-initial-controllers", "", "This node joins an existing cluster."}, {"N", "", same},
+		{"ignore-formatted", "", "Succeed without changes if the directory has been used."}, {"g", "", same},
+		{"release-version", "<VERSION>", ignored}, {"r", "<VERSION>", ignored},
 		{"feature", "<NAME=LEVEL>", ignored}, {"f", "<NAME=LEVEL>", ignored},
 	}, func(c *call) error {
 		action, err := c.one("random-uuid", "format", "info")
-		if err != nil {
-			return err
-		}
-		users := append(c.arguments["add-scram"], c.arguments["S"]...)
-		switch {
-		case action == "random-uuid":
+		switch action {
+		case "random-uuid":
 			c.printf("%s\n", newID())
-		case action == "format" && len(users) > 0:
-			return c.addUsers(users)
+		case "format":
+			return c.format()
 		}
-		return nil
+		return err
 	}}
 }
 
-// addUsers leaves users for the first start of the broker that has the settings of --config and the environment.
-func (c *call) addUsers(texts []string) error {
-	file := c.text("config") + c.text("c")
-	if file == "" {
+func (c *call) format() error {
+	f := config.QuorumFormat{ClusterID: cmp.Or(c.text("cluster-id"), c.text("t")),
+		Standalone:           c.has("standalone") || c.has("s"),
+		InitialControllers:   cmp.Or(c.text("initial-controllers"), c.text("I")),
+		NoInitialControllers: c.has("no-initial-controllers") || c.has("N")}
+	if f.Standalone && f.NoInitialControllers || f.InitialControllers != "" && (f.Standalone || f.NoInitialControllers) {
+		return wrong("Only one of --standalone, --initial-controllers and --no-initial-controllers may be given")
+	}
+	users := append(c.arguments["add-scram"], c.arguments["S"]...)
+	file := cmp.Or(c.text("config"), c.text("c"))
+	if file == "" && len(users) > 0 {
 		return wrong("--add-scram needs --config")
 	}
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
-	if err := flags.Set("config", file); err != nil {
+	// Scripts for Kafka's images name a file that the image would have generated from the environment.
+	if _, err := os.Stat(file); err == nil || len(users) > 0 {
+		if err := flags.Set("config", file); err != nil {
+			return err
+		}
+	}
+	if err := config.SaveQuorumFormat(flags, f); err != nil || len(users) == 0 {
 		return err
 	}
+	return c.addUsers(flags, users)
+}
+
+// addUsers stores users for the first start of the broker that flags and the environment configure.
+func (c *call) addUsers(flags *pflag.FlagSet, texts []string) error {
 	cfg, err := config.Load(flags)
 	if err != nil {
 		return err
@@ -64,15 +82,15 @@ func (c *call) addUsers(texts []string) error {
 		dir = cfg.DataDirs[0]
 	}
 	if cfg.InMemory() {
-		return errors.New("a broker that keeps its data in memory has no place for users (allowed: kbroker --user " +
-			"NAME:PASSWORD)")
+		return errors.New("cannot store users for a broker that keeps its data in memory. Start it with --user " +
+			"NAME:PASSWORD")
 	}
 	if _, err := os.Stat(dir + "/meta.properties"); err == nil {
 		if c.has("ignore-formatted") || c.has("g") {
 			return nil
 		}
-		return fmt.Errorf("%s has been used by a broker already (allowed: --ignore-formatted, which adds no users; "+
-			"kafka-configs once the broker runs)", dir)
+		return fmt.Errorf("%s has already been used by a broker. Add users with kafka-configs once it runs, or pass "+
+			"--ignore-formatted to skip them", dir)
 	}
 	var users []firstusers.User
 	for _, text := range texts {
@@ -87,7 +105,7 @@ func (c *call) addUsers(texts []string) error {
 	return firstusers.Save(dir, users)
 }
 
-// newID makes a random cluster id that doesn't begin with a hyphen, which would look like an option.
+// newID returns a random cluster ID that does not start with a hyphen, which would look like an option.
 func newID() string {
 	for {
 		var id [16]byte

@@ -1,0 +1,104 @@
+package handlers
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/wake"
+)
+
+const (
+	// removeVoterTimeout bounds RemoveRaftVoter, whose request has no timeout. Kafka's clients wait for 30 s.
+	removeVoterTimeout = 20 * time.Second
+	// voterPollInterval is how often the quorum is checked for a requested change.
+	voterPollInterval = 50 * time.Millisecond
+	// voterContactMillis is how recently the controller must have heard from a node for it to count as running.
+	voterContactMillis = 5_000
+)
+
+// inCluster reports whether this broker has the ports that other nodes can join it at.
+func (h *Handlers) inCluster() bool {
+	self := h.Metadata.Image().Broker(h.NodeID)
+	return self != nil && self.Internal != ""
+}
+
+// voterDirectory returns the ID of a node's metadata directory, and the ID that clients are shown. For a broker that is
+// a hash, because SCRAM salts are derived from the real one. ok is false if the node is not registered.
+func voterDirectory(img *metadata.Image, id int32) (actual, shown [16]byte, ok bool) {
+	if c := img.Controller(id); c != nil {
+		return c.Directory, c.Directory, true
+	}
+	b := img.Broker(id)
+	if b == nil {
+		return actual, shown, false
+	}
+	sum := sha256.Sum256(append([]byte("voter directory "), b.Directory[:]...))
+	sum[0] &= 0x7f // in base64, the ID must not start with a hyphen, which tools would take for an option
+	return b.Directory, [16]byte(sum[:16]), true
+}
+
+// changeVoter pins a node as a voter or an observer, and waits until the quorum has changed accordingly.
+func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterPin, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(h.Context, min(timeout, maxAdminWait))
+	defer cancel()
+	actual, shown, registered := voterDirectory(h.Metadata.Image(), id)
+	switch {
+	case !registered:
+		return metadata.Refuse(kerr.VoterNotFound, "Node %d is not registered in this cluster.", id)
+	case directory != actual && directory != shown:
+		return metadata.Refuse(kerr.VoterNotFound, "Node %d has the directory ID %s, not %s.", id,
+			base64.RawURLEncoding.EncodeToString(shown[:]), base64.RawURLEncoding.EncodeToString(directory[:]))
+	}
+	q, err := h.DescribeQuorum(ctx)
+	if err != nil {
+		return err
+	}
+	if err := checkVoterChange(q, id, pin); err != nil {
+		return err
+	}
+	if _, err := h.Metadata.Do(ctx, metadata.PinVoter{NodeID: id, Pin: pin, Voters: q.Voters}); err != nil {
+		return err
+	}
+	for {
+		// An error is expected while the active controller hands over.
+		if q, err := h.DescribeQuorum(ctx); err == nil && slices.Contains(q.Voters, id) == (pin == metadata.VoterAdded) {
+			return nil
+		}
+		if !wake.Sleep(ctx, voterPollInterval) {
+			return metadata.Refuse(kerr.RequestTimedOut, "The change of node %d is stored but has not taken effect yet. It "+
+				"will once the node has caught up and a majority of the voters is running.", id)
+		}
+	}
+}
+
+// checkVoterChange rejects a new voter that is not running, and a removal after which no majority would be running.
+func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
+	var latest int64 // the controller's clock is known only from its contacts
+	for _, p := range q.Progress {
+		latest = max(latest, p.LastContactMillis)
+	}
+	running := func(node int32) bool {
+		contact := q.Progress[node].LastContactMillis
+		return node == q.LeaderID || contact > 0 && latest-contact < voterContactMillis
+	}
+	if pin == metadata.VoterAdded {
+		if !running(id) {
+			return metadata.Refuse(kerr.InvalidRequest, "Node %d is not running. Start it first.", id)
+		}
+		return nil
+	}
+	remaining := slices.DeleteFunc(slices.Clone(q.Voters), func(v int32) bool { return v == id })
+	up := len(slices.DeleteFunc(slices.Clone(remaining), func(v int32) bool { return !running(v) }))
+	if len(remaining) > 0 && up <= len(remaining)/2 {
+		return metadata.Refuse(kerr.InvalidRequest, "Without node %d, only %d of %d voters would be running. Start the "+
+			"others first.", id, up, len(remaining))
+	}
+	return nil
+}

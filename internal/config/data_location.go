@@ -1,0 +1,54 @@
+package config
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// metadataDir returns the directory of the metadata log, or "" if data is kept in memory.
+func (b *builder) metadataDir() (string, error) {
+	c := &Config{}
+	if err := b.dataDir(c); err != nil || c.InMemory() {
+		return "", err
+	}
+	return cmp.Or(c.MetadataDir, c.DataDirs[0]), nil
+}
+
+// checkDataLocation rejects a URL in place of a directory, and warns of settings for the location of data that have no
+// effect. It must run before dataDir, which overwrites log.dirs.
+func (b *builder) checkDataLocation() error {
+	const notLocal = "%q is a URL, but data is stored only in local directories. Give a path; kbroker backup copies " +
+		"data to S3"
+	dataDir := b.own[ownDataDir]
+	dirs := SplitList(dataDir.joined())
+	if i := slices.IndexFunc(dirs, isURL); i >= 0 {
+		return dataDir.problem(ownDataDir, notLocal, dirs[i])
+	}
+	inMemory := dataDir.joined() == MemoryDataDir
+	for _, name := range pathProperties {
+		s, set := b.get(name)
+		paths := SplitList(s.Value)
+		if i := slices.IndexFunc(paths, isURL); i >= 0 {
+			return propertyProblem(s)(notLocal, paths[i])
+		}
+		overridden := name != "metadata.log.dir" && s.Origin.Kind <= dataDir.origin.Kind &&
+			!slices.EqualFunc(paths, dirs, sameDirectory)
+		if set && (overridden || inMemory && name == "metadata.log.dir") {
+			b.warn(s.Origin, "%s is ignored: data is stored in %s, as set by %s", name, dataDir.joined(),
+				dataDir.origin.place())
+		}
+	}
+	if s, set := b.get("remote.log.storage.system.enable"); set && truth(s.Value) == "true" {
+		b.warn(s.Origin, "tiered storage is not supported: all data stays in the local directories, and topics with "+
+			"remote.storage.enable are rejected")
+	}
+	return nil
+}
+
+// isURL reports whether a path starts with SCHEME://. A single letter is a Windows drive.
+func isURL(path string) bool {
+	scheme, _, found := strings.Cut(filepath.ToSlash(path), "://")
+	return found && len(scheme) > 1 && scheme+":" != MemoryDataDir && isName(scheme, len(scheme), "+-")
+}

@@ -1,0 +1,182 @@
+package config
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+)
+
+// resolveTimeout bounds the lookup that tells whether the only bootstrap server is this machine.
+const resolveTimeout = 2 * time.Second
+
+// quorum is the cluster that Kafka's settings describe.
+type quorum struct {
+	// setting names the controllers. Errors refer to it.
+	setting Setting
+	// controllers are the nodes at which this one looks for its cluster.
+	controllers []voter
+	// bootstrapNodes is how many nodes bootstrap the cluster if this node is one of them, and 0 if it only joins.
+	bootstrapNodes int
+}
+
+// nodeRoles is process.roles. A node without that setting has both roles.
+type nodeRoles struct{ broker, controller bool }
+
+func (b *builder) roles() nodeRoles {
+	s, set := b.get("process.roles")
+	return nodeRoles{broker: !controllerOnly(s.Value), controller: !set || slices.Contains(SplitList(s.Value), "controller")}
+}
+
+// quorumOf returns the cluster that Kafka's settings describe, or nil if they describe a single node.
+func (b *builder) quorumOf(f formatted) (*quorum, error) {
+	b.useClusterID(f)
+	if s, static := b.get(quorumVoters); static {
+		return b.staticQuorum(s)
+	}
+	return b.dynamicQuorum(f)
+}
+
+// staticQuorum reads controller.quorum.voters.
+func (b *builder) staticQuorum(s Setting) (*quorum, error) {
+	roles, entries := b.roles(), SplitList(s.Value)
+	voters, err := votersOf(entries)
+	listed := slices.ContainsFunc(entries, func(entry string) bool {
+		id, _, _ := strings.Cut(entry, "@")
+		return b.hasNodeID(id)
+	})
+	single := len(entries) == 1 && roles.broker
+	switch {
+	case single && (listed || roles.controller && (err != nil || b.mayBeOwnController(voters[0]))):
+		return nil, nil
+	case err != nil:
+		return nil, propertyProblem(s)("%v", err)
+	case !listed && (!roles.broker || single && roles.controller):
+		return nil, propertyProblem(s)("this node has the controller role, but its node.id is not among the voters. Set " +
+			"node.id to one of their IDs, or set process.roles=broker")
+	}
+	q := &quorum{setting: s, controllers: voters}
+	if listed || roles.controller && !IsLoopback(voters[0].host) {
+		q.bootstrapNodes = len(voters)
+	}
+	return q, nil
+}
+
+// mayBeOwnController reports whether the only voter may be this node although its ID does not say so.
+func (b *builder) mayBeOwnController(v voter) bool {
+	return b.givenNodeID().origin.Kind == FromDefault || IsLoopback(v.host) || b.isThisMachine(v.host)
+}
+
+// dynamicQuorum reads controller.quorum.bootstrap.servers and the options of kafka-storage format (KIP-853).
+func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
+	roles := b.roles()
+	s, given := b.get(bootstrapServers)
+	servers, err := votersOf(SplitList(s.Value))
+	if err != nil {
+		return nil, propertyProblem(s)("%v", err)
+	}
+	q := &quorum{setting: s, controllers: servers}
+	switch {
+	case f.InitialControllers != "":
+		if err := b.addInitialControllers(q, f); err != nil {
+			return nil, err
+		}
+	case !given && !roles.broker:
+		role, _ := b.get("process.roles")
+		return nil, propertyProblem(role)("this node is a dedicated controller, but no setting names the controllers. Set "+
+			"%s, %s or --%s, or use the roles broker,controller", quorumVoters, bootstrapServers, ownBootstrapExpect)
+	case !given && f.NoInitialControllers:
+		return nil, fmt.Errorf("%s: --no-initial-controllers makes this node join a cluster, but no setting names one. "+
+			"Set %s", f.origin.place(), bootstrapServers)
+	case !given:
+		return nil, nil
+	case !roles.controller || f.NoInitialControllers:
+	case f.Standalone:
+		q.bootstrapNodes = 1
+	case len(servers) == 1 && roles.broker && IsLoopback(servers[0].host), b.isBootstrapServer(servers):
+		q.bootstrapNodes = len(servers)
+	}
+	// Kafka's own server.properties describes a quorum of one on localhost. Such a node runs without the cluster ports,
+	// as does one that shares no secret with any node that could join it.
+	if roles.broker && q.bootstrapNodes == 1 && len(q.controllers) == 1 &&
+		(IsLoopback(q.controllers[0].host) || !b.knowsSecret() && !b.insecureCluster() || b.hasSecuredControllers()) {
+		return nil, nil
+	}
+	return q, nil
+}
+
+func (b *builder) hasSecuredControllers() bool { return b.checkSecuredControllers() != nil }
+
+// addInitialControllers adds the nodes that bootstrap the cluster to q.
+func (b *builder) addInitialControllers(q *quorum, f formatted) error {
+	s := Setting{Name: "initial controllers", Value: f.InitialControllers, Origin: f.origin}
+	initial, err := initialControllers(s.Value)
+	if err != nil {
+		return propertyProblem(s)("%v", err)
+	}
+	if q.setting.Name == "" {
+		q.setting = s
+	}
+	if b.roles().controller && b.givenNodeID().origin.Kind == FromDefault {
+		return propertyProblem(s)("node.id is not set, so it is unknown whether this node is one of them. Set node.id")
+	}
+	if b.roles().controller && slices.ContainsFunc(initial, func(v voter) bool { return b.hasNodeID(v.id) }) {
+		q.bootstrapNodes = len(initial)
+	}
+	// A bootstrap server may be a load balancer, or localhost on each machine.
+	others := slices.DeleteFunc(q.controllers, func(server voter) bool {
+		return IsLoopback(server.host) != IsLoopback(initial[0].host) || slices.ContainsFunc(initial, func(v voter) bool {
+			return v.host == server.host && (v.port == server.port || !IsLoopback(v.host))
+		})
+	})
+	q.controllers = append(initial, others...)
+	return nil
+}
+
+// isBootstrapServer reports whether this node is one of the servers. Of several on other machines it may be any: the
+// first nodes to meet bootstrap the cluster, and later ones join it.
+func (b *builder) isBootstrapServer(servers []voter) bool {
+	if IsLoopback(servers[0].host) {
+		return slices.ContainsFunc(servers, func(v voter) bool { return v.port == b.controllerPort() })
+	}
+	return len(servers) > 1 || b.isThisMachine(servers[0].host)
+}
+
+func (b *builder) hasNodeID(id string) bool {
+	given := b.givenNodeID()
+	return given.origin.Kind != FromDefault && trim(given.joined()) == id
+}
+
+// isThisMachine reports whether host is in this node's listeners, is the machine's name, or resolves to one of its
+// addresses.
+func (b *builder) isThisMachine(host string) bool {
+	machine, _ := os.Hostname()
+	if label, _, _ := strings.Cut(host, "."); strings.EqualFold(machine, host) || strings.EqualFold(machine, label) {
+		return true
+	}
+	own := slices.Concat(b.own[ownListen].values, b.own[ownAdvertise].values)
+	for _, name := range []string{"listeners", "advertised.listeners"} {
+		s, _ := b.get(name)
+		own = append(own, SplitList(s.Value)...)
+	}
+	for _, address := range own {
+		if _, rest, named := strings.Cut(address, "://"); named {
+			address = rest
+		}
+		if name, _, _ := net.SplitHostPort(address); strings.EqualFold(name, host) {
+			return true
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
+	defer cancel()
+	resolved, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // a name that does not resolve is another machine's
+	local, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(local, func(a net.Addr) bool {
+		p, err := netip.ParsePrefix(a.String())
+		return err == nil && slices.ContainsFunc(resolved, func(r netip.Addr) bool { return r.Unmap() == p.Addr().Unmap() })
+	})
+}

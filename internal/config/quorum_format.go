@@ -1,0 +1,129 @@
+package config
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+const (
+	// quorumFormatFile holds a QuorumFormat, in the metadata directory.
+	quorumFormatFile = "quorum-format.json"
+	maxQuorumFormat  = 1 << 16
+	// initialControllersVariable is how Bitnami's image passes --initial-controllers to kafka-storage.
+	initialControllersVariable = "KAFKA_INITIAL_CONTROLLERS"
+)
+
+// QuorumFormat is what kafka-storage format was told about the cluster (KIP-853). Kafka's settings alone do not say
+// which nodes bootstrap a dynamic quorum. At most one of the last three fields is set.
+type QuorumFormat struct {
+	ClusterID string `json:"clusterId,omitempty"`
+	// Standalone makes this node bootstrap the cluster as its only voter.
+	Standalone bool `json:"standalone,omitempty"`
+	// InitialControllers lists the nodes that bootstrap the cluster, as ID@HOST:PORT:DIRECTORY-ID,...
+	InitialControllers string `json:"initialControllers,omitempty"`
+	// NoInitialControllers makes this node wait for a cluster to join.
+	NoInitialControllers bool `json:"noInitialControllers,omitempty"`
+}
+
+// formatted is a QuorumFormat with its source.
+type formatted struct {
+	QuorumFormat
+	origin Origin
+}
+
+// SaveQuorumFormat stores f for the node that flags and the environment configure. It stores nothing if the node has
+// run before, or if it would be a single node anyway.
+func SaveQuorumFormat(flags *pflag.FlagSet, f QuorumFormat) error {
+	b, err := readSources(flags, os.Environ())
+	if err != nil {
+		return err
+	}
+	dir, err := b.metadataDir()
+	if dir == "" || err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err == nil {
+		return nil
+	}
+	q, err := b.quorumOf(formatted{f, Origin{Kind: FromFlag, Name: "kafka-storage format"}})
+	if q == nil || err != nil {
+		return err
+	}
+	content, err := json.Marshal(f)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	name := filepath.Join(dir, quorumFormatFile)
+	if err := os.WriteFile(name+".new", append(content, '\n'), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(name+".new", name)
+}
+
+// readFormat returns the format that is stored in the metadata directory, or else that of Bitnami's variable.
+func (b *builder) readFormat() (formatted, error) {
+	f := formatted{QuorumFormat{InitialControllers: unquote(b.environ[initialControllersVariable])},
+		Origin{Kind: FromEnvironment, Name: initialControllersVariable}}
+	if b.environ == nil {
+		return f, nil
+	}
+	dir, err := b.metadataDir()
+	if dir == "" || err != nil {
+		return f, err
+	}
+	name := filepath.Join(dir, quorumFormatFile)
+	info, err := os.Stat(name)
+	if err != nil {
+		return f, nil //nolint:nilerr // opening the data directory reports why it is inaccessible
+	}
+	var content []byte
+	if !info.Mode().IsRegular() || info.Size() > maxQuorumFormat {
+		err = fs.ErrInvalid
+	} else if content, err = os.ReadFile(name); err == nil {
+		err = json.Unmarshal(content, &f.QuorumFormat)
+	}
+	if err != nil {
+		return f, fmt.Errorf("cannot read %s: %w. Repair the file, or run kafka-storage format again", name, err)
+	}
+	f.origin = Origin{Kind: FromFile, Name: name}
+	return f, nil
+}
+
+// useClusterID makes the format's cluster ID the node's, unless the environment has one.
+func (b *builder) useClusterID(f formatted) {
+	switch given := b.clusterID.joined(); {
+	case f.ClusterID == "" || f.ClusterID == given:
+	case given == "":
+		b.clusterID = ownValue{values: []string{f.ClusterID}, origin: f.origin}
+	default:
+		b.warn(b.clusterID.origin, "it overrides the cluster ID %s that kafka-storage format was given", f.ClusterID)
+	}
+}
+
+// initialControllers parses ID@HOST:PORT:DIRECTORY-ID,... Directory IDs are dropped: each node generates its own.
+func initialControllers(list string) ([]voter, error) {
+	entries := SplitList(list)
+	for i, entry := range entries {
+		at := strings.LastIndexByte(entry, ':')
+		if at < 0 || !strings.Contains(entry, "@") {
+			return nil, fmt.Errorf("%q is not ID@HOST:PORT:DIRECTORY-ID", entry)
+		}
+		if _, err := votersOf([]string{entry[:at]}); err == nil {
+			entries[i] = entry[:at]
+		}
+	}
+	if len(entries) == 0 {
+		return nil, errors.New("the list is empty")
+	}
+	return votersOf(entries)
+}
