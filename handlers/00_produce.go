@@ -84,10 +84,10 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
 	img := h.produceImage(r)
 	var few [fewBatches]sentBatch // on the stack
-	batches := appendBatches(few[:0], req)
+	batches := h.appendBatches(few[:0], req)
 	refused := h.refusesTransaction(r, req, batches)
 	if oneRowEach(req) {
-		batches = appendBatches(batches[:0], req)
+		batches = h.appendBatches(batches[:0], req)
 	}
 	p.topics = p.topics[:len(req.Topics)]
 	nameOf := func(i int) string {

@@ -85,6 +85,9 @@ func (h *Handlers) fetch(r *wire.Request) {
 		return
 	}
 	f.maxBytes = min(int64(req.MaxBytes), h.settings.fetchMaxBytes) // FETCH-12
+	if r.Version < fetchBatchesSince {
+		f.maxBytes = min(f.maxBytes, maxLegacyFetchBytes)
+	}
 	f.maxBytes = h.fetchAtOnce(r, f.maxBytes)
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
 	img := h.Metadata.Image()
@@ -194,7 +197,11 @@ func (f *fetchCall) read() {
 				ask.MaxBytes, ask.AtLeastOne = 0, false // the consumer gets the records from that replica (FETCH-26)
 			}
 		}
-		row.read, err = row.part.Read(ask)
+		if f.r.Version < fetchBatchesSince {
+			row.read, err = f.readLegacy(row, ask)
+		} else {
+			row.read, err = row.part.Read(ask)
+		}
 		row.code = f.h.code(err)
 		if err == nil && !row.looked {
 			row.looked, row.endSegment = true, row.read.EndSegment

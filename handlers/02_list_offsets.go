@@ -48,6 +48,10 @@ func minVersionOfTimestamp(timestamp int64) int16 {
 
 func (h *Handlers) listOffsets(r *wire.Request) {
 	req := r.Body.(*kmsg.ListOffsetsRequest)
+	if r.Version == 0 {
+		h.listOffsetsV0(r, req)
+		return
+	}
 	resp := kmsg.NewPtrListOffsetsResponse()
 	type name struct {
 		topic     string

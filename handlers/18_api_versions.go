@@ -1,7 +1,10 @@
 package handlers
 
 import (
-	"github.com/kbroker/kbroker/cluster/metadata"
+	"maps"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,10 +18,10 @@ import (
 const featuresWithMinZero = 4
 
 func (h *Handlers) apiVersions(r *wire.Request) {
-	resp := kmsg.NewPtrApiVersionsResponse()
+	resp, release := kmsg.NewPtrApiVersionsResponse(), h.release(r)
 	if r.UnsupportedVersion {
 		resp.ErrorCode = kerr.UnsupportedVersion.Code
-		for _, k := range h.advertised() {
+		for _, k := range h.advertisedIn(release) {
 			if k.ApiKey == int16(kmsg.ApiVersions) {
 				resp.ApiKeys = append(resp.ApiKeys, k)
 			}
@@ -35,22 +38,44 @@ func (h *Handlers) apiVersions(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	resp.ApiKeys = h.advertised()
+	resp.ApiKeys = h.advertisedIn(release)
 	img := h.Metadata.Image()
-	for _, f := range metadata.SupportedFeatures() { // AV-10
-		if f.Min > 0 || r.Version >= featuresWithMinZero {
+	for _, name := range slices.Sorted(maps.Keys(featureChanges)) { // AV-10
+		f, ok := featureIn(release, name)
+		if ok && (f.min > 0 || r.Version >= featuresWithMinZero) {
 			sf := kmsg.NewApiVersionsResponseSupportedFeature()
-			sf.Name, sf.MinVersion, sf.MaxVersion = f.Name, f.Min, f.Max
+			sf.Name, sf.MinVersion, sf.MaxVersion = name, f.min, f.max
 			resp.SupportedFeatures = append(resp.SupportedFeatures, sf)
 		}
-		if level := img.Features()[f.Name]; level > 0 { // AV-09
+		if level := visibleLevel(release, name, img.Features()[name]); level > 0 { // AV-09
 			ff := kmsg.NewApiVersionsResponseFinalizedFeature()
-			ff.Name, ff.MinVersionLevel, ff.MaxVersionLevel = f.Name, level, level
+			ff.Name, ff.MinVersionLevel, ff.MaxVersionLevel = name, level, level
 			resp.FinalizedFeatures = append(resp.FinalizedFeatures, ff)
 		}
 	}
 	resp.FinalizedFeaturesEpoch = int64(img.Index)
 	r.Reply(resp)
+}
+
+// release returns the Kafka release that the sender of a request sees. Brokers always use the latest among themselves.
+func (h *Handlers) release(r *wire.Request) config.KafkaVersion {
+	if r.Internal() {
+		return config.LatestKafka
+	}
+	return h.Static.KafkaVersion()
+}
+
+// advertisedIn returns the APIs that the ApiVersions response of a release lists.
+func (h *Handlers) advertisedIn(release config.KafkaVersion) []kmsg.ApiVersionsResponseApiKey {
+	latest := h.advertised()
+	keys := latest[:0]
+	for _, k := range latest {
+		if a, ok := h.table[k.ApiKey].in(release); ok {
+			k.MinVersion, k.MaxVersion = a.AdvertisedMin, a.Max
+			keys = append(keys, k)
+		}
+	}
+	return keys
 }
 
 // checkApiVersions returns an error code if the request is wrong, else 0.

@@ -27,8 +27,8 @@ func (h *Handlers) describeConfigs(r *wire.Request) {
 	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
 	unknown := slices.ContainsFunc(req.Resources,
 		func(res kmsg.DescribeConfigsRequestResource) bool { return !describable(int8(res.ResourceType)) })
-	d := configDescription{h: h, img: h.Metadata.Image(), synonyms: r.Version >= 1 && req.IncludeSynonyms,
-		documentation: r.Version >= 3 && req.IncludeDocumentation}
+	d := configDescription{h: h, img: h.Metadata.Image(), release: h.release(r),
+		synonyms: r.Version >= 1 && req.IncludeSynonyms, documentation: r.Version >= 3 && req.IncludeDocumentation}
 	described := 0
 	for _, res := range req.Resources {
 		row := kmsg.NewDescribeConfigsResponseResource()
@@ -72,6 +72,7 @@ func describable(resourceType int8) bool {
 type configDescription struct {
 	h                       *Handlers
 	img                     *metadata.Image
+	release                 config.KafkaVersion
 	synonyms, documentation bool
 }
 
@@ -120,7 +121,7 @@ func (d *configDescription) topic(name string, want wanted) ([]configRow, error)
 	if d.img.Topic(name) == nil {
 		return nil, kerr.UnknownTopicOrPartition
 	}
-	layers := d.h.layers(d.img, name)
+	layers := withoutELRDefault(d.h.layers(d.img, name), d.release)
 	return d.rows(layers, config.Topic, layers.Topic, want), nil
 }
 
@@ -145,7 +146,7 @@ func (d *configDescription) clientMetrics(name string, want wanted) ([]configRow
 func (d *configDescription) rows(layers config.Layers, scope config.Scope, set map[string]string,
 	want wanted) []configRow {
 	var rows []configRow
-	for _, k := range config.Shown(scope, set) {
+	for _, k := range d.release.Shown(scope, set) {
 		if want.has(k.Name) {
 			rows = append(rows, d.row(k, layers.Resolve(k)))
 		}
@@ -155,7 +156,7 @@ func (d *configDescription) rows(layers config.Layers, scope config.Scope, set m
 
 // broker describes this broker or, if name is empty, the cluster's defaults.
 func (d *configDescription) broker(name string, want wanted) ([]configRow, error) {
-	layers := d.h.layers(d.img, "")
+	layers := withoutELRDefault(d.h.layers(d.img, ""), d.release)
 	if name == "" {
 		var rows []configRow
 		for _, name := range layers.ClusterNames() {
@@ -194,7 +195,23 @@ func (d *configDescription) broker(name string, want wanted) ([]configRow, error
 			rows = append(rows, d.brokerRow(k, layers.Resolve(k)))
 		}
 	}
+	for _, k := range d.release.RemovedBrokerKeys() {
+		if want.has(k.Name) && !slices.Contains(names, k.Name) {
+			rows = append(rows, d.brokerRow(k, config.Entry{Value: &k.Default, Source: config.SourceDefault}))
+		}
+	}
 	return rows, nil
+}
+
+// withoutELRDefault hides the cluster's min.insync.replicas from clients of a release before 4.1, if it is only there
+// because eligible leader replicas require one.
+func withoutELRDefault(l config.Layers, release config.KafkaVersion) config.Layers {
+	static, _ := l.Static.Get(metadata.MinInsyncReplicas)
+	if release < config.Kafka41 && l.Cluster[metadata.MinInsyncReplicas] == static {
+		l.Cluster = maps.Clone(l.Cluster)
+		delete(l.Cluster, metadata.MinInsyncReplicas)
+	}
+	return l
 }
 
 // defaultReplication returns the settings that the broker was started with. If default.replication.factor isn't among
@@ -229,6 +246,9 @@ func (d *configDescription) row(k *config.Key, entry config.Entry) configRow {
 	if k.Sensitive {
 		row.Value = nil
 	}
+	// Version 0 has this in place of the source.
+	row.IsDefault = entry.Source == config.SourceDefault || k.Scope == config.Topic &&
+		entry.Source != config.SourceDynamicTopic
 	if d.synonyms {
 		for _, s := range entry.Synonyms {
 			synonym := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()

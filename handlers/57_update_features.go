@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -27,7 +28,14 @@ func (h *Handlers) updateFeatures(r *wire.Request) {
 		}
 		op.Updates = append(op.Updates, metadata.FeatureUpdate{Name: u.Feature, Level: u.MaxVersionLevel, Type: kind})
 	}
-	if _, err := h.decideWithin(maxAdminWait, op); err != nil {
+	var err error
+	if release := h.release(r); release < config.LatestKafka {
+		op.Updates, err = storedUpdates(release, h.Metadata.Image().Features(), op.Updates)
+	}
+	if err == nil {
+		_, err = h.decideWithin(maxAdminWait, op)
+	}
+	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
 		r.Reply(resp)
 		return

@@ -32,7 +32,9 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	}
 	out := fetchEncoder{encoder: encoder{buf: make([]byte, 0, size), flexible: v >= 12},
 		chunks: make([]vfs.Chunk, 0, chunks)}
-	out.int32(0) // throttle time
+	if v >= 1 {
+		out.int32(0) // throttle time
+	}
 	if v >= 7 {
 		out.int16(0)
 		out.int32(sessionID)
@@ -76,7 +78,16 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 		i += n
 	}
 	f.nodeEndpoints(&out, img, leaders)
-	return out.finish(rows)
+	body := out.finish(rows)
+	if v >= 1 {
+		body.ThrottleMillis = body.Chunks[0].Bytes[:4]
+	}
+	if v < fetchBatchesSince {
+		for i := range rows {
+			body.Made += int(rows[i].read.Records.Bytes)
+		}
+	}
+	return body
 }
 
 func sameTopic(a, b *fetchPartition) bool { return a.topic == b.topic && a.id == b.id }
@@ -106,11 +117,13 @@ func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInf
 	e.int32(row.ask.partition)
 	e.int16(row.code)
 	e.int64(highWatermark)
-	e.int64(lastStable)
-	if v >= 5 {
-		e.int64(logStart)
+	if v >= fetchBatchesSince {
+		e.int64(lastStable)
+		if v >= 5 {
+			e.int64(logStart)
+		}
+		e.aborted(row)
 	}
-	e.aborted(row)
 	if v >= 11 {
 		if row.elsewhere && row.code == 0 {
 			e.int32(row.preferred)
@@ -219,7 +232,7 @@ func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
 			row.release()
 		}
 	}
-	body := wire.Body{Chunks: e.chunks, Made: len(e.buf), ThrottleMillis: e.chunks[0].Bytes[:4]}
+	body := wire.Body{Chunks: e.chunks, Made: len(e.buf)}
 	switch len(held) {
 	case 0:
 	case 1:

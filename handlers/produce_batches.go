@@ -18,12 +18,12 @@ type sentBatch struct {
 }
 
 // appendBatches appends the batch of each partition, in the request's order, to batches.
-func appendBatches(batches []sentBatch, req *kmsg.ProduceRequest) []sentBatch {
+func (h *Handlers) appendBatches(batches []sentBatch, req *kmsg.ProduceRequest) []sentBatch {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		batches = slices.Grow(batches, len(t.Partitions))
 		for j := range t.Partitions {
-			b, err := batch.Parse(t.Partitions[j].Records)
+			b, err := h.parseBatch(req.Version, t.Partitions[j].Records)
 			if err != nil {
 				err = malformed(err)
 			}
@@ -34,6 +34,22 @@ func appendBatches(batches []sentBatch, req *kmsg.ProduceRequest) []sentBatch {
 		}
 	}
 	return batches
+}
+
+// produceBatchesSince is the first version that can't carry message sets of magic 0 or 1.
+const produceBatchesSince = 3
+
+// parseBatch returns the batch of a partition. It converts a message set.
+func (h *Handlers) parseBatch(version int16, records []byte) (batch.Batch, error) {
+	if version >= produceBatchesSince || !batch.IsLegacy(records) {
+		return batch.Parse(records)
+	}
+	defer h.settings.conversions.acquire()()
+	converted, err := batch.FromLegacy(records)
+	if err != nil {
+		return batch.Batch{}, err
+	}
+	return batch.Parse(converted)
 }
 
 // malformed returns err with the message that the client gets in addition to the code, if there is one.

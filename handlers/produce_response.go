@@ -29,7 +29,9 @@ func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 			e.int32(row.partition)
 			e.int16(row.code)
 			e.int64(row.info.FirstOffset)
-			e.int64(row.info.LogAppendTimeMillis)
+			if version >= 2 {
+				e.int64(row.info.LogAppendTimeMillis)
+			}
 			if version >= 5 {
 				e.int64(row.info.LogStartOffset)
 			}
@@ -40,6 +42,9 @@ func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 			e.noTags()
 		}
 		e.noTags()
+	}
+	if version == 0 { // it has no throttle time
+		return wire.Body{Chunks: []vfs.Chunk{{Bytes: e.buf}}, Made: len(e.buf)}
 	}
 	throttle := len(e.buf)
 	e.int32(0)

@@ -24,6 +24,8 @@ type settings struct {
 	transactionMaxTimeoutMillis int64
 	verifyTransactions          atomic.Bool
 
+	conversions conversionSlots
+
 	throttledReplicas *metadata.TopicSetting[[]string]
 }
 
@@ -40,6 +42,7 @@ func (h *Handlers) startSettings() {
 		replicaLagMax:               time.Duration(h.Static.Long("replica.lag.time.max.ms")) * time.Millisecond,
 		transactionMaxTimeoutMillis: int64(h.Static.Int("transaction.max.timeout.ms")),
 
+		conversions:       make(conversionSlots, maxConversions),
 		throttledReplicas: metadata.NewTopicSetting(node, "leader.replication.throttled.replicas", config.Layers.List),
 	}
 	h.readBrokerSettings(config.Layers{Static: h.Static})

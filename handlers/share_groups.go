@@ -41,4 +41,6 @@ func (h *Handlers) shareOffsetsRefusal(r *wire.Request, op kmsg.ACLOperation, gr
 }
 
 // hasShareGroups says whether the cluster has share groups: administrators may have turned the feature off.
-func (h *Handlers) hasShareGroups() bool { return h.Metadata.Image().Features()["share.version"] > 0 }
+func (h *Handlers) hasShareGroups() bool {
+	return h.featureLevel(h.Metadata.Image(), "share.version") > 0
+}

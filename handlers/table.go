@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -126,10 +127,13 @@ func APIs() []API {
 		streamsGroupAPIs())
 }
 
-// WireAPIs returns the list as package wire needs it.
-func WireAPIs() []wire.API {
+// WireAPIs returns the APIs of the latest release, which brokers use among themselves, as package wire needs them.
+func WireAPIs() []wire.API { return WireAPIsOf(config.LatestKafka) }
+
+// WireAPIsOf returns the APIs of a release as package wire needs them.
+func WireAPIsOf(release config.KafkaVersion) []wire.API {
 	var out []wire.API
-	for _, a := range APIs() {
+	for _, a := range APIsOf(release) {
 		out = append(out, wire.API{
 			Key: int16(a.Key), Name: a.Key.Name(), MinVersion: a.Min, MaxVersion: a.Max,
 			ReusesFrame: a.hot, UnsafeStrings: a.hot, ReusesBody: a.hot, MayBlock: a.blocks, RowBytes: a.rowBytes,

@@ -360,7 +360,7 @@ func (a *alteration) check(next map[string]string) *Refusal {
 		if r := CheckTopicName(name); r != nil {
 			return r
 		}
-		if r := checkTopicConfigs(next); r != nil {
+		if r := checkReleaseTopicConfigs(a.env.Static.KafkaVersion(), a.current, next); r != nil {
 			return r
 		}
 		if a.img.Topic(name) == nil {

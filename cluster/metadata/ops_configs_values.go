@@ -11,11 +11,27 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// checkTopicConfigs checks a topic's own settings.
+// checkTopicConfigs checks the settings of a topic that comes from another cluster.
 func checkTopicConfigs(set map[string]string) *Refusal {
+	return checkReleaseTopicConfigs(config.LatestKafka, nil, set)
+}
+
+// checkReleaseTopicConfigs checks that a topic's settings exist in a Kafka release and are valid. Those that it had
+// before, in current, may stay: they may have been set under another --kafka-version.
+func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[string]string) *Refusal {
 	for _, name := range sortedKeys(set) {
-		if _, known := config.Lookup(config.Topic, name); !known {
+		if before, had := current[name]; had && before == set[name] {
+			continue
+		}
+		key, known := release.TopicKey(name)
+		if !known {
 			return Refuse(kerr.InvalidConfig, "Unknown topic config name: %s", name)
+		}
+		if _, latest := config.Lookup(config.Topic, name); latest {
+			continue // checkValues checks it, after all names
+		}
+		if err := key.Check(set[name]); err != nil {
+			return Refuse(kerr.InvalidConfig, "%s", err.Error())
 		}
 	}
 	if r := checkValues(config.Topic, set); r != nil {

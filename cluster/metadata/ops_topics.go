@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // ConfigValue is a setting of a request; a nil Value is null.
@@ -126,7 +128,7 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *Refusal {
 	if other := c.img.collidingTopic(t.Name); other != "" {
 		return Refuse(kerr.InvalidTopicException, "Topic '%s' collides with existing topic: %s", t.Name, other)
 	}
-	configs, r := newTopicConfigs(t.Configs)
+	configs, r := newTopicConfigs(c.env.Static.KafkaVersion(), t.Configs)
 	if r != nil {
 		return r
 	}
@@ -180,7 +182,7 @@ func (c *topicCreation) matchMinISR(name string, configs map[string]string, repl
 }
 
 // newTopicConfigs checks the settings of a new topic. If a key appears twice, the last one counts.
-func newTopicConfigs(configs []ConfigValue) (map[string]string, *Refusal) {
+func newTopicConfigs(release config.KafkaVersion, configs []ConfigValue) (map[string]string, *Refusal) {
 	set := make(map[string]string, len(configs))
 	var nulls []string
 	for _, c := range configs {
@@ -198,7 +200,7 @@ func newTopicConfigs(configs []ConfigValue) (map[string]string, *Refusal) {
 			return nil, refusedLength
 		}
 	}
-	return set, checkTopicConfigs(set)
+	return set, checkReleaseTopicConfigs(release, nil, set)
 }
 
 // partitions places the topic's partitions.

@@ -98,7 +98,7 @@ func (l Layers) value(k *Key) (string, bool) {
 		if ok && !l.shadowed(k) {
 			return k.normal(v), true
 		}
-		return k.Default, k.HasDefault
+		return l.Static.defaultOf(k), k.HasDefault
 	}
 	for _, name := range k.Synonyms { // the name counts before the layer: hours never override milliseconds
 		if v, ok := l.brokerValue(name); ok {
@@ -110,7 +110,7 @@ func (l Layers) value(k *Key) (string, bool) {
 			return first[0], true
 		}
 	}
-	return k.Default, k.HasDefault
+	return l.Static.defaultOf(k), k.HasDefault
 }
 
 // shadowed says that a static setting doesn't count, because the same thing is set at run time in another unit.
@@ -210,7 +210,7 @@ func (l Layers) chain(k *Key) []Synonym {
 	add(SourceStaticBroker, l.Static.Get)
 	add(SourceDefault, func(name string) (string, bool) {
 		if b, ok := Lookup(Broker, name); ok && b.HasDefault && !b.DynamicOnly {
-			return b.Default, true
+			return l.Static.defaultOf(b), true
 		}
 		return "", false
 	})
@@ -257,7 +257,7 @@ func (l Layers) Effective(scope Scope, name string) string {
 		panic("config: there is no " + scope.String() + " setting " + name)
 	}
 	v, _ := l.value(k)
-	return v
+	return l.timestampLimit(name, v)
 }
 
 // Long returns the effective value of a whole number, or 0 if it is null.

@@ -117,7 +117,7 @@ func (s *Static) Get(name string) (value string, set bool) {
 		}
 	}
 	if k, ok := Lookup(Broker, name); ok {
-		return k.Default, false
+		return s.defaultOf(k), false
 	}
 	return "", false
 }

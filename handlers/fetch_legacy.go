@@ -1,0 +1,121 @@
+package handlers
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Fetch v0 to v3 are served only under --kafka-version before 4.0. Their clients get message sets, of magic 0 up to v1
+// and of magic 1 after that.
+
+const (
+	fetchTimestampsSince = 2
+	// fetchProgressSince is the first version whose response has a whole batch even if it exceeds the limit (KIP-74).
+	fetchProgressSince = 3
+	fetchBatchesSince  = 4
+
+	// maxLegacyFetchBytes limits a response with message sets. Unlike batches, they are built in memory.
+	maxLegacyFetchBytes = 8 << 20
+	// maxSkippedReads is how often a fetch reads on after finding only transaction markers or empty batches.
+	maxSkippedReads = 100
+)
+
+// readLegacy is Partition.Read for clients that need message sets.
+func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.ReadResult, error) {
+	enabled := f.h.layers(f.h.Metadata.Image(), row.ask.topic).Topic[config.DownConversionEnable]
+	if strings.EqualFold(strings.TrimSpace(enabled), "false") {
+		return replica.ReadResult{}, kerr.UnsupportedVersion
+	}
+	magic := int8(0)
+	if f.r.Version >= fetchTimestampsSince {
+		magic = 1
+	}
+	// Older clients recognize a message that exceeds their limit by its truncated start.
+	truncate := f.r.Version < fetchProgressSince
+	if truncate {
+		ask.AtLeastOne = ask.MaxBytes > 0
+	}
+	for skipped := 0; ; skipped++ {
+		read, err := row.part.Read(ask)
+		stored := read.Records
+		if err != nil || stored.Bytes == 0 {
+			return read, err
+		}
+		set, next, err := f.h.toLegacy(stored, magic, ask.Offset, ask.MaxBytes)
+		if err != nil {
+			return replica.ReadResult{}, err
+		}
+		if truncate && stored.Bytes > ask.MaxBytes && int64(len(set)) > int64(row.ask.maxBytes) {
+			set = set[:row.ask.maxBytes]
+		}
+		// A client moves on only after a message, so it would request the same markers forever.
+		if len(set) == 0 && skipped < maxSkippedReads {
+			ask.Offset = next
+			continue
+		}
+		read.Records = storage.Records{Bytes: int64(len(set)), Next: next, Release: func() {}}
+		if len(set) > 0 {
+			read.Records.Chunks = []vfs.Chunk{{Bytes: set}}
+		}
+		return read, nil
+	}
+}
+
+// toLegacy converts and releases records. It stops before the batch that makes the set exceed maxBytes, unless the set
+// is still empty. next is the offset after the last batch that it has converted.
+func (h *Handlers) toLegacy(records storage.Records, magic int8, offset, maxBytes int64) (set []byte, next int64,
+	err error) {
+	defer records.Release()
+	defer h.settings.conversions.acquire()()
+	batches, err := readChunks(records)
+	if err != nil {
+		return nil, 0, err
+	}
+	next = offset
+	for header := range batch.EachHeader(batches) {
+		longer, err := batch.AppendLegacy(set, batches[:header.Size()], magic, offset)
+		if len(set) > 0 && (err != nil || int64(len(longer)) > maxBytes) {
+			break // the next fetch starts with this batch
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		set, next, batches = longer, header.NextOffset(), batches[header.Size():]
+	}
+	return set, next, nil
+}
+
+// readChunks returns the bytes of records in one piece.
+func readChunks(records storage.Records) ([]byte, error) {
+	all := make([]byte, records.Bytes)
+	rest := all
+	for _, chunk := range records.Chunks {
+		part := rest[:chunk.Len()]
+		if chunk.Bytes != nil {
+			copy(part, chunk.Bytes)
+		} else if n, err := chunk.File.ReadAt(part, chunk.Off); n < len(part) {
+			return nil, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
+		}
+		rest = rest[len(part):]
+	}
+	return all, nil
+}
+
+// maxConversions is how many message sets a broker converts at the same time. Each takes up to some tens of megabytes.
+const maxConversions = 4
+
+// conversionSlots limits the conversions of message sets.
+type conversionSlots chan struct{}
+
+// acquire waits for a slot, and returns the function that releases it.
+func (s conversionSlots) acquire() (release func()) {
+	s <- struct{}{}
+	return func() { <-s }
+}

@@ -1,0 +1,136 @@
+package handlers
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxVersionChange is a Kafka release that changed the highest version of an API.
+type maxVersionChange struct {
+	since config.KafkaVersion // 306 is Kafka 3.6
+	max   int16
+}
+
+// absent is the highest version of an API that a release doesn't have.
+const absent = -1
+
+// maxVersionChanges lists the changes of each API since Kafka 2.8, oldest first. An API is absent before its first
+// change, and one that isn't listed has never changed. The data is that of a broker's listener with the default
+// configuration, with ZooKeeper up to 3.2 and KRaft from 3.3 on. compat-tests/kafkaversion compares it with recordings.
+var maxVersionChanges = map[kmsg.Key][]maxVersionChange{
+	kmsg.Produce:                               {{208, 9}, {307, 10}, {308, 11}, {400, 12}, {401, 13}},
+	kmsg.Fetch:                                 {{208, 12}, {301, 13}, {305, 15}, {307, 16}, {309, 17}, {401, 18}},
+	kmsg.ListOffsets:                           {{208, 6}, {300, 7}, {305, 8}, {309, 9}, {400, 10}, {402, 11}},
+	kmsg.Metadata:                              {{208, 11}, {301, 12}, {400, 13}},
+	kmsg.OffsetCommit:                          {{208, 8}, {307, 9}, {402, 10}},
+	kmsg.OffsetFetch:                           {{208, 7}, {300, 8}, {307, 9}, {402, 10}},
+	kmsg.FindCoordinator:                       {{208, 3}, {300, 4}, {308, 5}, {309, 6}},
+	kmsg.JoinGroup:                             {{208, 7}, {302, 9}},
+	kmsg.LeaveGroup:                            {{208, 4}, {302, 5}},
+	kmsg.DescribeGroups:                        {{208, 5}, {400, 6}},
+	kmsg.ListGroups:                            {{208, 4}, {308, 5}},
+	kmsg.ApiVersions:                           {{208, 3}, {309, 4}, {404, 5}},
+	kmsg.InitProducerID:                        {{208, 4}, {308, 5}},
+	kmsg.AddPartitionsToTxn:                    {{208, 3}, {306, 4}, {308, 5}},
+	kmsg.AddOffsetsToTxn:                       {{208, 3}, {308, 4}},
+	kmsg.EndTxn:                                {{208, 3}, {308, 4}, {400, 5}},
+	kmsg.WriteTxnMarkers:                       {{208, 1}, {402, 2}},
+	kmsg.TxnOffsetCommit:                       {{208, 3}, {308, 4}, {400, 5}, {404, 6}},
+	kmsg.DescribeACLs:                          {{208, 2}, {303, 3}},
+	kmsg.CreateACLs:                            {{208, 2}, {303, 3}},
+	kmsg.DeleteACLs:                            {{208, 2}, {303, 3}},
+	kmsg.DescribeLogDirs:                       {{208, 2}, {302, 3}, {303, 4}, {403, 5}},
+	kmsg.CreateDelegationToken:                 {{208, 2}, {303, absent}, {306, 3}},
+	kmsg.RenewDelegationToken:                  {{208, 2}, {303, absent}, {306, 2}},
+	kmsg.ExpireDelegationToken:                 {{208, 2}, {303, absent}, {306, 2}},
+	kmsg.DescribeDelegationToken:               {{208, 2}, {303, absent}, {306, 3}},
+	kmsg.DeleteGroups:                          {{208, 2}, {404, 3}},
+	kmsg.AlterPartitionAssignments:             {{208, 0}, {401, 1}},
+	kmsg.DescribeUserSCRAMCredentials:          {{208, 0}, {303, absent}, {305, 0}},
+	kmsg.AlterUserSCRAMCredentials:             {{208, 0}, {303, absent}, {305, 0}},
+	kmsg.DescribeQuorum:                        {{303, 1}, {309, 2}},
+	kmsg.UpdateFeatures:                        {{208, 0}, {303, 1}, {400, 2}},
+	kmsg.DescribeCluster:                       {{208, 0}, {307, 1}, {400, 2}},
+	kmsg.UnregisterBroker:                      {{303, 0}},
+	kmsg.DescribeTransactions:                  {{300, 0}},
+	kmsg.ListTransactions:                      {{300, 0}, {308, 1}, {401, 2}},
+	kmsg.ConsumerGroupHeartbeat:                {{307, 0}, {400, 1}},
+	kmsg.ConsumerGroupDescribe:                 {{308, 0}, {400, 1}},
+	kmsg.ListConfigResources:                   {{307, 0}, {401, 1}},
+	kmsg.DescribeTopicPartitions:               {{308, 0}},
+	kmsg.ShareGroupHeartbeat:                   {{401, 1}},
+	kmsg.ShareGroupDescribe:                    {{401, 1}},
+	kmsg.ShareFetch:                            {{401, 1}, {402, 2}},
+	kmsg.ShareAcknowledge:                      {{401, 1}, {402, 2}},
+	kmsg.AddRaftVoter:                          {{309, 0}, {402, 1}},
+	kmsg.RemoveRaftVoter:                       {{309, 0}},
+	kmsg.InitializeShareGroupState:             {{401, 0}},
+	kmsg.ReadShareGroupState:                   {{401, 0}},
+	kmsg.WriteShareGroupState:                  {{401, 0}, {402, 1}},
+	kmsg.DeleteShareGroupState:                 {{401, 0}},
+	kmsg.ReadShareGroupStateSummary:            {{401, 0}, {402, 1}},
+	kmsg.StreamsGroupHeartbeat:                 {{402, 0}, {404, 1}},
+	kmsg.StreamsGroupDescribe:                  {{402, 0}, {404, 1}},
+	kmsg.DescribeShareGroupOffsets:             {{401, 0}, {402, 1}},
+	kmsg.AlterShareGroupOffsets:                {{401, 0}},
+	kmsg.DeleteShareGroupOffsets:               {{401, 0}},
+	kmsg.StreamsGroupTopologyDescriptionUpdate: {{404, 0}},
+	kmsg.UnregisterController:                  {{404, 0}},
+	kmsg.GetTelemetrySubscriptions:             {{307, 0}},
+	kmsg.PushTelemetry:                         {{307, 0}},
+}
+
+// in returns the API as a release serves it. ok is false if the release doesn't have it.
+func (a API) in(release config.KafkaVersion) (_ API, ok bool) {
+	if changes, changed := maxVersionChanges[a.Key]; changed {
+		a.Max = absent
+		for _, c := range changes {
+			if c.since <= release {
+				a.Max = c.max
+			}
+		}
+	}
+	if release < config.Kafka40 { // which removed the oldest versions (KIP-896)
+		a.Min, a.AdvertisedMin = 0, 0
+	}
+	return a, a.Max != absent
+}
+
+// APIsOf lists the APIs and versions that are served under --kafka-version. It omits the APIs that only ZooKeeper's
+// brokers sent to each other.
+func APIsOf(release config.KafkaVersion) []API {
+	var apis []API
+	for _, latest := range APIs() {
+		if a, ok := latest.in(release); ok {
+			apis = append(apis, a)
+		}
+	}
+	return apis
+}
+
+// VersionHint returns wire.Config's VersionHint for a release. It names the closest release that accepts a request.
+func VersionHint(release config.KafkaVersion) func(key, version int16) string {
+	apis := APIs()
+	return func(key, version int16) string {
+		i := slices.IndexFunc(apis, func(a API) bool { return int16(a.Key) == key })
+		if i < 0 {
+			return ""
+		}
+		accepting := slices.DeleteFunc(config.KafkaVersions(), func(r config.KafkaVersion) bool {
+			a, ok := apis[i].in(r)
+			return !ok || version < a.Min || version > a.Max
+		})
+		if len(accepting) == 0 {
+			return ""
+		}
+		if last := accepting[len(accepting)-1]; last < release {
+			return fmt.Sprintf("Kafka %s was the last release to accept it: upgrade the client, or start the broker with "+
+				"--kafka-version %[1]s", last)
+		}
+		next := accepting[slices.IndexFunc(accepting, func(r config.KafkaVersion) bool { return r >= release })]
+		return fmt.Sprintf("It needs Kafka %s, but the broker runs with --kafka-version %s", next, release)
+	}
+}

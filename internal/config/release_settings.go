@@ -1,0 +1,134 @@
+package config
+
+import (
+	"cmp"
+	"slices"
+)
+
+// This file has the settings that differ between Kafka releases in ways that clients notice.
+
+// noLimitMillis is Kafka's default for limits that are off.
+const noLimitMillis = "9223372036854775807"
+
+// formerDefault is the default that a setting had before a release.
+type formerDefault struct {
+	before KafkaVersion
+	value  string
+}
+
+// formerDefaults lists the former defaults of broker and topic settings, oldest first.
+var formerDefaults = map[string][]formerDefault{
+	"group.coordinator.rebalance.protocols": {{Kafka40, "classic"}, {Kafka41, "classic,consumer"}},
+	"group.consumer.migration.policy":       {{Kafka40, "disabled"}},
+	"log.message.timestamp.after.max.ms":    {{Kafka40, noLimitMillis}},
+	"message.timestamp.after.max.ms":        {{Kafka40, noLimitMillis}},
+}
+
+// defaultOf returns the default of a setting in the release that the broker presents.
+func (s *Static) defaultOf(k *Key) string {
+	if release := s.KafkaVersion(); release < LatestKafka {
+		for _, former := range formerDefaults[k.Name] {
+			if release < former.before {
+				return former.value
+			}
+		}
+	}
+	return k.Default
+}
+
+// topicKeysAdded has the release that added a topic setting, if it is later than OldestKafka.
+var topicKeysAdded = map[string]KafkaVersion{
+	"local.retention.bytes": Kafka36, "local.retention.ms": Kafka36, "remote.storage.enable": Kafka36,
+	"message.timestamp.after.max.ms": Kafka36, "message.timestamp.before.max.ms": Kafka36,
+	"compression.gzip.level": Kafka38, "compression.lz4.level": Kafka38, "compression.zstd.level": Kafka38,
+	"remote.log.copy.disable": Kafka39, "remote.log.delete.on.disable": Kafka39,
+	"errors.deadletterqueue.group.enable": Kafka44, "max.decompressed.message.bytes": Kafka44,
+	"remote.copy.lag.bytes": Kafka44, "remote.copy.lag.ms": Kafka44,
+}
+
+// Topic settings that Kafka 4.0 removed.
+const (
+	DownConversionEnable   = "message.downconversion.enable"
+	messageFormatVersion   = "message.format.version"
+	timestampDifferenceMax = "message.timestamp.difference.max.ms"
+)
+
+// removedTopicKeys returns the topic settings of a release that Kafka 4.0 removed.
+func (v KafkaVersion) removedTopicKeys() []*Key {
+	if v >= Kafka40 {
+		return nil
+	}
+	return []*Key{
+		{Name: DownConversionEnable, Type: TypeBoolean, Default: "true", HasDefault: true, Effect: true,
+			Doc: "Whether records are converted for consumers that use an old message format."},
+		{Name: messageFormatVersion, Type: TypeString, Default: v.messageFormatVersion(), HasDefault: true,
+			Doc: "Has no effect: records are always stored in message format 2."},
+		{Name: timestampDifferenceMax, Type: TypeLong, Default: noLimitMillis, HasDefault: true, Valid: "[0,...]",
+			Effect: true, Doc: "How far a record's timestamp may differ from the broker's time."},
+	}
+}
+
+func (v KafkaVersion) messageFormatVersion() string {
+	if v < Kafka30 {
+		return "2.8-IV1"
+	}
+	return "3.0-IV1"
+}
+
+// interBrokerProtocols are the defaults of inter.broker.protocol.version.
+var interBrokerProtocols = map[KafkaVersion]string{
+	Kafka28: "2.8-IV1", Kafka30: "3.0-IV1", Kafka31: "3.1-IV0", Kafka32: "3.2-IV0", Kafka33: "3.3-IV3",
+	Kafka34: "3.4-IV0", Kafka35: "3.5-IV2", Kafka36: "3.6-IV2", Kafka37: "3.7-IV4", Kafka38: "3.8-IV0",
+	Kafka39: "3.9-IV0",
+}
+
+// RemovedBrokerKeys returns the broker settings from which tools read the version of a release before 4.0. They are
+// only shown.
+func (v KafkaVersion) RemovedBrokerKeys() []*Key {
+	if v >= Kafka40 {
+		return nil
+	}
+	return []*Key{
+		{Scope: Broker, Name: "inter.broker.protocol.version", Type: TypeString, Default: interBrokerProtocols[v],
+			HasDefault: true, Doc: "The protocol version of the release that --kafka-version names."},
+		{Scope: Broker, Name: "log.message.format.version", Type: TypeString, Default: v.messageFormatVersion(),
+			HasDefault: true, Doc: "Has no effect: records are always stored in message format 2."},
+	}
+}
+
+// TopicKey is Lookup for the topic settings that the release has.
+func (v KafkaVersion) TopicKey(name string) (*Key, bool) {
+	if k, ok := Lookup(Topic, name); ok {
+		return k, topicKeysAdded[name] <= v
+	}
+	removed := v.removedTopicKeys()
+	if i := slices.IndexFunc(removed, func(k *Key) bool { return k.Name == name }); i >= 0 {
+		return removed[i], true
+	}
+	return nil, false
+}
+
+// Shown is the function Shown for the release. A newer setting is listed only if it is set.
+func (v KafkaVersion) Shown(scope Scope, set map[string]string) []*Key {
+	keys := Shown(scope, set)
+	if scope != Topic || v == LatestKafka {
+		return keys
+	}
+	keys = slices.DeleteFunc(keys, func(k *Key) bool {
+		_, isSet := set[k.Name]
+		return !isSet && topicKeysAdded[k.Name] > v
+	})
+	keys = append(keys, v.removedTopicKeys()...)
+	slices.SortFunc(keys, func(a, b *Key) int { return cmp.Compare(a.Name, b.Name) })
+	return keys
+}
+
+// timestampLimit returns the effective value of a topic's setting, given its resolved value. Before Kafka 4.0, the two
+// limits for timestamps fall back to message.timestamp.difference.max.ms.
+func (l Layers) timestampLimit(name, resolved string) string {
+	if resolved != noLimitMillis || l.Static.KafkaVersion() >= Kafka40 ||
+		name != "message.timestamp.after.max.ms" && name != "message.timestamp.before.max.ms" {
+		return resolved
+	}
+	return cmp.Or(trim(l.Topic[timestampDifferenceMax]), resolved)
+}
