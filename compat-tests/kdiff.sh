@@ -1,11 +1,17 @@
 #!/usr/bin/env bash
 # Sends the same requests to Apache Kafka and to the built broker and prints every difference.
 # Needs java and mvn: without them it says so and succeeds. Arguments go to kdiff (-run, -v, ...). The status is 0 if nothing differs but what compat-tests/kdiff/known.tsv explains.
+# KAFKA_ORACLE_BROKER=3.9.1 compares that release with the broker under --kafka-version; known-MAJOR.MINOR.tsv and
+# known-older.tsv then apply as well.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 for c in java mvn; do
   command -v $c >/dev/null || { echo "kdiff skipped: no $c on this machine"; exit 0; }
 done
+release=${KAFKA_ORACLE_BROKER:-4.4.0}
+release=${release%.*}
+known=compat-tests/kdiff/known.tsv older=false
+[ "$release" = 4.4 ] || known+=,compat-tests/kdiff/known-older.tsv,compat-tests/kdiff/known-$release.tsv older=true
 work=$(mktemp -d)
 free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 port=${KDIFF_KAFKA_PORT:-21192} # Kafka's controller takes the one a thousand above it
@@ -21,6 +27,7 @@ mkdir "$work/kafka"
 echo auto.create.topics.enable=true > "$work/kafka/extra.properties" # as ours below: the source of a setting is compared too
 compat-tests/kafka.sh start "$work/kafka" 1 "${kafka#*:}"
 bin/kbroker --listen 127.0.0.1:0 --http off --data-dir "$work/data" --profile production --log-level info --log-format text \
+  --kafka-version "$release" \
   --set auto.create.topics.enable=true --set group.initial.rebalance.delay.ms=0 \
   --set offsets.topic.replication.factor=1 --set transaction.state.log.replication.factor=1 --set transaction.state.log.min.isr=1 \
   --set share.coordinator.state.topic.replication.factor=1 --set share.coordinator.state.topic.min.isr=1 2> "$work/kbroker.log" &
@@ -29,4 +36,4 @@ until ours=$(grep -oE 'msg=ready listen=[0-9.:]+' "$work/kbroker.log" | cut -d= 
   kill -0 "$pid" || { cat "$work/kbroker.log" >&2; exit 1; }
   sleep 0.05
 done
-go run ./compat-tests/kdiff -a "$kafka" -b "$ours" -known compat-tests/kdiff/known.tsv -seed fixed "$@"
+go run ./compat-tests/kdiff -a "$kafka" -b "$ours" -known "$known" -older=$older -seed fixed "$@"

@@ -45,6 +45,7 @@ func All() []diff.Case {
 	transactionRights(&l)
 	shareRights(&l)
 	oddRequests(&l)
+	removedVersions(&l)
 	cluster(&l)
 	return l.Cases
 }

@@ -36,6 +36,9 @@ type Case struct {
 	// Outage marks a case that sees a node stop (T.NodeStops). All of them run
 	// side by side, last, and share the one outage.
 	Outage bool
+
+	// Before40 marks a case for an oracle before Kafka 4.0.
+	Before40 bool
 }
 
 // area is the part of the name before the first slash.
@@ -65,7 +68,7 @@ func (l *List) AddSecure(name, ids string, run func(*T)) {
 // EachSecure is Each for cases in which clients log in.
 func (l *List) EachSecure(name, ids string, versions []int16, run func(*T, int16)) {
 	for _, v := range versions {
-		l.AddSecure(fmt.Sprintf("%s/v%d", name, v), ids, func(t *T) { run(t, v) })
+		l.AddSecure(fmt.Sprintf("%s/v%d", name, v), ids, inVersion(v, run))
 	}
 }
 
@@ -77,14 +80,22 @@ func (l *List) AddOutage(name, ids string, run func(*T)) {
 // Each appends one case per version, named name/vN.
 func (l *List) Each(name, ids string, versions []int16, run func(*T, int16)) {
 	for _, v := range versions {
-		l.Add(fmt.Sprintf("%s/v%d", name, v), ids, func(t *T) { run(t, v) })
+		l.Add(fmt.Sprintf("%s/v%d", name, v), ids, inVersion(v, run))
 	}
 }
 
 // EachExclusive is Each for cases that run alone.
 func (l *List) EachExclusive(name, ids string, versions []int16, run func(*T, int16)) {
 	for _, v := range versions {
-		l.AddExclusive(fmt.Sprintf("%s/v%d", name, v), ids, func(t *T) { run(t, v) })
+		l.AddExclusive(fmt.Sprintf("%s/v%d", name, v), ids, inVersion(v, run))
+	}
+}
+
+// inVersion returns a case about one version.
+func inVersion(v int16, run func(*T, int16)) func(*T) {
+	return func(t *T) {
+		t.about = &v
+		run(t, v)
 	}
 }
 

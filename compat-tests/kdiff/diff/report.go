@@ -14,6 +14,8 @@ type report struct {
 	verbose  bool
 	results  []Result
 	same     int
+	skipped  int
+	known    int // of same, those with known differences
 	messages int
 	differs  int
 	areas    map[string]*areaCount
@@ -29,6 +31,11 @@ const mostDifferences = 8
 const mostRepeated = 5
 
 func (r *report) add(res Result) {
+	if res.Skipped != "" && len(res.Differences) == 0 {
+		r.skipped++
+		fmt.Fprintf(r.out, "skipped    %s: %s\n", res.Name, res.Skipped)
+		return
+	}
 	r.results = append(r.results, res)
 	r.count(res)
 	r.verdict(res)
@@ -71,6 +78,7 @@ func (r *report) count(res Result) {
 	case res.same():
 		r.areas[area].same++
 		r.same++
+		r.known += min(1, len(res.Known))
 	case res.onlyMessages():
 		r.areas[area].messages++
 		r.messages++
@@ -102,6 +110,7 @@ func (r *report) summary(took time.Duration, seed string) {
 			c.messages, c.differences)
 	}
 	fmt.Fprintf(r.out, "%d cases differ only in error messages being null, empty or text\n", r.messages)
+	fmt.Fprintf(r.out, "%d cases have known differences, %d were skipped\n", r.known, r.skipped)
 	r.repeatFailures()
 	fmt.Fprintf(r.out, "took %s with -seed %s\n", took.Round(100*time.Millisecond), seed)
 	fmt.Fprintf(r.out, "%d of %d cases the same; %d differences\n", r.same, len(r.results), r.differs)

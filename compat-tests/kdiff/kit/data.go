@@ -42,6 +42,9 @@ func Fill(t *diff.T, c *diff.Conn, topic Topic, partition int32, batches ...Batc
 func FillTxn(t *diff.T, c *diff.Conn, txn string, topic Topic, partition int32, batches ...Batch) {
 	t.Quiet(func() {
 		for _, b := range batches {
+			if !t.Has(kmsg.Produce, 12) {
+				diff.Do(c, "add partition", 3, AddPartitions(txn, Producer{b.ProducerID, b.Epoch}, topic.Name, partition))
+			}
 			resp := diff.Do(c, "fill", 12, ProduceTxn(txn, topic, partition, b.Bytes()))
 			checkProduced(t, resp)
 		}

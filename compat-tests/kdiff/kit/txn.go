@@ -90,7 +90,9 @@ func EndAndAwait(t *diff.T, c *diff.Conn, txn string, p Producer, commit bool) P
 		if resp.ErrorCode != 0 {
 			t.Fail("set-up: cannot end the transaction: %s", diff.ErrorName(resp.ErrorCode))
 		}
-		next = Producer{resp.ProducerID, resp.ProducerEpoch}
+		if resp.Version >= 5 {
+			next = Producer{resp.ProducerID, resp.ProducerEpoch}
+		}
 	})
 	AwaitComplete(t, c, txn)
 	return next
@@ -105,6 +107,10 @@ func DescribeTxn(txns ...string) *kmsg.DescribeTransactionsRequest {
 
 // AwaitComplete waits, unrecorded, until a transaction's markers are written.
 func AwaitComplete(t *diff.T, c *diff.Conn, txn string) {
+	if !t.Has(kmsg.DescribeTransactions, 0) {
+		t.Sleep(time.Second)
+		return
+	}
 	t.Quiet(func() {
 		t.Until("transaction complete", 10*time.Second, func() bool {
 			resp := diff.Do(c, "describe", 0, DescribeTxn(txn))
@@ -123,6 +129,10 @@ func AwaitComplete(t *diff.T, c *diff.Conn, txn string) {
 
 // AwaitSettled waits, unrecorded, until no transaction of the id is being ended.
 func AwaitSettled(t *diff.T, c *diff.Conn, txn string) {
+	if !t.Has(kmsg.DescribeTransactions, 0) {
+		t.Sleep(time.Second)
+		return
+	}
 	t.Quiet(func() {
 		t.Until("transaction settled", 10*time.Second, func() bool {
 			resp := diff.Do(c, "describe", 0, DescribeTxn(txn))

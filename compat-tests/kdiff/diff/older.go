@@ -1,0 +1,67 @@
+package diff
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The cases are written for the latest Kafka. With -older, a request is sent in the oracle's highest version if its own
+// is higher. A case is skipped if it is about such a version, or needs an API that the oracle doesn't have.
+
+// labelSkipped is the label of the step that ends a skipped case.
+const labelSkipped = "(skipped)"
+
+// maxVersions has the highest version of each API of an older oracle. It is nil for the latest.
+type maxVersions map[int16]int16
+
+// askMaxVersions requests the versions of a side.
+func askMaxVersions(s side, timeout time.Duration) (maxVersions, error) {
+	versions := maxVersions{}
+	steps := newT(s, "versions", newSeed(), timeout, time.Now()).run(Case{Run: func(t *T) {
+		t.Until("versions", time.Minute, func() bool {
+			resp, ok := Try(t.Dial(), "versions", 0, kmsg.NewPtrApiVersionsRequest())
+			for i := 0; ok && i < len(resp.ApiKeys); i++ {
+				versions[resp.ApiKeys[i].ApiKey] = resp.ApiKeys[i].MaxVersion
+			}
+			return ok
+		})
+	}})
+	if len(versions) == 0 {
+		return nil, fmt.Errorf("no ApiVersions response from %s: %v", s.Nodes[0], steps)
+	}
+	return versions, nil
+}
+
+// Has reports whether the oracle has a version of an API that the latest Kafka has.
+func (t *T) Has(key kmsg.Key, version int16) bool {
+	highest, ok := t.side.Older[int16(key)]
+	return t.side.Older == nil || ok && version <= highest
+}
+
+// Skip ends a case that doesn't apply to the oracle.
+func (t *T) Skip(reason string) {
+	t.add(Step{Label: labelSkipped, Outcome: reason}, true)
+	panic(stop{})
+}
+
+// versionFor returns the version in which a request is sent.
+func (t *T) versionFor(key, version int16) int16 {
+	if t.Has(kmsg.Key(key), version) {
+		return version
+	}
+	highest, ok := t.side.Older[key]
+	if !ok || t.quiet == 0 && t.about != nil && *t.about == version {
+		t.Skip(fmt.Sprintf("the oracle has no %s v%d", kmsg.NameForKey(key), version))
+	}
+	return highest
+}
+
+// skipReason returns why a case was skipped, or "".
+func skipReason(steps []Step) string {
+	if len(steps) == 0 || steps[len(steps)-1].Label != labelSkipped {
+		return ""
+	}
+	return steps[len(steps)-1].Outcome
+}
