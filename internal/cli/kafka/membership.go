@@ -14,7 +14,7 @@ import (
 func (c *call) membership(group string, given map[string]string, fromStart bool) []kgo.Opt {
 	return append(memberSettings(given), kgo.ConsumerGroup(group), kgo.AutoCommitMarks(),
 		kgo.OnPartitionsAssigned(func(ctx context.Context, client *kgo.Client, added map[string][]int32) {
-			c.markPositions(ctx, client, group, added, fromStart)
+			c.initPositions(ctx, client, group, added, fromStart)
 		}))
 }
 
@@ -42,9 +42,9 @@ func memberSettings(given map[string]string) []kgo.Opt {
 	return opts
 }
 
-// markPositions has the next commit include partitions that the group has no offset for, with the place where it begins
-// there. Java's consumer does so, and people see the lag of all partitions.
-func (c *call) markPositions(ctx context.Context, client *kgo.Client, group string, added map[string][]int32,
+// initPositions sets the position of partitions that have no committed offset, so that the next commit includes them even
+// if they deliver no records. Java's consumer does the same, so the lag of all partitions is visible.
+func (c *call) initPositions(ctx context.Context, client *kgo.Client, group string, added map[string][]int32,
 	fromStart bool) {
 	admin, topics := kadm.NewClient(client), []string{}
 	for topic := range added {
@@ -55,30 +55,33 @@ func (c *call) markPositions(ctx context.Context, client *kgo.Client, group stri
 	}
 	committed, err := admin.FetchOffsets(ctx, group)
 	if err != nil {
-		return // the records that come are committed all the same
+		return // the offsets of consumed records are still committed
 	}
 	list := admin.ListEndOffsets
-	if fromStart {
+	switch {
+	case fromStart:
 		list = admin.ListStartOffsets
+	case client.OptValue(kgo.FetchIsolationLevel) == int8(1): // read_committed starts at the last stable offset
+		list = admin.ListCommittedOffsets
 	}
 	places, err := list(ctx, topics...)
 	if err != nil {
-		fmt.Fprintf(c.Err, "the place to begin isn't known: %v\n", err)
+		fmt.Fprintf(c.Err, "cannot list the start offsets: %v\n", err)
 		return
 	}
-	marks := map[string]map[int32]kgo.EpochOffset{}
+	positions := map[string]map[int32]kgo.EpochOffset{}
 	for topic, partitions := range added {
 		for _, p := range partitions {
 			if o, ok := committed.Lookup(topic, p); ok && o.At >= 0 {
 				continue
 			}
 			if at, ok := places.Lookup(topic, p); ok && at.Err == nil {
-				if marks[topic] == nil {
-					marks[topic] = map[int32]kgo.EpochOffset{}
+				if positions[topic] == nil {
+					positions[topic] = map[int32]kgo.EpochOffset{}
 				}
-				marks[topic][p] = kgo.EpochOffset{Epoch: -1, Offset: at.Offset} // with epoch 0, offset 0 would count as committed
+				positions[topic][p] = kgo.EpochOffset{Epoch: -1, Offset: at.Offset}
 			}
 		}
 	}
-	client.MarkCommitOffsets(marks)
+	client.SetOffsets(positions)
 }
