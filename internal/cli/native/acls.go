@@ -9,44 +9,66 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// right is a rule as kbroker acl shows it.
-type right struct {
+// aclRow is an ACL in the output of kbroker acl.
+type aclRow struct {
 	Who       string `json:"who"`
 	May       string `json:"may"` // allow or deny
 	Operation string `json:"operation"`
-	On        string `json:"on"` // topic:orders; a * at the end of a name stands for any ending
+	On        string `json:"on"` // topic:orders; a trailing * marks a prefix
 	From      string `json:"from"`
 }
 
 func (s *Session) aclCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "acl", Short: "List, give and take rights", Args: cobra.NoArgs, RunE: s.with(s.listRights)}
-	list := &cobra.Command{Use: "list", Short: "List all rights", Args: cobra.NoArgs, RunE: cmd.RunE}
-	const use = " USER OPERATION[,OPERATION] topic:NAME|group:NAME|txn:ID|cluster"
-	example := "  kbroker acl allow alice read,write topic:orders\n  kbroker acl allow alice read group:billing-*"
-	add := func(permission string, short string) *cobra.Command {
+	const arguments = " USER OPERATION[,OPERATION] RESOURCE"
+	const syntax = "\n\nUSER is a user name or a principal such as User:alice. OPERATION is read, write, create, delete, " +
+		"alter, describe, describe_configs, alter_configs, idempotent_write, cluster_action or all. RESOURCE is " +
+		"topic:NAME, group:NAME, txn:ID, token:ID, user:NAME or cluster. A name that ends with * is a prefix."
+	cmd := &cobra.Command{Use: "acl", Short: "List, create and delete ACLs", Args: cobra.NoArgs, RunE: s.with(s.listACLs),
+		Long:    "List, create and delete ACLs. Without a subcommand, list them. The cluster must have an authorizer.",
+		Example: "  kbroker acl\n  kbroker acl allow alice read,write topic:orders"}
+	list := &cobra.Command{Use: "list", Short: "List all ACLs", Example: "  kbroker acl list --json", Args: cobra.NoArgs,
+		RunE: cmd.RunE}
+	create := func(permission, short string) *cobra.Command {
 		var from string
-		c := &cobra.Command{Use: permission + use, Short: short, Example: example, Args: cobra.ExactArgs(3),
-			RunE: s.with(func(ctx context.Context, args []string) error { return s.addRight(ctx, permission, args, from) })}
-		c.Flags().StringVar(&from, "from", "*", "Only from this address.")
+		c := &cobra.Command{Use: permission + arguments, Short: short, Long: short + "." + syntax, Args: cobra.ExactArgs(3),
+			Example: "  kbroker acl " + permission + " alice read,write topic:orders\n" +
+				"  kbroker acl " + permission + " alice read 'group:billing-*'",
+			RunE: s.with(func(ctx context.Context, args []string) error { return s.createACLs(ctx, permission, args, from) })}
+		c.Flags().StringVar(&from, "from", "*", "Apply only to clients at this IP `ADDRESS`.")
 		return c
 	}
-	remove := &cobra.Command{Use: "remove" + use, Short: "Remove rules that allow or deny this", Args: cobra.ExactArgs(3),
-		RunE: s.with(s.removeRight)}
-	cmd.AddCommand(list, add("allow", "Let a user do something"), add("deny", "Forbid a user something"), remove)
+	remove := &cobra.Command{Use: "delete" + arguments, Aliases: []string{"remove"}, Short: "Delete ACLs",
+		Long:    "Delete the ACLs that allow or deny these operations, for any client address." + syntax,
+		Example: "  kbroker acl delete alice write topic:orders", Args: cobra.ExactArgs(3), RunE: s.with(s.deleteACLs)}
+	cmd.AddCommand(list, create("allow", "Create ACLs that allow operations"),
+		create("deny", "Create ACLs that deny operations"), remove)
 	return cmd
 }
 
-// kindNames are the short names of resources.
-var kindNames = map[string]kmsg.ACLResourceType{"topic": kmsg.ACLResourceTypeTopic, "group": kmsg.ACLResourceTypeGroup,
+var errNoAuthorizer = errors.New("ACLs are disabled because the broker has no authorizer. Restart it with " +
+	"--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, and name its " +
+	"administrators with --set super.users=User:NAME (User:ANONYMOUS for clients that don't authenticate)")
+
+// aclError returns the error of a response to an ACL request, or nil.
+func aclError(code int16, message *string) error {
+	if code == kerr.SecurityDisabled.Code {
+		return errNoAuthorizer
+	}
+	return kafkaclient.Refused(code, message)
+}
+
+// resourceTypes are the short names of resource types.
+var resourceTypes = map[string]kmsg.ACLResourceType{"topic": kmsg.ACLResourceTypeTopic, "group": kmsg.ACLResourceTypeGroup,
 	"cluster": kmsg.ACLResourceTypeCluster, "txn": kmsg.ACLResourceTypeTransactionalId,
 	"token": kmsg.ACLResourceTypeDelegationToken, "user": kmsg.ACLResourceTypeUser}
 
-func (s *Session) listRights(ctx context.Context, _ []string) error {
+func (s *Session) listACLs(ctx context.Context, _ []string) error {
 	request := kmsg.NewPtrDescribeACLsRequest()
 	request.ResourceType, request.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
 	request.Operation, request.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
@@ -54,13 +76,13 @@ func (s *Session) listRights(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
-	if err := kafkaclient.Refused(response.ErrorCode, response.ErrorMessage); err != nil {
+	if err := aclError(response.ErrorCode, response.ErrorMessage); err != nil {
 		return err
 	}
-	all := []right{}
+	all := []aclRow{}
 	for _, r := range response.Resources {
 		on := strings.ToLower(r.ResourceType.String())
-		for short, kind := range kindNames {
+		for short, kind := range resourceTypes {
 			if kind == r.ResourceType {
 				on = short
 			}
@@ -72,26 +94,26 @@ func (s *Session) listRights(ctx context.Context, _ []string) error {
 			on += "*"
 		}
 		for _, a := range r.ACLs {
-			all = append(all, right{strings.TrimPrefix(a.Principal, "User:"), strings.ToLower(a.PermissionType.String()),
+			all = append(all, aclRow{strings.TrimPrefix(a.Principal, "User:"), strings.ToLower(a.PermissionType.String()),
 				strings.ToLower(a.Operation.String()), on, a.Host})
 		}
 	}
-	slices.SortFunc(all, func(a, b right) int {
+	slices.SortFunc(all, func(a, b aclRow) int {
 		return cmp.Or(strings.Compare(a.Who, b.Who), strings.Compare(a.On, b.On), strings.Compare(a.Operation, b.Operation))
 	})
-	rows := [][]string{{"USER", "", "OPERATION", "ON", "FROM"}}
+	rows := [][]string{{"USER", "PERMISSION", "OPERATION", "RESOURCE", "HOST"}}
 	for _, r := range all {
 		rows = append(rows, []string{r.Who, r.May, r.Operation, r.On, r.From})
 	}
 	if len(all) == 0 && !s.asJSON {
-		s.say("There are no rules.")
+		s.say("No ACLs.")
 		return nil
 	}
 	return s.show(all, rows)
 }
 
-// rule is one rule of a command line.
-type rule struct {
+// aclSpec is an ACL as the command line specifies it.
+type aclSpec struct {
 	principal string
 	operation kmsg.ACLOperation
 	kind      kmsg.ACLResourceType
@@ -99,16 +121,16 @@ type rule struct {
 	pattern   kmsg.ACLResourcePatternType
 }
 
-// parseRules reads USER OPERATION,... RESOURCE.
-func parseRules(args []string) (all []rule, err error) {
-	r := rule{principal: args[0], pattern: kmsg.ACLResourcePatternTypeLiteral}
+// parseACLSpecs parses USER OPERATION,... RESOURCE.
+func parseACLSpecs(args []string) (all []aclSpec, err error) {
+	r := aclSpec{principal: args[0], pattern: kmsg.ACLResourcePatternTypeLiteral}
 	if !strings.Contains(r.principal, ":") {
 		r.principal = "User:" + r.principal
 	}
 	kind, name, _ := strings.Cut(args[2], ":")
 	known := false
-	if r.kind, known = kindNames[strings.ToLower(kind)]; !known {
-		return nil, fmt.Errorf("%q has no rights (allowed: topic:NAME, group:NAME, txn:ID, cluster)", args[2])
+	if r.kind, known = resourceTypes[strings.ToLower(kind)]; !known {
+		return nil, fmt.Errorf("invalid resource %q: must be topic:NAME, group:NAME, txn:ID or cluster", args[2])
 	}
 	if r.kind == kmsg.ACLResourceTypeCluster {
 		name = "kafka-cluster"
@@ -117,25 +139,25 @@ func parseRules(args []string) (all []rule, err error) {
 		name, r.pattern = prefix, kmsg.ACLResourcePatternTypePrefixed
 	}
 	if r.name = name; name == "" {
-		return nil, fmt.Errorf("%q has no name (allowed: %s:NAME)", args[2], kind)
+		return nil, fmt.Errorf("resource %q has no name: must be %s:NAME", args[2], kind)
 	}
 	for operation := range strings.SplitSeq(args[1], ",") {
 		if r.operation, err = kmsg.ParseACLOperation(strings.TrimSpace(operation)); err != nil {
-			return nil, fmt.Errorf("%q isn't an operation (allowed: read, write, create, delete, alter, describe, all, ...)",
-				operation)
+			return nil, fmt.Errorf("unknown operation %q: use read, write, create, delete, alter, describe, all, or another "+
+				"Kafka ACL operation", operation)
 		}
 		all = append(all, r)
 	}
 	return all, nil
 }
 
-func (s *Session) addRight(ctx context.Context, permission string, args []string, from string) error {
-	rules, err := parseRules(args)
+func (s *Session) createACLs(ctx context.Context, permission string, args []string, from string) error {
+	specs, err := parseACLSpecs(args)
 	if err != nil {
 		return err
 	}
 	request := kmsg.NewPtrCreateACLsRequest()
-	for _, r := range rules {
+	for _, r := range specs {
 		c := kmsg.NewCreateACLsRequestCreation()
 		c.Principal, c.Host, c.Operation, c.PermissionType = r.principal, from, r.operation, kmsg.ACLPermissionTypeAllow
 		if permission == "deny" {
@@ -149,20 +171,20 @@ func (s *Session) addRight(ctx context.Context, permission string, args []string
 		return err
 	}
 	for _, r := range response.Results {
-		if err := kafkaclient.Refused(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := aclError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Session) removeRight(ctx context.Context, args []string) error {
-	rules, err := parseRules(args)
+func (s *Session) deleteACLs(ctx context.Context, args []string) error {
+	specs, err := parseACLSpecs(args)
 	if err != nil {
 		return err
 	}
 	request := kmsg.NewPtrDeleteACLsRequest()
-	for _, r := range rules {
+	for _, r := range specs {
 		f := kmsg.NewDeleteACLsRequestFilter()
 		f.Principal, f.Operation, f.PermissionType = &r.principal, r.operation, kmsg.ACLPermissionTypeAny
 		f.ResourceType, f.ResourceName, f.ResourcePatternType = r.kind, &r.name, r.pattern
@@ -174,13 +196,13 @@ func (s *Session) removeRight(ctx context.Context, args []string) error {
 	}
 	removed := 0
 	for _, r := range response.Results {
-		if err := kafkaclient.Refused(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := aclError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return err
 		}
 		removed += len(r.MatchingACLs)
 	}
 	if removed == 0 {
-		return errors.New("there is no such rule; kbroker acl lists them")
+		return errors.New("no matching ACL exists. Run 'kbroker acl' to list the ACLs")
 	}
 	return nil
 }

@@ -9,20 +9,19 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completionTime is how long a shell waits for names when someone presses Tab. If no broker answers in that time, there
-// are none.
-const completionTime = 500 * time.Millisecond
+// completionTimeout is how long shell completion waits for a broker. After that, it offers no names.
+const completionTimeout = 500 * time.Millisecond
 
-// complete lets the shell complete the names of topics and groups that exist, in a command and in those below it. The
-// words of a command's usage say what its arguments are: "move GROUP TOPIC...".
+// complete registers shell completion of topic, group and subject names for a command and its subcommands. The kind of
+// each argument comes from the usage line, such as "reset-offsets GROUP TOPIC...".
 func (s *Session) complete(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		s.complete(c)
 	}
-	for flag, kind := range map[string]string{"group": "GROUP", "from": "PLACE", "to": "PLACE",
+	for flag, kind := range map[string]string{"group": "GROUP", "from": "POSITION", "to": "POSITION",
 		"schema": "SUBJECT", "key-schema": "SUBJECT"} {
-		if f := cmd.Flags().Lookup(flag); f != nil && f.DefValue != "*" { // a rule's --from is an address
-			_ = cmd.RegisterFlagCompletionFunc(flag, // it has this flag
+		if f := cmd.Flags().Lookup(flag); f != nil && f.DefValue != "*" { // an ACL's --from is an address
+			_ = cmd.RegisterFlagCompletionFunc(flag, // it fails only for an unknown flag
 				func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 					return s.names(c.Context(), kind), cobra.ShellCompDirectiveNoFileComp
 				})
@@ -45,8 +44,8 @@ func (s *Session) complete(cmd *cobra.Command) {
 	}
 }
 
-// argumentKind returns the word that describes the argument behind args. A last word with dots stands for any number of
-// them. Commands for settings begin with "topic NAME|broker [ID]".
+// argumentKind returns the word that describes the argument after args. A last word that ends with dots is
+// repeatable. The config commands start with "topic NAME|broker [ID]".
 func argumentKind(kinds, args []string) string {
 	i, last := len(args), kinds[len(kinds)-1]
 	switch {
@@ -60,22 +59,22 @@ func argumentKind(kinds, args []string) string {
 	return ""
 }
 
-// topicOrBroker is the first word of what config show, set and unset take.
+// topicOrBroker is the first word in the usage of config describe, set and unset.
 const topicOrBroker = "topic"
 
-// names returns what an argument may be. It asks a broker for the names of topics and groups. An error can't be shown
-// while someone types, so there are no names then.
+// names returns the candidates for an argument of this kind. Errors can't be shown during completion, so they result in
+// no candidates.
 func (s *Session) names(ctx context.Context, kind string) []string {
 	switch kind {
 	case topicOrBroker:
 		return []string{"topic", "broker"}
-	case "PLACE":
+	case "POSITION":
 		return []string{"start", "end"}
 	case "TOPIC", "GROUP", "SUBJECT":
 	default:
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, completionTime)
+	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
 	if kind == "SUBJECT" {
 		registry, err := s.registry(ctx)

@@ -24,19 +24,19 @@ func TestCompletion_offers_topics_and_groups_that_exist(t *testing.T) {
 	s := shell{t, b.Addr()}
 	s.want("", "group move billing orders --create", "billing")
 	for line, want := range map[string]string{
-		"topic show ":                     "bills orders",
-		"topic delete orders ":            "bills",
-		"topic show orders ":              "",
-		"topic create ":                   "",
-		"consume o":                       "orders",
-		"group show ":                     "billing",
-		"group move billing ":             "bills orders",
-		"group move billing orders ":      "bills",
-		"consume orders --group ":         "billing",
-		"group move billing orders --to ": "start end",
-		"config show ":                    "topic broker",
-		"config set topic ":               "bills orders",
-		"config show broker ":             "",
+		"topic show ":                              "bills orders",
+		"topic delete orders ":                     "bills",
+		"topic show orders ":                       "",
+		"topic create ":                            "",
+		"consume o":                                "orders",
+		"group show ":                              "billing",
+		"group move billing ":                      "bills orders",
+		"group move billing orders ":               "bills",
+		"consume orders --group ":                  "billing",
+		"group reset-offsets billing orders --to ": "start end",
+		"config show ":                             "topic broker",
+		"config set topic ":                        "bills orders",
+		"config show broker ":                      "",
 	} {
 		if got := strings.Join(s.completions(line), " "); got != want {
 			t.Errorf("behind %q a shell offers %q, want %q", line, got, want)

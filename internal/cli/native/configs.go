@@ -12,56 +12,61 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// configCommands are kbroker config show, set and unset. They change a running cluster; kbroker config alone shows the
-// settings that a broker would start with.
+// configCommands returns kbroker config describe, set and unset, which work on a running cluster.
 func (s *Session) configCommands() []*cobra.Command {
-	const what = "topic NAME|broker [ID]"
+	const resource = "topic NAME|broker [ID]"
+	const clusterWide = " A broker without an ID means the cluster-wide defaults."
 	var all bool
-	show := &cobra.Command{Use: "show " + what, Short: "Show the settings of a topic or broker that runs",
-		Args: cobra.RangeArgs(1, 2), RunE: s.with(func(ctx context.Context, args []string) error {
-			return s.showSettings(ctx, args, all)
-		})}
-	show.Flags().BoolVarP(&all, "all", "a", false, "Also settings that are at their defaults.")
-	set := &cobra.Command{Use: "set " + what + " SETTING=VALUE...", Short: "Change settings while brokers run",
-		Args: cobra.MinimumNArgs(2), RunE: s.with(func(ctx context.Context, args []string) error {
-			return s.changeSettings(ctx, args, true)
-		})}
-	unset := &cobra.Command{Use: "unset " + what + " SETTING...", Short: "Remove settings, so that the defaults apply",
-		Args: cobra.MinimumNArgs(2), RunE: s.with(func(ctx context.Context, args []string) error {
-			return s.changeSettings(ctx, args, false)
-		})}
-	return []*cobra.Command{show, set, unset}
+	describe := &cobra.Command{Use: "describe " + resource, Aliases: []string{"show"}, Args: cobra.RangeArgs(1, 2),
+		Short:   "Show the dynamic configs of a topic or broker",
+		Long:    "Show the dynamic configs of a topic or broker." + clusterWide,
+		Example: "  kbroker config describe topic orders\n  kbroker config describe broker 1 --all",
+		RunE:    s.with(func(ctx context.Context, args []string) error { return s.describeConfigs(ctx, args, all) })}
+	describe.Flags().BoolVarP(&all, "all", "a", false, "Include static configs and defaults.")
+	set := &cobra.Command{Use: "set " + resource + " CONFIG=VALUE...", Args: cobra.MinimumNArgs(2),
+		Short: "Set dynamic configs of a topic or broker",
+		Long:  "Set dynamic configs of a topic or broker. They persist across restarts." + clusterWide,
+		Example: "  kbroker config set topic orders retention.ms=3600000\n" +
+			"  kbroker config set broker message.max.bytes=2097152",
+		RunE: s.with(func(ctx context.Context, args []string) error { return s.alterConfigs(ctx, args, true) })}
+	unset := &cobra.Command{Use: "unset " + resource + " CONFIG...", Args: cobra.MinimumNArgs(2),
+		Short:   "Delete dynamic configs of a topic or broker",
+		Long:    "Delete dynamic configs of a topic or broker, so that the defaults apply again." + clusterWide,
+		Example: "  kbroker config unset topic orders retention.ms",
+		RunE:    s.with(func(ctx context.Context, args []string) error { return s.alterConfigs(ctx, args, false) })}
+	return []*cobra.Command{describe, set, unset}
 }
 
-// ownSettings returns the settings of a topic that aren't defaults.
-func (s *Session) ownSettings(ctx context.Context, topic string) ([]kadm.Config, error) {
+// topicOverrides returns the configs that are set on the topic itself.
+func (s *Session) topicOverrides(ctx context.Context, topic string) ([]kadm.Config, error) {
 	found, err := s.admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
-	return own(found, kmsg.ConfigSourceDynamicTopicConfig, false)
+	return filterConfigs(found, kmsg.ConfigSourceDynamicTopicConfig, false)
 }
 
-func own(found kadm.ResourceConfigs, source kmsg.ConfigSource, all bool) (some []kadm.Config, err error) {
+// filterConfigs returns the configs that come from source, or all of them.
+func filterConfigs(found kadm.ResourceConfigs, source kmsg.ConfigSource, all bool) (configs []kadm.Config, err error) {
 	for _, r := range found {
 		if r.Err != nil {
-			return nil, explain(r.Err, r.ErrMessage)
+			return nil, withMessage(r.Err, r.ErrMessage)
 		}
 		for _, c := range r.Configs {
 			if all || c.Source == source {
-				some = append(some, c)
+				configs = append(configs, c)
 			}
 		}
 	}
-	return some, nil
+	return configs, nil
 }
 
-// target reads topic NAME, broker ID, or broker for all of them. rest are the arguments behind it.
-func target(args []string) (topic string, brokers []int32, rest []string, err error) {
+// parseResource parses "topic NAME", "broker ID", or "broker" for the whole cluster. rest are the remaining arguments.
+func parseResource(args []string) (topic string, brokers []int32, rest []string, err error) {
 	switch strings.ToLower(args[0]) {
 	case "topic", "topics":
 		if len(args) < 2 {
-			return "", nil, nil, errors.New("which topic? (allowed: topic NAME)")
+			return "", nil, nil, errors.New("the topic name is missing: use topic NAME")
 		}
 		return args[1], nil, args[2:], nil
 	case "broker", "brokers":
@@ -72,16 +77,16 @@ func target(args []string) (topic string, brokers []int32, rest []string, err er
 		}
 		return "", nil, args[1:], nil
 	}
-	return "", nil, nil, fmt.Errorf("%q has no settings (allowed: topic NAME, broker, broker ID)", args[0])
+	return "", nil, nil, fmt.Errorf("invalid resource %q: must be topic NAME, broker ID, or broker", args[0])
 }
 
-func (s *Session) showSettings(ctx context.Context, args []string, all bool) error {
-	topic, brokers, rest, err := target(args)
+func (s *Session) describeConfigs(ctx context.Context, args []string, all bool) error {
+	topic, brokers, rest, err := parseResource(args)
 	if err != nil {
 		return err
 	}
 	if len(rest) > 0 {
-		return fmt.Errorf("%q isn't a broker's number", rest[0])
+		return fmt.Errorf("invalid broker ID %q: must be a number", rest[0])
 	}
 	var found kadm.ResourceConfigs
 	source := kmsg.ConfigSourceDynamicTopicConfig
@@ -89,43 +94,44 @@ func (s *Session) showSettings(ctx context.Context, args []string, all bool) err
 		found, err = s.admin.DescribeTopicConfigs(ctx, topic)
 	} else {
 		if all && len(brokers) == 0 {
-			return errors.New("all: defaults are those of one broker (allowed: broker ID)")
+			return errors.New("--all requires a single broker: use broker ID")
 		}
 		found, err = s.admin.DescribeBrokerConfigs(ctx, brokers...)
-		if source = kmsg.ConfigSourceDynamicDefaultBrokerConfig; len(brokers) > 0 {
+		source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
+		if len(brokers) > 0 {
 			source = kmsg.ConfigSourceDynamicBrokerConfig
 		}
 	}
 	if err != nil {
 		return err
 	}
-	some, err := own(found, source, all)
+	configs, err := filterConfigs(found, source, all)
 	if err != nil {
 		return err
 	}
 	values, rows := map[string]string{}, [][]string{{"SETTING", "VALUE"}}
-	for _, c := range some {
+	for _, c := range configs {
 		values[c.Key] = c.MaybeValue()
 		rows = append(rows, []string{c.Key, c.MaybeValue()})
 	}
-	if len(some) == 0 && !s.asJSON {
-		s.say("All settings are at their defaults; --all shows those of a topic or of one broker.")
+	if len(configs) == 0 && !s.asJSON {
+		s.say("No dynamic configs are set. For a topic or a single broker, --all shows the defaults.")
 		return nil
 	}
 	return s.show(values, rows)
 }
 
-func (s *Session) changeSettings(ctx context.Context, args []string, set bool) error {
-	topic, brokers, rest, err := target(args)
+func (s *Session) alterConfigs(ctx context.Context, args []string, set bool) error {
+	topic, brokers, rest, err := parseResource(args)
 	if err != nil {
 		return err
 	}
 	if len(rest) == 0 {
-		return errors.New("no setting is named")
+		return errors.New("no configs were given")
 	}
 	var changes []kadm.AlterConfig
 	if set {
-		values, err := settings(rest)
+		values, err := parseConfigs(rest)
 		if err != nil {
 			return err
 		}
@@ -137,18 +143,18 @@ func (s *Session) changeSettings(ctx context.Context, args []string, set bool) e
 			changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
 		}
 	}
-	var answers kadm.AlterConfigsResponses
+	var responses kadm.AlterConfigsResponses
 	if topic != "" {
-		answers, err = s.admin.AlterTopicConfigs(ctx, changes, topic)
+		responses, err = s.admin.AlterTopicConfigs(ctx, changes, topic)
 	} else {
-		answers, err = s.admin.AlterBrokerConfigs(ctx, changes, brokers...)
+		responses, err = s.admin.AlterBrokerConfigs(ctx, changes, brokers...)
 	}
 	if err != nil {
 		return err
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
-			return explain(a.Err, a.ErrMessage)
+			return withMessage(a.Err, a.ErrMessage)
 		}
 	}
 	return nil

@@ -24,89 +24,92 @@ import (
 )
 
 const (
-	// outputBuffer is how many bytes of records are written at once.
+	// outputBuffer is the size of the buffer for standard output.
 	outputBuffer = 64 << 10
-	// quietTime is how long no record comes until the command looks whether there are any left.
-	quietTime = 250 * time.Millisecond
-	// defaultTimeout is how long the command waits for records that are there. A group waits 45 seconds for a member
-	// that was killed.
+	// idleTime is how long the command waits for a record before it checks whether any are left.
+	idleTime = 250 * time.Millisecond
+	// defaultTimeout is how long the command waits for records that exist. It exceeds the 45 seconds that a group waits
+	// for a member that was killed.
 	defaultTimeout = time.Minute
 )
 
 func (s *Session) consumeCommand() *cobra.Command {
 	var from, isolation string
 	var asBytes bool
-	r := &reading{Session: s}
-	cmd := &cobra.Command{Use: "consume TOPIC", Short: "Read records",
-		Long: "Prints the records that there are, and ends. If it can't get to the end that the topic had when it began, " +
-			"it says so, and its exit code is 1.\nWith --follow it waits for more. " +
-			"Keys and values that name a schema are shown as JSON.", Args: cobra.ExactArgs(1),
+	r := &consumeRun{Session: s}
+	cmd := &cobra.Command{Use: "consume TOPIC", Short: "Print the records of a topic", Args: cobra.ExactArgs(1),
+		Long: "Print a topic's records up to the end offsets that it had when the command started, then exit. If the " +
+			"command cannot reach these offsets, it exits with 1. With --follow, it keeps waiting for new records.\n\n" +
+			"Keys and values that have a schema ID are decoded and printed as JSON.",
+		Example: "  kbroker consume orders\n  kbroker consume orders --from 10m --json\n" +
+			"  kbroker consume orders --group billing --follow",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if r.from, err = offsets.ParseRelativePosition(from, time.Now()); err != nil {
-				return fmt.Errorf("from: %w", err)
+				return fmt.Errorf("--from: %w", err)
 			}
 			r.topic, r.fromGiven = args[0], cmd.Flags().Changed("from")
 			r.committed = strings.EqualFold(isolation, "read_committed")
 			switch {
 			case !r.committed && !strings.EqualFold(isolation, "read_uncommitted"):
-				return fmt.Errorf("isolation-level: %q isn't known (allowed: read_committed, read_uncommitted)", isolation)
+				return fmt.Errorf("invalid --isolation-level %q: must be read_committed or read_uncommitted", isolation)
 			case r.group != "" && len(r.only) > 0:
-				return errors.New("partition: not together with --group, which decides who reads which")
-			case r.most < 0 || r.timeout < 0:
-				return errors.New("count and timeout can't be negative; --from -N begins with the last N records")
+				return errors.New("--partition cannot be used with --group, because the group assigns the partitions")
+			case r.maxRecords < 0 || r.timeout < 0:
+				return errors.New("--count and --timeout must not be negative. For the last N records, use --from -N")
 			}
-			if r.schemas = s.decoding(); asBytes {
+			r.schemas = s.decoding()
+			if asBytes {
 				r.schemas.codec = nil
 			}
 			defer r.schemas.close()
 			return r.run(cmd.Context())
 		}}
 	f := cmd.Flags()
-	f.StringVar(&from, "from", "start",
-		"Where to begin: start, end, an offset, the last N records as -N, a time, or a duration ago such as 10m.")
-	f.StringVarP(&r.group, "group", "g", "", "Read as a member of this group, from where it is, and commit.")
-	f.Int64VarP(&r.most, "count", "n", 0, "End after so many records.")
-	f.BoolVarP(&r.follow, "follow", "f", false, "Wait for more records.")
-	f.Int32SliceVarP(&r.only, "partition", "p", nil, "Only these partitions.")
+	f.StringVar(&from, "from", "start", "The `POSITION` to start at: "+positionUsage)
+	f.StringVarP(&r.group, "group", "g", "",
+		"Join this consumer `GROUP`, resume from its committed offsets, and commit what is printed.")
+	f.Int64VarP(&r.maxRecords, "count", "n", 0, "Exit after `N` records.")
+	f.BoolVarP(&r.follow, "follow", "f", false, "Keep waiting for new records.")
+	f.Int32SliceVarP(&r.only, "partition", "p", nil, "Consume only these partitions.")
 	f.Var(text.NewDurationFlag(&r.timeout, 0), "timeout",
-		"End when no record has come for so long (default: 1m; with --follow, never).")
+		"Exit if no record arrives for this long. The default is 1m, or no limit with --follow.")
 	f.StringVar(&isolation, "isolation-level", "read_uncommitted",
-		"read_committed leaves out the records of open and aborted transactions.")
-	f.BoolVar(&asBytes, "bytes", false, "Don't decode records by their schemas.")
+		"With the `LEVEL` read_committed, skip the records of open and aborted transactions.")
+	f.BoolVar(&asBytes, "bytes", false, "Don't decode keys and values with their schemas.")
 	s.addRegistryFlag(f)
 	cmd.MarkFlagsMutuallyExclusive("bytes", "registry-url")
 	return cmd
 }
 
-// reading is one run of kbroker consume. The session's client asks about the topic, and consumer fetches.
-type reading struct {
+// consumeRun is one run of kbroker consume. The session's client makes the admin requests, and consumer fetches.
+type consumeRun struct {
 	*Session
-	topic     string
-	from      offsets.Position
-	fromGiven bool
-	group     string // "" for none
-	most      int64  // 0 for all
-	follow    bool
-	only      []int32 // partitions; none for all
-	committed bool    // only records of committed transactions
-	timeout   time.Duration
+	topic      string
+	from       offsets.Position
+	fromGiven  bool
+	group      string // "" for none
+	maxRecords int64  // 0 for all
+	follow     bool
+	only       []int32 // partitions; none for all
+	committed  bool    // only records of committed transactions
+	timeout    time.Duration
 
 	schemas  *decoding
 	consumer *kgo.Client
 	count    int64 // of printed records
-	trouble  error // what last went wrong that may pass
+	lastErr  error // the last retriable error
 
-	// mu guards what follows: a group's callbacks run beside the loop.
+	// mu guards the following fields, because the group's callbacks run concurrently with the poll loop.
 	mu sync.Mutex
-	// spans has the partitions as they were at the beginning. at is the next offset to print.
+	// spans has the partitions as they were when the command started. at is the next offset to print.
 	spans map[int32]*span
-	// mine are the partitions that the group has given to this member; without a group, all.
-	mine map[int32]bool
-	// joined says that the group has given this member its share, which may be empty.
+	// assigned are the partitions assigned to this member, or all without a group.
+	assigned map[int32]bool
+	// joined is set once this member has an assignment, which may be empty.
 	joined bool
 }
 
-func (r *reading) run(ctx context.Context) (err error) {
+func (r *consumeRun) run(ctx context.Context) (err error) {
 	if err := r.connect(ctx); err != nil {
 		return err
 	}
@@ -120,17 +123,17 @@ func (r *reading) run(ctx context.Context) (err error) {
 	}
 	defer r.leave()
 	if r.group != "" {
-		signal.Ignore(syscall.SIGPIPE) // a member that dies keeps its group waiting
+		signal.Ignore(syscall.SIGPIPE) // a member that is killed would block the next rebalance
 	}
 	if err = r.read(ctx); errors.Is(err, syscall.EPIPE) {
-		err = nil // nobody reads any more, as with head
+		err = nil // the reader has exited, as head does
 	}
 	return errors.Join(err, r.commit())
 }
 
-// prepare looks up where the partitions begin and end, and returns the options of the consumer.
-func (r *reading) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
-	// Markers show that the last offsets of a transaction are passed.
+// prepare looks up the partitions' offsets and returns the consumer's options.
+func (r *consumeRun) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
+	// Transaction markers show that the last offsets of a partition have been consumed.
 	opts = []kgo.Opt{kgo.KeepControlRecords()}
 	ends := r.admin.ListEndOffsets
 	if r.committed {
@@ -141,9 +144,9 @@ func (r *reading) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
 	}
 	if !r.follow {
 		r.timeout = cmp.Or(r.timeout, defaultTimeout)
-		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset())) // records that go meanwhile are an error
+		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset())) // it is an error if records are deleted meanwhile
 	}
-	r.mine = map[int32]bool{}
+	r.assigned = map[int32]bool{}
 	if r.group != "" {
 		return append(opts, r.membership()...), nil
 	}
@@ -151,14 +154,14 @@ func (r *reading) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
 	wanted := map[int32]kgo.Offset{}
 	for p, s := range r.spans {
 		if r.follow || s.at < s.end {
-			r.mine[p], wanted[p] = true, kgo.NewOffset().At(s.at)
+			r.assigned[p], wanted[p] = true, kgo.NewOffset().At(s.at)
 		}
 	}
 	return append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: wanted})), nil
 }
 
-// left returns the partitions whose end isn't reached, in order, with the next offset of each.
-func (r *reading) left() ([]int32, map[int32]span) {
+// remaining returns the partitions whose end offset hasn't been reached, sorted, and their spans.
+func (r *consumeRun) remaining() ([]int32, map[int32]span) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	open := map[int32]span{}
@@ -170,21 +173,21 @@ func (r *reading) left() ([]int32, map[int32]span) {
 	return slices.Sorted(maps.Keys(open)), open
 }
 
-// complete says whether all is printed that was asked for.
-func (r *reading) complete() bool {
-	if r.most > 0 && r.count == r.most {
+// complete reports whether all requested records have been printed.
+func (r *consumeRun) complete() bool {
+	if r.maxRecords > 0 && r.count == r.maxRecords {
 		return true
 	}
-	left, _ := r.left()
+	left, _ := r.remaining()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return !r.follow && r.joined && len(left) == 0
 }
 
-func (r *reading) read(ctx context.Context) error {
+func (r *consumeRun) read(ctx context.Context) error {
 	out := bufio.NewWriterSize(r.Out, outputBuffer)
-	for heard := time.Now(); !r.complete(); {
-		wait, cancel := context.WithTimeout(ctx, quietTime)
+	for lastProgress := time.Now(); !r.complete(); {
+		wait, cancel := context.WithTimeout(ctx, idleTime)
 		fetches := r.consumer.PollFetches(wait)
 		cancel()
 		if err := errors.Join(r.print(ctx, out, fetches), r.check(fetches)); err != nil {
@@ -194,28 +197,28 @@ func (r *reading) read(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return r.unfinished(errors.New("interrupted"))
 		case fetches.NumRecords() > 0:
-			heard = time.Now()
-		case !r.follow && r.passGaps(ctx):
-			heard = time.Now()
-		case !r.follow && r.restIsOthers(ctx):
+			lastProgress = time.Now()
+		case !r.follow && r.skipGaps(ctx):
+			lastProgress = time.Now()
+		case !r.follow && r.restAssignedToOthers(ctx):
 			return nil
-		case r.timeout > 0 && time.Since(heard) >= r.timeout:
-			return r.unfinished(errors.Join(fmt.Errorf("no record came for %s", r.timeout), r.trouble))
+		case r.timeout > 0 && time.Since(lastProgress) >= r.timeout:
+			return r.unfinished(errors.Join(fmt.Errorf("no record arrived for %s", r.timeout), r.lastErr))
 		}
 	}
 	return nil
 }
 
-// print prints the records that belong to the command. They count as read once they are written.
-func (r *reading) print(ctx context.Context, out *bufio.Writer, fetches kgo.Fetches) error {
-	_, open := r.left()
+// print prints the fetched records that are within the requested range. They count as consumed once flushed.
+func (r *consumeRun) print(ctx context.Context, out *bufio.Writer, fetches kgo.Fetches) error {
+	_, open := r.remaining()
 	reached := map[int32]int64{}
 	for one := range fetches.RecordsAll() {
-		if r.most > 0 && r.count == r.most {
+		if r.maxRecords > 0 && r.count == r.maxRecords {
 			break
 		}
 		if s, wanted := open[one.Partition]; !r.follow && (!wanted || one.Offset >= s.end) {
-			reached[one.Partition] = s.end // the record came after the command had begun
+			reached[one.Partition] = s.end // the record was produced after the command started
 			r.consumer.PauseFetchPartitions(map[string][]int32{r.topic: {one.Partition}})
 			continue
 		}
@@ -235,15 +238,15 @@ func (r *reading) print(ctx context.Context, out *bufio.Writer, fetches kgo.Fetc
 	return nil
 }
 
-// advance notes how far partitions are read, also for the group's next commit.
-func (r *reading) advance(reached map[int32]int64) {
+// advance records the partitions' new positions and marks them for the group's next commit.
+func (r *consumeRun) advance(reached map[int32]int64) {
 	marks := map[int32]kgo.EpochOffset{}
 	r.mu.Lock()
 	for p, at := range reached {
 		if s := r.spans[p]; s != nil {
 			s.at = max(s.at, at)
 		}
-		if r.mine[p] {
+		if r.assigned[p] {
 			marks[p] = kgo.EpochOffset{Epoch: -1, Offset: at}
 		}
 	}
@@ -251,20 +254,20 @@ func (r *reading) advance(reached map[int32]int64) {
 	r.consumer.MarkCommitOffsets(map[string]map[int32]kgo.EpochOffset{r.topic: marks})
 }
 
-// check returns the first error of a poll that matters and won't pass by itself.
-func (r *reading) check(fetches kgo.Fetches) error {
-	_, open := r.left()
+// check returns the first error of a poll that concerns a requested partition and isn't retriable.
+func (r *consumeRun) check(fetches kgo.Fetches) error {
+	_, open := r.remaining()
 	for _, e := range fetches.Errors() {
 		_, wanted := open[e.Partition]
 		_, ofGroup := errors.AsType[*kgo.ErrGroupSession](e.Err)
-		refusal, refused := errors.AsType[*kerr.Error](e.Err)
+		kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](e.Err)
 		switch {
 		case errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled):
 		case e.Partition >= 0 && e.Topic != "" && !wanted && !r.follow:
 		case errors.Is(e.Err, kerr.OffsetOutOfRange):
 			return r.unfinished(fmt.Errorf("records of partition %d were deleted before they were read", e.Partition))
-		case ofGroup && (!refused || refusal.Retriable || errors.Is(refusal, kerr.UnknownMemberID)):
-			r.trouble = e.Err // the member joins again
+		case ofGroup && (!isKafkaErr || kafkaErr.Retriable || errors.Is(kafkaErr, kerr.UnknownMemberID)):
+			r.lastErr = e.Err // the member will rejoin
 		case r.follow:
 			return e.Err
 		default:
@@ -274,24 +277,24 @@ func (r *reading) check(fetches kgo.Fetches) error {
 	return nil
 }
 
-// passGaps moves on in partitions whose next offsets have no records, and says whether there was such a gap.
-func (r *reading) passGaps(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, min(patience, r.timeout))
+// skipGaps advances partitions whose next offsets have no records, and reports whether there was such a gap.
+func (r *consumeRun) skipGaps(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, min(requestTimeout, r.timeout))
 	defer cancel()
-	t, err := r.known(ctx, r.topic)
+	t, err := r.lookupTopic(ctx, r.topic)
 	if err != nil {
-		r.trouble = err
+		r.lastErr = err
 		return false
 	}
-	left, open := r.left()
+	left, open := r.remaining()
 	reached := map[int32]int64{}
 	for _, p := range left {
-		if !r.isMine(p) {
+		if !r.isAssigned(p) {
 			continue
 		}
 		next, err := kafkaclient.NextRecord(ctx, r.client, t, p, open[p].at, r.committed)
 		if err != nil {
-			r.trouble = fmt.Errorf("partition %d: %w", p, err)
+			r.lastErr = fmt.Errorf("partition %d: %w", p, err)
 		} else if next > open[p].at {
 			reached[p] = min(next, open[p].end)
 		}
@@ -300,26 +303,27 @@ func (r *reading) passGaps(ctx context.Context) bool {
 	return len(reached) > 0
 }
 
-// partitionsNamed is how many partitions a message names.
-const partitionsNamed = 5
+// maxListedPartitions is the maximum number of partitions that an error lists.
+const maxListedPartitions = 5
 
-// unfinished returns the error for a command that ends before the end; nil if it has none or is there.
-func (r *reading) unfinished(why error) error {
-	left, open := r.left()
+// unfinished returns the error for stopping before the end offsets. It is nil with --follow, or if they were reached.
+func (r *consumeRun) unfinished(why error) error {
+	left, open := r.remaining()
 	if r.follow || r.complete() {
 		return nil
 	}
 	var where []string
-	for _, p := range left[:min(len(left), partitionsNamed)] {
-		where = append(where, fmt.Sprintf("partition %d is at %d of %d", p, open[p].at, open[p].end))
+	for _, p := range left[:min(len(left), maxListedPartitions)] {
+		where = append(where, fmt.Sprintf("partition %d is at offset %d of %d", p, open[p].at, open[p].end))
 	}
-	if more := len(left) - partitionsNamed; more > 0 {
+	if more := len(left) - maxListedPartitions; more > 0 {
 		where = append(where, fmt.Sprintf("%d more", more))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.joined {
-		where = []string{"the group hasn't let this member in"}
+		where = []string{"this member has not joined the group"}
 	}
-	return fmt.Errorf("%d records were read, but not all of %s (%s): %w", r.count, r.topic, strings.Join(where, ", "), why)
+	return fmt.Errorf("stopped before the end of %s after %s (%s): %w", r.topic, text.Counted(int(r.count), "record"),
+		strings.Join(where, ", "), why)
 }

@@ -20,7 +20,7 @@ func (s shell) prints(line, want string) {
 	}
 }
 
-func TestConsume_waits_for_slow_answers(t *testing.T) {
+func TestConsume_waits_for_slow_responses(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Set("group.initial.rebalance.delay.ms", "1200"))
 	s := shell{t, b.Addr()}
@@ -38,7 +38,7 @@ func TestConsume_says_that_it_did_not_get_to_the_end(t *testing.T) {
 	b.Produce(t, "orders", kbrokertest.NewRecord{Value: []byte("a"), Partition: &first},
 		kbrokertest.NewRecord{Value: []byte("b"), Partition: &second})
 	for _, test := range []struct{ api, refusal, line, want string }{
-		{"Fetch", "NOT_LEADER_OR_FOLLOWER", "consume orders -p 1 --timeout 300ms", "partition 1 is at 0 of 1"},
+		{"Fetch", "NOT_LEADER_OR_FOLLOWER", "consume orders -p 1 --timeout 300ms", "partition 1 is at offset 0 of 1"},
 		{"Fetch", "OFFSET_OUT_OF_RANGE", "consume orders", "deleted before they were read"},
 		{"Fetch", "TOPIC_AUTHORIZATION_FAILED", "consume orders", "TOPIC_AUTHORIZATION_FAILED"},
 		{"ListOffsets", "UNKNOWN_SERVER_ERROR", "consume orders", "cannot list the offsets of partition 1 of orders"},
@@ -50,7 +50,7 @@ func TestConsume_says_that_it_did_not_get_to_the_end(t *testing.T) {
 		b.RemoveFaults()
 	}
 	b.Fail(t, kbrokertest.Fault{API: "OffsetCommit", Error: "GROUP_AUTHORIZATION_FAILED", Times: kbrokertest.Always})
-	s.refused("consume orders -g billing", "hasn't committed what was read")
+	s.refused("consume orders -g billing", "cannot commit the offsets of group billing")
 }
 
 func TestConsume_ends_where_the_last_offsets_have_no_records(t *testing.T) {
@@ -80,7 +80,7 @@ func TestConsume_ends_where_the_last_offsets_have_no_records(t *testing.T) {
 	s.want("", "group show billing --json", `"committed":3`)
 }
 
-func TestConsume_a_group_goes_on_where_it_is(t *testing.T) {
+func TestConsume_a_group_resumes_from_its_offsets(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	s := shell{t, b.Addr()}

@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/offsets"
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// group is what kbroker group shows.
+// group is the output of kbroker group. Lag is unknown if that of any partition is.
 type group struct {
 	Name    string     `json:"name"`
 	Kind    string     `json:"kind"`
@@ -28,7 +29,7 @@ type group struct {
 	Rows    []progress `json:"rows,omitempty"`
 }
 
-// progress is how far a group is in a partition. Committed is -1 where it has committed nothing.
+// progress is a group's position in a partition. Committed is -1 if it has no committed offset.
 type progress struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -37,29 +38,59 @@ type progress struct {
 	Lag       int64  `json:"lag"`
 	Client    string `json:"client,omitempty"`
 	Host      string `json:"host,omitempty"`
-	member    string // its id; "" if no member has the partition
+	member    string // the member ID, or "" if the partition isn't assigned
 }
 
 func (s *Session) groupCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "group", Short: "List, show, move and delete consumer groups", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "group", Short: "List, describe, reset and delete consumer groups", Args: cobra.NoArgs,
+		Long: "List, describe and delete consumer groups, and reset their offsets. Without a subcommand, list them.",
+		Example: "  kbroker group\n  kbroker group describe billing\n" +
+			"  kbroker group reset-offsets billing orders --to start",
 		RunE: s.with(s.listGroups)}
-	list := &cobra.Command{Use: "list", Short: "List the groups, with their lag", Args: cobra.NoArgs, RunE: cmd.RunE}
-	show := &cobra.Command{Use: "show GROUP", Aliases: []string{"describe"},
-		Short: "Show how far a group is", Args: cobra.ExactArgs(1),
+	list := &cobra.Command{Use: "list", Short: "List consumer groups and their lag", Args: cobra.NoArgs,
+		Example: "  kbroker group list --json", RunE: cmd.RunE}
+	describe := &cobra.Command{Use: "describe GROUP", Aliases: []string{"show"}, Args: cobra.ExactArgs(1),
+		Short: "Show a group's committed offsets, lag and members", Example: "  kbroker group describe billing",
 		RunE: s.with(s.showGroup)}
-	remove := &cobra.Command{Use: "delete GROUP...", Short: "Delete groups without members", Args: cobra.MinimumNArgs(1),
-		RunE: s.with(s.deleteGroups)}
-	var to string
-	var create bool
-	move := &cobra.Command{Use: "move GROUP TOPIC...", Short: "Let a group without members go on elsewhere",
-		Args: cobra.MinimumNArgs(2), RunE: s.with(func(ctx context.Context, args []string) error {
-			return s.moveGroup(ctx, args[0], args[1:], to, create)
-		})}
-	move.Flags().StringVar(&to, "to", "start", "Where to: start, end, an offset, a time, or a duration ago such as 10m.")
-	move.Flags().BoolVar(&create, "create", false, "Make the group if there is none of this name.")
-	cmd.AddCommand(list, show, move, remove)
+	remove := &cobra.Command{Use: "delete GROUP...", Short: "Delete inactive consumer groups and their offsets",
+		Example: "  kbroker group delete billing", Args: cobra.MinimumNArgs(1), RunE: s.with(s.deleteGroups)}
+	cmd.AddCommand(list, describe, s.resetOffsetsCommand(), remove)
 	return cmd
 }
+
+func (s *Session) resetOffsetsCommand() *cobra.Command {
+	var to string
+	var create bool
+	cmd := &cobra.Command{Use: "reset-offsets GROUP TOPIC...", Aliases: []string{"move"}, Args: cobra.MinimumNArgs(2),
+		Short: "Reset the offsets of an inactive consumer group",
+		Long: "Reset a consumer group's offsets in all partitions of the topics. The group must have no active members. " +
+			"Unlike kafka-consumer-groups, this command has no dry run: it commits the new offsets immediately.",
+		Example: "  kbroker group reset-offsets billing orders --to start\n" +
+			"  kbroker group reset-offsets billing orders payments --to 2h\n" +
+			"  kbroker group reset-offsets billing orders --to '2026-03-01 14:30'",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("to") {
+				if cmd.CalledAs() != "move" { // under that name, the flag has always had a default
+					return errors.New("--to is required, for example --to start, --to end or --to 2h")
+				}
+				to = "start"
+			}
+			at, err := offsets.ParseRelativePosition(to, time.Now())
+			if err != nil {
+				return fmt.Errorf("--to: %w", err)
+			}
+			return s.with(func(ctx context.Context, args []string) error {
+				return s.resetOffsets(ctx, args[0], args[1:], at, create)
+			})(cmd, args)
+		}}
+	cmd.Flags().StringVar(&to, "to", "", "The new `POSITION`: "+positionUsage+" Required.")
+	cmd.Flags().BoolVar(&create, "create", false, "Create the group if it doesn't exist.")
+	return cmd
+}
+
+// positionUsage describes the values of --from and --to.
+const positionUsage = "start, end, an offset, -N for the last N offsets of each partition, a date or time, or a " +
+	"duration before now such as 10m or 7d."
 
 // kinds are the types of groups whose offsets this command can show.
 var kinds = []string{"classic", "consumer"}
@@ -85,13 +116,13 @@ func (s *Session) listGroups(ctx context.Context, _ []string) error {
 		rows = append(rows, []string{g.Name, g.Kind, g.State, strconv.Itoa(g.Members), formatCount(g.Lag)})
 	}
 	if len(all) == 0 && !s.asJSON {
-		s.say("There are no consumer groups.")
+		s.say("No consumer groups.")
 		return nil
 	}
 	return s.show(all, rows)
 }
 
-// describe looks a group up, with members, offsets and lag.
+// describe returns a group's state, offsets and lag.
 func (s *Session) describe(ctx context.Context, name string) (group, error) {
 	found, err := kafkaclient.DescribeGroup(ctx, s.admin, name)
 	g := group{Name: name, Kind: "consumer", State: found.State, Members: len(found.Members)}
@@ -101,7 +132,7 @@ func (s *Session) describe(ctx context.Context, name string) (group, error) {
 	case errors.Is(found.Err, kerr.GroupIDNotFound):
 		return g, s.missingGroup(ctx, name)
 	case found.Err != nil:
-		return g, fmt.Errorf("%s: %w", name, found.Err)
+		return g, fmt.Errorf("cannot describe group %s: %w", name, found.Err)
 	case found.Classic:
 		g.Kind = "classic"
 	}
@@ -113,25 +144,28 @@ func (s *Session) describe(ctx context.Context, name string) (group, error) {
 type noGroup struct{ error }
 
 func (s *Session) missingGroup(ctx context.Context, name string) error {
-	there, _ := s.admin.ListGroupsByType(ctx, kinds) // they only make the error better
-	return noGroup{missing("group", name, there.Groups(), "group")}
+	existing, _ := s.admin.ListGroupsByType(ctx, kinds) // they only improve the message
+	return noGroup{missing("group", name, existing.Groups(), "group")}
 }
 
 func (s *Session) deleteGroups(ctx context.Context, names []string) error {
-	answers, err := s.admin.DeleteGroups(ctx, names...)
+	responses, err := s.admin.DeleteGroups(ctx, names...)
 	if err != nil {
 		return err
 	}
 	var deleted []string
-	for _, a := range answers.Sorted() {
+	for _, a := range responses.Sorted() {
 		switch {
 		case a.Err == nil:
 			deleted = append(deleted, a.Group)
-			s.say("%s is deleted.", a.Group)
+			s.say("Deleted group %s.", a.Group)
 		case errors.Is(a.Err, kerr.GroupIDNotFound):
 			err = errors.Join(err, s.missingGroup(ctx, a.Group))
+		case errors.Is(a.Err, kerr.NonEmptyGroup):
+			err = errors.Join(err, fmt.Errorf("cannot delete group %s: it has active members. Stop its consumers first",
+				a.Group))
 		default:
-			err = errors.Join(err, fmt.Errorf("%s: %w", a.Group, a.Err))
+			err = errors.Join(err, fmt.Errorf("cannot delete group %s: %w", a.Group, a.Err))
 		}
 	}
 	return errors.Join(err, s.report("deleted", deleted))
@@ -177,7 +211,7 @@ func (s *Session) showGroup(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	s.say("%s is %s and has %d members. Its lag is %s.", g.Name, g.State, g.Members, formatCount(g.Lag))
+	s.say("Group %s: %s, %s, lag %s.", g.Name, g.State, text.Counted(g.Members, "member"), formatCount(g.Lag))
 	rows := [][]string{{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "CLIENT", "HOST"}}
 	for _, r := range g.Rows {
 		committed := "-"
@@ -190,16 +224,18 @@ func (s *Session) showGroup(ctx context.Context, args []string) error {
 	return s.show(g, rows)
 }
 
-func (s *Session) moveGroup(ctx context.Context, name string, topics []string, to string, create bool) error {
-	at, err := offsets.ParseRelativePosition(to, time.Now())
-	if err != nil {
-		return fmt.Errorf("to: %w", err)
-	}
-	_, err = s.describe(ctx, name)
-	if _, none := errors.AsType[noGroup](err); none && !create {
-		return fmt.Errorf("%w (--create makes it)", err)
-	} else if err != nil && !none {
+func (s *Session) resetOffsets(ctx context.Context, name string, topics []string, at offsets.Position,
+	create bool) error {
+	g, err := s.describe(ctx, name)
+	_, notFound := errors.AsType[noGroup](err)
+	switch {
+	case notFound && !create:
+		return fmt.Errorf("%w (pass --create to create it)", err)
+	case err != nil && !notFound:
 		return err
+	case g.Members > 0:
+		return fmt.Errorf("cannot reset the offsets of group %s: it has %s. Stop its consumers first", name,
+			text.Counted(g.Members, "active member"))
 	}
 	targets := kadm.Offsets{}
 	for _, topic := range topics {
@@ -212,7 +248,7 @@ func (s *Session) moveGroup(ctx context.Context, name string, topics []string, t
 		}
 	}
 	if err := s.admin.CommitAllOffsets(ctx, name, targets); err != nil {
-		return fmt.Errorf("%s can't be moved; a group with members can't: %w", name, err)
+		return fmt.Errorf("cannot reset the offsets of group %s: %w", name, err)
 	}
 	return s.showGroup(ctx, []string{name})
 }

@@ -9,37 +9,38 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// otherNames are our flags by the names that Kafka's tools have for them.
-var otherNames = map[string]string{"bootstrap-server": "broker", "bootstrap-servers": "broker", "brokers": "broker",
+// kafkaFlagNames maps the flag names of Kafka's tools to ours.
+var kafkaFlagNames = map[string]string{"bootstrap-server": "broker", "bootstrap-servers": "broker", "brokers": "broker",
 	"broker-list": "broker", "command-config": "client-config", "consumer.config": "client-config",
 	"producer.config": "client-config", "replication-factor": "replicas", "config": "set", "max-messages": "count",
 	"schema-registry-url": "registry-url", "offset": "from", "to-offset": "to"}
 
-// shorthands are Kafka's flags that stand for one of ours with a value. %s is where their own value goes; without it
-// they are switches.
+// shorthands are Kafka's flags that set one of ours to a value. %s is replaced with their own value; without it, they
+// take no value.
 var shorthands = []struct{ command, name, ours, value string }{
 	{"consume", "from-beginning", "from", "start"}, {"consume", "timeout-ms", "timeout", "%sms"},
-	{"move", "to-earliest", "to", "start"}, {"move", "to-latest", "to", "end"},
+	{"reset-offsets", "to-earliest", "to", "start"}, {"reset-offsets", "to-latest", "to", "end"},
 }
 
-// understandKafka lets a command and those below it take the flags of Kafka's tools that mean the same as one of its
-// own flags or arguments. Help and Tab don't offer them.
-func understandKafka(cmd *cobra.Command) {
+// acceptKafkaFlags makes a command and its subcommands accept the flags of Kafka's tools that are equivalent to their
+// own flags or arguments. Help and completion don't list them.
+func acceptKafkaFlags(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
-		understandKafka(c)
+		acceptKafkaFlags(c)
 	}
 	flags := cmd.Flags()
 	for _, s := range shorthands {
 		if s.command == cmd.Name() {
 			f := flags.VarPF(shorthand{flags, s.ours, s.value}, s.name, "", "")
-			if f.Hidden = true; !strings.Contains(s.value, "%s") {
+			f.Hidden = true
+			if !strings.Contains(s.value, "%s") {
 				f.NoOptDefVal = "true"
 			}
 		}
 	}
 	argumentsAsFlags(cmd)
 	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if ours, known := otherNames[name]; known && flags.Lookup(ours) != nil {
+		if ours, known := kafkaFlagNames[name]; known && flags.Lookup(ours) != nil {
 			name = ours
 		}
 		return pflag.NormalizedName(name)
@@ -57,17 +58,17 @@ func (s shorthand) Type() string   { return "string" }
 
 func (s shorthand) Set(given string) error {
 	if !strings.Contains(s.value, "%s") && given != "true" {
-		return fmt.Errorf("it takes no value (allowed: --%s)", s.ours)
+		return fmt.Errorf("the flag takes no value; use --%s instead", s.ours)
 	}
 	if s.flags.Changed(s.ours) {
-		return fmt.Errorf("--%s is given already", s.ours)
+		return fmt.Errorf("it conflicts with --%s", s.ours)
 	}
 	return s.flags.Set(s.ours, strings.ReplaceAll(s.value, "%s", given))
 }
 
 // argumentsAsFlags lets a command whose first arguments are a GROUP and a TOPIC take them as --group and --topic, too.
 func argumentsAsFlags(cmd *cobra.Command) {
-	var named []*[]string // by their place
+	var named []*[]string // by position
 	for _, word := range strings.Fields(cmd.Use)[1:] {
 		if word = strings.TrimSuffix(word, "..."); word != "GROUP" && word != "TOPIC" {
 			break
@@ -79,14 +80,14 @@ func argumentsAsFlags(cmd *cobra.Command) {
 		return
 	}
 	all := func(args []string) []string {
-		for place, values := range named {
-			args = slices.Insert(slices.Clone(args), min(place, len(args)), *values...)
+		for position, values := range named {
+			args = slices.Insert(slices.Clone(args), min(position, len(args)), *values...)
 		}
 		return args
 	}
 	accepts, run := cmd.Args, cmd.RunE
 	cmd.Args = func(c *cobra.Command, args []string) error {
-		// Behind the first, a second name would be taken for a value or a topic.
+		// A second name would be mistaken for the next argument: a value or a topic.
 		if len(*named[0]) > 1 && !strings.HasSuffix(strings.Fields(c.Use)[1], "...") {
 			return cobra.ExactArgs(1)(c, *named[0])
 		}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// byteOrderMark is what some editors begin a file with.
+// byteOrderMark is written by some editors at the start of a file.
 const byteOrderMark = "\ufeff"
 
 // lines calls do for each line of the input.
@@ -19,10 +19,11 @@ func lines(in io.Reader, do func(string) error) error {
 	r, err := asUTF8(bufio.NewReader(in))
 	for first := true; err == nil; first = false {
 		var line string
-		if line, err = r.ReadString('\n'); first {
+		line, err = r.ReadString('\n')
+		if first {
 			line = strings.TrimPrefix(line, byteOrderMark)
 		}
-		if line != "" && !errors.Is(err, context.Canceled) { // somebody pressed Ctrl-C, maybe within a line
+		if line != "" && !errors.Is(err, context.Canceled) { // Ctrl-C may have interrupted a line
 			if err := do(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")); err != nil {
 				return err
 			}
@@ -34,12 +35,12 @@ func lines(in io.Reader, do func(string) error) error {
 	return err
 }
 
-// asUTF8 decodes input that begins with the mark of UTF-16, as files of Windows PowerShell do. Other bytes stay.
+// asUTF8 decodes input with a UTF-16 byte-order mark, as Windows PowerShell writes it. Other input is unchanged.
 func asUTF8(r *bufio.Reader) (*bufio.Reader, error) {
-	if first, err := r.Peek(1); err != nil || first[0] < 0xfe { // a second byte may be long in coming
+	if first, err := r.Peek(1); err != nil || first[0] < 0xfe { // don't block on a second byte
 		return r, err
 	}
-	// An error here comes again with the first line.
+	// An error here recurs when the first line is read.
 	if mark, _ := r.Peek(2); bytes.Equal(mark, []byte{0xff, 0xfe}) || bytes.Equal(mark, []byte{0xfe, 0xff}) {
 		return bufio.NewReader(unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Reader(r)), nil
 	}

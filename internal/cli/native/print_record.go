@@ -14,7 +14,7 @@ import (
 )
 
 // printRecord prints a record: the key if there is one, a tab and the value; or JSON.
-func (r *reading) printRecord(ctx context.Context, out io.Writer, one *kgo.Record) error {
+func (r *consumeRun) printRecord(ctx context.Context, out io.Writer, one *kgo.Record) error {
 	key, value := r.schemas.decode(ctx, one, serde.Key, one.Key), r.schemas.decode(ctx, one, serde.Value, one.Value)
 	if r.asJSON {
 		shown := record{Topic: one.Topic, Partition: &one.Partition, Offset: &one.Offset, Time: &one.Timestamp,
@@ -36,8 +36,8 @@ func (r *reading) printRecord(ctx context.Context, out io.Writer, one *kgo.Recor
 	return err
 }
 
-// readable returns JSON for what has a schema, text as it is, and other bytes in base64. It has no commands for the
-// terminal.
+// readable returns JSON for data with a schema, text unchanged, and other bytes in base64. It escapes terminal control
+// characters.
 func readable(b []byte, d *decoded) string {
 	switch {
 	case b == nil:

@@ -17,11 +17,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// record is a record as JSON shows and takes it. What isn't text is in base64, in the fields that say so.
+// record is the JSON form of a record. Keys and values that aren't valid UTF-8 are in the Base64 fields.
 type record struct {
 	Topic       string     `json:"topic,omitempty"`
 	Partition   *int32     `json:"partition,omitempty"`
@@ -32,12 +33,12 @@ type record struct {
 	Value       *string    `json:"value,omitempty"`
 	ValueBase64 []byte     `json:"valueBase64,omitempty"`
 	Headers     []header   `json:"headers,omitempty"`
-	// KeyDecoded and ValueDecoded stand beside the bytes of what names a schema.
+	// KeyDecoded and ValueDecoded accompany the bytes of keys and values that have a schema ID.
 	KeyDecoded   *decoded `json:"keyDecoded,omitempty"`
 	ValueDecoded *decoded `json:"valueDecoded,omitempty"`
 }
 
-// decoded is a key or value by its schema: its JSON, or why it doesn't fit.
+// decoded is a key or value decoded with its schema: its JSON, or the reason why decoding failed.
 type decoded struct {
 	SchemaID int             `json:"schemaId,omitempty"`
 	Type     schema.Type     `json:"schemaType,omitempty"`
@@ -52,7 +53,7 @@ type header struct {
 	ValueBase64 []byte  `json:"valueBase64,omitempty"`
 }
 
-// asText returns bytes as text, or as they are if they aren't.
+// asText returns b as a string if it is valid UTF-8, and as bytes otherwise.
 func asText(b []byte) (*string, []byte) {
 	if b == nil || !utf8.Valid(b) {
 		return nil, b
@@ -61,7 +62,7 @@ func asText(b []byte) (*string, []byte) {
 	return &s, nil
 }
 
-// asBytes is the opposite of asText.
+// asBytes is the inverse of asText.
 func asBytes(s *string, b []byte) []byte {
 	if s != nil {
 		return []byte(*s)
@@ -73,27 +74,30 @@ func (s *Session) produceCommand() *cobra.Command {
 	var key, separator string
 	var headers []string
 	var e encoding
-	cmd := &cobra.Command{Use: "produce TOPIC [VALUE]...", Short: "Write records: the values, or each line of the input",
-		Long: "Writes each value as a record, or each line of the input if no value is given.\n" +
-			`With --json, each line of the input is a record such as {"key":"k","value":"v"}, as kbroker consume --json ` +
-			"prints it.",
+	cmd := &cobra.Command{Use: "produce TOPIC [VALUE]...", Short: "Produce records from arguments or standard input",
+		Long: "Produce one record for each VALUE or, if none is given, for each line of standard input.\n\n" +
+			`With --json, each line is a whole record such as {"key":"k","value":"v"}, in the format of kbroker consume ` +
+			"--json.",
+		Example: "  kbroker produce orders hello world --key greeting\n" +
+			"  kbroker produce orders --key-separator = < pairs.txt\n" +
+			"  kbroker consume orders --json | kbroker produce orders-copy --json",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case separator != "" && (s.asJSON || cmd.Flags().Changed("key")):
-				return errors.New("key-separator: not together with --key or --json")
+				return errors.New("--key-separator cannot be used with --key or --json")
 			case e.message != "" && e.valueSubject == "":
-				return errors.New("message: there is no schema (allowed: together with --schema)")
+				return errors.New("--message requires --schema")
 			case s.registryURL != "" && e.valueSubject == "" && e.keySubject == "":
-				return errors.New("registry-url: there is no schema (allowed: together with --schema or --key-schema)")
+				return errors.New("--registry-url requires --schema or --key-schema")
 			case s.asJSON && len(args) > 1:
-				return errors.New("json: it says that lines of the input are whole records; values need no flag")
+				return errors.New("--json reads whole records from standard input. Omit it to pass values as arguments")
 			}
 			template := kgo.Record{Topic: args[0]}
 			for _, h := range headers {
 				name, value, ok := strings.Cut(h, "=")
 				if !ok || name == "" {
-					return fmt.Errorf("header: %q isn't NAME=VALUE", h)
+					return fmt.Errorf("invalid --header %q: must be NAME=VALUE", h)
 				}
 				template.Headers = append(template.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 			}
@@ -103,18 +107,20 @@ func (s *Session) produceCommand() *cobra.Command {
 			}
 			return s.produce(cmd.Context(), template, args[1:], separator, &e)
 		}}
-	cmd.Flags().StringVarP(&key, "key", "k", "", "The key of all records.")
-	cmd.Flags().StringVar(&separator, "key-separator", "", "What stands between key and value in each line.")
-	cmd.Flags().StringArrayVarP(&headers, "header", "H", nil, "A header, as NAME=VALUE. Repeatable.")
-	cmd.Flags().StringVar(&e.valueSubject, "schema", "", "Values are JSON, and are encoded by this subject's newest schema.")
-	cmd.Flags().StringVar(&e.keySubject, "key-schema", "", "The same for keys.")
-	cmd.Flags().StringVar(&e.message, "message", "", "Which message of a Protobuf schema values are (default: the first).")
+	cmd.Flags().StringVarP(&key, "key", "k", "", "Use this `KEY` for all records.")
+	cmd.Flags().StringVar(&separator, "key-separator", "", "Split each line into key and value at the first `SEPARATOR`.")
+	cmd.Flags().StringArrayVarP(&headers, "header", "H", nil, "Add a header to all records, as `NAME=VALUE`. Repeatable.")
+	cmd.Flags().StringVar(&e.valueSubject, "schema", "",
+		"Parse values as JSON and encode them with the latest schema of this `SUBJECT`.")
+	cmd.Flags().StringVar(&e.keySubject, "key-schema", "", "Like --schema, with a `SUBJECT` for keys.")
+	cmd.Flags().StringVar(&e.message, "message", "",
+		"`NAME` of the Protobuf message type of the values. The default is the schema's first message.")
 	s.addRegistryFlag(cmd.Flags())
 	return cmd
 }
 
-// progressPause is how often progress is shown, in a terminal.
-const progressPause = 500 * time.Millisecond
+// progressInterval is how often progress is shown, in a terminal.
+const progressInterval = 500 * time.Millisecond
 
 func (s *Session) produce(ctx context.Context, template kgo.Record, values []string, separator string,
 	e *encoding) error {
@@ -133,7 +139,7 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		}
 		return r, err
 	}
-	given := make([]*kgo.Record, len(values)) // none is written if one is wrong
+	given := make([]*kgo.Record, len(values)) // nothing is produced if a value is invalid
 	for i, v := range values {
 		var err error
 		if given[i], err = recordOf(v); err != nil {
@@ -159,16 +165,16 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		})
 		return nil
 	}
-	var problem error
+	var inputErr error
 	for i, r := range given {
-		problem = cmp.Or(problem, send(r, "value", i+1))
+		inputErr = cmp.Or(inputErr, send(r, "value", i+1))
 	}
 	if len(values) == 0 {
 		stop := s.progress(&written)
 		number := 0
-		problem = lines(kafkaclient.Input(read, s.In), func(line string) error {
+		inputErr = lines(kafkaclient.Input(read, s.In), func(line string) error {
 			if number++; line == "" && (s.asJSON || separator != "" || e.value != nil) {
-				return nil // it is no record, as at the end of a file
+				return nil // skip blank lines, such as one at the end of a file
 			}
 			r, err := recordOf(line)
 			if err != nil {
@@ -181,22 +187,22 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 	if err := kafkaclient.Flush(ctx, s.client, s.Err); err != nil {
 		return err
 	}
-	switch refusal, n := failed.Load(), written.Load(); {
-	case refusal != nil && n > 0: // records behind the refused one may have been on their way
-		return fmt.Errorf("%w; other records written: %d", *refusal, n)
-	case refusal != nil:
-		return *refusal
-	case problem != nil && n > 0:
-		return fmt.Errorf("%d records were written, then: %w", n, problem)
+	switch rejection, n := failed.Load(), written.Load(); {
+	case rejection != nil && n > 0: // later records may already have been in flight
+		return fmt.Errorf("%w (produced %s)", *rejection, text.Counted(int(n), "other record"))
+	case rejection != nil:
+		return *rejection
+	case inputErr != nil && n > 0:
+		return fmt.Errorf("%w (produced %s before it)", inputErr, text.Counted(int(n), "record"))
 	}
-	return problem
+	return inputErr
 }
 
-// progress shows how many records were written, if standard error is a terminal, until stop is called. A person who
-// types them is told how to end instead.
+// progress shows how many records were written, if standard error is a terminal, until stop is called. If standard
+// input is a terminal, it prints instructions instead.
 func (s *Session) progress(written *atomic.Int64) (stop func()) {
 	if kafkaclient.IsTerminal(s.In) {
-		fmt.Fprintln(os.Stderr, "Each line is a record. Ctrl-D ends.")
+		fmt.Fprintln(os.Stderr, "Enter one record per line. Press Ctrl-D to finish.")
 		return func() {}
 	}
 	if !kafkaclient.IsTerminal(os.Stderr) {
@@ -205,7 +211,7 @@ func (s *Session) progress(written *atomic.Int64) (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		ticker := time.NewTicker(progressPause)
+		ticker := time.NewTicker(progressInterval)
 		defer ticker.Stop()
 		for shown := false; ; shown = true {
 			select {
@@ -229,7 +235,7 @@ func (s *Session) recordOf(line string, template kgo.Record, separator string, e
 		if separator != "" {
 			key, value, found := strings.Cut(line, separator)
 			if !found {
-				return nil, fmt.Errorf("there is no %q in the line %q", separator, line)
+				return nil, fmt.Errorf("the key separator %q is missing in %q", separator, line)
 			}
 			r.Key, r.Value = []byte(key), []byte(value)
 		}
@@ -239,16 +245,16 @@ func (s *Session) recordOf(line string, template kgo.Record, separator string, e
 	d := json.NewDecoder(strings.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&given); err != nil {
-		return nil, fmt.Errorf("%q isn't a record: %w", line, err)
+		return nil, fmt.Errorf("invalid JSON record %q: %w", line, err)
 	}
 	if d.More() {
-		return nil, fmt.Errorf("%q is more than one record", line)
+		return nil, fmt.Errorf("%q contains more than one record", line)
 	}
 	r.Value = asBytes(given.Value, given.ValueBase64)
 	if key := asBytes(given.Key, given.KeyBase64); key != nil {
 		r.Key = key
 	}
-	// What was decoded is encoded anew where a schema is asked for. Else it is copied as it was.
+	// Decoded data is re-encoded if a schema was given. Otherwise the original bytes are copied.
 	if d := given.ValueDecoded; d != nil && d.JSON != nil && (e.value != nil || r.Value == nil) {
 		r.Value = d.JSON
 	}

@@ -22,7 +22,7 @@ type offsetLister func(ctx context.Context, topics ...string) (kadm.ListedOffset
 // any of them are unavailable.
 func (s *Session) spans(ctx context.Context, topic string, only []int32, at offsets.Position,
 	listEnds offsetLister) (map[int32]*span, error) {
-	t, err := s.known(ctx, topic)
+	t, err := s.lookupTopic(ctx, topic)
 	if err != nil {
 		return nil, err
 	}

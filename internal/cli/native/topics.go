@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// topic is what kbroker topic shows.
+// topic is the output of kbroker topic.
 type topic struct {
 	Name       string            `json:"name"`
 	Partitions int               `json:"partitions"`
@@ -34,48 +35,56 @@ type partition struct {
 }
 
 func (s *Session) topicCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "topic", Short: "List, show, make and delete topics", Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "topic", Short: "List, describe, create and delete topics", Args: cobra.NoArgs,
+		Long:    "List, describe, create and delete topics. Without a subcommand, list them.",
+		Example: "  kbroker topic\n  kbroker topic create orders -p 3\n  kbroker topic describe orders"}
 	var internal bool
-	list := &cobra.Command{Use: "list", Short: "List the topics", Args: cobra.NoArgs,
-		RunE: s.with(func(ctx context.Context, _ []string) error { return s.listTopics(ctx, internal) })}
-	for _, c := range []*cobra.Command{cmd, list} { // kbroker topic alone lists them, too
-		c.Flags().BoolVarP(&internal, "all", "a", false, "Also internal topics.")
+	list := &cobra.Command{Use: "list", Short: "List topics", Args: cobra.NoArgs,
+		Example: "  kbroker topic list --all --json",
+		RunE:    s.with(func(ctx context.Context, _ []string) error { return s.listTopics(ctx, internal) })}
+	for _, c := range []*cobra.Command{cmd, list} {
+		c.Flags().BoolVarP(&internal, "all", "a", false, "Include internal topics.")
 	}
 	cmd.RunE = list.RunE
-	show := &cobra.Command{Use: "show TOPIC", Aliases: []string{"describe"},
-		Short: "Show a topic's partitions and settings", Args: cobra.ExactArgs(1),
-		RunE: s.with(s.showTopic)}
+	describe := &cobra.Command{Use: "describe TOPIC", Aliases: []string{"show"}, Args: cobra.ExactArgs(1),
+		Short: "Show a topic's partitions, offsets and configs", Example: "  kbroker topic describe orders",
+		RunE: s.with(s.describeTopic)}
 	var t newTopic
-	create := &cobra.Command{Use: "create TOPIC...", Short: "Make topics", Args: cobra.MinimumNArgs(1),
-		RunE: s.with(func(ctx context.Context, args []string) error {
-			return s.createTopics(ctx, args, t)
-		})}
-	create.Flags().Int32VarP(&t.partitions, "partitions", "p", -1, "How many partitions (default: the cluster's).")
-	create.Flags().Int16VarP(&t.replicas, "replicas", "r", -1, "How many replicas (default: the cluster's).")
-	create.Flags().StringArrayVarP(&t.set, "set", "s", nil, "A setting, as NAME=VALUE. Repeatable.")
-	create.Flags().BoolVar(&t.unlessThere, "if-not-exists", false, "Leave a topic as it is that exists.")
-	var ifThere bool
-	remove := &cobra.Command{Use: "delete TOPIC...", Short: "Delete topics with their records",
-		Args: cobra.MinimumNArgs(1),
-		RunE: s.with(func(ctx context.Context, args []string) error { return s.deleteTopics(ctx, args, ifThere) })}
-	remove.Flags().BoolVar(&ifThere, "if-exists", false, "A topic that doesn't exist is no error.")
-	var wanted int
-	grow := &cobra.Command{Use: "grow TOPIC", Short: "Add partitions", Args: cobra.ExactArgs(1),
-		RunE: s.with(func(ctx context.Context, args []string) error {
-			if _, err := s.known(ctx, args[0]); err != nil {
-				return err
-			}
-			answers, err := s.admin.UpdatePartitions(ctx, wanted, args...)
-			if err != nil {
-				return err
-			}
-			a := answers[args[0]]
-			return explain(a.Err, a.ErrMessage)
-		})}
-	grow.Flags().IntVarP(&wanted, "partitions", "p", 0, "How many there should be.")
-	_ = grow.MarkFlagRequired("partitions") // there is this flag
-	cmd.AddCommand(list, show, create, remove, grow)
+	create := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
+		Example: "  kbroker topic create orders -p 3 -s retention.ms=86400000",
+		RunE:    s.with(func(ctx context.Context, args []string) error { return s.createTopics(ctx, args, t) })}
+	f := create.Flags()
+	f.Int32VarP(&t.partitions, "partitions", "p", -1, "Number of partitions. The default is the broker's num.partitions.")
+	f.Int16VarP(&t.replicas, "replicas", "r", -1,
+		"Replication factor. The default is the broker's default.replication.factor.")
+	f.StringArrayVarP(&t.set, "set", "s", nil, "Set a topic config, as `NAME=VALUE`. Repeatable.")
+	f.BoolVar(&t.ifNotExists, "if-not-exists", false, "Skip topics that already exist.")
+	var ifExists bool
+	remove := &cobra.Command{Use: "delete TOPIC...", Short: "Delete topics and their records",
+		Example: "  kbroker topic delete orders payments --if-exists", Args: cobra.MinimumNArgs(1),
+		RunE: s.with(func(ctx context.Context, args []string) error { return s.deleteTopics(ctx, args, ifExists) })}
+	remove.Flags().BoolVar(&ifExists, "if-exists", false, "Skip topics that don't exist.")
+	var total int
+	grow := &cobra.Command{Use: "alter TOPIC", Aliases: []string{"grow"}, Args: cobra.ExactArgs(1),
+		Short:   "Increase a topic's number of partitions",
+		Long:    "Increase a topic's number of partitions. To change its configs, use kbroker config set.",
+		Example: "  kbroker topic alter orders --partitions 12",
+		RunE:    s.with(func(ctx context.Context, args []string) error { return s.addPartitions(ctx, args[0], total) })}
+	grow.Flags().IntVarP(&total, "partitions", "p", 0, "New total number of partitions. Required.")
+	_ = grow.MarkFlagRequired("partitions") // it fails only for an unknown flag
+	cmd.AddCommand(list, describe, create, remove, grow)
 	return cmd
+}
+
+func (s *Session) addPartitions(ctx context.Context, topic string, total int) error {
+	if _, err := s.lookupTopic(ctx, topic); err != nil {
+		return err
+	}
+	responses, err := s.admin.UpdatePartitions(ctx, total, topic)
+	if err != nil {
+		return err
+	}
+	return withMessage(responses[topic].Err, responses[topic].ErrMessage)
 }
 
 func (s *Session) listTopics(ctx context.Context, internal bool) error {
@@ -102,7 +111,7 @@ func (s *Session) listTopics(ctx context.Context, internal bool) error {
 			formatCount(shown.Records)})
 	}
 	if len(all) == 0 && !s.asJSON {
-		s.say("There are no topics.")
+		s.say("No topics.")
 		return nil
 	}
 	return s.show(all, rows)
@@ -125,8 +134,8 @@ func partitionOffsets(starts, ends kadm.ListedOffsets, topic string, partition i
 	return r.Start, r.End, r.End - r.Start
 }
 
-// known returns a topic; an error with similar names if there is none.
-func (s *Session) known(ctx context.Context, name string) (kadm.TopicDetail, error) {
+// lookupTopic returns a topic's metadata, or an error that suggests a similar name.
+func (s *Session) lookupTopic(ctx context.Context, name string) (kadm.TopicDetail, error) {
 	found, err := s.admin.ListTopicsWithInternal(ctx)
 	if err != nil {
 		return kadm.TopicDetail{}, err
@@ -137,8 +146,8 @@ func (s *Session) known(ctx context.Context, name string) (kadm.TopicDetail, err
 	return kadm.TopicDetail{}, missing("topic", name, found.Names(), "topic")
 }
 
-func (s *Session) showTopic(ctx context.Context, args []string) error {
-	t, err := s.known(ctx, args[0])
+func (s *Session) describeTopic(ctx context.Context, args []string) error {
+	t, err := s.lookupTopic(ctx, args[0])
 	if err != nil {
 		return err
 	}
@@ -156,7 +165,7 @@ func (s *Session) showTopic(ctx context.Context, args []string) error {
 		rows = append(rows, []string{strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)), kafkaclient.IDs(p.Replicas),
 			kafkaclient.IDs(p.ISR), formatCount(start), formatCount(end)})
 	}
-	own, err := s.ownSettings(ctx, t.Topic)
+	own, err := s.topicOverrides(ctx, t.Topic)
 	if err != nil {
 		return err
 	}
@@ -172,41 +181,41 @@ func (s *Session) showTopic(ctx context.Context, args []string) error {
 	return nil
 }
 
-// newTopic says how topics are made.
+// newTopic holds the flags of kbroker topic create.
 type newTopic struct {
 	partitions  int32 // -1 for the cluster's default
-	replicas    int16 // the same
+	replicas    int16 // -1 for the cluster's default
 	set         []string
-	unlessThere bool
+	ifNotExists bool
 }
 
 func (s *Session) createTopics(ctx context.Context, names []string, t newTopic) error {
-	values, err := settings(t.set)
+	values, err := parseConfigs(t.set)
 	if err != nil {
 		return err
 	}
-	answers, err := s.admin.CreateTopics(ctx, t.partitions, t.replicas, values, names...)
+	responses, err := s.admin.CreateTopics(ctx, t.partitions, t.replicas, values, names...)
 	if err != nil {
 		return err
 	}
-	var made []string
-	for _, name := range slices.Sorted(maps.Keys(answers)) {
-		a := answers[name]
+	var created []string
+	for _, name := range slices.Sorted(maps.Keys(responses)) {
+		a := responses[name]
 		switch {
 		case a.Err == nil:
-			made = append(made, a.Topic)
-			s.say("%s is made, with %d partitions.", a.Topic, a.NumPartitions)
-		case t.unlessThere && errors.Is(a.Err, kerr.TopicAlreadyExists):
-			s.say("%s exists already.", a.Topic)
+			created = append(created, a.Topic)
+			s.say("Created topic %s with %s.", a.Topic, text.Counted(int(a.NumPartitions), "partition"))
+		case t.ifNotExists && errors.Is(a.Err, kerr.TopicAlreadyExists):
+			s.say("Topic %s already exists.", a.Topic)
 		default:
-			err = errors.Join(err, explain(a.Err, a.ErrMessage))
+			err = errors.Join(err, withMessage(a.Err, a.ErrMessage))
 		}
 	}
-	return errors.Join(err, s.report("made", made))
+	return errors.Join(err, s.report("made", created))
 }
 
-func (s *Session) deleteTopics(ctx context.Context, names []string, ifThere bool) error {
-	if !ifThere {
+func (s *Session) deleteTopics(ctx context.Context, names []string, ifExists bool) error {
+	if !ifExists {
 		found, err := s.admin.ListTopicsWithInternal(ctx)
 		if err != nil {
 			return err
@@ -217,18 +226,18 @@ func (s *Session) deleteTopics(ctx context.Context, names []string, ifThere bool
 			}
 		}
 	}
-	answers, err := s.admin.DeleteTopics(ctx, names...)
+	responses, err := s.admin.DeleteTopics(ctx, names...)
 	if err != nil {
 		return err
 	}
 	var deleted []string
-	for _, name := range slices.Sorted(maps.Keys(answers)) {
-		a := answers[name]
+	for _, name := range slices.Sorted(maps.Keys(responses)) {
+		a := responses[name]
 		if a.Err == nil {
 			deleted = append(deleted, a.Topic)
-			s.say("%s is deleted.", a.Topic)
+			s.say("Deleted topic %s.", a.Topic)
 		} else if !errors.Is(a.Err, kerr.UnknownTopicOrPartition) {
-			err = errors.Join(err, explain(a.Err, a.ErrMessage))
+			err = errors.Join(err, withMessage(a.Err, a.ErrMessage))
 		}
 	}
 	return errors.Join(err, s.report("deleted", deleted))

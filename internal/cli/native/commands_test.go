@@ -68,8 +68,8 @@ func (s shell) refused(line string, parts ...string) {
 
 func TestCommands_from_a_first_topic_to_its_end(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t).Addr()}
-	s.want("", "topic", "There are no topics.")
-	s.want("", "topic create orders -p 2 -s retention.ms=-1", "orders is made, with 2 partitions.")
+	s.want("", "topic", "No topics.")
+	s.want("", "topic create orders -p 2 -s retention.ms=-1", "Created topic orders with 2 partitions.")
 	s.want("", "produce orders one two --key k")
 	s.want("{\"key\":\"k\",\"value\":\"three\",\"headers\":[{\"name\":\"h\",\"value\":\"1\"}]}\n", "produce orders --json")
 	s.want("\ufeffk=four\r\nk=five\r\n\r\n", "produce orders --key-separator =")
@@ -84,11 +84,11 @@ func TestCommands_from_a_first_topic_to_its_end(t *testing.T) {
 	s.want("", "config set topic orders retention.ms=5000")
 	s.want("", "config show topic orders", "retention.ms  5000")
 	s.want("", "config unset topic orders retention.ms")
-	s.want("", "config show topic orders", "All settings are at their defaults")
+	s.want("", "config show topic orders", "No dynamic configs are set")
 	s.want("", "topic grow orders -p 3")
 	s.want("", "topic list --json", `"partitions":3`)
-	s.want("", "group delete billing", "billing is deleted.")
-	s.want("", "topic delete orders", "orders is deleted.")
+	s.want("", "group delete billing", "Deleted group billing.")
+	s.want("", "topic delete orders", "Deleted topic orders.")
 }
 
 func TestGroup_lag_has_partitions_that_it_has_not_begun(t *testing.T) {
@@ -97,18 +97,18 @@ func TestGroup_lag_has_partitions_that_it_has_not_begun(t *testing.T) {
 	s.want("", "group move billing orders --create")
 	s.want("", "topic grow orders -p 2")
 	b.Produce(t, "orders", kbrokertest.NewRecord{Partition: new(int32(1)), Value: []byte("a")})
-	s.want("", "group show billing", "Its lag is 1.")
+	s.want("", "group show billing", "lag 1.")
 }
 
 func TestProduce_says_where_it_ended(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t).Addr()}
 	_, err := s.run("a=1\n\nb=2\nc\n", "produce", "orders", "--key-separator", "=")
-	if err == nil || err.Error() != `2 records were written, then: line 4: there is no "=" in the line "c"` {
+	if err == nil || err.Error() != `line 4: the key separator "=" is missing in "c" (produced 2 records before it)` {
 		t.Errorf("error %v", err)
 	}
 	_, err = s.run("a\n"+strings.Repeat("x", 2_000_000), "produce", "orders")
 	if err == nil || !strings.HasPrefix(err.Error(), "line 2: MESSAGE_TOO_LARGE") ||
-		!strings.HasSuffix(err.Error(), "; other records written: 1") {
+		!strings.HasSuffix(err.Error(), " (produced 1 other record)") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -125,28 +125,30 @@ func TestProduce_sends_what_the_topic_allows(t *testing.T) {
 func TestCommands_errors_say_what_would_be_right(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()}
 	s.refused("topic show Orders", "did you mean orders?")
-	s.refused("topic delete nothing", "kbroker topic lists them")
+	s.refused("topic delete nothing", "Run 'kbroker topic' to list the topics")
 	s.refused("topic create orders", "already exists")
-	s.refused("topic grow nothing -p 2", "kbroker topic lists them")
+	s.refused("topic grow nothing -p 2", "Run 'kbroker topic' to list the topics")
 	s.refused("topic grow orders", "partitions")
 	s.refused("topic create new -s retention.ms", "NAME=VALUE")
 	s.refused("consume orders --from yesterday", "use start, end")
 	s.refused("consume orders -p 9", "its partitions are 0 to 0")
-	s.refused("group show nobody", "kbroker group lists them")
-	s.refused("config show pizza", "allowed: topic NAME")
+	s.refused("group show nobody", "Run 'kbroker group' to list the groups")
+	s.refused("config show pizza", "must be topic NAME")
 	s.refused("config set topic orders no.such.setting=1", "no.such.setting")
-	s.refused("acl", "No Authorizer")
-	s.refused("acl allow alice read orders", "allowed: topic:NAME")
+	for _, line := range []string{"acl", "acl allow alice read topic:a", "acl delete alice read topic:a"} {
+		s.refused(line, "no authorizer", "--set authorizer.class.name=org.apache.kafka", "super.users")
+	}
+	s.refused("acl allow alice read orders", "must be topic:NAME")
 }
 
-func TestACL_gives_and_takes_rights(t *testing.T) {
+func TestACL_creates_and_deletes_ACLs(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t, kbrokertest.Set("authorizer.class.name",
 		"org.apache.kafka.metadata.authorizer.StandardAuthorizer"), kbrokertest.Set("super.users", "User:ANONYMOUS")).Addr()}
-	s.want("", "acl", "There are no rules.")
+	s.want("", "acl", "No ACLs.")
 	s.want("", "acl allow alice read,write topic:orders-*")
 	s.want("", "acl deny bob all cluster --from 10.0.0.1")
-	s.want("", "acl list", "alice  allow  read       topic:orders-*  *",
-		"bob    deny   all        cluster         10.0.0.1")
+	s.want("", "acl list", "alice  allow       read       topic:orders-*  *",
+		"bob    deny        all        cluster         10.0.0.1")
 	s.want("", "acl remove alice read,write topic:orders-*")
-	s.refused("acl remove alice read topic:orders-*", "no such rule")
+	s.refused("acl remove alice read topic:orders-*", "no matching ACL")
 }

@@ -28,50 +28,52 @@ const defaultBroker = "localhost:9092"
 // brokersVariable is the environment variable for --broker.
 const brokersVariable = "KBROKER_BROKER"
 
-// patience is how long a person waits for a broker that doesn't answer.
-const patience = 5 * time.Second
+// requestTimeout is how long a command waits for an unresponsive broker.
+const requestTimeout = 5 * time.Second
 
-// maxAccessFile is the size of the largest file with users or certificates.
+// maxAccessFile is the maximum size of a user file or a CA file.
 const maxAccessFile = 1 << 20
 
-// access has the flags that say how the brokers are reached.
+// access holds the connection flags.
 type access struct {
 	brokers, clientConfig     string
 	user, userFile, mechanism string
 	encrypted                 bool
-	authority                 string // a file
+	authority                 string // the CA file
 	registryURL               string
 }
 
 // addFlags adds the flags of the commands that connect to brokers.
 func (a *access) addFlags(f *pflag.FlagSet) {
-	f.StringVarP(&a.brokers, "broker", "b", "", "The brokers, as HOST:PORT,... (default "+defaultBroker+", or $"+
-		brokersVariable+").")
-	f.StringVar(&a.mechanism, "mechanism", "", "How --user logs in: SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN "+
-		"(default: the first SCRAM that the broker has).")
-	f.BoolVar(&a.encrypted, "tls", false, "Encrypt. A broker on another machine needs a certificate of a known authority.")
+	f.StringVarP(&a.brokers, "broker", "b", "", "Bootstrap servers, as `HOST:PORT`, separated by commas. The default is $"+
+		brokersVariable+" or "+defaultBroker+".")
+	f.StringVar(&a.mechanism, "mechanism", "", "SASL `MECHANISM` for --user: SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. The "+
+		"default is the first SCRAM mechanism that the broker supports.")
+	f.BoolVar(&a.encrypted, "tls", false, "Connect with TLS. Except on loopback, the broker's certificate must be signed "+
+		"by a CA that the system trusts.")
 	a.addLoginFlags(f)
 }
 
-// addLoginFlags adds the flags that count for a schema registry, too.
+// addLoginFlags adds the flags that also apply to a schema registry.
 func (a *access) addLoginFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.clientConfig, "client-config", "",
-		"A properties file with the login, as Java's clients have it: security.protocol, sasl.*, ssl.*.")
-	f.StringVar(&a.user, "user", "", "Log in, as NAME:PASSWORD.")
-	f.StringVar(&a.userFile, "user-file", "", "Log in as the first user of a file with a NAME:PASSWORD in each line.")
-	f.StringVar(&a.authority, "tls-ca", "", "Encrypt, and trust only the authorities in this PEM file.")
+		"Read security.protocol, sasl.* and ssl.* from this `FILE` of Java client properties.")
+	f.StringVar(&a.user, "user", "", "Authenticate as `NAME:PASSWORD`.")
+	f.StringVar(&a.userFile, "user-file", "",
+		"Authenticate as the first user in this `FILE`, which has one NAME:PASSWORD per line.")
+	f.StringVar(&a.authority, "tls-ca", "", "Connect with TLS, and trust only the CAs in this PEM `FILE`.")
 }
 
-// login returns the user of the flags; nil if there is none. Errors show no password.
+// login returns the credentials from the flags, or nil if there are none. Errors never contain the password.
 func (a *access) login() (*sasl.Password, error) {
 	flag, line := "user", a.user
 	switch {
 	case a.user != "" && a.userFile != "":
-		return nil, errors.New("user: not together with --user-file")
+		return nil, errors.New("--user and --user-file cannot be used together")
 	case a.userFile != "":
 		content, err := kafkaclient.ReadText(a.userFile, maxAccessFile)
 		if err != nil {
-			return nil, fmt.Errorf("user-file: %w", err)
+			return nil, fmt.Errorf("--user-file: %w", err)
 		}
 		flag = "user-file"
 		for l := range strings.Lines(content) {
@@ -80,62 +82,62 @@ func (a *access) login() (*sasl.Password, error) {
 			}
 		}
 	case a.user == "" && a.mechanism != "":
-		return nil, errors.New("mechanism: there is no user (allowed: together with --user or --user-file)")
+		return nil, errors.New("--mechanism requires --user or --user-file")
 	case a.user == "":
 		return nil, nil
 	}
 	name, password, _ := strings.Cut(line, ":")
 	if name == "" || password == "" {
-		return nil, fmt.Errorf("%s: the user is not NAME:PASSWORD", flag)
+		return nil, fmt.Errorf("--%s: the user must be given as NAME:PASSWORD", flag)
 	}
 	p := &sasl.Password{User: name, Password: password, Mechanisms: []string{sasl.ScramSHA256, sasl.ScramSHA512}}
 	if m := strings.ToUpper(a.mechanism); m == sasl.PLAIN || slices.Contains(p.Mechanisms, m) {
 		p.Mechanisms = []string{m}
 	} else if m != "" {
-		return nil, fmt.Errorf("mechanism: %q isn't known (allowed: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN)", a.mechanism)
+		return nil, fmt.Errorf("invalid --mechanism %q: must be SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN", a.mechanism)
 	}
 	return p, nil
 }
 
-// trust returns how connections are encrypted. Without --tls-ca, any certificate will do on this machine, as for the
-// program's other commands: the authority that a broker makes is in its data directory, which others may not read.
+// trust returns the TLS configuration. Without --tls-ca, any certificate is accepted on loopback, as in the program's
+// other commands, because the CA that a broker generates is in its data directory, which other users may not read.
 func (a *access) trust() (func(host string) *tls.Config, error) {
 	if a.authority == "" {
 		return func(host string) *tls.Config { return &tls.Config{InsecureSkipVerify: config.IsLoopback(host)} }, nil
 	}
 	content, err := kafkaclient.ReadText(a.authority, maxAccessFile)
 	if err != nil {
-		return nil, fmt.Errorf("tls-ca: %w", err)
+		return nil, fmt.Errorf("--tls-ca: %w", err)
 	}
 	cfg := &tls.Config{RootCAs: x509.NewCertPool()}
 	if !cfg.RootCAs.AppendCertsFromPEM([]byte(content)) {
-		return nil, fmt.Errorf("tls-ca: %s has no certificate in PEM", a.authority)
+		return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", a.authority)
 	}
 	return func(string) *tls.Config { return cfg }, nil
 }
 
-// settings returns how to connect.
+// settings returns the client settings from the flags.
 func (a *access) settings() (s kafkaclient.Settings, err error) {
-	s.Patience = patience
+	s.Patience = requestTimeout
 	if s.Brokers, err = kafkaclient.Addresses(cmp.Or(a.brokers, os.Getenv(brokersVariable), defaultBroker)); err != nil {
-		return s, fmt.Errorf("broker: %w", err)
+		return s, fmt.Errorf("--broker: %w", err)
 	}
 	if a.clientConfig != "" {
 		if s.Properties, err = kafkaclient.ReadProperties(a.clientConfig); err != nil {
-			return s, fmt.Errorf("client-config: %w", err)
+			return s, fmt.Errorf("--client-config: %w", err)
 		}
 	}
 	if s.Login, err = a.login(); err != nil {
 		return s, err
 	}
-	// A file that asks for encryption says whom to trust, too.
+	// A file that enables TLS also specifies the trust store.
 	if a.authority != "" || a.encrypted && !strings.Contains(strings.ToUpper(s.Properties["security.protocol"]), "SSL") {
 		s.TLS, err = a.trust()
 	}
 	return s, err
 }
 
-// dial makes a client. It must be closed.
+// dial creates a client, which the caller must close.
 func (a *access) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	settings, err := a.settings()
 	if err != nil {
@@ -143,16 +145,16 @@ func (a *access) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error)
 	}
 	client, err := kafkaclient.New(ctx, settings, opts...)
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted && settings.TLS != nil {
-		return nil, fmt.Errorf("%w (allowed: --tls-ca with its authority; kbroker's is tls-authority.pem in its data "+
-			"directory)", err)
+		return nil, fmt.Errorf("%w. Pass the broker's CA with --tls-ca; kbroker generates it as tls-authority.pem in its "+
+			"data directory", err)
 	}
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) && settings.Login != nil {
-		return nil, fmt.Errorf("%w (allowed: another --mechanism, such as PLAIN)", err)
+		return nil, fmt.Errorf("%w. Try another --mechanism, such as PLAIN", err)
 	}
 	return client, err
 }
 
-// connect makes the session's client. It must be closed.
+// connect creates the session's client, which the caller must close.
 func (s *Session) connect(ctx context.Context, opts ...kgo.Opt) (err error) {
 	if s.client, err = s.dial(ctx, opts...); err == nil {
 		s.admin = kadm.NewClient(s.client)

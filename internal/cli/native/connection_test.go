@@ -20,8 +20,8 @@ func TestCommands_log_in_as_the_file_of_java_s_clients_says(t *testing.T) {
 				"\nsasl.jaas.config=org.apache.kafka.common.security."+module+
 				` required username="alice" password="`+password+"\";\n")
 	}
-	s.want("", "topic --client-config "+file("PLAIN", "plain.PlainLoginModule", "secret"), "There are no topics.")
-	s.want("", "topic --client-config "+file("SCRAM-SHA-512", "scram.ScramLoginModule", "secret"), "There are no topics.")
+	s.want("", "topic --client-config "+file("PLAIN", "plain.PlainLoginModule", "secret"), "No topics.")
+	s.want("", "topic --client-config "+file("SCRAM-SHA-512", "scram.ScramLoginModule", "secret"), "No topics.")
 	s.refused("topic --client-config "+file("SCRAM-SHA-256", "scram.ScramLoginModule", "wrong"), "invalid credentials")
 	if _, err := s.run("", "topic"); err == nil || !strings.Contains(err.Error(), "TLS") {
 		t.Errorf("without a login: %v", err)

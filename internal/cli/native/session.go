@@ -1,6 +1,5 @@
-// Package native has the commands with which people look into a Kafka and change it: kbroker topic, produce, consume,
-// group, config, acl and schema. They work with any Kafka and any schema registry. Tables are for people, --json is for
-// scripts.
+// Package native implements kbroker's own client commands: topic, produce, consume, group, config, acl and schema. They
+// work with any Kafka cluster and any schema registry. They print tables by default, and JSON with --json.
 package native
 
 import (
@@ -26,16 +25,16 @@ import (
 type Session struct {
 	In  io.Reader
 	Out io.Writer
-	// Err is for remarks that aren't part of the output.
+	// Err receives notices that aren't part of the output.
 	Err io.Writer
-	// access and asJSON are flags of all commands.
+	// access and asJSON hold the flags that all commands share.
 	access
 	asJSON bool
 	client *kgo.Client
 	admin  *kadm.Client
 }
 
-// Commands returns the commands. Those of config are added to the program's own config command.
+// Commands returns the commands. ofConfig are subcommands for the program's own config command.
 func Commands(in io.Reader, out io.Writer) (commands []*cobra.Command, ofConfig []*cobra.Command) {
 	s := &Session{In: in, Out: out}
 	commands = []*cobra.Command{s.topicCommand(), s.produceCommand(), s.consumeCommand(), s.groupCommand(), s.aclCommand()}
@@ -47,13 +46,13 @@ func Commands(in io.Reader, out io.Writer) (commands []*cobra.Command, ofConfig 
 	for _, c := range slices.Concat(commands, ofConfig) {
 		c.PersistentFlags().BoolVar(&s.asJSON, "json", false, "Print JSON.")
 		c.PersistentPreRun = func(cmd *cobra.Command, _ []string) { s.Err = cmd.ErrOrStderr() }
-		understandKafka(c)
+		acceptKafkaFlags(c)
 		s.complete(c)
 	}
 	return commands, ofConfig
 }
 
-// with connects, does something and disconnects.
+// with returns a RunE function that calls do while the session is connected.
 func (s *Session) with(do func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := s.connect(cmd.Context()); err != nil {
@@ -64,7 +63,7 @@ func (s *Session) with(do func(ctx context.Context, args []string) error) func(*
 	}
 }
 
-// show prints a table, or value as JSON. The first row has the names of the columns.
+// show prints a table, or value as JSON. The first row is the header.
 func (s *Session) show(value any, rows [][]string) error {
 	if s.asJSON {
 		return s.printJSON(value)
@@ -106,19 +105,19 @@ func (s *Session) printJSON(value any) error {
 	return err
 }
 
-// say prints a line for people; with --json it prints nothing.
+// say prints a line of output, except with --json.
 func (s *Session) say(format string, args ...any) {
 	if !s.asJSON {
 		fmt.Fprintln(s.Out, text.Printable(fmt.Sprintf(format, args...)))
 	}
 }
 
-// remark tells people something beside the output.
+// remark prints a notice to standard error.
 func (s *Session) remark(format string, args ...any) {
 	fmt.Fprintln(s.Err, text.Printable(fmt.Sprintf(format, args...)))
 }
 
-// report prints the names of what was made or deleted as JSON, where that is asked for.
+// report prints, with --json, the names of the resources that were created or deleted.
 func (s *Session) report(what string, names []string) error {
 	if !s.asJSON {
 		return nil
@@ -126,33 +125,33 @@ func (s *Session) report(what string, names []string) error {
 	return s.printJSON(map[string][]string{what: append([]string{}, names...)})
 }
 
-// missing returns the error for a topic, group or subject that isn't there, with the name that was probably meant.
-func missing(kind, name string, there []string, lister string) error {
-	near := config.Nearest(name, there)
-	if i := slices.IndexFunc(there, func(other string) bool { return strings.EqualFold(other, name) }); i >= 0 {
-		near = there[i]
+// missing returns the error for a topic, group or subject that doesn't exist. It suggests a similar name.
+func missing(kind, name string, existing []string, command string) error {
+	near := config.Nearest(name, existing)
+	if i := slices.IndexFunc(existing, func(other string) bool { return strings.EqualFold(other, name) }); i >= 0 {
+		near = existing[i]
 	}
 	if near != "" {
-		return fmt.Errorf("there is no %s %s; did you mean %s?", kind, name, near)
+		return fmt.Errorf("%s %s doesn't exist; did you mean %s?", kind, name, near)
 	}
-	return fmt.Errorf("there is no %s %s; kbroker %s lists them", kind, name, lister)
+	return fmt.Errorf("%s %s doesn't exist. Run 'kbroker %s' to list the %ss", kind, name, command, kind)
 }
 
-// explain returns a broker's own explanation of an error, if there is one.
-func explain(err error, message string) error {
+// withMessage returns the broker's error message instead of err, if the broker sent one.
+func withMessage(err error, message string) error {
 	if err != nil && message != "" {
 		return errors.New(message)
 	}
 	return err
 }
 
-// settings reads NAME=VALUE.
-func settings(given []string) (map[string]*string, error) {
+// parseConfigs parses NAME=VALUE pairs.
+func parseConfigs(given []string) (map[string]*string, error) {
 	all := map[string]*string{}
 	for _, s := range given {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok || name == "" {
-			return nil, fmt.Errorf("%q isn't NAME=VALUE", s)
+			return nil, fmt.Errorf("invalid config %q: must be NAME=VALUE", s)
 		}
 		all[strings.TrimSpace(name)] = &value
 	}
