@@ -49,7 +49,7 @@ licenses() {
 version=
 build() { go build -buildvcs=true -ldflags "-s -w ${version:+-X github.com/kbroker/kbroker/cmd/kbroker/version.Linked=$version}" -o "$1" ./cmd/kbroker; }
 build "$work/bin/kbroker"
-version=$("$work/bin/kbroker" version | cut -d ' ' -f 2)
+version=$("$work/bin/kbroker" --version | cut -d ' ' -f 2)
 echo "kbroker $version"
 "$work/bin/kbroker" manual --out "$work/man"
 "$work/bin/kbroker" completion bash >"$work/completions/kbroker.bash"

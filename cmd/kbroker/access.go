@@ -21,31 +21,31 @@ import (
 )
 
 const (
-	// connectTime bounds how long it takes to reach a broker.
-	connectTime = 2 * time.Second
-	// enterTime bounds how long the TLS handshake and the login take together.
-	enterTime = 10 * time.Second
+	// dialTimeout limits the time to connect to a broker.
+	dialTimeout = 2 * time.Second
+	// handshakeTimeout limits the total time of the TLS handshake and SASL authentication.
+	handshakeTimeout = 10 * time.Second
 )
 
-// access is how a command connects to a cluster as a client of Kafka.
+// access holds the settings with which a command connects to a cluster as a Kafka client.
 type access struct {
-	// listeners are those of the command's own settings.
+	// listeners come from the command's own configuration.
 	listeners []config.Listener
-	// elsewhere says that the broker's HTTP address was given, but not its listener: listeners may be another broker's.
+	// elsewhere is set if --http was given without --listen, so listeners may be those of another broker.
 	elsewhere bool
-	// protocol is how the file of --command-config says to connect; nil without one.
+	// protocol is the security.protocol of --command-config, or nil without that file.
 	protocol *config.Protocol
-	login    *sasl.Password // nil without one
+	login    *sasl.Password // nil without SASL
 	tls      func(address string) *tls.Config
 }
 
-// newAccess uses the settings of Kafka's clients in a file, or else the first user of --user and --user-file.
+// newAccess uses the Kafka client properties in file, or else the first user of --user and --user-file.
 func newAccess(cfg *config.Config, file string) (access, error) {
 	a := access{listeners: cfg.Listeners, elsewhere: isDefault(cfg, "listen") && !isDefault(cfg, "http"),
 		tls: func(address string) *tls.Config { return askingTLS(cfg, address) }}
 	if file != "" {
 		if err := a.read(file); err != nil {
-			return a, usageError{fmt.Errorf("command-config: %w", err)}
+			return a, usageError{fmt.Errorf("--command-config: %w", err)}
 		}
 		return a, nil
 	}
@@ -63,7 +63,7 @@ func isDefault(cfg *config.Config, name string) bool {
 	})
 }
 
-// read reads the settings of Kafka's clients. Those that have nothing to do with access don't count.
+// read reads a file of Kafka client properties. It ignores those that aren't about security.
 func (a *access) read(file string) error {
 	values, err := kafkaclient.ReadProperties(file)
 	if err != nil {
@@ -75,11 +75,11 @@ func (a *access) read(file string) error {
 	return nil
 }
 
-// use takes the properties of Kafka's clients.
+// use applies Kafka client properties.
 func (a *access) use(s kafkaclient.Settings) error {
 	protocol, known := config.ParseProtocol(strings.ToUpper(s.Property("security.protocol")))
 	if !known {
-		return fmt.Errorf("security.protocol: %q is not allowed (allowed: PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL)",
+		return fmt.Errorf("invalid security.protocol %q: must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
 			s.Property("security.protocol"))
 	}
 	a.protocol = &protocol
@@ -102,14 +102,14 @@ func (a *access) use(s kafkaclient.Settings) error {
 	return err
 }
 
-// endpoint is where a broker's clients connect.
+// endpoint is a broker's listener.
 type endpoint struct {
 	address  string
 	protocol config.Protocol
 }
 
-// endpoints returns where the cluster can be reached in this way, first the broker that reported the status. A broker
-// without a cluster doesn't report its address, so the command's own listener counts then.
+// endpoints returns the cluster's listeners that match these settings, starting with the broker that reported the
+// status. A standalone broker doesn't report its address, so the command's own --listen is used for it.
 func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	var all []endpoint
 	for _, own := range []bool{true, false} {
@@ -123,7 +123,7 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	}
 	if len(all) == 0 {
 		if a.elsewhere {
-			return nil, errors.New("the broker doesn't say where clients connect to it (allowed: --listen with its HOST:PORT)")
+			return nil, errors.New("the broker doesn't report its Kafka address. Pass it as --listen HOST:PORT")
 		}
 		first := a.listeners[0]
 		e := endpoint{reachable(first.Addresses[0]), first.Protocol}
@@ -142,15 +142,15 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	case len(usable) > 0:
 		return usable, nil
 	case a.protocol != nil:
-		return nil, fmt.Errorf("the cluster has no listener with %s, as --command-config says (allowed: %s)", a.protocol,
-			all[0].protocol)
+		return nil, fmt.Errorf("the cluster has no listener with %s. Set security.protocol=%s in --command-config",
+			a.protocol, all[0].protocol)
 	case a.login != nil:
-		return nil, errors.New("no listener of the cluster asks for a login (allowed: without --user)")
+		return nil, errors.New("no listener of the cluster uses SASL authentication. Omit --user")
 	}
-	return nil, errors.New("every listener of the cluster asks for a login (allowed: --user or --command-config)")
+	return nil, errors.New("every listener of the cluster requires authentication. Pass --user or --command-config")
 }
 
-// protocolOf returns the protocol of a listener: as this command's settings have it, or else as its name says.
+// protocolOf returns the protocol of a listener: from the command's configuration, or else from its name.
 func (a access) protocolOf(listener string) config.Protocol {
 	for _, l := range a.listeners {
 		if l.Name == listener {
@@ -166,12 +166,12 @@ func (a access) protocolOf(listener string) config.Protocol {
 	return a.listeners[0].Protocol
 }
 
-// refusal is an error that another attempt would meet again.
+// refusal is an error that isn't retriable.
 type refusal struct{ error }
 
 func (r refusal) Unwrap() error { return r.error }
 
-// dialer returns a function that connects to any of the endpoints, and logs in.
+// dialer returns a function that connects to any of the endpoints, and authenticates.
 func (a access) dialer(endpoints []endpoint) func(context.Context, int32) (net.Conn, error) {
 	return func(ctx context.Context, _ int32) (_ net.Conn, err error) {
 		for _, e := range endpoints {
@@ -180,12 +180,12 @@ func (a access) dialer(endpoints []endpoint) func(context.Context, int32) (net.C
 				mechanisms = a.login.Mechanisms
 			}
 			for _, m := range mechanisms {
-				conn, problem := a.connect(ctx, e, m)
-				if problem == nil {
+				conn, connectErr := a.connect(ctx, e, m)
+				if connectErr == nil {
 					return conn, nil
 				}
-				if _, refused := errors.AsType[refusal](err); !refused {
-					err = problem
+				if _, rejected := errors.AsType[refusal](err); !rejected {
+					err = connectErr
 				}
 			}
 		}
@@ -193,26 +193,26 @@ func (a access) dialer(endpoints []endpoint) func(context.Context, int32) (net.C
 	}
 }
 
-// connect connects to an endpoint. mechanism is the one to log in with; empty for none.
+// connect connects to an endpoint. mechanism is the SASL mechanism, or empty for none.
 func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: connectTime}).DialContext(ctx, "tcp", e.address)
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", e.address)
 	if err != nil {
 		return nil, err
 	}
-	err = conn.SetDeadline(time.Now().Add(enterTime))
+	err = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err == nil && e.protocol.TLS() {
 		session := tls.Client(conn, a.tls(e.address))
 		if err = session.HandshakeContext(ctx); err != nil {
-			err = fmt.Errorf("TLS with %s: %w", e.address, err)
+			err = fmt.Errorf("TLS handshake with %s failed: %w", e.address, err)
 		}
-		if _, unknown := errors.AsType[*tls.CertificateVerificationError](err); unknown {
-			err = refusal{fmt.Errorf("%w (allowed: its authority in ssl.truststore.location of --command-config, or in the "+
-				"file that SSL_CERT_FILE names)", err)}
+		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+			err = refusal{fmt.Errorf("%w. To trust its CA, set ssl.truststore.location in --command-config, or "+
+				"SSL_CERT_FILE", err)}
 		}
 		conn = session
 	}
 	if err == nil && mechanism != "" {
-		err = logIn(conn, *a.login, mechanism)
+		err = authenticate(conn, *a.login, mechanism)
 	}
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
@@ -224,42 +224,42 @@ func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.
 	return conn, nil
 }
 
-// logIn logs a client in.
-func logIn(conn net.Conn, p sasl.Password, mechanism string) error {
-	begin := kmsg.NewPtrSASLHandshakeRequest()
-	begin.Version, begin.Mechanism = 1, mechanism
-	answer, err := exchange(conn, spreadClient, begin)
+// authenticate performs SASL authentication.
+func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
+	handshake := kmsg.NewPtrSASLHandshakeRequest()
+	handshake.Version, handshake.Mechanism = 1, mechanism
+	response, err := exchange(conn, spreadClient, handshake)
 	if err != nil {
 		return err
 	}
-	if h := answer.(*kmsg.SASLHandshakeResponse); h.ErrorCode != 0 {
-		return refusal{fmt.Errorf("%s has no %s, only %s (allowed: --command-config with that)", conn.RemoteAddr(), mechanism,
-			strings.Join(h.SupportedMechanisms, ", "))}
+	if h := response.(*kmsg.SASLHandshakeResponse); h.ErrorCode != 0 {
+		return refusal{fmt.Errorf("%s doesn't support %s. Set sasl.mechanism in --command-config to one of: %s",
+			conn.RemoteAddr(), mechanism, strings.Join(h.SupportedMechanisms, ", "))}
 	}
 	next := p.Begin(mechanism)
-	var said []byte
+	var challenge []byte
 	for {
-		token, err := next(said)
+		token, err := next(challenge)
 		if err != nil {
-			return refusal{fmt.Errorf("%s doesn't know the user %s: %w", conn.RemoteAddr(), p.User, err)}
+			return refusal{fmt.Errorf("cannot authenticate with %s as user %s: %w", conn.RemoteAddr(), p.User, err)}
 		}
 		if len(token) == 0 {
 			return nil
 		}
 		request := kmsg.NewPtrSASLAuthenticateRequest()
-		request.Version, request.SASLAuthBytes = 1, token // version 2 has another header
-		answer, err := exchange(conn, spreadClient, request)
+		request.Version, request.SASLAuthBytes = 1, token // version 2 has a different header
+		response, err := exchange(conn, spreadClient, request)
 		if err != nil {
 			return err
 		}
-		r := answer.(*kmsg.SASLAuthenticateResponse)
+		r := response.(*kmsg.SASLAuthenticateResponse)
 		if r.ErrorCode != 0 {
-			why := kerr.ErrorForCode(r.ErrorCode).Error()
+			reason := kerr.ErrorForCode(r.ErrorCode).Error()
 			if r.ErrorMessage != nil {
-				why = *r.ErrorMessage
+				reason = *r.ErrorMessage
 			}
-			return refusal{fmt.Errorf("%s refuses the user %s: %s", conn.RemoteAddr(), p.User, why)}
+			return refusal{fmt.Errorf("%s rejected the user %s: %s", conn.RemoteAddr(), p.User, reason)}
 		}
-		said = r.SASLAuthBytes
+		challenge = r.SASLAuthBytes
 	}
 }

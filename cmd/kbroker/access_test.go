@@ -35,12 +35,12 @@ func TestClusterSpread_logs_in(t *testing.T) {
 		args       []string
 	}{
 		{"as the first user", good, 0, []string{"--user=admin:xyzzy", "--user=nobody:x"}},
-		{"as nobody", "every listener of the cluster asks for a login (allowed: --user or --command-config)", 1, nil},
-		{"with a wrong password", "refuses the user admin", 1, []string{"--user=admin:xyzzy2"}},
+		{"as nobody", "every listener of the cluster requires authentication. Pass --user or --command-config", 1, nil},
+		{"with a wrong password", "rejected the user admin", 1, []string{"--user=admin:xyzzy2"}},
 		{"by SCRAM, with the settings of Kafka's tools", good, 0, []string{settings(scram+`password="xyzzy";`, trust,
 			"sasl.mechanism=SCRAM-SHA-512")}},
 		{"by PLAIN, with the settings of Kafka's tools", good, 0, []string{settings(plain+`password="xyzzy";`, trust)}},
-		{"with a wrong password in these", "refuses the user admin", 1,
+		{"with a wrong password in these", "rejected the user admin", 1,
 			[]string{settings(plain+`password="xyzzy2";`, trust)}},
 		{"to a stranger", "SSL_CERT_FILE", 1, []string{settings(plain + `password="xyzzy";`)}},
 		{"without a password", "password is missing", 2, []string{settings(scram+";", trust)}},
@@ -64,13 +64,13 @@ func TestAccess_goes_to_listeners_that_it_can_use(t *testing.T) {
 	alone := httpapi.ClusterStatus{Node: 2, Nodes: []httpapi.NodeStatus{{ID: 2}}}
 	if r := execute(t, nil, "cluster", "spread", serveCluster(t, http.StatusOK, alone),
 		"--listen=SASL_PLAINTEXT://127.0.0.1:1", "--set=sasl.enabled.mechanisms=PLAIN"); r.code != 1 ||
-		!strings.Contains(r.errOut, "asks for a login") {
+		!strings.Contains(r.errOut, "requires authentication") {
 		t.Errorf("without a login: %+v", r)
 	}
 	at := serveCluster(t, http.StatusOK, alone)
 	for _, args := range [][]string{{at}, {strings.TrimPrefix(at, "--http=")}} {
 		if r := execute(t, nil, append([]string{"cluster", "spread"}, args...)...); r.code != 1 ||
-			!strings.Contains(r.errOut, "doesn't say where clients connect") {
+			!strings.Contains(r.errOut, "doesn't report its Kafka address") {
 			t.Errorf("%v: perhaps another broker: %+v", args, r)
 		}
 	}

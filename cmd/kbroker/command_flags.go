@@ -1,55 +1,112 @@
 package main
 
 import (
-	"slices"
+	"maps"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/kbroker/kbroker/internal/config"
 )
 
-// brokerFlagsOf says which commands read the settings of a broker, and which of its flags matter to each; nil is all.
-// These commands take the broker's whole command line, so that a script can give both the same. Help and Tab offer only
-// the flags that matter. All other commands refuse the broker's flags.
-func brokerFlagsOf() map[string][]string {
-	asking := []string{"config", "http", "http-tls", "data-dir"}
-	takers := map[string][]string{
-		"kbroker config":         nil,
-		"kbroker for-tests":      nil,
-		"kbroker healthcheck":    append([]string{"listen", "tls"}, asking...),
-		"kbroker status":         asking,
-		"kbroker cluster status": append([]string{"user", "user-file"}, asking...),
-		"kbroker cluster spread": append([]string{"user", "user-file", "listen", "tls"}, asking...),
-		"kbroker backup":         append([]string{"user", "user-file"}, asking...),
-		"kbroker restore":        {"config", "data-dir", "node-id", "set", "profile"},
-		"kbroker adopt":          {"config", "data-dir", "node-id", "set", "profile", "log-level", "log-format"},
+// brokerFlags returns a new set of the broker's flags, each in its help section.
+func brokerFlags() *pflag.FlagSet {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(flags)
+	for _, g := range config.FlagGroups() {
+		for _, name := range g.Flags {
+			setFlagGroup(flags.Lookup(name), g.Title)
+		}
 	}
-	for _, name := range []string{"start", "status", "pause", "resume", "promote", "stop"} {
-		takers["kbroker follow "+name] = takers["kbroker cluster status"]
-	}
-	return takers
+	return flags
 }
 
-// shareBrokerFlags gives the broker's flags to the commands from cmd down that read them. A command's own flag of the
-// same name wins.
-func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, takers map[string][]string) {
-	for _, c := range cmd.Commands() {
-		shareBrokerFlags(c, broker, takers)
+// sharedFlags are the broker's flags that matter to another command.
+type sharedFlags struct {
+	// title is their help section.
+	title string
+	// usage has the description of each for this command. If it is nil, all flags matter and mean what they do for the
+	// broker.
+	usage map[string]string
+}
+
+// with returns s with more flags.
+func (s sharedFlags) with(usage map[string]string) sharedFlags {
+	maps.Insert(usage, maps.All(s.usage))
+	return sharedFlags{s.title, usage}
+}
+
+// sharedFlagsByCommand lists the commands that read a broker's configuration. They accept the broker's whole command
+// line, so that a script can pass the same one to both, but help and completion offer only the flags that matter. All
+// other commands reject the broker's flags. A * stands for any subcommand.
+func sharedFlagsByCommand() map[string]sharedFlags {
+	overHTTP := sharedFlags{connectionFlagsTitle, map[string]string{
+		"http":     "`HOST:PORT` of the broker's HTTP listener.",
+		"http-tls": "Connect to --http with TLS.",
+		"config":   "Read these flags from the broker's configuration file.",
+		"data-dir": "The broker's data directory, `DIR`. With TLS, the CA that the broker generated there is trusted.",
+	}}
+	authenticated := overHTTP.with(map[string]string{
+		"user":      "Authenticate as this user.",
+		"user-file": "Authenticate as the first user in this file, which has one NAME:PASSWORD per line.",
+	})
+	kafkaListener := func(when string) map[string]string {
+		return map[string]string{"listen": "The broker's Kafka listener, used " + when + ".",
+			"tls": "Connect to --listen with TLS."}
 	}
-	offered, takes := takers[cmd.CommandPath()]
-	if !takes {
+	offline := sharedFlags{targetFlagsTitle, map[string]string{
+		"data-dir": "Data directory to write, `DIR`. Separate several directories with commas.",
+		"node-id":  "Node ID of the broker that will use the data directory.",
+		"config":   "Read these flags from that broker's configuration file.",
+		"set":      "A Kafka broker property of that broker. Repeatable.",
+		"profile":  "The profile that the broker will run with.",
+	}}
+	return map[string]sharedFlags{
+		"kbroker config":         {},
+		"kbroker for-tests":      {},
+		"kbroker healthcheck":    overHTTP.with(kafkaListener("if HTTP is disabled")),
+		"kbroker status":         overHTTP,
+		"kbroker cluster *":      authenticated,
+		"kbroker cluster spread": authenticated.with(kafkaListener("if the broker doesn't report its address")),
+		"kbroker follow *":       authenticated,
+		"kbroker backup":         authenticated,
+		"kbroker restore":        offline,
+		"kbroker adopt":          offline.with(map[string]string{"log-level": "Log level.", "log-format": "Log format."}),
+	}
+}
+
+// shareBrokerFlags adds the broker's flags to the commands at and below cmd that read them. A command's own flag wins over
+// the broker's flag of the same name.
+func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[string]sharedFlags) {
+	for _, c := range cmd.Commands() {
+		shareBrokerFlags(c, broker, byCommand)
+	}
+	shared, reads := byCommand[cmd.CommandPath()]
+	if !reads && cmd.HasParent() {
+		shared, reads = byCommand[cmd.Parent().CommandPath()+" *"]
+	}
+	if !reads {
 		return
 	}
 	broker.VisitAll(func(f *pflag.Flag) {
 		if cmd.Flags().Lookup(f.Name) == nil {
-			own := *f
-			own.Hidden = f.Hidden || offered != nil && !slices.Contains(offered, f.Name)
-			cmd.Flags().AddFlag(&own)
+			cmd.Flags().AddFlag(shared.describe(*f))
 		}
-		// The command above has to know a switch, or it takes the next word for its value: cluster --tls status.
-		if above := cmd.Parent().Flags(); f.NoOptDefVal != "" && above.Lookup(f.Name) == nil {
+		// The parent must know boolean flags, or it would take the next word for a value: cluster --tls status.
+		if parent := cmd.Parent().Flags(); f.NoOptDefVal != "" && parent.Lookup(f.Name) == nil {
 			hidden := *f
 			hidden.Hidden = true
-			above.AddFlag(&hidden)
+			parent.AddFlag(&hidden)
 		}
 	})
+}
+
+// describe returns a broker's flag as the command shows it.
+func (s sharedFlags) describe(f pflag.Flag) *pflag.Flag {
+	if s.usage != nil {
+		usage, matters := s.usage[f.Name]
+		f.Usage, f.Hidden = usage, f.Hidden || !matters
+		setFlagGroup(&f, s.title)
+	}
+	return &f
 }

@@ -5,16 +5,16 @@ import (
 	"testing"
 )
 
-func TestCommands_refuse_flags_that_they_would_ignore(t *testing.T) {
+func TestCommands_reject_flags_that_they_would_ignore(t *testing.T) {
 	for line, want := range map[string]string{
 		"topic --data-dir x":                   "no effect on kbroker topic",
 		"--disk-budget 1g consume orders":      "no effect on kbroker consume",
 		"topic list --listen localhost:1":      "did you mean --broker?",
-		"config show topic orders --node-id 2": "no effect on kbroker config show",
+		"config show topic orders --node-id 2": "no effect on kbroker config describe",
 		"log verify x --config y":              "no effect on kbroker log verify",
 		"version --tls":                        "no effect on kbroker version",
 		"topic --list":                         "did you mean kbroker topic list?",
-		"consume orders --property a=b":        "kbroker kafka-console-consumer takes it",
+		"consume orders --property a=b":        "use kbroker kafka-console-consumer",
 	} {
 		if r := execute(t, nil, strings.Fields(line)...); r.code != 2 || !strings.Contains(r.errOut, want) {
 			t.Errorf("kbroker %s: exit code %d, %q doesn't say %q", line, r.code, r.errOut, want)
@@ -22,16 +22,16 @@ func TestCommands_refuse_flags_that_they_would_ignore(t *testing.T) {
 	}
 }
 
-func TestCommands_that_ask_a_broker_take_its_command_line(t *testing.T) {
+func TestCommands_that_query_a_broker_accept_its_command_line(t *testing.T) {
 	for _, line := range []string{"--http off cluster status", "cluster --tls --http off status",
 		"cluster status --topic a:3 --http off", "cluster spread --memory-budget 1g --http off"} {
-		if r := execute(t, nil, strings.Fields(line)...); r.code != 1 || !strings.Contains(r.errOut, "HTTP is off") {
+		if r := execute(t, nil, strings.Fields(line)...); r.code != 1 || !strings.Contains(r.errOut, "HTTP is disabled") {
 			t.Errorf("kbroker %s: exit code %d, %q", line, r.code, r.errOut)
 		}
 	}
 }
 
-func TestTab_offers_only_flags_that_have_an_effect(t *testing.T) {
+func TestCompletion_offers_only_flags_that_have_an_effect(t *testing.T) {
 	for command, test := range map[string]struct{ offered, not string }{
 		"":             {"--disk-budget", "--broker"},
 		"config":       {"--disk-budget", "--broker"},
@@ -43,7 +43,7 @@ func TestTab_offers_only_flags_that_have_an_effect(t *testing.T) {
 	} {
 		r := execute(t, nil, strings.Fields("__complete "+command+" --")...)
 		if !strings.Contains(r.out, test.offered+"\t") || strings.Contains(r.out, test.not+"\t") {
-			t.Errorf("behind %q a shell offers\n%s", command, r.out)
+			t.Errorf("after %q, the shell offers\n%s", command, r.out)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -23,60 +24,87 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// brokerFunc runs a broker until its context ends.
+// brokerFunc runs a broker until its context is canceled.
 type brokerFunc func(ctx context.Context, cfg *config.Config, log *slog.Logger) error
 
-// usageError says that the command line is wrong.
+// usageError is an error in the command line. The program exits with 2.
 type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
 
-// oneLine joins the lines of an error's text into one.
+// oneLine returns an error's message as a single line.
 func oneLine(err error) string {
 	return strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), "\n", "; ")), " ")
 }
 
-// run executes the command line.
-func (p program) run(ctx context.Context, args []string) error {
-	root := p.root()
-	root.SetArgs(args)
-	return root.ExecuteContext(ctx)
-}
+const rootDescription = `kbroker is a small, fast broker that implements the Kafka protocol. Without a command, it runs the broker.
+
+Each flag can also be set as an environment variable (--data-dir as KBROKER_DATA_DIR), and so can each Kafka broker property (log.retention.ms as KAFKA_LOG_RETENTION_MS). Flags take precedence over the environment, and the environment over --config.`
+
+const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbroker-data
+  kbroker
+
+  # Run an in-memory broker with a topic of three partitions
+  kbroker --data-dir memory: --topic orders:3
+
+  # Run with an existing Kafka configuration
+  kbroker --profile production --config server.properties
+
+  # Produce a record and consume it
+  kbroker produce orders hello
+  kbroker consume orders`
 
 func (p program) root() *cobra.Command {
 	root := &cobra.Command{
-		Use:   "kbroker",
-		Short: "A small, fast broker that speaks Kafka's protocol",
-		Long: "A small, fast broker that speaks Kafka's protocol. Without a command it runs the broker.\n\n" +
-			"Each of its flags is also an environment variable, KBROKER_ and its name, and every Kafka broker property is " +
-			"also KAFKA_ and its name with underscores.\n" +
-			"Flags win over the environment, that over --config, and that over the defaults.",
-		Args: noArguments, SilenceErrors: true, SilenceUsage: true,
+		Use: "kbroker", Short: "A small, fast broker that implements the Kafka protocol", Long: rootDescription,
+		Example: rootExample, Args: noArguments, SilenceErrors: true, SilenceUsage: true,
 	}
-	version := root.Flags().BoolP("version", "v", false, "print the version")
+	showVersion := root.Flags().BoolP("version", "v", false, "Print the version.")
 	root.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *version {
-			return p.printVersion()
+		if *showVersion {
+			_, err := io.WriteString(p.out, version.Line(p.version))
+			return err
 		}
 		return p.serve(cmd.Context(), cmd)
 	}
 	root.SetOut(p.out)
 	root.SetErr(p.errOut)
+	root.SetHelpFunc(printHelp)
 	root.SetFlagErrorFunc(flagError)
-	ofBroker := pflag.NewFlagSet("", pflag.ContinueOnError)
-	config.AddFlags(ofBroker)
+	ofBroker := brokerFlags()
 	root.Flags().AddFlagSet(ofBroker)
+	clients, ofConfig := native.Commands(os.Stdin, p.out)
+	groupConnectionFlags(slices.Concat(clients, ofConfig))
 	settings := p.configCommand()
-	commands, ofConfig := native.Commands(os.Stdin, p.out)
 	settings.AddCommand(ofConfig...)
-	root.AddCommand(commands...)
-	root.AddCommand(p.versionCommand(), settings, p.healthCommand(), p.adoptCommand(), p.docsCommand(),
-		p.manualCommand())
-	root.AddCommand(p.logCommand(), p.statusCommand(), p.clusterCommand(), p.followCommand(), p.forTestsCommand(os.Stdin))
-	root.AddCommand(p.backupCommand(), p.restoreCommand())
-	shareBrokerFlags(root, ofBroker, brokerFlagsOf())
+	addCommandGroup(root, "Client commands (for any Kafka cluster)", clients...)
+	addCommandGroup(root, "Operations commands", settings, p.statusCommand(), p.healthCommand(), p.clusterCommand(),
+		p.logCommand(), p.backupCommand(), p.restoreCommand())
+	addCommandGroup(root, "Migration commands", p.adoptCommand(), p.followCommand())
+	root.AddCommand(p.forTestsCommand(os.Stdin), p.versionCommand(), p.docsCommand(), p.manualCommand())
+	shareBrokerFlags(root, ofBroker, sharedFlagsByCommand())
 	explainArguments(root)
 	return root
+}
+
+// addCommandGroup adds commands to root, in a help section of their own.
+func addCommandGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	root.AddCommand(commands...)
+}
+
+// groupConnectionFlags puts the flags that all client commands share into a help section of their own.
+func groupConnectionFlags(clients []*cobra.Command) {
+	for _, c := range clients {
+		c.PersistentFlags().VisitAll(func(f *pflag.Flag) {
+			if f.Name != "json" {
+				setFlagGroup(f, connectionFlagsTitle)
+			}
+		})
+	}
 }
 
 // serve runs the broker.
@@ -90,9 +118,9 @@ func (p program) serve(ctx context.Context, cmd *cobra.Command) error {
 	return p.runBroker(ctx, cfg, newLogger(cfg, p.errOut))
 }
 
-// heapShare is the share of the container's memory, in tenths, that the Go runtime tries not to exceed. The rest is for
-// stacks and the page cache.
-const heapShare = 9
+// heapTenths is the fraction of the container's memory, in tenths, that the Go runtime tries not to exceed. The rest is
+// for stacks and the page cache.
+const heapTenths = 9
 
 // limitMemory makes the Go runtime stay below the memory of the container or machine, unless GOMEMLIMIT is set.
 func limitMemory() {
@@ -100,7 +128,7 @@ func limitMemory() {
 		return
 	}
 	if limit, _ := config.MachineMemory(); limit > 0 {
-		debug.SetMemoryLimit(limit / 10 * heapShare)
+		debug.SetMemoryLimit(limit / 10 * heapTenths)
 	}
 }
 
@@ -114,24 +142,29 @@ func newLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, options))
 }
 
-func (p program) printVersion() error {
-	_, err := io.WriteString(p.out, version.Line(p.version))
-	return err
-}
-
 func (p program) versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Print the version", Args: noArguments,
-		RunE: func(*cobra.Command, []string) error { return p.printVersion() },
+		Use: "version", Short: "Print the version and the format version", Args: noArguments,
+		Long: "Print the program's version, and on a second line the format version of the data that it stores and " +
+			"exchanges with other brokers. The upgrade steps in the documentation are listed by format version. " +
+			"kbroker --version prints only the first line.",
+		RunE: func(*cobra.Command, []string) error {
+			_, err := io.WriteString(p.out, version.Report(p.version))
+			return err
+		},
 	}
 }
 
 func (p program) configCommand() *cobra.Command {
 	var asJSON, all, running bool
 	cmd := &cobra.Command{
-		Use: "config", Short: "Print the effective settings and where each comes from", Args: noArguments,
-		Long: "Prints the settings that a broker would have with the same flags and variables, and where each comes from." +
-			"\nWithout any, it prints those of this machine's service, if the package is installed.",
+		Use: "config", Short: "Print the effective configuration, or change that of a running cluster", Args: noArguments,
+		Long: "Print the configuration that a broker would have with the same flags and environment, and the source of " +
+			"each value. If the kbroker package is installed and neither flags nor variables are set, print the " +
+			"configuration of the system service.\n\nThe subcommands describe and change the dynamic configuration of a " +
+			"running cluster.",
+		Example: "  kbroker config --config server.properties\n  kbroker config --running --all\n" +
+			"  kbroker config set topic orders retention.ms=3600000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			shown, err := p.settingsToShow(cmd, running, all)
 			if err != nil {
@@ -148,9 +181,9 @@ func (p program) configCommand() *cobra.Command {
 			return printSettings(p.out, shown.Settings)
 		},
 	}
-	cmd.Flags().BoolVar(&running, "running", false, "ask the broker that runs at --http")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	cmd.Flags().BoolVar(&all, "all", false, "print Kafka's settings that are at their defaults too")
+	cmd.Flags().BoolVar(&running, "running", false, "Print the configuration of the running broker at --http.")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
+	cmd.Flags().BoolVar(&all, "all", false, "Include Kafka properties that have their default value.")
 	return cmd
 }
 
@@ -176,9 +209,10 @@ func printSettings(out io.Writer, settings []config.EffectiveSetting) error {
 func (p program) healthCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "healthcheck [HOST:PORT]", Short: "Exit with 0 if the broker is ready, else with 1", Args: oneAddress,
-		Long: "Exits with 0 if the broker is ready whose HTTP is at HOST:PORT or --http, else with 1. Where HTTP is off, " +
-			"it asks at --listen.",
+		Use: "healthcheck [HOST:PORT]", Short: "Check whether a broker is ready", Args: oneAddress,
+		Long: "Exit with 0 if the broker is ready, and with 1 otherwise. The command queries the broker's HTTP listener " +
+			"at HOST:PORT or --http. If HTTP is disabled, it sends a Kafka request to --listen.",
+		Example: "  kbroker healthcheck\n  kbroker healthcheck localhost:9644 --timeout 10s",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())
 			if err != nil {
@@ -188,23 +222,23 @@ func (p program) healthCommand() *cobra.Command {
 			defer cancel()
 			if cfg.HTTP == "" && len(args) == 0 && len(cfg.Listeners) > 0 {
 				// The Kafka port opens only when the broker is ready.
-				return askVersions(ctx, cfg, cfg.Listeners[0])
+				return checkKafkaListener(ctx, cfg, cfg.Listeners[0])
 			}
 			address, err := addressToAsk(cfg, args)
 			if err != nil {
 				return err
 			}
-			return askReady(ctx, cfg, address, p.out)
+			return checkReady(ctx, cfg, address, p.out)
 		},
 	}
-	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Second, "how long to wait for the answer")
+	cmd.Flags().Var(text.NewDurationFlag(&timeout, 2*time.Second), "timeout", "How long to wait for a response.")
 	return cmd
 }
 
 func (p program) docsCommand() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
-		Use: "docs", Short: "Write the generated pages of the documentation", Hidden: true, Args: noArguments,
+		Use: "docs", Short: "Generate the reference pages", Hidden: true, Args: noArguments,
 		RunE: func(*cobra.Command, []string) error {
 			for name, page := range pages() {
 				if err := os.WriteFile(filepath.Join(out, name), []byte(page), 0o644); err != nil {
@@ -214,6 +248,6 @@ func (p program) docsCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&out, "out", "docs/reference", "the directory of the pages")
+	cmd.Flags().StringVar(&out, "out", "docs/reference", "Write the pages to `DIR`.")
 	return cmd
 }

@@ -136,6 +136,10 @@ func TestVersion(t *testing.T) {
 			t.Errorf("%s: %+v", arg, r)
 		}
 	}
+	first := execute(t, nil, "--version").out
+	if r := execute(t, nil, "version"); strings.Count(first, "\n") != 1 || r.out != first+"format version 8\n" {
+		t.Errorf("--version prints %q, and version %q", first, r.out)
+	}
 }
 
 func TestConfig_prints_settings_with_their_sources(t *testing.T) {
@@ -190,7 +194,7 @@ func TestHealthcheck_over_HTTP(t *testing.T) {
 		t.Errorf("not ready: %+v", r)
 	}
 	server.Close()
-	if r := execute(t, nil, "healthcheck", address); r.code != 1 || !strings.Contains(r.errOut, "doesn't answer") {
+	if r := execute(t, nil, "healthcheck", address); r.code != 1 || !strings.Contains(r.errOut, "refused") {
 		t.Errorf("not there: %+v", r)
 	}
 }
@@ -233,7 +237,7 @@ func TestHealthcheck_over_Kafka(t *testing.T) {
 	}
 	stranger := func(uint32) []byte { return []byte("HTTP/1.1 400 Bad Request\r\n\r\n") }
 	if r := execute(t, nil, "healthcheck", "--http=off", answerWith(t, stranger)); r.code != 1 ||
-		!strings.Contains(r.errOut, "no Kafka broker") {
+		!strings.Contains(r.errOut, "not a Kafka broker") {
 		t.Errorf("something else: %+v", r)
 	}
 	silent := func(uint32) []byte { return nil }

@@ -18,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// oneAddress accepts at most one argument: the HOST:PORT where a broker serves HTTP.
+// oneAddress accepts at most one argument: the HOST:PORT of a broker's HTTP listener.
 func oneAddress(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 && strings.Contains(args[0], ":") {
 		args = args[1:]
@@ -26,20 +26,18 @@ func oneAddress(cmd *cobra.Command, args []string) error {
 	return noArguments(cmd, args)
 }
 
-// addressToAsk returns the URL of a running broker's HTTP: of the command's argument, or else of --http.
+// addressToAsk returns the URL of a broker's HTTP listener, from the command's argument or else from --http.
 func addressToAsk(cfg *config.Config, args []string) (string, error) {
 	address, scheme := cfg.HTTP, schemeOf(cfg, "")
 	if len(args) > 0 {
 		scheme = schemeOf(cfg, args[0])
 		address = strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(args[0], plainHTTP), encryptedHTTP), "/")
 		if _, _, err := net.SplitHostPort(address); err != nil {
-			return "", usageError{fmt.Errorf("%q is not HOST:PORT of a broker's HTTP", args[0])}
+			return "", usageError{fmt.Errorf("invalid HTTP address %q: must be HOST:PORT", args[0])}
 		}
 	}
 	if address == "" {
-		return "",
-			errors.New(
-				"HTTP is off, so that no broker can be asked (allowed: --http with the address of a broker whose HTTP is on)")
+		return "", errors.New("HTTP is disabled. Pass --http HOST:PORT of a broker that has it enabled")
 	}
 	return scheme + reachable(address), nil
 }
@@ -56,28 +54,28 @@ func reachable(address string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// askReady returns an error if the broker isn't ready. If it is ready and reports a problem, that goes to out.
-func askReady(ctx context.Context, cfg *config.Config, broker string, out io.Writer) error {
+// checkReady returns an error if the broker isn't ready. If it is ready but reports a problem, it prints that.
+func checkReady(ctx context.Context, cfg *config.Config, broker string, out io.Writer) error {
 	url := broker + "/ready"
 	status, body, err := get(ctx, cfg, url, 200)
 	if err != nil {
 		return err
 	}
 	if status != http.StatusOK {
-		return fmt.Errorf("%s answers %d: %s", url, status, strings.TrimSpace(string(body)))
+		return fmt.Errorf("%s returned status %d: %s", url, status, strings.TrimSpace(string(body)))
 	}
-	if told := strings.TrimSpace(string(body)); strings.HasPrefix(told, "ready, ") {
-		fmt.Fprintln(out, text.Printable(told))
+	if message := strings.TrimSpace(string(body)); strings.HasPrefix(message, "ready, ") {
+		fmt.Fprintln(out, text.Printable(message))
 	}
 	return nil
 }
 
-// askVersions sends an ApiVersions request to a listener and waits for the answer.
-func askVersions(ctx context.Context, cfg *config.Config, listener config.Listener) error {
+// checkKafkaListener sends an ApiVersions request to a listener and waits for the response.
+func checkKafkaListener(ctx context.Context, cfg *config.Config, listener config.Listener) error {
 	address := reachable(listener.Addresses[0])
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
-		return fmt.Errorf("the broker doesn't answer: %w", err)
+		return fmt.Errorf("no response from the broker: %w", err)
 	}
 	defer conn.Close()
 	if deadline, ok := ctx.Deadline(); ok {

@@ -15,32 +15,32 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// commandHints suggest a command to people who type one from Kafka, Redpanda, Docker or kcat that kbroker doesn't have.
+// commandHints are suggestions for commands of Kafka, Redpanda, Docker or kcat that kbroker doesn't have.
 var commandHints = []struct {
 	words []string
 	hint  string
 }{
 	{[]string{"start", "run", "serve", "server", "broker", "up", "daemon", "redpanda", "kafka", "node", "dev"},
-		"kbroker without a command runs the broker"},
-	{[]string{"stop", "down", "kill", "shutdown", "restart"}, "a broker stops with Ctrl-C or SIGTERM"},
+		"run kbroker without a command to start the broker"},
+	{[]string{"stop", "down", "kill", "shutdown", "restart"}, "stop a broker with Ctrl-C or SIGTERM"},
 	{[]string{"info", "nodes", "brokers", "quorum", "members"}, "did you mean kbroker cluster status?"},
 	{[]string{"health", "ready", "ping", "check"}, "did you mean kbroker healthcheck?"},
 	{[]string{"verify", "fsck"}, "did you mean kbroker log verify?"},
 	{[]string{"dump", "cat", "logs"}, "did you mean kbroker log dump?"},
 	{[]string{"format", "init", "storage", "setup", "random-uuid"},
-		"a data directory needs no formatting; kbroker without a command runs the broker"},
+		"data directories need no formatting; run kbroker without a command to start the broker"},
 	{[]string{"migrate", "import", "upgrade"}, "did you mean kbroker adopt?"},
 	{[]string{"settings", "configs", "env"}, "did you mean kbroker config?"},
 	{[]string{"schemas", "subjects", "registry"}, "did you mean kbroker schema?"},
 	{[]string{"topics", "metadata"}, "did you mean kbroker topic?"},
 	{[]string{"create", "delete", "list", "ls", "describe", "alter"},
-		"say what: kbroker topic, group, config and acl have such commands"},
+		"name the resource first: kbroker topic, group, config or acl"},
 	{[]string{"groups", "consumer-groups", "lag", "offsets"}, "did you mean kbroker group?"},
 	{[]string{"producer", "console-producer", "send", "publish"}, "did you mean kbroker produce?"},
 	{[]string{"consumer", "console-consumer", "read", "tail", "subscribe"}, "did you mean kbroker consume?"},
 }
 
-// noArguments refuses arguments. The error is a usageError and suggests what was probably meant.
+// noArguments rejects arguments. The error is a usageError and suggests what was probably meant.
 func noArguments(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -58,7 +58,7 @@ func noArguments(cmd *cobra.Command, args []string) error {
 	return usageError{fmt.Errorf("unknown command %q for %q%s", word, cmd.CommandPath(), hint)}
 }
 
-// explainArguments has a command and those below it say how they are written, when the number of arguments is wrong.
+// explainArguments makes a command and its subcommands show their usage if the number of arguments is wrong.
 func explainArguments(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		explainArguments(c)
@@ -101,7 +101,7 @@ func rootHint(root *cobra.Command, word string) string {
 	return ""
 }
 
-// flagError returns the usageError for a wrong flag. It suggests the flag that was probably meant.
+// flagError returns the usageError for an invalid flag. It suggests the flag that was probably meant.
 func flagError(cmd *cobra.Command, err error) error {
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) {
 		if hint := flagHint(cmd, unknown.GetSpecifiedName()); hint != "" {
@@ -111,15 +111,15 @@ func flagError(cmd *cobra.Command, err error) error {
 	return usageError{err}
 }
 
-// kafkaTools are the tools of Kafka's that do what a command does.
+// kafkaTools maps commands to the corresponding Kafka tools.
 var kafkaTools = map[string]string{"topic": "kafka-topics", "consume": "kafka-console-consumer",
 	"produce": "kafka-console-producer", "group": "kafka-consumer-groups", "config": "kafka-configs",
 	"acl": "kafka-acls"}
 
-// flagHint says what is probably meant by a flag that the command doesn't have; "" if that isn't known.
+// flagHint returns a suggestion for a flag that the command doesn't have, or "" if there is none.
 func flagHint(cmd *cobra.Command, name string) string {
 	if len(name) == 1 && strings.Contains("CLPQG", name) {
-		return fmt.Sprintf("-%s is kcat's; kbroker has the commands topic, produce and consume", name)
+		return fmt.Sprintf("-%s is a kcat flag; use kbroker topic, produce or consume", name)
 	}
 	if !cmd.HasParent() {
 		return config.FlagHint(name)
@@ -140,9 +140,9 @@ func flagHint(cmd *cobra.Command, name string) string {
 	case name == "listen" && cmd.Flags().Lookup("broker") != nil:
 		return "did you mean --broker?"
 	case cmd.Root().Flags().Lookup(name) != nil:
-		return "it is the broker's, and would have no effect on " + cmd.CommandPath()
+		return "it configures the broker and has no effect on " + cmd.CommandPath()
 	case kafka.HasOption(tool, name):
-		return fmt.Sprintf("it is %s's, and kbroker %s takes it", tool, tool)
+		return fmt.Sprintf("it is a flag of %s, so use kbroker %s", tool, tool)
 	case near != "":
 		return fmt.Sprintf("did you mean --%s?", near)
 	case cmd.Flags().Lookup("data-dir") != nil: // it has the broker's flags

@@ -10,8 +10,8 @@ import (
 // Command lines that users of Kafka, Redpanda, Docker or kcat may type, and the end of the error that helps them.
 func TestHints(t *testing.T) {
 	for line, want := range map[string]string{
-		"start":                               "kbroker without a command runs the broker",
-		"redpanda start":                      "kbroker without a command runs the broker",
+		"start":                               "run kbroker without a command",
+		"redpanda start":                      "run kbroker without a command",
 		"server.properties":                   "--config server.properties",
 		"config/server.properties":            "--config config/server.properties",
 		"localhost:9092":                      "--listen localhost:9092",
@@ -36,14 +36,14 @@ func TestHints(t *testing.T) {
 		"--partitions 3":                      "--topic NAME[:PARTITIONS]",
 		"--log.retention.ms 5":                "--set log.retention.ms=VALUE",
 		"--log-retention-ms 5":                "--set log.retention.ms=VALUE",
-		"--smp 1 --memory 1G":                 "unknown flag: --smp;",
+		"--smp 1 --memory 1G":                 "unknown flag: --smp (see",
 		"--memory 1G":                         "--memory-budget SIZE",
 		"--kafka-addr a:1":                    "--listen HOST:PORT",
 		"--advertise-kafka-addr a:1":          "--advertise auto|HOST:PORT",
 		"--seeds a:1":                         "--join HOST:PORT",
-		"-L":                                  "-L is kcat's",
+		"-L":                                  "-L is a kcat flag",
 		"-f x":                                "--config FILE",
-		"log dump --offset 5 x":               "unknown flag: --offset;",
+		"log dump --offset 5 x":               "unknown flag: --offset (see 'kbroker log dump --help')",
 		"log dump --record x":                 "did you mean --records?",
 		"cluster status --jsn":                "did you mean --json?",
 		"healthcheck localhost:1 localhost:2": `unknown command "localhost:2"`,
@@ -78,7 +78,7 @@ func TestHelp_of_a_command_lists_its_own_flags(t *testing.T) {
 	}
 }
 
-func TestErrors_give_a_terminal_no_commands(t *testing.T) {
+func TestErrors_escape_terminal_control_characters(t *testing.T) {
 	for _, args := range [][]string{{"--log-level", "a\x1b[2J"}, {"a\x1b[2J"}, {"log", "dump", "a\x1b[2J"}} {
 		if r := execute(t, nil, args...); r.code == 0 || strings.Contains(r.errOut, "\x1b") ||
 			!strings.Contains(r.errOut, `\x1b[2J`) {

@@ -9,17 +9,18 @@ import (
 	"github.com/kbroker/kbroker/internal/offline/inspect"
 )
 
-// errFindings says that log verify found problems. They are listed on standard output.
-var errFindings = errors.New("something is wrong; see above")
+// errFindings means that log verify found problems, which are listed on standard output.
+var errFindings = errors.New("verification found problems; see the list above")
 
 // logCommand returns the command that examines data directories.
 func (p program) logCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "log", Short: "Look into a data directory", Args: noArguments,
-		Long: "Look into a data directory, or into files of one, whatever state they are in. Nothing is changed, and a " +
-			"broker may be using them.",
+		Use: "log", Short: "Inspect and verify data directories", Args: noArguments,
+		Long: "Inspect a data directory or some of its files, even if they are corrupt. These commands are read-only " +
+			"and safe to use while a broker is running.",
+		Example: "  kbroker log verify kbroker-data\n  kbroker log dump --records kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return usageError{fmt.Errorf("%q needs a command: dump or verify", cmd.CommandPath())}
+			return usageError{fmt.Errorf("%q needs a subcommand: dump or verify", cmd.CommandPath())}
 		},
 	}
 	cmd.AddCommand(p.logDumpCommand(), p.logVerifyCommand())
@@ -34,10 +35,18 @@ func onePath(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
+// checkLimits validates the flags of addLimits.
+func checkLimits(l inspect.Limits) error {
+	if l.MaxBatchBytes < 1 || l.MaxDecompressedBytes < 1 {
+		return usageError{errors.New("--max-batch and --max-decompressed must be at least 1")}
+	}
+	return nil
+}
+
 // addLimits adds the flags of inspect.Limits.
 func addLimits(cmd *cobra.Command, l *inspect.Limits) {
 	cmd.Flags().IntVar(&l.MaxBatchBytes, "max-batch", inspect.DefaultMaxBatchBytes,
-		"the largest batch, in bytes, whose records are read")
+		"Skip the records of batches that are larger than `BYTES`.")
 	cmd.Flags().IntVar(&l.MaxDecompressedBytes, "max-decompressed", inspect.DefaultMaxDecompressedBytes,
-		"how many bytes the records of a batch may unpack to")
+		"Maximum size of the decompressed records of a batch, in `BYTES`.")
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -20,17 +19,18 @@ func (p program) logVerifyCommand() *cobra.Command {
 	o := inspect.VerifyOptions{Records: true}
 	var asJSON, quick, quiet bool
 	cmd := &cobra.Command{
-		Use: "verify DIR", Short: "Check a data directory and say what a start would do to it", Args: onePath,
-		Long: "Check a data directory, or the folder of one partition: every batch and its records, offsets, epochs, " +
-			"indexes, transactions, snapshots and checkpoints,\n" +
-			"against each other. Nothing is changed. Each finding is damage (records are lost or unreadable, or would be " +
-			"after a start), mend (a file that a start or\n" +
-			"the next reader makes anew) or note. What a start would cut off is tried out in memory.\n\n" +
-			"Exit code: 0 where there are notes at most, 1 where there is damage or something to mend, 2 for a wrong command " +
-			"line.",
+		Use: "verify DIR", Short: "Check a data directory for corruption", Args: onePath,
+		Long: "Check the batches, records, offsets, epochs, indexes, transactions, snapshots and checkpoints of a data " +
+			"directory or a partition directory against each other. Nothing is modified: recovery is simulated in " +
+			"memory, to report what the next start would truncate.\n\nEach finding has a severity:\n" +
+			"  damage  records are lost or unreadable, or would be after a start\n" +
+			"  mend    a file that the next start or read will rebuild\n" +
+			"  note    no action is needed\n\n" +
+			"The exit code is 1 if there are findings other than notes, and 0 otherwise.",
+		Example: "  kbroker log verify kbroker-data\n  kbroker log verify --quick --json kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if o.MaxBatchBytes < 1 || o.MaxDecompressedBytes < 1 {
-				return usageError{fmt.Errorf("numbers can't be negative")}
+			if err := checkLimits(o.Limits); err != nil {
+				return err
 			}
 			o.Records, o.Now = !quick, time.Now()
 			meter := progress.Start(p.errOut, "verify", progress.Bytes)
@@ -58,14 +58,14 @@ func (p program) logVerifyCommand() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, one object a line")
-	cmd.Flags().BoolVar(&quick, "quick", false, "check batches and their checksums, but not the records in them")
-	cmd.Flags().BoolVar(&quiet, "quiet", false, "don't print notes")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "Print one JSON object per line.")
+	cmd.Flags().BoolVar(&quick, "quick", false, "Check batches and their checksums, but not their records.")
+	cmd.Flags().BoolVar(&quiet, "quiet", false, "Don't print notes.")
 	addLimits(cmd, &o.Limits)
 	return cmd
 }
 
-// logBytes returns the size of the .log files in a folder and in its folders, as far as they can be listed.
+// logBytes returns the size of the .log files in a directory and its subdirectories, ignoring errors.
 func logBytes(dir string) (n int64) {
 	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error { // the check reports errors
 		switch {

@@ -1,8 +1,7 @@
-// Command kbroker is the broker. kbroker runs it, kbroker config shows its settings, and kbroker healthcheck says
-// whether it is ready.
+// Command kbroker runs the broker. Its subcommands are clients and tools for operators.
 //
-// Exit codes: 0 after a clean stop, 1 if something went wrong (one line on standard error says what), 2 if the command
-// line is wrong.
+// Exit codes: 0 on success or after a clean shutdown, 1 on failure (with a one-line message on standard error), 2 for
+// an invalid command line.
 package main
 
 import (
@@ -38,7 +37,7 @@ func programVersion() string {
 }
 
 func main() {
-	ctx, startAnew := untilSignal()
+	ctx, reexec := signalContext()
 	if tool, args := kafkaTool(os.Args); tool != "" {
 		os.Exit(kafka.Call(ctx, tool, args, kafka.IO{In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
 			Version: programVersion()}))
@@ -49,23 +48,23 @@ func main() {
 	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(),
 		runBroker: func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
 			if cfg.Cluster != nil {
-				startAnew()
-				defer dontWaitForOthers(log, othersTime)()
+				reexec()
+				defer notifySystemdAfter(log, clusterStartTimeout)()
 				ballast := make([]byte, ballastBytes)
 				defer runtime.KeepAlive(ballast)
 				go whenIdle(ctx, debug.FreeOSMemory) // heartbeats leave garbage even without clients
 			}
 			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log}
-			defer func() { _ = clusters.CloseAll() }() // the process ends anyway
-			ready := func(b *broker.Broker) { announce(cfg, b, log, os.Stdout) }
+			defer func() { _ = clusters.CloseAll() }() // the process is about to exit
+			ready := func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) }
 			return broker.Run(ctx, cfg, log, broker.Options{Ready: ready,
 				Surroundings: broker.Surroundings{Clusters: clusters}})
 		}}
 	os.Exit(p.main(ctx, os.Args[1:]))
 }
 
-// kafkaTool says which of Kafka's tools the program is called as: by its own name, as a link has it, or by its first
-// argument.
+// kafkaTool returns the name of the Kafka tool that the program was invoked as, through a link or as its first
+// argument, or "" if there is none.
 func kafkaTool(args []string) (tool string, rest []string) {
 	if tool = kafka.Named(args[0]); tool == "" && len(args) > 1 {
 		args = args[1:]
@@ -74,8 +73,8 @@ func kafkaTool(args []string) (tool string, rest []string) {
 	return tool, args[1:]
 }
 
-// hostOf returns the host at which the broker listens. The clusters that it starts for tests listen there, too. A
-// controller alone has no listener, and starts none.
+// hostOf returns the host that the broker listens on. The clusters that it starts for tests listen there, too. A
+// dedicated controller has no listener and starts no clusters.
 func hostOf(cfg *config.Config) string {
 	if len(cfg.Listeners) == 0 {
 		return ""
@@ -92,12 +91,14 @@ const ballastBytes = 4 << 20
 
 // main runs the command line and returns the exit code.
 func (p program) main(ctx context.Context, args []string) int {
-	err := p.run(ctx, args)
+	root := p.root()
+	root.SetArgs(args)
+	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
 	}
 	if usage := (usageError{}); errors.As(err, &usage) {
-		fmt.Fprintf(p.errOut, "kbroker: %s; kbroker --help says what is allowed\n", text.Printable(oneLine(err)))
+		fmt.Fprintf(p.errOut, "kbroker: %s (see '%s --help')\n", text.Printable(oneLine(err)), cmd.CommandPath())
 		return 2
 	}
 	fmt.Fprintf(p.errOut, "kbroker: %s\n", text.Printable(oneLine(err)))

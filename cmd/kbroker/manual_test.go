@@ -28,7 +28,7 @@ func TestManual_has_a_page_for_each_command_with_its_own_flags(t *testing.T) {
 				t.Errorf("%s lacks %q:\n%s", name, part, page)
 			}
 		}
-		if name != "kbroker" && strings.Contains(string(page), "data\\-dir PATH") {
+		if name != "kbroker" && strings.Contains(string(page), "data\\-dir") {
 			t.Errorf("%s lists the broker's flags", name)
 		}
 	}

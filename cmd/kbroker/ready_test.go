@@ -38,7 +38,7 @@ func TestAnnounce(t *testing.T) {
 	cfg, err := config.New(config.Given{Own: map[string][]string{"ready-text": {"Kafka Server started, at last"}}})
 	testkit.Check(t, err)
 	var out, log strings.Builder
-	announce(cfg, &broker.Broker{}, slog.New(slog.NewTextHandler(&log, nil)), &out)
+	announceReady(cfg, &broker.Broker{}, slog.New(slog.NewTextHandler(&log, nil)), &out)
 	if out.String() != "Kafka Server started, at last\n" || log.Len() > 0 {
 		t.Errorf("printed %q, logged %q", out.String(), log.String())
 	}
@@ -49,7 +49,7 @@ func TestAnnounce(t *testing.T) {
 
 func TestSystemd_doesnt_wait_for_the_other_brokers_of_a_cluster(t *testing.T) {
 	manager := systemd(t)
-	defer dontWaitForOthers(slog.New(slog.DiscardHandler), 0)()
+	defer notifySystemdAfter(slog.New(slog.DiscardHandler), 0)()
 	if state := heard(manager); state != "READY=1" {
 		t.Errorf("the manager was told %q", state)
 	}

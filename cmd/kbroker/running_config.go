@@ -16,11 +16,11 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// settingsTime bounds the wait for a running broker's settings.
-const settingsTime = 5 * time.Second
+// settingsTimeout limits the wait for a running broker's settings.
+const settingsTimeout = 5 * time.Second
 
-// settingsToShow returns what kbroker config shows: the settings of this machine's service if the command means it,
-// those of the broker at --http with running, or else those that a broker would have with the same command line.
+// settingsToShow returns what kbroker config shows: the settings of the system service if the command refers to it,
+// those of the broker at --http if running is set, or else those that a broker would have with this command line.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
 	if !meansService(cmd) {
 		cfg, err := config.Load(cmd.Flags())
@@ -28,23 +28,23 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 			return httpapi.Settings{}, err
 		}
 		if running {
-			return askSettings(cmd.Context(), cfg, all)
+			return fetchSettings(cmd.Context(), cfg, all)
 		}
 		return settingsOf(cfg, all), nil
 	}
 	cfg, unreadable := serviceConfig()
-	if unreadable != nil { // the service may run all the same, at the default address
+	if unreadable != nil { // the service may be running anyway, at the default address
 		var err error
 		if cfg, err = config.New(config.Given{}); err != nil {
 			return httpapi.Settings{}, err
 		}
 	}
-	settings, err := askSettings(cmd.Context(), cfg, all)
+	settings, err := fetchSettings(cmd.Context(), cfg, all)
 	switch {
 	case err == nil:
-		fmt.Fprintf(p.errOut, "These are the settings of the broker that runs at %s.\n", text.Printable(cfg.HTTP))
+		fmt.Fprintf(p.errOut, "Showing the configuration of the broker running at %s.\n", text.Printable(cfg.HTTP))
 		if unreadable != nil {
-			fmt.Fprintf(p.errOut, "The service's files can't be used: %s\n", text.Printable(oneLine(unreadable)))
+			fmt.Fprintf(p.errOut, "Cannot read the service's configuration files: %s\n", text.Printable(oneLine(unreadable)))
 		}
 		return settings, nil
 	case unreadable != nil:
@@ -52,8 +52,8 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 	case running:
 		return settings, err
 	}
-	fmt.Fprintf(p.errOut, "These are the settings of the service's files in %s, because %s\n", serviceFolder,
-		text.Printable(oneLine(err)))
+	fmt.Fprintf(p.errOut, "Showing the service's configuration files in %s, because the broker is unavailable: %s\n",
+		serviceDir, text.Printable(oneLine(err)))
 	return settingsOf(cfg, all), nil
 }
 
@@ -65,9 +65,9 @@ func settingsOf(cfg *config.Config, all bool) httpapi.Settings {
 	return s
 }
 
-// askSettings asks the broker at --http, as the first user of --user if there is one.
-func askSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi.Settings, err error) {
-	ctx, cancel := context.WithTimeout(ctx, settingsTime)
+// fetchSettings fetches the settings of the broker at --http, as the first user of --user if there is one.
+func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi.Settings, err error) {
+	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
 	address, err := addressToAsk(cfg, nil)
 	if err != nil {
@@ -79,19 +79,19 @@ func askSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi.S
 	}
 	code, body, err := get(ctx, cfg, u.String(), maxStatusBytes)
 	if user, password := cfg.FirstUser(); err == nil && code == http.StatusUnauthorized && user != "" {
-		u.User = url.UserPassword(user, string(password)) // errors of net/http leave it out
+		u.User = url.UserPassword(user, string(password)) // net/http omits it from errors
 		code, body, err = get(ctx, cfg, u.String(), maxStatusBytes)
 	}
 	switch {
 	case err != nil:
 		return s, err
 	case code == http.StatusUnauthorized:
-		return s, fmt.Errorf("%s asks for a login (allowed: one of its users in --user or --user-file)", address)
+		return s, fmt.Errorf("%s requires authentication. Pass --user or --user-file", address)
 	case code != http.StatusOK:
-		return s, fmt.Errorf("%s/config answers %d: %.200s", address, code, strings.TrimSpace(string(body)))
+		return s, fmt.Errorf("%s/config returned status %d: %.200s", address, code, strings.TrimSpace(string(body)))
 	}
 	if err := json.Unmarshal(body, &s); err != nil {
-		return s, fmt.Errorf("%s is no kbroker: %w", address, err)
+		return s, fmt.Errorf("the server at %s is not kbroker: %w", address, err)
 	}
 	return s, nil
 }

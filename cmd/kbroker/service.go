@@ -16,16 +16,16 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// serviceFolder is where the packages keep the settings of the systemd service. Tests have another.
-var serviceFolder = "/etc/kbroker"
+// serviceDir is the configuration directory of the systemd service. Tests override it.
+var serviceDir = "/etc/kbroker"
 
 // serviceEnvironment is what packaging/kbroker.service sets before it reads the file environment.
 var serviceEnvironment = []string{"KBROKER_PROFILE=production"}
 
-// meansService reports whether a command is about this machine's service: the package is installed, and neither flags
+// meansService reports whether a command refers to the system service: the package is installed, and neither flags
 // nor variables describe another broker.
 func meansService(cmd *cobra.Command) bool {
-	if _, err := os.Stat(filepath.Join(serviceFolder, "server.properties")); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(serviceDir, "server.properties")); errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
 	ofBroker, given := brokerFlags(), false
@@ -38,15 +38,9 @@ func meansService(cmd *cobra.Command) bool {
 	})
 }
 
-func brokerFlags() *pflag.FlagSet {
-	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	config.AddFlags(flags)
-	return flags
-}
-
-// serviceConfig returns the configuration that the service's files make. Drop-ins of its unit aren't read.
+// serviceConfig returns the configuration in the service's files. Drop-ins of its unit aren't read.
 func serviceConfig() (*config.Config, error) {
-	file := filepath.Join(serviceFolder, "environment")
+	file := filepath.Join(serviceDir, "environment")
 	content, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, withSudo(err)
@@ -56,7 +50,7 @@ func serviceConfig() (*config.Config, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	flags := brokerFlags()
-	if err := flags.Set("config", filepath.Join(serviceFolder, "server.properties")); err != nil {
+	if err := flags.Set("config", filepath.Join(serviceDir, "server.properties")); err != nil {
 		return nil, err
 	}
 	cfg, err := config.LoadFrom(flags, slices.Concat(serviceEnvironment, environmentFile(lines)))
@@ -65,7 +59,7 @@ func serviceConfig() (*config.Config, error) {
 
 func withSudo(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("%w (allowed: with sudo)", err)
+		return fmt.Errorf("%w. Run the command with sudo", err)
 	}
 	return err
 }
@@ -86,7 +80,7 @@ func environmentFile(content string) (variables []string) {
 	return variables
 }
 
-// environmentValue reads a value up to its end. Quotes count only at its beginning, and may have several lines.
+// environmentValue parses one value. Quotes are special only at its start, and may span several lines.
 func environmentValue(s string) (value, rest string) {
 	s = strings.TrimLeft(s, " \t")
 	var b strings.Builder

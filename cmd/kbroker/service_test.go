@@ -16,16 +16,16 @@ import (
 )
 
 // Whatever this machine has installed, tests see no service but their own.
-func init() { serviceFolder = filepath.Join(os.TempDir(), "kbroker-has-no-service") }
+func init() { serviceDir = filepath.Join(os.TempDir(), "kbroker-has-no-service") }
 
 // installService writes the files of a service.
 func installService(t *testing.T, properties, environment string) {
 	t.Helper()
-	before := serviceFolder
-	serviceFolder = t.TempDir()
-	t.Cleanup(func() { serviceFolder = before })
+	before := serviceDir
+	serviceDir = t.TempDir()
+	t.Cleanup(func() { serviceDir = before })
 	for name, content := range map[string]string{"server.properties": properties, "environment": environment} {
-		testkit.Check(t, os.WriteFile(filepath.Join(serviceFolder, name), []byte(content), 0o600))
+		testkit.Check(t, os.WriteFile(filepath.Join(serviceDir, name), []byte(content), 0o600))
 	}
 }
 
@@ -51,7 +51,7 @@ func TestConfig_shows_the_files_of_a_service_that_does_not_answer(t *testing.T) 
 	installService(t, "num.partitions=7\nnum.partitons=8\n", "KBROKER_HTTP=off\n")
 	r := execute(t, nil, "config")
 	wantLines(t, r.out, "profile production environment KBROKER_PROFILE", "http off environment KBROKER_HTTP")
-	if !strings.Contains(r.out, "num.partitions") || !strings.Contains(r.errOut, "the service's files") ||
+	if !strings.Contains(r.out, "num.partitions") || !strings.Contains(r.errOut, "the service's configuration files") ||
 		!strings.Contains(r.errOut, "did you mean num.partitions?") || r.code != 0 {
 		t.Errorf("%+v", r)
 	}
@@ -75,7 +75,7 @@ func TestConfig_asks_the_service_as_its_first_user(t *testing.T) {
 	defer service.Close()
 	installService(t, "", "KBROKER_USER=alice:p@ss/word\nKBROKER_HTTP="+service.Listener.Addr().String())
 	r := execute(t, nil, "config")
-	if wantLines(t, r.out, "node-id 9 flag --node-id"); !strings.Contains(r.errOut, "the broker that runs at") {
+	if wantLines(t, r.out, "node-id 9 flag --node-id"); !strings.Contains(r.errOut, "the broker running at") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -9,52 +9,51 @@ import (
 	"time"
 )
 
-// oneWish is how long after the first signal others count as the same request to stop. The timeout command signals the
-// process and then its group. A terminal and make both forward Ctrl-C. On a busy machine, the second signal may come
-// late.
-const oneWish = time.Second
+// duplicateSignalWindow is how long after the first signal further signals count as duplicates. The timeout command signals the
+// process and then its group, and a terminal and make both forward Ctrl-C. On a busy machine the duplicate may be late.
+const duplicateSignalWindow = time.Second
 
-// untilSignal returns a context that ends with the first signal to stop. Another signal, more than oneWish later, ends
-// the process at once. startAnew calls slacken, which restarts the program. It must be called before the program has
-// started anything.
-func untilSignal() (ctx context.Context, startAnew func()) {
+// signalContext returns a context that SIGINT or SIGTERM cancels. A second signal after duplicateSignalWindow exits the
+// process immediately. reexec calls reexecWithTimerSlack, which executes the program again, so it must be called
+// before the program has started anything.
+func signalContext() (ctx context.Context, reexec func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	anew := make(chan struct{})
+	reexecs := make(chan struct{})
 	go func() {
 		select {
 		case <-signals:
-		case <-anew:
+		case <-reexecs:
 			// Only this goroutine handles signals, so none is lost in the restart. A signal that arrives while the
-			// handling is off ends the process.
+			// handling is off terminates the process.
 			signal.Stop(signals)
 			if len(signals) == 0 {
-				slacken()
+				reexecWithTimerSlack()
 			}
 			signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-			anew <- struct{}{}
+			reexecs <- struct{}{}
 			<-signals
 		}
 		stop()
-		again := awaitInsistence(signals)
-		fmt.Fprintf(os.Stderr, "kbroker: ended at once by a second signal (%v); the next start recovers\n", again)
+		again := awaitSecondSignal(signals)
+		fmt.Fprintf(os.Stderr, "kbroker: received a second signal (%v), exiting immediately; the next start will run recovery\n", again)
 		os.Exit(1)
 	}()
 	return ctx, func() {
 		select {
-		case anew <- struct{}{}:
-			<-anew
+		case reexecs <- struct{}{}:
+			<-reexecs
 		case <-ctx.Done():
 		}
 	}
 }
 
-// awaitInsistence waits for a signal that comes more than oneWish after the first one.
-func awaitInsistence(signals <-chan os.Signal) os.Signal {
+// awaitSecondSignal waits for a signal that comes more than duplicateSignalWindow after the first one.
+func awaitSecondSignal(signals <-chan os.Signal) os.Signal {
 	first := time.Now()
 	for {
-		if again := <-signals; time.Since(first) > oneWish {
+		if again := <-signals; time.Since(first) > duplicateSignalWindow {
 			return again
 		}
 	}

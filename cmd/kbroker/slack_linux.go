@@ -13,17 +13,17 @@ import (
 // timerSlack is how much the kernel may delay sleeps and timeouts of this process, so that it wakes up less often.
 const timerSlack = 4 * time.Millisecond
 
-// slacken restarts the program with a longer timer slack.
+// reexecWithTimerSlack restarts the program with a longer timer slack.
 //
-// A broker in a cluster switches between idle and busy thousands of times a second, as records and followers' answers
+// A broker in a cluster switches between idle and busy thousands of times a second, as records and followers' fetches
 // arrive. Each time, a thread of Go's runtime starts to check every 20 microseconds whether other threads are stuck.
 // With the default slack, that takes a fifth of the broker's CPU time. The longer slack doesn't slow down syncs: three
 // brokers with fsync durability even wrote a fifth more.
 //
 // A thread inherits its slack from the thread that created it, and Go's runtime creates that thread before any code of
 // this program runs. So the program executes itself again, in the same process, with the slack set. If that fails, it
-// goes on as it is.
-func slacken() {
+// continues unchanged.
+func reexecWithTimerSlack() {
 	runtime.LockOSThread() // Exec keeps the slack of the thread that calls it
 	defer runtime.UnlockOSThread()
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// After slacken, the program runs again once, in the same process, with the same arguments and environment.
+// After reexecWithTimerSlack, the program runs again once, in the same process, with the same arguments and environment.
 func TestSlacken(t *testing.T) {
 	const variable = "KBROKER_TEST_SLACKEN"
 	if os.Getenv(variable) != "" {
-		slacken()
+		reexecWithTimerSlack()
 		slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 		fmt.Println(slack, err, os.Getpid(), len(os.Args))
 		os.Exit(0)

@@ -13,23 +13,22 @@ import (
 
 const plainHTTP, encryptedHTTP = "http://", "https://"
 
-// askingTLS is how commands connect to a broker's encrypted ports. On this machine any certificate will do: commands
-// send no secrets, not even when they log in, and the broker's authority is often known to its clients alone. Elsewhere
-// the certificate is checked, with the machine's authorities or those in the file that SSL_CERT_FILE names, and with
-// the authority that --tls has made in the data directory.
+// askingTLS returns the TLS configuration with which commands connect to a broker. On loopback any certificate is
+// accepted, because the broker's CA is often known only to its clients. Elsewhere the certificate is verified against
+// the system's CAs (or those in $SSL_CERT_FILE) and the CA that --tls generated in the data directory.
 func askingTLS(cfg *config.Config, address string) *tls.Config {
 	host, _, _ := net.SplitHostPort(address)
-	asking := &tls.Config{ServerName: host, InsecureSkipVerify: config.IsLoopback(host)}
-	if authority, err := os.ReadFile(tlskeys.AuthorityIn(cfg.DataDirs[0])); err == nil && !asking.InsecureSkipVerify {
-		if asking.RootCAs, err = x509.SystemCertPool(); err != nil {
-			asking.RootCAs = x509.NewCertPool()
+	client := &tls.Config{ServerName: host, InsecureSkipVerify: config.IsLoopback(host)}
+	if ca, err := os.ReadFile(tlskeys.AuthorityIn(cfg.DataDirs[0])); err == nil && !client.InsecureSkipVerify {
+		if client.RootCAs, err = x509.SystemCertPool(); err != nil {
+			client.RootCAs = x509.NewCertPool()
 		}
-		asking.RootCAs.AppendCertsFromPEM(authority)
+		client.RootCAs.AppendCertsFromPEM(ca)
 	}
-	return asking
+	return client
 }
 
-// schemeOf returns how a broker's HTTP is reached: as the address says, else as --http-tls does.
+// schemeOf returns the URL scheme of a broker's HTTP listener, from the address or else from --http-tls.
 func schemeOf(cfg *config.Config, address string) string {
 	if strings.HasPrefix(address, encryptedHTTP) || cfg.TLS().HTTP && !strings.HasPrefix(address, plainHTTP) {
 		return encryptedHTTP

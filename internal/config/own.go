@@ -51,55 +51,122 @@ const (
 	ownReadyText    = "ready-text"
 )
 
-// ownSettings lists the program's own settings in the order of the usage text, those for clusters last.
-var ownSettings = slices.Concat([]ownSetting{
-	{name: ownListen, argument: "HOST:PORT", fallback: "localhost:9092", repeatable: true, separator: ",",
-		doc: "Where clients connect; localhost is both loopback families, an empty host all interfaces. Repeatable. " +
-			"NAME://HOST:PORT names a listener."},
-	{name: ownAdvertise, argument: "auto|HOST:PORT", fallback: "auto",
-		doc: "What clients are told to connect to; auto is the address at which they came in."},
-	{name: ownDataDir, argument: "PATH[,PATH]...|memory:", fallback: "./kbroker-data",
-		doc: "Where the data is kept: a directory, or several on disks of their own; memory: keeps nothing on disk."},
-	{name: ownAdopt, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Where --data-dir is a stopped Kafka's, takes its topics over first, in place; Kafka's files stay beside them."},
-	{name: ownRestore, argument: "FILE",
-		doc: "A snapshot (GET /v1/snapshots/NAME) that a broker without data starts from. Data that exist stay as they are."},
-	{name: ownHTTP, argument: "HOST:PORT|off", fallback: "127.0.0.1:9644",
-		doc: "Where health, readiness and metrics are served."},
-	{name: ownControl, argument: "on|off",
-		doc: "Whether tests may steer the broker by HTTP: reset it, make it fail, move its time. By default on in dev, and " +
-			"off in production and where clients need logins or rights that aren't those of --user."},
-	{name: ownProfile, argument: "dev|production", fallback: "dev", doc: "Which defaults hold."},
-	{name: ownConfig, argument: "FILE",
-		doc:    "A YAML file with the names of these flags and a map kafka of Kafka's properties, or a server.properties.",
-		hidden: true},
-	{name: ownNodeID, argument: "N", fallback: "1",
-		doc: "The broker's number in the cluster; where none is given a cluster gives one."},
-	{name: ownTopic, argument: "NAME[:PARTITIONS]", repeatable: true, separator: ",",
-		doc: "A topic that is made before the broker is ready. Repeatable. NAME:PARTITIONS:REPLICAS:compact names more. The " +
-			"variable " + createTopics + " means the same."},
-	{name: ownSet, argument: "PROPERTY=VALUE", repeatable: true, separator: ";",
-		doc: "One of Kafka's broker properties. Repeatable; in the environment divided by semicolons.", hidden: true},
+// settingGroups lists the program's own settings by topic, in the order of the help.
+var settingGroups = []struct {
+	title    string
+	settings []ownSetting
+}{
+	{"Configuration", configurationSettings},
+	{"Listeners", listenerSettings},
+	{"Storage", storageSettings},
+	{"Security", slices.Concat(userSettings, tlsSettings)},
+	{"Cluster", slices.Concat(nodeSettings, clusterSettings)},
+	{"HTTP and console", slices.Concat(httpListenerSettings, httpSettings, consoleSettings)},
+	{"Schema registry", registrySettings},
+	{"Migration from Kafka", slices.Concat(adoptSettings, followSettings)},
+	{"Testing", slices.Concat(testingSettings, kafkaVersionSettings)},
+	{"Logging", loggingSettings},
+}
+
+// ownSettings lists all of the program's own settings.
+var ownSettings = func() (all []ownSetting) {
+	for _, g := range settingGroups {
+		all = append(all, g.settings...)
+	}
+	return all
+}()
+
+// FlagGroup is the broker's flags on one topic.
+type FlagGroup struct {
+	Title string
+	Flags []string
+}
+
+// FlagGroups returns the names of the flags of AddFlags by topic, in the order of the help.
+func FlagGroups() []FlagGroup {
+	groups := make([]FlagGroup, len(settingGroups))
+	for i, g := range settingGroups {
+		groups[i].Title = g.title
+		for _, o := range g.settings {
+			groups[i].Flags = append(groups[i].Flags, o.name)
+		}
+	}
+	return groups
+}
+
+var configurationSettings = []ownSetting{
+	{name: ownConfig, argument: "FILE", hidden: true,
+		doc: "Configuration file: a Kafka server.properties, or YAML with these flags as keys and Kafka's properties " +
+			"under the key kafka."},
+	{name: ownProfile, argument: "dev|production", fallback: "dev",
+		doc: "Set of defaults. With production, writes are synced to disk, topics aren't created automatically, and the " +
+			"control API is disabled."},
+	{name: ownSet, argument: "PROPERTY=VALUE", repeatable: true, separator: ";", hidden: true,
+		doc: "Set a Kafka broker property. Repeatable; in the environment variable, separate properties with semicolons."},
 	{name: ownOverride, argument: "PROPERTY=VALUE", repeatable: true, separator: ";", hidden: true,
-		doc: "The same as kafka-server-start takes it: a property that Kafka doesn't know is ignored with a warning."},
-	{name: ownMemoryBudget, argument: "SIZE",
-		doc: "Most memory for requests, and for records with memory:, as 512MiB, 1.5GiB or in bytes; by default half of " +
-			"what the container or machine has."},
-	{name: ownDiskBudget, argument: "SIZE",
-		doc: "Most bytes of logs on disk, as 500GiB, 1.5TiB or in bytes; at the budget clients' records get " +
-			"KAFKA_STORAGE_ERROR. By default there is none."},
-	{name: ownDiskSoft, argument: "PERCENT", fallback: "85",
-		doc: "Share of --disk-budget beyond which the oldest records go early that no setting of their topic claims; 100 " +
-			"for never."},
+		doc: "Like --set, but an unknown property is ignored with a warning, as with kafka-server-start."},
+	{name: ownTopic, argument: "NAME[:PARTITIONS]", repeatable: true, separator: ",",
+		doc: "Create this topic at startup if it doesn't exist. The full form is NAME:PARTITIONS:REPLICAS:compact. " +
+			"Repeatable. " + createTopics + " has the same meaning."},
+}
+
+var listenerSettings = []ownSetting{
+	{name: ownListen, argument: "HOST:PORT", fallback: "localhost:9092", repeatable: true, separator: ",",
+		doc: "Address to listen on for Kafka clients. localhost means IPv4 and IPv6 loopback, and an empty host means " +
+			"all interfaces. Use NAME://HOST:PORT for a named listener. Repeatable."},
+	{name: ownAdvertise, argument: "auto|HOST:PORT", fallback: "auto",
+		doc: "Address to advertise to clients. With auto, each client gets the address that it connected to."},
+}
+
+var storageSettings = []ownSetting{
+	{name: ownDataDir, argument: "PATH[,PATH]...|memory:", fallback: "./kbroker-data",
+		doc: "Data directory, or one directory per disk. With memory:, nothing is written to disk."},
 	{name: ownDurability, argument: "os|fsync",
-		doc: "When a record counts as written: when the operating system has it (default in dev) or when it is synced to " +
-			"disk (default in production)."},
-	{name: ownLogLevel, argument: "debug|info|warn|error", fallback: "info", doc: "What is logged."},
-	{name: ownLogFormat, argument: "text|json", fallback: "text", doc: "How it is logged."},
+		doc: "When a write is acknowledged: once the operating system has it (os, the default in dev), or once it is " +
+			"synced to disk (fsync, the default in production)."},
+	{name: ownDiskBudget, argument: "SIZE",
+		doc: "Maximum size of all logs on disk, such as 500GiB or 1.5TiB. At this size, produce requests fail with " +
+			"KAFKA_STORAGE_ERROR. Unlimited by default."},
+	{name: ownDiskSoft, argument: "PERCENT", fallback: "85",
+		doc: "Above this percentage of --disk-budget, delete the oldest segments of topics that have no retention " +
+			"setting of their own. 100 disables this."},
+	{name: ownMemoryBudget, argument: "SIZE",
+		doc: "Maximum memory for requests and, with --data-dir memory:, for records, such as 512MiB or 1.5GiB. The " +
+			"default is half of the container's or machine's memory."},
+}
+
+var nodeSettings = []ownSetting{
+	{name: ownNodeID, argument: "N", fallback: "1",
+		doc: "Node ID. If it isn't set, a broker that joins a cluster is assigned one."},
+}
+
+var httpListenerSettings = []ownSetting{
+	{name: ownHTTP, argument: "HOST:PORT|off", fallback: "127.0.0.1:9644",
+		doc: "Address to listen on for health checks, metrics, the console and the HTTP APIs."},
+}
+
+var adoptSettings = []ownSetting{
+	{name: ownAdopt, argument: "BOOL", fallback: "false", boolean: true,
+		doc: "If --data-dir belongs to a stopped Kafka broker, import its topics in place before starting. Kafka's files " +
+			"are kept."},
+}
+
+var testingSettings = []ownSetting{
+	{name: ownControl, argument: "on|off",
+		doc: "Enable the HTTP control API, with which tests reset the broker, inject faults and advance its clock. On by " +
+			"default in dev, unless authentication or ACLs are configured other than with --user. Off in production."},
+	{name: ownRestore, argument: "FILE",
+		doc: "Start from this snapshot (GET /v1/snapshots/NAME) if the broker has no data. Existing data is never " +
+			"replaced."},
+}
+
+var loggingSettings = []ownSetting{
+	{name: ownLogLevel, argument: "debug|info|warn|error", fallback: "info", doc: "Log level."},
+	{name: ownLogFormat, argument: "text|json", fallback: "text", doc: "Log format."},
 	{name: ownReadyText, argument: "TEXT",
-		doc: "A line for standard output when the broker is ready, whatever is logged, for programs that wait for it. " +
-			"{listen} and {registry} in it stand for the broker's addresses and the schema registry's URL."},
-}, kafkaVersionSettings, httpSettings, followSettings, consoleSettings, registrySettings, tlsSettings, userSettings, clusterSettings)
+		doc: "Print this line to standard output when the broker is ready, regardless of the log level. {listen} and " +
+			"{registry} are replaced with the listener addresses and the schema registry URL."},
+}
 
 // ownValue is the value of one of the program's own settings, and its source.
 type ownValue struct {

@@ -1,6 +1,6 @@
-// Package version answers the command "kbroker version" before the rest of the program is initialised, which takes more
-// than half of the command's time. Go initialises a package as soon as those that it imports are, so this one imports
-// only what is initialised in every program.
+// Package version serves the command "kbroker version" before the rest of the program is initialized, which would take
+// more than half of the command's time. Go initializes a package as soon as its imports are initialized, so this one
+// imports only packages that every program has.
 package version
 
 import (
@@ -8,27 +8,34 @@ import (
 	"runtime"
 )
 
-// Linked is the program's version, set by the linker. It is empty in programs from go install, whose version only Go's
-// build information has.
+// Linked is the program's version, set by the linker. It is empty in binaries from go install, whose version is only
+// in Go's build information.
 var Linked = ""
 
-// Line returns the line that the command prints.
+// Format is the format version of stored data and of the messages between brokers. It is raised whenever a release
+// changes one of them.
+const Format = "8"
+
+// Report returns the command's output.
+func Report(version string) string { return Line(version) + "format version " + Format + "\n" }
+
+// Line returns the first line of the command's output, which scripts parse.
 func Line(version string) string {
 	return "kbroker " + version + " (" + runtime.Version() + ", " + runtime.GOOS + "/" + runtime.GOARCH + ")\n"
 }
 
 func init() {
-	if Linked == "" || !asksOnlyThat(os.Args) {
+	if Linked == "" || !isVersionCommand(os.Args) {
 		return
 	}
-	if _, err := os.Stdout.WriteString(Line(Linked)); err == nil {
+	if _, err := os.Stdout.WriteString(Report(Linked)); err == nil {
 		os.Exit(0)
 	} // otherwise the command itself reports the error
 }
 
-// asksOnlyThat reports whether a command line is "kbroker version". Under other names the program is one of Kafka's
+// isVersionCommand reports whether a command line is "kbroker version". Under other names the program is one of Kafka's
 // tools.
-func asksOnlyThat(args []string) bool {
+func isVersionCommand(args []string) bool {
 	const program = "kbroker"
 	return len(args) == 2 && args[1] == "version" && len(args[0]) >= len(program) &&
 		args[0][len(args[0])-len(program):] == program

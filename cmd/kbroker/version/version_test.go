@@ -2,7 +2,7 @@ package version
 
 import "testing"
 
-func TestAsksOnlyThat(t *testing.T) {
+func TestIsVersionCommand(t *testing.T) {
 	tests := map[string]struct {
 		args []string
 		want bool
@@ -14,7 +14,7 @@ func TestAsksOnlyThat(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if got := asksOnlyThat(tt.args); got != tt.want {
+			if got := isVersionCommand(tt.args); got != tt.want {
 				t.Errorf("%q: %v", tt.args, got)
 			}
 		})

@@ -1,0 +1,225 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// The width of the help in columns: if the terminal's is unknown, and its limits otherwise.
+const defaultHelpWidth, minHelpWidth, maxHelpWidth = 80, 50, 120
+
+// maxNameColumn is the widest column of flag or command names. A longer name gets a line of its own.
+const maxNameColumn = 32
+
+// groupAnnotation is the key of the flag annotation that holds the title of the flag's help section.
+const groupAnnotation = "group"
+
+// Titles of flag sections. Those of the broker's flags come from config.FlagGroups.
+const (
+	ownFlagsTitle        = "Flags"
+	connectionFlagsTitle = "Connection flags"
+	targetFlagsTitle     = "Broker flags"
+)
+
+// setFlagGroup puts a flag into the help section with this title.
+func setFlagGroup(f *pflag.Flag, title string) {
+	f.Annotations = map[string][]string{groupAnnotation: {title}}
+}
+
+// helpEntry is a flag or a command with its description.
+type helpEntry struct{ name, description string }
+
+type helpSection struct {
+	title   string
+	entries []helpEntry
+}
+
+// printHelp prints a command's help.
+func printHelp(cmd *cobra.Command, _ []string) {
+	out := cmd.OutOrStdout()
+	fmt.Fprint(out, helpText(cmd, helpWidth(out)))
+}
+
+// helpWidth returns the width of the terminal that out writes to, or else the value of $COLUMNS.
+func helpWidth(out io.Writer) int {
+	width, _ := strconv.Atoi(os.Getenv("COLUMNS"))
+	if f, ok := out.(*os.File); ok {
+		columns, _, _ := term.GetSize(int(f.Fd())) // 0 if it isn't a terminal
+		width = cmp.Or(columns, width)
+	}
+	return min(max(cmp.Or(width, defaultHelpWidth), minHelpWidth), maxHelpWidth)
+}
+
+func helpText(cmd *cobra.Command, width int) string {
+	var b strings.Builder
+	for line := range strings.SplitSeq(cmp.Or(cmd.Long, sentence(cmd.Short)), "\n") {
+		if !strings.HasPrefix(line, " ") && !strings.HasPrefix(line, "\t") { // indented lines are preformatted
+			line = strings.Join(wrap(line, width), "\n")
+		}
+		b.WriteString(line + "\n")
+	}
+	b.WriteString("\nUsage:\n")
+	if cmd.Runnable() {
+		fmt.Fprintf(&b, "  %s\n", strings.Join(wrap(cmd.UseLine(), width-6), "\n      "))
+	}
+	if cmd.HasAvailableSubCommands() {
+		fmt.Fprintf(&b, "  %s COMMAND [flags]\n", cmd.CommandPath())
+	}
+	if len(cmd.Aliases) > 0 {
+		fmt.Fprintf(&b, "\nAliases:\n  %s\n", strings.Join(cmd.Aliases, ", "))
+	}
+	if cmd.HasExample() {
+		fmt.Fprintf(&b, "\nExamples:\n%s\n", strings.TrimRight(cmd.Example, "\n"))
+	}
+	writeSections(&b, commandSections(cmd), width)
+	writeSections(&b, flagSections(cmd), width)
+	if cmd.HasAvailableSubCommands() {
+		hint := fmt.Sprintf("Run '%s COMMAND --help' for the flags of a command.", cmd.CommandPath())
+		fmt.Fprintf(&b, "\n%s\n", strings.Join(wrap(hint, width), "\n"))
+	}
+	return b.String()
+}
+
+// writeSections writes sections in two columns that are aligned across all of them.
+func writeSections(b *strings.Builder, sections []helpSection, width int) {
+	const indent, gap = 2, 2
+	column := indent + gap + 4
+	for _, s := range sections {
+		for _, e := range s.entries {
+			if needed := indent + len(e.name) + gap; needed <= min(maxNameColumn, width*2/5) {
+				column = max(column, needed)
+			}
+		}
+	}
+	for _, s := range sections {
+		fmt.Fprintf(b, "\n%s:\n", s.title)
+		for _, e := range s.entries {
+			left := strings.Repeat(" ", indent) + e.name
+			if len(left)+gap > column {
+				b.WriteString(left + "\n")
+				left = ""
+			}
+			for _, line := range wrap(e.description, width-column) {
+				fmt.Fprintf(b, "%-*s%s\n", column, left, line)
+				left = ""
+			}
+		}
+	}
+}
+
+// wrap breaks text at spaces into lines of at most width characters. A longer word gets a line of its own.
+func wrap(text string, width int) []string {
+	lines := []string{""}
+	for word := range strings.FieldsSeq(text) {
+		switch last := &lines[len(lines)-1]; {
+		case *last == "":
+			*last = word
+		case utf8.RuneCountInString(*last)+1+utf8.RuneCountInString(word) <= width:
+			*last += " " + word
+		default:
+			lines = append(lines, word)
+		}
+	}
+	return lines
+}
+
+// commandSections lists the subcommands of cmd by group.
+func commandSections(cmd *cobra.Command) (sections []helpSection) {
+	ungrouped := &cobra.Group{Title: "Commands"}
+	if len(cmd.Groups()) > 0 {
+		ungrouped.Title = "Other commands"
+	}
+	for _, group := range append(slices.Clone(cmd.Groups()), ungrouped) {
+		s := helpSection{title: group.Title}
+		for _, c := range visibleCommands(cmd) {
+			if c.GroupID == group.ID {
+				s.entries = append(s.entries, helpEntry{c.Name(), c.Short})
+			}
+		}
+		if len(s.entries) > 0 {
+			sections = append(sections, s)
+		}
+	}
+	return sections
+}
+
+func visibleCommands(cmd *cobra.Command) []*cobra.Command {
+	return slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
+}
+
+// flagSections lists the visible flags of cmd by group. The broker's flags are in the order of config.FlagGroups, the
+// others sorted by name.
+func flagSections(cmd *cobra.Command) (sections []helpSection) {
+	titles, rank := []string{ownFlagsTitle, connectionFlagsTitle, targetFlagsTitle}, map[string]int{}
+	for _, g := range config.FlagGroups() {
+		titles = append(titles, g.Title)
+		for _, name := range g.Flags {
+			rank[g.Title+name] = len(rank)
+		}
+	}
+	byTitle := map[string][]*pflag.Flag{}
+	add := func(f *pflag.Flag) {
+		title := cmp.Or(strings.Join(f.Annotations[groupAnnotation], ""), ownFlagsTitle)
+		if !f.Hidden && f.Name != "help" {
+			byTitle[title] = append(byTitle[title], f)
+		}
+	}
+	cmd.LocalFlags().VisitAll(add)
+	cmd.InheritedFlags().VisitAll(add)
+	for _, title := range titles {
+		flags := byTitle[title]
+		slices.SortFunc(flags, func(a, b *pflag.Flag) int {
+			return cmp.Or(cmp.Compare(rank[title+a.Name], rank[title+b.Name]), cmp.Compare(a.Name, b.Name))
+		})
+		s := helpSection{title: title}
+		for _, f := range flags {
+			s.entries = append(s.entries, flagEntry(f))
+		}
+		if len(flags) > 0 {
+			sections = append(sections, s)
+		}
+	}
+	return sections
+}
+
+// placeholders replace the names of Go types that pflag shows for a flag whose description names no `VALUE`.
+var placeholders = map[string]string{"string": "TEXT", "strings": "LIST", "stringArray": "TEXT", "int": "N",
+	"int16": "N", "int32": "N", "int32Slice": "N,...", "duration": "DURATION"}
+
+func flagEntry(f *pflag.Flag) helpEntry {
+	placeholder, usage := pflag.UnquoteUsage(f)
+	e := helpEntry{name: "--" + f.Name, description: sentence(usage)}
+	if f.Shorthand != "" {
+		e.name = "-" + f.Shorthand + ", " + e.name
+	}
+	if f.NoOptDefVal == "" {
+		e.name += " " + cmp.Or(placeholders[placeholder], placeholder)
+	}
+	// These values stand for "not set". The description explains what happens then.
+	if !slices.Contains([]string{"", "false", "0", "0s", "-1", "[]"}, f.DefValue) {
+		e.description += " Default: " + f.DefValue
+	}
+	return e
+}
+
+// sentence capitalizes s and ends it with a period.
+func sentence(s string) string {
+	first, size := utf8.DecodeRuneInString(s)
+	if size == 0 || strings.HasPrefix(s, "kbroker") {
+		return s
+	}
+	return string(unicode.ToUpper(first)) + strings.TrimSuffix(s[size:], ".") + "."
+}

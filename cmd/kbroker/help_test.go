@@ -1,0 +1,106 @@
+package main
+
+import (
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// eachCommand calls fn for cmd and all visible commands below it.
+func eachCommand(cmd *cobra.Command, fn func(*cobra.Command)) {
+	fn(cmd)
+	for _, c := range visibleCommands(cmd) {
+		eachCommand(c, fn)
+	}
+}
+
+func newRoot() *cobra.Command { return program{out: io.Discard, errOut: io.Discard}.root() }
+
+func TestHelp_wraps_to_the_width_and_lists_every_flag_once(t *testing.T) {
+	eachCommand(newRoot(), func(cmd *cobra.Command) {
+		for _, width := range []int{60, 80, 120} {
+			help := helpText(cmd, width)
+			for line := range strings.Lines(help) {
+				preformatted := line[0] == ' ' && strings.Contains(cmd.Long+"\n"+cmd.Example+"\n", line)
+				if len([]rune(line)) > width+1 && len(strings.Fields(line)) > 1 && !preformatted {
+					t.Errorf("%s at width %d: %q", cmd.CommandPath(), width, line)
+				}
+			}
+			cmd.Flags().VisitAll(func(f *pflag.Flag) {
+				entry := regexp.MustCompile(`(?m)^  (-., )?--` + regexp.QuoteMeta(f.Name) + `\s`)
+				if n := len(entry.FindAllString(help, -1)); !f.Hidden && n != 1 {
+					t.Errorf("%s lists --%s %d times", cmd.CommandPath(), f.Name, n)
+				}
+			})
+		}
+	})
+}
+
+func TestHelp_uses_COLUMNS(t *testing.T) {
+	for columns, want := range map[string]int{"": 80, "100": 100, "10": minHelpWidth, "500": maxHelpWidth, "x": 80} {
+		t.Setenv("COLUMNS", columns)
+		longest := 0
+		for line := range strings.SplitSeq(execute(t, nil, "version", "--help").out, "\n") {
+			longest = max(longest, len(line))
+		}
+		if longest > want || longest < want-15 {
+			t.Errorf("with COLUMNS=%s, the longest line has %d characters, want about %d", columns, longest, want)
+		}
+	}
+}
+
+func TestHelp_groups_the_flags_of_the_broker(t *testing.T) {
+	titles := map[string]string{}
+	for _, s := range flagSections(newRoot()) {
+		for _, e := range s.entries {
+			titles[strings.Fields(e.name)[0]] = s.title
+		}
+	}
+	for flag, want := range map[string]string{"--listen": "Listeners", "--disk-budget": "Storage", "--user": "Security",
+		"--join": "Cluster", "--follow": "Migration from Kafka"} {
+		if titles[flag] != want {
+			t.Errorf("%s is under %q, want %q", flag, titles[flag], want)
+		}
+	}
+}
+
+func TestHelp_of_a_client_does_not_describe_flags_as_the_server_does(t *testing.T) {
+	server := brokerFlags()
+	eachCommand(newRoot(), func(cmd *cobra.Command) {
+		if slices.Contains([]string{"kbroker", "kbroker config", "kbroker for-tests"}, cmd.CommandPath()) {
+			return
+		}
+		for _, name := range []string{"user", "http", "data-dir", "tls", "listen", "config"} {
+			if f := cmd.Flags().Lookup(name); f != nil && !f.Hidden && f.Usage == server.Lookup(name).Usage {
+				t.Errorf("%s --%s: %s", cmd.CommandPath(), name, f.Usage)
+			}
+		}
+	})
+}
+
+func TestHelp_examples_use_commands_and_flags_that_exist(t *testing.T) {
+	root := newRoot()
+	invocation := regexp.MustCompile(`(?m)(?:^ +|\| )kbroker\b([^|#>\n]*)`)
+	eachCommand(root, func(cmd *cobra.Command) {
+		for _, match := range invocation.FindAllStringSubmatch(cmd.Example, -1) {
+			args := strings.Fields(match[1])
+			found, _, err := root.Find(args)
+			if err != nil || found == root && len(args) > 0 && args[0][0] != '-' {
+				t.Errorf("%s: no such command: %v", match[0], err)
+				continue
+			}
+			for _, arg := range args {
+				name, isFlag := strings.CutPrefix(arg, "--")
+				name, _, _ = strings.Cut(name, "=")
+				if isFlag && found.Flag(name) == nil {
+					t.Errorf("%s: no such flag: %s", match[0], arg)
+				}
+			}
+		}
+	})
+}
