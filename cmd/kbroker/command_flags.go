@@ -44,7 +44,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 		"http":     "`HOST:PORT` of the broker's HTTP listener.",
 		"http-tls": "Connect to --http with TLS.",
 		"config":   "Read these flags from the broker's configuration file.",
-		"data-dir": "The broker's data directory, `DIR`. With TLS, the CA that the broker generated there is trusted.",
+		"data-dir": "With TLS, trust the CA that the broker generated in this data directory.",
 	}}
 	authenticated := overHTTP.with(map[string]string{
 		"user":      "Authenticate as this user.",
@@ -55,7 +55,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 			"tls": "Connect to --listen with TLS."}
 	}
 	offline := sharedFlags{targetFlagsTitle, map[string]string{
-		"data-dir": "Data directory to write, `DIR`. Separate several directories with commas.",
+		"data-dir": "Data directory to write. Separate several directories with commas.",
 		"node-id":  "Node ID of the broker that will use the data directory.",
 		"config":   "Read these flags from that broker's configuration file.",
 		"set":      "A Kafka broker property of that broker. Repeatable.",
@@ -66,8 +66,8 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 		"kbroker for-tests":      {},
 		"kbroker healthcheck":    overHTTP.with(kafkaListener("if HTTP is disabled")),
 		"kbroker status":         overHTTP,
-		"kbroker cluster *":      authenticated,
-		"kbroker cluster spread": authenticated.with(kafkaListener("if the broker doesn't report its address")),
+		"kbroker cluster status": authenticated,
+		"kbroker cluster *":      authenticated.with(kafkaListener("if the broker doesn't report its address")),
 		"kbroker follow *":       authenticated,
 		"kbroker backup":         authenticated,
 		"kbroker restore":        offline,
