@@ -54,7 +54,7 @@ func (p program) adoptCommand() *cobra.Command {
 	flags.BoolVar(&f.missingEmpty, "missing-as-empty", false,
 		"Have partitions begin empty that none of the directories has.")
 	flags.BoolVar(&f.acceptLoss, "accept-loss", false,
-		"Take partitions too whose files are damaged below what Kafka had synced, as far as they are good.")
+		"Adopt partitions even if records are lost: corrupt files, or records that are only in tiered storage.")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "Print what would be done, and change nothing.")
 	return cmd
 }

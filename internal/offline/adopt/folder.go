@@ -149,22 +149,25 @@ func eachHeader(fsys vfs.FS, name string, fn func(batch.Header)) error {
 // lastEpoch returns the newest leader epoch in a folder's leader-epoch-checkpoint, even if no record has that epoch; -1
 // if there is none.
 func lastEpoch(fsys vfs.FS, dir string) int32 {
-	const limit = 16 << 20
-	b, err := vfs.ReadFile(fsys, dir+"/"+leaderEpochFile, limit)
-	if err != nil {
-		return -1
-	}
 	last := int32(-1)
-	for i, line := range strings.Split(strings.TrimSpace(string(b)), "\n") {
-		if i < 2 { // the version and the number of entries
-			continue
-		}
+	for _, line := range epochEntries(fsys, dir) {
 		epoch, _, _ := strings.Cut(line, " ")
 		if n, err := strconv.ParseInt(epoch, 10, 32); err == nil {
 			last = max(last, int32(n))
 		}
 	}
 	return last
+}
+
+// epochEntries returns the "EPOCH OFFSET" lines of a partition's leader epoch checkpoint; nil if it cannot be read.
+func epochEntries(fsys vfs.FS, dir string) []string {
+	const limit, headerLines = 16 << 20, 2 // the version and the number of entries
+	b, err := vfs.ReadFile(fsys, dir+"/"+leaderEpochFile, limit)
+	if err != nil {
+		return nil
+	}
+	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
+	return lines[min(headerLines, len(lines)):]
 }
 
 // closedBelow says whether a segment ends at or below an offset. Nothing will then be appended to it or truncated from

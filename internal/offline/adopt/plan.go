@@ -22,6 +22,8 @@ type topic struct {
 	partitions []*partition
 	// unsettled says that the topic's settings aren't known, so that none of its records may be deleted.
 	unsettled bool
+	// tiered reports that the topic has remote.storage.enable=true in Kafka.
+	tiered bool
 	// registered says that an earlier run has already registered the topic.
 	registered bool
 }
@@ -75,6 +77,9 @@ func (r *run) makePlan() error {
 		if !slices.ContainsFunc(r.topics, func(t *topic) bool { return t.name == name }) {
 			return fmt.Errorf("topic-config: topic %q isn't among those that are taken", name)
 		}
+	}
+	if err := r.checkTiered(); err != nil {
+		return err
 	}
 	if err := r.checkOurs(); err != nil {
 		return err

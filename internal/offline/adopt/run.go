@@ -45,7 +45,7 @@ type Options struct {
 	// MissingEmpty lets partitions that none of the directories has start empty.
 	MissingEmpty bool
 	// AcceptLoss also takes over partitions whose files are damaged, so that their logs end before the offset that
-	// Kafka had synced.
+	// Kafka had synced, and partitions whose oldest records are only in tiered storage.
 	AcceptLoss bool
 	// DryRun prints the plan and changes nothing.
 	DryRun bool

@@ -34,6 +34,7 @@ func (r *run) chooseConfigs(t *topic) error {
 			t.configs[key] = value
 		}
 	}
+	t.tiered = strings.EqualFold(strings.TrimSpace(theirs["remote.storage.enable"]), "true")
 	for key, value := range theirs {
 		if why := unsupportedConfig(key, value); why != "" {
 			r.note("%s: %s=%s isn't taken over: %s", t.name, key, value, why)
@@ -64,7 +65,7 @@ func unsupportedConfig(key, value string) string {
 		return err.Error()
 	}
 	if key == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true") {
-		return "tiered storage isn't supported; what lies in the remote store alone is not there"
+		return "tiered storage is not supported"
 	}
 	return ""
 }

@@ -1,0 +1,59 @@
+package adopt
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func TestRun_does_not_silently_leave_tiered_records_behind(t *testing.T) {
+	tiered := map[string]map[string]string{"orders": {"remote.storage.enable": "true"}}
+	for name, c := range map[string]struct {
+		described                   map[string]map[string]string
+		remoteMetadata, expired, ok bool
+	}{
+		"a tiered topic":                        {described: tiered},
+		"unknown settings in a tiered cluster":  {remoteMetadata: true},
+		"unknown settings in another cluster":   {ok: true},
+		"remote records that have expired":      {described: tiered, expired: true, ok: true},
+		"an ordinary topic in a tiered cluster": {described: map[string]map[string]string{"orders": {}}, remoteMetadata: true, ok: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fsys := vfs.NewMem(vfs.MemOptions{})
+			k := newTheirs(t, fsys, "/kafka", 1)
+			k.partition("orders", 0, 13)
+			if c.remoteMetadata {
+				k.partition(remoteMetadataTopic, 0, 1)
+			}
+			const dir = "/kafka/orders-0/"
+			before := testkit.Must(readFolder(fsys, dir))
+			for _, f := range before.files {
+				if f.base == 0 {
+					testkit.Check(t, fsys.RemoveAll(dir+f.name))
+				}
+			}
+			local := before.bases[1]
+			if c.expired {
+				put(t, fsys, dir+leaderEpochFile, fmt.Appendf(nil, "0\n1\n3 %d\n", local))
+			}
+			k.stop(true)
+			_, _, err := adoptAll(t, fsys, func(o *Options) { o.TopicSettings.Described = c.described })
+			if c.ok {
+				testkit.Check(t, err)
+				return
+			}
+			missing := fmt.Sprintf("orders-0 offsets 0 to %d", local-1)
+			if !errors.Is(err, errTiered) || !strings.Contains(err.Error(), missing+". Start Kafka") {
+				t.Fatalf("got %v, want an error that names %s", err, missing)
+			}
+			_, out, err := adoptAll(t, fsys, func(o *Options) { o.TopicSettings.Described, o.AcceptLoss = c.described, true })
+			if err != nil || !strings.Contains(out, missing) {
+				t.Errorf("with the loss accepted: %v\n%s", err, out)
+			}
+		})
+	}
+}
