@@ -10,24 +10,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A BatchLimit is how large batches of records may be. It is an option of a client that needs to have connected before
-// the limit can be known.
+// A BatchLimit is a producer's maximum batch size. It can be set after the client has connected.
 type BatchLimit struct{ bytes atomic.Int32 }
 
 const (
-	// UsualBatch is how large a batch may be where nothing else is known.
+	// UsualBatch is the default maximum batch size.
 	UsualBatch = 1_000_012
-	// The client takes no limits beyond these.
+	// The client accepts no limit outside this range.
 	smallestBatch, largestBatch = 512, 90 << 20
 )
 
-// Option makes a client keep to the limit.
+// Option returns the client option that applies the limit.
 func (l *BatchLimit) Option() kgo.Opt {
 	return kgo.ProducerBatchMaxBytesFn(func(string) int32 { return cmp.Or(l.bytes.Load(), UsualBatch) })
 }
 
-// Follow sets the limit to what a topic allows, but not beyond most. It must be called before records are produced. A
-// topic that doesn't say leaves the limit as it is.
+// Follow sets the limit to a topic's max.message.bytes, capped at most. It must be called before producing. If the
+// setting cannot be read, the limit is unchanged.
 func (l *BatchLimit) Follow(ctx context.Context, admin *kadm.Client, topic string, most int64) {
 	found, err := admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {

@@ -16,63 +16,84 @@ import (
 	franzsasl "github.com/twmb/franz-go/pkg/sasl"
 )
 
-// Conn is a connection to one broker, for one request at a time. Unlike a client it reads every answer into the same
-// memory, which makes copying records much cheaper. So an answer's bytes hold only until the next request.
+// ErrUnsupportedAPI reports that a broker does not advertise the API of a request. Nothing was sent.
+var ErrUnsupportedAPI = errors.New("the broker does not support the request")
+
+// Conn is a connection to one broker. Unlike a kgo.Client it reads every response into the same buffer, which makes
+// copying records much cheaper; a response's bytes are valid only until the next one is read.
+//
+// Use either Request, or Send and Receive to pipeline requests: one goroutine may send while another receives.
 type Conn struct {
 	nc       net.Conn
 	frames   *kmsg.RequestFormatter
 	maxBytes int
-	// versions has the newest version of each API that the broker serves.
-	versions    map[int16]int16
-	correlation int32
-	out, in     []byte
+	// versions has the highest usable version of each API.
+	versions map[int16]int16
+	// renewAt is shortly before the SASL session expires; zero if it never does.
+	renewAt time.Time
+	// sent and received are the latest correlation IDs.
+	sent, received int32
+	out, in        []byte
 }
 
-// Dial connects to a broker and logs in. maxBytes bounds an answer.
+// Dial connects to a broker and authenticates. maxBytes limits the size of a response.
 func Dial(ctx context.Context, s Settings, address, clientID string, maxBytes int) (_ *Conn, err error) {
-	d, logins, err := s.access()
+	d, mechanisms, err := s.access()
 	if err != nil {
 		return nil, err
 	}
-	for i := range max(len(logins), 1) {
-		c := &Conn{frames: kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)), maxBytes: maxBytes}
+	for i := range max(len(mechanisms), 1) {
+		c := &Conn{frames: kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)), maxBytes: maxBytes,
+			versions: map[int16]int16{int16(kmsg.ApiVersions): 0}}
 		if c.nc, err = d.dial(ctx, "tcp", address); err != nil {
 			return nil, err
 		}
-		if err = c.askVersions(ctx); err == nil && len(logins) > 0 {
-			err = c.logIn(ctx, logins[i], address)
+		err = c.requestVersions(ctx)
+		if err == nil && len(mechanisms) > 0 {
+			err = c.authenticate(ctx, mechanisms[i], address)
 		}
 		if err == nil {
 			return c, nil
 		}
-		if c.Close(); !errors.Is(err, kerr.UnsupportedSaslMechanism) {
+		c.Close()
+		if !errors.Is(err, kerr.UnsupportedSaslMechanism) {
 			break
 		}
 	}
 	return nil, err
 }
 
-// Close closes the connection.
+// Close closes the connection, which interrupts Send and Receive.
 func (c *Conn) Close() { _ = c.nc.Close() }
 
-func (c *Conn) askVersions(ctx context.Context) error {
-	resp, err := new(kmsg.ApiVersionsRequest).RequestWith(ctx, c) // in version 0, which all brokers take
+// Expiring reports whether the broker will soon end the SASL session (KIP-368), so that a new connection is needed.
+func (c *Conn) Expiring() bool { return !c.renewAt.IsZero() && time.Now().After(c.renewAt) }
+
+// LimitVersion keeps requests of an API at or below a version.
+func (c *Conn) LimitVersion(key kmsg.Key, version int16) {
+	if highest, ok := c.versions[int16(key)]; ok {
+		c.versions[int16(key)] = min(highest, version)
+	}
+}
+
+func (c *Conn) requestVersions(ctx context.Context) error {
+	resp, err := new(kmsg.ApiVersionsRequest).RequestWith(ctx, c) // version 0, which every broker supports
 	if err != nil {
 		return err
 	}
-	c.versions = map[int16]int16{}
 	for _, k := range resp.ApiKeys {
 		c.versions[k.ApiKey] = k.MaxVersion
 	}
+	c.LimitVersion(kmsg.ApiVersions, 0)
 	return kerr.ErrorForCode(resp.ErrorCode)
 }
 
-func (c *Conn) logIn(ctx context.Context, m franzsasl.Mechanism, address string) error {
-	begun, err := (&kmsg.SASLHandshakeRequest{Mechanism: m.Name()}).RequestWith(ctx, c)
+func (c *Conn) authenticate(ctx context.Context, m franzsasl.Mechanism, address string) error {
+	handshake, err := (&kmsg.SASLHandshakeRequest{Mechanism: m.Name()}).RequestWith(ctx, c)
 	if err != nil {
 		return err
 	}
-	if err := kerr.ErrorForCode(begun.ErrorCode); err != nil {
+	if err := kerr.ErrorForCode(handshake.ErrorCode); err != nil {
 		return err
 	}
 	session, token, err := m.Authenticate(ctx, address)
@@ -81,37 +102,53 @@ func (c *Conn) logIn(ctx context.Context, m franzsasl.Mechanism, address string)
 		if resp, err = (&kmsg.SASLAuthenticateRequest{SASLAuthBytes: token}).RequestWith(ctx, c); err != nil {
 			return err
 		}
-		if err = kerr.ErrorForCode(resp.ErrorCode); err == nil {
-			done, token, err = session.Challenge(slices.Clone(resp.SASLAuthBytes))
+		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+			return err
 		}
+		if lifetime := time.Duration(resp.SessionLifetimeMillis) * time.Millisecond; lifetime > 0 {
+			c.renewAt = time.Now().Add(lifetime - lifetime/4)
+		}
+		done, token, err = session.Challenge(slices.Clone(resp.SASLAuthBytes))
 	}
 	return err
 }
 
-// Request sends a request in the newest version that both sides know. After an error the connection is of no use.
-func (c *Conn) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
+// Request sends a request and returns its response. After an error the connection must be closed.
+func (c *Conn) Request(ctx context.Context, r kmsg.Request) (resp kmsg.Response, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = c.nc.SetDeadline(time.Unix(1, 0)) })
-	resp, err := c.exchange(r)
+	if err = c.Send(r); err == nil {
+		resp, err = c.Receive(r)
+	}
 	if !stop() {
 		return nil, ctx.Err()
 	}
 	return resp, err
 }
 
-func (c *Conn) exchange(r kmsg.Request) (kmsg.Response, error) {
-	r.SetVersion(min(r.MaxVersion(), c.versions[r.Key()]))
-	c.correlation++
-	c.out = c.frames.AppendRequest(c.out[:0], r, c.correlation)
-	if _, err := c.nc.Write(c.out); err != nil {
-		return nil, err
+// Send writes a request in the highest version that both sides support.
+func (c *Conn) Send(r kmsg.Request) error {
+	highest, ok := c.versions[r.Key()]
+	if !ok {
+		return fmt.Errorf("%w %s", ErrUnsupportedAPI, kmsg.NameForKey(r.Key()))
 	}
+	r.SetVersion(min(r.MaxVersion(), highest))
+	c.sent++
+	c.out = c.frames.AppendRequest(c.out[:0], r, c.sent)
+	_, err := c.nc.Write(c.out)
+	return err
+}
+
+// Receive reads the response to r, which must be the oldest request that has none yet.
+func (c *Conn) Receive(r kmsg.Request) (kmsg.Response, error) {
 	var head [8]byte
 	if _, err := io.ReadFull(c.nc, head[:]); err != nil {
 		return nil, err
 	}
+	c.received++
 	size := int(int32(binary.BigEndian.Uint32(head[:]))) - 4
-	if size < 0 || size > c.maxBytes || int32(binary.BigEndian.Uint32(head[4:])) != c.correlation {
-		return nil, fmt.Errorf("%s sends no answer of Kafka's, or one of more than %d bytes", c.nc.RemoteAddr(), c.maxBytes)
+	if size < 0 || size > c.maxBytes || int32(binary.BigEndian.Uint32(head[4:])) != c.received {
+		return nil, fmt.Errorf("the response from %s is not in the Kafka protocol, or is larger than %d bytes",
+			c.nc.RemoteAddr(), c.maxBytes)
 	}
 	c.in = slices.Grow(c.in[:0], size)[:size]
 	if _, err := io.ReadFull(c.nc, c.in); err != nil {
@@ -124,5 +161,5 @@ func (c *Conn) exchange(r kmsg.Request) (kmsg.Response, error) {
 	return resp, resp.ReadFrom(body.Src)
 }
 
-// Release gives up the memory of the last answer.
+// Release frees the buffer of the latest response.
 func (c *Conn) Release() { c.in = nil }

@@ -1,8 +1,9 @@
-// Package kafkaclient makes clients of any Kafka for the command-line tools, with the settings that Java's clients
-// have.
+// Package kafkaclient creates Kafka clients for the command-line tools and for cluster links, from the properties of
+// the Java client.
 package kafkaclient
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,8 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	franzsasl "github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
@@ -26,31 +25,33 @@ import (
 )
 
 const (
-	// DefaultPatience is how long a tool waits for a broker that doesn't answer yet. Scripts often call a tool while the
-	// broker is still starting. Kafka's own tools wait as long.
+	// DefaultPatience is how long a tool waits for a broker that is not up yet. Scripts often run a tool while the broker
+	// is still starting. Kafka's own tools wait as long.
 	DefaultPatience = time.Minute
-	// dialPause is the time between two attempts to connect.
-	dialPause = 100 * time.Millisecond
-	// quietWait is how long people wait without a word.
-	quietWait = 2 * time.Second
-	dialTime  = 10 * time.Second
-	// clientID is what brokers show of the tools.
-	clientID = "kbroker-tools"
+	dialBackoff     = 100 * time.Millisecond
+	dialTimeout     = 10 * time.Second
+	// noticeDelay is how long a tool waits before it prints what it is waiting for.
+	noticeDelay = 2 * time.Second
+	clientID    = "kbroker-tools"
 )
 
-// Settings say how to reach the brokers.
+// Settings describe how to connect to a cluster.
 type Settings struct {
-	// Brokers are the addresses to begin with, as HOST:PORT.
+	// Brokers are the bootstrap addresses, as HOST:PORT.
 	Brokers []string
-	// Properties are those of Java's clients: security.protocol, sasl.*, ssl.*. Others are ignored.
+	// MultiBroker reports that the cluster is known to have several brokers, even if only one of them is up.
+	MultiBroker bool
+	// Properties are those of the Java client: security.protocol, sasl.*, ssl.*. Others are ignored.
 	Properties map[string]string
-	// TLS returns how the connection to an address is encrypted, whatever Properties say. It may be nil.
+	// TLS, if not nil, returns the TLS configuration for a host and overrides Properties.
 	TLS func(host string) *tls.Config
-	// Login is used in place of a login in Properties. It may be nil.
+	// Login, if not nil, overrides the credentials in Properties.
 	Login *sasl.Password
-	// Patience is how long to wait for the first answer; 0 for DefaultPatience.
+	// Patience is how long to wait for the first response; 0 for DefaultPatience.
 	Patience time.Duration
-	// Waiting is called once if the first answer takes long, with the reason. It may be nil.
+	// HandshakeTimeout, if longer than Patience, is how long a broker that accepts the connection may take to respond.
+	HandshakeTimeout time.Duration
+	// Waiting, if not nil, is called once with the reason if the first response takes long.
 	Waiting func(error)
 }
 
@@ -58,7 +59,7 @@ type Settings struct {
 func Addresses(list string) (addresses []string, err error) {
 	for a := range strings.SplitSeq(list, ",") {
 		a = strings.TrimSpace(a)
-		if _, rest, named := strings.Cut(a, "://"); named { // people copy it from listeners
+		if _, rest, named := strings.Cut(a, "://"); named { // often pasted from the listeners setting
 			a = rest
 		}
 		if a == "" {
@@ -74,19 +75,19 @@ func Addresses(list string) (addresses []string, err error) {
 		addresses = append(addresses, a)
 	}
 	if len(addresses) == 0 {
-		return nil, errors.New("no broker is named (allowed: HOST:PORT)")
+		return nil, errors.New("no broker address was given. Pass one as HOST:PORT")
 	}
 	return addresses, nil
 }
 
-// access returns how to reach the brokers, and how to log in there.
-func (s Settings) access() (d *dialer, logins []franzsasl.Mechanism, err error) {
-	d = &dialer{first: s.Brokers, tls: s.TLS}
+// access returns the dialer and the SASL mechanisms.
+func (s Settings) access() (d *dialer, mechanisms []franzsasl.Mechanism, err error) {
+	d = &dialer{bootstrap: s.Brokers, tls: s.TLS}
 	protocol := strings.ToUpper(s.Property("security.protocol"))
 	switch protocol {
 	case "", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
 	default:
-		return nil, nil, fmt.Errorf("security.protocol: %q isn't known (allowed: PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL)",
+		return nil, nil, fmt.Errorf("security.protocol is %q; it must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
 			protocol)
 	}
 	if strings.HasSuffix(protocol, "SSL") && d.tls == nil {
@@ -97,20 +98,20 @@ func (s Settings) access() (d *dialer, logins []franzsasl.Mechanism, err error) 
 		d.tls = func(string) *tls.Config { return cfg }
 	}
 	if strings.HasPrefix(protocol, "SASL") || s.Login != nil {
-		logins, err = s.logins()
+		mechanisms, err = s.mechanisms()
 	}
-	return d, logins, err
+	return d, mechanisms, err
 }
 
-// New connects, and returns once a broker has answered.
+// New connects, and returns once a broker has responded.
 func New(ctx context.Context, s Settings, opts ...kgo.Opt) (*kgo.Client, error) {
-	d, logins, err := s.access()
+	d, mechanisms, err := s.access()
 	if err != nil {
 		return nil, err
 	}
 	all := []kgo.Opt{kgo.SeedBrokers(s.Brokers...), kgo.ClientID(clientID), kgo.Dialer(d.dial)}
-	if len(logins) > 0 {
-		all = append(all, kgo.SASL(logins...))
+	if len(mechanisms) > 0 {
+		all = append(all, kgo.SASL(mechanisms...))
 	}
 	client, err := kgo.NewClient(append(all, opts...)...)
 	if err != nil {
@@ -123,14 +124,7 @@ func New(ctx context.Context, s Settings, opts ...kgo.Opt) (*kgo.Client, error) 
 	return client, nil
 }
 
-func (s Settings) patience() time.Duration {
-	if s.Patience > 0 {
-		return s.Patience
-	}
-	return DefaultPatience
-}
-
-// Property returns a property, or the default that it has in Java's clients.
+// Property returns a property, or its default in the Java client.
 func (s Settings) Property(name string) string {
 	if v, set := s.Properties[name]; set {
 		return strings.TrimSpace(v)
@@ -146,55 +140,25 @@ func (s Settings) Property(name string) string {
 	return ""
 }
 
-// Password returns who logs in, and how.
-func (s Settings) Password() (p sasl.Password, err error) {
-	if s.Login != nil {
-		return *s.Login, nil
-	}
-	const jaas = "sasl.jaas.config"
-	entries, err := sasl.ParseJAAS(s.Properties[jaas])
-	if err == nil {
-		p, err = sasl.ClientPassword(entries[0], s.Property("sasl.mechanism"))
-	}
-	if err != nil {
-		return p, fmt.Errorf("%s: %w", jaas, err)
-	}
-	return p, nil
-}
-
-// logins returns the mechanisms to log in with.
-func (s Settings) logins() ([]franzsasl.Mechanism, error) {
-	p, err := s.Password()
-	if err != nil {
-		return nil, err
-	}
-	var all []franzsasl.Mechanism
-	for _, m := range p.Mechanisms {
-		switch m {
-		case sasl.PLAIN:
-			all = append(all, plain.Auth{User: p.User, Pass: p.Password}.AsMechanism())
-		case sasl.ScramSHA256:
-			all = append(all, scram.Auth{User: p.User, Pass: p.Password}.AsSha256Mechanism())
-		case sasl.ScramSHA512:
-			all = append(all, scram.Auth{User: p.User, Pass: p.Password}.AsSha512Mechanism())
-		}
-	}
-	return all, nil
-}
-
-// dialer connects to brokers. A cluster with one broker is always reached at the address that the user gave: what it
-// advertises may be good for others only, for example outside the container that the tool runs in.
+// dialer connects to brokers. A single-broker cluster is always reached at the bootstrap address: the address that it
+// advertises may work only for others, for example outside the container that the tool runs in.
 type dialer struct {
-	first []string
-	tls   func(host string) *tls.Config // nil for none
-	alone atomic.Bool
+	bootstrap []string
+	tls       func(host string) *tls.Config // nil for plaintext
+	// reached is the bootstrap address that was last connected to. While single is set, it replaces all others.
+	reached atomic.Pointer[string]
+	single  atomic.Bool
 }
 
 func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if d.alone.Load() && !slices.Contains(d.first, address) {
-		address = d.first[0]
+	isBootstrap := slices.Contains(d.bootstrap, address)
+	if reached := d.reached.Load(); d.single.Load() && !isBootstrap && reached != nil {
+		address = *reached
 	}
-	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, network, address)
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+	if err == nil && isBootstrap {
+		d.reached.Store(&address)
+	}
 	if err != nil || d.tls == nil {
 		return conn, err
 	}
@@ -209,33 +173,34 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	return encrypted, nil
 }
 
-// await waits until a broker answers. Only a refused connection is tried again: all else won't change by itself.
+// await waits until a broker responds. Only a failed connection attempt is retried: other errors are permanent.
 func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) error {
-	ctx, cancel := context.WithTimeout(ctx, s.patience())
+	timeout := cmp.Or(s.Patience, DefaultPatience)
+	ctx, cancel := context.WithTimeout(ctx, max(timeout, s.HandshakeTimeout))
 	defer cancel()
-	began, told := time.Now(), s.Waiting == nil
+	began, notified := time.Now(), s.Waiting == nil
 	for {
 		request := kmsg.NewPtrMetadataRequest()
 		request.Topics = []kmsg.MetadataRequestTopic{}
 		response, err := request.RequestWith(ctx, client)
 		if err == nil {
-			d.alone.Store(len(response.Brokers) == 1)
+			d.single.Store(len(response.Brokers) == 1 && !s.MultiBroker)
 			return nil
 		}
-		if refused := (*net.OpError)(nil); !errors.As(err, &refused) || refused.Op != "dial" {
-			return fmt.Errorf("%s: %w", strings.Join(d.first, ","), err)
+		if failed := (*net.OpError)(nil); !errors.As(err, &failed) || failed.Op != "dial" {
+			return fmt.Errorf("%s: %w", strings.Join(d.bootstrap, ","), err)
 		}
-		if !told && time.Since(began) >= quietWait {
+		if !notified && time.Since(began) >= noticeDelay {
 			s.Waiting(err)
-			told = true
+			notified = true
 		}
-		if !wake.Sleep(ctx, dialPause) {
-			return fmt.Errorf("nothing listens at %s: %w", strings.Join(d.first, ","), err)
+		if time.Since(began) >= timeout || !wake.Sleep(ctx, dialBackoff) {
+			return fmt.Errorf("cannot connect to %s: %w", strings.Join(d.bootstrap, ","), err)
 		}
 	}
 }
 
-// Merge returns properties with others over them.
+// Merge returns a copy of properties with the entries of over added.
 func Merge(properties, over map[string]string) map[string]string {
 	all := maps.Clone(properties)
 	if all == nil {

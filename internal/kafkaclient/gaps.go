@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// lookBytes is how much of a partition is fetched to see where its next record is. A larger batch comes whole.
-const lookBytes = 64 << 10
+// probeBytes is how much of a partition is fetched to see where its next record is. A larger batch comes whole.
+const probeBytes = 64 << 10
 
 // NextRecord returns the first offset from at on that may have a record. Offsets have none after compaction, and where
-// transactions were aborted. A consumer passes them without a word, so only such a look shows that it is at the end.
+// transactions were aborted. A consumer skips them silently, so only this check shows that it is at the end.
 func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, partition int32, at int64,
 	committed bool) (int64, error) {
 	request, topic, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
@@ -22,7 +22,7 @@ func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, par
 	if committed {
 		request.IsolationLevel, o.IsolationLevel = 1, kgo.ReadCommitted()
 	}
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, at, lookBytes
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, at, probeBytes
 	topic.Topic, topic.TopicID, topic.Partitions = t.Topic, t.ID, append(topic.Partitions, p)
 	request.Topics = append(request.Topics, topic)
 	response, err := request.RequestWith(ctx, client.Broker(int(t.Partitions[partition].Leader)))
@@ -32,17 +32,17 @@ func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, par
 	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 		return at, cmp.Or(kerr.ErrorForCode(response.ErrorCode), error(kerr.UnknownServerError))
 	}
-	answer := &response.Topics[0].Partitions[0]
-	fetched, next := kgo.ProcessFetchPartition(o, answer, kgo.DefaultDecompressor(), nil)
+	row := &response.Topics[0].Partitions[0]
+	fetched, next := kgo.ProcessFetchPartition(o, row, kgo.DefaultDecompressor(), nil)
 	switch {
 	case fetched.Err != nil:
 		return at, fetched.Err
 	case len(fetched.Records) > 0:
 		return fetched.Records[0].Offset, nil
-	case len(answer.RecordBatches) > 0:
+	case len(row.RecordBatches) > 0:
 		return next, nil
 	case committed:
-		return max(at, answer.LastStableOffset), nil
+		return max(at, row.LastStableOffset), nil
 	}
-	return max(at, answer.HighWatermark), nil
+	return max(at, row.HighWatermark), nil
 }

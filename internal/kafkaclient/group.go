@@ -11,12 +11,12 @@ import (
 // Group is a consumer group of either protocol.
 type Group struct {
 	Name, State, Assignor string
-	// Classic says that the group has the older protocol, which knows neither epochs nor targets.
+	// Classic reports that the group uses the classic protocol, which has no epochs and no target assignment.
 	Classic            bool
 	Epoch, TargetEpoch int32
 	Coordinator        kadm.BrokerDetail
 	Members            []Member
-	// Err is why the coordinator doesn't describe the group: kerr.GroupIDNotFound if there is none.
+	// Err is the coordinator's error: kerr.GroupIDNotFound if there is none.
 	Err error
 }
 

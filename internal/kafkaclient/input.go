@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// IsTerminal says whether a stream is a terminal, where a person types or reads.
+// IsTerminal reports whether a stream is a terminal.
 func IsTerminal(stream any) bool {
 	f, isFile := stream.(*os.File)
 	if !isFile {
@@ -33,12 +33,12 @@ func Input(ctx context.Context, in io.Reader) io.Reader {
 	return r
 }
 
-// closingTime is how long a tool may finish its work after it was asked to end.
-const closingTime = 5 * time.Second
+// shutdownGrace is how long a tool may finish its work after it was interrupted.
+const shutdownGrace = 5 * time.Second
 
-// Finishing returns a context that ends closingTime after ctx, so that what was read before is still written.
+// Finishing returns a context that ends shutdownGrace after ctx, so that what was read before is still written.
 func Finishing(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	context.AfterFunc(ctx, func() { time.AfterFunc(closingTime, cancel) })
+	context.AfterFunc(ctx, func() { time.AfterFunc(shutdownGrace, cancel) })
 	return longer, cancel
 }

@@ -24,5 +24,5 @@ func ProducerOptions(codec, acks string) ([]kgo.Opt, error) {
 	case "1":
 		return append(opts, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite()), nil
 	}
-	return nil, fmt.Errorf("Invalid value %s for acks (allowed: -1, 0, 1, all)", acks)
+	return nil, fmt.Errorf("Invalid value %s for configuration acks: String must be one of: all, -1, 0, 1", acks)
 }

@@ -12,7 +12,7 @@ import (
 // maxProperties is the size of the largest properties file.
 const maxProperties = 1 << 20
 
-// ReadText reads a file of at most so many bytes, as people save it. It may be a pipe, as a shell's <(...) is.
+// ReadText reads a file of limited size in any common text encoding. It may be a pipe, such as a shell's <(...).
 func ReadText(file string, most int64) (string, error) {
 	path, err := config.Path(file)
 	if err != nil {
@@ -28,7 +28,7 @@ func ReadText(file string, most int64) (string, error) {
 		return "", err
 	}
 	if int64(len(content)) > most {
-		return "", fmt.Errorf("%s is not a file of at most %d MiB", path, most>>20)
+		return "", fmt.Errorf("%s is larger than %d MiB", path, most>>20)
 	}
 	decoded, err := text.Decode(content)
 	if err != nil {
@@ -37,8 +37,8 @@ func ReadText(file string, most int64) (string, error) {
 	return decoded, nil
 }
 
-// ReadProperties reads a client's properties file, as --command-config names it, with what its config.providers stand
-// for. Errors show no values, which may be secret.
+// ReadProperties reads a client's properties file, as --command-config names it, and resolves its config.providers.
+// Errors contain no values, which may be secret.
 func ReadProperties(file string) (map[string]string, error) {
 	properties, err := ReadSettings(file)
 	if err != nil {
@@ -50,7 +50,7 @@ func ReadProperties(file string) (map[string]string, error) {
 	return properties, nil
 }
 
-// ReadSettings reads a properties file as it is written: what stands for a secret there is for a broker to resolve.
+// ReadSettings reads a properties file without resolving config providers, which is left to the broker.
 func ReadSettings(file string) (map[string]string, error) {
 	decoded, err := ReadText(file, maxProperties)
 	if err != nil {

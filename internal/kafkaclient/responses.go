@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Refused returns the error of an answer, in the broker's own words if it has any; nil if there is none.
+// Refused returns the error of a response, with the broker's message if there is one; nil for error code 0.
 func Refused(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err != nil && message != nil && *message != "" {
@@ -17,7 +17,7 @@ func Refused(code int16, message *string) error {
 	return err
 }
 
-// IDs writes brokers as 1,2,3.
+// IDs formats broker IDs as 1,2,3.
 func IDs(ids []int32) string {
 	all := make([]string, len(ids))
 	for i, id := range ids {

@@ -1,0 +1,93 @@
+package kafkaclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	franzsasl "github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/aws"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+)
+
+const (
+	jaasProperty = "sasl.jaas.config"
+	// iamPackage holds the classes of aws-msk-iam-auth, which client properties for Amazon MSK name.
+	iamPackage = "software.amazon.msk.auth.iam."
+)
+
+// AWSCredentials returns the source of credentials for AWS_MSK_IAM, given the JAAS options. The program replaces it
+// once, before any client exists, with the AWS SDK's credential chain; tests that embed a broker do not link the SDK.
+var AWSCredentials = environmentCredentials
+
+func environmentCredentials(map[string]string) func(context.Context) (aws.Auth, error) {
+	return func(context.Context) (aws.Auth, error) {
+		a := aws.Auth{AccessKey: os.Getenv("AWS_ACCESS_KEY_ID"), SecretKey: os.Getenv("AWS_SECRET_ACCESS_KEY"),
+			SessionToken: os.Getenv("AWS_SESSION_TOKEN")}
+		if a.AccessKey == "" || a.SecretKey == "" {
+			return a, errors.New("no AWS credentials were found. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		}
+		return a, nil
+	}
+}
+
+// Password returns the user, password and mechanisms for PLAIN or SCRAM.
+func (s Settings) Password() (p sasl.Password, err error) {
+	if s.Login != nil {
+		return *s.Login, nil
+	}
+	entries, err := sasl.ParseJAAS(s.Properties[jaasProperty])
+	if err == nil {
+		p, err = sasl.ClientPassword(entries[0], s.Property("sasl.mechanism"))
+	}
+	if err != nil {
+		return p, fmt.Errorf("%s: %w", jaasProperty, err)
+	}
+	return p, nil
+}
+
+// mechanisms returns the SASL mechanisms to try, in order.
+func (s Settings) mechanisms() ([]franzsasl.Mechanism, error) {
+	name := strings.ToUpper(s.Property("sasl.mechanism"))
+	if s.Login != nil || name != "OAUTHBEARER" && name != "AWS_MSK_IAM" {
+		return s.passwordMechanisms()
+	}
+	var options map[string]string
+	if jaas := s.Property(jaasProperty); jaas != "" {
+		entries, err := sasl.ParseJAAS(jaas)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", jaasProperty, err)
+		}
+		options = entries[0].Options
+	}
+	// An MSK listener that accepts IAM tokens by OAUTHBEARER also accepts AWS_MSK_IAM.
+	if name == "AWS_MSK_IAM" || strings.HasPrefix(s.Property("sasl.login.callback.handler.class"), iamPackage) {
+		return []franzsasl.Mechanism{aws.ManagedStreamingIAM(AWSCredentials(options))}, nil
+	}
+	m, err := s.oauthMechanism(options)
+	return []franzsasl.Mechanism{m}, err
+}
+
+func (s Settings) passwordMechanisms() ([]franzsasl.Mechanism, error) {
+	p, err := s.Password()
+	if err != nil {
+		return nil, err
+	}
+	var all []franzsasl.Mechanism
+	for _, m := range p.Mechanisms {
+		switch m {
+		case sasl.PLAIN:
+			all = append(all, plain.Auth{User: p.User, Pass: p.Password}.AsMechanism())
+		case sasl.ScramSHA256:
+			all = append(all, scram.Auth{User: p.User, Pass: p.Password}.AsSha256Mechanism())
+		case sasl.ScramSHA512:
+			all = append(all, scram.Auth{User: p.User, Pass: p.Password}.AsSha512Mechanism())
+		}
+	}
+	return all, nil
+}
