@@ -1,18 +1,18 @@
-// Package config holds the one table of every setting and the program's configuration.
+// Package config holds the table of all settings and the program's configuration.
 //
-// The table (table_*.go) lists every public setting of Kafka 4.4 by scope. It has each setting's type, default and
-// allowed values, whether it can change at run time, and the broker settings that a topic's or group's setting falls
-// back to. DescribeConfigs, the checks of changed settings, the program's own checks and the reference page all read
-// this table. Nothing else in kbroker knows a setting's default. A key with Effect set changes what kbroker does. The
-// others are accepted, stored and shown, so that tools can copy settings from one cluster to another. A setting that
-// Kafka doesn't have stands in the same table, marked as Own.
+// The table (table_*.go) lists every public setting of Kafka 4.4 by scope, with its type, default, valid values and
+// update mode, and the broker settings that a topic or group setting falls back to. DescribeConfigs, the validation of
+// dynamic changes, the validation at startup and the reference page all read this table; no other package knows a
+// setting's default. A key with Effect set changes kbroker's behavior, which effect_test.go checks against the source.
+// The others are accepted, stored and shown, so that tools can copy settings from one cluster to another. Settings that
+// Kafka doesn't have are in the same table, marked as Own.
 //
 // Static holds the settings that the program was started with. Layers puts a cluster's dynamic settings on top, as
-// Kafka does (KIP-226). Load reads flags, environment and file into a Config, which is everything that the broker needs
-// to start.
+// Kafka does (KIP-226). Load reads the flags, the environment and the file into a Config, which is everything that the
+// broker needs to start.
 //
-// All tables are immutable. Static and Config don't change after they are made, so any goroutine may use them. The
-// package imports no other package of kbroker except internal/base/text.
+// The tables, Static and Config are immutable, so they are safe for concurrent use. The package imports no other
+// package of kbroker except internal/base/text.
 package config
 
 import (
@@ -21,7 +21,7 @@ import (
 	"sync"
 )
 
-// Scope is the kind of thing that a setting belongs to.
+// Scope is the type of resource that a setting belongs to.
 type Scope int
 
 const (
@@ -86,7 +86,7 @@ func (t Type) String() string {
 	return "UNKNOWN"
 }
 
-// UpdateMode says whether and where a broker's setting can be changed at run time. Settings of other scopes always can.
+// UpdateMode is the level at which a broker setting can be changed dynamically. Other scopes are always dynamic.
 type UpdateMode int8
 
 const (
@@ -116,25 +116,24 @@ type Key struct {
 	// Default is the value if nothing is set. Without HasDefault, the default is null.
 	Default    string
 	HasDefault bool
-	// Valid says which values are allowed, in the words that Kafka shows. Empty allows all values of the type. Check
-	// parses it.
+	// Valid describes the valid values in Kafka's notation, which Check parses. Empty allows all values of the type.
 	Valid string
 	// UpdateMode applies only to broker settings.
 	UpdateMode UpdateMode
-	// Synonyms are the broker settings that provide the default of a topic's or group's setting, the most important
-	// first.
+	// Synonyms are the broker settings that provide the default of a topic's or group's setting, in order of
+	// precedence.
 	Synonyms []string
-	// Doc says in one line what the setting is for.
+	// Doc is a one-line description.
 	Doc string
-	// Sensitive says that the value never leaves the broker.
+	// Sensitive values are never returned to clients.
 	Sensitive bool
-	// Effect says that kbroker does what the setting says. Otherwise it only stores and shows the setting. AtStart says
-	// that only the value at the start has an effect, although the setting can be changed at run time.
+	// Effect is set if the setting changes kbroker's behavior. Otherwise it is only stored and shown. AtStart is set if
+	// only the value at startup has an effect, although the setting is dynamic.
 	Effect, AtStart bool
 	// Hidden settings are shown only if they are set: throttles, and settings that Kafka calls internal.
 	Hidden bool
-	// Own says that Kafka doesn't have the setting. Its name begins with "kbroker.". It is shown only if it is set, so
-	// that tools that copy all settings to a Kafka don't meet it.
+	// Own is set if Apache Kafka doesn't have the setting. Its name starts with "kbroker.", "confluent." or "redpanda.".
+	// It is shown only if it is set, so that tools don't copy it to a Kafka cluster.
 	Own bool
 	// DynamicOnly settings can be set at run time, but not in the program's configuration.
 	DynamicOnly bool
@@ -158,7 +157,7 @@ func OwnKeys(scope Scope) []*Key {
 	return slices.DeleteFunc(slices.Clone(table(scope)), func(k *Key) bool { return !k.Own })
 }
 
-// Shown lists the settings that clients see of a topic, group or subscription for which set is set, sorted by name.
+// Shown lists the settings that clients see for a topic, group or subscription with the overrides set, sorted by name.
 func Shown(scope Scope, set map[string]string) []*Key {
 	return slices.DeleteFunc(slices.Clone(table(scope)), func(k *Key) bool {
 		_, isSet := set[k.Name]

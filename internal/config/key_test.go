@@ -34,12 +34,23 @@ func TestShown_has_hidden_and_own_settings_only_where_they_are_set(t *testing.T)
 
 func TestReference_lists_own_settings_apart_from_Kafkas(t *testing.T) {
 	own := addOwnKey(t)
-	kafkas, ours, _ := strings.Cut(Reference(), "\n## Settings that Kafka doesn't have\n")
-	const row = "| at once | `kbroker.colour` | The topic's colour. |"
+	kafkas, ours, _ := strings.Cut(Reference(), "\n## Properties that Kafka doesn't have\n")
+	ours, _, _ = strings.Cut(ours, "\n## ")
+	const row = "| `kbroker.colour` | The topic's colour. | string | null |  | immediately |"
 	if strings.Contains(kafkas, own.Name) || !strings.Contains(ours, row) {
 		t.Errorf("our own settings:\n%s", ours)
 	}
 	if strings.Contains(ours, "### Client metrics") {
 		t.Error("a scope without settings has a table")
+	}
+}
+
+func TestReference_lists_settings_without_effect_apart(t *testing.T) {
+	effective, ignored, _ := strings.Cut(Reference(), "\n## Kafka properties without effect\n")
+	for _, k := range slices.Concat(Keys(Topic), Keys(Broker), Keys(Group), Keys(ClientMetrics)) {
+		row := "\n" + k.referenceRow()
+		if strings.Contains(effective, row) != k.Effect || strings.Contains(ignored, row) == k.Effect {
+			t.Errorf("%s (Effect: %t) is in the wrong section", k.Name, k.Effect)
+		}
 	}
 }

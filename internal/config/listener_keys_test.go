@@ -110,17 +110,17 @@ func TestNew_CFGB_18_limits_of_a_listener_are_taken_and_shown(t *testing.T) {
 	}
 }
 
-func TestReference_says_when_settings_have_their_effect(t *testing.T) {
+func TestReference_tells_when_settings_apply(t *testing.T) {
 	for name, want := range map[string]string{
-		"max.connections": "at once", "num.partitions": "start", "listeners": "start",
-		"num.recovery.threads.per.data.dir": "start", "num.io.threads": "", "log.segment.bytes": "at once",
+		"max.connections": "immediately", "num.partitions": "at startup", "listeners": "at startup",
+		"num.recovery.threads.per.data.dir": "at startup", "log.segment.bytes": "immediately",
 	} {
 		k, _ := Lookup(Broker, name)
-		if got := k.effect(); got != want {
+		if got := k.applies(); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}
 	}
-	if k, _ := Lookup(Topic, "segment.bytes"); k.effect() != "at once" {
-		t.Error(k.effect())
+	if k, _ := Lookup(Topic, "segment.bytes"); k.applies() != "immediately" {
+		t.Error(k.applies())
 	}
 }

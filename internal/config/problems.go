@@ -9,29 +9,28 @@ import (
 
 // unknownProperty returns the error for a property that Kafka doesn't have. It suggests the most similar one.
 func unknownProperty(s Setting) error {
-	hint := ""
+	hint := ". Run 'kbroker config --all' to list the properties"
 	if k, ok := Lookup(Topic, s.Name); ok && len(k.Synonyms) > 0 {
-		hint = fmt.Sprintf("; the default for topics is %q", k.Synonyms[0])
+		hint = fmt.Sprintf(". It is a topic config; the broker's default for it is %q", k.Synonyms[0])
 	} else if near := meantProperty(s.Name); near != s.Name && near != "" {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
-	return fmt.Errorf("%s: Kafka has no broker property %q%s (allowed: those that kbroker config --all lists)",
-		s.Origin.place(), s.Name, hint)
+	return fmt.Errorf("%s: unknown broker property %q%s", s.Origin.place(), s.Name, hint)
 }
 
-// badProperty returns the error for a property with a value that isn't allowed. It names the allowed values.
+// badProperty returns the error for a property with an invalid value. It names the type and the valid values.
 func badProperty(k *Key, s Setting, err error) error {
-	allowed := strings.ToLower(k.Type.String())
+	expected := "type " + strings.ToLower(k.Type.String())
 	if k.Valid != "" {
-		allowed += ", " + k.Valid
+		expected += ", valid values " + k.Valid
 	}
-	return fmt.Errorf("%s: %w (allowed: %s)", s.Origin.place(), err, allowed)
+	return fmt.Errorf("%s: %w (%s)", s.Origin.place(), err, expected)
 }
 
-// hintTypos is by how many letters a suggested property may differ from the given one.
+// hintTypos is the maximum edit distance of a suggested property.
 const hintTypos = 3
 
-// nearest returns the broker property that is most similar to name; "" if all differ by more letters than typos.
+// nearest returns the broker property that is most similar to name, or "" if none is within typos edits.
 func nearest(name string, typos int) string {
 	return nearestOf(name, typos, func(yield func(string) bool) {
 		for _, k := range table(Broker) {
@@ -42,7 +41,7 @@ func nearest(name string, typos int) string {
 	})
 }
 
-// Nearest returns which of names a mistyped name probably means; "" if none is similar.
+// Nearest returns the element of names that is most similar to a mistyped name, or "" if none is similar.
 func Nearest(name string, names []string) string {
 	return nearestOf(name, min(maxTypos, (len(name)-1)/2), slices.Values(names))
 }
@@ -57,7 +56,7 @@ func nearestOf(name string, typos int, names iter.Seq[string]) string {
 	return best
 }
 
-// editDistance returns how many letters must be changed, inserted or deleted to turn a into b, but limit at most.
+// editDistance returns the Levenshtein distance between a and b, capped at limit.
 func editDistance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit

@@ -3,58 +3,79 @@ package config
 import (
 	_ "embed" // for referencePage
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 )
 
-// referencePage is the reference page's text. {program}, {kafka} and {own} stand for the tables, {dev} and {production}
-// for what the profiles set.
+// referencePage is the template of the reference page. Reference fills in its {placeholders}.
 //
 //go:embed reference.md
 var referencePage string
 
 // Reference returns the reference page of all settings, docs/reference/configuration.md.
 func Reference() string {
-	return strings.NewReplacer("{program}\n", programTable(), "{kafka}\n", keyTables(Keys), "{own}\n", ownTables(),
+	ignored := 0
+	for _, s := range referenceScopes {
+		ignored += len(keysWithoutEffect(s.scope))
+	}
+	return strings.NewReplacer("{program}\n", flagTables(), "{kafka}\n", keyTables(keysWithEffect), "{own}\n", ownTables(),
+		"{ignored}\n", ignoredTables(), "{count}", strconv.Itoa(ignored),
 		"{dev}", profileText(ProfileDev), "{production}", profileText(ProfileProduction)).Replace(referencePage)
 }
 
-func programTable() string {
+func keysWithEffect(scope Scope) []*Key {
+	return slices.DeleteFunc(Keys(scope), func(k *Key) bool { return !k.Effect })
+}
+
+func keysWithoutEffect(scope Scope) []*Key {
+	return slices.DeleteFunc(Keys(scope), func(k *Key) bool { return k.Effect })
+}
+
+// flagTables returns a table for each group of flags.
+func flagTables() string {
 	var b strings.Builder
-	for _, o := range ownSettings {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", code("--"+o.name+" "+o.argument), code(Environment(o.name)),
-			code(o.fallback), cell(o.doc))
+	for _, g := range settingGroups {
+		fmt.Fprintf(&b, "\n### %s\n\n| Flag | Environment variable | Default | Description |\n|---|---|---|---|\n", g.title)
+		for _, o := range g.settings {
+			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", code("--"+o.name+" "+o.argument), code(Environment(o.name)),
+				code(o.fallback), cell(o.doc))
+		}
 	}
 	return b.String()
 }
 
-// ownTables returns the section of the settings that Kafka doesn't have, if there are any.
+// ownTables returns the section of the properties that Kafka doesn't have, if there are any.
 func ownTables() string {
 	tables := keyTables(OwnKeys)
 	if tables == "" {
 		return ""
 	}
-	return "\n## Settings that Kafka doesn't have\n\n" +
-		"They are set like Kafka's. Clients see them only where they are set.\n" + tables
+	return "\n## Properties that Kafka doesn't have\n\n" +
+		"These are set in the same way as Kafka's. DescribeConfigs returns them only if they are set.\n" + tables
+}
+
+// referenceScopes are the sections of the reference page. last is the title of the last column.
+var referenceScopes = []struct {
+	scope             Scope
+	title, text, last string
+}{
+	{Topic, "Topics", "If a topic doesn't set a property, the broker property in the last column or the default applies.",
+		"Broker property"},
+	{Broker, "Brokers",
+		"The last column is the update mode: cluster-wide, per-broker, or read-only if a change needs a restart.\n\n" +
+			"`max.connections` and `max.connection.creation.rate` can also be set for one listener, in addition to the\n" +
+			"broker-wide limit: `listener.name.LISTENER.max.connections`, with the listener's name in lower case.",
+		"Update mode"},
+	{Group, "Groups", "If a group doesn't set a property, the broker property in the last column or the default applies.",
+		"Broker property"},
+	{ClientMetrics, "Client metrics subscriptions", "", ""},
 }
 
 // keyTables returns a table for each scope that has keys.
 func keyTables(keysOf func(Scope) []*Key) string {
 	var b strings.Builder
-	sections := []struct {
-		title, text string
-		scope       Scope
-	}{
-		{"Topics", "A topic that doesn't set one takes the broker's setting in the last column, or the default.", Topic},
-		{"Brokers",
-			"The last column says whether a running broker's setting can be changed: for the whole cluster, for each broker,\n" +
-				"or not at all (read-only).\n\n" +
-				"`max.connections` and `max.connection.creation.rate` can also be set for a single listener, in addition to the\n" +
-				"limits of all listeners: `listener.name.LISTENER.max.connections`, with the listener's name in lower case.",
-			Broker},
-		{"Groups", "A group that doesn't set one takes the broker's setting in the last column, or the default.", Group},
-		{"Client metrics subscriptions", "", ClientMetrics},
-	}
-	for _, s := range sections {
+	for _, s := range referenceScopes {
 		keys := keysOf(s.scope)
 		if len(keys) == 0 {
 			continue
@@ -63,43 +84,50 @@ func keyTables(keysOf func(Scope) []*Key) string {
 		if s.text != "" {
 			b.WriteString(s.text + "\n\n")
 		}
-		last := map[Scope]string{Topic: "broker's setting", Group: "broker's setting", Broker: "change"}[s.scope]
-		fmt.Fprintf(&b, "| effect | name | | type | default | allowed | %s |\n|---|---|---|---|---|---|---|\n", last)
+		fmt.Fprintf(&b, "| Name | Description | Type | Default | Valid values | Applies | %s |\n", s.last)
+		b.WriteString("|---|---|---|---|---|---|---|\n")
 		for _, k := range keys {
-			fallback := "null"
-			if k.HasDefault {
-				fallback = code(k.Default)
+			last := k.UpdateMode.String()
+			if s.scope != Broker {
+				last = strings.ReplaceAll(code(strings.Join(k.Synonyms, ",")), ",", "`, `")
 			}
-			end := ""
-			switch s.scope {
-			case Broker:
-				end = k.UpdateMode.String()
-			case Topic, Group:
-				for i, name := range k.Synonyms {
-					if i > 0 {
-						end += ", "
-					}
-					end += code(name)
-				}
-			case ClientMetrics:
-			}
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", k.effect(), code(k.Name), cell(k.Doc),
-				strings.ToLower(k.Type.String()), fallback, code(k.Valid), end)
+			fmt.Fprintf(&b, "%s %s | %s |\n", k.referenceRow(), k.applies(), last)
 		}
 	}
 	return b.String()
 }
 
-// effect says when a change of the setting takes effect; empty if it has none.
-func (k *Key) effect() string {
-	switch {
-	case !k.Effect:
-		return ""
-	case k.AtStart || k.Scope == Broker && k.UpdateMode == ReadOnly:
-		return "start"
-	default:
-		return "at once"
+// ignoredTables returns a table of the keys without effect for each scope that has any.
+func ignoredTables() string {
+	var b strings.Builder
+	for _, s := range referenceScopes {
+		for i, k := range keysWithoutEffect(s.scope) {
+			if i == 0 {
+				fmt.Fprintf(&b, "\n### %s, without effect\n\n", s.title)
+				b.WriteString("| Name | Meaning in Kafka | Type | Default | Valid values |\n|---|---|---|---|---|\n")
+			}
+			b.WriteString(k.referenceRow() + "\n")
+		}
 	}
+	return b.String()
+}
+
+// referenceRow returns the table cells that every key has.
+func (k *Key) referenceRow() string {
+	defaultValue := "null"
+	if k.HasDefault {
+		defaultValue = code(k.Default)
+	}
+	return fmt.Sprintf("| %s | %s | %s | %s | %s |", code(k.Name), cell(k.Doc), strings.ToLower(k.Type.String()),
+		defaultValue, code(k.Valid))
+}
+
+// applies returns when a new value of the key takes effect.
+func (k *Key) applies() string {
+	if k.AtStart || k.Scope == Broker && k.UpdateMode == ReadOnly {
+		return "at startup"
+	}
+	return "immediately"
 }
 
 func profileText(p Profile) string {
