@@ -32,7 +32,8 @@ func (p program) clusterCommand() *cobra.Command {
 		Use: "cluster", Short: "Look at the cluster that a running broker belongs to, and spread its topics",
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(p.clusterStatusCommand(), p.clusterSpreadCommand())
+	cmd.AddCommand(p.clusterStatusCommand(), p.clusterRebalanceCommand(), p.clusterDecommissionCommand(),
+		p.clusterSpreadCommand())
 	return cmd
 }
 

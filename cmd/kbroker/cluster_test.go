@@ -129,7 +129,7 @@ func TestClusterStatus_refusals(t *testing.T) {
 		{"something else", "--http=" + other.Listener.Addr().String(), "is no kbroker", 1},
 		{"an argument", strings.TrimPrefix(gone, "--http="), "doesn't answer", 1},
 		{"not an address", "here", `unknown command "here"`, 2},
-		{"HTTP is off", "--http=off", "HTTP is off", 1},
+		{"HTTP is disabled", "--http=off", "HTTP is disabled", 1},
 		{"an unknown flag", "--xml", "unknown flag", 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -410,7 +410,7 @@ func TestGrow_REPL_08_a_single_broker_becomes_a_cluster(t *testing.T) {
 	c.Nodes = c.Nodes[1:]
 	testkit.MakeTopic(t, client(t, c), "one", 1, 1)
 	if out, err := alone.Command(t, "cluster", "spread", "--http", c.Nodes[0].HTTP); err == nil ||
-		!strings.Contains(out, "1 partitions lack replicas until brokers are back that are away ([1])") {
+		!strings.Contains(out, "replicas of 1 partition are missing because brokers [1] are down") {
 		t.Errorf("spread without a broker: %v\n%s", err, out)
 	}
 	if got := readAll(t, c, "t"); len(got) != 1 || string(got[0].Value) != "from before" {

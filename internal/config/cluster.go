@@ -26,6 +26,7 @@ const (
 	ownInternalCA       = "internal-ca"
 	ownInternalNames    = "internal-names"
 	ownInsecureCluster  = "insecure-cluster"
+	ownAutoRebalance    = "auto-rebalance"
 )
 
 // clusterSettings lists the settings for clusters, in the order of the usage text.
@@ -57,12 +58,17 @@ var clusterSettings = []ownSetting{
 			"Other certificates of those authorities are refused. Repeatable."},
 	{name: ownInsecureCluster, argument: "BOOL", fallback: "false", boolean: true,
 		doc: "Lets a cluster without a key listen beyond loopback: whoever reaches its ports is one of it."},
+	{name: ownAutoRebalance, argument: "off|on|SIZE", fallback: "off",
+		doc: "Rebalance partitions whenever a broker joins the cluster. SIZE is the most that each broker copies per " +
+			"second; on means 50MiB. Set it on all brokers."},
 }
 
 const (
 	defaultGossip   = ":7946"
 	defaultInternal = ":9093"
 
+	// DefaultRebalanceThrottle is how many bytes per second each broker copies for a rebalance or a decommission.
+	DefaultRebalanceThrottle = 50 << 20
 	// minClusterKey is the minimum length of a cluster's key, in bytes.
 	minClusterKey = 16
 	maxKeyFile    = 1 << 16
@@ -114,6 +120,9 @@ type Cluster struct {
 	BootstrapExpect int
 	// AllotNodeID says that the node was given no number, so the cluster assigns one.
 	AllotNodeID bool
+	// AutoRebalance rebalances partitions when a broker joins, at AutoRebalanceThrottle bytes per second and broker.
+	AutoRebalance         bool
+	AutoRebalanceThrottle int64
 }
 
 // clusterOf reads the settings for clusters. It returns nil if none of them makes the node part of a cluster.
@@ -175,10 +184,31 @@ func (b *builder) clusterOf() (*Cluster, error) {
 		}
 		c.BootstrapExpect = n
 	}
+	if err := b.autoRebalance(c); err != nil {
+		return nil, err
+	}
 	if err := b.certificates(c); err != nil {
 		return nil, err
 	}
 	return c, b.keyless(c)
+}
+
+// autoRebalance reads --auto-rebalance.
+func (b *builder) autoRebalance(c *Cluster) error {
+	v := b.own[ownAutoRebalance]
+	if truth(v.joined()) == "false" {
+		return nil
+	}
+	c.AutoRebalance, c.AutoRebalanceThrottle = true, DefaultRebalanceThrottle
+	if truth(v.joined()) == "true" {
+		return nil
+	}
+	size, err := parseSize(v.joined())
+	if err != nil || size == 0 {
+		return v.problem(ownAutoRebalance, "%q must be off, on, or a size per second such as 100MiB", v.joined())
+	}
+	c.AutoRebalanceThrottle = size
+	return nil
 }
 
 // certificates reads the certificate files of the internal port.

@@ -1,0 +1,212 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/reassign"
+)
+
+const (
+	// spreadClient is the client ID of the commands that reassign partitions.
+	spreadClient = "kbroker cluster"
+	// clusterStatusTimeout bounds the request that finds the cluster's brokers.
+	clusterStatusTimeout = 5 * time.Second
+)
+
+// reassignHelp ends the help of all commands that reassign partitions.
+const reassignHelp = "\n\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
+	"continue. It finds the cluster through the HTTP address HOST:PORT or --http. If clients must authenticate, it uses " +
+	"SCRAM with the first user of --user or --user-file, or the properties of --command-config.\n\n" +
+	"The exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
+
+func (p program) clusterSpreadCommand() *cobra.Command {
+	var topics string
+	cmd := &cobra.Command{
+		Use: "spread [HOST:PORT]", Short: "Give existing topics the replication factor of new ones", Args: oneAddress,
+		Long: "Adds replicas to topics that have fewer than a new topic gets, and waits until they are in sync. Their " +
+			"min.insync.replicas is raised to the default too, unless the topic has its own. No replica is moved or " +
+			"removed." + reassignHelp,
+		Example: "  kbroker cluster spread --dry-run\n  kbroker cluster spread --topic 'orders.*' --throttle 50MiB",
+	}
+	flags := addReassignFlags(cmd, "0")
+	cmd.Flags().StringVar(&topics, "topic", "", "Change only topics whose whole name matches this regular expression.")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var selected func(string) bool
+		if topics != "" {
+			expression, err := regexp.Compile("^(?:" + topics + ")$")
+			if err != nil {
+				return usageError{fmt.Errorf("--topic must be a regular expression: %w", err)}
+			}
+			selected = expression.MatchString
+		}
+		return p.reassign(cmd, args, flags, nil, func(ctx context.Context, o reassign.Options) error {
+			o.Topics = selected
+			return reassign.Spread(ctx, o)
+		})
+	}
+	return cmd
+}
+
+func (p program) clusterRebalanceCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rebalance [HOST:PORT]", Short: "Even out replicas, bytes and leaders across brokers and racks",
+		Args: oneAddress,
+		Long: "Moves as few replicas as it can to spread each partition over the racks and to even out the brokers, then " +
+			"elects the preferred leaders. No partition loses a replica or a rack. All brokers must be running; cordoned " +
+			"ones are left as they are." + reassignHelp,
+		Example: "  kbroker cluster rebalance --dry-run\n  kbroker cluster rebalance broker-1:9644 --throttle 200MiB",
+	}
+	flags := addReassignFlags(cmd, defaultThrottle())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return p.reassign(cmd, args, flags, nil, reassign.Rebalance)
+	}
+	return cmd
+}
+
+func (p program) clusterDecommissionCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "decommission ID[,ID]... [HOST:PORT]", Short: "Move all replicas off a broker and unregister it",
+		Long: "Cordons the broker, moves its replicas to other brokers, unregisters it, and waits until it has left the " +
+			"metadata quorum. Stop the broker afterwards. It may also be down already. If a partition would lose a replica " +
+			"or a rack, the command changes nothing." + reassignHelp,
+		Example: "  kbroker cluster decommission 4 --dry-run\n  kbroker cluster decommission 4,5 broker-1:9644",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return usageError{errors.New("the broker ID is missing, as in: kbroker cluster decommission 4")}
+			}
+			return oneAddress(cmd, args[1:])
+		},
+	}
+	flags := addReassignFlags(cmd, defaultThrottle())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		leaving, err := parseBrokerIDs(args[0])
+		if err != nil {
+			return usageError{err}
+		}
+		return p.reassign(cmd, args[1:], flags, leaving, func(ctx context.Context, o reassign.Options) error {
+			return reassign.Decommission(ctx, o, leaving)
+		})
+	}
+	return cmd
+}
+
+func parseBrokerIDs(list string) (ids []int32, err error) {
+	for _, text := range config.SplitList(list) {
+		id, err := strconv.ParseUint(text, 10, 31)
+		if err != nil {
+			return nil, fmt.Errorf("%q is not a broker ID", text)
+		}
+		ids = append(ids, int32(id))
+	}
+	if len(ids) == 0 {
+		return nil, fmt.Errorf("%q is not a broker ID", list)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
+}
+
+func defaultThrottle() string { return fmt.Sprintf("%dMiB", config.DefaultRebalanceThrottle>>20) }
+
+// reassignFlags are the flags of all commands that reassign partitions.
+type reassignFlags struct {
+	throttle, commandConfig string
+	dryRun                  bool
+}
+
+func addReassignFlags(cmd *cobra.Command, throttle string) *reassignFlags {
+	f := &reassignFlags{}
+	cmd.Flags().StringVar(&f.throttle, "throttle", throttle,
+		"Maximum `SIZE` that each broker copies per second, such as 50MiB or a number of bytes; 0 for no limit.")
+	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
+		"A `FILE` with Kafka client properties, such as security.protocol and sasl.jaas.config.")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "Print the plan and change nothing.")
+	return f
+}
+
+// reassign connects to the cluster and calls run. Requests that any broker can serve avoid the leaving brokers.
+func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, leaving []int32,
+	run func(context.Context, reassign.Options) error) error {
+	cfg, err := config.Load(cmd.Flags())
+	if err != nil {
+		return err
+	}
+	o := reassign.Options{DryRun: f.dryRun}
+	if o.Throttle, err = config.ParseSize(f.throttle); err != nil {
+		return usageError{fmt.Errorf("--throttle: %w", err)}
+	}
+	in, err := newAccess(cfg, f.commandConfig)
+	if err != nil {
+		return err
+	}
+	in.elsewhere = in.elsewhere || len(args) > 0 && isDefault(cfg, "listen")
+	address, err := addressToAsk(cfg, args)
+	if err != nil {
+		return err
+	}
+	readStatus := func(ctx context.Context) (httpapi.ClusterStatus, error) {
+		ctx, cancel := context.WithTimeout(ctx, clusterStatusTimeout)
+		defer cancel()
+		status, _, err := askCluster(ctx, cfg, address)
+		return status, err
+	}
+	status, err := readStatus(cmd.Context())
+	if err != nil {
+		return err
+	}
+	for _, n := range status.Nodes {
+		if n.ControllerOnly && slices.Contains(leaving, n.ID) {
+			return fmt.Errorf("node %d is a dedicated controller. Remove it with kafka-metadata-quorum remove-controller", n.ID)
+		}
+	}
+	if _, err := in.endpoints(status); err != nil {
+		return err
+	}
+	dial := func(ctx context.Context, broker int32) (net.Conn, error) {
+		current, err := readStatus(ctx) // brokers may join, or restart at another address
+		if err != nil {
+			current = status
+		}
+		endpoints, err := in.endpoints(withBrokers(current, broker, leaving))
+		if err != nil {
+			return nil, err
+		}
+		return in.dialer(endpoints)(ctx, broker)
+	}
+	client := interbroker.New(interbroker.Config{Dial: dial, ClientID: spreadClient, Timeout: reassign.RequestTimeout})
+	defer client.Close()
+	o.Send = reassign.Retrying(client, func(err error) bool {
+		_, rejected := errors.AsType[refusal](err)
+		return rejected
+	})
+	o.Meter = progress.Start(p.errOut, "copied", progress.Bytes)
+	defer o.Meter.Close()
+	o.Out = o.Meter.Beside(p.out)
+	return run(cmd.Context(), o)
+}
+
+// withBrokers returns the status with only the nodes that a request for this broker may go to.
+func withBrokers(status httpapi.ClusterStatus, broker int32, leaving []int32) httpapi.ClusterStatus {
+	nodes := slices.DeleteFunc(slices.Clone(status.Nodes), func(n httpapi.NodeStatus) bool {
+		if broker != reassign.AnyBroker {
+			return n.ID != broker
+		}
+		return n.ControllerOnly || n.State == httpapi.NodeFenced || slices.Contains(leaving, n.ID)
+	})
+	if len(nodes) > 0 || broker != reassign.AnyBroker {
+		status.Nodes = nodes
+	}
+	return status
+}

@@ -1,0 +1,83 @@
+package broker
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/reassign"
+)
+
+const (
+	// rebalanceCheckInterval is how often a broker checks for new brokers. A rebalance starts when two checks find the
+	// same ones, so that brokers that are added together are filled together.
+	rebalanceCheckInterval = 5 * time.Second
+	// rebalanceBackoff is the wait after a rebalance that failed.
+	rebalanceBackoff = 30 * time.Second
+)
+
+// startAutoRebalance rebalances the cluster whenever a broker has joined, if --auto-rebalance is set. The broker with
+// the lowest ID does it. The metadata records which brokers are done, so a restart of that broker resumes the work.
+func (b *state) startAutoRebalance() {
+	if b.cfg.Cluster == nil || !b.cfg.Cluster.AutoRebalance || b.cfg.Static.ControllerOnly() {
+		return
+	}
+	ctx, log := b.handlers.Context, b.loggers.Logger("cluster")
+	dial := consoleCluster{b}.Connect()
+	client := interbroker.New(interbroker.Config{ClientID: "kbroker auto-rebalance", Timeout: reassign.RequestTimeout,
+		Dial: func(ctx context.Context, broker int32) (net.Conn, error) {
+			if broker == reassign.AnyBroker {
+				broker = b.cfg.NodeID
+			}
+			return dial(ctx, broker)
+		}})
+	b.running.Go(func() error {
+		defer client.Close()
+		for previous := []int32(nil); wake.Sleep(ctx, rebalanceCheckInterval); {
+			brokers := brokersToRebalance(b.node.Image(), b.cfg.NodeID)
+			if len(brokers) > 0 && slices.Equal(brokers, previous) {
+				b.autoRebalance(ctx, log, client, brokers)
+			}
+			previous = brokers
+		}
+		return nil
+	})
+}
+
+func (b *state) autoRebalance(ctx context.Context, log *slog.Logger, client *interbroker.Client, brokers []int32) {
+	log.Info("automatic rebalance started", "brokers", brokers)
+	err := reassign.Rebalance(ctx, reassign.Options{Send: reassign.Retrying(client, func(error) bool { return false }),
+		Throttle: b.cfg.Cluster.AutoRebalanceThrottle, Out: io.Discard})
+	if err == nil {
+		_, err = b.node.Do(ctx, metadata.MarkRebalanced{Brokers: brokers})
+	}
+	switch {
+	case err == nil:
+		log.Info("automatic rebalance completed", "brokers", brokers)
+	case ctx.Err() == nil:
+		log.Warn("automatic rebalance failed; it will be retried", "error", err, "backoff", rebalanceBackoff)
+		wake.Sleep(ctx, rebalanceBackoff)
+	}
+}
+
+// brokersToRebalance returns the IDs of all brokers if one of them is new, all are active, and self has the lowest ID.
+func brokersToRebalance(img *metadata.Image, self int32) (ids []int32) {
+	joined := false
+	for _, b := range img.Brokers() {
+		if !b.Active() {
+			return nil
+		}
+		joined = joined || !img.Rebalanced(b.ID)
+		ids = append(ids, b.ID)
+	}
+	if !joined || slices.Min(ids) != self {
+		return nil
+	}
+	return ids
+}

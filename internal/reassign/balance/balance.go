@@ -1,0 +1,185 @@
+// Package balance plans the placement of existing partitions. It is a core: it has no I/O, clock or randomness, and its
+// plans depend only on their arguments.
+//
+// A plan changes each partition at most once. Rebalance and Evacuate never lower a partition's fault tolerance: it
+// keeps its replication factor, spans at least as many racks, and has no more replicas in one rack than before.
+package balance
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Broker is a registered broker.
+type Broker struct {
+	ID   int32
+	Rack string
+	// Unavailable brokers are fenced or cordoned. They keep their replicas but get no new ones.
+	Unavailable bool
+}
+
+// Partition is a partition and its replicas, the preferred leader first.
+type Partition struct {
+	Topic     string
+	Partition int32
+	Replicas  []int32
+	// Bytes is the size of one replica.
+	Bytes int64
+}
+
+// Move changes the replicas of a partition, or only their order.
+type Move struct {
+	Partition
+	To []int32
+}
+
+// Added returns the brokers that get a new replica.
+func (m Move) Added() []int32 {
+	return slices.DeleteFunc(slices.Clone(m.To), func(id int32) bool { return slices.Contains(m.Replicas, id) })
+}
+
+// BytesToCopy returns how much data the move copies.
+func (m Move) BytesToCopy() int64 { return int64(len(m.Added())) * m.Bytes }
+
+// Load is what a broker hosts. Leaders counts the partitions whose preferred leader it is.
+type Load struct {
+	Replicas, Leaders int
+	Bytes             int64
+}
+
+// Loads returns the load of each broker after the moves.
+func Loads(partitions []Partition, moves []Move) map[int32]Load {
+	loads := map[int32]Load{}
+	add := func(replicas []int32, bytes int64, sign int) {
+		for i, id := range replicas {
+			l := loads[id]
+			l.Replicas += sign
+			l.Bytes += int64(sign) * bytes
+			if i == 0 {
+				l.Leaders += sign
+			}
+			loads[id] = l
+		}
+	}
+	for _, p := range partitions {
+		add(p.Replicas, p.Bytes, 1)
+	}
+	for _, m := range moves {
+		add(m.Replicas, m.Bytes, -1)
+		add(m.To, m.Bytes, 1)
+	}
+	return loads
+}
+
+// node is a broker while a plan is being made.
+type node struct {
+	Broker
+	hosted  []*placed // in no particular order
+	bytes   int64
+	byTopic map[string]int
+	cursor  int // where the next search in hosted starts
+}
+
+// placed is a partition while a plan is being made.
+type placed struct {
+	*Partition
+	now []int32
+}
+
+// layout is the cluster while a plan is being made.
+type layout struct {
+	nodes      map[int32]*node
+	available  []*node // by ID
+	partitions []*placed
+}
+
+func newLayout(brokers []Broker, partitions []Partition) *layout {
+	l := &layout{nodes: map[int32]*node{}}
+	for _, b := range brokers {
+		n := &node{Broker: b, byTopic: map[string]int{}}
+		l.nodes[b.ID] = n
+		if !b.Unavailable {
+			l.available = append(l.available, n)
+		}
+	}
+	slices.SortFunc(l.available, func(a, b *node) int { return cmp.Compare(a.ID, b.ID) })
+	for i := range partitions {
+		p := &placed{&partitions[i], slices.Clone(partitions[i].Replicas)}
+		l.partitions = append(l.partitions, p)
+		for _, id := range p.now {
+			if n := l.nodes[id]; n != nil { // nil: the broker was unregistered with its replicas
+				n.add(p)
+			}
+		}
+	}
+	return l
+}
+
+func (n *node) add(p *placed) {
+	n.hosted = append(n.hosted, p)
+	n.bytes += p.Bytes
+	n.byTopic[p.Topic]++
+}
+
+func (n *node) remove(p *placed) {
+	last := len(n.hosted) - 1
+	n.hosted[slices.Index(n.hosted, p)] = n.hosted[last]
+	n.hosted = n.hosted[:last]
+	n.bytes -= p.Bytes
+	n.byTopic[p.Topic]--
+}
+
+// move replaces a replica of p. The new one takes its position in the list.
+func (l *layout) move(p *placed, from int32, to *node) {
+	p.now[slices.Index(p.now, from)] = to.ID
+	if n := l.nodes[from]; n != nil {
+		n.remove(p)
+	}
+	to.add(p)
+}
+
+// inRack counts the replicas of p in a rack.
+func (l *layout) inRack(p *placed, rack string) (count int) {
+	for _, id := range p.now {
+		if n := l.nodes[id]; n != nil && n.Rack == rack {
+			count++
+		}
+	}
+	return count
+}
+
+// mayMove reports whether a replica of p can move without lowering its fault tolerance: within its rack, or to a rack
+// that has fewer replicas of p.
+func (l *layout) mayMove(p *placed, from int32, to *node) bool {
+	if slices.Contains(p.now, to.ID) {
+		return false
+	}
+	source := l.nodes[from]
+	return source == nil || source.Rack == to.Rack || l.inRack(p, to.Rack) < l.inRack(p, source.Rack)
+}
+
+func (l *layout) moves() (moves []Move) {
+	for _, p := range l.partitions {
+		if !slices.Equal(p.now, p.Replicas) {
+			moves = append(moves, Move{*p.Partition, p.now})
+		}
+	}
+	return moves
+}
+
+// lighter orders brokers by their number of replicas, then by their bytes.
+func lighter(a, b *node) int {
+	return cmp.Or(cmp.Compare(len(a.hosted), len(b.hosted)), cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.ID, b.ID))
+}
+
+func abs(n int64) int64 { return max(n, -n) }
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
+}

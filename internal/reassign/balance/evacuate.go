@@ -1,0 +1,73 @@
+package balance
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// NoTargetError reports a replica that cannot leave its broker without lowering its partition's fault tolerance.
+type NoTargetError struct {
+	Partition Partition
+	// LosesRack is true if there is a broker for the replica, but only in a rack that has as many already.
+	LosesRack bool
+}
+
+func (e *NoTargetError) Error() string {
+	p := e.Partition
+	if e.LosesRack {
+		return fmt.Sprintf("the replicas of %s-%d would be concentrated in fewer racks. Add a broker to the rack first",
+			p.Topic, p.Partition)
+	}
+	return fmt.Sprintf("%s-%d has %d replicas, and too few available brokers would remain for them. Add a broker first",
+		p.Topic, p.Partition, len(p.Replicas))
+}
+
+// Evacuate returns the moves that take all replicas off the leaving brokers, which need not be registered. It moves no
+// other replica. The error is a *NoTargetError.
+func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move, error) {
+	brokers = slices.Clone(brokers)
+	for i, b := range brokers {
+		brokers[i].Unavailable = b.Unavailable || slices.Contains(leaving, b.ID)
+	}
+	l := newLayout(brokers, partitions)
+	isLeaving := func(id int32) bool { return slices.Contains(leaving, id) }
+	affected := slices.DeleteFunc(slices.Clone(l.partitions), func(p *placed) bool {
+		return !slices.ContainsFunc(p.now, isLeaving)
+	})
+	// The largest go first, so that the small ones can even out what remains.
+	slices.SortStableFunc(affected, func(a, b *placed) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	for _, p := range affected {
+		for _, id := range p.Replicas {
+			if !isLeaving(id) {
+				continue
+			}
+			to, err := l.targetFor(p, id)
+			if err != nil {
+				return nil, err
+			}
+			l.move(p, id, to)
+		}
+	}
+	l.evenLeaders(affected)
+	return l.moves(), nil
+}
+
+// targetFor returns the broker that takes over a replica: in a rack without one if possible, and else the lightest.
+func (l *layout) targetFor(p *placed, from int32) (*node, error) {
+	free := slices.DeleteFunc(slices.Clone(l.available), func(n *node) bool { return slices.Contains(p.now, n.ID) })
+	allowed := slices.DeleteFunc(slices.Clone(free), func(n *node) bool { return !l.mayMove(p, from, n) })
+	if len(allowed) == 0 {
+		return nil, &NoTargetError{Partition: *p.Partition, LosesRack: len(free) > 0}
+	}
+	sharesRack := func(n *node) bool {
+		others := l.inRack(p, n.Rack)
+		if source := l.nodes[from]; source != nil && source.Rack == n.Rack {
+			others--
+		}
+		return others > 0
+	}
+	return slices.MinFunc(allowed, func(a, b *node) int {
+		return cmp.Or(compareBools(sharesRack(a), sharesRack(b)), lighter(a, b))
+	}), nil
+}

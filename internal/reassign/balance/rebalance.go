@@ -1,0 +1,170 @@
+package balance
+
+import (
+	"cmp"
+	"slices"
+)
+
+const (
+	// Two brokers have equal bytes if they differ by less than byteTolerancePercent of the larger amount, or by less
+	// than minByteGap. Sizes change all the time, and a second rebalance should find nothing to do.
+	byteTolerancePercent = 10
+	minByteGap           = 16 << 20
+	// maxCandidates is how many movable replicas of a broker are compared for one move. It keeps planning fast with
+	// very many partitions.
+	maxCandidates = 128
+)
+
+// Rebalance returns the moves that even out the available brokers. Its goals, the most important first:
+//
+//  1. Each partition spans as many racks as it can.
+//  2. No broker has two replicas more than another that could take one of them.
+//  3. Bytes are even, as far as moving or swapping single replicas helps enough to be worth the copy.
+//  4. The numbers of preferred leaders are as even as the replicas allow. That copies nothing.
+//
+// Every move serves one of these goals, and goes from a broker with a surplus directly to one with a deficit.
+func Rebalance(brokers []Broker, partitions []Partition) []Move {
+	l := newLayout(brokers, partitions)
+	l.spreadOverRacks()
+	// Each pass lowers the sum of the squared replica counts, or keeps it and lowers that of the bytes, so this ends.
+	for changed := true; changed; {
+		changed = l.evenOut(lighter, l.moveForCount)
+		changed = l.evenOut(fewerBytes, l.moveForBytes) || changed
+	}
+	l.evenLeaders(l.partitions)
+	return l.moves()
+}
+
+// spreadOverRacks moves replicas that share a rack to racks without one.
+func (l *layout) spreadOverRacks() {
+	for _, p := range l.partitions {
+		for range p.now {
+			var from, to *node
+			for _, id := range p.now {
+				n := l.nodes[id]
+				if n != nil && !n.Unavailable && l.inRack(p, n.Rack) > 1 && (from == nil || lighter(n, from) > 0) {
+					from = n
+				}
+			}
+			for _, n := range l.available {
+				if from != nil && l.inRack(p, n.Rack) == 0 && (to == nil || lighter(n, to) < 0) {
+					to = n
+				}
+			}
+			if to == nil {
+				break
+			}
+			l.move(p, from.ID, to)
+		}
+	}
+}
+
+func fewerBytes(a, b *node) int { return cmp.Or(cmp.Compare(a.bytes, b.bytes), lighter(a, b)) }
+
+// evenOut calls step for pairs of brokers, the most unequal first, until it has failed for every pair. It reports
+// whether any step succeeded.
+func (l *layout) evenOut(order func(a, b *node) int, step func(from, to *node) bool) (changed bool) {
+	nodes, failed := slices.Clone(l.available), map[[2]*node]bool{}
+	stepOnce := func() bool {
+		slices.SortFunc(nodes, order)
+		for i, from := range slices.Backward(nodes) {
+			for _, to := range nodes[:i] {
+				if pair := [2]*node{from, to}; !failed[pair] {
+					if step(from, to) {
+						return true
+					}
+					failed[pair] = true
+				}
+			}
+		}
+		return false
+	}
+	for stepOnce() {
+		changed = true
+	}
+	return changed
+}
+
+// movable returns up to maxCandidates partitions whose replica may move between two brokers. Each call continues where
+// the last one for that broker stopped.
+func (l *layout) movable(from, to *node) (found []*placed) {
+	for range from.hosted {
+		from.cursor = (from.cursor + 1) % len(from.hosted)
+		if p := from.hosted[from.cursor]; l.mayMove(p, from.ID, to) {
+			if found = append(found, p); len(found) == maxCandidates {
+				break
+			}
+		}
+	}
+	return found
+}
+
+// moveForCount moves a replica if one broker has at least two more than the other. It picks the size that evens out
+// their bytes too, and among similar sizes the topic that is most uneven between them.
+func (l *layout) moveForCount(from, to *node) bool {
+	surplus := len(from.hosted) - len(to.hosted)
+	if surplus < 2 {
+		return false
+	}
+	candidates := l.movable(from, to)
+	if len(candidates) == 0 {
+		return false
+	}
+	ideal := max(from.bytes-to.bytes, 0) / int64(surplus)
+	similar := max(ideal/4, 1<<20)
+	// Redirecting a replica that the plan already moves costs no further copy.
+	original := func(p *placed) bool {
+		return slices.Contains(p.Replicas, from.ID) && !slices.Contains(p.Replicas, to.ID)
+	}
+	skew := func(p *placed) int { return from.byTopic[p.Topic] - to.byTopic[p.Topic] }
+	l.move(slices.MinFunc(candidates, func(a, b *placed) int {
+		return cmp.Or(compareBools(original(a), original(b)),
+			cmp.Compare(abs(a.Bytes-ideal)/similar, abs(b.Bytes-ideal)/similar), cmp.Compare(skew(b), skew(a)),
+			compareBools(a.now[0] == from.ID, b.now[0] == from.ID), cmp.Compare(a.Bytes, b.Bytes))
+	}), from.ID, to)
+	return true
+}
+
+// moveForBytes narrows the gap in bytes between two brokers, without making their replica counts less even: it moves a
+// replica to the broker that has fewer, or swaps a large one for a small one.
+func (l *layout) moveForBytes(from, to *node) bool {
+	gap := from.bytes - to.bytes
+	if gap < max(from.bytes/100*byteTolerancePercent, minByteGap) {
+		return false
+	}
+	// The replicas that matter are the largest that fit and the smallest, so they are searched in order of size.
+	bySize := func(a, b *node) []*placed {
+		list := slices.DeleteFunc(slices.Clone(a.hosted), func(p *placed) bool { return !l.mayMove(p, a.ID, b) })
+		slices.SortStableFunc(list, func(p, q *placed) int { return cmp.Compare(p.Bytes, q.Bytes) })
+		return list
+	}
+	back := bySize(to, from)
+	if len(from.hosted) > len(to.hosted) {
+		back = slices.Insert(back, 0, nil) // nothing needs to come back
+	}
+	var bestOut, bestBack *placed
+	var bestGain int64
+	out := bySize(from, to)
+	for _, small := range back[:min(len(back), maxCandidates)] {
+		var smallBytes int64
+		if small != nil {
+			smallBytes = small.Bytes
+		}
+		at, _ := slices.BinarySearchFunc(out, smallBytes+gap/2, func(p *placed, n int64) int { return cmp.Compare(p.Bytes, n) })
+		for _, large := range out[max(at-1, 0):min(at+1, len(out))] {
+			// The gain is how much the gap shrinks, less half of what is copied for that.
+			gain := gap - abs(gap-2*(large.Bytes-smallBytes)) - (large.Bytes+smallBytes)/2
+			if gain > bestGain {
+				bestOut, bestBack, bestGain = large, small, gain
+			}
+		}
+	}
+	if bestGain < minByteGap/16 {
+		return false
+	}
+	l.move(bestOut, from.ID, to)
+	if bestBack != nil {
+		l.move(bestBack, to.ID, from)
+	}
+	return true
+}

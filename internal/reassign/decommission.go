@@ -1,0 +1,205 @@
+package reassign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/reassign/balance"
+)
+
+const (
+	cordonKey = "cordoned.log.dirs"
+	// voterTimeout is how long an unregistered broker may take to leave the metadata quorum. A controller that was
+	// elected in the meantime waits two minutes for it.
+	voterTimeout = 3 * time.Minute
+	// minNodes is the smallest cluster that survives the failure of any one node.
+	minNodes = 3
+)
+
+// Decommission moves all replicas off the brokers, which may be down, and unregisters them. It returns when they no
+// longer vote in the metadata quorum, so that they can be stopped.
+func Decommission(ctx context.Context, o Options, brokers []int32) error {
+	return explain(ctx, newRun(o).decommission(ctx, brokers))
+}
+
+func (r *run) decommission(ctx context.Context, leaving []int32) error {
+	plan := func(st *state) ([]balance.Move, error) {
+		if err := st.checkHealthy(leaving); err != nil {
+			return nil, err
+		}
+		return balance.Evacuate(st.brokers, st.partitions, leaving)
+	}
+	st, err := r.snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.checkMembers(ctx, st, leaving); err != nil {
+		return err
+	}
+	moves, err := plan(st)
+	if err != nil {
+		return err
+	}
+	if err := r.printPlan(st, moves); err != nil || r.DryRun {
+		return err
+	}
+	// Unregistering a broker removes its cordon.
+	for _, id := range without(leaving, st.fenced) {
+		if !st.registered(id) {
+			continue
+		}
+		cordon := change{strconv.Itoa(int(id)), cordonKey, "*"}
+		if err := r.alterConfigs(ctx, id, kmsg.ConfigResourceTypeBroker, cordon); err != nil {
+			return err
+		}
+	}
+	// A topic may get replicas on the brokers until they are unregistered: by a manual assignment, or if they are down
+	// and so not cordoned. The second pass moves those.
+	for pass := range 2 {
+		if err := r.evacuate(ctx, plan); err != nil {
+			return err
+		}
+		if pass == 0 {
+			if err := r.unregister(ctx, leaving); err != nil {
+				return err
+			}
+		}
+	}
+	if err := r.awaitNoVotes(ctx, leaving); err != nil {
+		return err
+	}
+	for _, id := range leaving {
+		r.printf("Broker %d is decommissioned. Stop it now: it joins the cluster again if it restarts.\n", id)
+	}
+	return nil
+}
+
+// evacuate executes plans until there is nothing left to move.
+func (r *run) evacuate(ctx context.Context, plan planner) error {
+	for range maxPlans {
+		st, err := r.snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		moves, err := plan(st)
+		if err != nil {
+			return err
+		}
+		if _, err := r.execute(ctx, st, moves, plan); err != nil || len(moves)+len(st.moving) == 0 {
+			return err
+		}
+	}
+	return fmt.Errorf("something else keeps reassigning partitions: %w", errRunAgain)
+}
+
+// checkMembers returns an error if a leaving broker is unknown, or if the metadata quorum cannot do without them.
+func (r *run) checkMembers(ctx context.Context, st *state, leaving []int32) error {
+	voters, observers, err := r.describeQuorum(ctx)
+	if err != nil {
+		return err
+	}
+	members, loads := slices.Concat(voters, observers), balance.Loads(st.partitions, nil)
+	for _, id := range leaving {
+		if !st.registered(id) && loads[id].Replicas == 0 && !slices.Contains(members, id) {
+			return fmt.Errorf("there is no broker %d, or it is already decommissioned. kbroker cluster status lists the "+
+				"brokers", id)
+		}
+	}
+	remaining := len(without(members, leaving))
+	switch {
+	case !slices.ContainsFunc(st.brokers, func(b balance.Broker) bool { return !slices.Contains(leaving, b.ID) }):
+		return errors.New("no broker would remain")
+	case len(members) >= minNodes && remaining < minNodes:
+		return fmt.Errorf("only %d nodes would remain, too few for a metadata quorum that survives a failure. Add a broker "+
+			"first", remaining)
+	case len(without(voters, leaving)) == 0:
+		return errors.New("no voter of the metadata quorum would remain. Make another node one with " +
+			"kafka-metadata-quorum add-controller first")
+	}
+	return nil
+}
+
+func (r *run) describeQuorum(ctx context.Context) (voters, observers []int32, err error) {
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Version = 2
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata",
+		Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
+	resp, err := send[*kmsg.DescribeQuorumResponse](ctx, r, AnyBroker, req)
+	if err == nil {
+		err = kafkaError(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("cannot describe the metadata quorum: %w", err)
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			for _, v := range p.CurrentVoters {
+				voters = append(voters, v.ReplicaID)
+			}
+			for _, o := range p.Observers {
+				observers = append(observers, o.ReplicaID)
+			}
+		}
+	}
+	if len(voters) == 0 {
+		return nil, nil, errors.New("cannot describe the metadata quorum: the response lists no voters")
+	}
+	return voters, observers, nil
+}
+
+// unregister removes the brokers' registrations. It never unregisters a dedicated controller, which the same request
+// would.
+func (r *run) unregister(ctx context.Context, brokers []int32) error {
+	st := &state{}
+	if err := r.describeBrokers(ctx, st); err != nil {
+		return err
+	}
+	for _, id := range brokers {
+		if !st.registered(id) {
+			continue
+		}
+		req := kmsg.NewPtrUnregisterBrokerRequest()
+		req.BrokerID = id
+		resp, err := send[*kmsg.UnregisterBrokerResponse](ctx, r, AnyBroker, req)
+		if err == nil {
+			err = kafkaError(resp.ErrorCode, resp.ErrorMessage)
+		}
+		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) { // a repeated request
+			return fmt.Errorf("cannot unregister broker %d: %w", id, err)
+		}
+		r.printf("Unregistered broker %d. Waiting for it to leave the metadata quorum.\n", id)
+	}
+	return nil
+}
+
+// awaitNoVotes waits until the brokers no longer vote. Stopping a voter would cost the quorum its margin.
+func (r *run) awaitNoVotes(ctx context.Context, brokers []int32) error {
+	for waited := time.Duration(0); waited < voterTimeout; waited += pollInterval {
+		voters, _, err := r.describeQuorum(ctx) // it fails while the controller changes
+		if err == nil && len(without(voters, brokers)) == len(voters) {
+			return r.checkUnregistered(ctx, brokers)
+		}
+		if !r.sleep(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+	return fmt.Errorf("the broker still votes in the metadata quorum. Check kbroker cluster status, and %w", errRunAgain)
+}
+
+func (r *run) checkUnregistered(ctx context.Context, brokers []int32) error {
+	st := &state{}
+	if err := r.describeBrokers(ctx, st); err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(brokers, st.registered); i >= 0 {
+		return fmt.Errorf("broker %d has restarted and registered again. Stop it, then %w", brokers[i], errRunAgain)
+	}
+	return nil
+}

@@ -1,0 +1,296 @@
+package reassign
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/reassign/balance"
+)
+
+const (
+	// A batch copies at most maxBatchPartitions partitions, and maxBatchBytes unless a single one is larger. Until it
+	// is done, these take twice their space. Moves that only reorder replicas have a larger limit.
+	maxBatchPartitions = 100
+	maxBatchBytes      = 10 << 30
+	maxBatchMoves      = 2000
+	// maxPlans is how often a run plans, if the cluster keeps changing under it.
+	maxPlans = 5
+
+	pollInterval = 500 * time.Millisecond
+	// fencedTimeout is how long a run waits for a fenced broker that a reassignment needs.
+	fencedTimeout = 30 * time.Second
+	// stalledWarning is how long a batch may make no progress before the user is told.
+	stalledWarning = 2 * time.Minute
+	// electionTimeout is how long preferred leaders may take to be elected.
+	electionTimeout = 30 * time.Second
+)
+
+// planner returns the moves for a state that has sizes.
+type planner func(*state) ([]balance.Move, error)
+
+// snapshot returns the state of the cluster with sizes and cordons.
+func (r *run) snapshot(ctx context.Context) (*state, error) {
+	st, err := r.describe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return st, r.describeLogs(ctx, st)
+}
+
+// execute completes the reassignments that are in progress in st, then the moves. If some could not be made as planned,
+// it continues with a new plan. It returns how many partitions it has changed.
+func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan planner) (changed int, err error) {
+	resumed := slices.DeleteFunc(slices.Collect(maps.Values(st.moving)), func(m balance.Move) bool {
+		return !r.selected(m.Topic)
+	})
+	r.total = r.copied + bytesToCopy(resumed) + bytesToCopy(moves)
+	if len(resumed) > 0 {
+		r.printf("Waiting for %s in progress.\n", text.Counted(len(resumed), "reassignment"))
+		if err := r.throttle(ctx, resumed); err != nil {
+			return 0, err
+		}
+		if err := r.await(ctx, resumed); err != nil {
+			return 0, err
+		}
+	}
+	for range maxPlans {
+		made, err := r.executePlan(ctx, moves)
+		if changed += made; err != nil {
+			return changed, err
+		}
+		if made == len(moves) {
+			return changed, r.removeThrottles(ctx)
+		}
+		r.printf("The cluster has changed in the meantime. Planning again.\n")
+		if st, err = r.snapshot(ctx); err != nil {
+			return changed, err
+		}
+		if moves, err = plan(st); err != nil {
+			return changed, err
+		}
+		r.total = r.copied + bytesToCopy(moves)
+		if err := r.await(ctx, slices.Collect(maps.Values(st.moving))); err != nil {
+			return changed, err
+		}
+	}
+	return changed, fmt.Errorf("something else keeps reassigning partitions: %w", errRunAgain)
+}
+
+// executePlan makes the moves in batches, and returns how many have their target replicas in the end.
+func (r *run) executePlan(ctx context.Context, moves []balance.Move) (made int, err error) {
+	for rest := moves; len(rest) > 0; {
+		var batch []balance.Move
+		batch, rest = nextBatch(rest)
+		st, err := r.describe(ctx)
+		if err != nil {
+			return made, err
+		}
+		cordoned, err := r.cordonedTargets(ctx, st, batch)
+		if err != nil {
+			return made, err
+		}
+		batch = slices.DeleteFunc(slices.Clone(batch), func(m balance.Move) bool { return !st.allows(m, cordoned) })
+		if len(batch) == 0 {
+			continue
+		}
+		if err := r.throttle(ctx, batch); err != nil {
+			return made, err
+		}
+		rejected, err := r.reassign(ctx, batch)
+		if err != nil {
+			return made, err
+		}
+		if err := r.await(ctx, batch); err != nil {
+			return made, err
+		}
+		if st, err = r.describe(ctx); err != nil {
+			return made, err
+		}
+		var elect []partitionID
+		for _, m := range batch {
+			if err := rejected[idOf(m.Partition)]; err != nil {
+				return made, fmt.Errorf("cannot reassign %s: %w", idOf(m.Partition), err)
+			}
+			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) { // or else the move was cancelled
+				made++
+				if d.leader != m.To[0] {
+					elect = append(elect, idOf(m.Partition))
+				}
+			}
+		}
+		if err := r.electPreferred(ctx, elect); err != nil {
+			return made, err
+		}
+		r.printf("Reassigned %d of %s (%s of %s copied).\n", made, text.Counted(len(moves), "partition"),
+			progress.Bytes(r.copied), progress.Bytes(r.total))
+	}
+	return made, nil
+}
+
+func nextBatch(moves []balance.Move) (batch, rest []balance.Move) {
+	copies, bytes := 0, int64(0)
+	for i, m := range moves {
+		copies += min(len(m.Added()), 1)
+		bytes += m.BytesToCopy()
+		if i > 0 && (i == maxBatchMoves || copies > maxBatchPartitions || bytes > maxBatchBytes) {
+			return moves[:i], moves[i:]
+		}
+	}
+	return moves, nil
+}
+
+// cordonedTargets returns the running brokers that the batch would add replicas to, but that take none any more.
+func (r *run) cordonedTargets(ctx context.Context, st *state, batch []balance.Move) (ids []int32, err error) {
+	for broker, partitions := range byTarget(batch) {
+		if !st.registered(broker) || slices.Contains(st.fenced, broker) {
+			continue
+		}
+		_, cordoned, err := r.logSizes(ctx, broker, partitions[:1])
+		if err != nil {
+			return nil, err
+		}
+		if cordoned {
+			ids = append(ids, broker)
+		}
+	}
+	return ids, nil
+}
+
+// allows reports whether a move is still valid: its partition is as the plan saw it, and its targets are available.
+func (st *state) allows(m balance.Move, cordoned []int32) bool {
+	_, moving := st.moving[idOf(m.Partition)]
+	return !moving && slices.Equal(st.details[idOf(m.Partition)].replicas, m.Replicas) &&
+		!slices.ContainsFunc(m.Added(), func(id int32) bool {
+			return !st.registered(id) || slices.Contains(st.fenced, id) || slices.Contains(cordoned, id)
+		})
+}
+
+// await waits until none of the batch's partitions is being reassigned.
+func (r *run) await(ctx context.Context, batch []balance.Move) error {
+	var fencedFor, stalledFor time.Duration
+	var mostCopied int64
+	for {
+		st := &state{moving: map[partitionID]balance.Move{}}
+		if err := r.describeBrokers(ctx, st); err != nil {
+			return err
+		}
+		if err := r.listReassignments(ctx, st); err != nil {
+			return err
+		}
+		left := slices.DeleteFunc(slices.Clone(batch), func(m balance.Move) bool {
+			_, moving := st.moving[idOf(m.Partition)]
+			return !moving || !r.selected(m.Topic)
+		})
+		if len(left) == 0 {
+			r.copied += bytesToCopy(batch)
+			r.Meter.Set(r.copied, r.total)
+			return nil
+		}
+		blocking := blockingBrokers(st, left)
+		if fencedFor += pollInterval; len(blocking) == 0 {
+			fencedFor = 0
+		} else if fencedFor > fencedTimeout {
+			return fmt.Errorf("%s cannot complete while brokers %v are down. Start them, or cancel it with "+
+				"kafka-reassign-partitions --cancel, then %w", text.Counted(len(left), "reassignment"), blocking, errRunAgain)
+		}
+		copied := bytesToCopy(batch) - r.bytesMissing(ctx, st, left)
+		if stalledFor += pollInterval; copied > mostCopied {
+			mostCopied, stalledFor = copied, 0
+		} else if stalledFor == stalledWarning {
+			r.printf("Still waiting for %s, such as %s. If producers write faster than the throttle, run the command "+
+				"again with a higher --throttle.\n", text.Counted(len(left), "partition"), idOf(left[0].Partition))
+		}
+		r.Meter.Set(r.copied+copied, r.total)
+		if !r.sleep(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+}
+
+// blockingBrokers returns the brokers that are down and that a move needs: a target, or else all sources.
+func blockingBrokers(st *state, moves []balance.Move) (ids []int32) {
+	up := func(id int32) bool { return st.registered(id) && !slices.Contains(st.fenced, id) }
+	for _, m := range moves {
+		needed := m.To
+		if !slices.ContainsFunc(m.Replicas, up) {
+			needed = slices.Concat(m.To, m.Replicas)
+		}
+		ids = append(ids, slices.DeleteFunc(slices.Clone(needed), up)...)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// bytesMissing estimates what the new replicas still have to copy, for the progress display.
+func (r *run) bytesMissing(ctx context.Context, st *state, moves []balance.Move) (missing int64) {
+	sizes := map[int32]map[partitionID]int64{}
+	for broker, partitions := range byTarget(moves) {
+		if st.registered(broker) && !slices.Contains(st.fenced, broker) {
+			sizes[broker], _, _ = r.logSizes(ctx, broker, partitions) // without sizes, nothing counts as copied
+		}
+	}
+	for _, m := range moves {
+		for _, broker := range m.Added() {
+			missing += max(m.Bytes-sizes[broker][idOf(m.Partition)], 0)
+		}
+	}
+	return missing
+}
+
+// byTarget returns the partitions that each broker gets a new replica of.
+func byTarget(moves []balance.Move) map[int32][]partitionID {
+	targets := map[int32][]partitionID{}
+	for _, m := range moves {
+		for _, broker := range m.Added() {
+			targets[broker] = append(targets[broker], idOf(m.Partition))
+		}
+	}
+	return targets
+}
+
+func bytesToCopy(moves []balance.Move) (bytes int64) {
+	for _, m := range moves {
+		bytes += m.BytesToCopy()
+	}
+	return bytes
+}
+
+// electLeaders makes the preferred replicas the leaders, except on unavailable brokers. It returns the final state.
+func (r *run) electLeaders(ctx context.Context) (*state, error) {
+	st, err := r.snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	available := map[int32]bool{}
+	for _, b := range st.brokers {
+		available[b.ID] = !b.Unavailable
+	}
+	for waited := time.Duration(0); ; waited += pollInterval {
+		var pending []partitionID
+		for _, p := range st.partitions {
+			if len(p.Replicas) > 0 && available[p.Replicas[0]] && st.details[idOf(p)].leader != p.Replicas[0] {
+				pending = append(pending, idOf(p))
+			}
+		}
+		switch {
+		case len(pending) == 0:
+			return st, nil
+		case waited > electionTimeout:
+			return nil, fmt.Errorf("the preferred replica of %s, such as %s, cannot become the leader. When it is in sync, %w",
+				text.Counted(len(pending), "partition"), pending[0], errRunAgain)
+		case waited > 0 && !r.sleep(ctx, pollInterval):
+			return nil, ctx.Err()
+		}
+		if err := r.electPreferred(ctx, pending); err != nil {
+			return nil, err
+		}
+		if st, err = r.describe(ctx); err != nil {
+			return nil, err
+		}
+	}
+}

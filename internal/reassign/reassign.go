@@ -1,0 +1,117 @@
+// Package reassign moves the partitions of a running cluster: Spread, Rebalance and Decommission. Package balance plans
+// the moves, and this one executes them as a Kafka client, like kafka-reassign-partitions and kafka-configs.
+//
+//   - It keeps no state. Every run starts from the cluster's current state, so it can be interrupted at any time and
+//     run again. Reassignments in progress continue, and the next run waits for them.
+//   - It moves one batch of partitions at a time. The controller removes a replica only when all new ones are in sync.
+//   - It skips a move whose partition has changed since the plan was made, and plans again at the end.
+//   - It succeeds only after it has seen the result in the cluster's metadata.
+package reassign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/base/wake"
+)
+
+const (
+	// AnyBroker is the broker ID of requests that every broker can serve.
+	AnyBroker int32 = -1
+	// RequestTimeout is how long a client should wait for a response. A change has to wait for the controller.
+	RequestTimeout = 40 * time.Second
+
+	// maxAttempts is how often a request is sent, retryBackoff apart. A broker may restart in the meantime.
+	maxAttempts  = 10
+	retryBackoff = time.Second
+)
+
+// Sender sends a request, whose version must be set, to a broker and returns the response.
+type Sender func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error)
+
+// Options configure a run.
+type Options struct {
+	Send Sender
+	// Topics selects the topics of Spread by name. nil selects all.
+	Topics func(name string) bool
+	// Throttle is how many bytes per second each broker may copy. 0 means no limit.
+	Throttle int64
+	// DryRun stops after the plan is printed.
+	DryRun bool
+	Out    io.Writer
+	// Meter shows the bytes that have been copied. It may be nil.
+	Meter *progress.Meter
+}
+
+// errRunAgain ends the message of a run that could not finish yet.
+var errRunAgain = errors.New("run the command again to continue")
+
+// run is one call of Spread, Rebalance or Decommission.
+type run struct {
+	Options
+	// selected reports whether the run is responsible for a topic's reassignments.
+	selected func(topic string) bool
+	// sleep waits between two polls, and reports whether ctx is still active. Tests replace it.
+	sleep func(ctx context.Context, d time.Duration) bool
+	// throttled is true while this run has a rate set on the brokers.
+	throttled bool
+	// copied and total are the bytes of the finished batches and of the whole run.
+	copied, total int64
+}
+
+func newRun(o Options) *run {
+	return &run{Options: o, selected: func(string) bool { return true }, sleep: wake.Sleep}
+}
+
+func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.Out, format, args...) }
+
+// explain replaces the error of an interrupted run with what the user needs to know.
+func explain(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("interrupted; reassignments in progress continue, with their throttle: %w", errRunAgain)
+	}
+	return err
+}
+
+func send[R kmsg.Response](ctx context.Context, r *run, broker int32, req kmsg.Request) (typed R, err error) {
+	resp, err := r.Send(ctx, broker, req)
+	if err != nil {
+		return typed, err
+	}
+	return resp.(R), nil
+}
+
+// Retrying returns a Sender that repeats a request after any error that is not permanent. All requests of this package
+// are safe to repeat.
+func Retrying(client *interbroker.Client, permanent func(error) bool) Sender {
+	type result struct {
+		resp kmsg.Response
+		err  error
+	}
+	return func(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
+		for attempt := 1; ; attempt++ {
+			done := make(chan result, 1)
+			client.Request(broker, req, func(resp kmsg.Response, err error) { done <- result{resp, err} })
+			select {
+			case r := <-done:
+				if r.err == nil || permanent(r.err) {
+					return r.resp, r.err
+				}
+				if attempt == maxAttempts {
+					return nil, fmt.Errorf("no response to %s: %w", kmsg.NameForKey(req.Key()), r.err)
+				}
+			case <-ctx.Done():
+			}
+			if !wake.Sleep(ctx, retryBackoff) {
+				return nil, ctx.Err()
+			}
+		}
+	}
+}

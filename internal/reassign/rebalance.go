@@ -1,0 +1,140 @@
+package reassign
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/reassign/balance"
+)
+
+// maxMovesShown is how many moves a plan lists. A dry run lists all.
+const maxMovesShown = 20
+
+// Rebalance evens out replicas, bytes and leaders across brokers and racks. All brokers must be running.
+func Rebalance(ctx context.Context, o Options) error { return explain(ctx, newRun(o).rebalance(ctx)) }
+
+func (r *run) rebalance(ctx context.Context) error {
+	plan := func(st *state) ([]balance.Move, error) {
+		if err := st.checkHealthy(nil); err != nil {
+			return nil, err
+		}
+		return balance.Rebalance(st.brokers, st.partitions), nil
+	}
+	st, err := r.snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	moves, err := plan(st)
+	if err != nil {
+		return err
+	}
+	if err := r.printPlan(st, moves); err != nil || r.DryRun {
+		return err
+	}
+	if _, err := r.execute(ctx, st, moves, plan); err != nil {
+		return err
+	}
+	if _, err := r.electLeaders(ctx); err != nil {
+		return err
+	}
+	r.printf("The cluster is balanced.\n")
+	return nil
+}
+
+// checkHealthy returns an error if a broker is down that is not leaving, or if a partition that may have to move has no
+// leader to copy from. With leaving brokers, only their partitions may have to.
+func (st *state) checkHealthy(leaving []int32) error {
+	if down := without(st.fenced, leaving); len(down) > 0 {
+		return fmt.Errorf("broker %d is down. Start it, or decommission it", down[0])
+	}
+	for _, p := range st.partitions {
+		staying := without(p.Replicas, leaving)
+		if len(leaving) > 0 && len(staying) == len(p.Replicas) {
+			continue
+		}
+		if st.details[idOf(p)].leader < 0 {
+			return fmt.Errorf("%s is offline, so it cannot be copied. Start one of its replicas %v, or delete the topic",
+				idOf(p), p.Replicas)
+		}
+		if i := slices.IndexFunc(staying, func(id int32) bool { return !st.registered(id) }); i >= 0 {
+			return fmt.Errorf("%s has a replica on broker %d, which is not registered. Start that broker, or decommission it",
+				idOf(p), staying[i])
+		}
+	}
+	return nil
+}
+
+// printPlan prints the load of each broker before and after the moves, and the moves.
+func (r *run) printPlan(st *state, moves []balance.Move) error {
+	before, after := balance.Loads(st.partitions, nil), balance.Loads(st.partitions, moves)
+	fromTo := func(from, to string) string {
+		if from == to {
+			return from
+		}
+		return from + " -> " + to
+	}
+	w := tabwriter.NewWriter(r.Out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "BROKER\tRACK\tREPLICAS\tLEADERS\tSIZE")
+	for _, b := range st.brokers {
+		x, y, name := before[b.ID], after[b.ID], strconv.Itoa(int(b.ID))
+		if slices.Contains(st.fenced, b.ID) {
+			name += " (down)"
+		} else if b.Unavailable {
+			name += " (cordoned)"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", name, text.Printable(cmp.Or(b.Rack, "-")),
+			fromTo(strconv.Itoa(x.Replicas), strconv.Itoa(y.Replicas)), fromTo(strconv.Itoa(x.Leaders), strconv.Itoa(y.Leaders)),
+			fromTo(progress.Bytes(x.Bytes), progress.Bytes(y.Bytes)))
+	}
+	shown := moves
+	if !r.DryRun {
+		shown = moves[:min(len(moves), maxMovesShown)]
+	}
+	if len(moves) > 0 {
+		fmt.Fprintln(w, "\nPARTITION\tREPLICAS\tTO COPY")
+	}
+	for _, m := range shown {
+		fmt.Fprintf(w, "%s\t%v -> %v\t%s\n", text.Printable(idOf(m.Partition).String()), m.Replicas, m.To,
+			progress.Bytes(m.BytesToCopy()))
+	}
+	if len(shown) < len(moves) {
+		fmt.Fprintf(w, "and %d more; --dry-run lists all\n", len(moves)-len(shown))
+	}
+	fmt.Fprintf(w, "\n%s\n", r.summary(moves))
+	if len(st.moving) > 0 {
+		fmt.Fprintf(w, "It counts %s in progress as done.\n", text.Counted(len(st.moving), "reassignment"))
+	}
+	return w.Flush()
+}
+
+func (r *run) summary(moves []balance.Move) string {
+	if len(moves) == 0 {
+		return "Plan: no partition needs to move."
+	}
+	copies, reordered := 0, 0
+	for _, m := range moves {
+		if copies += len(m.Added()); len(m.Added()) == 0 {
+			reordered++
+		}
+	}
+	rate := "unthrottled"
+	if r.Throttle > 0 {
+		rate = "at most " + progress.Bytes(r.Throttle) + "/s per broker"
+	}
+	var steps []string
+	if copies > 0 {
+		steps = append(steps, fmt.Sprintf("move %s (%s, %s)", text.Counted(copies, "replica"),
+			progress.Bytes(bytesToCopy(moves)), rate))
+	}
+	if reordered > 0 {
+		steps = append(steps, "change only the leader of "+text.Counted(reordered, "partition"))
+	}
+	return "Plan: " + strings.Join(steps, ", and ") + "."
+}

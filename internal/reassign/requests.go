@@ -1,0 +1,322 @@
+package reassign
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/reassign/balance"
+)
+
+const (
+	// requestMillis bounds how long the controller may take for a change.
+	requestMillis = 30_000
+	// maxDescribed is how many topics one DescribeConfigs request names.
+	maxDescribed = 500
+)
+
+// kafkaError converts an error code and its message to an error; nil if there is none.
+func kafkaError(code int16, message *string) error {
+	err := kerr.ErrorForCode(code)
+	if err != nil && message != nil && *message != "" {
+		return fmt.Errorf("%s (%w)", *message, err)
+	}
+	return err
+}
+
+// state is a snapshot of the cluster.
+type state struct {
+	brokers []balance.Broker // by ID
+	fenced  []int32
+	// partitions are sorted. One that is being reassigned has its target replicas.
+	partitions []balance.Partition
+	details    map[partitionID]detail
+	// internal has every topic, and whether it is an internal one.
+	internal map[string]bool
+	// moving has the partitions that are being reassigned.
+	moving map[partitionID]balance.Move
+}
+
+type detail struct {
+	replicas []int32 // as in state.partitions
+	leader   int32
+	inSync   int
+}
+
+type partitionID struct {
+	topic     string
+	partition int32
+}
+
+func (p partitionID) String() string { return fmt.Sprintf("%s-%d", p.topic, p.partition) }
+
+func idOf(p balance.Partition) partitionID { return partitionID{p.Topic, p.Partition} }
+
+func (st *state) registered(id int32) bool {
+	return slices.ContainsFunc(st.brokers, func(b balance.Broker) bool { return b.ID == id })
+}
+
+// describe returns the state of the cluster without sizes and cordons, which describeLogs adds.
+func (r *run) describe(ctx context.Context) (*state, error) {
+	st := &state{details: map[partitionID]detail{}, internal: map[string]bool{}, moving: map[partitionID]balance.Move{}}
+	for _, step := range []func(context.Context, *state) error{r.describeBrokers, r.listReassignments, r.describeTopics} {
+		if err := step(ctx, st); err != nil {
+			return nil, err
+		}
+	}
+	return st, nil
+}
+
+func (r *run) describeBrokers(ctx context.Context, st *state) error {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.Version, req.EndpointType, req.IncludeFencedBrokers = 2, 1, true
+	resp, err := send[*kmsg.DescribeClusterResponse](ctx, r, AnyBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, b := range resp.Brokers {
+		broker := balance.Broker{ID: b.NodeID, Unavailable: b.IsFenced}
+		if b.Rack != nil {
+			broker.Rack = *b.Rack
+		}
+		st.brokers = append(st.brokers, broker)
+		if b.IsFenced {
+			st.fenced = append(st.fenced, b.NodeID)
+		}
+	}
+	slices.SortFunc(st.brokers, func(a, b balance.Broker) int { return cmp.Compare(a.ID, b.ID) })
+	slices.Sort(st.fenced)
+	return kafkaError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+func (r *run) listReassignments(ctx context.Context, st *state) error {
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	req.TimeoutMillis = requestMillis
+	resp, err := send[*kmsg.ListPartitionReassignmentsResponse](ctx, r, AnyBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			from := balance.Partition{Topic: t.Topic, Partition: p.Partition, Replicas: without(p.Replicas, p.AddingReplicas)}
+			st.moving[idOf(from)] = balance.Move{Partition: from, To: without(p.Replicas, p.RemovingReplicas)}
+		}
+	}
+	return kafkaError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+func (r *run) describeTopics(ctx context.Context, st *state) error {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.Topics = 12, nil // all topics
+	resp, err := send[*kmsg.MetadataResponse](ctx, r, AnyBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		st.internal[*t.Topic] = t.IsInternal
+		for _, row := range t.Partitions {
+			p := balance.Partition{Topic: *t.Topic, Partition: row.Partition, Replicas: row.Replicas}
+			if m, moving := st.moving[idOf(p)]; moving {
+				p.Replicas = m.To
+			}
+			st.partitions = append(st.partitions, p)
+			st.details[idOf(p)] = detail{p.Replicas, row.Leader, len(row.ISR)}
+		}
+	}
+	slices.SortFunc(st.partitions, func(a, b balance.Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return nil
+}
+
+// describeLogs adds the sizes of the partitions to st, and marks cordoned brokers as unavailable.
+func (r *run) describeLogs(ctx context.Context, st *state) error {
+	largest := map[partitionID]int64{}
+	for i, b := range st.brokers {
+		if slices.Contains(st.fenced, b.ID) {
+			continue
+		}
+		sizes, cordoned, err := r.logSizes(ctx, b.ID, nil)
+		if err != nil {
+			return err
+		}
+		st.brokers[i].Unavailable = cordoned
+		for id, size := range sizes {
+			largest[id] = max(largest[id], size)
+		}
+	}
+	for i, p := range st.partitions {
+		st.partitions[i].Bytes = largest[idOf(p)]
+		if m, moving := st.moving[idOf(p)]; moving {
+			m.Bytes = largest[idOf(p)]
+			st.moving[idOf(p)] = m
+		}
+	}
+	return nil
+}
+
+// logSizes returns the sizes of some replicas on a broker, or of all if only is nil. cordoned reports whether none of
+// its directories takes new replicas.
+func (r *run) logSizes(ctx context.Context, broker int32, only []partitionID) (sizes map[partitionID]int64,
+	cordoned bool, err error) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Version, req.Topics = 5, nil
+	for _, id := range only {
+		req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: id.topic, Partitions: []int32{id.partition}})
+	}
+	resp, err := send[*kmsg.DescribeLogDirsResponse](ctx, r, broker, req)
+	if err == nil {
+		err = kafkaError(resp.ErrorCode, nil)
+	}
+	if err != nil {
+		return nil, false, fmt.Errorf("cannot describe the log directories of broker %d: %w", broker, err)
+	}
+	sizes, cordoned = map[partitionID]int64{}, true
+	for _, dir := range resp.Dirs {
+		cordoned = cordoned && (dir.IsCordoned || dir.ErrorCode != 0)
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if !p.IsFuture {
+					sizes[partitionID{t.Topic, p.Partition}] = p.Size
+				}
+			}
+		}
+	}
+	return sizes, cordoned, nil
+}
+
+// without returns the IDs that are not among others.
+func without(ids, others []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(others, id) })
+}
+
+// topicSetting is the value of a topic's setting. own is true if it is set for the topic itself.
+type topicSetting struct {
+	value string
+	own   bool
+}
+
+// settings returns the given settings of topics.
+func (r *run) settings(ctx context.Context, topics []string, keys ...string) (map[string]map[string]topicSetting,
+	error) {
+	found := map[string]map[string]topicSetting{}
+	for some := range slices.Chunk(topics, maxDescribed) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		req.Version = 4
+		for _, name := range some {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: keys})
+		}
+		resp, err := send[*kmsg.DescribeConfigsResponse](ctx, r, AnyBroker, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range resp.Resources {
+			if err := kafkaError(t.ErrorCode, t.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				return nil, fmt.Errorf("cannot read the configuration of topic %s: %w", t.ResourceName, err)
+			}
+			found[t.ResourceName] = map[string]topicSetting{}
+			for _, c := range t.Configs {
+				if c.Value != nil {
+					found[t.ResourceName][c.Name] = topicSetting{*c.Value, c.Source == kmsg.ConfigSourceDynamicTopicConfig}
+				}
+			}
+		}
+	}
+	return found, nil
+}
+
+// change is a new value for a setting. An empty value removes the setting.
+type change struct {
+	resource, key, value string
+}
+
+// alterConfigs changes settings of topics, or of brokers, where the resource "" means all of them. A topic that was
+// deleted in the meantime is not an error.
+func (r *run) alterConfigs(ctx context.Context, broker int32, kind kmsg.ConfigResourceType, changes ...change) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Version = 1
+	at := map[string]int{}
+	for _, c := range changes {
+		if _, known := at[c.resource]; !known {
+			at[c.resource] = len(req.Resources)
+			req.Resources = append(req.Resources,
+				kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: c.resource})
+		}
+		row := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.key, Op: kmsg.IncrementalAlterConfigOpDelete}
+		if c.value != "" {
+			row.Op, row.Value = kmsg.IncrementalAlterConfigOpSet, &c.value
+		}
+		resource := &req.Resources[at[c.resource]]
+		resource.Configs = append(resource.Configs, row)
+	}
+	resp, err := send[*kmsg.IncrementalAlterConfigsResponse](ctx, r, broker, req)
+	if err != nil {
+		return err
+	}
+	for _, row := range resp.Resources {
+		if err := kafkaError(row.ErrorCode, row.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return fmt.Errorf("cannot change the configuration of %s %q: %w", kind, row.ResourceName, err)
+		}
+	}
+	return nil
+}
+
+// reassign starts the moves. It returns the error of each partition that the controller rejects.
+func (r *run) reassign(ctx context.Context, moves []balance.Move) (rejected map[partitionID]error, err error) {
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	req.TimeoutMillis = requestMillis
+	for _, m := range moves {
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
+			req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: m.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions,
+			kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: m.Partition.Partition, Replicas: m.To})
+	}
+	resp, err := send[*kmsg.AlterPartitionAssignmentsResponse](ctx, r, AnyBroker, req)
+	if err != nil {
+		return nil, err
+	}
+	rejected = map[partitionID]error{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if err := kafkaError(p.ErrorCode, p.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				rejected[partitionID{t.Topic, p.Partition}] = err
+			}
+		}
+	}
+	return rejected, kafkaError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// electPreferred requests preferred leader elections. It ignores the results for single partitions.
+func (r *run) electPreferred(ctx context.Context, sorted []partitionID) error {
+	if len(sorted) == 0 {
+		return nil // an empty request would mean all partitions
+	}
+	req := kmsg.NewPtrElectLeadersRequest()
+	req.Version, req.TimeoutMillis = 2, requestMillis
+	for _, id := range sorted {
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != id.topic {
+			req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: id.topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, id.partition)
+	}
+	resp, err := send[*kmsg.ElectLeadersResponse](ctx, r, AnyBroker, req)
+	if err != nil {
+		return err
+	}
+	return kafkaError(resp.ErrorCode, nil)
+}

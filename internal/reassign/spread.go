@@ -1,0 +1,209 @@
+package reassign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/reassign/balance"
+)
+
+const (
+	minISRKey       = "min.insync.replicas"
+	consumerOffsets = "__consumer_offsets"
+	// maxTopicsShown is how many topics the plan of Spread lists.
+	maxTopicsShown = 100
+)
+
+// spreader is a run of Spread.
+type spreader struct {
+	*run
+	// replicas and minISR are the defaults for new topics.
+	replicas, minISR int
+}
+
+// Spread gives existing topics the replication factor and the min.insync.replicas of new ones. It removes no replica,
+// and keeps a topic's own min.insync.replicas. If too few brokers are available, it adds what it can and returns an
+// error.
+func Spread(ctx context.Context, o Options) error {
+	if o.Topics == nil {
+		o.Topics = func(string) bool { return true }
+	}
+	return explain(ctx, (&spreader{run: newRun(o)}).spread(ctx))
+}
+
+func (s *spreader) spread(ctx context.Context) error {
+	if err := s.readDefaults(ctx); err != nil {
+		return err
+	}
+	st, err := s.snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	// The controller adds the replicas of internal topics.
+	s.selected = func(topic string) bool { return s.Topics(topic) && !st.internal[topic] }
+	plan := func(st *state) ([]balance.Move, error) {
+		return balance.Spread(st.brokers, st.partitions, s.selected, s.replicas), nil
+	}
+	moves, _ := plan(st)
+	raised, err := s.toRaise(ctx, st)
+	if err != nil {
+		return err
+	}
+	if err := s.printTopics(st, moves, raised); err != nil || s.DryRun {
+		return err
+	}
+	changed, err := s.execute(ctx, st, moves, plan)
+	if err != nil {
+		return err
+	}
+	if changed > 0 {
+		s.printf("done: all of them are in sync\n")
+	}
+	return s.finish(ctx)
+}
+
+// readDefaults finds the defaults for new topics by validating one without creating it.
+func (s *spreader) readDefaults(ctx context.Context) error {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Version, req.ValidateOnly, req.TimeoutMillis = 7, true, requestMillis
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "kbroker-cluster-spread-looks-what-a-new-topic-gets",
+		NumPartitions: 1, ReplicationFactor: -1}}
+	resp, err := send[*kmsg.CreateTopicsResponse](ctx, s.run, AnyBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, row := range resp.Topics {
+		if err := kafkaError(row.ErrorCode, row.ErrorMessage); err != nil {
+			return fmt.Errorf("cannot read the defaults for new topics: %w", err)
+		}
+		s.replicas = int(row.ReplicationFactor)
+		for _, c := range row.Configs {
+			if c.Name == minISRKey && c.Value != nil {
+				s.minISR, _ = strconv.Atoi(strings.TrimSpace(*c.Value)) // checked below
+			}
+		}
+	}
+	if s.replicas < 1 || s.minISR < 1 {
+		return errors.New("the broker does not report the defaults for new topics")
+	}
+	return nil
+}
+
+// printTopics prints the plan.
+func (s *spreader) printTopics(st *state, moves []balance.Move, raised []string) error {
+	byTopic := map[string][]balance.Move{}
+	for _, name := range raised {
+		byTopic[name] = nil
+	}
+	for _, m := range moves {
+		byTopic[m.Topic] = append(byTopic[m.Topic], m)
+	}
+	names := slices.Sorted(maps.Keys(byTopic))
+	s.printf("A new topic has %s and min.insync.replicas %d.\n", text.Counted(s.replicas, "replica"), s.minISR)
+	if len(names) == 0 {
+		if len(st.moving) == 0 {
+			s.printf("Older ones need no change.\n")
+		}
+		return nil
+	}
+	w := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "\nTOPIC\tPARTITIONS\tREPLICAS\tMIN.INSYNC.REPLICAS")
+	for _, name := range names[:min(len(names), maxTopicsShown)] {
+		partitions, replicas, minISR := "-", "-", "-"
+		if moves := byTopic[name]; len(moves) > 0 {
+			partitions, replicas = strconv.Itoa(len(moves)), fmt.Sprintf("%d -> %d", len(moves[0].Replicas), len(moves[0].To))
+		}
+		if slices.Contains(raised, name) {
+			minISR = "-> " + strconv.Itoa(s.minISR)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", name, partitions, replicas, minISR)
+	}
+	if len(names) > maxTopicsShown {
+		fmt.Fprintf(w, "and %d more\n", len(names)-maxTopicsShown)
+	}
+	var each []string
+	targets := byTarget(moves)
+	for _, id := range slices.Sorted(maps.Keys(targets)) {
+		each = append(each, fmt.Sprintf("broker %d gets %d", id, len(targets[id])))
+	}
+	if len(each) > 0 {
+		fmt.Fprintf(w, "\nNew replicas: %s.\n", strings.Join(each, ", "))
+	}
+	return w.Flush()
+}
+
+// toRaise lists the topics whose min.insync.replicas is lower than a new topic's and not their own.
+func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(st.internal)), func(name string) bool {
+		return !s.Topics(name) || st.internal[name] && name != consumerOffsets
+	})
+	settings, err := s.settings(ctx, names, minISRKey)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		is := settings[name][minISRKey]
+		n, err := strconv.Atoi(strings.TrimSpace(is.value))
+		// For __consumer_offsets, the controller sets the topic's own value.
+		return err != nil || n >= s.minISR || is.own && name != consumerOffsets
+	}), nil
+}
+
+// finish raises min.insync.replicas of the topics that have enough replicas, and reports what is still missing.
+func (s *spreader) finish(ctx context.Context) error {
+	st, err := s.describe(ctx)
+	if err != nil {
+		return err
+	}
+	raise, err := s.toRaise(ctx, st)
+	if err != nil {
+		return err
+	}
+	short, outOfSync := map[string]bool{}, map[string]bool{}
+	missing := 0
+	for _, p := range st.partitions {
+		if len(p.Replicas) < s.replicas && s.selected(p.Topic) {
+			missing++
+		}
+		if len(p.Replicas) < s.replicas {
+			short[p.Topic] = true
+		} else if st.details[idOf(p)].inSync < s.minISR {
+			outOfSync[p.Topic] = true
+		}
+	}
+	var changes []change
+	var late []string
+	for _, name := range raise {
+		switch {
+		case short[name]:
+		case outOfSync[name]:
+			late = append(late, name)
+		default:
+			changes = append(changes, change{name, minISRKey, strconv.Itoa(s.minISR)})
+		}
+	}
+	if err := s.alterConfigs(ctx, AnyBroker, kmsg.ConfigResourceTypeTopic, changes...); err != nil {
+		return err
+	}
+	switch {
+	case missing > 0 && len(st.fenced) > 0:
+		return fmt.Errorf("replicas of %s are missing because brokers %v are down. Start them, then %w",
+			text.Counted(missing, "partition"), st.fenced, errRunAgain)
+	case missing > 0:
+		return fmt.Errorf("replicas of %s are missing because too few brokers are available. Add one, then %w",
+			text.Counted(missing, "partition"), errRunAgain)
+	case len(late) > 0:
+		return fmt.Errorf("min.insync.replicas of %s, such as %s, is unchanged. When the replicas are in sync, %w",
+			text.Counted(len(late), "topic"), late[0], errRunAgain)
+	}
+	return nil
+}

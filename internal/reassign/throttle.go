@@ -1,0 +1,109 @@
+package reassign
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/reassign/balance"
+)
+
+const (
+	leaderListKey   = "leader.replication.throttled.replicas"
+	followerListKey = "follower.replication.throttled.replicas"
+	leaderRateKey   = "leader.replication.throttled.rate"
+	followerRateKey = "follower.replication.throttled.rate"
+)
+
+// throttle limits the copying for these moves. Without a limit, it lifts that of an earlier run for them. A list of
+// throttled replicas that is * stays: an operator has set it, and it covers the moves.
+func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
+	lists := map[string]map[string][]string{} // by topic and key
+	for _, m := range moves {
+		if len(m.Added()) == 0 {
+			continue
+		}
+		if lists[m.Topic] == nil {
+			lists[m.Topic] = map[string][]string{leaderListKey: nil, followerListKey: nil}
+		}
+		for key, brokers := range map[string][]int32{leaderListKey: m.Replicas, followerListKey: m.Added()} {
+			for _, id := range brokers {
+				lists[m.Topic][key] = append(lists[m.Topic][key], fmt.Sprintf("%d:%d", m.Partition.Partition, id))
+			}
+		}
+	}
+	topics := slices.Sorted(maps.Keys(lists))
+	current, err := r.settings(ctx, topics, leaderListKey, followerListKey)
+	if err != nil {
+		return err
+	}
+	var changes []change
+	for _, topic := range topics {
+		for _, key := range []string{leaderListKey, followerListKey} {
+			switch is := current[topic][key]; {
+			case strings.TrimSpace(is.value) == "*":
+			case r.Throttle > 0:
+				changes = append(changes, change{topic, key, strings.Join(lists[topic][key], ",")})
+			case is.own:
+				r.throttled = true // so that the earlier run's rate is removed in the end
+				changes = append(changes, change{resource: topic, key: key})
+			}
+		}
+	}
+	if r.Throttle > 0 && len(topics) > 0 {
+		r.throttled = true
+		if err := r.setRate(ctx, strconv.FormatInt(r.Throttle, 10)); err != nil {
+			return err
+		}
+	}
+	return r.alterConfigs(ctx, AnyBroker, kmsg.ConfigResourceTypeTopic, changes...)
+}
+
+func (r *run) setRate(ctx context.Context, rate string) error {
+	return r.alterConfigs(ctx, AnyBroker, kmsg.ConfigResourceTypeBroker, change{"", leaderRateKey, rate},
+		change{"", followerRateKey, rate})
+}
+
+// removeThrottles removes the throttles of finished moves, including those of an interrupted run. It keeps those that
+// another reassignment still needs.
+func (r *run) removeThrottles(ctx context.Context) error {
+	st, err := r.describe(ctx)
+	if err != nil {
+		return err
+	}
+	busy := map[string]bool{}
+	for id := range st.moving {
+		busy[id.topic] = true
+	}
+	topics := slices.Sorted(maps.Keys(st.internal))
+	current, err := r.settings(ctx, topics, leaderListKey, followerListKey)
+	if err != nil {
+		return err
+	}
+	var changes []change
+	rateInUse := false
+	for _, topic := range topics {
+		for _, key := range []string{leaderListKey, followerListKey} {
+			switch is := current[topic][key]; {
+			case !is.own || !strings.Contains(is.value, ":"):
+			case busy[topic]:
+				rateInUse = true
+			case r.selected(topic):
+				changes = append(changes, change{resource: topic, key: key})
+			}
+		}
+	}
+	// The rate goes first: the lists are what tells a later run that there is something to remove.
+	if (len(changes) > 0 || r.throttled) && !rateInUse {
+		if err := r.setRate(ctx, ""); err != nil {
+			return err
+		}
+	}
+	r.throttled = false
+	return r.alterConfigs(ctx, AnyBroker, kmsg.ConfigResourceTypeTopic, changes...)
+}
