@@ -197,9 +197,12 @@ func (f *fetchCall) read() {
 				ask.MaxBytes, ask.AtLeastOne = 0, false // the consumer gets the records from that replica (FETCH-26)
 			}
 		}
-		if f.r.Version < fetchBatchesSince {
+		switch {
+		case f.r.Version < fetchZstdSince && f.rejectsZstdTopic(row.ask.topic):
+			row.read, err = replica.ReadResult{}, kerr.UnsupportedCompressionType
+		case f.r.Version < fetchBatchesSince:
 			row.read, err = f.readLegacy(row, ask)
-		} else {
+		default:
 			row.read, err = row.part.Read(ask)
 		}
 		row.code = f.h.code(err)

@@ -20,12 +20,20 @@ const (
 	// fetchProgressSince is the first version whose response has a whole batch even if it exceeds the limit (KIP-74).
 	fetchProgressSince = 3
 	fetchBatchesSince  = 4
+	fetchZstdSince     = 10
 
 	// maxLegacyFetchBytes limits a response with message sets. Unlike batches, they are built in memory.
 	maxLegacyFetchBytes = 8 << 20
 	// maxSkippedReads is how often a fetch reads on after finding only transaction markers or empty batches.
 	maxSkippedReads = 100
 )
+
+// rejectsZstdTopic reports whether a topic is compressed with zstd and the release, being older than 4.0, keeps it from
+// clients that don't know that codec (KIP-110).
+func (f *fetchCall) rejectsZstdTopic(topic string) bool {
+	return f.h.release(f.r) < config.Kafka40 &&
+		f.h.layers(f.h.Metadata.Image(), topic).Effective(config.Topic, "compression.type") == "zstd"
+}
 
 // readLegacy is Partition.Read for clients that need message sets.
 func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.ReadResult, error) {

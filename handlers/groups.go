@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -21,7 +22,10 @@ func (h *Handlers) describableGroups(r *wire.Request, groups []string) (allowed,
 
 // groupOperations returns the authorized operations of a group.
 func (h *Handlers) groupOperations(r *wire.Request, group string) int32 {
-	const all = 3400 // read, delete, describe, describe and alter configs
+	all := int32(3400) // read, delete, describe, describe and alter configs
+	if h.release(r) < config.Kafka40 {
+		all = 328 // groups had no configs
+	}
 	return h.operations(r, kmsg.ACLResourceTypeGroup, group, all)
 }
 

@@ -35,6 +35,9 @@ func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) 
 }
 
 func (h *Handlers) offsetsBefore(topic string, partition int32, timestamp int64, replicaID int32) ([]int64, error) {
+	if timestamp < timestampEarliest {
+		return nil, kerr.UnsupportedVersion
+	}
 	part, err := h.Partitions.Partition(topic, partition)
 	if err == nil && replicaID != debugReplica {
 		err = part.Serving()
@@ -52,8 +55,8 @@ func (h *Handlers) offsetsBefore(topic string, partition int32, timestamp int64,
 	case timestamp == timestampLatest && replicaID == consumerReplica && part.OffsetsKnown() != nil:
 		return nil, kerr.LeaderNotAvailable
 	case timestamp != timestampLatest && timestamp < h.WallMillis():
-		later, err := part.OffsetForTimestamp(max(timestamp+1, 0), replica.ReadUncommitted)
-		if err != nil || later.Offset >= 0 || timestamp <= 0 {
+		later, err := part.OffsetForTimestamp(timestamp+1, replica.ReadUncommitted)
+		if err != nil || later.Offset >= 0 || start == end {
 			return nil, err
 		}
 		return []int64{start}, nil

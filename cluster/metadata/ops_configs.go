@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -252,8 +253,22 @@ func (a *alteration) checkKeys(changes []ConfigChange) *Refusal {
 	return nil
 }
 
+// release returns the Kafka release of the node that decides.
+func (a *alteration) release() config.KafkaVersion {
+	return cmp.Or(a.started, a.env.Static).KafkaVersion()
+}
+
+// HasResourceType reports false for the types of config resources that are newer than a Kafka release.
+func HasResourceType(release config.KafkaVersion, resourceType int8) bool {
+	return (resourceType != ResourceGroup || release >= config.Kafka40) &&
+		(resourceType != ResourceClientMetrics || release >= config.Kafka37)
+}
+
 func (a *alteration) checkResource() *Refusal {
 	name := a.resource.Name
+	if !HasResourceType(a.release(), a.resource.Type) {
+		return Refuse(kerr.InvalidRequest, "Unknown resource type %d", a.resource.Type)
+	}
 	switch a.resource.Type {
 	case ResourceTopic, ResourceGroup, ResourceClientMetrics:
 		// Their names are checked after the settings, as in Kafka.
@@ -360,7 +375,7 @@ func (a *alteration) check(next map[string]string) *Refusal {
 		if r := CheckTopicName(name); r != nil {
 			return r
 		}
-		if r := checkReleaseTopicConfigs(a.env.Static.KafkaVersion(), a.current, next); r != nil {
+		if r := checkReleaseTopicConfigs(a.release(), a.current, next); r != nil {
 			return r
 		}
 		if a.img.Topic(name) == nil {

@@ -50,8 +50,8 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 	}
 	for _, name := range sortedKeys(next) {
 		_, base := config.SplitListenerName(name)
-		if key, known := config.Lookup(config.Broker, base); known {
-			if err := key.Check(next[name]); err != nil {
+		if key, known := config.Lookup(config.Broker, base); known && !a.has(name, next[name]) {
+			if err := a.release().Key(key).Check(next[name]); err != nil {
 				return Refuse(kerr.InvalidRequest, "%s", err.Error())
 			}
 		}

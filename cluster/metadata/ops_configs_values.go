@@ -19,23 +19,20 @@ func checkTopicConfigs(set map[string]string) *Refusal {
 // checkReleaseTopicConfigs checks that a topic's settings exist in a Kafka release and are valid. Those that it had
 // before, in current, may stay: they may have been set under another --kafka-version.
 func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[string]string) *Refusal {
-	for _, name := range sortedKeys(set) {
-		if before, had := current[name]; had && before == set[name] {
-			continue
-		}
-		key, known := release.TopicKey(name)
-		if !known {
+	changed := slices.DeleteFunc(sortedKeys(set), func(name string) bool {
+		before, had := current[name]
+		return had && before == set[name]
+	})
+	for _, name := range changed {
+		if _, known := release.TopicKey(name); !known {
 			return Refuse(kerr.InvalidConfig, "Unknown topic config name: %s", name)
 		}
-		if _, latest := config.Lookup(config.Topic, name); latest {
-			continue // checkValues checks it, after all names
-		}
+	}
+	for _, name := range changed {
+		key, _ := release.TopicKey(name)
 		if err := key.Check(set[name]); err != nil {
 			return Refuse(kerr.InvalidConfig, "%s", err.Error())
 		}
-	}
-	if r := checkValues(config.Topic, set); r != nil {
-		return r
 	}
 	if strings.EqualFold(strings.TrimSpace(set["remote.storage.enable"]), "true") {
 		return Refuse(kerr.InvalidConfig,

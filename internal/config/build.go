@@ -45,6 +45,7 @@ type builder struct {
 	users     users // of own, read once
 	kafka     map[string]Setting
 	clusterID ownValue
+	release   KafkaVersion
 	// unknown has the variables that begin with KBROKER_ and aren't settings.
 	unknown []string
 	// strange has the properties that Kafka would ignore.
@@ -96,6 +97,9 @@ func (b *builder) build() (*Config, error) {
 	c.Profile = Profile(profile)
 	c.ClampReplicas, c.AdvertisedAtRunTime = c.Profile == ProfileDev, c.Profile == ProfileDev
 	if err := b.ownFields(c); err != nil {
+		return nil, err
+	}
+	if b.release, err = b.kafkaVersion(); err != nil {
 		return nil, err
 	}
 	if err := b.checkProperties(); err != nil {
@@ -217,6 +221,7 @@ func (b *builder) checkProperties() error {
 				// Kafka treats quotes as part of an entry. But no entry can have any, so they are removed.
 				s.Value = strings.Join(listed(unquote(s.Value), nil), ",")
 			}
+			k = b.release.Key(k)
 			if err := k.Check(s.Value); err != nil {
 				meant, ok := k.meant(s.Value)
 				if !ok {
@@ -401,15 +406,10 @@ func (b *builder) static(c *Config) error {
 	for _, name := range sortedKeys(b.kafka) {
 		settings = append(settings, b.kafka[name])
 	}
-	version, err := b.kafkaVersion()
-	if err != nil {
+	var err error
+	if c.Static, err = NewStaticOf(b.release, settings...); err != nil {
 		return err
 	}
-	static, err := NewStatic(settings...)
-	if err != nil {
-		return err
-	}
-	c.Static = static.WithKafkaVersion(version)
 	return c.Static.checkTogether()
 }
 

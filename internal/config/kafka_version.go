@@ -98,12 +98,3 @@ func (s *Static) KafkaVersion() KafkaVersion {
 	}
 	return s.kafkaVersion
 }
-
-// WithKafkaVersion returns a copy for another release.
-func (s *Static) WithKafkaVersion(v KafkaVersion) *Static {
-	copied := Static{kafkaVersion: v}
-	if s != nil {
-		copied.settings = s.settings
-	}
-	return &copied
-}

@@ -42,6 +42,7 @@ var topicKeysAdded = map[string]KafkaVersion{
 	"message.timestamp.after.max.ms": Kafka36, "message.timestamp.before.max.ms": Kafka36,
 	"compression.gzip.level": Kafka38, "compression.lz4.level": Kafka38, "compression.zstd.level": Kafka38,
 	"remote.log.copy.disable": Kafka39, "remote.log.delete.on.disable": Kafka39,
+	"internal.segment.bytes":              Kafka41,
 	"errors.deadletterqueue.group.enable": Kafka44, "max.decompressed.message.bytes": Kafka44,
 	"remote.copy.lag.bytes": Kafka44, "remote.copy.lag.ms": Kafka44,
 }
@@ -96,10 +97,21 @@ func (v KafkaVersion) RemovedBrokerKeys() []*Key {
 	}
 }
 
+// Key returns a setting with the valid values that it has in the release. Before 4.1, segments could be tiny, which
+// tests of retention and compaction rely on.
+func (v KafkaVersion) Key(k *Key) *Key {
+	if v >= Kafka41 || k.Name != "segment.bytes" && k.Name != "log.segment.bytes" {
+		return k
+	}
+	former := *k
+	former.Valid = "[14,...]"
+	return &former
+}
+
 // TopicKey is Lookup for the topic settings that the release has.
 func (v KafkaVersion) TopicKey(name string) (*Key, bool) {
 	if k, ok := Lookup(Topic, name); ok {
-		return k, topicKeysAdded[name] <= v
+		return v.Key(k), topicKeysAdded[name] <= v
 	}
 	removed := v.removedTopicKeys()
 	if i := slices.IndexFunc(removed, func(k *Key) bool { return k.Name == name }); i >= 0 {

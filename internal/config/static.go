@@ -72,13 +72,17 @@ type Static struct {
 
 // NewStatic checks the settings. If a name occurs twice, the later one counts. The error names the setting and what is
 // allowed.
-func NewStatic(settings ...Setting) (*Static, error) {
-	s := &Static{settings: make(map[string]Setting, len(settings))}
+func NewStatic(settings ...Setting) (*Static, error) { return NewStaticOf(LatestKafka, settings...) }
+
+// NewStaticOf is NewStatic for a broker that presents a Kafka release.
+func NewStaticOf(release KafkaVersion, settings ...Setting) (*Static, error) {
+	s := &Static{settings: make(map[string]Setting, len(settings)), kafkaVersion: release}
 	for _, set := range settings {
 		k, ok := LookupBroker(set.Name)
 		if !ok || k.DynamicOnly {
 			return nil, unknownProperty(set)
 		}
+		k = release.Key(k)
 		if err := k.Check(set.Value); err != nil {
 			return nil, badProperty(k, set, err)
 		}
@@ -89,11 +93,7 @@ func NewStatic(settings ...Setting) (*Static, error) {
 
 // With returns a copy with further settings, which override earlier ones.
 func (s *Static) With(settings ...Setting) (*Static, error) {
-	next, err := NewStatic(append(s.Settings(), settings...)...)
-	if err != nil {
-		return nil, err
-	}
-	return next.WithKafkaVersion(s.KafkaVersion()), nil
+	return NewStaticOf(s.KafkaVersion(), append(s.Settings(), settings...)...)
 }
 
 // Settings lists the settings that are set, sorted by name.

@@ -93,15 +93,15 @@ func eachLegacy(set []byte, fn func(m legacyMessage) error) error {
 }
 
 // FromLegacy converts a produced message set into one batch with the same compression. Messages of magic 0 have no
-// timestamp. Errors wrap ErrCorrupt, ErrInvalidRecord, ErrInvalidTimestamp or ErrTooLarge.
+// timestamp. Errors wrap ErrCorrupt, ErrInvalidRecord or ErrTooLarge.
 func FromLegacy(set []byte) ([]byte, error) {
 	builder, compressed := NewBuilder(), false
 	err := eachLegacy(set, func(m legacyMessage) error {
 		switch {
 		case compressed || m.codec() != None && builder.Len() > 0:
 			return fmt.Errorf("%w: a compressed message must be the only one of its set", ErrInvalidRecord)
-		case m.magic == 1 && m.attributes&attrLogAppendTime != 0:
-			return fmt.Errorf("%w: a producer must not set the timestamp type to LogAppendTime", ErrInvalidTimestamp)
+		case m.magic != int8(set[offMagic]):
+			return fmt.Errorf("%w: the messages of a set have different magics", ErrInvalidRecord)
 		case m.codec() != None:
 			compressed = true
 			return appendWrapped(builder, m)

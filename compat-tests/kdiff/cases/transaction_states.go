@@ -141,6 +141,7 @@ func onlyIdle(a *transactionAt) (idle bool) {
 // transactionsMixed covers a producer that changes from one protocol to the other and back (TXN-14).
 func transactionsMixed(l *diff.List) {
 	l.Add("TXN/protocols_mixed", "TXN-12 TXN-14 TXN-33", func(t *diff.T) {
+		t.Require(kmsg.EndTxn, 5)
 		c := t.Dial()
 		a := &transactionAt{t: t, c: c, x: t.Name("x"), topic: kit.NewTopic(t, c, "t", 1)}
 		a.p = kit.NewProducer(t, c, a.x)

@@ -138,6 +138,7 @@ func wholeTransactions(l *diff.List) {
 		parked.Wait(diff.Waits(8 * time.Second))
 	})
 	l.Add("TXN/three_in_a_row", "TXN-12 TXN-14", func(t *diff.T) {
+		t.Require(kmsg.EndTxn, 5)
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 2)
 		x := t.Name("x")

@@ -2,6 +2,7 @@ package diff
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,7 +32,16 @@ func askMaxVersions(s side, timeout time.Duration) (maxVersions, error) {
 	if len(versions) == 0 {
 		return nil, fmt.Errorf("no ApiVersions response from %s: %v", s.Nodes[0], steps)
 	}
+	if before40(versions) { // these are advertised, but disabled by default
+		delete(versions, int16(kmsg.ConsumerGroupHeartbeat))
+		delete(versions, int16(kmsg.ConsumerGroupDescribe))
+	}
 	return versions, nil
+}
+
+// before40 reports whether the versions are those of a release before 4.0, which added Metadata v13.
+func before40(versions maxVersions) bool {
+	return versions != nil && versions[int16(kmsg.Metadata)] < 13
 }
 
 // Has reports whether the oracle has a version of an API that the latest Kafka has.
@@ -46,6 +56,13 @@ func (t *T) Skip(reason string) {
 	panic(stop{})
 }
 
+// Require skips the case unless the oracle has a version of an API.
+func (t *T) Require(key kmsg.Key, version int16) {
+	if !t.Has(key, version) {
+		t.Skip(fmt.Sprintf("the oracle has no %s v%d", key.Name(), version))
+	}
+}
+
 // versionFor returns the version in which a request is sent.
 func (t *T) versionFor(key, version int16) int16 {
 	if t.Has(kmsg.Key(key), version) {
@@ -53,9 +70,29 @@ func (t *T) versionFor(key, version int16) int16 {
 	}
 	highest, ok := t.side.Older[key]
 	if !ok || t.quiet == 0 && t.about != nil && *t.about == version {
-		t.Skip(fmt.Sprintf("the oracle has no %s v%d", kmsg.NameForKey(key), version))
+		t.Require(kmsg.Key(key), version)
 	}
 	return highest
+}
+
+// areaAPIs has the areas whose cases all need an API, although their set-up may wait for it without sending it.
+var areaAPIs = map[string]kmsg.Key{"NGRP": kmsg.ConsumerGroupHeartbeat, "SHARE": kmsg.ShareFetch,
+	"SHST": kmsg.ReadShareGroupState, "STRM": kmsg.StreamsGroupHeartbeat}
+
+// skipsEntirely returns why a case isn't even started, or "".
+func (versions maxVersions) skipsEntirely(c Case) string {
+	if versions == nil {
+		return ""
+	}
+	if key, needed := areaAPIs[c.area()]; needed {
+		if _, ok := versions[int16(key)]; !ok {
+			return "the oracle has no " + key.Name()
+		}
+	}
+	if strings.HasPrefix(c.Name, "CFG/broker_key") || strings.HasPrefix(c.Name, "CFG/broker_all") {
+		return "kbroker has the broker settings of the latest release"
+	}
+	return ""
 }
 
 // skipReason returns why a case was skipped, or "".

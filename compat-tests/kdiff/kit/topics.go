@@ -4,6 +4,7 @@
 package kit
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,12 @@ type Topic struct {
 // NewTopic creates a topic, unrecorded, with configs written "key=value".
 func NewTopic(t *diff.T, c *diff.Conn, name string, partitions int32, configs ...string) Topic {
 	var topic Topic
+	if !t.Has(kmsg.Produce, 13) { // before Kafka 4.1, segment.bytes had no minimum
+		configs = slices.Clone(configs)
+		for i := range configs {
+			configs[i] = strings.TrimPrefix(configs[i], "internal.")
+		}
+	}
 	t.Quiet(func() {
 		resp := diff.Do(c, "create topic", 7, CreateTopic(t.Name(name), partitions, configs...))
 		if len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0 {
