@@ -11,7 +11,7 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/kbroker/kbrok
 # With a shell, Kafka's tools, and the start scripts, users and folders of those images; packaging/image/install says which.
 FROM alpine:3.22 AS kafka
 COPY packaging/image /usr/libexec/kbroker
-RUN apk add --no-cache bash && /usr/libexec/kbroker/install
+RUN apk add --no-cache bash curl && /usr/libexec/kbroker/install
 COPY --from=build /kbroker /usr/bin/kbroker
 WORKDIR /home/appuser
 ENV KAFKA_HOME=/opt/kafka KBROKER_LISTEN=0.0.0.0:9092 KBROKER_HTTP=0.0.0.0:9644 KBROKER_REGISTRY_LISTEN=0.0.0.0:8081

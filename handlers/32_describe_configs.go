@@ -26,7 +26,9 @@ func (h *Handlers) describeConfigs(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
 	unknown := slices.ContainsFunc(req.Resources,
-		func(res kmsg.DescribeConfigsRequestResource) bool { return !describable(int8(res.ResourceType)) })
+		func(res kmsg.DescribeConfigsRequestResource) bool {
+			return !describable(int8(res.ResourceType)) || !metadata.HasResourceType(h.release(r), int8(res.ResourceType))
+		})
 	d := configDescription{h: h, img: h.Metadata.Image(), release: h.release(r),
 		synonyms: r.Version >= 1 && req.IncludeSynonyms, documentation: r.Version >= 3 && req.IncludeDocumentation}
 	described := 0
@@ -218,11 +220,12 @@ func withoutELRDefault(l config.Layers, release config.KafkaVersion) config.Laye
 // them, it adds the value that follows from the number of brokers, because Kafka's tools assume 1 otherwise.
 func (d *configDescription) defaultReplication() (*config.Static, error) {
 	const name = "default.replication.factor"
-	n := metadata.DefaultReplicas(d.img, d.h.Static)
-	if d.h.Static.IsSet(name) || n == d.h.Static.Int(name) {
-		return d.h.Static, nil
+	static := d.img.WithOverrides(d.h.Static)
+	n := metadata.DefaultReplicas(d.img, static)
+	if static.IsSet(name) || n == static.Int(name) {
+		return static, nil
 	}
-	return d.h.Static.With(config.Setting{Name: name, Value: strconv.Itoa(n)})
+	return static.With(config.Setting{Name: name, Value: strconv.Itoa(n)})
 }
 
 // brokerKey returns the key of a broker setting. If it is unknown, its value isn't shown, because it may be a secret.

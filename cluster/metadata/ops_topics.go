@@ -62,6 +62,7 @@ func (op CreateTopics) Decide(img *Image, env Env) (Decision, error) {
 	for _, t := range op.Topics {
 		count[t.Name]++
 	}
+	env.Static = img.WithOverrides(env.Static)
 	tooMany := op.partitions(env) > MaxPartitionsPerRequest
 	c := topicCreation{img: img, env: env, total: img.NumPartitions(), validating: op.ValidateOnly}
 	results := make([]CreatedTopic, 0, len(count))

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes a stand-in for an image that the Dockerfile begins with, out of what this machine has, for engines that can reach no
-# registry. alpine:3.22 is Debian's busybox-static and bash-static; golang:1.26 is the machine's Go with the modules and the
+# registry. alpine:3.22 is Debian's busybox-static, bash-static and curl; golang:1.26 is the machine's Go with the modules and the
 # compiled packages of kbroker.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -27,6 +27,9 @@ alpine() {
   echo 'Stand-in for Alpine 3.22' >"$root/alpine/etc/alpine-release"
   mkdir -p "$root/alpine/usr/lib/packages"
   cp "$(command -v bash-static)" "$root/alpine/usr/lib/packages/bash"
+  mkdir "$root/alpine/usr/lib/packages/curl"
+  # shellcheck disable=SC2046 # one word for each library
+  cp -L --parents "$(command -v curl)" $(ldd "$(command -v curl)" | grep -o '/[^ ]*') "$root/alpine/usr/lib/packages/curl"
   cat >"$root/alpine/sbin/apk" <<'APK'
 #!/bin/sh
 # apk add PACKAGE...: installs what the stand-in has
@@ -36,6 +39,7 @@ for package; do
   case $package in
     -*) ;;
     bash) mv /usr/lib/packages/bash /bin/bash ;;
+    curl) cp -a /usr/lib/packages/curl/. / && rm -r /usr/lib/packages/curl ;;
     *) echo "ERROR: unable to select packages: $package (no such package)" >&2; exit 1 ;;
   esac
 done

@@ -37,7 +37,8 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 		}, Connections: connectionMetrics{b}, Disk: diskMetrics{b}, Cleaner: cleanerMetrics{b},
 		Transactions: transactionMetrics{b}, Cluster: b.view,
 		Budgets: budgets, Advertised: b.endpoints, AdvertisedAtRunTime: b.cfg.AdvertisedAtRunTime,
-		Control: steering, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Door: door,
+		Redpanda: b.redpandaAdmin(),
+		Control:  steering, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Door: door,
 		Links: b.linksForHTTP(door), Backup: b.backupHandler(door), Self: b.self(), Logger: b.loggers.Logger("httpapi"),
 	})
 	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -3,6 +3,15 @@ package config
 // brokerHiddenKeys are the settings that tools set only on running brokers, and those that Kafka calls internal, sorted
 // by name.
 var brokerHiddenKeys = []Key{
+	{Scope: Broker, Name: "kbroker.auto.create.topics.enable", Type: TypeBoolean,
+		UpdateMode: ClusterWide, Own: true, DynamicOnly: true, Effect: true,
+		Doc: "As a cluster-wide dynamic setting, overrides auto.create.topics.enable without a restart."},
+	{Scope: Broker, Name: "kbroker.default.replication.factor", Type: TypeShort, Valid: "[1,...]",
+		UpdateMode: ClusterWide, Own: true, DynamicOnly: true, Effect: true,
+		Doc: "As a cluster-wide dynamic setting, overrides default.replication.factor without a restart."},
+	{Scope: Broker, Name: "kbroker.num.partitions", Type: TypeInt, Valid: "[1,...]",
+		UpdateMode: ClusterWide, Own: true, DynamicOnly: true, Effect: true,
+		Doc: "As a cluster-wide dynamic setting, overrides num.partitions without a restart."},
 	{Scope: Broker, Name: openWithoutACL, Sensitive: true, Hidden: true, Effect: true,
 		Doc: "Whether everybody may do everything with resources that no access control list is about."},
 	{Scope: Broker, Name: "follower.replication.throttled.rate", Type: TypeLong, Default: "9223372036854775807",

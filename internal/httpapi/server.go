@@ -58,6 +58,8 @@ type Deps struct {
 	Registry *Registry
 	// Links is nil if the broker can follow no other cluster.
 	Links *Links
+	// Redpanda serves parts of Redpanda's Admin API.
+	Redpanda RedpandaAdmin
 	// Self answers /status and /config.
 	Self Self
 	// Backup answers everything below /backup/. It asks for the login itself.
@@ -94,6 +96,7 @@ func New(deps Deps) *Server {
 	mux.HandleFunc("GET /metrics", s.metrics)
 	mux.HandleFunc("GET /cluster", s.cluster)
 	s.handleSelf(mux)
+	s.handleRedpanda(mux)
 	mux.HandleFunc("GET /advertised", s.getAdvertised)
 	mux.Handle("PUT /advertised", s.advertise())
 	mux.Handle("/v1/", s.control())

@@ -30,6 +30,7 @@ var options = []option{
 	{"tls.ca", "tls-truststore", "REDPANDA_TLS_TRUSTSTORE", "The authorities to trust, in PEM."},
 	{"tls.cert", "tls-cert", "REDPANDA_TLS_CERT", "This client's certificate, in PEM."},
 	{"tls.key", "tls-key", "REDPANDA_TLS_KEY", "Its key, in PEM."},
+	{"admin.hosts", "api-urls", "REDPANDA_API_ADMIN_ADDRS", "Admin API addresses (default: port 9644 of the brokers)."},
 	{name: "tls.insecure_skip_verify"},
 }
 
@@ -44,7 +45,7 @@ type profile struct {
 
 func (p *profile) addFlags(f *pflag.FlagSet) {
 	p.flags = f
-	f.StringArrayVarP(&p.assigned, "config-opt", "X", nil, "A setting as NAME=VALUE: brokers, user, pass, "+
+	f.StringArrayVarP(&p.assigned, "config-opt", "X", nil, "A setting as NAME=VALUE: brokers, admin.hosts, user, pass, "+
 		"sasl.mechanism, tls.enabled, tls.ca, tls.cert, tls.key, tls.insecure_skip_verify. Repeatable.")
 	for _, o := range options {
 		if o.flag != "" {
@@ -57,7 +58,8 @@ func (p *profile) addFlags(f *pflag.FlagSet) {
 
 // otherNames gives flags the other names that scripts have for them.
 func otherNames(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-	return pflag.NormalizedName(cmp.Or(map[string]string{"broker": "brokers", "config": "topic-config"}[name], name))
+	return pflag.NormalizedName(cmp.Or(map[string]string{"broker": "brokers", "config": "topic-config",
+		"hosts": "api-urls"}[name], name))
 }
 
 // values returns the settings. -X wins over flags, and those over the environment.

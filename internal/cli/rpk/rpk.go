@@ -39,7 +39,8 @@ func Call(ctx context.Context, args []string, in io.Reader, out, errs io.Writer)
 		group("topic", "Make, show and change topics, and write and read records", c.createCommand(), c.listCommand(),
 			c.describeCommand(), c.deleteCommand(), c.alterCommand(), c.growCommand(), c.produceCommand(), c.consumeCommand()),
 		group("group", "List, show and delete consumer groups", c.groupCommands()...),
-		group("cluster", "Show the cluster", c.infoCommand()))
+		group("cluster", "Show the cluster", c.infoCommand(), c.healthCommand(), c.configCommand()),
+		c.bootstrapCommand())
 	root.SilenceErrors, root.SilenceUsage, root.CompletionOptions.DisableDefaultCmd = true, true, true
 	c.addFlags(root.PersistentFlags())
 	root.SetGlobalNormalizationFunc(otherNames)
@@ -63,7 +64,9 @@ func Call(ctx context.Context, args []string, in io.Reader, out, errs io.Writer)
 func group(name, about string, commands ...*cobra.Command) *cobra.Command {
 	var names []string
 	for _, c := range commands {
-		names = append(names, c.Name())
+		if !c.Hidden {
+			names = append(names, c.Name())
+		}
 	}
 	cmd := &cobra.Command{Use: name, Short: about, Args: cobra.ArbitraryArgs,
 		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // the missing command is the better error

@@ -1,0 +1,36 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"github.com/kbroker/kbroker/internal/redpanda"
+)
+
+// RedpandaAdmin serves the parts of Redpanda's Admin API that compose files use (*admin.API).
+type RedpandaAdmin interface {
+	Status(http.ResponseWriter, *http.Request)
+	Health(http.ResponseWriter, *http.Request)
+	GetConfig(http.ResponseWriter, *http.Request)
+	PutConfig(http.ResponseWriter, *http.Request)
+}
+
+// handleRedpanda adds Redpanda's paths. Its health checks are open, like /ready and /cluster. Its cluster properties
+// are protected like the control API, which can change the same settings.
+func (s *Server) handleRedpanda(mux *http.ServeMux) {
+	admin := s.deps.Redpanda
+	if admin == nil {
+		return
+	}
+	protected := func(handler http.HandlerFunc) http.Handler {
+		if s.deps.Control == nil {
+			return off("Redpanda's cluster properties need the control API, which is disabled. Start the broker with " +
+				"--control=on, or set them in /etc/redpanda/.bootstrap.yaml.")
+		}
+		return s.deps.Door.Admin(handler, answer)
+	}
+	mux.HandleFunc("GET "+redpanda.StatusPath, admin.Status)
+	mux.HandleFunc("GET "+redpanda.HealthPath, admin.Health)
+	mux.HandleFunc("GET /public_metrics", s.metrics)
+	mux.Handle("GET "+redpanda.ConfigPath, protected(admin.GetConfig))
+	mux.Handle("PUT "+redpanda.ConfigPath, protected(admin.PutConfig))
+}
