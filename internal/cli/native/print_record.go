@@ -44,6 +44,8 @@ func readable(b []byte, d *decoded) string {
 		return "null"
 	case d != nil && d.Error == "":
 		return string(text.PrintableJSON(d.JSON))
+	case d != nil && d.JSON != nil: // only a part could be decoded, or it violates its schema
+		return string(text.PrintableJSON(d.JSON)) + " (" + text.Printable(d.Error) + ")"
 	case d != nil:
 		return "base64:" + base64.StdEncoding.EncodeToString(b) + " (" + text.Printable(d.Error) + ")"
 	case !utf8.Valid(b):

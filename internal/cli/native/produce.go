@@ -255,10 +255,10 @@ func (s *Session) recordOf(line string, template kgo.Record, separator string, e
 		r.Key = key
 	}
 	// Decoded data is re-encoded if a schema was given. Otherwise the original bytes are copied.
-	if d := given.ValueDecoded; d != nil && d.JSON != nil && (e.value != nil || r.Value == nil) {
+	if d := given.ValueDecoded; d != nil && d.JSON != nil && d.Error == "" && (e.value != nil || r.Value == nil) {
 		r.Value = d.JSON
 	}
-	if d := given.KeyDecoded; d != nil && d.JSON != nil && (e.key != nil || r.Key == nil) {
+	if d := given.KeyDecoded; d != nil && d.JSON != nil && d.Error == "" && (e.key != nil || r.Key == nil) {
 		r.Key = d.JSON
 	}
 	for _, h := range given.Headers {
