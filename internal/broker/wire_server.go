@@ -15,8 +15,10 @@ func (b *Broker) startWire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	release := b.cfg.Static.KafkaVersion()
 	b.server = wire.New(wire.Config{
-		APIs: handlers.WireAPIs(), Handle: b.handle, Limits: limits, Logger: b.loggers.Logger("wire"),
+		APIs: handlers.WireAPIsOf(release), VersionHint: handlers.VersionHint(release),
+		Handle: b.handle, Limits: limits, Logger: b.loggers.Logger("wire"),
 		Observe: b.http.Observe, Admit: b.admit,
 	})
 	s := b.current.Load()
