@@ -423,7 +423,8 @@ func TestTopicSettings_all_that_have_an_effect_are_tried(t *testing.T) {
 		"delete.retention.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "max.compaction.lag.ms",
 		// Tested with replication, in handlers and cluster.
 		"leader.replication.throttled.replicas", "follower.replication.throttled.replicas",
-		"unclean.leader.election.enable", // tested with elections, in cluster
+		"unclean.leader.election.enable",      // tested with elections, in cluster
+		"errors.deadletterqueue.group.enable", // tested with dead letters, in broker
 	}
 	for _, key := range append(config.Keys(config.Topic), config.OwnKeys(config.Topic)...) {
 		if key.Effect && !tried[key.Name] && !slices.Contains(elsewhere, key.Name) {
@@ -472,7 +473,6 @@ func TestTopicSettings_that_are_stored_and_shown_CFGT_14_to_23(t *testing.T) {
 		{"CFGT_22", "remote.storage.enable", "false"},
 		{"CFGT_23", "remote.copy.lag.ms", "1000"},
 		{"CFGT_23", "remote.copy.lag.bytes", "1000"},
-		{"CFGT_23", "errors.deadletterqueue.group.enable", "true"},
 	} {
 		t.Run(c.id+"_"+c.key, func(t *testing.T) {
 			key, ok := config.Lookup(config.Topic, c.key)

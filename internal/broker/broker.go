@@ -186,6 +186,7 @@ func (b *Broker) start(ctx context.Context) (err error) {
 		return err
 	}
 	b.endpoints = newEndpoints(b.cfg)
+	b.endpoints.hasPeers = b.view.hasPeers
 	if err := b.startHTTP(ctx); err != nil {
 		return err
 	}

@@ -112,6 +112,7 @@ func (b *state) serve(ctx context.Context) error {
 	if err := b.awaitUnfenced(ctx); err != nil {
 		return err
 	}
+	b.startAutoRebalance()
 	if err := b.startLinks(ctx); err != nil || b.resumes {
 		return err
 	}
