@@ -41,7 +41,7 @@ func (s *Shard) expire(out *coord.Output) {
 	if len(records) > 0 {
 		out.Write(coord.Write{Records: records, Splits: true, Done: func(out *coord.Output, err error) {
 			if err != nil {
-				s.log.Warn("expired offsets could not be deleted; it is tried again", "error", err)
+				s.log.Warn("failed to delete expired offsets; retrying", "error", err)
 			} else {
 				out.Due.OffsetsExpired, out.Due.GroupsExpired = out.Due.OffsetsExpired+offsets, out.Due.GroupsExpired+groups
 				s.log.Info("deleted expired offsets and groups", "tombstones", len(records))
@@ -166,7 +166,7 @@ func (s *Shard) forget(out *coord.Output, gone func(topic string, o *offset) boo
 	}
 	out.Write(coord.Write{Records: records, Splits: true, Done: func(_ *coord.Output, err error) {
 		if err != nil {
-			s.log.Warn("offsets of deleted topics could not be deleted; it is tried again", "offsets", len(records), "error",
+			s.log.Warn("failed to delete offsets of deleted topics; retrying", "offsets", len(records), "error",
 				err)
 		}
 	}})

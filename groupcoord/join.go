@@ -132,7 +132,7 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joining) {
 		return
 	}
 	t := coord.NewTimer(func(out *coord.Output) {
-		s.log.Debug("a member id was not used in time", "group", g.id, "member", id)
+		s.log.Debug("pending member timed out", "group", g.id, "member", id)
 		delete(g.pending, id)
 		s.maybeCompleteAfterLeave(out, g)
 	})
@@ -163,10 +163,10 @@ func (s *Shard) joinAgain(out *coord.Output, g *group, j *joining) {
 	}
 	switch g.state {
 	case preparingRebalance:
-		s.rejoin(out, g, m, j, "a member rejoins")
+		s.rejoin(out, g, m, j, "member rejoined")
 	case completingRebalance:
 		if !m.matches(j.protocols) {
-			s.rejoin(out, g, m, j, "a member's metadata changed")
+			s.rejoin(out, g, m, j, "member metadata changed")
 			return
 		}
 		j.park.reply(out, s.generationResponse(g, m)) // the first answer was lost (CGRP-17)
@@ -175,9 +175,9 @@ func (s *Shard) joinAgain(out *coord.Output, g *group, j *joining) {
 		case g.leader == m.id:
 			// The leader also assigns by other data, such as the number of partitions, which may have changed
 			// (CGRP-16).
-			s.rejoin(out, g, m, j, "the leader rejoins")
+			s.rejoin(out, g, m, j, "group leader rejoined")
 		case !m.matches(j.protocols):
-			s.rejoin(out, g, m, j, "a member's metadata changed")
+			s.rejoin(out, g, m, j, "member metadata changed")
 		default:
 			j.park.reply(out, s.generationResponse(g, m))
 		}
@@ -233,7 +233,7 @@ func (s *Shard) addMember(out *coord.Output, g *group, id string, j *joining) {
 	// A new member can't send heartbeats: it still waits for its first answer, or doesn't know its id. If its client
 	// goes away, nobody notices, so a separate timeout removes it (CGRP-24).
 	s.startSession(out, g, m, newMemberJoinTimeoutMillis)
-	s.rebalance(out, g, "a member is new", "member", id, "client_reason", j.reason)
+	s.rebalance(out, g, "new member joined", "member", id, "client_reason", j.reason)
 	s.extendInitial(out, g)
 }
 
@@ -264,7 +264,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 		selected, _ := selectProtocol(members)
 		if g.protocol == nil || selected != *g.protocol {
 			takeOver(out)
-			s.rebalance(out, g, "a static member's protocols changed", "member", id, "client_reason", j.reason)
+			s.rebalance(out, g, "static member changed its protocols", "member", id, "client_reason", j.reason)
 			return
 		}
 		// The other members needn't know (CGRP-29). But the new id must survive a change of coordinator, so it is
@@ -299,7 +299,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 	case completingRebalance:
 		// The leader may already be assigning partitions to the old member id (CGRP-30).
 		takeOver(out)
-		s.prepareRebalance(out, g, "a static member came back before the assignment")
+		s.prepareRebalance(out, g, "static member rejoined before the assignment")
 	default:
 		takeOver(out)
 		s.maybeCompleteJoin(out, g)

@@ -16,7 +16,7 @@ func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMill
 			if !m.isNew && (m.join != nil || m.sync != nil) {
 				return // answering the request starts the session again (CGRP-23)
 			}
-			s.log.Info("a group member has failed", "group", g.id, "member", m.id, "generation", g.generation)
+			s.log.Info("group member failed, removing it", "group", g.id, "member", m.id, "generation", g.generation)
 			settled := g.in(stable, completingRebalance)
 			s.removeMember(out, g, m)
 			out.Due.MembersExpired++
@@ -40,7 +40,7 @@ func (s *Shard) removeMember(out *coord.Output, g *group, m *member) {
 	s.takeOut(out, g, m)
 	switch g.state {
 	case stable, completingRebalance:
-		s.rebalance(out, g, "a member is gone", "member", m.id)
+		s.rebalance(out, g, "member was removed", "member", m.id)
 	case preparingRebalance:
 		s.maybeCompleteAfterLeave(out, g)
 	default:
@@ -162,7 +162,7 @@ func (s *Shard) leave(out *coord.Output, g *group, l kmsg.LeaveGroupRequestMembe
 			return invalid
 		}
 	}
-	s.log.Debug("a member leaves its group", "group", g.id, "member", m.id, "client_reason", emptyString(l.Reason))
+	s.log.Debug("member left the group", "group", g.id, "member", m.id, "client_reason", emptyString(l.Reason))
 	s.takeOut(out, g, m)
 	return nil
 }

@@ -22,7 +22,7 @@ func (s *Shard) prepareRebalance(out *coord.Output, g *group, reason string, att
 	s.stopAwaitingSync(g)
 	first := g.state == empty
 	g.transition(preparingRebalance, out.Wall)
-	s.log.Debug("group prepares to rebalance", append([]any{"group", g.id, "generation", g.generation, "reason", reason},
+	s.log.Debug("preparing to rebalance group", append([]any{"group", g.id, "generation", g.generation, "reason", reason},
 		attrs...)...)
 	switch {
 	case first:
@@ -108,7 +108,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 	}
 	for _, m := range append([]*member(nil), g.members...) {
 		if m.join == nil && !m.static() {
-			s.log.Debug("a member did not rejoin in time", "group", g.id, "member", m.id)
+			s.log.Debug("member did not rejoin within the rebalance timeout", "group", g.id, "member", m.id)
 			s.timers.Cancel(m.session)
 			g.remove(m)
 			out.Due.MembersExpired++
@@ -130,7 +130,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 		s.writeGroup(out, g, record, nil, func(_ *coord.Output, err error) {
 			if err != nil {
 				// The last generation in the log has no live members, so nothing is lost.
-				s.log.Warn("a group that became empty could not be written", "group", g.id, "error", err)
+				s.log.Warn("failed to write the metadata of an empty group", "group", g.id, "error", err)
 			}
 		})
 		return
@@ -139,7 +139,8 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 	g.protocol = &selected
 	g.findSubscribed()
 	g.transition(completingRebalance, out.Wall)
-	s.log.Debug("group has a new generation", "group", g.id, "generation", g.generation, "members", len(g.members),
+	s.log.Debug("group stabilized with a new generation",
+		"group", g.id, "generation", g.generation, "members", len(g.members),
 		"protocol", selected)
 	for _, m := range g.members {
 		if j := g.unpark(m); j != nil {
@@ -170,7 +171,7 @@ func (s *Shard) awaitSync(out *coord.Output, g *group) {
 			}
 		}
 		out.Due.Rebalances++
-		s.prepareRebalance(out, g, "members did not ask for their assignment in time")
+		s.prepareRebalance(out, g, "members did not send SyncGroup in time")
 	})
 	s.timers.Set(g.syncTimer, out.Now+g.rebalanceTimeoutMillis())
 }

@@ -216,7 +216,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 			s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
 		}
 		if len(g.members) > s.maxSize() {
-			s.prepareRebalance(out, g, "a group that was loaded is larger than group.max.size")
+			s.prepareRebalance(out, g, "loaded group is larger than group.max.size")
 		}
 	}
 }

@@ -76,9 +76,9 @@ func (s *Shard) assign(out *coord.Output, g *group, r *kmsg.SyncGroupRequest) {
 			return // the group has moved on
 		}
 		if err != nil {
-			s.log.Warn("a group's assignment could not be written", "group", g.id, "generation", generation, "error", err)
+			s.log.Warn("failed to write the group assignment", "group", g.id, "generation", generation, "error", err)
 			s.resetAssignments(out, g, responseCode(err))
-			s.rebalance(out, g, "the assignment could not be written")
+			s.rebalance(out, g, "failed to write the assignment")
 			return
 		}
 		g.transition(stable, out.Wall)

@@ -107,7 +107,7 @@ func (f *coordinators) topic() *metadata.TopicInfo {
 	defer cancel()
 	var err error
 	if f.info, err = f.h.ensureInternalTopic(ctx, name); err != nil && f.h.Context.Err() == nil {
-		f.h.Log.Warn("a coordinator's topic can't be made", "topic", name, "error", err)
+		f.h.Log.Warn("failed to create the coordinator's internal topic", "topic", name, "error", err)
 	}
 	return f.info
 }

@@ -19,7 +19,7 @@ func (h *Handlers) unregisterBroker(r *wire.Request) {
 	if _, err := h.decideWithin(maxAdminWait, metadata.UnregisterBroker{BrokerID: req.BrokerID}); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
 	} else {
-		h.Log.Warn("broker unregistered on request; clients aren't sent to it until it starts again", "broker", req.BrokerID)
+		h.Log.Warn("broker unregistered on request; it isn't advertised to clients until it restarts", "broker", req.BrokerID)
 	}
 	r.Reply(resp)
 }

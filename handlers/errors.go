@@ -84,7 +84,7 @@ func ErrorCode(err error) (code int16, known bool) {
 func (h *Handlers) code(err error) int16 {
 	code, known := ErrorCode(err)
 	if !known {
-		h.Log.Error("a request failed for a reason that Kafka has no error for", "error", err)
+		h.Log.Error("request failed with an unexpected error", "error", err)
 	}
 	return code
 }

@@ -284,7 +284,7 @@ func TestClock_by_HTTP(t *testing.T) {
 		{`{"freeze":true,"advance":"45s"}`, 200, `"frozen":true,"due":{"summary":"1 member timed out","membersExpired":1`},
 		{`{"advance":"1h"}`, 200, `"ahead":"1h0m`},
 		{`{"resume":true}`, 200, `"frozen":false}`},
-		{`{"advance":"-1s"}`, 400, "forward only"},
+		{`{"advance":"-1s"}`, 400, "only moves forward"},
 		{`{"advance":"900000h"}`, 400, "100 years"},
 		{`{}`, 400, `"allowed":["{\"advance\":\"45s\"}"`},
 		{`{"freeze":true,"resume":true}`, 400, "contradict"},

@@ -153,7 +153,7 @@ func TestMemoryBudget_bounds_the_records(t *testing.T) {
 		t.Errorf("%d records can be read, want %d", got, n-1)
 	}
 	testkit.Check(t, b.Stop())
-	if said := strings.Count(lines.String(), "memory budget is spent"); said != 1 {
+	if said := strings.Count(lines.String(), "memory budget is exceeded"); said != 1 {
 		t.Errorf("said %d times:\n%s", said, lines)
 	}
 }

@@ -173,11 +173,11 @@ func TestTopics_bad_input(t *testing.T) {
 				"invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"},
 		{func(t testing.TB) {
 			b.Produce(t, "orders", kbrokertest.NewRecord{}, kbrokertest.NewRecord{Partition: &nine})
-		}, "topic orders has no partition 9 (allowed: 0 to 0)"},
+		}, "topic orders has no partition 9; it has 0 to 0"},
 		{func(t testing.TB) {
 			b.MakeTopics(t, kbrokertest.NewTopic{Name: "new"}, kbrokertest.NewTopic{Name: "filled",
 				Records: []kbrokertest.NewRecord{{}, {Partition: &nine}}})
-		}, "topic filled has no partition 9 (allowed: 0 to 0)"},
+		}, "topic filled has no partition 9; it has 0 to 0"},
 		{func(t testing.TB) {
 			b.MakeTopics(t, kbrokertest.NewTopic{Name: "compacted", Config: map[string]string{"cleanup.policy": "compact"},
 				Records: []kbrokertest.NewRecord{{Value: []byte("no key")}}})
@@ -190,7 +190,7 @@ func TestTopics_bad_input(t *testing.T) {
 		{func(t testing.TB) { b.ProduceText(t, "orders", strings.Repeat("x", 2<<20)) },
 			"partition 0 of topic orders: a record is larger than the topic's max.message.bytes allows"},
 		{func(t testing.TB) { b.MoveLeader(t, "orders", 0, 0) },
-			"partition 0 of topic orders has no other replica in sync (allowed: 1)"},
+			"partition 0 of topic orders has no other in-sync replica (allowed: 1)"},
 	} {
 		if said, want := failure(t, c.call), "kbrokertest: "+c.want; said != want {
 			t.Errorf("%q, want %q", said, want)

@@ -214,10 +214,10 @@ func TestWait_says_what_is_missing(t *testing.T) {
 		{[]kbrokertest.Condition{kbrokertest.Records("none", 1)}, "after 1ms: topic none doesn't exist"},
 		{[]kbrokertest.Condition{kbrokertest.Group("none").CaughtUp()}, "after 1ms: group none reads nothing yet"},
 		{[]kbrokertest.Condition{kbrokertest.Group("billing")},
-			"say what to wait for in group billing (allowed: state, members, assigned, lag, committed)"},
-		{[]kbrokertest.Condition{kbrokertest.Group("billing").State("Stabel")}, "no group is ever Stabel (allowed: Stable, " +
+			"no condition for group billing; specify state, members, assigned, lag or committed"},
+		{[]kbrokertest.Condition{kbrokertest.Group("billing").State("Stabel")}, "unknown group state Stabel (allowed: Stable, " +
 			"Empty, Dead, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady)"},
-		{[]kbrokertest.Condition{kbrokertest.Group("billing").Members(-1)}, "what is waited for can't be negative"},
+		{[]kbrokertest.Condition{kbrokertest.Group("billing").Members(-1)}, "expected values must not be negative"},
 	} {
 		said := failure(t, func(t testing.TB) {
 			b.Wait(t, append(c.conditions, kbrokertest.Within(time.Millisecond))...)

@@ -21,7 +21,7 @@ var (
 	ErrInvalidTxnState      = errors.New("invalid transaction state")
 	// ErrTxnMoved refuses a record because a marker of its producer was appended after the transaction's coordinator
 	// was asked about the record. The coordinator has to be asked again.
-	ErrTxnMoved         = errors.New("a transaction of the producer ended meanwhile")
+	ErrTxnMoved         = errors.New("the producer's transaction ended concurrently")
 	ErrTooManyProducers = errors.New("too many producers with an open transaction")
 	// ErrCoordinatorFenced refuses a marker from a transaction coordinator that has been replaced by a newer one.
 	ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
@@ -36,7 +36,7 @@ var (
 	ErrMemoryBudget = errors.New("memory budget exceeded")
 	// ErrNoSpace means that the disk is full, or that a quota or the node's disk budget is used up. It doesn't stop
 	// the log.
-	ErrNoSpace = errors.New("no room on the disk")
+	ErrNoSpace = errors.New("no space left on the disk")
 	ErrClosed  = errors.New("log closed")
 )
 

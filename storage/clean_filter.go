@@ -137,7 +137,7 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]b
 		f.hashes = append(f.hashes, f.keys.hash(r.Key))
 	}
 	if pos != len(records) {
-		return nil, fmt.Errorf("%w: %d bytes behind the last record", ErrCorruptMessage, len(records)-pos)
+		return nil, fmt.Errorf("%w: %d bytes after the last record", ErrCorruptMessage, len(records)-pos)
 	}
 	// All look-ups are made in this one loop, so that the processor can wait for several cache misses at once.
 	all := f.kept

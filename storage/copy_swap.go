@@ -58,7 +58,7 @@ func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
 		segment.release() // some systems can't rename a folder with open files
 	}
 	if err := rename(o); err != nil {
-		return f.fail("taking the partition's name", err)
+		return f.fail("renaming to the partition's directory", err)
 	}
 	c.adopt(name)
 	return nil
@@ -69,7 +69,7 @@ func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
 func (s Swap) Unmark() {
 	l := s.copy.source
 	if err := l.fs.Remove(l.dir + "/" + moveMark); err != nil {
-		_ = l.fail("removing the mark of a move", err)
+		_ = l.fail("removing the move marker", err)
 	}
 }
 

@@ -49,7 +49,7 @@ func (l *Log) Stop(err error) { l.failure.CompareAndSwap(nil, &err) }
 func (l *Log) failStop(op string, err error) error {
 	wrapped := fmt.Errorf("%w: %v: %s: %w", ErrStorage, l.tp, op, err)
 	if l.failure.CompareAndSwap(nil, &wrapped) {
-		l.logger.Error("a log has stopped after an I/O error; restart the broker once the cause is mended",
+		l.logger.Error("log is offline after an I/O error; fix the cause and restart the broker",
 			"partition", l.tp.String(), "dir", l.Dir(), "op", op, "err", err)
 		if DiskFailed(err) {
 			l.home.Load().failed(wrapped)
@@ -81,7 +81,7 @@ func (l *Log) mend() error {
 		return nil
 	}
 	if l.nowMillis < due || !l.syncMu.TryLock() {
-		return fmt.Errorf("%w: %v: a sync has to succeed first", ErrNoSpace, l.tp)
+		return fmt.Errorf("%w: %v: waiting for a successful fsync", ErrNoSpace, l.tp)
 	}
 	defer l.syncMu.Unlock()
 	if due > 0 {
@@ -105,7 +105,7 @@ func (l *Log) cut() error {
 	}
 	defer h.unref()
 	if err := h.log.Truncate(v.size); err != nil {
-		return fmt.Errorf("%w: %v: taking back a failed append: %w", ErrStorage, l.tp, err)
+		return fmt.Errorf("%w: %v: rolling back a failed append: %w", ErrStorage, l.tp, err)
 	}
 	if err := h.log.Sync(); err != nil {
 		v.active().dropped = vfs.NoSpaceToSync(err)

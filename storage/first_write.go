@@ -32,7 +32,7 @@ func (l *Log) makeFolder() error {
 		_, err = l.view.Load().active().open(os.O_RDWR | os.O_CREATE | os.O_TRUNC)
 	}
 	if err != nil {
-		return l.fail("making the partition's folder", err)
+		return l.fail("creating the partition directory", err)
 	}
 	l.folderMade, l.dirUnsynced = l.home.Load().changed(), true
 	l.unmade.Store(false)

@@ -266,7 +266,7 @@ var ErrBadCheckpoint = errors.New("malformed checkpoint file")
 // of entries; then each entry has a line.
 func CheckpointLines(b []byte, limit int) ([][]byte, error) {
 	if len(b) == 0 || b[len(b)-1] != '\n' {
-		return nil, fmt.Errorf("%w: no end of line at the end", ErrBadCheckpoint)
+		return nil, fmt.Errorf("%w: missing final newline", ErrBadCheckpoint)
 	}
 	lines := bytes.Split(b[:len(b)-1], []byte("\n"))
 	if len(lines) < 2 || string(lines[0]) != "0" {
@@ -301,7 +301,7 @@ func ParseLeaderEpochs(b []byte) ([]EpochStart, error) {
 			return nil, fmt.Errorf("%w: %q", ErrBadCheckpoint, line)
 		}
 		if n := len(entries); n > 0 && (entries[n-1].Epoch >= int32(epoch) || entries[n-1].StartOffset > start) {
-			return nil, fmt.Errorf("%w: epochs don't rise at %q", ErrBadCheckpoint, line)
+			return nil, fmt.Errorf("%w: epochs don't increase at %q", ErrBadCheckpoint, line)
 		}
 		entries = append(entries, EpochStart{Epoch: int32(epoch), StartOffset: start})
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 // errIndexDamaged means that an index doesn't match its .log file. The index is then rebuilt from the .log.
-var errIndexDamaged = errors.New("index doesn't fit the log")
+var errIndexDamaged = errors.New("index doesn't match the log")
 
 // offsetEntry says that the batch whose last offset is base+rel begins at position pos of the .log file.
 type offsetEntry struct{ rel, pos int32 }
@@ -303,7 +303,7 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 		s.newest.Store(&newest)
 	}
 	if err := s.writeIndexes(x); err != nil {
-		s.log.logger.Warn("writing a rebuilt index failed", "partition", s.log.tp.String(), "segment", s.base, "err", err)
+		s.log.logger.Warn("failed to write the rebuilt index", "partition", s.log.tp.String(), "segment", s.base, "err", err)
 		return x, nil
 	}
 	s.forgetIndexFiles()

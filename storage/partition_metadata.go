@@ -22,13 +22,13 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 			return nil
 		}
 		if err == nil {
-			return fmt.Errorf("%w: the folder's is %s, the topic's %s", ErrInconsistentTopicID, FormatID(stored),
+			return fmt.Errorf("%w: the directory has %s, but the topic has %s", ErrInconsistentTopicID, FormatID(stored),
 				FormatID(id))
 		}
 		if !errors.Is(err, ErrBadCheckpoint) {
 			return err
 		}
-		l.logger.Warn("partition.metadata is damaged; writing it anew", "partition", l.name, "cause", err)
+		l.logger.Warn("partition.metadata is corrupt; rewriting it", "partition", l.name, "cause", err)
 	}
 	if id == (TopicID{}) {
 		return nil
@@ -75,7 +75,7 @@ func FormatID(id TopicID) string { return base64.RawURLEncoding.EncodeToString(i
 func ParseID(s string) (id TopicID, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil || len(b) != len(id) {
-		return id, fmt.Errorf("%w: %q is no id", ErrBadCheckpoint, s)
+		return id, fmt.Errorf("%w: %q is not a topic ID", ErrBadCheckpoint, s)
 	}
 	copy(id[:], b)
 	return id, nil

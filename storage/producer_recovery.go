@@ -21,7 +21,7 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 		return err
 	}
 	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
-		l.logger.Warn("a producer snapshot can't be used", "partition", l.name, "offset", offset, "cause", err)
+		l.logger.Warn("ignoring an unusable producer snapshot", "partition", l.name, "offset", offset, "cause", err)
 	})
 	rebuilt := false
 	if !clean && l.hasAborted.Load() {

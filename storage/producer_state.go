@@ -182,7 +182,7 @@ func (s *producerState) expects(id int64, epoch int16, sequence int32) {
 func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offset int64) error {
 	p := s.producers[h.ProducerID]
 	if r.Verified != nil && h.IsTransactional() && (p == nil || p.txnFirstOffset < 0) && !r.Verified.same(p.point()) {
-		return fmt.Errorf("%w: after it was asked about producer %d, and before its record at offset %d in partition %v",
+		return fmt.Errorf("%w: between the verification of producer %d and its record at offset %d in partition %v",
 			ErrTxnMoved, h.ProducerID, offset, s.tp)
 	}
 	if p == nil {

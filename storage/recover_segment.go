@@ -64,7 +64,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 			}
 		}
 		if cut = !ahead; cut {
-			l.logger.Warn("cutting off the end of a log at its last good batch", "partition", l.name, "segment", s.base,
+			l.logger.Warn("truncating the log after its last valid batch", "partition", l.name, "segment", s.base,
 				"position", w.pos,
 				"offset", next, "bytes", size-w.pos, "cause", w.err)
 		}

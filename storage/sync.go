@@ -178,7 +178,7 @@ func (s *segment) sync() error {
 }
 
 // errDropped says that records are lost that the file system had accepted.
-var errDropped = errors.New("the file system had no room for records that it had taken, and has dropped them")
+var errDropped = errors.New("the file system ran out of space and dropped records that it had accepted")
 
 // writeAgain writes the doubtful bytes once more. After a failed sync, systems treat pages as clean that never reached
 // the disk: most can still be read, but a later sync skips them. If the system may have discarded some (dropped),

@@ -258,7 +258,7 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 	// open transactions. (After an error the log has stopped, and held stays true.)
 	l.producers.held = true
 	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
-		l.logger.Warn("a producer snapshot can't be used", "partition", l.name, "offset", offset, "cause", err)
+		l.logger.Warn("ignoring an unusable producer snapshot", "partition", l.name, "offset", offset, "cause", err)
 	})
 	if err := l.replayProducers(v, now, func(*segment, AbortedTxn) {}); err != nil {
 		return err
@@ -272,7 +272,7 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 // there. The high watermark becomes offset.
 func (l *Log) Reset(offset int64) error {
 	if offset < 0 {
-		return fmt.Errorf("%w: %s can't begin at %d", ErrOffsetOutOfRange, l.name, offset)
+		return fmt.Errorf("%w: %s can't start at %d", ErrOffsetOutOfRange, l.name, offset)
 	}
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

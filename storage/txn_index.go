@@ -19,7 +19,7 @@ const (
 	maxTxnFile = 1 << 30
 )
 
-var errTxnIndexDamaged = errors.New("transaction index is damaged")
+var errTxnIndexDamaged = errors.New("transaction index is corrupt")
 
 func appendTxnEntries(dst []byte, txns []AbortedTxn) []byte {
 	be := binary.BigEndian

@@ -49,7 +49,7 @@ func TestLogVerify_exit_code_says_whether_anything_is_wrong(t *testing.T) {
 	testkit.Check(t, err)
 	testkit.Check(t, os.WriteFile(log, b[:len(b)-1], 0o644))
 	r := execute(t, nil, "log", "verify", dir)
-	if r.code != 1 || !strings.Contains(r.out, "a start would cut") || !strings.Contains(r.errOut, "found problems") {
+	if r.code != 1 || !strings.Contains(r.out, "would truncate") || !strings.Contains(r.errOut, "found problems") {
 		t.Errorf("a torn batch: %+v", r)
 	}
 	r = execute(t, nil, "log", "verify", "--json", "--quiet", filepath.Dir(log))

@@ -75,7 +75,7 @@ func TestDisks_LOG_16_ADM_01_one_goes_and_comes_back(t *testing.T) {
 	if code != kerr.KafkaStorageError.Code {
 		t.Fatalf("code %d", code)
 	}
-	p.log.await(t, "data directory has failed")
+	p.log.await(t, "data directory failed")
 	for topic := range of {
 		want := int16(0)
 		if topic == victim {

@@ -129,7 +129,7 @@ func TestCONN_15_each_client_sees_its_own_listener_s_endpoints(t *testing.T) {
 // oneLineFor checks that exactly one line names these settings, and that no other setting is named.
 func oneLineFor(t *testing.T, p *process, named, silent []string) {
 	t.Helper()
-	found := p.log.with("without a meaning here")
+	found := p.log.with("have no effect in kbroker")
 	if len(found) != 1 {
 		t.Fatalf("%d lines name what has no meaning here, want 1:\n%s", len(found), p.log)
 	}

@@ -100,14 +100,14 @@ func TestMemory_is_bounded(t *testing.T) {
 			t.Fatalf("error %d", code)
 		}
 	}
-	p.log.await(t, "memory budget is spent")
+	p.log.await(t, "memory budget is exceeded")
 	cl := client(t, p.addrs[0], kgo.ConsumeTopics("big"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	testkit.Poll(t, cl, n)
 	admin := kadm.NewClient(cl)
 	if _, err := admin.CreateTopic(t.Context(), 3, 1, nil, "new"); err != nil {
 		t.Errorf("a new topic: %v", err)
 	}
-	if said := p.log.with("memory budget is spent"); len(said) != 1 || !strings.Contains(said[0], "--memory-budget") ||
+	if said := p.log.with("memory budget is exceeded"); len(said) != 1 || !strings.Contains(said[0], "--memory-budget") ||
 		!strings.Contains(said[0], "level=WARN") {
 		t.Errorf("it says:\n%s", strings.Join(said, "\n"))
 	}
@@ -119,5 +119,5 @@ func TestMemory_is_bounded(t *testing.T) {
 			t.Fatalf("after the topic was deleted, produce %d got error %d", i, code)
 		}
 	}
-	p.log.await(t, "there is memory for records again")
+	p.log.await(t, "memory is available for records again")
 }

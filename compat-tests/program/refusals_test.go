@@ -83,7 +83,7 @@ func TestRefusals_are_one_line_that_names_the_setting_and_what_is_allowed(t *tes
 		{"two voters", []string{"--set", "controller.quorum.voters=1@a:1,2@b:1"}, nil, 1,
 			[]string{"controller.quorum.voters", "allowed: the same CLUSTER_ID"}},
 		{"TLS", nil, []string{"KAFKA_LISTENERS=SSL://127.0.0.1:0"}, 1,
-			[]string{"KAFKA_LISTENERS", "SSL", "no key", "allowed: with ssl.keystore.location"}},
+			[]string{"KAFKA_LISTENERS", "SSL", "no key", "set ssl.keystore.location"}},
 		{"usage: unknown flag", []string{"--nope"}, nil, 2, []string{"--nope", "--help"}},
 		{"usage: unknown command", []string{"serve"}, nil, 2, []string{`"serve"`, "--help"}},
 		{"usage: no argument", []string{"--listen"}, nil, 2, []string{"--listen", "--help"}},

@@ -12,7 +12,7 @@ import (
 // Classic members carry data of their own inside JoinGroup and SyncGroup: ConsumerProtocolSubscription and
 // ConsumerProtocolAssignment. Fields are only ever added at their end.
 
-var errMalformed = errors.New("a classic member's data can't be read")
+var errMalformed = errors.New("malformed metadata of a classic member")
 
 // embedded reads such data. Time and memory are linear in their length.
 type embedded struct{ kbin.Reader }

@@ -70,6 +70,6 @@ func (m *member) since(topic [16]byte, partition int32) (epoch int32, has bool) 
 // watchRevocation gives a member that must give up partitions its rebalance timeout to do so (NGRP-08).
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	if g.CancelDeadline(m); m.state == revoking && m.classic == nil {
-		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it has not given up partitions in time")
+		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its partitions within the rebalance timeout")
 	}
 }

@@ -31,7 +31,7 @@ type ClassicGroupMember struct {
 }
 
 var (
-	errUserData  = errors.New("the members' own assignor keeps data in assignments, which would be lost")
+	errUserData  = errors.New("the members' custom assignor stores user data in assignments, which would be lost")
 	errTwoOwners = errors.New("a partition is assigned to two members")
 )
 

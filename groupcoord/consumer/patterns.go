@@ -66,7 +66,7 @@ func compile(pattern string) (*regexp.Regexp, error) {
 		return nil, err
 	}
 	if len(program.Inst) > maxPatternSteps {
-		return nil, fmt.Errorf("it needs %d steps, the limit is %d", len(program.Inst), maxPatternSteps)
+		return nil, fmt.Errorf("it compiles to %d instructions; the limit is %d", len(program.Inst), maxPatternSteps)
 	}
 	re, err := regexp.Compile(pattern)
 	if err != nil {

@@ -86,7 +86,8 @@ func ReadKey(b []byte) (kind int16, group, about string, err error) {
 		return 0, "", "", err
 	}
 	if TypeOf(kind) == "" {
-		return kind, "", "", fmt.Errorf("%w: kind %d isn't one of a modern group", schema.ErrMalformed, kind)
+		return kind, "", "", fmt.Errorf("%w: record type %d does not belong to a consumer, share or streams group",
+			schema.ErrMalformed, kind)
 	}
 	k := key{aboutGroup: isAboutGroup(kind)}
 	err = schema.ReadKey(b, &k)

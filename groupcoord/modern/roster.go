@@ -228,7 +228,7 @@ func (r *Roster[M]) cancelTimers(m M) {
 func (r *Roster[M]) StartSession(out *coord.Output, m M) {
 	s := m.seat()
 	if s.session == nil {
-		s.session = coord.NewTimer(func(out *coord.Output) { r.expire(out, s.ID, "its session has expired") })
+		s.session = coord.NewTimer(func(out *coord.Output) { r.expire(out, s.ID, "its session expired") })
 	}
 	if millis, isClassic := m.ClassicSession(); isClassic {
 		r.Host.Timers.Set(s.session, out.Now+int64(millis))
@@ -263,7 +263,7 @@ func (r *Roster[M]) CancelDeadline(m M) { r.Host.Timers.Cancel(m.seat().deadline
 
 // expire removes a member that is silent or stuck, together with all others that a timer finds at the same time.
 func (r *Roster[M]) expire(out *coord.Output, id, reason string) {
-	r.Host.Log.Info("removing a member of a group", "group", r.ID, "type", r.kind.Type, "member", id, "reason", reason)
+	r.Host.Log.Info("removing group member", "group", r.ID, "type", r.kind.Type, "member", id, "reason", reason)
 	if r.expired = append(r.expired, id); len(r.expired) == 1 {
 		out.Write(coord.Write{Appended: r.removeExpired})
 	}

@@ -96,7 +96,7 @@ func (g *Group) Initialized(out *coord.Output, r *kmsg.InitializeShareGroupState
 			if p.ErrorCode == 0 && asked {
 				ready = append(ready, p.Partition)
 			} else if p.ErrorCode != 0 {
-				g.Host.Log.Warn("the share coordinator doesn't begin with a partition; it is asked again", "group", g.ID,
+				g.Host.Log.Warn("failed to initialize share partition state; retrying", "group", g.ID,
 					"topic", next.coming[t.TopicID].name, "partition", p.Partition, "error", kerr.ErrorForCode(p.ErrorCode))
 			}
 		}

@@ -203,7 +203,7 @@ func (h *heartbeat) arrange() *metadata.Refusal {
 	}
 	if h.after.topologyEpoch < h.topology.epoch {
 		h.statuses = append(h.statuses, staleTopology.because(fmt.Sprintf(
-			"the member has epoch %d of the topology, the group %d", h.after.topologyEpoch, h.topology.epoch)))
+			"the member has topology epoch %d, but the group has %d", h.after.topologyEpoch, h.topology.epoch)))
 	}
 	if h.planned = g.Host.Topics.TopicsVersion() + 1; h.plan == nil || h.planned != g.planned {
 		p, refused := arrange(h.topology, g.Host.Topics)
@@ -265,12 +265,12 @@ func (h *heartbeat) target(epoch int32) (duties, int32) {
 	}
 	switch {
 	case now < g.delayedUntil:
-		h.statuses = append(h.statuses, assignmentDelayed.because("the group waits for more members"))
+		h.statuses = append(h.statuses, assignmentDelayed.because("the group is waiting for more members"))
 		return duties{}, g.Target.Epoch
 	case g.Target.Epoch >= epoch:
 		return old, g.Target.Epoch
 	case !g.MayAssign(h.out):
-		h.statuses = append(h.statuses, assignmentDelayed.because("the last assignment was made only just now"))
+		h.statuses = append(h.statuses, assignmentDelayed.because("the assignment interval has not elapsed"))
 		return old, g.Target.Epoch
 	}
 	h.assigns = true
@@ -365,7 +365,7 @@ func (h *heartbeat) addStatuses(endedBy string) {
 		h.statuses = append(h.statuses, *h.plan.problem)
 	}
 	if endedBy != "" {
-		h.statuses = append(h.statuses, shutDown.because("member "+endedBy+" asks the whole application to shut down"))
+		h.statuses = append(h.statuses, shutDown.because("member "+endedBy+" requested a shutdown of the application"))
 	}
 	if h.r.Version < 1 {
 		return

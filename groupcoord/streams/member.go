@@ -76,6 +76,6 @@ func (g *Group) since(m *member, topic [16]byte, partition int32) (epoch int32, 
 // watchRevocation gives a member that must give up tasks its rebalance timeout to do so.
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	if g.CancelDeadline(m); m.state == revoking {
-		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it has not given up tasks in time")
+		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its tasks within the rebalance timeout")
 	}
 }

@@ -98,19 +98,19 @@ func wrong(s *subtopology) string {
 	topics := slices.Concat(sourcesOf(s), s.RepartitionSinkTopics)
 	for _, c := range s.StateChangelogTopics {
 		if topics = append(topics, c.Topic); c.NumPartitions != 0 {
-			return "changelog topic " + c.Topic + " has as many partitions as there are tasks, it can't ask for another number"
+			return "changelog topic " + c.Topic + " has one partition per task and must not specify a partition count"
 		}
 	}
 	for _, topic := range topics {
 		if metadata.IsInternalTopic(topic) {
-			return "topic " + topic + " belongs to Kafka"
+			return "topic " + topic + " is a Kafka internal topic"
 		} else if refused := metadata.CheckTopicName(topic); refused != nil {
 			return refused.Message
 		}
 	}
 	for _, r := range s.RepartitionSourceTopics {
 		if r.NumPartitions < 0 {
-			return "repartition topic " + r.Topic + " asks for a negative number of partitions"
+			return "repartition topic " + r.Topic + " has a negative partition count"
 		}
 	}
 	within := func(list []int16, n int) bool {
@@ -119,7 +119,7 @@ func wrong(s *subtopology) string {
 	for _, g := range s.CopartitionGroups {
 		if !within(g.SourceTopics, len(s.SourceTopics)) ||
 			!within(g.RepartitionSourceTopics, len(s.RepartitionSourceTopics)) {
-			return "a group of topics to partition alike names one that isn't there"
+			return "a copartition group refers to an unknown topic"
 		}
 	}
 	return ""

@@ -30,7 +30,7 @@ func (d *gossipDiscovery) findAddresses(ctx context.Context) error {
 	gossipHost, _, _ := net.SplitHostPort(d.cfg.Gossip)
 	ip, err := d.hostIP(ctx, cmp.Or(d.cfg.Advertise, reachableHost(gossipHost)))
 	if err != nil {
-		return fmt.Errorf("cluster-advertise: %w (allowed: a host that has an address)", err)
+		return fmt.Errorf("cluster-advertise: %w; use a host name that resolves", err)
 	}
 	if !ip.IsValid() {
 		ip = ownAddress(ctx, d.cfg.Join)
@@ -76,7 +76,7 @@ func (d *gossipDiscovery) hostIP(ctx context.Context, host string) (netip.Addr, 
 			return netip.Addr{}, err
 		}
 		if !told {
-			d.log.Warn("this broker's name has no address yet; it is looked up again", "host", host, "error", err)
+			d.log.Warn("this broker's host name doesn't resolve yet; retrying", "host", host, "error", err)
 		}
 		select {
 		case <-ctx.Done():

@@ -61,7 +61,7 @@ func TestBrokerCertificates_where_clients_have_the_same_authority(t *testing.T) 
 	}{
 		"clients show no certificates":  {map[string]string{"kafka:ssl.client.auth": "none"}, true, true},
 		"clients have another":          {map[string]string{"kafka:ssl.truststore.location": other}, true, true},
-		"clients have the same":         {nil, true, false},
+		"clients and brokers share":     {nil, true, false},
 		"--join names nobody's host":    {map[string]string{"join": "127.0.0.2:1"}, false, false},
 		"the names are given":           {map[string]string{"internal-names": "localhost shop"}, true, true},
 		"the own name isn't among them": {map[string]string{"internal-names": "shop"}, false, false},

@@ -71,6 +71,6 @@ func (c consoleCluster) Connect() func(context.Context, int32) (net.Conn, error)
 		if dial := c.s.membership.dialer(); dial != nil {
 			return dial(ctx, node)
 		}
-		return nil, errors.New("this broker is in no cluster")
+		return nil, errors.New("this broker is not part of a cluster")
 	}
 }

@@ -96,7 +96,7 @@ func (b *state) countStart() {
 		return
 	}
 	if err := b.layout().CountStart(); err != nil {
-		b.log.Warn("this start can't be noted in all directories", "error", err)
+		b.log.Warn("failed to record this start in all data directories", "error", err)
 	}
 }
 
@@ -150,7 +150,7 @@ func (b *state) lockMetadata() (io.Closer, error) {
 	}
 	lock, err := b.metadataFS.Lock(b.metadataDir + "/.lock")
 	if errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("%s: %w: %w (allowed: a directory that no running broker uses)", setting,
+		return nil, fmt.Errorf("%s: %w: %w; stop the other broker or use another directory", setting,
 			dirs.ErrDirLocked, err)
 	}
 	if err != nil {
@@ -163,11 +163,11 @@ func (b *state) lockMetadata() (io.Closer, error) {
 func dataDirProblem(err error) error {
 	switch {
 	case errors.Is(err, dirs.ErrDirLocked):
-		return fmt.Errorf("data-dir: %w (allowed: a directory that no running broker uses)", err)
+		return fmt.Errorf("data-dir: %w; stop the other broker or use another directory", err)
 	case errors.Is(err, dirs.ErrForeignCluster):
-		return fmt.Errorf("data-dir: %w (allowed: a directory of the cluster that CLUSTER_ID names, or of none)", err)
+		return fmt.Errorf("data-dir: %w; use an empty directory, or one of the cluster that CLUSTER_ID names", err)
 	case errors.Is(err, dirs.ErrForeignNode):
-		return fmt.Errorf("data-dir: %w (allowed: the directory's own number as --node-id, or another directory)", err)
+		return fmt.Errorf("data-dir: %w; pass the directory's node ID as --node-id, or use another directory", err)
 	}
 	return fmt.Errorf("data-dir: %w", err)
 }

@@ -39,24 +39,24 @@ func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.T
 	prefix := l.Effective(config.Broker, "errors.deadletterqueue.topic.name.prefix")
 	switch {
 	case name == "":
-		return deadletter.Topic{}, errors.New("the group has no dead-letter topic any more")
+		return deadletter.Topic{}, errors.New("the group's dead-letter topic was unset")
 	case strings.HasPrefix(name, "__"):
-		return deadletter.Topic{}, fmt.Errorf("topic %s is an internal one", name)
+		return deadletter.Topic{}, fmt.Errorf("topic %s is internal", name)
 	case !strings.HasPrefix(name, prefix):
-		return deadletter.Topic{}, fmt.Errorf("the name of topic %s doesn't begin with %s", name, prefix)
+		return deadletter.Topic{}, fmt.Errorf("the name of topic %s doesn't start with %s", name, prefix)
 	}
 	if img.Topic(name) == nil {
 		if !l.Bool(config.Broker, "errors.deadletterqueue.auto.create.topics.enable") {
 			return deadletter.Topic{}, fmt.Errorf("topic %s doesn't exist", name)
 		}
 		if err := t.create(ctx, name); err != nil {
-			return deadletter.Topic{}, fmt.Errorf("topic %s can't be made: %w", name, err)
+			return deadletter.Topic{}, fmt.Errorf("failed to create topic %s: %w", name, err)
 		}
 		img = t.b.node.Image()
 	}
 	topic, of := img.Topic(name), img.Layers(t.b.cfg.Static, t.b.cfg.NodeID, name)
 	if topic == nil || !of.Bool(config.Topic, "errors.deadletterqueue.group.enable") {
-		return deadletter.Topic{}, fmt.Errorf("topic %s doesn't take dead letters", name)
+		return deadletter.Topic{}, fmt.Errorf("topic %s is not enabled as a dead-letter topic", name)
 	}
 	return deadletter.Topic{Name: name, Partitions: int32(len(topic.Partitions)),
 		MaxBatchBytes: of.Int(config.Topic, "max.message.bytes"),

@@ -102,7 +102,7 @@ func (e *encryption) reachable() error {
 		}
 	}
 	l := e.cfg.Listeners[0]
-	return fmt.Errorf("%s: the listener %s uses %s, but has no key (allowed: with %s or --%s, or PLAINTEXT)",
+	return fmt.Errorf("%s: listener %s uses %s, but has no key; set %s, pass --%s, or use PLAINTEXT",
 		e.cfg.Static.Origin("listeners"), l.Name, l.Protocol, tlskeys.KeystoreLocation, tlskeys.CertificateFile)
 }
 
@@ -112,7 +112,7 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 		rules:  map[string]subject.Rules{},
 		layers: layers, warned: map[string]time.Time{}}
 	if err := e.makeCertificate(); err != nil {
-		return nil, fmt.Errorf("--tls: no certificate can be made: %w (allowed: --tls-cert and --tls-key)", err)
+		return nil, fmt.Errorf("--tls: failed to create a certificate: %w; pass your own with --tls-cert and --tls-key", err)
 	}
 	for _, l := range cfg.Listeners {
 		if !l.Protocol.TLS() {
@@ -120,7 +120,7 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 		}
 		if class := e.layers.OfListener(l.Name, principalBuilder); class != "" && class != defaultPrincipalBuilder {
 			return nil, cfg.Static.ListenerProblem(l.Name, principalBuilder,
-				errors.New("Java classes can't be loaded, so clients would have other names (allowed: empty)"))
+				errors.New("Java classes can't be loaded, so clients would get other principals; leave it empty"))
 		}
 		rules, err := subject.ParseRules(e.layers.OfListener(l.Name, principalRules))
 		if err != nil {
@@ -131,7 +131,7 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 			return nil, e.problem(l.Name, err)
 		}
 		if ended := tlskeys.EndedAuthorities(e.settings(l.Name, e.layers), time.Now()); len(ended) > 0 {
-			log.Warn("certificates in the trust store have ended; as in Kafka, what they have signed is still accepted",
+			log.Warn("trust store has expired certificates; as in Kafka, certificates that they signed are still accepted",
 				"listener", l.Name, "count", len(ended), "first", ended[0])
 		}
 	}

@@ -22,7 +22,7 @@ func (b *state) addFirstUsers(ctx context.Context) error {
 	}
 	for _, u := range users {
 		if _, own := b.cfg.Users()[u.Name]; own {
-			b.log.Warn("a user of kafka-storage format is one of --user, too, whose password counts", "user", u.Name)
+			b.log.Warn("user from kafka-storage format is also defined by --user, whose password applies", "user", u.Name)
 		}
 		if _, exists := b.node.Image().ScramCredential(u.Mechanism, u.Name); exists {
 			continue
@@ -32,7 +32,7 @@ func (b *state) addFirstUsers(ctx context.Context) error {
 			return err
 		}
 	}
-	b.log.Info("users of kafka-storage format taken over", "users", len(users))
+	b.log.Info("imported users from kafka-storage format", "users", len(users))
 	return firstusers.Remove(b.metadataDir)
 }
 
@@ -42,7 +42,7 @@ func (b *state) addImageUsers(ctx context.Context) error {
 		for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
 			if stored, exists := b.node.Image().ScramCredential(mechanism, user); exists {
 				if !isPassword(mechanism, string(password), stored) {
-					b.log.Warn("a user keeps the password that it has, not that of the variables; kafka-configs changes it",
+					b.log.Warn("existing user keeps its password instead of the one in the environment; change it with kafka-configs",
 						"user", user, "mechanism", mechanism)
 				}
 				continue

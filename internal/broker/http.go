@@ -46,7 +46,7 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 	if b.cfg.HTTP != "" {
 		listeners, err := listenAll(ctx, b.cfg.HTTP)
 		if err != nil {
-			return cantListen("http", b.cfg.HTTP, err, "another address, or off")
+			return cantListen("http", b.cfg.HTTP, err, "choose another address, or off")
 		}
 		b.httpAddr = listeners[0].Addr()
 		for _, l := range listeners {

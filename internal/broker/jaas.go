@@ -78,9 +78,10 @@ type uselessError struct{ error }
 // noUsers says that nobody could log in with PLAIN.
 func (l loginSettings) noUsers() error {
 	if place := l.cfg.JAAS().Place; place != "" {
-		return fmt.Errorf(`%s: no section %s or %s.%s has users of PLAIN (allowed: %s required user_NAME="PASSWORD";)`, place,
+		return fmt.Errorf(`%s: no section %s or %s.%s defines PLAIN users; add %s required user_NAME="PASSWORD";`, place,
 			jaasSection, strings.ToLower(l.listener.Name), jaasSection, sasl.PlainModule)
 	}
-	return fmt.Errorf(`%s: it isn't set, so no user could log in with PLAIN (allowed: %s required user_NAME="PASSWORD";)`,
+	return fmt.Errorf("%s: it isn't set, so no user could authenticate with PLAIN; set it to %s required "+
+		`user_NAME="PASSWORD";`,
 		l.ownName(sasl.PLAIN, jaasSetting), sasl.PlainModule)
 }

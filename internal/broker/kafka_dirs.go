@@ -33,17 +33,17 @@ func (b *state) takeOverKafkas(ctx context.Context) error {
 	case b.cfg.Adopt && b.cfg.Cluster != nil && b.cfg.Cluster.BootstrapExpect > 0:
 		// Each node would form a cluster from its own directories.
 		return fmt.Errorf(
-			"adopt: one broker takes a Kafka over, and others join it with new directories (allowed: --adopt without " +
-				"--bootstrap-expect)")
+			"adopt: --adopt conflicts with --bootstrap-expect; adopt on one broker, then let the others join it with empty " +
+				"directories")
 	case b.cfg.Adopt:
 	case begun:
 		return fmt.Errorf(
-			"data-dir: %s is being taken over from Kafka, and that isn't done yet: start with --adopt, which goes on with it",
+			"data-dir: the adoption of %s from Kafka is incomplete; start with --adopt to resume it",
 			strings.Join(b.cfg.DataDirs, ","))
 	default:
 		return kafkasProblem(theirs, b.cfg.Static)
 	}
-	b.log.Info("taking Kafka's data directories over, in place", "dirs", b.dirs)
+	b.log.Info("adopting Kafka's data directories in place", "dirs", b.dirs)
 	done, err := adopt.InPlace(ctx, adopt.Options{
 		FS: b.fs, DataDirs: b.dirs, MetadataDir: b.metadataDir, NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID,
 		Static:     b.cfg.Static,
@@ -73,8 +73,8 @@ func kafkasProblem(theirs []cluster.KafkaDir, static *config.Static) error {
 		partitions += len(k.Partitions)
 	}
 	return fmt.Errorf(
-		"data-dir: %s is Apache Kafka's data directory (cluster %s, node %d, %d partitions), and nothing in it was changed. "+
-			"Take it over into a new one with: %s --data-dir NEW_DIR; or where it is, by starting with --adopt",
+		"data-dir: %s is an Apache Kafka data directory (cluster %s, node %d, %d partitions); nothing was changed. Adopt "+
+			"it into a new directory with: %s --data-dir NEW_DIR; or in place, by starting with --adopt",
 		theirs[0].Dir, theirs[0].ClusterID, theirs[0].NodeID, partitions, command)
 }
 
@@ -91,7 +91,7 @@ func (l *lineLog) Write(p []byte) (int, error) {
 		if !whole {
 			return len(p), nil
 		}
-		l.log.Info("taking over from Kafka", "step", string(line))
+		l.log.Info("adopting from Kafka", "step", string(line))
 		l.rest = rest
 	}
 }

@@ -44,13 +44,13 @@ func TestStart_on_Kafkas_own_directory(t *testing.T) {
 	before := namesIn(t, dir)
 	_, err := Start(t.Context(), given(t, map[string]string{"data-dir": dir}), nopLog())
 	if want := "kbroker adopt --from " + filepath.ToSlash(dir) + " --data-dir"; err == nil ||
-		!strings.Contains(err.Error(), "Apache Kafka's") || !strings.Contains(err.Error(), want) {
+		!strings.Contains(err.Error(), "Apache Kafka data directory") || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want %q in it", err, want)
 	}
 	cluster := map[string]string{"data-dir": dir, "adopt": "true", "bootstrap-expect": "3", "gossip": "127.0.0.1:0",
 		"internal": "127.0.0.1:0", "cluster-key": "0123456789abcdef"}
 	if _, err := Start(t.Context(), given(t, cluster), nopLog()); err == nil ||
-		!strings.Contains(err.Error(), "without --bootstrap-expect") {
+		!strings.Contains(err.Error(), "conflicts with --bootstrap-expect") {
 		t.Errorf("as one of three that form a cluster: %v", err)
 	}
 	if now := namesIn(t, dir); now != before {

@@ -28,7 +28,7 @@ func (e *encryption) follow(layers config.Layers) {
 			continue
 		}
 		if err := e.keepers[listener].Replace(e.settings(listener, e.layers)); err != nil {
-			e.log.Error("new TLS keys can't be used; the old ones stay", "listener", listener, "error", err)
+			e.log.Error("new TLS keys are invalid; keeping the current ones", "listener", listener, "error", err)
 			continue
 		}
 		e.log.Info("TLS keys replaced", "listener", listener, "subject", e.keepers[listener].Certificate().Subject)
@@ -81,7 +81,7 @@ func (e *encryption) refresh(now time.Time) {
 		k := all[listener]
 		if changed, err := k.Refresh(); err != nil {
 			if now.Sub(e.warned[listener]) >= time.Minute {
-				e.log.Warn("changed TLS keys can't be used; the old ones stay", "listener", listener, "error", err)
+				e.log.Warn("changed TLS keys are invalid; keeping the current ones", "listener", listener, "error", err)
 				e.warned[listener] = now
 			}
 			continue
@@ -91,14 +91,14 @@ func (e *encryption) refresh(now time.Time) {
 		}
 		if k.Certificate() == nil {
 			if now.Sub(e.warned[listener]) >= warnEvery {
-				e.log.Warn("a TLS listener has no key, so that nobody can connect to it", "listener", listener, "missing",
+				e.log.Warn("TLS listener has no key and rejects all connections", "listener", listener, "missing",
 					config.ListenerName(listener, tlskeys.KeystoreLocation))
 				e.warned[listener] = now
 			}
 			continue
 		}
 		if warning := tlskeys.Warning(k.Certificate(), now); warning != "" && now.Sub(e.warned[listener]) >= warnEvery {
-			e.log.Warn("a TLS certificate has to be renewed", "listener", listener, "reason", warning)
+			e.log.Warn("TLS certificate needs renewal", "listener", listener, "reason", warning)
 			e.warned[listener] = now
 		}
 	}

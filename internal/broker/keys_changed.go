@@ -103,7 +103,7 @@ func (e *encryption) readAgain(listeners []string) {
 	defer e.mu.Unlock()
 	for _, listener := range listeners {
 		if err := e.keepers[listener].Replace(e.settings(listener, e.layers)); err != nil {
-			e.log.Warn("changed TLS keys can't be used; the old ones stay", "listener", listener, "error", err)
+			e.log.Warn("changed TLS keys are invalid; keeping the current ones", "listener", listener, "error", err)
 		}
 	}
 }

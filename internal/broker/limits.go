@@ -107,7 +107,8 @@ func connectionOverrides(ctx context.Context, value string) (map[netip.Addr]int,
 		cancel()
 		if lookupErr != nil {
 			err = fmt.Errorf(
-				"max.connections.per.ip.overrides: the host %q isn't known: %w (allowed: addresses and hosts that can be looked up)", host, lookupErr)
+				"max.connections.per.ip.overrides: can't resolve host %q: %w; use an address or a host name that resolves",
+				host, lookupErr)
 		}
 		for _, a := range addrs {
 			limits[a.Unmap()] = n
@@ -134,9 +135,9 @@ func (b *Broker) changeLimits(layers config.Layers) {
 	b.limitedBy = values
 	limits, err := b.wireLimits(context.Background(), layers)
 	if err != nil {
-		b.log.Warn("a limit of connections can't be kept", "error", err)
+		b.log.Warn("connection limit can't be enforced", "error", err)
 	}
 	b.server.SetLimits(limits)
-	b.log.Debug("limits of connections", "connections", limits.MaxConnections, "per_address", limits.MaxConnectionsPerIP,
+	b.log.Debug("connection limits set", "connections", limits.MaxConnections, "per_address", limits.MaxConnectionsPerIP,
 		"per_second", limits.ConnectionsPerSecond)
 }

@@ -144,7 +144,7 @@ func TestLimits_of_connections_change_at_run_time(t *testing.T) {
 	if refused(t, addr) {
 		t.Error("refused though 127.0.0.1 may have 50")
 	}
-	if !strings.Contains(lines.String(), "limits of connections") {
+	if !strings.Contains(lines.String(), "connection limits set") {
 		t.Errorf("limits aren't logged at debug:\n%s", lines)
 	}
 }

@@ -35,16 +35,16 @@ func listenerSpecs(cfg *config.Config) []listenerSpec {
 // cantListen says why the broker can't listen on an address, which setting it comes from and what is allowed.
 func cantListen(setting, address string, err error, allowed string) error {
 	if addressInUse(err) {
-		return fmt.Errorf("%s: the address %s is in use by another program (allowed: %s)", setting, address, allowed)
+		return fmt.Errorf("%s: the address %s is in use by another program; %s", setting, address, allowed)
 	}
 	if op := (*net.OpError)(nil); errors.As(err, &op) {
 		err = op.Err
 	}
-	return fmt.Errorf("%s: can't listen on %s: %w (allowed: an address of this machine, HOST:PORT)", setting, address, err)
+	return fmt.Errorf("%s: can't listen on %s: %w; use HOST:PORT with an address of this machine", setting, address, err)
 }
 
 // aFreeAddress tells users what is allowed if an address is in use.
-const aFreeAddress = "a free address, HOST:PORT"
+const aFreeAddress = "choose a free HOST:PORT"
 
 // reservation is an address that is bound but doesn't accept connections yet. Clients that come now are refused.
 type reservation struct {

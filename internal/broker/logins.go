@@ -110,10 +110,10 @@ func (l loginSettings) server() (*sasl.Server, error) {
 		return nil, useless[0]
 	}
 	for _, err := range useless {
-		l.log.Warn("a mechanism is left out", "listener", l.listener.Name, "reason", err)
+		l.log.Warn("skipping an unusable SASL mechanism", "listener", l.listener.Name, "reason", err)
 	}
 	if len(l.cfg.Users()) > 0 && slices.Equal(s.Names(), []string{oauth.Name}) {
-		l.log.Warn("the users of --user can't log in: the listener has no mechanism with passwords", "listener",
+		l.log.Warn("the users of --user can't authenticate: the listener has no password-based SASL mechanism", "listener",
 			l.listener.Name)
 	}
 	return s, nil
@@ -146,7 +146,7 @@ func (l loginSettings) mechanisms() ([]string, error) {
 		}
 	}
 	if len(names) == 0 {
-		return nil, l.problem(setting, "nothing says how clients log in")
+		return nil, l.problem(setting, "no SASL mechanism is configured")
 	}
 	return names, nil
 }
@@ -171,12 +171,12 @@ func (l loginSettings) mechanism(name string) (sasl.Mechanism, error) {
 	case "GSSAPI":
 		return nil, uselessError{l.problem(mechanismsSetting, "Kerberos (GSSAPI) isn't available")}
 	}
-	return nil, l.problem(mechanismsSetting, "there is no mechanism %s", name)
+	return nil, l.problem(mechanismsSetting, "mechanism %s is not supported", name)
 }
 
 // problem says what is wrong with the listener's mechanisms.
 func (l loginSettings) problem(setting, format string, args ...any) error {
-	return fmt.Errorf("%s: the listener %s uses %s, but %s (allowed: %s)", setting, l.listener.Name, l.listener.Protocol,
+	return fmt.Errorf("%s: listener %s uses %s, but %s; choose from %s", setting, l.listener.Name, l.listener.Protocol,
 		fmt.Sprintf(format, args...), strings.Join(knownMechanisms, ", "))
 }
 
@@ -203,7 +203,7 @@ func (l loginSettings) plain() (sasl.Mechanism, error) {
 	for _, more := range []map[string]config.Secret{l.cfg.ImageUsers(), l.cfg.Users()} {
 		for user, password := range more {
 			if before, ok := users[user]; ok && before != string(password) {
-				l.log.Warn("a user has two passwords; that of --user counts, else that of the image's variables", "user", user,
+				l.log.Warn("user has two passwords; --user takes precedence, then the image's environment variables", "user", user,
 					"listener", l.listener.Name)
 			}
 			users[user] = string(password)
@@ -228,10 +228,9 @@ func onlyEntry(value, module string) (sasl.JAAS, error) {
 	case err != nil:
 		return sasl.JAAS{}, err
 	case len(entries) != 1:
-		return sasl.JAAS{}, fmt.Errorf("it has %d login modules (allowed: 1)", len(entries))
+		return sasl.JAAS{}, fmt.Errorf("it has %d login modules, but must have one", len(entries))
 	case entries[0].Module != module:
-		return sasl.JAAS{}, errors.New("it has another login module, and Java classes can't be loaded (allowed: " + module +
-			")")
+		return sasl.JAAS{}, errors.New("unsupported login module: Java classes can't be loaded; use " + module)
 	}
 	return entries[0], nil
 }

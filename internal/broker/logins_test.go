@@ -78,9 +78,9 @@ func TestLogins_refuse(t *testing.T) {
 	}{
 		{"no mechanism and no user",
 			"sasl.enabled.mechanisms: the listener CLIENTS uses SASL_PLAINTEXT, but nothing says how", nil},
-		{"SASL_15 Kerberos", "Kerberos (GSSAPI) isn't available (allowed: PLAIN",
+		{"SASL_15 Kerberos", "Kerberos (GSSAPI) isn't available; choose from PLAIN",
 			[]string{"sasl.enabled.mechanisms=GSSAPI"}},
-		{"an unknown mechanism", "there is no mechanism plain", []string{"sasl.enabled.mechanisms=plain"}},
+		{"an unknown mechanism", "mechanism plain is not supported", []string{"sasl.enabled.mechanisms=plain"}},
 		{"PLAIN without users", "listener.name.clients.plain.sasl.jaas.config: it isn't set",
 			[]string{"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.config=" + sasl.PlainModule + ` required user_a="secret";`}},
 		{"a JAAS entry that can't be read", "doesn't end with a semicolon",

@@ -70,14 +70,14 @@ func (k *memoryKeeper) run(ctx context.Context, node *cluster.Node, manager *dir
 		}
 		k.spent.Store(true)
 		k.log.Warn(
-			"the memory budget is spent: a produce gets KAFKA_STORAGE_ERROR until records or topics are deleted; "+
-				"--memory-budget sets it",
+			"the memory budget is exceeded; produce requests get KAFKA_STORAGE_ERROR until records or topics are deleted or "+
+				"--memory-budget is raised",
 			"budget_bytes", k.budget, "used_bytes", k.fs.Used())
 		if !k.awaitRelief(ctx, node, manager) {
 			return nil
 		}
 		k.spent.Store(false)
-		k.log.Info("there is memory for records again", "budget_bytes", k.budget, "used_bytes", k.fs.Used())
+		k.log.Info("memory is available for records again", "budget_bytes", k.budget, "used_bytes", k.fs.Used())
 	}
 }
 
@@ -114,6 +114,6 @@ func (k *memoryKeeper) awaitRelief(ctx context.Context, node *cluster.Node, mana
 // removeDeleted frees the memory of deleted logs.
 func (k *memoryKeeper) removeDeleted(manager *dirs.Manager) {
 	if err := manager.RemoveDeleted(math.MaxInt64); err != nil {
-		k.log.Error("files of deleted logs can't be removed", "error", err)
+		k.log.Error("failed to remove the files of deleted logs", "error", err)
 	}
 }

@@ -47,7 +47,7 @@ func TestMemory_deleted_topics_give_their_memory_back_at_once(t *testing.T) {
 	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "b", Value: value}).FirstErr(); err != nil {
 		t.Errorf("a produce after the deletion: %v", err)
 	}
-	if n := strings.Count(lines.String(), "memory budget is spent"); n > 1 {
+	if n := strings.Count(lines.String(), "memory budget is exceeded"); n > 1 {
 		t.Errorf("said %d times", n)
 	}
 }

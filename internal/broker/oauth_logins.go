@@ -46,13 +46,13 @@ func (l loginSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	case handler == signedHandlers[0] || handler == signedHandlers[1]:
 		signed = true
 	default:
-		return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: %s)", l.ownName(oauth.Name, callbackSetting),
+		return nil, fmt.Errorf("%s: Java classes can't be loaded; use %s", l.ownName(oauth.Name, callbackSetting),
 			signedHandlers[0])
 	}
 	if signed {
 		return l.signedTokens(layers, entry, log)
 	}
-	log.Warn("OAUTHBEARER believes tokens without a signature: anyone can log in as anyone", "listener", l.listener.Name,
+	log.Warn("OAUTHBEARER accepts unsigned tokens: anyone can authenticate as any user", "listener", l.listener.Name,
 		"instead", "set "+jwksSetting)
 	return unsignedTokens(entry.Options)
 }
@@ -73,7 +73,8 @@ func (l loginSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *
 	}{{len(s.Audiences) == 0, audienceSetting, "sasl.oauthbearer.allow.unverified.audience"},
 		{s.Issuer == "", issuerSetting, "sasl.oauthbearer.allow.unverified.issuer"}} {
 		if check.missing && layers.OfListener(name, check.without) != "true" {
-			return nil, fmt.Errorf("%s: it isn't set, so tokens for others would be good (allowed: a value, or %s=true)",
+			return nil, fmt.Errorf("%s: it isn't set, so tokens meant for other services would be accepted; set it, or set "+
+				"%s=true",
 				check.setting, check.without)
 		}
 	}

@@ -34,7 +34,7 @@ func (e *encryption) makeCertificate() error {
 		return err
 	}
 	e.own.CertFile, e.own.KeyFile, e.made, e.renewed = made.Certificate, made.Key, &made, time.Now()
-	e.log.Info("clients have to trust this broker's own certificate authority", "file", made.Authority)
+	e.log.Info("clients must trust this broker's generated CA", "file", made.Authority)
 	return nil
 }
 
@@ -48,7 +48,7 @@ func (e *encryption) renew(now time.Time) {
 	}
 	e.renewed = now
 	if err := e.made.Renew(ownNames(e.cfg), now); err != nil {
-		e.log.Warn("this broker's certificate can't be renewed; the old one stays", "error", err)
+		e.log.Warn("failed to renew this broker's certificate; keeping the current one", "error", err)
 	}
 }
 

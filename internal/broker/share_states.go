@@ -107,7 +107,7 @@ func (c *shareCluster) createTopic() {
 		}
 	}
 	if err != nil {
-		c.b.log.Warn("the topic for share groups' state can't be made", "error", err)
+		c.b.log.Warn("failed to create the share group state topic", "error", err)
 	}
 	c.mu.Lock()
 	waiting := c.waiting
@@ -135,7 +135,7 @@ func (b *state) pruneShareStates(partition int32, before int64) {
 		_, err = p.DeleteRecords(before)
 	}
 	if err != nil {
-		b.log.Debug("old states of share groups can't be deleted; the next upkeep tries again",
+		b.log.Debug("failed to delete old share group state; retrying later",
 			"partition", partition, "error", err)
 	}
 }

@@ -43,9 +43,9 @@ func TestStart_that_fails_leaves_nothing_behind(t *testing.T) {
 				tt.settings["data-dir"] = fresh
 			}
 			_, err := Start(t.Context(), given(t, tt.settings), nopLog())
-			if err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "(allowed: ") &&
+			if err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "; ") &&
 				tt.settings["data-dir"] != filepath.Join(dir, "file") {
-				t.Errorf("%v, want %q and what is allowed", err, tt.want)
+				t.Errorf("%v, want %q and a remedy", err, tt.want)
 			}
 			if _, err := os.Stat(fresh); err == nil {
 				t.Error("the data directory was made")

@@ -41,7 +41,7 @@ func (b *state) removeExpiredTokens(ctx context.Context) error {
 			expired := b.node.Image().ExpiredTokens(b.options.Clock.NowMillis())
 			if expired > 0 {
 				if _, err := b.node.Do(ctx, metadata.RemoveExpiredTokens{}); err != nil && ctx.Err() == nil {
-					b.log.Warn("can't remove delegation tokens that have ended", "error", err)
+					b.log.Warn("failed to remove expired delegation tokens", "error", err)
 				}
 			}
 			if b.node.Quorum().LeaderID == b.cfg.NodeID { // one of the brokers counts them

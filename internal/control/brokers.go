@@ -51,16 +51,19 @@ type BrokerState struct {
 func (c *Control) brokerRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/brokers", "Lists the cluster's brokers.", c.ListBrokers),
-		rest.Call("POST", "/brokers/{id}/start", "Starts a broker again, with its data and at the same address.",
+		rest.Call("POST", "/brokers/{id}/start", "Restarts a stopped broker with its data and at the same address.",
 			c.startBroker),
-		rest.Call("POST", "/brokers/{id}/stop", "Stops a broker as SIGTERM does: others take over what it leads.",
+		rest.Call("POST", "/brokers/{id}/stop", "Stops a broker as SIGTERM does: other brokers take over its partitions.",
 			c.stopBroker),
-		rest.Call("POST", "/brokers/{id}/kill", "Ends a broker as kill -9 does. What was acknowledged stays.", c.killBroker),
-		rest.Call("POST", "/brokers/{id}/pause", "Makes a broker answer nobody. Its connections stay open.", c.pauseBroker),
-		rest.Call("POST", "/brokers/{id}/resume", "Ends a pause. What arrived meanwhile is answered.", c.resumeBroker),
-		rest.Call("POST", "/brokers/{id}/cutoff", "Breaks a broker's connections, and lets no new ones come about.",
+		rest.Call("POST", "/brokers/{id}/kill", "Kills a broker as kill -9 does. Acknowledged data is kept.", c.killBroker),
+		rest.Call("POST", "/brokers/{id}/pause", "Pauses a broker: it stops responding, and its connections stay open.",
+			c.pauseBroker),
+		rest.Call("POST", "/brokers/{id}/resume", "Resumes a paused broker, which then responds to the requests that "+
+			"arrived meanwhile.", c.resumeBroker),
+		rest.Call("POST", "/brokers/{id}/cutoff", "Closes a broker's connections and blocks new ones, as a network "+
+			"partition does.",
 			c.cutOffBroker),
-		rest.Call("POST", "/brokers/{id}/connect", "Lets a broker that was cut off connect again.", c.connectBroker),
+		rest.Call("POST", "/brokers/{id}/connect", "Heals a broker's network partition.", c.connectBroker),
 	}
 }
 
@@ -96,7 +99,7 @@ func (c *Control) listBrokers() []BrokerInfo {
 
 // BrokerRef names a broker.
 type BrokerRef struct {
-	ID int `json:"id" jsonschema:"the broker's node id"`
+	ID int `json:"id" jsonschema:"the broker's node ID"`
 }
 
 // startBroker starts a broker that was stopped or killed, and returns when it is ready.
@@ -126,8 +129,8 @@ func (c *Control) resumeBroker(_ context.Context, r BrokerRef) (BrokerInfo, erro
 
 // CutOffRequest says from whom a broker is cut off.
 type CutOffRequest struct {
-	ID   int  `json:"id" jsonschema:"the broker's node id"`
-	From Side `json:"from,omitempty" jsonschema:"all (also if it is left out), clients or brokers"`
+	ID   int  `json:"id" jsonschema:"the broker's node ID"`
+	From Side `json:"from,omitempty" jsonschema:"all (the default), clients or brokers"`
 }
 
 // cutOffBroker breaks a broker's connections until connectBroker.
@@ -152,8 +155,8 @@ func (c *Control) connectBroker(_ context.Context, r BrokerRef) (BrokerInfo, err
 func (c *Control) operate(id int, do func(Operator) error) (BrokerInfo, error) {
 	if c.cfg.Operator == nil {
 		return BrokerInfo{}, &rest.Problem{Status: http.StatusConflict,
-			Text: "this broker's cluster runs in several processes (allowed: signals to its process, or a cluster that " +
-				"POST /v1/clusters has made)"}
+			Text: "this broker's cluster runs in several processes; send signals to the process, or use a cluster created by " +
+				"POST /v1/clusters"}
 	}
 	find := func() (BrokerInfo, error) {
 		all, ids := c.listBrokers(), []string{}

@@ -20,7 +20,7 @@ import (
 )
 
 // errNotReady says that no broker runs: they start, stop, or are being reset.
-var errNotReady = &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker is ready yet, or any more"}
+var errNotReady = &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker is ready"}
 
 // newest returns the running broker that has the newest metadata.
 func (c *Control) newest() (Broker, error) {
@@ -126,7 +126,8 @@ func (c *Control) passes(err error) bool {
 // elsewhere says that another process has what a call is about.
 func elsewhere(what string, broker int32) *rest.Problem {
 	return &rest.Problem{Status: http.StatusMisdirectedRequest,
-		Text: fmt.Sprintf("%s is led by broker %d, which isn't in this process; ask that broker", what, broker)}
+		Text: fmt.Sprintf("the leader of %s is broker %d, which runs in another process; send the request there",
+			what, broker)}
 }
 
 // topicNamed returns a topic, or a Problem that lists those that exist.
@@ -140,7 +141,7 @@ func topicNamed(img *metadata.Image, name string) (*metadata.TopicInfo, error) {
 // checkPartition refuses a partition that a topic doesn't have. nil means all.
 func checkPartition(t *metadata.TopicInfo, partition *int32) error {
 	if partition != nil && (*partition < 0 || int(*partition) >= len(t.Partitions)) {
-		return rest.Refuse("topic %s has no partition %d (allowed: 0 to %d)", t.Name, *partition, len(t.Partitions)-1)
+		return rest.Refuse("topic %s has no partition %d; it has 0 to %d", t.Name, *partition, len(t.Partitions)-1)
 	}
 	return nil
 }
@@ -161,7 +162,8 @@ func explain(what string, err error) error {
 		return leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable,
 			Text: what + ": the broker is being reset or stopped"}}
 	case errors.Is(err, quorum.ErrNoController):
-		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: what + ": too few brokers run to have a controller"}
+		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: what + ": too few brokers are running to elect a " +
+			"controller"}
 	case errors.Is(err, quorum.ErrControllerMoved):
 		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: what + ": " + err.Error()}
 	case errors.Is(err, storage.ErrNoSpace), errors.Is(err, storage.ErrMemoryBudget):

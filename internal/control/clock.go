@@ -12,9 +12,10 @@ import (
 
 func (c *Control) clockRoutes() []rest.Route {
 	return []rest.Route{
-		rest.Call("GET", "/clock", "Shows the time that the brokers go by.", c.ShowClock),
-		rest.Call("POST", "/clock", "Moves or stops the time for sessions, transactions, retention, expiry and timestamps. "+
-			"What became due has happened when the call answers. Clients' own timers don't move.", c.MoveClock),
+		rest.Call("GET", "/clock", "Returns the brokers' current time.", c.ShowClock),
+		rest.Call("POST", "/clock", "Advances or freezes the time for sessions, transactions, retention, expiration and "+
+			"timestamps. Everything that became due has completed when the call returns. Clients' own timers don't move.",
+			c.MoveClock),
 	}
 }
 
@@ -23,20 +24,20 @@ const advanceTimeout = 30 * time.Second
 
 // ClockMove is the argument of MoveClock. Its parts are done in the order of its fields.
 type ClockMove struct {
-	Reset   bool           `json:"reset,omitempty" jsonschema:"sets the time of day to the machine's, and lets it run"`
-	Freeze  bool           `json:"freeze,omitempty" jsonschema:"stops the time; only an advance moves it"`
-	Advance *time.Duration `json:"advance,omitempty" jsonschema:"moves the time forward, through everything that is due on the way"`
-	Resume  bool           `json:"resume,omitempty" jsonschema:"lets a stopped time run on from where it stands"`
-	Timeout time.Duration  `json:"timeout,omitempty" jsonschema:"how long to wait for what became due; 30s by default"`
+	Reset   bool           `json:"reset,omitempty" jsonschema:"returns to the system time and unfreezes the clock"`
+	Freeze  bool           `json:"freeze,omitempty" jsonschema:"freezes the clock; only advance moves it"`
+	Advance *time.Duration `json:"advance,omitempty" jsonschema:"moves the clock forward and runs everything that becomes due"`
+	Resume  bool           `json:"resume,omitempty" jsonschema:"unfreezes the clock at its current time"`
+	Timeout time.Duration  `json:"timeout,omitempty" jsonschema:"how long to wait for due tasks; 30s by default"`
 }
 
 // ClockState is what the clock shows.
 type ClockState struct {
-	Now    time.Time     `json:"now" jsonschema:"the time of day that the brokers go by"`
-	Ahead  time.Duration `json:"ahead" jsonschema:"how far it is ahead of the machine's"`
+	Now    time.Time     `json:"now" jsonschema:"the brokers' current time"`
+	Ahead  time.Duration `json:"ahead" jsonschema:"offset from the system time"`
 	Frozen bool          `json:"frozen"`
 	// Due is nil unless the clock was advanced.
-	Due *ClockDue `json:"due,omitempty" jsonschema:"what became due and has happened"`
+	Due *ClockDue `json:"due,omitempty" jsonschema:"the tasks that became due and ran"`
 }
 
 // ClockDue is what an advance has brought about.
@@ -66,11 +67,11 @@ func (c *Control) MoveClock(ctx context.Context, m ClockMove) (ClockState, error
 	case err != nil:
 		return ClockState{}, err
 	case m.Advance == nil && !m.Freeze && !m.Resume && !m.Reset:
-		return ClockState{}, &rest.Problem{Status: http.StatusBadRequest, Text: "say what to do with the clock",
+		return ClockState{}, &rest.Problem{Status: http.StatusBadRequest, Text: "specify a clock operation",
 			Allowed: []string{`{"advance":"45s"}`, `{"freeze":true}`, `{"resume":true}`, `{"reset":true}`}}
 	case m.Freeze && m.Resume && m.Advance == nil:
 		return ClockState{}, rest.Refuse(
-			"freeze and resume contradict each other (allowed: one of them, or both around an advance)")
+			"freeze conflicts with resume; pass one of them, or both with advance")
 	}
 	if m.Reset {
 		k.Reset()

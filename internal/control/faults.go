@@ -9,18 +9,18 @@ import (
 
 func (c *Control) faultRoutes() []rest.Route {
 	return []rest.Route{
-		rest.Call("POST", "/faults", "Makes requests fail that come from now on.", c.Fail),
-		rest.Call("GET", "/faults", "Lists the faults, in the order in which they are tried.", c.listFaults),
+		rest.Call("POST", "/faults", "Adds a fault that applies to subsequent requests.", c.Fail),
+		rest.Call("GET", "/faults", "Lists the faults in the order in which they are matched.", c.listFaults),
 		rest.Call("GET", "/faults/{id}", "Returns a fault and the last requests that it has hit.", c.getFault),
 		rest.Call("DELETE", "/faults/{id}",
-			"Removes a fault. Delayed answers are sent, and connections without an answer end.", c.removeFault),
+			"Removes a fault. Delayed responses are sent, and connections with a withheld response are closed.", c.removeFault),
 		rest.Call("DELETE", "/faults", "Removes all faults.", c.removeFaults),
 	}
 }
 
 // FaultID names a fault.
 type FaultID struct {
-	ID int `json:"id" jsonschema:"as POST /v1/faults has returned it"`
+	ID int `json:"id" jsonschema:"as returned by POST /v1/faults"`
 }
 
 // Removed says how many things a call has removed.

@@ -20,12 +20,12 @@ import (
 type Group struct {
 	ID       string `json:"id"`
 	Type     string `json:"type,omitempty" jsonschema:"classic, consumer, share or streams"`
-	State    string `json:"state" jsonschema:"as Kafka names it, for example Stable, Empty, PreparingRebalance; Dead if there is no such group"`
-	Protocol string `json:"protocol,omitempty" jsonschema:"how partitions are assigned"`
+	State    string `json:"state" jsonschema:"Kafka's group state, such as Stable, Empty or PreparingRebalance; Dead if the group doesn't exist"`
+	Protocol string `json:"protocol,omitempty" jsonschema:"the assignment protocol"`
 	// Members and Partitions are never nil.
 	Members    []Member         `json:"members"`
-	Partitions []GroupPartition `json:"partitions" jsonschema:"of all topics in which it has a committed offset, or a member has a partition"`
-	Lag        int64            `json:"lag" jsonschema:"how many records the group still has to read; -1: unknown"`
+	Partitions []GroupPartition `json:"partitions" jsonschema:"all partitions of the topics in which the group has a committed offset or an assignment"`
+	Lag        int64            `json:"lag" jsonschema:"records that the group has yet to consume; -1 if unknown"`
 }
 
 // Member is a member of a group.
@@ -42,9 +42,9 @@ type Member struct {
 type GroupPartition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Committed int64  `json:"committed" jsonschema:"the offset at which the group goes on; -1: none is committed"`
+	Committed int64  `json:"committed" jsonschema:"the committed offset; -1 if there is none"`
 	EndOffset int64  `json:"endOffset" jsonschema:"-1: unknown"`
-	Lag       int64  `json:"lag" jsonschema:"how many records are left to read; -1: unknown"`
+	Lag       int64  `json:"lag" jsonschema:"records left to consume; -1 if unknown"`
 }
 
 const (

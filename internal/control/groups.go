@@ -22,11 +22,11 @@ import (
 func (c *Control) groupRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/groups", "Lists the groups of all types.", c.ListGroups),
-		rest.Call("GET", "/groups/{group}", "Shows a group: its members, what they have, and how far they are.", c.ShowGroup),
-		rest.Call("DELETE", "/groups/{group}", "Deletes a group without members, with its offsets.", c.DeleteGroup),
-		rest.Call("POST", "/groups/{group}/rebalance", "Makes all members of a classic group join again.", c.Rebalance),
+		rest.Call("GET", "/groups/{group}", "Describes a group: its members, their assignments and its lag.", c.ShowGroup),
+		rest.Call("DELETE", "/groups/{group}", "Deletes an empty group and its offsets.", c.DeleteGroup),
+		rest.Call("POST", "/groups/{group}/rebalance", "Triggers a rebalance of a classic group.", c.Rebalance),
 		rest.Call("POST", "/groups/{group}/evict", "Removes members, as if their sessions had timed out.", c.Evict),
-		rest.Call("POST", "/groups/{group}/offsets", "Sets committed offsets of a group without members.", c.SetOffsets),
+		rest.Call("POST", "/groups/{group}/offsets", "Sets the committed offsets of an empty group.", c.SetOffsets),
 	}
 }
 
@@ -135,11 +135,11 @@ func (c *Control) Rebalance(ctx context.Context, n GroupName) (Group, error) {
 		return Group{}, err
 	}
 	if g.Type != "classic" {
-		return Group{}, &rest.Problem{Status: http.StatusConflict, Text: fmt.Sprintf("group %s has the type %s: its members "+
-			"never join again together. Partitions move when a member comes or leaves, so evict one", g.ID, g.Type)}
+		return Group{}, &rest.Problem{Status: http.StatusConflict, Text: fmt.Sprintf("group %s has type %s, which has no "+
+			"group-wide rebalance. Partitions move when a member joins or leaves, so evict one", g.ID, g.Type)}
 	}
 	if err := c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
-		return explain("group "+n.Group+" can't rebalance", s.Rebalance(n.Group, "a test wants it"))
+		return explain("group "+n.Group+" can't rebalance", s.Rebalance(n.Group, "requested through the control API"))
 	}); err != nil {
 		return Group{}, err
 	}
@@ -149,7 +149,7 @@ func (c *Control) Rebalance(ctx context.Context, n GroupName) (Group, error) {
 // Eviction names members of a group.
 type Eviction struct {
 	Group  string `json:"group"`
-	Member string `json:"member,omitempty" jsonschema:"a member's id, instance id or client id; by default all members"`
+	Member string `json:"member,omitempty" jsonschema:"a member ID, instance ID or client ID; by default all members"`
 }
 
 // Evict removes members of a group. Clients that live on join again.
@@ -224,7 +224,7 @@ func evict(s *groupcoord.Service, g *Group, m *Member) error {
 // NewOffsets says where a group goes on.
 type NewOffsets struct {
 	Group   string      `json:"group"`
-	Type    string      `json:"type,omitempty" jsonschema:"share makes a share group if there is no group; other types can do without"`
+	Type    string      `json:"type,omitempty" jsonschema:"share creates a share group if the group doesn't exist; other types need no value"`
 	Offsets []NewOffset `json:"offsets" rest:"body"`
 }
 
@@ -242,7 +242,7 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 		return Group{}, err
 	}
 	if n.Group == "" || len(n.Offsets) == 0 {
-		return Group{}, rest.Refuse(`there are no offsets (allowed: {"topic": "orders", "offset": "start"}, or a list)`)
+		return Group{}, rest.Refuse(`no offsets given; send {"topic": "orders", "offset": "start"} or a list of these`)
 	}
 	g, b, err := c.askGroup(ctx, n.Group)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 func (c *Control) leaderRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("POST", "/leader", "Moves the leader of a partition, or of all partitions of a topic.", c.MoveLeader),
-		rest.Call("POST", "/coordinator", "Moves the coordinator of a group or of a transactional id.", c.MoveCoordinator),
+		rest.Call("POST", "/coordinator", "Moves the coordinator of a group or transactional ID.", c.MoveCoordinator),
 	}
 }
 
@@ -30,7 +30,7 @@ const takeoverTime = 10 * time.Second
 type LeaderMove struct {
 	Topic     string `json:"topic"`
 	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions"`
-	Broker    *int32 `json:"broker,omitempty" jsonschema:"by default another one that has the records"`
+	Broker    *int32 `json:"broker,omitempty" jsonschema:"by default another in-sync replica"`
 }
 
 // Moved says who has led a partition, and who does now.
@@ -112,12 +112,12 @@ func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted
 	what := fmt.Sprintf("partition %d of topic %s", partition, topic)
 	switch {
 	case wanted == nil && after < 0:
-		return 0, &rest.Problem{Status: http.StatusConflict, Text: what + " has no other replica in sync", Allowed: inSync}
+		return 0, &rest.Problem{Status: http.StatusConflict, Text: what + " has no other in-sync replica", Allowed: inSync}
 	case wanted == nil:
 		return after, nil
 	case !slices.Contains(p.ISR, *wanted):
 		return 0, &rest.Problem{Status: http.StatusConflict, Allowed: inSync,
-			Text: fmt.Sprintf("broker %d has no replica in sync of %s", *wanted, what)}
+			Text: fmt.Sprintf("broker %d has no in-sync replica of %s", *wanted, what)}
 	}
 	return *wanted, nil
 }
@@ -173,14 +173,14 @@ func leads(brokers []Broker, m Moved) bool {
 type CoordinatorMove struct {
 	Group           string `json:"group,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
-	Broker          *int32 `json:"broker,omitempty" jsonschema:"by default another one that has the records"`
+	Broker          *int32 `json:"broker,omitempty" jsonschema:"by default another in-sync replica"`
 }
 
 // MoveCoordinator makes another broker the coordinator of a group or transactional id, and of all others that share its
 // partition of the coordinators' topic. It returns when that broker answers for them.
 func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved, error) {
 	if (m.Group == "") == (m.TransactionalID == "") {
-		return Moved{}, rest.Refuse("name either a group or a transactionalId")
+		return Moved{}, rest.Refuse("specify either group or transactionalId")
 	}
 	if m.Group != "" {
 		if err := c.makeCoordinator(ctx, m.Group); err != nil { // a group may come later

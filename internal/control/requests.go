@@ -11,15 +11,15 @@ import (
 
 func (c *Control) requestRoutes() []rest.Route {
 	return []rest.Route{
-		rest.WithEvents(rest.Call("GET", "/requests", "Lists the last requests of clients, with their answers, the oldest "+
-			"first. With 'Accept: text/event-stream', those that end from now on, as events named request.",
+		rest.WithEvents(rest.Call("GET", "/requests", "Lists recent client requests with their responses, oldest first. "+
+			"With 'Accept: text/event-stream', streams subsequent requests as events named request.",
 			c.ListRequests), c.followRequests),
-		rest.Call("GET", "/requests/count", "Counts the last requests of clients, or waits until there are enough.",
+		rest.Call("GET", "/requests/count", "Counts recent client requests, or waits until there are enough.",
 			c.CountRequests),
 		rest.Call("DELETE", "/requests",
-			"Forgets all requests, so that counting begins anew. Requests with records are only counted after this call.",
+			"Clears the recorded requests. Requests with records are counted only after this call.",
 			c.ClearRequests),
-		rest.Call("GET", "/clients", "Lists the clients that are connected.", c.listClients),
+		rest.Call("GET", "/clients", "Lists the connected clients.", c.listClients),
 	}
 }
 
@@ -35,14 +35,14 @@ const maxShownRecords = 1000
 // RequestQuery says which requests are wanted, and how much of them.
 type RequestQuery struct {
 	journal.Filter
-	Limit   int `json:"limit,omitempty" jsonschema:"only the newest; 1000 by default"`
-	Records int `json:"records,omitempty" jsonschema:"show so many records of a request and of an answer, at most 1000; those of large batches are never kept"`
+	Limit   int `json:"limit,omitempty" jsonschema:"returns only the latest requests; 1000 by default"`
+	Records int `json:"records,omitempty" jsonschema:"number of records to show per request and response, at most 1000; records of large batches aren't kept"`
 }
 
 // RequestCount has a number of requests.
 type RequestCount struct {
 	Count int    `json:"count"`
-	Gone  uint64 `json:"gone" jsonschema:"how many older requests, of any kind, the journal had no room for; they aren't counted"`
+	Gone  uint64 `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the journal and aren't counted"`
 }
 
 // ListRequests returns the last requests that match.
@@ -58,7 +58,7 @@ func (c *Control) ListRequests(_ context.Context, q RequestQuery) (journal.List,
 
 func (q RequestQuery) check() error {
 	if q.Limit < 0 || q.Records < 0 || q.Records > maxShownRecords {
-		return rest.Refuse("limit and records aren't negative, and records is %d at most", maxShownRecords)
+		return rest.Refuse("limit and records must not be negative, and records must be at most %d", maxShownRecords)
 	}
 	return nil
 }
@@ -66,8 +66,8 @@ func (q RequestQuery) check() error {
 // CountQuery says which requests are counted.
 type CountQuery struct {
 	journal.Filter
-	AtLeast int           `json:"atLeast,omitempty" jsonschema:"wait until there are so many"`
-	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"of the wait; 10s by default, 0 doesn't wait"`
+	AtLeast int           `json:"atLeast,omitempty" jsonschema:"waits until this many requests match"`
+	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait; 10s by default, 0 doesn't wait"`
 }
 
 // CountRequests counts the last requests that match. If q wants more than there are, it waits for them. If they don't

@@ -19,16 +19,16 @@ import (
 func (c *Control) topicRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/topics", "Lists the topics with their offsets.", c.ListTopics),
-		rest.Call("POST", "/topics", "Makes topics, with settings and records. Topics that exist stay as they are.",
+		rest.Call("POST", "/topics", "Creates topics with configs and records. Existing topics are left unchanged.",
 			c.MakeTopics),
-		rest.Call("GET", "/topics/{topic}", "Shows a topic.", c.showTopic),
+		rest.Call("GET", "/topics/{topic}", "Describes a topic.", c.showTopic),
 		rest.Call("DELETE", "/topics/{topic}", "Deletes a topic.", c.DeleteTopic),
-		rest.Call("POST", "/topics/{topic}/empty", "Removes a topic's records. New ones get later offsets.", c.EmptyTopic),
+		rest.Call("POST", "/topics/{topic}/empty", "Deletes a topic's records. New records get later offsets.", c.EmptyTopic),
 		rest.Call("POST", "/topics/{topic}/compact",
-			"Compacts a topic with cleanup.policy=compact: only the latest record of each key stays.", c.CompactTopic),
+			"Compacts a topic with cleanup.policy=compact, keeping the latest record of each key.", c.CompactTopic),
 		rest.Call("POST", "/topics/{topic}/retain",
 			"Applies retention.ms and retention.bytes, as the broker does every few minutes.", c.RetainTopic),
-		rest.Call("POST", "/topics/{topic}/roll", "Begins a new segment in each partition.", c.RollTopic),
+		rest.Call("POST", "/topics/{topic}/roll", "Rolls a new segment in each partition.", c.RollTopic),
 	}
 }
 
@@ -36,19 +36,19 @@ func (c *Control) topicRoutes() []rest.Route {
 type Topic struct {
 	Name       string            `json:"name"`
 	ID         string            `json:"id"`
-	Config     map[string]string `json:"config,omitempty" jsonschema:"the topic's own settings"`
+	Config     map[string]string `json:"config,omitempty" jsonschema:"the topic's config overrides"`
 	Partitions []Partition       `json:"partitions"`
 }
 
 // Partition is a partition of a topic.
 type Partition struct {
 	Partition int32   `json:"partition"`
-	Leader    int32   `json:"leader" jsonschema:"the broker that leads it; -1: none"`
+	Leader    int32   `json:"leader" jsonschema:"node ID of the leader; -1 if there is none"`
 	Replicas  []int32 `json:"replicas"`
 	InSync    []int32 `json:"inSync"`
 	// StartOffset and EndOffset are -1 if no broker in this process leads the partition.
-	StartOffset int64 `json:"startOffset" jsonschema:"the first offset that can be read; -1: unknown"`
-	EndOffset   int64 `json:"endOffset" jsonschema:"the offset of the next record; -1: unknown"`
+	StartOffset int64 `json:"startOffset" jsonschema:"the log start offset; -1 if unknown"`
+	EndOffset   int64 `json:"endOffset" jsonschema:"the offset of the next record; -1 if unknown"`
 }
 
 // TopicFilter selects topics.
@@ -106,9 +106,9 @@ func (c *Control) showTopic(_ context.Context, n TopicName) (Topic, error) {
 // NewTopic is a topic to make.
 type NewTopic struct {
 	Name       string            `json:"name"`
-	Partitions int32             `json:"partitions,omitempty" jsonschema:"0: as num.partitions says"`
-	Replicas   int16             `json:"replicas,omitempty" jsonschema:"0: as default.replication.factor says"`
-	Config     map[string]string `json:"config,omitempty" jsonschema:"settings such as cleanup.policy"`
+	Partitions int32             `json:"partitions,omitempty" jsonschema:"0 uses num.partitions"`
+	Replicas   int16             `json:"replicas,omitempty" jsonschema:"0 uses default.replication.factor"`
+	Config     map[string]string `json:"config,omitempty" jsonschema:"topic configs such as cleanup.policy"`
 	Records    []NewRecord       `json:"records,omitempty" jsonschema:"written if the topic is new"`
 }
 
@@ -144,14 +144,14 @@ func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, e
 		}
 		result, err := b.Node().Do(ctx, made)
 		if err != nil {
-			return nil, explain("the topics can't be made", err)
+			return nil, explain("failed to create the topics", err)
 		}
 		for _, t := range result.([]metadata.CreatedTopic) {
 			switch r := t.Refusal; {
 			case r == nil:
 				fresh[t.Name] = !made.ValidateOnly
 			case !errors.Is(r, kerr.TopicAlreadyExists):
-				return nil, explain("topic "+t.Name+" can't be made", r)
+				return nil, explain("topic "+t.Name+" can't be created", r)
 			}
 		}
 	}
@@ -228,7 +228,7 @@ func (c *Control) EmptyTopic(ctx context.Context, n TopicName) (Topic, error) {
 
 // Upkeep is what has become of a topic's records.
 type Upkeep struct {
-	Removed int64 `json:"removed" jsonschema:"how many records are gone"`
+	Removed int64 `json:"removed" jsonschema:"number of records removed"`
 	Topic   Topic `json:"topic"`
 }
 

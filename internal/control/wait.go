@@ -17,7 +17,7 @@ import (
 )
 
 func (c *Control) waitRoutes() []rest.Route {
-	const summary = "Waits until all that is named holds at the same time. What doesn't exist yet is waited for."
+	const summary = "Waits until all given conditions hold at the same time. Topics and groups need not exist yet."
 	return []rest.Route{
 		rest.Call("GET", "/wait", summary, c.Wait),
 		rest.Call("POST", "/wait", summary, c.Wait),
@@ -33,27 +33,27 @@ const maxConditions = 100
 // Condition is what a caller waits for. All that it names must hold at the same time.
 type Condition struct {
 	Topic     string `json:"topic,omitempty"`
-	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions of the topic together"`
-	Records   *int64 `json:"records,omitempty" jsonschema:"so many records, or more, can be read with read_committed"`
-	EndOffset *int64 `json:"endOffset,omitempty" jsonschema:"the offset of the next record is this one, or later"`
+	Partition *int32 `json:"partition,omitempty" jsonschema:"by default the sum over all partitions of the topic"`
+	Records   *int64 `json:"records,omitempty" jsonschema:"at least this many records can be read with read_committed"`
+	EndOffset *int64 `json:"endOffset,omitempty" jsonschema:"the end offset is at least this"`
 
 	Group     string `json:"group,omitempty"`
-	State     string `json:"state,omitempty" jsonschema:"the group's state, as Kafka names it; Dead: it doesn't exist"`
-	Members   *int   `json:"members,omitempty" jsonschema:"the group has exactly so many members"`
-	Assigned  *int   `json:"assigned,omitempty" jsonschema:"the members have exactly so many partitions, of the topic if one is named"`
-	Lag       *int64 `json:"lag,omitempty" jsonschema:"the group has so many records left to read, or fewer, in the topic if one is named; 0: it has caught up"`
-	Committed *int64 `json:"committed,omitempty" jsonschema:"the sum of the group's committed offsets, in the topic or partition if one is named, is this one, or more"`
+	State     string `json:"state,omitempty" jsonschema:"Kafka's group state; Dead means that the group doesn't exist"`
+	Members   *int   `json:"members,omitempty" jsonschema:"the group has exactly this many members"`
+	Assigned  *int   `json:"assigned,omitempty" jsonschema:"exactly this many partitions are assigned, of the topic if one is given"`
+	Lag       *int64 `json:"lag,omitempty" jsonschema:"the group's lag is at most this, in the topic if one is given; 0 means caught up"`
+	Committed *int64 `json:"committed,omitempty" jsonschema:"the sum of the group's committed offsets is at least this, in the topic or partition if one is given"`
 
-	Fault  *int   `json:"fault,omitempty" jsonschema:"the id of a fault"`
-	Hits   *int   `json:"hits,omitempty" jsonschema:"the fault has hit so many requests, or more; 1 by default"`
-	Client string `json:"client,omitempty" jsonschema:"a client with this id is connected"`
+	Fault  *int   `json:"fault,omitempty" jsonschema:"the ID of a fault"`
+	Hits   *int   `json:"hits,omitempty" jsonschema:"the fault has hit at least this many requests; 1 by default"`
+	Client string `json:"client,omitempty" jsonschema:"a client with this client ID is connected"`
 }
 
 // Awaited is the argument of Wait.
 type Awaited struct {
 	Condition
 	All     []Condition   `json:"all,omitempty" jsonschema:"more conditions, for other topics and groups"`
-	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"10s by default; 0 asks how things are now"`
+	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"10s by default; 0 checks once without waiting"`
 }
 
 // Reached is how things are when a wait ends.
@@ -62,14 +62,14 @@ type Reached struct {
 	Groups []Group        `json:"groups,omitempty"`
 	Faults []faults.Fault `json:"faults,omitempty"`
 	// Missing is empty when the wait has succeeded.
-	Missing []string `json:"missing,omitempty" jsonschema:"what doesn't hold"`
+	Missing []string `json:"missing,omitempty" jsonschema:"the conditions that don't hold"`
 }
 
 // TopicState is how many records a topic, or one of its partitions, has.
 type TopicState struct {
 	Topic     string `json:"topic"`
 	Partition *int32 `json:"partition,omitempty"`
-	Records   int64  `json:"records" jsonschema:"counted only as far as it was asked for"`
+	Records   int64  `json:"records" jsonschema:"counted only up to the requested number"`
 	EndOffset int64  `json:"endOffset" jsonschema:"the sum of the partitions' end offsets"`
 }
 
@@ -82,7 +82,7 @@ func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
 	}
 	if len(conditions) == 0 || len(conditions) > maxConditions {
 		return Reached{}, rest.Refuse(
-			"name what to wait for: 1 to %d conditions, such as topic and records, or group and lag",
+			"specify 1 to %d conditions, such as topic and records, or group and lag",
 			maxConditions)
 	}
 	for i := range conditions {
@@ -120,18 +120,18 @@ func (m *Condition) check() error {
 	case ofTopic && m.Topic == "":
 		return rest.Refuse("records and endOffset need a topic")
 	case m.Partition != nil && (m.Topic == "" || *m.Partition < 0):
-		return rest.Refuse("partition needs a topic, and isn't negative")
+		return rest.Refuse("partition needs a topic and must not be negative")
 	case ofGroup && m.Group == "":
 		return rest.Refuse("state, members, assigned, lag and committed need a group")
 	case m.Group != "" && !ofGroup:
-		return rest.Refuse("say what to wait for in group %s (allowed: state, members, assigned, lag, committed)", m.Group)
+		return rest.Refuse("no condition for group %s; specify state, members, assigned, lag or committed", m.Group)
 	case m.Hits != nil && m.Fault == nil:
 		return rest.Refuse("hits needs a fault")
 	case m.State != "" && !slices.ContainsFunc(groupStates, func(s string) bool { return strings.EqualFold(s, m.State) }):
-		return &rest.Problem{Status: http.StatusBadRequest, Text: "no group is ever " + m.State, Allowed: groupStates}
+		return &rest.Problem{Status: http.StatusBadRequest, Text: "unknown group state " + m.State, Allowed: groupStates}
 	case negative(m.Records) || negative(m.EndOffset) || negative(m.Lag) || negative(m.Committed) || negative(m.Members) ||
 		negative(m.Assigned) || negative(m.Hits):
-		return rest.Refuse("what is waited for can't be negative")
+		return rest.Refuse("expected values must not be negative")
 	}
 	return nil
 }
@@ -303,7 +303,7 @@ func timeoutOf(given time.Duration) time.Duration {
 // late says what was missing when a wait was over. caller is the context of the call, without the wait's own limit.
 func late(caller context.Context, timeout time.Duration, missing string, state any) error {
 	if caller.Err() != nil {
-		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: "the wait was cut short: " + missing, State: state}
+		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: "the wait was canceled: " + missing, State: state}
 	}
 	if timeout != rest.AtOnce {
 		missing = fmt.Sprintf("after %v: %s", timeoutOf(timeout), missing)

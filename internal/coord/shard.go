@@ -220,7 +220,7 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 		return s.appendMarker(w.Marker, out)
 	}
 	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) { // see schema.Key
-		return fmt.Errorf("an id is too long for a record's key: %w", kerr.InvalidRequest)
+		return fmt.Errorf("the ID is too long for a record key: %w", kerr.InvalidRequest)
 	}
 	limit := s.log.MaxBatchBytes()
 	producerID, verified := batch.NoProducerID, (*storage.TxnPoint)(nil)
@@ -255,7 +255,7 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 			for i, r := range rest[:n] {
 				at := Position{Offset: last - int64(n-1-i), ProducerID: producerID}
 				if err := s.machine.Replay(at, r.Key, r.Value); err != nil {
-					s.runtime.cfg.Logger.Error("a coordinator can't read what it wrote", "partition", s.partition, "offset",
+					s.runtime.cfg.Logger.Error("coordinator failed to replay its own record", "partition", s.partition, "offset",
 						at.Offset, "error", err)
 				}
 			}
@@ -446,7 +446,7 @@ func (s *shard[M]) load() {
 		return
 	}
 	if records > 0 {
-		s.runtime.cfg.Logger.Debug("coordinator's partition loaded", "partition", s.partition, "records", records, "elapsed",
+		s.runtime.cfg.Logger.Debug("coordinator partition loaded", "partition", s.partition, "records", records, "elapsed",
 			time.Since(started))
 	}
 	s.activate(m, end-1)
@@ -465,7 +465,7 @@ func (s *shard[M]) loadAgain(err error) {
 	if errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrMemoryBudget) {
 		wait = roomlessLoadRetry
 	} else if s.log.Leads() == nil {
-		s.runtime.cfg.Logger.Error("a coordinator's partition could not be loaded; it is tried again", "partition",
+		s.runtime.cfg.Logger.Error("failed to load coordinator partition; retrying", "partition",
 			s.partition, "error", err)
 	}
 	s.runtime.cfg.Host.AfterReal(wait, func() {

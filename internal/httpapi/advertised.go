@@ -51,8 +51,8 @@ func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
 // who may use the control API.
 func (s *Server) advertise() http.Handler {
 	if s.deps.Advertised == nil || !s.deps.AdvertisedAtRunTime {
-		return off("the advertised address can be changed at run time in the dev profile only, and only while the control " +
-			"API is on; use --advertise")
+		return off("the advertised address can be changed at run time only in the dev profile with the control API " +
+			"enabled; use --advertise")
 	}
 	return s.deps.Door.Admin(http.HandlerFunc(s.putAdvertised), answer)
 }
@@ -78,10 +78,10 @@ func (s *Server) putAdvertised(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		answer(w, http.StatusBadRequest,
-			err.Error()+" (allowed: HOST:PORT, auto, or {\"host\": \"HOST\", \"port\": PORT, \"listener\": \"NAME\"})")
+			err.Error()+`; send HOST:PORT, auto, or {"host": "HOST", "port": PORT, "listener": "NAME"}`)
 		return
 	}
-	s.deps.Logger.Info("the advertised address was changed", "listener", c.listener, "host", c.host, "port", c.port)
+	s.deps.Logger.Info("advertised address changed", "listener", c.listener, "host", c.host, "port", c.port)
 	s.getAdvertised(w, r)
 }
 
@@ -90,7 +90,7 @@ func (s *Server) change(c change) error {
 	if c.listener != "" {
 		i := slices.IndexFunc(listeners, func(l string) bool { return strings.EqualFold(l, c.listener) })
 		if i < 0 {
-			return fmt.Errorf("there is no listener %q, but %s", c.listener, strings.Join(listeners, ", "))
+			return fmt.Errorf("there is no listener %q; the listeners are %s", c.listener, strings.Join(listeners, ", "))
 		}
 		listeners = listeners[i : i+1]
 	}
@@ -104,7 +104,7 @@ func (s *Server) change(c change) error {
 func parseChange(body []byte) (c change, err error) {
 	decoded, err := text.Decode(body)
 	if err != nil {
-		return c, fmt.Errorf("the body is not what is expected: %w", err)
+		return c, fmt.Errorf("malformed request body: %w", err)
 	}
 	if err := text.CheckUTF8(decoded); err != nil {
 		return c, err
@@ -116,7 +116,7 @@ func parseChange(body []byte) (c change, err error) {
 		d := json.NewDecoder(strings.NewReader(decoded))
 		d.DisallowUnknownFields()
 		if err := d.Decode(&given); err != nil {
-			return c, fmt.Errorf("the body is not what is expected: %s", strings.TrimPrefix(err.Error(), "json: "))
+			return c, fmt.Errorf("malformed request body: %s", strings.TrimPrefix(err.Error(), "json: "))
 		}
 		if d.More() {
 			return c, errors.New("there is more than one object")

@@ -2,7 +2,7 @@ package httpapi
 
 import "net/http"
 
-const controlOff = "the control API is off: it is for tests (--control=on)"
+const controlOff = "the control API for tests is disabled; enable it with --control=on"
 
 // control returns what answers below /v1. It gets past all rights, so even reading is for admins.
 func (s *Server) control() http.Handler {

@@ -11,18 +11,18 @@ import (
 type page struct{ path, text string }
 
 var pages = []page{
-	{"/live", "whether the process runs"},
-	{"/ready", "whether a produce would succeed"},
+	{"/live", "liveness: whether the process is running"},
+	{"/ready", "readiness: whether a produce would succeed"},
 	{"/metrics", "metrics for Prometheus"},
-	{"/status", "this broker's listeners, room for records and certificates, as JSON"},
-	{"/config", "its effective settings and where each comes from, as JSON"},
-	{"/cluster", "brokers, controller and partitions in trouble, as JSON"},
+	{"/status", "this broker's listeners, disk usage and certificates, as JSON"},
+	{"/config", "its effective settings and their sources, as JSON"},
+	{"/cluster", "brokers, controller and unhealthy partitions, as JSON"},
 	{"/ui", "the console: topics, records, groups and requests in a browser"},
-	{"/v1/openapi.json", "the control API for tests: reset, wait, fail, move time"},
-	{"/advertised", "what clients are told to connect to; PUT changes it in the dev profile"},
+	{"/v1/openapi.json", "the control API for tests: reset, wait, inject faults, move the clock"},
+	{"/advertised", "the address advertised to clients; PUT changes it in the dev profile"},
 }
 
-const intro = "Kafka clients connect to another port, 9092 by default. Here are:"
+const intro = "Kafka clients connect to another port, 9092 by default. This port serves:"
 
 // index lists the paths as text. Browsers get the console, which has the list at its foot, or else the list as HTML.
 // Whoever doesn't say what they accept gets it with a 404: that is how testcontainers-go sees that Redpanda runs, whose

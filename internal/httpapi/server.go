@@ -163,9 +163,10 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 	}
 	switch {
 	case disk.Full && disk.InMemory:
-		answer(w, http.StatusOK, "ready, but the memory budget is spent: producers are refused until there is room")
+		answer(w, http.StatusOK, "ready, but the memory budget is exceeded: produce requests are rejected until memory is "+
+			"freed")
 	case disk.Full:
-		answer(w, http.StatusOK, "ready, but the disk is full: producers are refused until there is room")
+		answer(w, http.StatusOK, "ready, but the disk is full: produce requests are rejected until space is freed")
 	default:
 		answer(w, http.StatusOK, "ready")
 	}

@@ -439,8 +439,8 @@ func TestAdvertised_changes_at_run_time(t *testing.T) {
 			if fmt.Sprint(now) != fmt.Sprint(want) {
 				t.Errorf("clients are told %v, want %v", now, want)
 			}
-			if tt.code == http.StatusBadRequest && !strings.Contains(body, "allowed") {
-				t.Errorf("%q doesn't say what is allowed", body)
+			if tt.code == http.StatusBadRequest && !strings.Contains(body, "; send HOST:PORT") {
+				t.Errorf("%q doesn't say what to send", body)
 			}
 		})
 	}

@@ -5,7 +5,7 @@ import "net/http"
 // console returns what answers /ui and the paths below it.
 func (s *Server) console() http.Handler {
 	if s.deps.Console == nil {
-		return off("the console is off (--ui read, or --ui write)")
+		return off("the console is disabled; enable it with --ui read or --ui write")
 	}
 	return s.deps.Door.Login(s.deps.Console, answer)
 }

@@ -17,7 +17,7 @@ const scanBuffer = 8 << 10
 
 var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
 
-var errBatches = errors.New("records that aren't whole batches")
+var errBatches = errors.New("incomplete record batch")
 
 // foundBatch is a batch with its place in what was read.
 type foundBatch struct {

@@ -57,7 +57,7 @@ type Stored struct {
 	Deliveries  int16
 }
 
-var errStored = errors.New("the stored state of a share partition makes no sense")
+var errStored = errors.New("invalid stored share partition state")
 
 // New returns the partition that the share coordinator has stored. Offsets between the stored ranges were delivered,
 // but nobody knows what became of them: they are available, as if they were new.

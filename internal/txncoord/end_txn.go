@@ -157,10 +157,10 @@ func (s *Shard) timedOut(out *coord.Output, t *transaction) {
 		switch {
 		case err == nil:
 			out.Due.TransactionsAborted++
-			s.log.Info("a transaction's time was over; it is aborted", "transactional_id", id, "producer_id", producer.ID,
+			s.log.Info("aborting transaction after its timeout", "transactional_id", id, "producer_id", producer.ID,
 				"producer_epoch", producer.Epoch)
 		case t.state == Ongoing: // the decision didn't even reach the log
-			s.log.Warn("a transaction whose time is over can't be aborted yet", "transactional_id", id, "error", err)
+			s.log.Warn("failed to abort timed-out transaction; retrying", "transactional_id", id, "error", err)
 			later(out, 0)
 		}
 	})

@@ -81,7 +81,7 @@ func (s *Shard) forget(out *coord.Output, idle []*transaction) {
 		},
 		Done: func(_ *coord.Output, err error) {
 			if err != nil {
-				s.log.Warn("transactional ids that expired can't be removed", "partition", s.partition, "ids", len(records),
+				s.log.Warn("failed to remove expired transactional IDs", "partition", s.partition, "ids", len(records),
 					"error", err)
 			}
 		},

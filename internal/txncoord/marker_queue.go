@@ -56,7 +56,7 @@ func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 		case err == nil, needless(err):
 			done = append(done, tp)
 		default:
-			q.s.log.Debug("a transaction's marker can't be written yet", "transactional_id", m.ID, "partition", tp.String(),
+			q.s.log.Debug("failed to write transaction marker; retrying", "transactional_id", m.ID, "partition", tp.String(),
 				"error", err)
 			failed = append(failed, tp)
 		}

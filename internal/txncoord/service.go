@@ -146,7 +146,7 @@ func (s *Service) withID(then func(id int64), fail func(code int16)) {
 		case s.ctx.Err() != nil:
 			fail(kerr.NotCoordinator.Code)
 		default: // the controller can't hand out ids now; as in Kafka, clients retry
-			s.log.Warn("no producer id for a transactional id", "error", err)
+			s.log.Warn("failed to allocate a producer ID for a transactional ID", "error", err)
 			fail(kerr.CoordinatorLoadInProgress.Code)
 		}
 	})

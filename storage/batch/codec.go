@@ -143,7 +143,7 @@ func Decompress(dst, src []byte, codec Codec, maxBytes int) ([]byte, error) {
 const minGrow = 512
 
 func tooManyBytes(limit int) error {
-	return fmt.Errorf("%w: its records unpack to more than %d bytes", ErrTooLarge, limit)
+	return fmt.Errorf("%w: its records decompress to more than %d bytes", ErrTooLarge, limit)
 }
 
 // compress appends the compressed src to dst. Snappy is written in xerial's frames, which all clients can read. Levels

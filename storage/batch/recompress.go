@@ -36,8 +36,8 @@ func recompress(b []byte, target Codec, c *checker) (Validated, error) {
 	}
 	if out.over {
 		return Validated{}, refuse(ErrTooLarge,
-			"the record batch in the append to %s exceeds the maximum configured size of %d once it is compressed as the "+
-				"topic asks (%v)",
+			"the record batch in the append to %s exceeds the maximum configured size of %d after recompression with the "+
+				"topic's codec (%v)",
 			r.Partition, r.MaxMessageBytes, target)
 	}
 

@@ -34,7 +34,7 @@ import (
 // A start that is refused has changed no partition and no metadata.
 
 // ErrMismatch says that the directories and the metadata don't belong together. The text says what is allowed.
-var ErrMismatch = errors.New("the directories don't fit the metadata")
+var ErrMismatch = errors.New("the data directories don't match the metadata")
 
 // Role says whether a node can get its metadata from others.
 type Role int8
@@ -77,12 +77,12 @@ func metadataElsewhere(all []contents) error {
 		switch {
 		case !c.log.exists():
 		case !own.log.exists():
-			return fmt.Errorf("%w: the metadata log is in %s, but the settings look for it in %s; nothing was changed "+
-				"(allowed: %[2]s as the first data directory or as metadata.log.dir, or move %[4]s to %[3]s)",
+			return fmt.Errorf("%w: the metadata log is in %s, but is configured to be in %s; nothing was changed. Make %[2]s "+
+				"the first data directory or metadata.log.dir, or move %[4]s to %[3]s",
 				ErrMismatch, c.path, own.path, path.Join(c.path, metadataFolder))
 		case c.log.written.After(own.log.written):
-			return fmt.Errorf("%w: %s has a newer metadata log than %s, where the settings look for it; nothing was changed "+
-				"(allowed: %[2]s as the first data directory or as metadata.log.dir, or remove %[4]s if it isn't wanted)",
+			return fmt.Errorf("%w: %s has a newer metadata log than %s, the configured location; nothing was changed. Make "+
+				"%[2]s the first data directory or metadata.log.dir, or remove %[4]s if you don't need it",
 				ErrMismatch, c.path, own.path, path.Join(c.path, metadataFolder))
 		}
 	}
@@ -106,11 +106,11 @@ func metadataMissing(all []contents) error {
 	}
 	ifLost := "empty all directories"
 	if from != "" {
-		ifLost = "kbroker adopt" + from + " --data-dir NEW_DIR saves the records"
+		ifLost = "kbroker adopt" + from + " --data-dir NEW_DIR recovers the records"
 	}
-	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Is a disk not "+
-		"mounted, or a directory left out? (allowed: the directory that has %s as the first data directory or as "+
-		"metadata.log.dir; if it is lost for good, %s)", ErrMismatch, all[used].path, own.path, metadataFolder, ifLost)
+	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
+		"unmounted disk or an omitted directory, and make the directory that has %s the first data directory or "+
+		"metadata.log.dir. If it is permanently lost, %s", ErrMismatch, all[used].path, own.path, metadataFolder, ifLost)
 }
 
 // metadataDirMissing keeps a node of a cluster from taking its own place with a new metadata directory, since the
@@ -121,9 +121,9 @@ func metadataDirMissing(all []contents) error {
 	if own.log.folder || own.ofCluster || used < 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Is a disk not "+
-		"mounted, or a directory left out? (allowed: the directory that has %s as the first data directory or as "+
-		"metadata.log.dir; if it is lost for good, mkdir -p %s lets this node join its cluster again)", ErrMismatch,
+	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
+		"unmounted disk or an omitted directory, and make the directory that has %s the first data directory or "+
+		"metadata.log.dir. If it is permanently lost, mkdir -p %s lets this node rejoin its cluster", ErrMismatch,
 		all[used].path, own.path, metadataFolder, path.Join(own.path, metadataFolder))
 }
 
@@ -132,9 +132,9 @@ func metadataOlder(all []contents) error {
 	own := all[0]
 	for _, c := range all[1:] {
 		if own.starts > 0 && c.starts > own.starts {
-			return fmt.Errorf("%w: the metadata in %s are older than %s, last used by start %d and by start %d; nothing was "+
-				"changed (allowed: all directories from the same backup; or remove %s to go on with these metadata, which "+
-				"sets the partitions of newer topics aside)", ErrMismatch, own.path, c.path, own.starts, c.starts,
+			return fmt.Errorf("%w: the metadata in %s is older than %s (last used by start %d and start %d); nothing was "+
+				"changed. Restore all directories from the same backup, or remove %s to continue with this metadata, which "+
+				"renames the partitions of newer topics to -stray", ErrMismatch, own.path, c.path, own.starts, c.starts,
 				path.Join(own.path, StartsFile))
 		}
 	}
@@ -229,9 +229,9 @@ func foreign(dirs []DirState, unexpected map[string]DirState, logs []StoredLog,
 			continue
 		}
 		if example, known := acquaintance(d.Path, logs, want); example != "" && !known {
-			return fmt.Errorf("%w: %s wasn't a data directory at the last start, and the metadata in %s know none of its "+
-				"partitions, such as %s: it is another broker's, or its topics were deleted (allowed: leave it out, or empty "+
-				"it)", ErrMismatch, d.Path, want.MetadataDir, example)
+			return fmt.Errorf("%w: %s wasn't a data directory at the last start, and the metadata in %s has none of its "+
+				"partitions, such as %s: it belongs to another broker, or its topics were deleted. Omit it or empty it",
+				ErrMismatch, d.Path, want.MetadataDir, example)
 		}
 	}
 	return nil

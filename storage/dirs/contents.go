@@ -106,7 +106,7 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 			continue
 		}
 		if _, ok := storage.ParsePartitionDir(folder); !ok {
-			return fmt.Errorf("%q is no partition's folder", folder)
+			return fmt.Errorf("%q is not a partition directory", folder)
 		}
 		dir, known := places[folder]
 		if !known {

@@ -88,11 +88,11 @@ func (m *Manager) openDir(p string) (*dataDir, error) {
 	}
 	d.isNew = d.meta.DirectoryID == storage.TopicID{}
 	if d.meta.NodeID >= 0 && d.meta.NodeID != m.cfg.NodeID {
-		return d, fmt.Errorf("%w: it is node %d's, this is node %d", ErrForeignNode, d.meta.NodeID, m.cfg.NodeID)
+		return d, fmt.Errorf("%w: it belongs to node %d, but this is node %d", ErrForeignNode, d.meta.NodeID, m.cfg.NodeID)
 	}
 	if c := d.meta.ClusterID; c != "" {
 		if m.clusterID != "" && m.clusterID != c {
-			return d, fmt.Errorf("%w: it is cluster %s's, this is cluster %s", ErrForeignCluster, c, m.clusterID)
+			return d, fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s", ErrForeignCluster, c, m.clusterID)
 		}
 		m.clusterID = c
 	}
@@ -153,7 +153,7 @@ func (m *Manager) readDir(d *dataDir) error {
 			if !errors.Is(err, storage.ErrBadCheckpoint) && !errors.Is(err, vfs.ErrTooLarge) {
 				return err
 			}
-			m.cfg.Logger.Warn("a checkpoint file is damaged; it is made anew", "file", d.path+"/"+name, "cause", err)
+			m.cfg.Logger.Warn("checkpoint file is corrupt; re-creating it", "file", d.path+"/"+name, "cause", err)
 			continue
 		}
 		d.saved[c] = saved
@@ -182,8 +182,8 @@ func (m *Manager) syncDir(dir string) error {
 	ok, err := vfs.SyncsDir(m.cfg.FS, dir)
 	if err == nil && !ok {
 		m.cfg.Logger.Warn(
-			"the data directory's file system refuses to sync folders: a crash of the machine may lose new files with their "+
-				"records, and bring deleted ones back",
+			"the data directory's file system can't fsync directories: a machine crash may lose new files and their records, "+
+				"or bring back deleted files",
 			"dir", dir)
 	}
 	return err

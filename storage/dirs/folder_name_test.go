@@ -138,7 +138,7 @@ func TestManager_a_file_system_that_refuses_to_sync_folders(t *testing.T) {
 		if err := errors.Join(l.Sync(), m.Checkpoint(), m.Close()); err != nil {
 			t.Error(err)
 		}
-		if n := strings.Count(said.String(), "refuses to sync folders"); n != 1 {
+		if n := strings.Count(said.String(), "can't fsync directories"); n != 1 {
 			t.Errorf("said %d times: %s", n, said.String())
 		}
 	}

@@ -61,7 +61,7 @@ func ParseIdentity(b []byte) (Identity, error) {
 		case "node.id", "broker.id":
 			id, err := strconv.ParseInt(value, 10, 32)
 			if err != nil || id < 0 {
-				return meta, fmt.Errorf("%w: node.id %q is no node id", errBadMeta, value)
+				return meta, fmt.Errorf("%w: node.id %q is not a valid node ID", errBadMeta, value)
 			}
 			meta.NodeID = int32(id)
 		case "directory.id":

@@ -192,7 +192,7 @@ func (m *Manager) SetClusterID(id string) error {
 	m.mu.Lock()
 	if m.clusterID != "" && m.clusterID != id {
 		defer m.mu.Unlock()
-		return fmt.Errorf("%w: it is cluster %s's, this is cluster %s", ErrForeignCluster, m.clusterID, id)
+		return fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s", ErrForeignCluster, m.clusterID, id)
 	}
 	m.clusterID = id
 	failed, err := m.settleIdentity()

@@ -72,7 +72,7 @@ func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
 	}
 	if err := m.anyOffline(); err != nil {
 		// The offline directory may hold an unfinished copy of the partition.
-		return fmt.Errorf("nothing can be moved: %w", err)
+		return fmt.Errorf("cannot move replicas: %w", err)
 	}
 	name, err := futureName(tp)
 	if err != nil {
@@ -150,7 +150,7 @@ func (m *Manager) discardFolder(d *dataDir, folder string, tp storage.TopicParti
 		if storage.DiskFailed(err) {
 			m.failDir(d, err)
 		}
-		m.cfg.Logger.Error("a folder can't be removed", "dir", folder, "error", err)
+		m.cfg.Logger.Error("failed to remove directory", "dir", folder, "error", err)
 		return
 	}
 	m.mu.Lock()
@@ -195,10 +195,11 @@ func (m *Manager) SetFuturesAside(known func(tp storage.TopicPartition, id stora
 			delete(d.futures, tp)
 			to := asideName(tp, straySuffix)
 			if err := m.cfg.FS.Rename(d.path+"/"+f.name, d.path+"/"+to); err != nil {
-				m.cfg.Logger.Error("a move that is nobody's can't be set aside", "dir", d.path, "folder", f.name, "error", err)
+				m.cfg.Logger.Error("failed to rename an orphaned future replica to -stray",
+					"dir", d.path, "folder", f.name, "error", err)
 				continue
 			}
-			m.cfg.Logger.Warn("a move that is nobody's was set aside", "dir", d.path, "folder", to)
+			m.cfg.Logger.Warn("renamed an orphaned future replica to -stray", "dir", d.path, "folder", to)
 		}
 	}
 }

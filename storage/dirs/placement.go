@@ -102,7 +102,7 @@ func (m *Manager) place(tp storage.TopicPartition, isNew bool) (*dataDir, error)
 		return nil, m.anyOffline()
 	}
 	if err := m.anyOffline(); err != nil && !isNew {
-		return nil, fmt.Errorf("%v is in no data directory that can be read: %w", tp, err)
+		return nil, fmt.Errorf("%v is not in any readable data directory: %w", tp, err)
 	}
 	if d := m.preferred[tp]; d != nil && d.err == nil {
 		return d, nil

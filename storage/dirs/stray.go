@@ -52,9 +52,9 @@ func (m *Manager) rename(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
 	was, is := d.path+"/"+tp.String(), d.path+"/"+asideName(tp, straySuffix)
 	if err := m.cfg.FS.Rename(was, is); err != nil {
-		return fmt.Errorf("%w: setting %v aside: %w", storage.ErrStorage, tp, err)
+		return fmt.Errorf("%w: renaming %v to -stray: %w", storage.ErrStorage, tp, err)
 	}
-	m.cfg.Logger.Warn("a partition's folder was set aside: it has another name now", "was", was, "is", is)
+	m.cfg.Logger.Warn("renamed a stray partition directory", "was", was, "is", is)
 	// The checkpoint files lose the partition's offsets when they are written next, at the latest before a partition with
 	// the same name is created.
 	delete(d.stored, tp)

@@ -19,7 +19,7 @@ type Newcomer struct {
 }
 
 // errPartitionExists says that a data directory already has a partition with that name.
-var errPartitionExists = errors.New("the partition exists already")
+var errPartitionExists = errors.New("the partition already exists")
 
 // TakeIn turns folders into partitions, durably: it writes their offsets to the checkpoint files, then gives each
 // folder the partition's name. A crash may leave only some renamed; calling TakeIn for the rest completes it. After
@@ -40,7 +40,7 @@ func (m *Manager) TakeIn(list []Newcomer) error {
 		}
 		if d == nil {
 			m.mu.Unlock()
-			return fmt.Errorf("%s is none of the data directories", n.Dir)
+			return fmt.Errorf("%s is not one of the data directories", n.Dir)
 		}
 		byDir[d] = append(byDir[d], n)
 	}

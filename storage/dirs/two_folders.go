@@ -46,7 +46,7 @@ func (m *Manager) decide(ml *managedLog, log openedLog, other *dataDir, id stora
 		from.logs--
 		m.mu.Unlock()
 	} else {
-		m.cfg.Logger.Error("a partition is in two data directories; the newer one is taken and the other set aside",
+		m.cfg.Logger.Error("partition is in two data directories; using the newer copy and renaming the other to -stray",
 			"partition", tp.String(),
 			"taken", winner.Dir(), "set aside", loser.Dir())
 		if err := m.setAside(tp, from); err != nil {

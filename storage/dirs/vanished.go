@@ -25,8 +25,9 @@ func (m *Manager) warnOfVanished() {
 	}
 	if len(names) > 0 {
 		slices.Sort(names)
-		m.cfg.Logger.Warn("folders of partitions with records are gone since the last stop; unless other brokers have "+
-			"them, they begin anew at offset 0", "count", len(names), "partitions", names[:min(len(names), toldPartitions)])
+		m.cfg.Logger.Warn("partition directories with records have disappeared since the last shutdown; unless other "+
+			"brokers have replicas, they restart empty at offset 0",
+			"count", len(names), "partitions", names[:min(len(names), toldPartitions)])
 	}
 }
 

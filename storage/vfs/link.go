@@ -7,7 +7,7 @@ import (
 )
 
 // ErrNoLinks says that the file system can't give a file a second name, or that HasOtherNames couldn't detect it.
-var ErrNoLinks = errors.New("no hard links here")
+var ErrNoLinks = errors.New("hard links are not supported")
 
 // Link gives a file a second name on the same file system. It returns ErrNoLinks if that is impossible, and otherwise
 // the errors of link(2).

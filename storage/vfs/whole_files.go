@@ -10,7 +10,7 @@ import (
 )
 
 // ErrTooLarge means that a file has more bytes than its reader allows.
-var ErrTooLarge = errors.New("file is larger than it may be")
+var ErrTooLarge = errors.New("file is too large")
 
 // ReadFile reads a whole file, or returns ErrTooLarge if it has more than limit bytes.
 func ReadFile(fsys FS, name string, limit int64) ([]byte, error) {
@@ -34,7 +34,7 @@ func ReadFile(fsys FS, name string, limit int64) ([]byte, error) {
 }
 
 // ErrShortRead means that a file ends earlier than expected.
-var ErrShortRead = errors.New("file is shorter than it should be")
+var ErrShortRead = errors.New("file is shorter than expected")
 
 // ReadFull fills b with the file's bytes from off on.
 func ReadFull(f File, b []byte, off int64) error {

@@ -46,12 +46,12 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	list, opened := strings.CutPrefix(strings.TrimSpace(list), "[")
 	list, closed := strings.CutSuffix(list, "]")
 	if u.Mechanism != sasl.ScramSHA256 && u.Mechanism != sasl.ScramSHA512 {
-		return User{}, fmt.Errorf("there is no mechanism %s (allowed: %s, %s)", u.Mechanism, sasl.ScramSHA256,
+		return User{}, fmt.Errorf("unknown mechanism %s; use %s or %s", u.Mechanism, sasl.ScramSHA256,
 			sasl.ScramSHA512)
 	}
 	if !opened || !closed {
-		return User{}, errors.New("no list of a user's properties (allowed: " + u.Mechanism +
-			"=[name=NAME,password=PASSWORD])")
+		return User{}, errors.New("expected a list of user properties, as in " + u.Mechanism +
+			"=[name=NAME,password=PASSWORD]")
 	}
 	var password, salted string
 	for part := range strings.SplitSeq(list, ",") {
@@ -78,8 +78,8 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 		}
 		if err != nil {
 			return User{}, fmt.Errorf(
-				"a user's %s isn't usable (allowed: name, password or saltedpassword, salt and saltedpassword in "+
-					"base64, iterations from %d to %d)", name, minIterations, maxIterations)
+				"invalid user property %s; use name, password or saltedpassword, with salt and saltedpassword in base64 and "+
+					"iterations from %d to %d", name, minIterations, maxIterations)
 		}
 	}
 	switch {
@@ -88,7 +88,7 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	case (password == "") == (salted == ""):
 		return User{}, fmt.Errorf("user %s: give either a password or a saltedpassword", u.Name)
 	case salted != "" && len(u.Salt) == 0:
-		return User{}, fmt.Errorf("user %s: a saltedpassword needs its salt", u.Name)
+		return User{}, fmt.Errorf("user %s: saltedpassword requires salt", u.Name)
 	}
 	if len(u.Salt) == 0 {
 		u.Salt = newSalt()
@@ -98,7 +98,7 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 		key, err = sasl.SaltedPassword(u.Mechanism, password, u.Salt, u.Iterations)
 	}
 	if err != nil {
-		return User{}, fmt.Errorf("user %s: the password isn't usable", u.Name)
+		return User{}, fmt.Errorf("user %s: invalid password", u.Name)
 	}
 	c := sasl.NewCredential(u.Mechanism, key, u.Salt, u.Iterations)
 	u.StoredKey, u.ServerKey = c.StoredKey, c.ServerKey
@@ -129,7 +129,7 @@ func Read(dir string) (users []User, err error) {
 		return nil, nil
 	}
 	if err == nil && info.Size() > maxFile {
-		return nil, fmt.Errorf("%s has more than %d MiB", name, maxFile>>20)
+		return nil, fmt.Errorf("%s is larger than %d MiB", name, maxFile>>20)
 	}
 	content, err := os.ReadFile(name)
 	if err != nil {

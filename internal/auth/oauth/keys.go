@@ -82,7 +82,7 @@ func NewKeys(cfg KeysConfig) (*Keys, error) {
 			return k, nil
 		}
 	}
-	return nil, fmt.Errorf("%q isn't an address of keys (allowed: https://..., http://..., file:///...)", cfg.URL)
+	return nil, fmt.Errorf("%q is not a JWKS URL; it must start with https://, http:// or file:///", cfg.URL)
 }
 
 // Run fetches the keys, at once and then regularly, until ctx ends.
@@ -136,7 +136,7 @@ func (k *Keys) modified() time.Time {
 func (k *Keys) refresh(ctx context.Context) bool {
 	err := k.fetch(ctx)
 	if err != nil && ctx.Err() == nil {
-		k.cfg.Logger.Warn("can't read the keys with which OAUTHBEARER tokens are signed", "url", k.cfg.URL, "error", err)
+		k.cfg.Logger.Warn("failed to load the OAUTHBEARER signing keys", "url", k.cfg.URL, "error", err)
 	}
 	return err == nil
 }
@@ -150,7 +150,7 @@ func (k *Keys) fetch(ctx context.Context) error {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(b, &set); err != nil {
-		return fmt.Errorf("it isn't a set of JSON web keys: %w", err)
+		return fmt.Errorf("not a JSON web key set: %w", err)
 	}
 	var keys []jose.JSONWebKey
 	for _, raw := range set.Keys {
@@ -161,7 +161,7 @@ func (k *Keys) fetch(ctx context.Context) error {
 		}
 	}
 	if len(keys) == 0 {
-		return errors.New("it has no public key that signatures can be checked with")
+		return errors.New("the key set has no public key for verifying signatures")
 	}
 	k.mu.Lock()
 	k.keys = keys
@@ -189,7 +189,7 @@ func (k *Keys) read(ctx context.Context) ([]byte, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the provider answers %s", resp.Status)
+		return nil, fmt.Errorf("the provider responded %s", resp.Status)
 	}
 	return readKeySet(resp.Body)
 }
@@ -197,7 +197,7 @@ func (k *Keys) read(ctx context.Context) ([]byte, error) {
 func readKeySet(r io.Reader) ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(r, maxKeySetBytes+1))
 	if err == nil && len(b) > maxKeySetBytes {
-		err = fmt.Errorf("the set of keys has more than %d bytes", maxKeySetBytes)
+		err = fmt.Errorf("the key set is larger than %d bytes", maxKeySetBytes)
 	}
 	return b, err
 }
@@ -216,7 +216,7 @@ func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 	k.mu.Lock()
 	keys := k.keys
 	k.mu.Unlock()
-	err := errors.New("the token has no key")
+	err := errors.New("the token has no key ID")
 	found := false
 	for i := range keys {
 		if id != "" && keys[i].KeyID != id {
@@ -229,7 +229,7 @@ func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 	}
 	if !found {
 		k.miss(id, now)
-		return fmt.Errorf("the provider has no key %q, as far as is known", id)
+		return fmt.Errorf("the provider's key set has no key %q", id)
 	}
 	return err
 }

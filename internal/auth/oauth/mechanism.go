@@ -65,7 +65,7 @@ type exchange struct {
 // confirmation is how a client confirms a refusal.
 const confirmation = "\x01"
 
-var errResponse = errors.New("the client's first message isn't one of OAUTHBEARER")
+var errResponse = errors.New("malformed OAUTHBEARER initial client response")
 
 func (e *exchange) Next(message []byte, now time.Time) ([]byte, *sasl.Login, error) {
 	if e.refused != "" && string(message) == confirmation {

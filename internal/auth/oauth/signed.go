@@ -46,14 +46,14 @@ func (s *Signed) Check(token string, now time.Time) (string, time.Time, error) {
 		return "", time.Time{}, err
 	}
 	if _, ok := c.time("iat"); !ok {
-		return "", time.Time{}, errors.New("the token doesn't say when it was issued (iat)")
+		return "", time.Time{}, errors.New("the token has no issue time (iat)")
 	}
 	if issuer, _ := c["iss"].(string); s.Issuer != "" && issuer != s.Issuer {
 		return "", time.Time{}, fmt.Errorf("the token's issuer is %q", issuer)
 	}
 	if audiences := c.list("aud"); len(s.Audiences) > 0 &&
 		!slices.ContainsFunc(audiences, func(a string) bool { return slices.Contains(s.Audiences, a) }) {
-		return "", time.Time{}, fmt.Errorf("the token is for %q", audiences)
+		return "", time.Time{}, fmt.Errorf("the token's audience is %q", audiences)
 	}
 	if err := c.scope(s.ScopeClaim); err != nil {
 		return "", time.Time{}, err
@@ -82,17 +82,17 @@ func (c claims) time(name string) (t time.Time, ok bool) {
 func (c claims) times(now time.Time, skew time.Duration) (ends time.Time, err error) {
 	ends, ok := c.time("exp")
 	if !ok {
-		return ends, errors.New("the token doesn't say when it ends (exp)")
+		return ends, errors.New("the token has no expiration time (exp)")
 	}
 	if !now.Add(-skew).Before(ends) {
-		return ends, fmt.Errorf("the token ended at %s", ends.UTC().Format(time.RFC3339))
+		return ends, fmt.Errorf("the token expired at %s", ends.UTC().Format(time.RFC3339))
 	}
 	begins, _ := c.time("nbf")
 	if now.Add(skew).Before(begins) {
-		return ends, fmt.Errorf("the token begins at %s", begins.UTC().Format(time.RFC3339))
+		return ends, fmt.Errorf("the token is not valid before %s", begins.UTC().Format(time.RFC3339))
 	}
 	if issued, _ := c.time("iat"); ends.Before(issued) || ends.Before(begins) {
-		return ends, errors.New("the token ends before it begins")
+		return ends, errors.New("the token expires before it becomes valid")
 	}
 	return ends, nil
 }
@@ -119,7 +119,7 @@ func (c claims) scope(name string) error {
 	seen := map[string]bool{"": true}
 	for _, scope := range c.list(name) {
 		if scope = trim(scope); seen[scope] {
-			return fmt.Errorf("the token has an empty scope, or one twice (%s)", name)
+			return fmt.Errorf("the token has an empty or duplicate scope (%s)", name)
 		}
 		seen[scope] = true
 	}
@@ -130,7 +130,7 @@ func (c claims) scope(name string) error {
 func (c claims) user(name string) (string, error) {
 	user, _ := c[name].(string)
 	if user = trim(user); user == "" {
-		return "", fmt.Errorf("the token names no user (%s)", name)
+		return "", fmt.Errorf("the token has no principal claim (%s)", name)
 	}
 	return user, nil
 }

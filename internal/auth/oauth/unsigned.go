@@ -21,8 +21,8 @@ type Unsigned struct {
 	Skew time.Duration
 }
 
-var errNotUnsigned = errors.New("the token isn't one without a signature; to check signatures, the broker needs the " +
-	"provider's keys (sasl.oauthbearer.jwks.endpoint.url)")
+var errNotUnsigned = errors.New("the token is not an unsecured JWT; set sasl.oauthbearer.jwks.endpoint.url to verify " +
+	"signed tokens")
 
 // Check reads the token's claims.
 func (u *Unsigned) Check(token string, now time.Time) (string, time.Time, error) {

@@ -25,20 +25,20 @@ func ClientPassword(e JAAS, mechanism string) (Password, error) {
 	case ScramModule:
 		p.Mechanisms = []string{ScramSHA256, ScramSHA512}
 	default:
-		return p, errors.New("it has another login module, and Java classes can't be loaded (allowed: " + PlainModule + ", " +
-			ScramModule + ")")
+		return p, errors.New("unsupported login module: Java classes can't be loaded; use " + PlainModule + " or " +
+			ScramModule)
 	}
 	if mechanism != "" {
 		if !slices.Contains(p.Mechanisms, mechanism) {
-			return p, fmt.Errorf("its login module isn't for %s (allowed: %s)", mechanism, strings.Join(p.Mechanisms, ", "))
+			return p, fmt.Errorf("its login module doesn't support %s; use %s", mechanism, strings.Join(p.Mechanisms, ", "))
 		}
 		p.Mechanisms = []string{mechanism}
 	}
 	switch {
 	case p.User == "" || p.Password == "":
-		return p, errors.New(`the user or the password is missing (allowed: username="NAME" password="PASSWORD")`)
+		return p, errors.New(`the user name or password is missing; add username="NAME" password="PASSWORD"`)
 	case strings.EqualFold(e.Options["tokenauth"], "true"):
-		return p, errors.New("delegation tokens can't be used here (allowed: a user)")
+		return p, errors.New("delegation tokens aren't supported here; use a user name and password")
 	}
 	return p, nil
 }

@@ -69,11 +69,11 @@ func TestClientPassword(t *testing.T) {
 		{PlainModule, `username="a" password="xyzzy"`, PLAIN, PLAIN},
 		{ScramModule, `username="a" password="xyzzy"`, "", "SCRAM-SHA-256,SCRAM-SHA-512"},
 		{ScramModule, `username="a" password="xyzzy"`, ScramSHA512, ScramSHA512},
-		{ScramModule, `username="a" password="xyzzy"`, PLAIN, "isn't for PLAIN"},
-		{PlainModule, `username="a" password="xyzzy"`, ScramSHA256, "isn't for SCRAM-SHA-256"},
-		{ScramModule, `password="xyzzy"`, "", "the user or the password is missing"},
+		{ScramModule, `username="a" password="xyzzy"`, PLAIN, "doesn't support PLAIN"},
+		{PlainModule, `username="a" password="xyzzy"`, ScramSHA256, "doesn't support SCRAM-SHA-256"},
+		{ScramModule, `password="xyzzy"`, "", "the user name or password is missing"},
 		{ScramModule, `username="a" password="xyzzy" tokenauth="true"`, "", "delegation tokens"},
-		{"org.x.Module", `username="a" password="xyzzy"`, "", "another login module"},
+		{"org.x.Module", `username="a" password="xyzzy"`, "", "unsupported login module"},
 	} {
 		entries, err := ParseJAAS(c.module + " required " + c.options + ";")
 		testkit.Check(t, err)

@@ -40,7 +40,7 @@ func ParseJAAS(text string) ([]JAAS, error) {
 			return entries, nil
 		}
 		if module.kind != tokenWord {
-			return nil, errors.New("it doesn't begin with the name of a login module")
+			return nil, errors.New("it doesn't start with the name of a login module")
 		}
 		if len(entries) == maxJAASEntries {
 			return nil, fmt.Errorf("it has more than %d login modules", maxJAASEntries)
@@ -59,7 +59,7 @@ func (t *tokenizer) entry(module string) (JAAS, error) {
 	case "required", "requisite", "sufficient", "optional":
 	default:
 		return e,
-			errors.New("the login module isn't followed by required (allowed: required, requisite, sufficient, optional)")
+			errors.New("the login module must be followed by required, requisite, sufficient or optional")
 	}
 	for n := 1; ; n++ {
 		name := t.next()
@@ -69,14 +69,14 @@ func (t *tokenizer) entry(module string) (JAAS, error) {
 		case name.kind == ';':
 			return e, nil
 		case name.kind != tokenWord:
-			return e, fmt.Errorf("option %d of the login module has no name that can be read (allowed: NAME=\"VALUE\")", n)
+			return e, fmt.Errorf(`option %d of the login module has no valid name; write NAME="VALUE"`, n)
 		}
 		if t.next().kind != '=' {
-			return e, fmt.Errorf("option %d of the login module has no value (allowed: NAME=\"VALUE\")", n)
+			return e, fmt.Errorf(`option %d of the login module has no value; write NAME="VALUE"`, n)
 		}
 		value := t.next()
 		if value.kind != tokenWord {
-			return e, fmt.Errorf("the value of option %d of the login module can't be read; put it into double quotes", n)
+			return e, fmt.Errorf("option %d of the login module has a malformed value; enclose it in double quotes", n)
 		}
 		e.Options[name.text] = value.text
 	}

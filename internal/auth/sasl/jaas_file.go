@@ -27,12 +27,12 @@ func ParseJAASFile(text string, property func(name string) (value string, set bo
 		case name.kind == tokenEnd:
 			return sections, nil
 		case name.kind != tokenWord || t.next().kind != '{':
-			return nil, fmt.Errorf("section %d doesn't begin with its name and a brace", len(sections)+1)
+			return nil, fmt.Errorf("section %d must start with its name and an opening brace", len(sections)+1)
 		case len(sections) == maxJAASSections:
 			return nil, fmt.Errorf("it has more than %d sections", maxJAASSections)
 		}
 		if _, twice := sections[name.text]; twice {
-			return nil, fmt.Errorf("the section %.100s is there twice", name.text)
+			return nil, fmt.Errorf("duplicate section %.100s", name.text)
 		}
 		entries, err := t.section(property)
 		if err != nil {
@@ -54,7 +54,7 @@ func (t *tokenizer) section(property func(string) (string, bool)) ([]JAAS, error
 			}
 			return entries, nil
 		case module.kind != tokenWord:
-			return nil, errors.New("it has no login module, or no closing brace, where there should be one")
+			return nil, errors.New("expected a login module or a closing brace")
 		case len(entries) == maxJAASEntries:
 			return nil, fmt.Errorf("it has more than %d login modules", maxJAASEntries)
 		}
@@ -88,7 +88,7 @@ func expand(value string, property func(string) (string, bool)) (string, error) 
 		default:
 			is, set := property(name)
 			if !set {
-				return "", errors.New("a value has ${NAME}, but Java's property of that name isn't known")
+				return "", errors.New("a value refers to ${NAME}, but no such Java system property is set")
 			}
 			b.WriteString(before + is)
 		}

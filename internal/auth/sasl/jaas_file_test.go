@@ -26,12 +26,12 @@ clients-1.KafkaServer { };
 		t.Errorf("%v\n%q, want\n%q", err, got, want)
 	}
 	for text, want := range map[string]string{
-		`x.Module required a="xyzzy";`:                       "section 1 doesn't begin with its name and a brace",
+		`x.Module required a="xyzzy";`:                       "section 1 must start with its name and an opening brace",
 		`A { x.Module required a="xyzzy"; }`:                 "section A: its closing brace isn't followed by a semicolon",
-		`A { x.Module required a="xyzzy";`:                   "section A: it has no login module",
-		`A { x.Module required a="xyzzy" };`:                 "section A: option 2 of the login module has no name",
-		`A { x.Module required a="xyzzy"; }; A { };`:         "the section A is there twice",
-		`A { x.Module required a="xyzzy ${unknown}"; }; A {`: "Java's property of that name isn't known",
+		`A { x.Module required a="xyzzy";`:                   "section A: expected a login module",
+		`A { x.Module required a="xyzzy" };`:                 "section A: option 2 of the login module has no valid name",
+		`A { x.Module required a="xyzzy"; }; A { };`:         "duplicate section A",
+		`A { x.Module required a="xyzzy ${unknown}"; }; A {`: "no such Java system property is set",
 	} {
 		if _, err := ParseJAASFile(text, property); err == nil || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "xyzzy") {

@@ -39,11 +39,11 @@ func TestParseJAAS_refuses(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                    "it is empty",
 		"// nothing":                          "it is empty",
-		"= required;":                         "doesn't begin with the name",
-		`org.x.Module a="secret";`:            "isn't followed by required",
+		"= required;":                         "doesn't start with the name",
+		`org.x.Module a="secret";`:            "must be followed by required",
 		`org.x.Module required a="secret"`:    "doesn't end with a semicolon",
 		`org.x.Module required a "secret";`:   "option 1 of the login module has no value",
-		`org.x.Module required a="x" b=12;`:   "put it into double quotes",
+		`org.x.Module required a="x" b=12;`:   "enclose it in double quotes",
 		`org.x.Module required a="sec"ret";`:  "option 2 of the login module has no value",
 		"org.x.Module required a=\"secret\n;": "",
 	} {

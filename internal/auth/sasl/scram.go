@@ -57,8 +57,8 @@ type scramExchange struct {
 }
 
 var (
-	errScram = errors.New("the client's message isn't one of SCRAM")
-	errProof = errors.New("the client's proof doesn't fit")
+	errScram = errors.New("malformed SCRAM client message")
+	errProof = errors.New("invalid client proof")
 )
 
 // Next handles the first message with the user's name, then the last one with the proof.

@@ -32,7 +32,7 @@ type attribute struct {
 func Name(raw []byte) (string, error) {
 	var sets []asn1.RawValue
 	if rest, err := asn1.Unmarshal(raw, &sets); err != nil || len(rest) > 0 {
-		return "", errors.New("the subject isn't a name")
+		return "", errors.New("the subject is not a distinguished name")
 	}
 	slices.Reverse(sets)
 	var b strings.Builder
@@ -48,7 +48,7 @@ func Name(raw []byte) (string, error) {
 			var a attribute
 			var err error
 			if rest, err = asn1.Unmarshal(rest, &a); err != nil {
-				return "", errors.New("the subject isn't a name")
+				return "", errors.New("the subject is not a distinguished name")
 			}
 			a.write(&b)
 		}

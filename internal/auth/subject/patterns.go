@@ -16,12 +16,13 @@ func checkPattern(p string) error {
 			i += len(quoted) + 1
 		case rest[0] == '\\':
 			if i++; isDigit(p, i) && p[i] != '0' {
-				return errors.New(`a pattern can't refer to its own groups (allowed: no \1 to \9)`)
+				return errors.New("back-references (\\1 to \\9) aren't supported")
 			}
 		case class >= 0 && strings.HasPrefix(rest, "&&"):
-			return errors.New("there are no intersections of classes (allowed: one class, such as [a-wyz] for [a-z&&[^x]])")
+			return errors.New("character class intersections aren't supported; use one class, such as [a-wyz] for [a-z&&[^x]]")
 		case class >= 0 && rest[0] == '[':
-			return errors.New(`there are no classes within classes (allowed: one class, such as [a-dm-p], and \[ for a bracket)`)
+			return errors.New("nested character classes aren't supported; use one class, such as [a-dm-p], and \\[ for a " +
+				"bracket")
 		case rest[0] == '[':
 			if class = i + 1; strings.HasPrefix(rest, "[^") {
 				class++
@@ -30,7 +31,7 @@ func checkPattern(p string) error {
 			class = -1
 		case class < 0 && strings.HasPrefix(rest, "(?"):
 			if flags := rest[2:]; strings.Contains(flags[:len(flags)-len(strings.TrimLeft(flags, "imsU-"))], "U") {
-				return errors.New(`there is no flag U (allowed: classes such as \p{L})`)
+				return errors.New("the flag U isn't supported; use classes such as \\p{L}")
 			}
 		}
 	}

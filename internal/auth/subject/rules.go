@@ -45,7 +45,7 @@ func ParseRules(s string) (Rules, error) {
 			replacement, after, replaced := cutSlash(after)
 			if !ended || !replaced {
 				return Rules{}, fmt.Errorf(
-					"%q isn't complete (allowed: RULE:PATTERN/REPLACEMENT/ with L or U at the end, and DEFAULT)",
+					"%q is incomplete; write RULE:PATTERN/REPLACEMENT/ with an optional L or U, or DEFAULT",
 					rest)
 			}
 			r, err := newRule(pattern, replacement)
@@ -63,14 +63,14 @@ func ParseRules(s string) (Rules, error) {
 			all.rules = append(all.rules, r)
 			rest = after
 		} else if !strings.HasPrefix(rest, ",") {
-			return Rules{}, fmt.Errorf("%q is no rule (allowed: RULE:PATTERN/REPLACEMENT/ with L or U at the end, and DEFAULT)",
+			return Rules{}, fmt.Errorf("%q is not a rule; write RULE:PATTERN/REPLACEMENT/ with an optional L or U, or DEFAULT",
 				rest)
 		}
 		rest = strings.TrimSpace(rest)
 		if next, more := strings.CutPrefix(rest, ","); more {
 			rest = strings.TrimSpace(next)
 		} else if rest != "" {
-			return Rules{}, fmt.Errorf("%q stands behind a rule (allowed: a comma)", rest)
+			return Rules{}, fmt.Errorf("unexpected %q after a rule; separate rules with commas", rest)
 		}
 	}
 	return all, nil
@@ -91,17 +91,17 @@ func cutSlash(s string) (before, after string, found bool) {
 
 func newRule(pattern, replacement string) (r rule, err error) {
 	if err := checkPattern(pattern); err != nil {
-		return r, fmt.Errorf("the pattern %q can't be used: %w", pattern, err)
+		return r, fmt.Errorf("invalid pattern %q: %w", pattern, err)
 	}
 	if r.part, err = regexp.Compile(strings.ReplaceAll(pattern, `\/`, `/`)); err != nil {
-		return r, fmt.Errorf("the pattern %q can't be used: %w", pattern, err)
+		return r, fmt.Errorf("invalid pattern %q: %w", pattern, err)
 	}
 	if r.whole, err = regexp.Compile(`^(?:` + r.part.String() + `)$`); err != nil {
-		return r, fmt.Errorf("the pattern %q can't be used: %w", pattern, err)
+		return r, fmt.Errorf("invalid pattern %q: %w", pattern, err)
 	}
 	r.again = !strings.HasPrefix(pattern, "^") && r.part.MatchString("")
 	if r.replacement, err = parseReplacement(replacement, r.part); err != nil {
-		return r, fmt.Errorf("the replacement %q can't be used: %w", replacement, err)
+		return r, fmt.Errorf("invalid replacement %q: %w", replacement, err)
 	}
 	return r, nil
 }
@@ -148,7 +148,7 @@ func parseReplacement(s string, pattern *regexp.Regexp) (pieces []piece, err err
 				}
 			}
 			if !known && (end == i+1 && !isDigit(s, end) || pattern.NumSubexp() == 0) {
-				return nil, errors.New("a $ stands before no group of the pattern (allowed: $1 and so on, or \\$)")
+				return nil, errors.New("a $ doesn't refer to a group of the pattern; write $1 and so on, or \\$ for a dollar sign")
 			}
 			if !known {
 				text.WriteByte('$')

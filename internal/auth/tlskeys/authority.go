@@ -167,7 +167,7 @@ func readPair(certificate, key string) (*x509.Certificate, crypto.Signer, error)
 	}
 	pairs, err := filePair(certificate, key, "")
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s and %s: %w (allowed: remove both, and new ones are made)", certificate, key, err)
+		return nil, nil, fmt.Errorf("%s and %s: %w; remove both to have new ones created", certificate, key, err)
 	}
 	return pairs[0].Leaf, pairs[0].PrivateKey.(crypto.Signer), nil
 }

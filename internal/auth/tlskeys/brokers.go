@@ -25,15 +25,15 @@ func (b Brokers) Check(own, peer *x509.Certificate) error {
 	switch {
 	case len(b.Names) > 0:
 		if !slices.ContainsFunc(b.Names, func(pattern string) bool { return hasName(peer, pattern) }) {
-			problem = "has none of the names of --internal-names"
+			problem = "matches none of --internal-names"
 		}
 	case peer.Equal(own):
 	case forServers(own) && !forServers(peer):
-		problem = "is for clients only"
+		problem = "is for client authentication only"
 	case len(altHosts(own)) > 0 && len(altHosts(peer)) == 0:
-		problem = "is for no host, as those of clients are (allowed: with --internal-names)"
+		problem = "names no host, like a client certificate; use --internal-names to accept it"
 	case len(b.Hosts) > 0 && !slices.ContainsFunc(b.Hosts, func(host string) bool { return isFor(peer, host) }):
-		problem = "is for no host of --join, and clients have the same authority (allowed: with --internal-names)"
+		problem = "names no host of --join, and clients share the CA; use --internal-names to accept it"
 	}
 	if problem != "" {
 		return fmt.Errorf("the certificate of %.200q %s", peer.Subject, problem)
@@ -47,8 +47,8 @@ func (b Brokers) CheckOwn(own *x509.Certificate) error {
 		return b.Check(own, own)
 	}
 	if len(b.Hosts) > 0 && !slices.ContainsFunc(b.Hosts, func(host string) bool { return isFor(own, host) }) {
-		return errors.New("clients have certificates of the same authority, and this broker's is for no host of --join, so " +
-			"nothing tells brokers from clients (allowed: with --internal-names)")
+		return errors.New("clients have certificates from the same CA, and this broker's certificate names no host of " +
+			"--join, so brokers can't be told from clients; set --internal-names")
 	}
 	return nil
 }

@@ -25,15 +25,15 @@ func TestBrokers_tell_brokers_from_clients(t *testing.T) {
 		problem string
 	}{
 		"another server":             {Brokers{}, named("two", server, "two"), ""},
-		"a client":                   {Brokers{}, named("alice", client, "laptop"), "for clients only"},
-		"a client with every usage":  {Brokers{}, named("alice", x509.ExtKeyUsageAny), "for no host"},
+		"a client":                   {Brokers{}, named("alice", client, "laptop"), "for client authentication only"},
+		"a client with every usage":  {Brokers{}, named("alice", x509.ExtKeyUsageAny), "names no host"},
 		"a host of --join":           {hosts, named("two", server, "*.example.com"), ""},
 		"the certificate of all":     {hosts, own, ""},
 		"a service that is a client": {hosts, named("shop", server, "shop.example.com"), "no host of --join"},
 		"a name":                     {names, named("two", client, "kafka-2.example.com"), ""},
 		"a common name":              {names, named("old", server), ""},
-		"a name below a broker's":    {names, named("x", server, "kafka-2.shop.example.com"), "none of the names"},
-		"a name with a slash":        {names, named("kafka-2/example/com", server), "none of the names"},
+		"a name below a broker's":    {names, named("x", server, "kafka-2.shop.example.com"), "matches none"},
+		"a name with a slash":        {names, named("kafka-2/example/com", server), "matches none"},
 	} {
 		if err := c.brokers.Check(own, c.peer); (err == nil) != (c.problem == "") ||
 			err != nil && !strings.Contains(err.Error(), c.problem) {

@@ -32,7 +32,7 @@ func Client(s Settings) (*tls.Config, error) {
 		cfg.InsecureSkipVerify = true // VerifyConnection checks all but the name
 		cfg.VerifyConnection = func(state tls.ConnectionState) error { return verifyNameless(state, cfg.RootCAs) }
 	default:
-		return nil, wrong(EndpointIdentification, "%q isn't known (allowed: https, or empty)", algorithm)
+		return nil, wrong(EndpointIdentification, "unknown value %q; it must be https or empty", algorithm)
 	}
 	return cfg, nil
 }

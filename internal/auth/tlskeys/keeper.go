@@ -114,7 +114,7 @@ func (k *Keeper) next(s Settings) (*tls.Config, error) {
 		}
 		if is, err := subject.Name(after.RawSubject); err != nil || is != was {
 			return nil, wrong(setFirst(s, KeystoreLocation, KeystoreChain, CertificateFile),
-				"the new certificate is for %q, the current one for %q (allowed: the same subject, or %s=true)", is, was,
+				"the new certificate is for %q, but the current one is for %q; use the same subject, or set %s=true", is, was,
 				allowNameChanges)
 		}
 	}
@@ -123,7 +123,7 @@ func (k *Keeper) next(s Settings) (*tls.Config, error) {
 		for _, name := range altNames(before) {
 			if !slices.Contains(names, name) {
 				return nil, wrong(setFirst(s, KeystoreLocation, KeystoreChain, CertificateFile),
-					"the new certificate isn't for %s, the current one is (allowed: all names of the current one, or %s=true)", name,
+					"the new certificate doesn't cover %s; include all names of the current one, or set %s=true", name,
 					allowAltNameChanges)
 			}
 		}
@@ -174,11 +174,11 @@ func sameFile(a, b os.FileInfo) bool {
 func Warning(c *x509.Certificate, now time.Time) string {
 	switch left := c.NotAfter.Sub(now); {
 	case now.Before(c.NotBefore):
-		return fmt.Sprintf("it is valid only from %s on", c.NotBefore.UTC().Format(time.DateTime))
+		return fmt.Sprintf("it is not valid before %s", c.NotBefore.UTC().Format(time.DateTime))
 	case left <= 0:
-		return fmt.Sprintf("it ended on %s", c.NotAfter.UTC().Format(time.DateTime))
+		return fmt.Sprintf("it expired on %s", c.NotAfter.UTC().Format(time.DateTime))
 	case left < soon:
-		return fmt.Sprintf("it ends on %s", c.NotAfter.UTC().Format(time.DateTime))
+		return fmt.Sprintf("it expires on %s", c.NotAfter.UTC().Format(time.DateTime))
 	}
 	return ""
 }

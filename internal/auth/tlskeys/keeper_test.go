@@ -49,11 +49,11 @@ func TestKeeper_TLS_01_refuses_a_certificate_for_somebody_else(t *testing.T) {
 	testkit.Check(t, err)
 	other := []string{KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret"}
 	if err := k.Replace(given(other...)); err == nil || !strings.HasPrefix(err.Error(), KeystoreLocation) ||
-		!strings.Contains(err.Error(), `"CN=broker", the current one for "CN=kbroker"`) {
+		!strings.Contains(err.Error(), `"CN=broker", but the current one is for "CN=kbroker"`) {
 		t.Errorf("another subject: %v", err)
 	}
 	if err := k.Replace(given(append(other, allowNameChanges, "true")...)); err == nil || !strings.Contains(err.Error(),
-		"isn't for localhost") {
+		"doesn't cover localhost") {
 		t.Errorf("fewer names: %v", err)
 	}
 	if k.Certificate().Subject.CommonName != "kbroker" {
@@ -115,8 +115,8 @@ func TestWarning_begins_two_weeks_before_the_end(t *testing.T) {
 	k, err := NewKeeper(s)
 	testkit.Check(t, err)
 	c := k.Certificate()
-	for want, now := range map[string]time.Time{"": c.NotAfter.Add(-soon), "ends": c.NotAfter.Add(-soon + time.Second),
-		"ended": c.NotAfter.Add(time.Second), "only from": c.NotBefore.Add(-time.Second)} {
+	for want, now := range map[string]time.Time{"": c.NotAfter.Add(-soon), "expires": c.NotAfter.Add(-soon + time.Second),
+		"expired": c.NotAfter.Add(time.Second), "not valid before": c.NotBefore.Add(-time.Second)} {
 		if got := Warning(c, now); (want == "") != (got == "") || !strings.Contains(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}

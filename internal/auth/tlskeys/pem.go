@@ -40,15 +40,14 @@ func pemBlocks(text string) (blocks []pemBlock, err error) {
 		}
 		kind, rest, found := strings.Cut(rest, pemDashes)
 		if !found {
-			return nil, errors.New("a PEM block has no end")
+			return nil, errors.New("a PEM block has no END line")
 		}
 		body, rest, found := strings.Cut(rest, pemEnd+kind+pemDashes)
 		if !found {
-			return nil, fmt.Errorf("the PEM block %s has no end", kind)
+			return nil, fmt.Errorf("the PEM block %s has no END line", kind)
 		}
 		if strings.Contains(body, "Proc-Type:") {
-			return nil, errors.New("the key is encrypted in OpenSSL's own old form (allowed: PKCS#8, which `openssl pkcs8 " +
-				"-topk8` makes of it)")
+			return nil, errors.New("the key uses OpenSSL's legacy encryption; convert it to PKCS#8 with `openssl pkcs8 -topk8`")
 		}
 		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(body), ""))
 		if err != nil {
@@ -75,7 +74,7 @@ func pemCertificates(setting, text string) (certs []*x509.Certificate, err error
 		certs = append(certs, c)
 	}
 	if len(certs) == 0 {
-		return nil, wrong(setting, "there is no certificate in it (allowed: PEM text with CERTIFICATE blocks)")
+		return nil, wrong(setting, "no certificate found; expected PEM text with CERTIFICATE blocks")
 	}
 	return certs, nil
 }
@@ -97,11 +96,11 @@ func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]t
 			key, err = x509.ParsePKCS8PrivateKey(b.der)
 		case "ENCRYPTED PRIVATE KEY":
 			if password == "" {
-				return nil, wrong(KeyPassword, "it isn't set, but the key of %s is encrypted (allowed: the key's password)",
+				return nil, wrong(KeyPassword, "it isn't set, but the key of %s is encrypted; set it to the key's password",
 					keySetting)
 			}
 			if key, err = decryptKey(b.der, password); errors.Is(err, errPassword) {
-				return nil, wrong(KeyPassword, "it doesn't fit the key of %s", keySetting)
+				return nil, wrong(KeyPassword, "wrong password for the key of %s", keySetting)
 			}
 		case "RSA PRIVATE KEY":
 			key, err = x509.ParsePKCS1PrivateKey(b.der)
@@ -119,18 +118,18 @@ func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]t
 		}
 		return []tls.Certificate{pair}, nil
 	}
-	return nil, wrong(keySetting, "there is no private key in it (allowed: PEM text with a PRIVATE KEY block)")
+	return nil, wrong(keySetting, "no private key found; expected PEM text with a PRIVATE KEY block")
 }
 
 // newPair joins a key and its certificates: first its own, then the chain of those who signed it.
 func newPair(setting string, key any, certs []*x509.Certificate) (tls.Certificate, error) {
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return tls.Certificate{}, wrong(setting, "a key of type %T can't be used for TLS (allowed: RSA, EC, Ed25519)", key)
+		return tls.Certificate{}, wrong(setting, "a key of type %T can't be used for TLS; use RSA, EC or Ed25519", key)
 	}
 	public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	if !ok {
-		return tls.Certificate{}, wrong(setting, "a key of type %T can't be used for TLS (allowed: RSA, EC, Ed25519)", key)
+		return tls.Certificate{}, wrong(setting, "a key of type %T can't be used for TLS; use RSA, EC or Ed25519", key)
 	}
 	for _, own := range certs {
 		if !public.Equal(own.PublicKey) {
@@ -142,7 +141,7 @@ func newPair(setting string, key any, certs []*x509.Certificate) (tls.Certificat
 		}
 		return pair, nil
 	}
-	return tls.Certificate{}, wrong(setting, "no certificate belongs to the private key")
+	return tls.Certificate{}, wrong(setting, "no certificate matches the private key")
 }
 
 // issuerOf finds the certificate that signed c; nil if c is its own issuer or the issuer isn't there.

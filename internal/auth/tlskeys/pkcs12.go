@@ -141,8 +141,8 @@ func openPart(part tagged, password string) ([]byte, error) {
 	return encryptedKey{encrypted.Info.Algorithm, encrypted.Info.Data}.decrypt(password)
 }
 
-var errOldEncryption = errors.New("it has several kinds of entries and an old encryption (allowed: a copy made by " +
-	"keytool -importkeystore of Java 17 or newer)")
+var errOldEncryption = errors.New("it has several kinds of entries and legacy encryption; convert it with keytool " +
+	"-importkeystore from Java 17 or later")
 
 // pbes2 decrypts data whose key PBKDF2 makes of a password, with AES (RFC 8018).
 func (e encryptedKey) pbes2(password string) ([]byte, error) {
@@ -187,7 +187,7 @@ func (e encryptedKey) pbes2(password string) ([]byte, error) {
 func decryptBlocks(block cipher.Block, iv, data []byte) ([]byte, error) {
 	size := block.BlockSize()
 	if len(iv) != size || len(data) == 0 || len(data)%size != 0 {
-		return nil, errors.New("its encrypted data are damaged")
+		return nil, errors.New("its encrypted data is corrupt")
 	}
 	plain := make([]byte, len(data))
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, data)

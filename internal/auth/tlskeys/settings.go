@@ -46,9 +46,9 @@ const (
 	defaultEngineFactory  = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"
 	typePEM               = "PEM"
 	typeJKS, typePKCS12   = "JKS", "PKCS12"
-	allowedStoreTypes     = "allowed: PEM, PKCS12, JKS"
-	allowedProtocols      = "allowed: TLSv1.2, TLSv1.3"
-	allowedClientAuthText = "allowed: none, requested, required"
+	allowedStoreTypes     = "must be PEM, PKCS12 or JKS"
+	allowedProtocols      = "must be TLSv1.2 or TLSv1.3"
+	allowedClientAuthText = "must be none, requested or required"
 )
 
 // SettingError says which setting is at fault, and why.
@@ -67,12 +67,12 @@ func wrong(setting, format string, args ...any) error {
 }
 
 // errNoKey says that no setting names a key.
-var errNoKey = errors.New("it isn't set, and a server needs a key (allowed: a PEM, PKCS12 or JKS file)")
+var errNoKey = errors.New("it isn't set, but a server needs a key; set it to a PEM, PKCS12 or JKS file")
 
 // Server makes the TLS configuration of a listener.
 func Server(s Settings) (*tls.Config, error) {
 	if class := s(EngineFactory); class != "" && class != defaultEngineFactory {
-		return nil, wrong(EngineFactory, "Java classes can't be loaded (allowed: empty)")
+		return nil, wrong(EngineFactory, "Java classes can't be loaded; leave it empty")
 	}
 	pairs, err := keyStore(s)
 	if err != nil {
@@ -99,7 +99,7 @@ func Server(s Settings) (*tls.Config, error) {
 	case "required":
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	default:
-		return nil, wrong(ClientAuth, "%q isn't known (%s)", auth, allowedClientAuthText)
+		return nil, wrong(ClientAuth, "unknown value %q; it %s", auth, allowedClientAuthText)
 	}
 	cfg.ClientCAs = authorities(trusted)
 	return cfg, nil
@@ -142,20 +142,20 @@ func keyStore(s Settings) ([]tls.Certificate, error) {
 	case key != "" || chain != "":
 		switch {
 		case kind != typePEM:
-			return nil, wrong(KeystoreType, "it is %s, but the key and its certificates are in the settings (allowed: PEM)",
+			return nil, wrong(KeystoreType, "it is %s, but must be PEM because the key and its certificates are given inline",
 				orDefault(kind, typeJKS))
 		case key == "":
-			return nil, wrong(KeystoreKey, "it isn't set, but %s is (allowed: both)", KeystoreChain)
+			return nil, wrong(KeystoreKey, "it isn't set, but %s is; set both", KeystoreChain)
 		case chain == "":
-			return nil, wrong(KeystoreChain, "it isn't set, but %s is (allowed: both)", KeystoreKey)
+			return nil, wrong(KeystoreChain, "it isn't set, but %s is; set both", KeystoreKey)
 		case path != "":
-			return nil, wrong(KeystoreLocation, "it is set, and %s too (allowed: one of them)", KeystoreKey)
+			return nil, wrong(KeystoreLocation, "it conflicts with %s; set only one of them", KeystoreKey)
 		case password != "":
 			return nil, pemPassword(KeystorePassword)
 		}
 		return pemPair(KeystoreKey, KeystoreChain, key, chain, s(KeyPassword))
 	case path == "" && password != "":
-		return nil, wrong(KeystorePassword, "it is set, but %s isn't (allowed: both)", KeystoreLocation)
+		return nil, wrong(KeystorePassword, "it is set, but %s isn't; set both", KeystoreLocation)
 	case path == "" && s(CertificateFile) != "":
 		return filePair(s(CertificateFile), s(KeyFile), s(KeyPassword))
 	case path == "":
@@ -172,12 +172,12 @@ func keyStore(s Settings) ([]tls.Certificate, error) {
 		return pemPair(KeystoreLocation, KeystoreLocation, string(content), string(content), s(KeyPassword))
 	}
 	if password == "" {
-		return nil, wrong(KeystorePassword, "it isn't set, but %s is (allowed: both)", KeystoreLocation)
+		return nil, wrong(KeystorePassword, "it isn't set, but %s is; set both", KeystoreLocation)
 	}
 	switch kind {
 	case "", typeJKS, typePKCS12:
 	default:
-		return nil, wrong(KeystoreType, "%q isn't known (%s)", kind, allowedStoreTypes)
+		return nil, wrong(KeystoreType, "unknown value %q; it %s", kind, allowedStoreTypes)
 	}
 	return storePairs(content, path, password, orDefault(s(KeyPassword), password))
 }
@@ -197,7 +197,7 @@ func filePair(certificates, key, password string) ([]tls.Certificate, error) {
 
 // pemPassword is what Kafka says as well.
 func pemPassword(setting string) error {
-	return wrong(setting, "a PEM store has no password of its own (allowed: empty; a key's password is %s)", KeyPassword)
+	return wrong(setting, "a PEM store has no password; leave it empty, and use %s for the key's password", KeyPassword)
 }
 
 // trustStore returns the certificates that clients' certificates must lead to; none if none are configured.
@@ -206,10 +206,10 @@ func trustStore(s Settings) ([]*x509.Certificate, error) {
 	if text := s(TruststoreCerts); text != "" {
 		switch {
 		case kind != typePEM:
-			return nil, wrong(TruststoreType, "it is %s, but the certificates are in the settings (allowed: PEM)",
+			return nil, wrong(TruststoreType, "it is %s, but must be PEM because the certificates are given inline",
 				orDefault(kind, typeJKS))
 		case path != "":
-			return nil, wrong(TruststoreLocation, "it is set, and %s too (allowed: one of them)", TruststoreCerts)
+			return nil, wrong(TruststoreLocation, "it conflicts with %s; set only one of them", TruststoreCerts)
 		case password != "":
 			return nil, pemPassword(TruststorePassword)
 		}
@@ -217,7 +217,7 @@ func trustStore(s Settings) ([]*x509.Certificate, error) {
 	}
 	if path == "" {
 		if password != "" {
-			return nil, wrong(TruststorePassword, "it is set, but %s isn't (allowed: both)", TruststoreLocation)
+			return nil, wrong(TruststorePassword, "it is set, but %s isn't; set both", TruststoreLocation)
 		}
 		return nil, nil
 	}
@@ -234,7 +234,7 @@ func trustStore(s Settings) ([]*x509.Certificate, error) {
 	case "", typeJKS, typePKCS12:
 		return storeCertificates(content, path, password)
 	}
-	return nil, wrong(TruststoreType, "%q isn't known (%s)", kind, allowedStoreTypes)
+	return nil, wrong(TruststoreType, "unknown value %q; it %s", kind, allowedStoreTypes)
 }
 
 func orDefault(value, fallback string) string {
@@ -258,7 +258,7 @@ func protocols(cfg *tls.Config, s Settings) error {
 		case "TLSv1", "TLSv1.1", "SSLv3", "SSLv2Hello": // Java 17 refuses them too
 			continue
 		default:
-			return wrong(EnabledProtocols, "%q isn't known (%s)", name, allowedProtocols)
+			return wrong(EnabledProtocols, "unknown value %q; it %s", name, allowedProtocols)
 		}
 		if lowest == 0 || version < lowest {
 			lowest = version
@@ -268,15 +268,15 @@ func protocols(cfg *tls.Config, s Settings) error {
 	if lowest != 0 {
 		cfg.MinVersion, cfg.MaxVersion = lowest, highest
 	} else if s(EnabledProtocols) != "" {
-		return wrong(EnabledProtocols, "%s has no version that is safe (%s)", s(EnabledProtocols), allowedProtocols)
+		return wrong(EnabledProtocols, "%s has no secure version; it %s", s(EnabledProtocols), allowedProtocols)
 	}
 	return suites(cfg, s(CipherSuites))
 }
 
 // errSuites13 explains what this program can't do: Go's TLS 1.3 has always all of its three cipher suites.
 var errSuites13 = errors.New(
-	"only some of TLS 1.3's suites are there (allowed: all three or none of them, or suites of " +
-		"TLS 1.2 beside them, which are then used alone)")
+	"it lists only some of TLS 1.3's cipher suites; list all three or none, or add TLS 1.2 suites, which are then the " +
+		"only ones used")
 
 func suites(cfg *tls.Config, setting string) error {
 	names := list(setting)
@@ -294,7 +294,7 @@ func suites(cfg *tls.Config, setting string) error {
 		suite := known[name]
 		switch {
 		case suite == nil && !strings.HasPrefix(name, "TLS_") && !strings.HasPrefix(name, "SSL_"):
-			return wrong(CipherSuites, "%q is no cipher suite (allowed: names such as TLS_AES_256_GCM_SHA384)", name)
+			return wrong(CipherSuites, "unknown cipher suite %q; use names such as TLS_AES_256_GCM_SHA384", name)
 		case suite == nil:
 		case suite.SupportedVersions[0] == tls.VersionTLS13:
 			modern[suite.ID] = true

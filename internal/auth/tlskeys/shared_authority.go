@@ -25,7 +25,7 @@ type Shared struct {
 }
 
 // ErrSealed says that an authority's key was encrypted with another cluster key.
-var ErrSealed = errors.New("the key of the cluster's certificate authority is encrypted with another cluster key")
+var ErrSealed = errors.New("the private key of the cluster's CA is encrypted with a different cluster key")
 
 // formerPrefix begins the names of the files of an authority that the cluster's has replaced.
 const formerPrefix = "former-"

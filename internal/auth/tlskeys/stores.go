@@ -27,7 +27,7 @@ func readStore(setting, path string) ([]byte, error) {
 	if info, err := f.Stat(); err != nil {
 		return nil, fileProblem(setting, path, err)
 	} else if !info.Mode().IsRegular() {
-		return nil, wrong(setting, "%s is no file", path)
+		return nil, wrong(setting, "%s is not a regular file", path)
 	}
 	content, err := io.ReadAll(io.LimitReader(f, maxStore+1))
 	if err != nil {
@@ -65,7 +65,7 @@ func storePairs(content []byte, path, password, keyPassword string) (pairs []tls
 		}
 		entry, err := store.GetPrivateKeyEntry(alias, latin1(keyPassword))
 		if err != nil {
-			return nil, wrong(KeyPassword, "it doesn't fit the key %q of %s", alias, path)
+			return nil, wrong(KeyPassword, "wrong password for the key %q of %s", alias, path)
 		}
 		key, err := x509.ParsePKCS8PrivateKey(entry.PrivateKey)
 		if err != nil {
@@ -109,7 +109,7 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 			key, err = decryptKey(encrypted, password)
 		}
 		if errors.Is(err, errPassword) {
-			return nil, wrong(KeyPassword, "it doesn't fit key %d of %s", i+1, path)
+			return nil, wrong(KeyPassword, "wrong password for key %d of %s", i+1, path)
 		} else if err != nil {
 			return nil, wrong(KeystoreLocation, "key %d of %s can't be read: %w", i+1, path, oneLine{err})
 		}
@@ -204,7 +204,7 @@ func latin1(password string) []byte {
 // storeProblem says what is wrong with a store: its password or its content.
 func storeProblem(location, passwordSetting, path string, err error) error {
 	if errors.Is(err, pkcs12.ErrIncorrectPassword) {
-		return wrong(passwordSetting, "it doesn't fit %s", path)
+		return wrong(passwordSetting, "wrong password for %s", path)
 	}
 	return wrong(location, "%s can't be read as PKCS12 or JKS: %w", path, oneLine{err})
 }

@@ -16,14 +16,15 @@ const (
 )
 
 // ErrMove is the error of a move that a clock refuses.
-var ErrMove = errors.New("the clock can't be moved like that")
+var ErrMove = errors.New("invalid clock advance")
 
 // Advance moves the clock forward by d, and returns what became due on the way, once all of that is done. Meanwhile the
 // clock stands still at each deadline; afterwards it runs on, unless it is frozen. If ctx ends earlier, the clock stays
 // where it is by then.
 func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if d < 0 {
-		return Due{}, fmt.Errorf("%w: by %v (allowed: forward only; a reset sets it to the machine's time)", ErrMove, d)
+		return Due{}, fmt.Errorf("%w: %v is negative; the clock only moves forward, and a reset returns it to the system "+
+			"time", ErrMove, d)
 	}
 	select {
 	case c.turn <- struct{}{}:
@@ -34,7 +35,8 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	c.mu.Lock()
 	if s := c.shift.Load(); d > maxAhead || s != nil && s.wall > maxAhead-d || c.Elapsed() > maxElapsed-d {
 		c.mu.Unlock()
-		return Due{}, fmt.Errorf("%w: by %v (allowed: up to 100 years ahead, and 290 years over all resets)", ErrMove, d)
+		return Due{}, fmt.Errorf("%w: %v is too far; the limit is 100 years ahead, and 290 years across all resets",
+			ErrMove, d)
 	}
 	c.stop()
 	c.advancing, c.due = true, Due{}
@@ -46,7 +48,7 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if err == nil {
 		c.moveTo(from + d)
 	} else {
-		err = fmt.Errorf("the clock has moved by %v of %v, and something that became due hasn't ended: %w",
+		err = fmt.Errorf("the clock advanced by %v of %v, but a task that became due hasn't completed: %w",
 			c.Elapsed()-from, d, err)
 	}
 	c.advancing = false

@@ -115,10 +115,10 @@ func (c *Clock) Reset() {
 
 // State is what a clock shows.
 type State struct {
-	Now time.Time `json:"now" jsonschema:"the time of day that the broker goes by"`
+	Now time.Time `json:"now" jsonschema:"the broker's current time"`
 	// Ahead is negative after the clock was frozen for a while.
 	Ahead  time.Duration `json:"-"`
-	Frozen bool          `json:"frozen" jsonschema:"the clock stands still"`
+	Frozen bool          `json:"frozen" jsonschema:"whether the clock is frozen"`
 }
 
 // State returns what the clock shows.

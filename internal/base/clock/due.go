@@ -7,17 +7,17 @@ import (
 
 // Due counts what an advance has brought about.
 type Due struct {
-	MembersExpired      int `json:"membersExpired" jsonschema:"members of groups that were silent for too long"`
-	Rebalances          int `json:"rebalances" jsonschema:"groups that began a rebalance"`
-	TransactionsAborted int `json:"transactionsAborted" jsonschema:"transactions that were open for too long"`
-	LocksEnded          int `json:"locksEnded" jsonschema:"share groups' partitions where records became available again"`
+	MembersExpired      int `json:"membersExpired" jsonschema:"group members whose session expired"`
+	Rebalances          int `json:"rebalances" jsonschema:"groups that started a rebalance"`
+	TransactionsAborted int `json:"transactionsAborted" jsonschema:"transactions that timed out"`
+	LocksEnded          int `json:"locksEnded" jsonschema:"share partitions in which acquisition locks expired"`
 	SegmentsDeleted     int `json:"segmentsDeleted" jsonschema:"segments that retention deleted, on each broker"`
 	LogsCompacted       int `json:"logsCompacted" jsonschema:"compactions of partitions, on each broker"`
 	OffsetsExpired      int `json:"offsetsExpired" jsonschema:"committed offsets that expired"`
 	GroupsExpired       int `json:"groupsExpired" jsonschema:"empty groups that were removed"`
-	ProducersExpired    int `json:"producersExpired" jsonschema:"producers that partitions have forgotten, on each broker"`
-	IDsExpired          int `json:"transactionalIdsExpired" jsonschema:"transactional ids that were idle for too long"`
-	TokensExpired       int `json:"tokensExpired" jsonschema:"delegation tokens that ended"`
+	ProducersExpired    int `json:"producersExpired" jsonschema:"producer states that expired, on each broker"`
+	IDsExpired          int `json:"transactionalIdsExpired" jsonschema:"transactional IDs that expired"`
+	TokensExpired       int `json:"tokensExpired" jsonschema:"delegation tokens that expired"`
 }
 
 // Note counts something that time has brought about. Only an advance reports it.

@@ -31,20 +31,20 @@ type Fault struct {
 	ID int `json:"id"`
 	Rule
 	Hits     int   `json:"hits" jsonschema:"how many requests it has hit"`
-	Left     int   `json:"left" jsonschema:"how many more it hits; -1 is all"`
+	Left     int   `json:"left" jsonschema:"remaining hits; -1 is unlimited"`
 	Requests []Hit `json:"requests" jsonschema:"the last 20 requests that it has hit, the oldest first"`
 }
 
 // Hit is a request that a fault has hit.
 type Hit struct {
 	Time     time.Time `json:"time" jsonschema:"when it arrived"`
-	Broker   int32     `json:"broker" jsonschema:"node id of the broker that got it"`
+	Broker   int32     `json:"broker" jsonschema:"node ID of the broker that received it"`
 	API      string    `json:"api"`
 	Version  int16     `json:"version"`
 	ClientID string    `json:"clientId"`
-	Address  string    `json:"address" jsonschema:"the client's, as HOST:PORT"`
+	Address  string    `json:"address" jsonschema:"the client's address, as HOST:PORT"`
 	// Request is empty if it was too large to be kept.
-	Request json.RawMessage `json:"request,omitempty" jsonschema:"the fields by their names; sizes and offsets in place of record batches"`
+	Request json.RawMessage `json:"request,omitempty" jsonschema:"the request's fields by name, with sizes and offsets in place of record batches"`
 }
 
 // List has the faults of a cluster. Any goroutine may use it. The zero value is empty and ready.
@@ -89,7 +89,7 @@ func (l *List) Add(r Rule) (Fault, error) {
 		spent := slices.IndexFunc(l.faults, func(f *fault) bool { return f.left == 0 })
 		if spent < 0 {
 			return Fault{}, &rest.Problem{Status: http.StatusTooManyRequests,
-				Text: fmt.Sprintf("there are %d faults already, and all still wait for requests: DELETE /v1/faults", maxFaults)}
+				Text: fmt.Sprintf("the limit of %d active faults is reached; remove some with DELETE /v1/faults", maxFaults)}
 		}
 		l.remove(spent, spent+1)
 	}

@@ -170,18 +170,18 @@ func TestRule_problems_say_what_is_possible(t *testing.T) {
 		rule          string
 		want, allowed string
 	}{
-		{`{"api":"Comit","observe":true}`, "there is no API Comit", "OffsetCommit"},
-		{`{"error":"NOT_A_LEADER"}`, "Kafka has no error NOT_A_LEADER", "NOT_LEADER_OR_FOLLOWER"},
-		{`{"api":"Produce"}`, "the rule doesn't say what happens", "noAnswer"},
+		{`{"api":"Comit","observe":true}`, "unknown Kafka API Comit", "OffsetCommit"},
+		{`{"error":"NOT_A_LEADER"}`, "unknown Kafka error NOT_A_LEADER", "NOT_LEADER_OR_FOLLOWER"},
+		{`{"api":"Produce"}`, "the rule has no action", "noAnswer"},
 		{`{"close":"now"}`, "close can't be now", "after"},
 		{`{"close":"after","noAnswer":true}`, "only one of", ""},
-		{`{"close":"after","delay":5}`, "go with error only", ""},
+		{`{"close":"after","delay":5}`, "combined with error only", ""},
 		{`{"api":"Heartbeat","topic":"orders","observe":true}`, "Heartbeat has no topic", "group"},
-		{`{"api":"Heartbeat","version":40,"observe":true}`, "Heartbeat has no version 40 (allowed: 0 to 4)", ""},
-		{`{"partition":1,"observe":true}`, "a partition needs its topic", ""},
-		{`{"times":-1,"observe":true}`, "times can't be -1", ""},
-		{`{"probability":0,"observe":true}`, "probability can't be 0", ""},
-		{`{"probability":1.5,"observe":true}`, "probability can't be 1.5", ""},
+		{`{"api":"Heartbeat","version":40,"observe":true}`, "Heartbeat has no version 40; it has 0 to 4", ""},
+		{`{"partition":1,"observe":true}`, "partition requires a topic", ""},
+		{`{"times":-1,"observe":true}`, "invalid times -1", ""},
+		{`{"probability":0,"observe":true}`, "invalid probability 0", ""},
+		{`{"probability":1.5,"observe":true}`, "invalid probability 1.5", ""},
 	} {
 		var r Rule
 		err := json.Unmarshal([]byte(test.rule), &r)

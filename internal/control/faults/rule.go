@@ -15,34 +15,34 @@ import (
 // Rule says which requests fail, and how. What isn't given doesn't matter. Exactly one of Error, Close, NoAnswer and
 // Observe may be given; Delay, Jitter, Bandwidth and Throttle are possible alone and with Error.
 type Rule struct {
-	API             string `json:"api,omitempty" jsonschema:"name or number of an API, such as OffsetCommit"`
-	Version         *int16 `json:"version,omitempty" jsonschema:"of the API"`
-	Topic           string `json:"topic,omitempty" jsonschema:"requests about this topic, whether they have its name or its id. It needn't exist yet"`
-	Partition       *int32 `json:"partition,omitempty" jsonschema:"of the topic"`
+	API             string `json:"api,omitempty" jsonschema:"name or key of an API, such as OffsetCommit"`
+	Version         *int16 `json:"version,omitempty" jsonschema:"request version"`
+	Topic           string `json:"topic,omitempty" jsonschema:"matches requests for this topic, by name or ID. It need not exist yet"`
+	Partition       *int32 `json:"partition,omitempty" jsonschema:"partition of the topic"`
 	Group           string `json:"group,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
 	ClientID        string `json:"clientId,omitempty"`
-	Broker          *int32 `json:"broker,omitempty" jsonschema:"node id of the broker that gets the request"`
-	From            Sender `json:"from,omitempty" jsonschema:"who sends it: clients (also if it is left out), or brokers"`
+	Broker          *int32 `json:"broker,omitempty" jsonschema:"node ID of the broker that receives the request"`
+	From            Sender `json:"from,omitempty" jsonschema:"the sender: clients (the default) or brokers"`
 
-	Key      record.Data     `json:"key,omitempty" jsonschema:"Produce requests with a record that has this key. The batch that the record is in fails"`
-	Value    record.Data     `json:"value,omitempty" jsonschema:"the same for its value"`
-	Contains string          `json:"contains,omitempty" jsonschema:"the same for text that its value has"`
-	Headers  []record.Header `json:"headers,omitempty" jsonschema:"the same for headers that it has; without a value, any"`
+	Key      record.Data     `json:"key,omitempty" jsonschema:"matches Produce requests with a record that has this key. The record's whole batch fails"`
+	Value    record.Data     `json:"value,omitempty" jsonschema:"like key, for the record's value"`
+	Contains string          `json:"contains,omitempty" jsonschema:"like key, for a substring of the record's value"`
+	Headers  []record.Header `json:"headers,omitempty" jsonschema:"like key, for the record's headers; a header without a value matches any value"`
 
-	Times       Times  `json:"times,omitempty" jsonschema:"how many requests are hit: 1 if left out; 0 is all"`
-	Skip        int    `json:"skip,omitempty" jsonschema:"how many requests pass before the first is hit"`
-	Probability Chance `json:"probability,omitempty" jsonschema:"how likely a request is hit: more than 0, and at most 1"`
-	Seed        uint64 `json:"seed,omitempty" jsonschema:"makes probability and jitter do the same each time"`
+	Times       Times  `json:"times,omitempty" jsonschema:"number of requests to hit: 1 by default; 0 is unlimited"`
+	Skip        int    `json:"skip,omitempty" jsonschema:"number of matching requests that pass before the first hit"`
+	Probability Chance `json:"probability,omitempty" jsonschema:"probability of a hit: more than 0 and at most 1"`
+	Seed        uint64 `json:"seed,omitempty" jsonschema:"makes probability and jitter repeatable"`
 
-	Error     string        `json:"error,omitempty" jsonschema:"name or number of Kafka's error, such as NOT_LEADER_OR_FOLLOWER. Only the topics, partitions and groups that the rule names fail: the rest of the request is done"`
-	Delay     time.Duration `json:"delay,omitempty" jsonschema:"the request is done at once, but answered so much later"`
-	Jitter    time.Duration `json:"jitter,omitempty" jsonschema:"the answer is later by chance, by up to so much more"`
-	Bandwidth int64         `json:"bandwidth,omitempty" jsonschema:"bytes in a second, which all requests that are hit and their answers share"`
-	Throttle  time.Duration `json:"throttle,omitempty" jsonschema:"the client is told to pause for so long"`
-	Close     Moment        `json:"close,omitempty" jsonschema:"the connection ends in place of an answer: before the request is done, or after"`
-	NoAnswer  bool          `json:"noAnswer,omitempty" jsonschema:"the request is done, but never answered"`
-	Observe   bool          `json:"observe,omitempty" jsonschema:"nothing happens: requests are only counted, and later rules apply as well"`
+	Error     string        `json:"error,omitempty" jsonschema:"name or code of a Kafka error, such as NOT_LEADER_OR_FOLLOWER. Only the topics, partitions and groups that the rule names fail; the rest of the request is processed"`
+	Delay     time.Duration `json:"delay,omitempty" jsonschema:"delays the response; the request is processed immediately"`
+	Jitter    time.Duration `json:"jitter,omitempty" jsonschema:"upper bound of an additional random delay"`
+	Bandwidth int64         `json:"bandwidth,omitempty" jsonschema:"bytes per second, shared by all hit requests and their responses"`
+	Throttle  time.Duration `json:"throttle,omitempty" jsonschema:"throttle time in the response"`
+	Close     Moment        `json:"close,omitempty" jsonschema:"closes the connection instead of responding: before or after the request is processed"`
+	NoAnswer  bool          `json:"noAnswer,omitempty" jsonschema:"processes the request and never responds"`
+	Observe   bool          `json:"observe,omitempty" jsonschema:"only counts requests; later rules still apply"`
 }
 
 // Times is how many requests a rule hits: 0 is one, Always is all. In JSON, 0 is all.
@@ -55,7 +55,7 @@ const Always Times = -1
 func (t *Times) UnmarshalJSON(b []byte) error {
 	var n int
 	if err := json.Unmarshal(b, &n); err != nil || n < 0 {
-		return rest.Refuse("times can't be %s (allowed: a whole number; 0 is all requests)", b)
+		return rest.Refuse("invalid times %s; it must be a whole number, or 0 for all requests", b)
 	}
 	*t = Always
 	if n > 0 {
@@ -74,7 +74,7 @@ type Chance float64
 func (c *Chance) UnmarshalJSON(b []byte) error {
 	var p float64
 	if err := json.Unmarshal(b, &p); err != nil || !(p > 0 && p <= 1) {
-		return rest.Refuse("probability can't be %s (allowed: more than 0, and at most 1)", b)
+		return rest.Refuse("invalid probability %s; it must be more than 0 and at most 1", b)
 	}
 	*c = Chance(p)
 	return nil
@@ -124,7 +124,7 @@ func (r Rule) check() (c checked, err error) {
 	if r.API != "" {
 		var known bool
 		if c.api, known = message.APIKey(r.API); !known {
-			p := rest.Refuse("there is no API %s", r.API)
+			p := rest.Refuse("unknown Kafka API %s", r.API)
 			p.Allowed = message.APINames()
 			return c, p
 		}
@@ -136,7 +136,7 @@ func (r Rule) check() (c checked, err error) {
 	if r.Error != "" {
 		var known bool
 		if c.code, known = message.ErrorCode(r.Error); !known || c.code == 0 {
-			p := rest.Refuse("Kafka has no error %s", r.Error)
+			p := rest.Refuse("unknown Kafka error %s", r.Error)
 			p.Allowed = message.ErrorNames()
 			return c, p
 		}
@@ -163,11 +163,11 @@ func (r Rule) checkAct() error {
 	}
 	switch {
 	case ends == 0 && !late:
-		return &rest.Problem{Status: 400, Text: "the rule doesn't say what happens",
+		return &rest.Problem{Status: 400, Text: "the rule has no action",
 			Allowed: []string{"error", "delay", "jitter", "bandwidth", "throttle", "close", "noAnswer", "observe"}}
 	case ends > 1 || late && ends > 0 && r.Error == "":
-		return rest.Refuse("only one of error, close, noAnswer and observe is possible; " +
-			"delay, jitter, bandwidth and throttle go with error only")
+		return rest.Refuse("set only one of error, close, noAnswer and observe; delay, jitter, bandwidth and throttle can " +
+			"be combined with error only")
 	case r.Close != "" && r.Close != Before && r.Close != After:
 		return &rest.Problem{Status: 400, Text: "close can't be " + string(r.Close),
 			Allowed: []string{string(Before), string(After)}}
@@ -179,13 +179,13 @@ func (r Rule) checkAct() error {
 	case r.Bandwidth < 0:
 		return rest.Refuse("bandwidth can't be negative")
 	case pattern > maxPatternBytes:
-		return rest.Refuse("key, value, contains and headers have %d bytes (allowed: %d)", pattern, maxPatternBytes)
+		return rest.Refuse("key, value, contains and headers total %d bytes; the limit is %d", pattern, maxPatternBytes)
 	case r.Skip < 0 || r.Times < Always:
 		return rest.Refuse("times and skip can't be negative")
 	case !(r.Probability >= 0 && r.Probability <= 1):
 		return rest.Refuse("probability must be at most 1")
 	case r.Partition != nil && r.Topic == "":
-		return rest.Refuse("a partition needs its topic")
+		return rest.Refuse("partition requires a topic")
 	}
 	return nil
 }
@@ -194,10 +194,10 @@ func (r Rule) checkAct() error {
 func (r Rule) fits(api int16) error {
 	request := kmsg.RequestForKey(api)
 	if v := r.Version; v != nil && (*v < 0 || *v > request.MaxVersion()) && api != int16(kmsg.ApiVersions) {
-		return rest.Refuse("%s has no version %d (allowed: 0 to %d)", message.APIName(api), *v, request.MaxVersion())
+		return rest.Refuse("%s has no version %d; it has 0 to %d", message.APIName(api), *v, request.MaxVersion())
 	}
 	if r.ofRecords() && api != int16(kmsg.Produce) {
-		return rest.Refuse("key, value, contains and headers are those of records in Produce, not in %s",
+		return rest.Refuse("key, value, contains and headers apply only to Produce, not to %s",
 			message.APIName(api))
 	}
 	about := message.About(request)

@@ -62,5 +62,6 @@ func (j *Journal) missed(f *filter) (apis []string) {
 // incomplete is the error of who wants to count requests of which some are missed.
 func incomplete(apis []string) error {
 	return &rest.Problem{Status: http.StatusConflict, Text: "requests of " + strings.Join(apis, ", ") +
-		" are recorded only from now on: forget all requests (DELETE /v1/requests, or ClearRequests) before those that count"}
+		" are recorded only from now on; clear the requests (DELETE /v1/requests, or ClearRequests) before those that you " +
+		"want to count"}
 }

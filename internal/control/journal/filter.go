@@ -11,17 +11,17 @@ import (
 
 // Filter says which requests are wanted: those for which all that is given holds. The zero Filter wants all.
 type Filter struct {
-	API string `json:"api,omitempty" jsonschema:"name or number of an API, such as OffsetCommit"`
+	API string `json:"api,omitempty" jsonschema:"name or key of an API, such as OffsetCommit"`
 
-	Topic           string `json:"topic,omitempty" jsonschema:"the request, or the records that it got, are about this topic"`
-	Partition       *int32 `json:"partition,omitempty" jsonschema:"of the topic"`
+	Topic           string `json:"topic,omitempty" jsonschema:"a topic in the request or in the fetched records"`
+	Partition       *int32 `json:"partition,omitempty" jsonschema:"partition of the topic"`
 	Group           string `json:"group,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
 
 	ClientID string    `json:"clientId,omitempty"`
-	Error    string    `json:"error,omitempty" jsonschema:"name or number of an error that the answer has, such as NOT_COORDINATOR; NONE: it has none"`
+	Error    string    `json:"error,omitempty" jsonschema:"name or code of an error in the response, such as NOT_COORDINATOR; NONE for no error"`
 	Since    time.Time `json:"since,omitzero" jsonschema:"only requests that arrived at this time or later"`
-	Broker   *int32    `json:"broker,omitempty" jsonschema:"node id of the broker that answered"`
+	Broker   *int32    `json:"broker,omitempty" jsonschema:"node ID of the broker that responded"`
 }
 
 // TopicNames finds the name of a topic by its id; "" if there is none.
@@ -40,7 +40,7 @@ func (f Filter) check(names TopicNames) (*filter, error) {
 	if f.API != "" {
 		key, ok := message.APIKey(f.API)
 		if !ok {
-			p := rest.Refuse("there is no API %s", f.API)
+			p := rest.Refuse("unknown Kafka API %s", f.API)
 			p.Allowed = message.APINames()
 			return nil, p
 		}
@@ -49,7 +49,7 @@ func (f Filter) check(names TopicNames) (*filter, error) {
 	if f.Error != "" {
 		code, ok := message.ErrorCode(f.Error)
 		if !ok {
-			p := rest.Refuse("Kafka has no error %s", f.Error)
+			p := rest.Refuse("unknown Kafka error %s", f.Error)
 			p.Allowed = message.ErrorNames()
 			return nil, p
 		}

@@ -32,8 +32,8 @@ func (j *Journal) names(v View) TopicNames {
 // List has requests.
 type List struct {
 	Requests []Request `json:"requests"`
-	Gone     uint64    `json:"gone" jsonschema:"how many older requests, of any kind, the journal had no room for"`
-	Missed   []string  `json:"missed,omitempty" jsonschema:"APIs that weren't recorded from the beginning, because requests with records are recorded only once somebody has asked for requests"`
+	Gone     uint64    `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the journal"`
+	Missed   []string  `json:"missed,omitempty" jsonschema:"APIs that weren't recorded from the start: requests with records are recorded only after the first query"`
 }
 
 // List returns the newest requests that match, at most limit, the oldest first.
@@ -168,12 +168,12 @@ func (j *Journal) HasClient(id string) bool {
 // Client is a client that is connected.
 type Client struct {
 	ClientID  string   `json:"clientId"`
-	Software  string   `json:"software,omitempty" jsonschema:"what the client calls itself"`
-	Version   string   `json:"version,omitempty" jsonschema:"of the software"`
+	Software  string   `json:"software,omitempty" jsonschema:"the client's software name"`
+	Version   string   `json:"version,omitempty" jsonschema:"the client's software version"`
 	User      string   `json:"user,omitempty"`
-	Addresses []string `json:"addresses" jsonschema:"of its connections, as HOST:PORT"`
-	APIs      []string `json:"apis" jsonschema:"what it has called last, the newest first"`
-	Groups    []string `json:"groups" jsonschema:"that it has been a member of lately"`
+	Addresses []string `json:"addresses" jsonschema:"its connections' addresses, as HOST:PORT"`
+	APIs      []string `json:"apis" jsonschema:"the APIs that it called, latest first"`
+	Groups    []string `json:"groups" jsonschema:"the groups that it was recently a member of"`
 }
 
 // ofMembers lists the APIs that members of groups call.

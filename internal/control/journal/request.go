@@ -13,25 +13,25 @@ import (
 
 // Request is a request of a client, and how it ended.
 type Request struct {
-	Number  uint64    `json:"number" jsonschema:"grows with each request that ends"`
+	Number  uint64    `json:"number" jsonschema:"increases with each completed request"`
 	Time    time.Time `json:"time" jsonschema:"when it arrived"`
-	Broker  int32     `json:"broker" jsonschema:"node id of the broker that answered"`
+	Broker  int32     `json:"broker" jsonschema:"node ID of the broker that responded"`
 	API     string    `json:"api"`
 	Version int16     `json:"version"`
 
 	ClientID        string `json:"clientId"`
-	Software        string `json:"software,omitempty" jsonschema:"what the client calls itself"`
+	Software        string `json:"software,omitempty" jsonschema:"the client's software name"`
 	SoftwareVersion string `json:"softwareVersion,omitempty"`
-	Address         string `json:"address" jsonschema:"the client's, as HOST:PORT"`
+	Address         string `json:"address" jsonschema:"the client's address, as HOST:PORT"`
 	User            string `json:"user,omitempty"`
 
-	Took time.Duration `json:"took" jsonschema:"from the arrival to the answer"`
+	Took time.Duration `json:"took" jsonschema:"time from arrival to response"`
 	// Unanswered is empty if there is an answer.
-	Unanswered string   `json:"unanswered,omitempty" jsonschema:"why there is no answer: notWanted (acks=0), closed (by the broker), or disconnected"`
-	Errors     []string `json:"errors,omitempty" jsonschema:"names of the errors in the answer, each once"`
+	Unanswered string   `json:"unanswered,omitempty" jsonschema:"why there was no response: notWanted (acks=0), closed (by the broker) or disconnected"`
+	Errors     []string `json:"errors,omitempty" jsonschema:"the distinct error names in the response"`
 
-	Request  json.RawMessage `json:"request,omitempty" jsonschema:"the fields by their names; sizes and offsets in place of record batches"`
-	Response json.RawMessage `json:"response,omitempty" jsonschema:"the same of the answer"`
+	Request  json.RawMessage `json:"request,omitempty" jsonschema:"the request's fields by name, with sizes and offsets in place of record batches"`
+	Response json.RawMessage `json:"response,omitempty" jsonschema:"the response's fields, in the same form"`
 }
 
 // show returns an entry for people. records is how many records are shown in a request or answer.

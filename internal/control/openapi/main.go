@@ -42,8 +42,9 @@ func describe(routes []rest.Route) ([]byte, error) {
 	document, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
 		"info": object{"title": "kbroker control API", "version": "1",
-			"description": "Steers a kbroker from tests: reset, wait, fail, move time. Calls also take what is clear: one " +
-				"object in place of a list, numbers as text and the other way round, and fields in the query in place of a body."},
+			"description": "Controls a kbroker from tests: reset it, wait for conditions, inject faults and move its clock. " +
+				"Calls also accept a single object in place of a list, numbers as strings and vice versa, and query parameters " +
+				"in place of a body."},
 		"servers":    []object{{"url": "/v1"}},
 		"paths":      paths,
 		"components": object{"schemas": c.schemas},
@@ -108,8 +109,9 @@ func (c *components) operation(r rest.Route) (object, error) {
 func (c *components) responses(r rest.Route, waits bool) (object, error) {
 	failure := ref("Failure")
 	asJSON := func(schema any) object { return object{"application/json": object{"schema": schema}} }
-	all := object{"default": object{"content": asJSON(failure), "description": "Not done. 400: the request is wrong. " +
-		"404: what it names doesn't exist. 409: it can't be done as things are. 503: no broker is ready. 500: it failed."}}
+	all := object{"default": object{"content": asJSON(failure), "description": "The call failed. 400: the request is " +
+		"invalid. 404: the resource doesn't exist. 409: it conflicts with the current state. 503: no broker is ready. " +
+		"500: internal error."}}
 	if r.Out == nil {
 		all["200"] = object{"description": "done", "content": bytesOf(r.Media)}
 		return all, nil
@@ -124,7 +126,7 @@ func (c *components) responses(r rest.Route, waits bool) (object, error) {
 	}
 	all["200"] = object{"description": "done", "content": content}
 	if waits {
-		all["504"] = object{"description": "It didn't come about in time. state is how things are.",
+		all["504"] = object{"description": "The wait timed out. state has the current state.",
 			"content": asJSON(failure)}
 	}
 	return all, nil

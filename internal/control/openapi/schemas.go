@@ -64,15 +64,15 @@ func newComponents() *components {
 	return &components{types: map[string]reflect.Type{}, answers: map[string]bool{},
 		schemas: map[string]*jsonschema.Schema{
 			"Duration": {Type: "string", Examples: []any{"500ms", "2h30m", "7d", "PT5S"},
-				Description: "a duration such as 500ms, 2h30m or 7d. Calls also take ISO 8601, such as PT5S"},
-			"Data":        {Description: `text, or {"base64": "..."} for what isn't text; any other JSON is written as it is`},
+				Description: "a duration such as 500ms, 2h30m or 7d, or in ISO 8601, such as PT5S"},
+			"Data":        {Description: `text, or {"base64": "..."} for binary data; any other JSON is stored as is`},
 			"CloseMoment": {Type: "string", Enum: []any{faults.Before, faults.After}},
 			"Sender":      {Type: "string", Enum: []any{faults.Clients, faults.Brokers}},
 			"Side":        {Type: "string", Enum: []any{control.FromAll, control.FromClients, control.FromBrokers}},
 			"Failure": {Type: "object", Required: []string{"error"}, Properties: map[string]*jsonschema.Schema{
-				"error":   {Type: "string", Description: "what is wrong, for a person"},
-				"allowed": {Type: "array", Items: &jsonschema.Schema{Type: "string"}, Description: "what would be right"},
-				"state":   {Description: "what there is instead of what was wanted"}}},
+				"error":   {Type: "string", Description: "a human-readable error message"},
+				"allowed": {Type: "array", Items: &jsonschema.Schema{Type: "string"}, Description: "the valid values"},
+				"state":   {Description: "the current state, where it differs from the expected one"}}},
 		}}
 }
 

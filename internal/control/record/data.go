@@ -54,7 +54,7 @@ func (d *Data) UnmarshalJSON(b []byte) error {
 		if named["base64"] != nil && len(named) == 1 {
 			var given binary
 			if json.Unmarshal(b, &given) != nil {
-				return errors.New("base64 isn't base64")
+				return errors.New("the base64 field is not valid base64")
 			}
 			*d = given.Base64
 			return nil

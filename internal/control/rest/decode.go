@@ -47,13 +47,13 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 func withAddress(given json.RawMessage, t reflect.Type, r *http.Request) (json.RawMessage, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil { // what can't be read would be left out
-		return nil, Refuse("the query can't be read: %v (allowed: %%25 for %%, and %%3B for ;)", err)
+		return nil, Refuse("malformed query: %v; escape %% as %%25 and ; as %%3B", err)
 	}
 	if t.Kind() == reflect.Slice {
 		t = t.Elem()
 		switch {
 		case given == nil && len(query) == 0:
-			return nil, Refuse("the body is missing (allowed: an object, or a list)")
+			return nil, Refuse("the body is missing; send a JSON object or list")
 		case given != nil && len(query) == 0:
 			return given, nil
 		}
@@ -121,7 +121,8 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	}
 	if !isJSON(r) { // browsers send other types for any web page
 		return nil, &Problem{Status: http.StatusUnsupportedMediaType,
-			Text: "the body's type must be application/json: curl --json '...', or -H 'Content-Type: application/json'"}
+			Text: "the body's content type must be application/json: use curl --json '...' or -H 'Content-Type: " +
+				"application/json'"}
 	}
 	decoded, err := text.Decode(content)
 	if err != nil {
@@ -136,7 +137,7 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 		return nil, Refuse("the body isn't JSON: %v", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, Refuse("there is something behind the JSON of the body")
+		return nil, Refuse("the body has trailing data after its JSON")
 	}
 	return given, nil
 }
@@ -150,7 +151,7 @@ func known(t reflect.Type, name string) (field, error) {
 		}
 		names = append(names, f.name)
 	}
-	p := Refuse("%q isn't known here", name)
+	p := Refuse("unknown field %q", name)
 	p.Allowed = names
 	return field{}, p
 }

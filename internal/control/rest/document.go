@@ -69,8 +69,8 @@ func Text(given []byte) (s string, err error) {
 				i++
 			}
 		case utf16.DecodeRune(first, unit(i+6)) == utf8.RuneError:
-			return "", fmt.Errorf(`%s is half a surrogate pair, which UTF-8 can't hold (allowed: whole characters, or `+
-				`{"base64": "..."} for any bytes of a record)`, given[i:i+6])
+			return "", fmt.Errorf(`%s is an unpaired surrogate, which UTF-8 can't encode; use {"base64": "..."} for binary `+
+				"record data", given[i:i+6])
 		default:
 			i += 11
 		}
@@ -82,7 +82,7 @@ func Text(given []byte) (s string, err error) {
 func checkUTF8(what, s string) error {
 	for at, r := range s {
 		if _, size := utf8.DecodeRuneInString(s[at:]); r == utf8.RuneError && size == 1 {
-			return Refuse(`%s isn't UTF-8: byte %d is 0x%02X (allowed: UTF-8, or {"base64": "..."} for any bytes of a record)`,
+			return Refuse(`%s isn't UTF-8: byte %d is 0x%02X; use {"base64": "..."} for binary record data`,
 				what, at+1, s[at])
 		}
 	}

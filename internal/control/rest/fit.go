@@ -173,7 +173,7 @@ func misfit(at string, given json.RawMessage, t reflect.Type) error {
 	case len(given) > maxShown:
 		shown = "that"
 	}
-	return Refuse("%s can't be %s (allowed: %s)", cmp.Or(at, "the body"), shown, typeName(t))
+	return Refuse("%s can't be %s; it must be %s", cmp.Or(at, "the body"), shown, typeName(t))
 }
 
 // typeName names a type for people who write JSON.

@@ -42,7 +42,8 @@ func Handler(routes func() []Route, describe func() []byte, log *slog.Logger) ht
 		case running <- struct{}{}:
 			defer func() { <-running }()
 		default:
-			fail(w, r, &Problem{Status: http.StatusServiceUnavailable, Text: "1,000 calls are running already"}, log)
+			fail(w, r, &Problem{Status: http.StatusServiceUnavailable, Text: "the limit of 1,000 concurrent calls " +
+				"is reached"}, log)
 			return
 		}
 		c := http.NewResponseController(w) // calls may wait longer than other pages take
@@ -67,7 +68,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 	if !errors.As(err, &p) {
 		p = &Problem{Status: http.StatusInternalServerError, Text: err.Error()}
 		if r.Context().Err() == nil {
-			log.Warn("a call failed", "method", r.Method, "path", r.URL.Path, "error", err)
+			log.Warn("control API call failed", "method", r.Method, "path", r.URL.Path, "error", err)
 		}
 	}
 	_ = answer(w, p.Status, failure{text.Printable(p.Text), p.Allowed, p.State})
@@ -93,9 +94,9 @@ type plainError struct {
 }
 
 func (p *plainError) WriteHeader(status int) {
-	what := "there is no " + p.to.URL.Path + "; GET /v1/openapi.json lists what there is"
+	what := "there is no " + p.to.URL.Path + "; GET /v1/openapi.json lists the routes"
 	if status == http.StatusMethodNotAllowed {
-		what = p.to.Method + " isn't possible here (allowed: " + p.Header().Get("Allow") + ")"
+		what = p.to.Method + " isn't supported here; use " + p.Header().Get("Allow")
 	}
 	p.Header().Set("Content-Type", "application/json")
 	p.ResponseWriter.WriteHeader(status)

@@ -84,13 +84,12 @@ func TestHandler(t *testing.T) {
 			`400 {"error":"bakes: \"P1M\" is not a duration: use a number with a unit, such as 500ms, 5s, 2h30m, 7d or PT5S"}`},
 		{"a surrogate pair is a character", "POST /menu", `{"name":"\\ud83d \ud83d\ude00"}`,
 			`200 [{"name":"\\ud83d 😀"}]`},
-		{"half a surrogate pair", "POST /menu", `{"name":"\ud83d\u0041"}`, `400 {"error":"name: \\ud83d is half a ` +
-			`surrogate pair, which UTF-8 can't hold (allowed: whole characters, or {\"base64\": \"...\"} for any ` +
-			`bytes of a record)"}`},
-		{"Latin-1", "POST /menu", "{\"name\":\"cr\xe8me\"}", `400 {"error":"the body isn't UTF-8: byte 12 is 0xE8 ` +
-			`(allowed: UTF-8, or {\"base64\": \"...\"} for any bytes of a record)"}`},
+		{"half a surrogate pair", "POST /menu", `{"name":"\ud83d\u0041"}`, `400 {"error":"name: \\ud83d is an ` +
+			`unpaired surrogate, which UTF-8 can't encode; use {\"base64\": \"...\"} for binary record data"}`},
+		{"Latin-1", "POST /menu", "{\"name\":\"cr\xe8me\"}", `400 {"error":"the body isn't UTF-8: byte 12 is 0xE8; ` +
+			`use {\"base64\": \"...\"} for binary record data"}`},
 		{"a query that can't be read", "GET /dishes/soup?tags=100%", "",
-			`400 {"error":"the query can't be read: invalid URL escape \"%\" (allowed: %25 for %, and %3B for ;)"}`},
+			`400 {"error":"malformed query: invalid URL escape \"%\"; escape % as %25 and ; as %3B"}`},
 		{"names of fields needn't have the right case", "POST /dishes/soup", `{"Portion":1}`,
 			`200 {"name":"soup","portion":1}`},
 		{"numbers and truth values do as text", "POST /dishes/soup", `{"notes":{"retention.ms":1000,"preallocate":true}}`,
@@ -111,29 +110,29 @@ func TestHandler(t *testing.T) {
 			`200 {"name":"soup"}`},
 		{"bytes are base64", "POST /dishes/soup", `{"photo":"AP8="}`, `200 {"name":"soup","photo":"AP8="}`},
 
-		{"an unknown field", "POST /dishes/soup", `{"salt":1}`, `400 {"error":"\"salt\" isn't known here","allowed":[` +
+		{"an unknown field", "POST /dishes/soup", `{"salt":1}`, `400 {"error":"unknown field \"salt\"","allowed":[` +
 			`"name","portion","hot","bakes","made","sides","tags","notes","photo"]}`},
 		{"an unknown field inside", "POST /dishes/soup", `{"sides":[{"size":1}]}`,
-			`400 {"error":"\"size\" isn't known here","allowed":["name"]}`},
-		{"an unknown part of the query", "GET /dishes/soup?salt=1", "", `400 {"error":"\"salt\" isn't known here",` +
+			`400 {"error":"unknown field \"size\"","allowed":["name"]}`},
+		{"an unknown part of the query", "GET /dishes/soup?salt=1", "", `400 {"error":"unknown field \"salt\"",` +
 			`"allowed":["name","portion","hot","bakes","made","sides","tags","notes","photo"]}`},
 		{"a duration without a unit", "POST /dishes/soup", `{"bakes":5}`,
 			`400 {"error":"bakes: \"5\" is not a duration: use a number with a unit, such as 500ms, 5s, 2h30m, 7d or PT5S"}`},
 		{"a time that is none", "POST /dishes/soup", `{"made":"noon"}`,
 			`400 {"error":"made: \"noon\" is not a date or time: use a format such as 2026-03-01T14:30:00Z, '2026-03-01 14:30' or 2026-03-01, or milliseconds since 1970"}`},
 		{"a text in place of a number", "GET /dishes/soup?portion=two", "",
-			`400 {"error":"portion can't be \"two\" (allowed: a whole number of 32 bits)"}`},
+			`400 {"error":"portion can't be \"two\"; it must be a whole number of 32 bits"}`},
 		{"a number that is too large", "POST /dishes/soup", `{"portion":3000000000}`,
-			`400 {"error":"portion can't be 3000000000 (allowed: a whole number of 32 bits)"}`},
+			`400 {"error":"portion can't be 3000000000; it must be a whole number of 32 bits"}`},
 		{"a text in place of an object", "POST /menu", `["soup"]`,
-			`400 {"error":"the body can't be \"soup\" (allowed: an object)"}`},
+			`400 {"error":"the body can't be \"soup\"; it must be an object"}`},
 		{"a list in place of a text", "POST /dishes/soup", `{"sides":[{"name":["bread"]}]}`,
-			`400 {"error":"sides.name can't be a list (allowed: text)"}`},
-		{"a list without a body", "POST /menu", "", `400 {"error":"the body is missing (allowed: an object, or a list)"}`},
+			`400 {"error":"sides.name can't be a list; it must be text"}`},
+		{"a list without a body", "POST /menu", "", `400 {"error":"the body is missing; send a JSON object or list"}`},
 		{"no JSON", "POST /dishes/soup", `{"name"`, `400 {"error":"the body isn't JSON: unexpected EOF"}`},
-		{"two documents", "POST /dishes/soup", `{} {}`, `400 {"error":"there is something behind the JSON of the body"}`},
-		{"no such path", "GET /cellar", "", `404 {"error":"there is no /cellar; GET /v1/openapi.json lists what there is"}`},
-		{"no such method", "DELETE /menu", "", `405 {"error":"DELETE isn't possible here (allowed: POST)"}`},
+		{"two documents", "POST /dishes/soup", `{} {}`, `400 {"error":"the body has trailing data after its JSON"}`},
+		{"no such path", "GET /cellar", "", `404 {"error":"there is no /cellar; GET /v1/openapi.json lists the routes"}`},
+		{"no such method", "DELETE /menu", "", `405 {"error":"DELETE isn't supported here; use POST"}`},
 		{"an error of the broker's", "POST /fail", "", `500 {"error":"the kitchen is closed"}`},
 		{"a problem has its status and state", "POST /late", "",
 			`504 {"error":"too late","state":{"name":"soup","bakes":"1m0s","bakesMillis":60000,"bakesIso":"PT1M"}}`},
@@ -245,7 +244,7 @@ func TestHandler_has_a_limit_of_running_calls(t *testing.T) {
 		go func() { answers <- ask() }()
 		<-began
 	}
-	if got := ask(); got != `503 {"error":"1,000 calls are running already"}` {
+	if got := ask(); got != `503 {"error":"the limit of 1,000 concurrent calls is reached"}` {
 		t.Error(got)
 	}
 	close(end)

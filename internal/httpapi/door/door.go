@@ -57,7 +57,8 @@ func (d *Door) Login(next http.Handler, refuse Refusal) http.Handler {
 			user, password, _ := r.BasicAuth()
 			if !d.cfg.Password(user, password) {
 				w.Header().Set("WWW-Authenticate", `Basic realm="kbroker", charset="UTF-8"`)
-				refuse(w, http.StatusUnauthorized, "this needs one of the broker's users: curl --user NAME:PASSWORD")
+				refuse(w, http.StatusUnauthorized, "authentication required; pass one of the broker's users: curl --user "+
+					"NAME:PASSWORD")
 				return
 			}
 			c.Session.Principal, c.Session.Mechanism, c.LoggedIn = auth.User(user), "PLAIN", true
@@ -72,7 +73,7 @@ func (d *Door) Admin(next http.Handler, refuse Refusal) http.Handler {
 	return d.Login(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
 		if c.LoggedIn && !c.MayOnCluster(kmsg.ACLOperationAlter) {
-			refuse(w, http.StatusForbidden, c.Session.Principal.String()+" may not do this: it needs Alter on the cluster")
+			refuse(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this needs Alter on the cluster")
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-const otherSite = "web pages of other sites may not do this"
+const otherSite = "cross-site requests are not allowed"
 
 // privateDomains are those below which nobody can register a name in the internet's DNS.
 var privateDomains = []string{".localhost", ".local", ".internal", ".localdomain", ".home.arpa", ".test", ".svc"}
@@ -22,8 +22,7 @@ func (d *Door) foreign(r *http.Request) string {
 	// A site can point its own name at this broker. Its pages are then of the same origin, and only Host tells.
 	host := hostOf(r.Host)
 	if !d.named(host) && !private(host) {
-		return fmt.Sprintf("this broker doesn't know the name %q, which may be another site's; if it is the broker's, "+
-			"start it with --http-host %s", host, host)
+		return fmt.Sprintf("unknown host name %q; if it is this broker's, start the broker with --http-host %s", host, host)
 	}
 	if origin := r.Header.Get("Origin"); origin != "" {
 		if d.ownOrigin(origin, r) {

@@ -209,7 +209,7 @@ func (d *dumper) file(name string, in folder, named bool) error {
 		if !named {
 			return nil
 		}
-		return fmt.Errorf("%s: nothing is known of files with that name", name)
+		return fmt.Errorf("%s: unknown file type", name)
 	}
 	head := newItem("file").add("file", name, 0).add("type", kind, 0).add("bytes", size, 0).with("leftover", n.Leftover)
 	if in.aside != "" {

@@ -59,7 +59,7 @@ func (d *fileDump) offsetIndex() error {
 		offset := d.name.Base + int64(e.RelativeOffset)
 		wrong := ""
 		if e.RelativeOffset <= last.RelativeOffset || e.Position <= last.Position {
-			wrong = fmt.Sprintf("entry %d doesn't rise", i)
+			wrong = fmt.Sprintf("entry %d is out of order", i)
 		}
 		last = e
 		it := newItem("entry").add("file", jsonOnly{d.path}, 0).add("offset", offset, 20).add("position", e.Position, 0)
@@ -74,7 +74,7 @@ func (d *fileDump) timeIndex() error {
 		offset := d.name.Base + int64(e.RelativeOffset)
 		wrong := ""
 		if e.TimestampMillis <= last.TimestampMillis || e.RelativeOffset <= last.RelativeOffset {
-			wrong = fmt.Sprintf("entry %d doesn't rise", i)
+			wrong = fmt.Sprintf("entry %d is out of order", i)
 		}
 		last = e
 		it := newItem("entry").add("file", jsonOnly{d.path}, 0).add("timestamp", jsonOnly{e.TimestampMillis}, 0).
@@ -92,7 +92,7 @@ func (d *fileDump) txnIndex() error {
 		case version != 0:
 			wrong = fmt.Sprintf("entry %d has version %d", i, version)
 		case t.LastOffset <= last || t.FirstOffset > t.LastOffset:
-			wrong = fmt.Sprintf("entry %d doesn't rise", i)
+			wrong = fmt.Sprintf("entry %d is out of order", i)
 		}
 		last = t.LastOffset
 		it := newItem("aborted").add("file", jsonOnly{d.path}, 0).add("producer_id", t.ProducerID, 18).add("first_offset",
@@ -200,7 +200,7 @@ func (d *fileDump) metadataCheckpoint(index uint64) error {
 		return d.bad(-1, err.Error())
 	}
 	if img.Index != index {
-		if err := d.bad(-1, fmt.Sprintf("it says that it ends with entry %d", img.Index)); err != nil {
+		if err := d.bad(-1, fmt.Sprintf("it declares %d as its last entry", img.Index)); err != nil {
 			return err
 		}
 	}

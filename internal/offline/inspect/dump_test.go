@@ -42,7 +42,7 @@ func TestDump_marks_the_bad_batch_and_goes_on_behind_it(t *testing.T) {
 		bad  []string
 		good int // number of batches that are shown as good
 	}{
-		{"a record's bit", flip(whole, at[1]+80), []string{"wrong checksum", "found_by=\"the batch behind it\""},
+		{"a record's bit", flip(whole, at[1]+80), []string{"wrong checksum", "found_by=\"the following batch\""},
 			len(at) - 1},
 		{"the length", flip(whole, at[1]+11), []string{"found_by=searching"}, len(at) - 1},
 		{"a huge length", flip(whole, at[1]+8), []string{"torn batch", "found_by=searching"}, len(at) - 1},
@@ -50,7 +50,7 @@ func TestDump_marks_the_bad_batch_and_goes_on_behind_it(t *testing.T) {
 		{"bytes between batches", splice(whole, at[2], []byte("this is no batch\x02\x02\x02")), []string{"skipped=19"},
 			len(at)},
 		{"zeros to the end", append(whole[:at[3]:at[3]], make([]byte, 500)...),
-			[]string{"zeroed", "skipped=500", "nothing more up to the end"}, 3},
+			[]string{"zeroed", "skipped=500", "no valid batch up to the end"}, 3},
 		{"zeros that a broker writes ahead", append(whole[:at[3]:at[3]], make([]byte, 8192-at[3])...), nil, 3},
 		{"cut", whole[:at[3]+20], []string{"torn batch", "skipped=20"}, 3},
 		{"only bytes", []byte("hello, world"), []string{"torn batch", "pos=0"}, 0},
@@ -241,12 +241,12 @@ func TestDump_unpacks_no_more_than_its_limit(t *testing.T) {
 	bomb := batch.NewBuilder().SetCodec(batch.Zstd, batch.DefaultLevel).Append(now, nil, make([]byte, 8<<20)).Build()
 	spit(t, fsys, file, bomb)
 	text := dump(t, fsys, file, DumpOptions{Records: true, Limits: Limits{MaxDecompressedBytes: 1 << 20}})
-	if !strings.Contains(text, "crc=ok") || !strings.Contains(text, "unpack to more than 1048576 bytes") {
+	if !strings.Contains(text, "crc=ok") || !strings.Contains(text, "decompress to more than 1048576 bytes") {
 		t.Error(text)
 	}
 	if text := dump(t, fsys, file,
 		DumpOptions{Records: true, Limits: Limits{MaxBatchBytes: 100}}); !strings.Contains(text,
-		"larger than the 100 bytes that are read") {
+		"exceeds the read limit of 100 bytes") {
 		t.Error(text)
 	}
 }
@@ -255,7 +255,7 @@ func TestDump_refuses_files_that_it_knows_nothing_of(t *testing.T) {
 	fsys := dataDir(t)
 	spit(t, fsys, "/data/notes.txt", []byte("x"))
 	if err := Dump(context.Background(), fsys, "/data/notes.txt", &bytes.Buffer{},
-		DumpOptions{ToOffset: -1}); err == nil || !strings.Contains(err.Error(), "nothing is known") {
+		DumpOptions{ToOffset: -1}); err == nil || !strings.Contains(err.Error(), "unknown file type") {
 		t.Errorf("%v", err)
 	}
 	if err := Dump(context.Background(), fsys, "/data/missing", &bytes.Buffer{}, DumpOptions{}); err == nil {

@@ -71,7 +71,7 @@ func decodeMetadata(value []byte) *decoded {
 	case len(value) == 0:
 		d.err = errors.New("no entry")
 	case len(value) > maxMetadataValue:
-		d.err = fmt.Errorf("larger than the %s that are decoded", sizeText(maxMetadataValue))
+		d.err = fmt.Errorf("larger than the decoding limit of %s", sizeText(maxMetadataValue))
 	case value[0] != entryNormal:
 		d.value = object{{"entry_type", value[0]}, {"bytes", len(value) - 1}}
 	case len(value) == 1:

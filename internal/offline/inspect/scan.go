@@ -95,7 +95,7 @@ func (s *logScan) stretch(ctx context.Context, pos int64, fn func(b *scanned) er
 		after := b.pos + b.size()
 		if !b.badCRC {
 			// The batch is intact except for its offset. So the following batches are checked against this offset.
-			b.resume, b.how = after, "the batch behind it"
+			b.resume, b.how = after, "the following batch"
 			if s.base < 0 || h.LastOffset()-s.base <= storage.MaxRelativeOffset {
 				s.next = h.NextOffset()
 			}
@@ -140,7 +140,7 @@ func (s *logScan) findNext(ctx context.Context, b *scanned, declared int64) erro
 			return err
 		}
 		if ok {
-			b.resume, b.how = declared, "the batch behind it"
+			b.resume, b.how = declared, "the following batch"
 			return nil
 		}
 	}
@@ -158,15 +158,15 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 			return 0, "", err
 		}
 		if s.left <= 0 {
-			return s.size, "nothing more: there is too much damage to look on", nil
+			return s.size, "no valid batch: too much corruption to search further", nil
 		}
 		if from-pos > maxResyncBytes {
-			return s.size, fmt.Sprintf("nothing within %s; what follows wasn't read", sizeText(maxResyncBytes)), nil
+			return s.size, fmt.Sprintf("no valid batch within %s; the rest wasn't read", sizeText(maxResyncBytes)), nil
 		}
 		b := buf[:min(int64(len(buf)), s.size-from)]
 		if n, err := s.file.ReadAt(b, from); n < len(b) {
 			if err == nil || errors.Is(err, io.EOF) {
-				return s.size, "nothing more: the file was cut meanwhile", nil
+				return s.size, "no valid batch: the file was truncated concurrently", nil
 			}
 			return 0, "", err
 		}
@@ -194,7 +194,7 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 		}
 		from += int64(starts)
 	}
-	return s.size, "nothing more up to the end of the file", nil
+	return s.size, "no valid batch up to the end of the file", nil
 }
 
 // plausible says whether a header could belong to the next batch of this log.
@@ -224,7 +224,7 @@ func (s *logScan) goodAt(pos int64) (bool, error) {
 // readBatch reads a whole batch, if it isn't larger than most bytes.
 func readBatch(f vfs.File, b *scanned, most int) ([]byte, error) {
 	if b.size() > int64(most) {
-		return nil, fmt.Errorf("a batch of %s is larger than the %s that are read", sizeText(b.size()), sizeText(int64(most)))
+		return nil, fmt.Errorf("a batch of %s exceeds the read limit of %s", sizeText(b.size()), sizeText(int64(most)))
 	}
 	buf := make([]byte, b.size())
 	if n, err := f.ReadAt(buf, b.pos); n < len(buf) {

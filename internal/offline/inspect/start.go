@@ -31,13 +31,13 @@ func (p *partition) tryStart() error {
 	if p.tp.Topic == quorum.MetadataTopic && !p.report.Running && p.fitsInMemory() {
 		// TryOpen meets any other error, too.
 		if err := quorum.FindDamage(over, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataDamaged) {
-			return p.tell("", Damage, "start-fails", -1, -1, "a start would be refused: %v", err)
+			return p.tell("", Damage, "start-fails", -1, -1, "startup would fail: %v", err)
 		}
 	}
 	_, err := storage.TryOpen(over, p.dir, p.tp, storage.TopicID{}, cfg, o)
 	if errors.Is(err, vfs.ErrBudget) {
 		return p.tell("", Note, "start-unknown", -1, -1,
-			"what a start would do wasn't worked out: it would write more than %s", sizeText(maxTriedBytes))
+			"startup wasn't simulated: it would write more than %s", sizeText(maxTriedBytes))
 	}
 	for _, c := range cuts {
 		if c.Ahead {
@@ -52,13 +52,13 @@ func (p *partition) tryStart() error {
 		if p.report.Running {
 			s = Note
 		}
-		return p.tell("", s, "start-fails", -1, -1, "a start would leave the partition offline: %v", err)
+		return p.tell("", s, "start-fails", -1, -1, "startup would leave the partition offline: %v", err)
 	}
 	if p.report.Running {
 		return nil
 	}
 	for _, w := range warnings.list {
-		if err := p.tell("", Mend, "start-mends", -1, -1, "a start would say: %s", w); err != nil {
+		if err := p.tell("", Mend, "start-mends", -1, -1, "startup would log: %s", w); err != nil {
 			return err
 		}
 	}
@@ -86,17 +86,17 @@ func (p *partition) cut(c storage.Cut) error {
 	}
 	if c.Segments > 0 {
 		return p.tell(name, s, "start-drops", c.Position, c.Offset,
-			"a start would drop the %d segments behind this one: the log would end at offset %d", c.Segments, c.Offset)
+			"startup would drop the %d segments after this one: the log would end at offset %d", c.Segments, c.Offset)
 	}
 	return p.tell(name, s, "start-cuts", c.Position, c.Offset,
-		"a start would cut %d bytes off (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
+		"startup would truncate %d bytes (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
 }
 
 // changes reports the files that a start would change, except for the cuts.
 func (p *partition) changes(over *vfs.Overlay, cuts []storage.Cut) error {
 	changes, err := over.Changes()
 	if err != nil {
-		return p.tell("", Note, "start-unknown", -1, -1, "what a start would change can't be told: %v", err)
+		return p.tell("", Note, "start-unknown", -1, -1, "can't determine what startup would change: %v", err)
 	}
 	var rewritten, removed []string
 	for _, c := range changes {
@@ -117,12 +117,12 @@ func (p *partition) changes(over *vfs.Overlay, cuts []storage.Cut) error {
 		}
 	}
 	if len(rewritten) > 0 {
-		if err := p.tell("", Note, "start-writes", -1, -1, "a start would write %s anew", names(rewritten)); err != nil {
+		if err := p.tell("", Note, "start-writes", -1, -1, "startup would rewrite %s", names(rewritten)); err != nil {
 			return err
 		}
 	}
 	if len(removed) > 0 {
-		return p.tell("", Note, "start-removes", -1, -1, "a start would remove or replace %s", names(removed))
+		return p.tell("", Note, "start-removes", -1, -1, "startup would remove or replace %s", names(removed))
 	}
 	return nil
 }

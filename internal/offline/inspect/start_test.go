@@ -19,7 +19,7 @@ func TestVerify_says_that_damaged_metadata_refuse_the_start(t *testing.T) {
 	log[len(log)/2] ^= 1
 	spit(t, fsys, folder+"/00000000000000000000.log", log)
 	_, found := verify(t, fsys, "/data")
-	if text := lines(found); !strings.Contains(text, "a start would be refused") || strings.Contains(text, "would cut") {
+	if text := lines(found); !strings.Contains(text, "startup would fail") || strings.Contains(text, "would truncate") {
 		t.Error(text)
 	}
 }

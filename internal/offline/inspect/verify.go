@@ -44,7 +44,7 @@ func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Repo
 		return v.report, err
 	}
 	if !info.IsDir() {
-		return v.report, fmt.Errorf("%s is no folder", dir)
+		return v.report, fmt.Errorf("%s is not a directory", dir)
 	}
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -93,7 +93,7 @@ func (v *verifier) found(f Finding) error {
 	key := f.File + "\x00" + f.Code
 	switch v.told[key]++; {
 	case v.told[key] == maxFindingsOfAKind+1:
-		f.Message = "and more of the same; they are counted only"
+		f.Message = "further findings of this kind are only counted"
 		f.Position, f.Offset = -1, -1
 	case v.told[key] > maxFindingsOfAKind:
 		v.count(f.Severity)
@@ -156,24 +156,24 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 		switch {
 		case f.aside == "-future":
 			if err := v.foundIn(p, Note, "future-folder",
-				"a partition that was moving here; a start goes on with that or removes it"); err != nil {
+				"a future replica of an unfinished move; startup resumes or removes it"); err != nil {
 				return err
 			}
 			continue
 		case f.aside == "-delete":
 			if err := v.foundIn(p, Note, "deleted-folder",
-				"a deleted partition that waits for its removal; a start removes it"); err != nil {
+				"a deleted partition that awaits removal; startup removes it"); err != nil {
 				return err
 			}
 			continue
 		case f.aside != "":
-			if err := v.foundIn(p, Note, "stray-folder", "a folder that was set aside; a start leaves it alone"); err != nil {
+			if err := v.foundIn(p, Note, "stray-folder", "a stray partition directory; startup ignores it"); err != nil {
 				return err
 			}
 			continue
 		case !f.set:
 			if err := v.foundIn(p, Note, "foreign-folder",
-				"not the folder of a partition; a start leaves it alone"); err != nil {
+				"not a partition directory; startup ignores it"); err != nil {
 				return err
 			}
 			continue
@@ -194,9 +194,9 @@ func (v *verifier) dirFile(p, name string) error {
 		name == dirs.UnsyncedFile, name == dirs.StartsFile:
 		return nil
 	case ok && n.Leftover != "":
-		return v.foundIn(p, Note, "leftover", "a file whose writing a crash interrupted")
+		return v.foundIn(p, Note, "leftover", "a partial file left by a crash")
 	}
-	return v.foundIn(p, Note, "foreign-file", "not a file of a data directory")
+	return v.foundIn(p, Note, "foreign-file", "unexpected file in a data directory")
 }
 
 // missing reports partitions that are in the metadata or the checkpoints but have no folder.
@@ -214,9 +214,9 @@ func (v *verifier) missing(dir string, seen map[storage.TopicPartition]bool) err
 		f := Finding{Severity: Damage, Code: "folder-missing", Partition: tp.String(), File: path.Join(dir, tp.String()),
 			Position: -1, Offset: point,
 			Message: fmt.Sprintf(
-				"there is no folder, but the partition was durable up to offset %d; a start begins it anew, empty", point)}
+				"the directory is missing, but the partition was durable up to offset %d; startup re-creates it empty", point)}
 		if v.dir.image == nil {
-			f.Severity, f.Message = Note, fmt.Sprintf("there is no folder, but %s knows the partition, up to offset %d",
+			f.Severity, f.Message = Note, fmt.Sprintf("the directory is missing, but %s lists the partition up to offset %d",
 				dirs.RecoveryPointCheckpoint, point)
 		}
 		if err := v.found(f); err != nil {
@@ -240,7 +240,8 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 	var err error
 	if present[string(dirs.FileLock)] {
 		if d.running, err = vfs.Locked(v.fs, path.Join(dir, string(dirs.FileLock))); err != nil {
-			if err := tell(string(dirs.FileLock), Note, "lock", "whether a broker runs can't be told: %v", err); err != nil {
+			if err := tell(string(dirs.FileLock), Note, "lock", "can't determine whether a broker is running: %v",
+				err); err != nil {
 				return err
 			}
 		}
@@ -249,7 +250,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 	v.report.Running, v.report.Clean = d.running, d.clean
 	if d.running {
 		if err := tell(string(dirs.FileLock), Note, "running",
-			"a broker is using the directory: what it is writing now isn't judged"); err != nil {
+			"a broker is using the directory; data that it is writing isn't checked"); err != nil {
 			return err
 		}
 	}
@@ -259,7 +260,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 			d.meta, err = dirs.ParseIdentity(b)
 		}
 		if err != nil {
-			if err := tell(string(dirs.FileMeta), Damage, "meta", "%v; a start refuses the directory", err); err != nil {
+			if err := tell(string(dirs.FileMeta), Damage, "meta", "%v; startup rejects the directory", err); err != nil {
 				return err
 			}
 		}
@@ -269,11 +270,11 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 		to      *map[storage.TopicPartition]int64
 		missing string
 	}{
-		{dirs.RecoveryPointCheckpoint, &d.recoveryPoints, "a start after a crash reads every log from its beginning"},
+		{dirs.RecoveryPointCheckpoint, &d.recoveryPoints, "startup after a crash recovers every log from its beginning"},
 		{dirs.LogStartCheckpoint, &d.logStarts,
 			"records that DeleteRecords removed, but whose segments remain, come back"},
-		{dirs.HighWatermarkCheckpoint, &d.highWatermarks, "a start takes each log's end"},
-		{dirs.CleanerCheckpoint, &d.cleaned, "compaction begins from the start"},
+		{dirs.HighWatermarkCheckpoint, &d.highWatermarks, "startup uses each log's end offset"},
+		{dirs.CleanerCheckpoint, &d.cleaned, "compaction restarts from the beginning"},
 	} {
 		if !present[c.name] {
 			continue
@@ -283,7 +284,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 			*c.to, err = dirs.ParseOffsetCheckpoint(b)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			if err := tell(c.name, Mend, "checkpoint", "%v; it is made anew, and %s", err, c.missing); err != nil {
+			if err := tell(c.name, Mend, "checkpoint", "%v; it is re-created, and %s", err, c.missing); err != nil {
 				return err
 			}
 		}
@@ -294,14 +295,14 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 		case err == nil && img.Index > 0:
 			d.image = img
 		case err != nil && !d.running:
-			if err := tell(metadata, Damage, "metadata", "the metadata can't be read on behind entry %d: %v", imageIndex(img),
+			if err := tell(metadata, Damage, "metadata", "the metadata is unreadable after entry %d: %v", imageIndex(img),
 				err); err != nil {
 				return err
 			}
 		}
 		if d.image != nil && d.meta.ClusterID != "" && d.image.ClusterID != "" && d.image.ClusterID != d.meta.ClusterID {
 			if err := tell(string(dirs.FileMeta), Damage, "cluster-id",
-				"it belongs to cluster %s, the metadata to %s; a start refuses that",
+				"it belongs to cluster %s, but the metadata to %s; startup rejects it",
 				d.meta.ClusterID, d.image.ClusterID); err != nil {
 				return err
 			}

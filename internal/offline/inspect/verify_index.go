@@ -86,7 +86,7 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 		if errors.Is(err, fs.ErrNotExist) {
 			// If this is only a note, the trial start reports it.
 			if c.kind != storage.FileTxnIndex && size > 0 && x.severity() != Note {
-				if err := x.tell(c.kind, x.severity(), -1, "missing; it is made anew from the log"); err != nil {
+				if err := x.tell(c.kind, x.severity(), -1, "missing; it is rebuilt from the log"); err != nil {
 					return x, err
 				}
 			}
@@ -100,7 +100,7 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 		}
 		x.files = append(x.files, f)
 		if rest := n % int64(c.entry); rest != 0 {
-			if err := x.tell(c.kind, x.severity(), n-rest, "a torn entry of %d bytes; the file is made anew from the log",
+			if err := x.tell(c.kind, x.severity(), n-rest, "a torn entry of %d bytes; the file is rebuilt from the log",
 				rest); err != nil {
 				return x, err
 			}
@@ -134,7 +134,7 @@ func (x *indexes) giveUp(kind storage.FileKind, r **entryReader, format string, 
 	}
 	*r = nil
 	return x.tell(kind, x.p.auxiliary(x.p.next, x.active), pos,
-		"entry %s; the file is made anew from the log when that is noticed, or when it is removed",
+		"entry %s; the file is rebuilt from the log when the broker detects this, or when you remove it",
 		fmt.Sprintf(format, args...))
 }
 
@@ -223,7 +223,7 @@ func (x *indexes) compareTimes(b *scanned) error {
 	case e == nil:
 		return nil
 	case e.RelativeOffset <= x.lastTime.RelativeOffset || e.TimestampMillis <= x.lastTime.TimestampMillis:
-		wrong = fmt.Sprintf("timestamp %d of offset %d doesn't rise", e.TimestampMillis, x.base+int64(e.RelativeOffset))
+		wrong = fmt.Sprintf("timestamp %d of offset %d is out of order", e.TimestampMillis, x.base+int64(e.RelativeOffset))
 	case int64(e.RelativeOffset) < h.BaseOffset-x.base:
 		wrong = fmt.Sprintf("timestamp %d of offset %d: no batch has that offset", e.TimestampMillis,
 			x.base+int64(e.RelativeOffset))
@@ -255,7 +255,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 	for e := x.abortedTxn; e != nil && e.LastOffset < h.BaseOffset; e = x.abortedTxn {
 		// Compaction removes markers that nobody needs any more, so their entries are skipped.
 		if e.LastOffset <= x.lastAborted || e.LastOffset < x.base || e.FirstOffset > e.LastOffset {
-			err := x.giveUp(storage.FileTxnIndex, &x.aborted, "of producer %d with offsets %d to %d can't be right",
+			err := x.giveUp(storage.FileTxnIndex, &x.aborted, "of producer %d with offsets %d to %d is invalid",
 				e.ProducerID, e.FirstOffset, e.LastOffset)
 			x.abortedTxn = nil
 			return err
@@ -268,7 +268,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 		if !abort || e.ProducerID != h.ProducerID || e.LastOffset != h.LastOffset() || ended != nil && !x.p.txns.full &&
 			e.FirstOffset > ended.first {
 			err := x.giveUp(storage.FileTxnIndex, &x.aborted,
-				"of producer %d with offsets %d to %d: no marker there aborts that", e.ProducerID, e.FirstOffset, e.LastOffset)
+				"of producer %d with offsets %d to %d has no abort marker", e.ProducerID, e.FirstOffset, e.LastOffset)
 			x.abortedTxn = nil
 			return err
 		}
@@ -288,7 +288,8 @@ func (x *indexes) compareAborted(b *scanned) error {
 		}
 	}
 	return x.p.tell(storage.SegmentFileName(x.base, storage.FileTxnIndex), s, "txnindex-missing", -1, h.LastOffset(),
-		"producer %d aborted offsets %d to %d, and no entry says so: readers of committed records get them", ended.producer,
+		"producer %d aborted offsets %d to %d, but the index has no entry: read_committed consumers get these records",
+		ended.producer,
 		ended.first, ended.last)
 }
 
@@ -298,13 +299,13 @@ func (x *indexes) end() error {
 		return nil
 	}
 	if e := x.offset; e != nil {
-		if err := x.giveUp(storage.FileIndex, &x.offsets, "offset %d at %d lies behind the log's end",
+		if err := x.giveUp(storage.FileIndex, &x.offsets, "offset %d at %d is beyond the log end offset",
 			x.base+int64(e.RelativeOffset), e.Position); err != nil {
 			return err
 		}
 	}
 	if e := x.time; e != nil {
-		if err := x.giveUp(storage.FileTimeIndex, &x.times, "timestamp %d of offset %d lies behind the log's end",
+		if err := x.giveUp(storage.FileTimeIndex, &x.times, "timestamp %d of offset %d is beyond the log end offset",
 			e.TimestampMillis, x.base+int64(e.RelativeOffset)); err != nil {
 			return err
 		}
@@ -314,7 +315,7 @@ func (x *indexes) end() error {
 		r    *entryReader
 	}{{storage.FileIndex, x.offsets}, {storage.FileTimeIndex, x.times}, {storage.FileTxnIndex, x.aborted}} {
 		if c.r != nil && c.r.err != nil {
-			if err := x.tell(c.kind, Mend, c.r.pos, "can't be read on: %v", c.r.err); err != nil {
+			if err := x.tell(c.kind, Mend, c.r.pos, "the rest can't be read: %v", c.r.err); err != nil {
 				return err
 			}
 		}

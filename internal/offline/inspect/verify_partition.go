@@ -100,7 +100,7 @@ func (p *partition) list(entries []fs.DirEntry) error {
 		name, ok := dirs.ParseFileName(e.Name())
 		switch {
 		case e.IsDir():
-			if err := p.tell(e.Name(), Note, "foreign-folder", -1, -1, "a folder within a partition's folder"); err != nil {
+			if err := p.tell(e.Name(), Note, "foreign-folder", -1, -1, "a directory inside a partition directory"); err != nil {
 				return err
 			}
 			continue
@@ -124,7 +124,7 @@ func (p *partition) list(entries []fs.DirEntry) error {
 				continue
 			}
 			if err := p.tell(e.Name(), Note, "foreign-file", -1, -1,
-				"not a file of a partition; a start leaves it alone"); err != nil {
+				"unexpected file in a partition directory; startup ignores it"); err != nil {
 				return err
 			}
 			continue
@@ -142,10 +142,10 @@ func (p *partition) list(entries []fs.DirEntry) error {
 	if len(p.segments) == 0 && !p.report.Running {
 		if p.recoveryPoint > 0 && p.recoveryPoint > p.logStart {
 			return p.tell("", Damage, "log-missing", -1, p.recoveryPoint,
-				"there is no .log file, but the partition was durable up to offset %d; a start begins it anew, empty",
+				"there is no .log file, but the partition was durable up to offset %d; startup re-creates it empty",
 				p.recoveryPoint)
 		}
-		return p.tell("", Note, "empty-folder", -1, -1, "there is no .log file; a start makes one")
+		return p.tell("", Note, "empty-folder", -1, -1, "there is no .log file; startup creates one")
 	}
 	return nil
 }
@@ -153,13 +153,13 @@ func (p *partition) list(entries []fs.DirEntry) error {
 func leftoverText(suffix string) string {
 	switch suffix {
 	case ".deleted":
-		return "a deleted segment's file; a start removes it"
+		return "a file of a deleted segment; startup removes it"
 	case ".cleaned":
-		return "an unfinished result of compaction; a start removes it"
+		return "output of an unfinished compaction; startup removes it"
 	case ".swap":
-		return "the result of a compaction that was about to take its place; a start finishes or undoes that"
+		return "a compacted segment that was about to be swapped in; startup completes or undoes the swap"
 	}
-	return "a file whose writing a crash interrupted; a start removes it"
+	return "a partial file left by a crash; startup removes it"
 }
 
 func (p *partition) checkMetadataCheckpoint(name string) error {
@@ -169,7 +169,7 @@ func (p *partition) checkMetadataCheckpoint(name string) error {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return p.tell(name, Damage, "metadata-checkpoint", -1, -1,
-			"%v; a start takes an older one, if the log reaches back to it", err)
+			"%v; startup uses an older one if the log reaches back to it", err)
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (p *partition) identity() error {
 			id, err = storage.ParsePartitionMetadata(b)
 		}
 		if err != nil {
-			if err := p.tell(name, Mend, "topic-id", -1, -1, "%v; a start writes it anew", err); err != nil {
+			if err := p.tell(name, Mend, "topic-id", -1, -1, "%v; startup rewrites it", err); err != nil {
 				return err
 			}
 		}
@@ -202,10 +202,10 @@ func (p *partition) identity() error {
 	switch {
 	case info == nil:
 		return p.tell("", s, "unknown-partition", -1, -1,
-			"the metadata know no such partition; a start sets the folder aside")
+			"the partition isn't in the metadata; startup renames the directory to -stray")
 	case id != (storage.TopicID{}) && t.ID != metadata.TopicID(id):
 		return p.tell("", s, "other-topic", -1, -1,
-			"it belongs to a topic with id %s, the metadata have %s; a start sets the folder aside",
+			"it belongs to topic ID %s, but the metadata has %s; startup renames the directory to -stray",
 			storage.FormatID(id), storage.FormatID(storage.TopicID(t.ID)))
 	}
 	return nil
@@ -227,7 +227,7 @@ func (p *partition) readEpochs() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return p.tell(name, Mend, "leader-epochs", -1, -1, "%v; a start makes it anew from the log", err)
+		return p.tell(name, Mend, "leader-epochs", -1, -1, "%v; startup rebuilds it from the log", err)
 	}
 	p.epochsRead = true
 	return nil
@@ -255,11 +255,12 @@ func (p *partition) gap(base int64) error {
 	switch {
 	case base < p.next:
 		return p.tell(name, Damage, "overlap", -1, base,
-			"the segment begins at offset %d, but the one before it goes up to %d", base, p.next-1)
+			"the segment starts at offset %d, but the previous one extends to %d", base, p.next-1)
 	case p.damaged:
 		return nil // already reported
 	case p.compacted:
-		return p.tell(name, Note, "gap", -1, base, "offsets %d to %d are missing, as compaction leaves it", p.next, base-1)
+		return p.tell(name, Note, "gap", -1, base, "offsets %d to %d are missing, as expected after compaction",
+			p.next, base-1)
 	}
 	return p.tell(name, Note, "gap", -1, base, "offsets %d to %d are missing", p.next, base-1)
 }
@@ -304,7 +305,7 @@ func (p *partition) readSegment(i int) error {
 		if p.ctx.Err() != nil || errors.As(err, new(*foundError)) {
 			return err
 		}
-		return p.tell(name, Damage, "unreadable", -1, p.next, "can't be read on: %v", err)
+		return p.tell(name, Damage, "unreadable", -1, p.next, "the rest can't be read: %v", err)
 	}
 	p.next = scan.next
 	return x.end()
@@ -320,7 +321,7 @@ func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, s
 	torn := errors.Is(b.bad, storage.ErrTornBatch)
 	if p.report.Running && active && b.resume == size && (torn || b.badCRC || errors.Is(b.bad, storage.ErrZeroedBatch)) {
 		return p.tell(name, Note, "active-tail", b.pos, p.next,
-			"the last %d bytes are no whole batch yet: the broker is writing them", size-b.pos)
+			"the last %d bytes are an incomplete batch that the broker is writing", size-b.pos)
 	}
 	p.damaged = true
 	code := "invalid-batch"
@@ -334,9 +335,9 @@ func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, s
 	}
 	how := ""
 	if b.resume < size {
-		how = fmt.Sprintf("; the next good batch stands at %d (%s)", b.resume, b.how)
+		how = fmt.Sprintf("; the next valid batch is at %d (%s)", b.resume, b.how)
 	} else if b.resume > b.pos {
-		how = fmt.Sprintf("; behind it comes %s", b.how)
+		how = fmt.Sprintf("; the search found %s", b.how)
 	}
 	return p.tell(name, Damage, code, b.pos, p.next, "%v%s", b.bad, how)
 }
@@ -355,7 +356,7 @@ func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) 
 		if at := epochOf(p.epochs, max(h.BaseOffset, p.logStart)); at != h.LeaderEpoch {
 			file := string(storage.FileLeaderEpochs)
 			if err := p.tell(file, p.auxiliary(h.LastOffset(), active), "leader-epochs", -1, h.BaseOffset,
-				"it says epoch %d of offset %d, the log has %d", at, h.BaseOffset, h.LeaderEpoch); err != nil {
+				"it has epoch %d for offset %d, but the log has %d", at, h.BaseOffset, h.LeaderEpoch); err != nil {
 				return err
 			}
 		}
@@ -408,7 +409,7 @@ func (p *partition) records(f vfs.File, name string, b *scanned) (*marker, error
 	err = batch.ScanRecords(whole, p.o.MaxDecompressedBytes, func(i int, r batch.Record, _ batch.Headers) error {
 		p.report.Records++
 		if int64(r.OffsetDelta) <= last || r.OffsetDelta > h.LastOffsetDelta {
-			return fmt.Errorf("record %d has offset %d where more than %d and at most %d is expected", i,
+			return fmt.Errorf("record %d has offset %d; expected more than %d and at most %d", i,
 				h.BaseOffset+int64(r.OffsetDelta),
 				h.BaseOffset+last, h.LastOffset())
 		}
@@ -428,7 +429,7 @@ func (p *partition) records(f vfs.File, name string, b *scanned) (*marker, error
 	}
 	if err != nil {
 		return m, p.tell(name, Damage, "records", b.pos, h.BaseOffset,
-			"the checksum is right, but the records can't be read: %v", err)
+			"the checksum is valid, but the records can't be read: %v", err)
 	}
 	return m, nil
 }
@@ -447,7 +448,8 @@ func (p *partition) checkEnds() error {
 	}
 	if p.hasLogStart && p.logStart > p.next {
 		if err := p.tell("", Mend, "log-start", -1, p.logStart,
-			"the log ends at offset %d, before its start at %d; a start begins it anew there", p.next, p.logStart); err != nil {
+			"the log ends at offset %d, before its start offset %d; startup resets it to the start offset",
+			p.next, p.logStart); err != nil {
 			return err
 		}
 	}
@@ -459,13 +461,13 @@ func (p *partition) checkEnds() error {
 	}
 	if n := len(p.epochs); n > 0 && p.epochs[n-1].StartOffset > p.next {
 		return p.tell(string(storage.FileLeaderEpochs), p.auxiliary(p.next, true), "leader-epochs", -1, p.next,
-			"epoch %d begins at offset %d, behind the log's end at %d; a start drops it", p.epochs[n-1].Epoch,
+			"epoch %d starts at offset %d, beyond the log end offset %d; startup drops it", p.epochs[n-1].Epoch,
 			p.epochs[n-1].StartOffset, p.next)
 	}
 	if !p.epochsRead && p.next > p.segments[0] && p.tp.Topic != quorum.MetadataTopic &&
 		!p.files[string(storage.FileLeaderEpochs)] && p.recoveryPoint > p.segments[0] {
 		return p.tell(string(storage.FileLeaderEpochs), Mend, "leader-epochs", -1, -1,
-			"missing; a start makes it anew from the log")
+			"missing; startup rebuilds it from the log")
 	}
 	return nil
 }
@@ -483,7 +485,7 @@ func (p *partition) checkSnapshots() error {
 		if err == nil {
 			err = storage.ReadProducerSnapshot(f, func(e storage.ProducerSnapshotEntry) error {
 				if e.LastOffset >= offset || e.TxnFirstOffset >= offset {
-					beyond = fmt.Sprintf("producer %d has offset %d, behind the snapshot's", e.ProducerID,
+					beyond = fmt.Sprintf("producer %d has offset %d, beyond the snapshot's offset", e.ProducerID,
 						max(e.LastOffset, e.TxnFirstOffset))
 				}
 				return nil
@@ -492,7 +494,7 @@ func (p *partition) checkSnapshots() error {
 		}
 		switch {
 		case err != nil:
-			if err := p.tell(name, s, "snapshot", -1, offset, "%v; a start takes an older one or reads the log",
+			if err := p.tell(name, s, "snapshot", -1, offset, "%v; startup uses an older one or reads the log",
 				err); err != nil {
 				return err
 			}
@@ -501,7 +503,7 @@ func (p *partition) checkSnapshots() error {
 				return err
 			}
 		case offset > p.next && !p.report.Running:
-			if err := p.tell(name, s, "snapshot", -1, offset, "it lies behind the log's end at %d; a start removes it",
+			if err := p.tell(name, s, "snapshot", -1, offset, "it is beyond the log end offset %d; startup removes it",
 				p.next); err != nil {
 				return err
 			}

@@ -99,10 +99,10 @@ func TestVerify_tells_each_kind_of_damage_with_its_severity(t *testing.T) {
 		message  string
 	}{
 		{"a bit of a record below the recovery point", change(first+".log", func(b []byte) []byte { b[100] ^= 1; return b }),
-			Damage, "wrong-checksum", "the next good batch stands at"},
+			Damage, "wrong-checksum", "the next valid batch is at"},
 		{"a torn tail", changeLast(".log", func(b []byte) []byte { return b[:len(b)-3] }), Damage, "torn-batch", "torn"},
 		{"a torn tail: what a start does", changeLast(".log", func(b []byte) []byte { return b[:len(b)-3] }), Damage,
-			"start-cuts", "bytes off (torn batch: the file ends inside of it): the log would end at offset"},
+			"start-cuts", "bytes (torn batch: the file ends inside of it): the log would end at offset"},
 		{"zeros at the end", changeLast(".log", func(b []byte) []byte { return append(b, make([]byte, 200)...) }), Damage,
 			"zeroed", "zeros"},
 		{"a base offset that falls", changeLast(".log", func(b []byte) []byte { batch.SetBaseOffset(b, 1); return b }),
@@ -117,46 +117,46 @@ func TestVerify_tells_each_kind_of_damage_with_its_severity(t *testing.T) {
 			"index", "points to no batch"},
 		{"an .index that goes on behind the log",
 			change(first+".index", func(b []byte) []byte { return append(b, 0, 0, 0x7f, 0, 0, 0, 0x7f, 0) }), Mend, "index",
-			"behind the log's end"},
+			"beyond the log end offset"},
 		{"a .timeindex with another time", change(first+".timeindex", func(b []byte) []byte { b[7]++; return b }), Mend,
 			"timeindex", "the batch there has"},
 		{"a .timeindex that doesn't rise", change(first+".timeindex", func(b []byte) []byte { return append(b, b[:12]...) }),
-			Mend, "timeindex", "doesn't rise"},
+			Mend, "timeindex", "out of order"},
 		{"a .txnindex without its entry", changeLast(".txnindex", func(b []byte) []byte { return nil }), Damage,
 			"txnindex-missing", "producer 7 aborted offsets 21 to 25"},
 		{"no .txnindex", func(t *testing.T, fsys vfs.FS) { remove(last(t, fsys, ".txnindex"))(t, fsys) }, Damage,
-			"txnindex-missing", "readers of committed records"},
+			"txnindex-missing", "read_committed consumers"},
 		{"a .txnindex of another producer", changeLast(".txnindex", func(b []byte) []byte { b[9]++; return b }), Mend,
-			"txnindex", "no marker there aborts that"},
+			"txnindex", "has no abort marker"},
 		{"a torn .txnindex", changeLast(".txnindex", func(b []byte) []byte { return b[:33] }), Mend, "txnindex",
 			"torn entry"},
 		{"a snapshot with a wrong checksum", changeLast(".snapshot", func(b []byte) []byte { b[20] ^= 1; return b }), Mend,
 			"snapshot", "wrong checksum"},
 		{"a snapshot that no start can use", changeLast(".snapshot", func(b []byte) []byte { b[20] ^= 1; return b }), Mend,
-			"start-mends", "a producer snapshot can't be used"},
+			"start-mends", "an unusable producer snapshot"},
 		{"a leader epoch checkpoint that isn't one",
 			change(dir+"leader-epoch-checkpoint", func([]byte) []byte { return []byte("x") }), Mend, "leader-epochs",
 			"malformed"},
 		{"a leader epoch checkpoint that says other epochs",
 			change(dir+"leader-epoch-checkpoint", func([]byte) []byte { return []byte("0\n1\n0 0\n") }), Mend, "leader-epochs",
-			"it says epoch 0 of offset 21, the log has 1"},
+			"it has epoch 0 for offset 21, but the log has 1"},
 		{"epochs behind the log's end",
 			change(dir+"leader-epoch-checkpoint", func(b []byte) []byte { return []byte("0\n3\n0 0\n1 21\n2 900\n") }), Mend,
-			"leader-epochs", "behind the log's end"},
+			"leader-epochs", "beyond the log end offset"},
 		{"a damaged partition.metadata",
 			change(dir+"partition.metadata", func([]byte) []byte { return []byte("version: 7") }), Mend, "topic-id",
 			"malformed"},
 		{"a damaged meta.properties", change("/data/meta.properties", func([]byte) []byte { return []byte("version=9\n") }),
-			Damage, "meta", "a start refuses the directory"},
+			Damage, "meta", "startup rejects the directory"},
 		{"a damaged recovery point checkpoint",
 			change("/data/recovery-point-offset-checkpoint", func([]byte) []byte { return []byte("0\n7\n") }), Mend,
-			"checkpoint", "reads every log from its beginning"},
+			"checkpoint", "recovers every log from its beginning"},
 		{"a log that is shorter than its recovery point",
 			change("/data/recovery-point-offset-checkpoint", func([]byte) []byte { return []byte("0\n1\norders 0 900\n") }),
 			Damage, "short", "durable up to 900"},
 		{"a log start behind the end", func(t *testing.T, fsys vfs.FS) {
 			spit(t, fsys, "/data/log-start-offset-checkpoint", []byte("0\n1\norders 0 900\n"))
-		}, Mend, "log-start", "begins it anew there"},
+		}, Mend, "log-start", "resets it to the start offset"},
 		{"a high watermark behind the end",
 			change("/data/replication-offset-checkpoint", func([]byte) []byte { return []byte("0\n1\norders 0 900\n") }), Note,
 			"high-watermark", "was 900"},
@@ -166,13 +166,13 @@ func TestVerify_tells_each_kind_of_damage_with_its_severity(t *testing.T) {
 			"up to offset 44"},
 		{"leftovers", func(t *testing.T, fsys vfs.FS) {
 			spit(t, fsys, first+".log.cleaned", []byte("x"))
-		}, Note, "leftover", "unfinished result of compaction"},
+		}, Note, "leftover", "unfinished compaction"},
 		{"a deleted partition", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, fsys.MkdirAll("/data/old-0.0123456789abcdef0123456789abcdef-delete"))
-		}, Note, "deleted-folder", "waits for its removal"},
+		}, Note, "deleted-folder", "awaits removal"},
 		{"a stray folder", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, fsys.MkdirAll("/data/old-0.0123456789abcdef0123456789abcdef-stray"))
-		}, Note, "stray-folder", "set aside"},
+		}, Note, "stray-folder", "stray partition directory"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -242,7 +242,7 @@ func TestVerify_beside_a_running_broker_the_tail_isnt_judged(t *testing.T) {
 	b := slurp(t, fsys, files[len(files)-1])
 	spit(t, fsys, files[len(files)-1], b[:len(b)-10])
 	r, found := verify(t, fsys, "/data")
-	if r.Wrong() || !r.Running || !strings.Contains(lines(found), "the broker is writing them") {
+	if r.Wrong() || !r.Running || !strings.Contains(lines(found), "the broker is writing") {
 		t.Errorf("%+v\n%s", r, lines(found))
 	}
 	b = slurp(t, fsys, files[0])

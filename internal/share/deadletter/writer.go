@@ -53,7 +53,7 @@ type Cluster interface {
 }
 
 // ErrTryAgain says that a partition can't take records at the moment.
-var ErrTryAgain = errors.New("the dead-letter topic's partition has no leader at the moment")
+var ErrTryAgain = errors.New("the dead-letter partition has no leader")
 
 // Writer writes dead letters (share.DeadLetterTopics).
 type Writer struct {
@@ -107,7 +107,8 @@ func (w *Writer) run(group string) {
 func (w *Writer) write(group string, all []letters) {
 	topic, err := w.cluster.Topic(w.ctx, group)
 	if err != nil {
-		w.log.Error("a share group's rejected records are archived without a dead letter", "group", group, "error", err)
+		w.log.Error("archiving rejected share group records without writing them to the dead-letter topic",
+			"group", group, "error", err)
 	}
 	byPartition := map[int32][]letters{}
 	for _, l := range all {
@@ -202,7 +203,7 @@ func (p *post) flush() {
 			}
 		}
 		if err != nil {
-			p.w.log.Error("dead letters can't be written", "topic", p.topic.Name, "partition", p.to,
+			p.w.log.Error("failed to write to the dead-letter topic", "topic", p.topic.Name, "partition", p.to,
 				"letters", p.builder.Len(), "error", err)
 		}
 		p.builder.Reset()

@@ -173,7 +173,7 @@ func (s *Shard) deletedTopics(out *coord.Output, ids map[[16]byte]bool) {
 	s.wakeForUpkeep(out)
 	out.Write(coord.Write{Records: records, Splits: true, Done: func(_ *coord.Output, err error) {
 		if err != nil {
-			s.log.Debug("share groups' state of deleted topics can't be deleted; the next upkeep tries again",
+			s.log.Debug("failed to delete share group state of deleted topics; retrying later",
 				"partition", s.partition, "error", err)
 		}
 	}})
