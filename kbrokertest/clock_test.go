@@ -287,7 +287,7 @@ func TestClock_by_HTTP(t *testing.T) {
 		{`{"advance":"-1s"}`, 400, "only moves forward"},
 		{`{"advance":"900000h"}`, 400, "100 years"},
 		{`{}`, 400, `"allowed":["{\"advance\":\"45s\"}"`},
-		{`{"freeze":true,"resume":true}`, 400, "contradict"},
+		{`{"freeze":true,"resume":true}`, 400, "conflicts with"},
 		{`{"reset":true}`, 200, `"ahead":"0s","aheadMillis":0,"aheadIso":"PT0S","frozen":false}`},
 	} {
 		if status, answer := post(t, b, "/v1/clock", c.body); status != c.status || !strings.Contains(answer, c.has) {

@@ -426,6 +426,12 @@ func TestTopicSettings_all_that_have_an_effect_are_tried(t *testing.T) {
 		"unclean.leader.election.enable",      // tested with elections, in cluster
 		"errors.deadletterqueue.group.enable", // tested with dead letters, in broker
 	}
+	for _, side := range []string{"key", "value"} { // tested with schema validation, in registry
+		for _, name := range []string{"confluent.%s.schema.validation", "confluent.%s.subject.name.strategy",
+			"redpanda.%s.schema.id.validation", "redpanda.%s.subject.name.strategy", "kbroker.%s.schema.payload.validation"} {
+			elsewhere = append(elsewhere, fmt.Sprintf(name, side))
+		}
+	}
 	for _, key := range append(config.Keys(config.Topic), config.OwnKeys(config.Topic)...) {
 		if key.Effect && !tried[key.Name] && !slices.Contains(elsewhere, key.Name) {
 			t.Errorf("the table says that %s has an effect, and no test shows it", key.Name)

@@ -167,9 +167,9 @@ func TestTopics_bad_input(t *testing.T) {
 		{func(t testing.TB) {
 			b.MakeTopics(t, kbrokertest.NewTopic{Name: "new"},
 				kbrokertest.NewTopic{Name: "b", Config: map[string]string{"x": "1"}})
-		}, "topic b can't be made: Unknown topic config name: x"},
+		}, "topic b can't be created: Unknown topic config name: x"},
 		{func(t testing.TB) { b.MakeTopics(t, kbrokertest.NewTopic{Name: "a b"}) },
-			"topic a b can't be made: Topic name is " +
+			"topic a b can't be created: Topic name is " +
 				"invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"},
 		{func(t testing.TB) {
 			b.Produce(t, "orders", kbrokertest.NewRecord{}, kbrokertest.NewRecord{Partition: &nine})

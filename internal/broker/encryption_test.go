@@ -185,7 +185,7 @@ func TestEncryption_TLS_01_a_listener_may_get_its_key_at_run_time(t *testing.T) 
 	store, authority := pemStore(t, "localhost")
 	settings := map[string]string{"kafka:listeners": "SSL://127.0.0.1:0", "data-dir": t.TempDir()}
 	if _, err := Start(t.Context(), given(t, settings), slog.New(slog.DiscardHandler)); err == nil ||
-		!strings.Contains(err.Error(), "the listener SSL uses SSL, but has no key") {
+		!strings.Contains(err.Error(), "listener SSL uses SSL, but has no key") {
 		t.Errorf("nobody could connect, but the broker starts: %v", err)
 	}
 	settings["kafka:listeners"] += ",PLAINTEXT://127.0.0.1:0"

@@ -89,7 +89,7 @@ func TestLimits_a_host_that_is_unknown_is_no_limit(t *testing.T) {
 	_, err := Start(t.Context(),
 		given(t, map[string]string{"kafka:max.connections.per.ip.overrides": "nosuch.invalid:4"}), nopLog())
 	if err == nil || !strings.Contains(err.Error(),
-		`max.connections.per.ip.overrides: the host "nosuch.invalid" isn't known`) {
+		`max.connections.per.ip.overrides: can't resolve host "nosuch.invalid"`) {
 		t.Errorf("%v", err)
 	}
 }

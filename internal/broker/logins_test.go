@@ -77,7 +77,7 @@ func TestLogins_refuse(t *testing.T) {
 		settings   []string
 	}{
 		{"no mechanism and no user",
-			"sasl.enabled.mechanisms: the listener CLIENTS uses SASL_PLAINTEXT, but nothing says how", nil},
+			"sasl.enabled.mechanisms: listener CLIENTS uses SASL_PLAINTEXT, but no SASL mechanism", nil},
 		{"SASL_15 Kerberos", "Kerberos (GSSAPI) isn't available; choose from PLAIN",
 			[]string{"sasl.enabled.mechanisms=GSSAPI"}},
 		{"an unknown mechanism", "mechanism plain is not supported", []string{"sasl.enabled.mechanisms=plain"}},

@@ -65,7 +65,8 @@ func TestStart_a_metadata_directory_is_locked_too(t *testing.T) {
 	started(t, map[string]string{"data-dir": filepath.Join(dir, "a"), "kafka:metadata.log.dir": meta})
 	_, err := Start(t.Context(),
 		given(t, map[string]string{"data-dir": filepath.Join(dir, "b"), "kafka:metadata.log.dir": meta}), nopLog())
-	if err == nil || !strings.Contains(err.Error(), "metadata.log.dir: ") || !strings.Contains(err.Error(), "allowed") {
+	if err == nil || !strings.Contains(err.Error(), "metadata.log.dir: ") ||
+		!strings.Contains(err.Error(), "use another directory") {
 		t.Errorf("%v", err)
 	}
 }
