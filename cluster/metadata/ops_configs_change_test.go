@@ -56,8 +56,8 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_refuses(t *testing.T) {
 		{nil, set("metric.reporters", "org.apache.kafka.common.metrics.JmxReporter"), ""},
 		{nil, set("metric.reporters", ""), ""},
 		{nil, set("group.consumer.assignment.interval.ms", "15001"),
-			"group.consumer.assignment.interval.ms: group.consumer.assignment.interval.ms is 15001 and " +
-				"group.consumer.max.assignment.interval.ms is 15000 (allowed: the first not above the second)"},
+			"group.consumer.assignment.interval.ms: group.consumer.assignment.interval.ms (15001) must not be greater " +
+				"than group.consumer.max.assignment.interval.ms (15000)"},
 		{nil, set("log.local.retention.ms", "604800001"),
 			"Invalid value 604800001 for configuration log.local.retention.ms: Value must not be more than log.retention.ms " +
 				"property value: 604800000"},

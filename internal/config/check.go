@@ -9,11 +9,11 @@ import (
 	"sync"
 )
 
-// valueError says that a value isn't allowed. Its text is the same as Kafka's.
+// valueError is the error for an invalid value. Its message is the same as Kafka's.
 type valueError struct {
 	Name, Value string
-	// Problem says what is wrong with the value. Whole is the whole error text, for errors that Kafka words in a
-	// sentence of their own.
+	// Problem describes what is wrong with the value. Whole is the entire message, for errors that don't follow Kafka's
+	// usual pattern.
 	Problem, Whole string
 }
 
@@ -27,7 +27,7 @@ func (e *valueError) Error() string {
 	return fmt.Sprintf("Invalid value %s for configuration %s: %s", e.Value, e.Name, e.Problem)
 }
 
-// Check says whether a value is allowed. The error is a *valueError.
+// Check validates a value. The error is a *valueError.
 func (k *Key) Check(value string) error {
 	p, problem := parse(k.Type, value)
 	if problem != "" {
@@ -152,7 +152,7 @@ func (r rule) checkString(k *Key, s string) *valueError {
 	return &valueError{Problem: "String must be one of: " + strings.Join(r.oneOf, ", ")}
 }
 
-// checkDuration checks from where a share group starts to read: an ISO 8601 duration that isn't negative.
+// checkDuration validates a share group's by_duration reset: an ISO 8601 duration that isn't negative.
 func (r rule) checkDuration(k *Key, s string) *valueError {
 	duration, ok := strings.CutPrefix(s, r.durationPrefix)
 	if _, valid := ISODuration(duration); !ok || !valid {

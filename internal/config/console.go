@@ -4,27 +4,27 @@ const ownUI = "ui"
 
 var consoleSettings = []ownSetting{
 	{name: ownUI, argument: "write|read|off",
-		doc: "What the console at --http may do, with the login and rights of --user. By default write where --control " +
-			"is on, else off."},
+		doc: "Access level of the web console at --http. It authenticates users of --user and applies their ACLs. The " +
+			"default is write if --control is on, and off otherwise."},
 }
 
-// UI says what the console may do.
+// UI is the access level of the console.
 type UI string
 
 const (
-	// UIOff shows nothing.
+	// UIOff disables the console.
 	UIOff UI = "off"
-	// UIRead shows, and changes nothing.
+	// UIRead makes it read-only.
 	UIRead UI = "read"
-	// UIWrite also sends records, and changes settings and offsets.
+	// UIWrite also allows producing records and changing configs and offsets.
 	UIWrite UI = "write"
 )
 
-// console reads --ui.
+// console parses --ui.
 func (b *builder) console(c *Config) (UI, error) {
 	v, given := b.own[ownUI]
 	switch {
-	case len(c.Listeners) == 0, given && truth(v.joined()) == "false": // a controller alone; a YAML file's off
+	case len(c.Listeners) == 0, given && truth(v.joined()) == "false": // a dedicated controller, or a YAML file's off
 		v.values = []string{string(UIOff)}
 	case !given:
 		v = ownValue{values: []string{string(UIOff)}, origin: b.own[ownControl].origin}

@@ -35,6 +35,7 @@ var composedNames = []string{
 	"share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.segment.bytes",
 	"transaction.state.log.replication.factor", "transaction.state.log.segment.bytes",
 	"controller.quota.window.num", "controller.quota.window.size.seconds",
+	"kbroker.auto.create.topics.enable", "kbroker.default.replication.factor", "kbroker.num.partitions",
 }
 
 // notTheBroker are directories whose code reads other programs' settings, or is used only by tests.

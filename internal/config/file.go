@@ -23,13 +23,13 @@ type fileSettings struct {
 	own   map[string]any // the program's own settings, by the names of their flags
 	lines map[string]int // their lines in the file
 	kafka []Setting
-	// properties says that it is a server.properties.
+	// properties is set if the file is a server.properties.
 	properties bool
 	// latin1 is the first line with a setting that isn't UTF-8; line 0 if there is none.
 	latin1 Origin
 }
 
-// maxFileSize bounds a configuration file, in bytes.
+// maxFileSize is the maximum size of a configuration file.
 const maxFileSize = 1 << 20
 
 // readFile reads a YAML file or a server.properties.
@@ -39,7 +39,7 @@ func readFile(path string) (s fileSettings, err error) {
 		return s, fileProblem(path, err)
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxFileSize {
-		return s, fmt.Errorf("--config: %s is not a file of at most 1 MiB", path)
+		return s, fmt.Errorf("--config: %s must be a regular file of at most 1 MiB", path)
 	}
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -94,7 +94,7 @@ func fileProblem(path string, err error) error {
 	return fmt.Errorf("--config: can't read %s: %w", path, err)
 }
 
-// assignment matches the beginning of a line in a properties file. No line of a YAML file matches.
+// assignment matches the start of a line in a properties file. No line of a YAML file matches.
 var assignment = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?m)^[ \t]*[\w.-]+[ \t]*=`)
 })
@@ -112,12 +112,12 @@ func isYAML(path, content string) bool {
 func readYAML(content string, origin Origin) (s fileSettings, err error) {
 	root, err := parseYAML(content)
 	if err != nil {
-		return s, fmt.Errorf("%s: it is not YAML: %w", origin, err)
+		return s, fmt.Errorf("%s: invalid YAML: %w", origin, err)
 	}
 	asWritten(root)
 	settings := map[string]any{}
 	if err := root.Decode(&settings); err != nil {
-		return s, fmt.Errorf("%s: it is not YAML with names and values: %w", origin, yamlProblem(err, content))
+		return s, fmt.Errorf("%s: the YAML document must be a map of names and values: %w", origin, yamlProblem(err, content))
 	}
 	s.own, s.lines = map[string]any{}, map[string]int{}
 	linesOf(s.lines, root, "")
@@ -134,9 +134,8 @@ func readYAML(content string, origin Origin) (s fileSettings, err error) {
 		case name == kafkaMap && (isMap || value == nil):
 			s.kafka = flatten(s.kafka, written+".", "", nested, origin, s.lines)
 		case name == kafkaMap:
-			return s,
-				fmt.Errorf("%s: %s must be a map of Kafka's properties (allowed: lines of PROPERTY: VALUE below it, indented)",
-					at.place(), name)
+			return s, fmt.Errorf("%s: %s must be a map of Kafka properties. Put indented lines of PROPERTY: VALUE below it",
+				at.place(), name)
 		case known(name) && !isMap:
 			s.kafka = append(s.kafka, Setting{Name: name, Value: scalar(value), Origin: at})
 		default:
@@ -159,7 +158,7 @@ func parseYAML(content string) (*yaml.Node, error) {
 		return nil, yamlProblem(err, content)
 	}
 	if err := decoder.Decode(&next); err == nil && len(next.Content) > 0 && next.Content[0].ShortTag() != "!!null" {
-		return nil, fmt.Errorf("line %d begins a second document (allowed: one)", next.Line)
+		return nil, fmt.Errorf("line %d starts a second document, but only one is supported", next.Line)
 	} else if err != nil && !errors.Is(err, io.EOF) {
 		return nil, yamlProblem(err, content)
 	}
@@ -169,7 +168,7 @@ func parseYAML(content string) (*yaml.Node, error) {
 	return first.Content[0], nil
 }
 
-// yamlProblem describes an error in one line. It names characters that people don't see when they look at the file.
+// yamlProblem describes an error in one line. It points out characters that are invisible in an editor.
 func yamlProblem(err error, content string) error {
 	if notText := text.CheckUTF8(content); notText != nil {
 		return notText
@@ -179,12 +178,11 @@ func yamlProblem(err error, content string) error {
 		number++
 		switch indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]; {
 		case strings.Contains(indent, "\t"):
-			return fmt.Errorf("line %d is indented with a tab (allowed: spaces)", number)
+			return fmt.Errorf("line %d is indented with a tab. Use spaces", number)
 		case strings.ContainsRune(line, '\u00a0'):
-			return fmt.Errorf("line %d has a no-break space (allowed: ordinary spaces)", number)
+			return fmt.Errorf("line %d contains a no-break space. Replace it with an ordinary space", number)
 		case strings.HasPrefix(line, "```"):
-			return fmt.Errorf("line %d is a mark round copied text, %q (allowed: the text between the marks)", number,
-				strings.TrimSpace(line))
+			return fmt.Errorf("line %d is a Markdown code fence, %q. Remove it", number, strings.TrimSpace(line))
 		}
 	}
 	return errors.New(strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "), "yaml: "))

@@ -14,8 +14,8 @@ var durationPattern = sync.OnceValue(func() *regexp.Regexp {
 		`(?:[Tt](?:(\+?[0-9]+)[Hh])?(?:(\+?[0-9]+)[Mm])?(?:(\+?[0-9]+(?:[.,][0-9]{0,9})?)[Ss])?)?$`)
 })
 
-// ISODuration reads an ISO 8601 duration as Java writes it, such as "P1DT2H3M4.5S". One that is too long for a
-// time.Duration is the longest there is. ok is false if s isn't a duration, or a negative one.
+// ISODuration parses an ISO 8601 duration exactly as strictly as Java does, such as "P1DT2H3M4.5S", for values that
+// Kafka validates. Too long a duration is capped. ok is false if s is invalid or negative.
 func ISODuration(s string) (d time.Duration, ok bool) {
 	m := durationPattern().FindStringSubmatch(s)
 	if m == nil || strings.ContainsAny(s[len(s)-1:], "PpTt") {

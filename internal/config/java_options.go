@@ -19,37 +19,38 @@ var javaOptions = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "KAFKA_HEAP_
 // jaasProperty is Java's property that names a JAAS file.
 const jaasProperty = "java.security.auth.login.config"
 
-// maxJAASFile bounds the size of a JAAS file, in bytes.
+// maxJAASFile is the maximum size of a JAAS file.
 const maxJAASFile = 1 << 20
 
-// JAASFile is the file with logins that Java's options name, as Kafka reads it.
+// JAASFile is the JAAS file that the JVM options name, as Kafka would read it.
 type JAASFile struct {
 	// Place is the variable and the file, for errors; "" if no file is named.
 	Place string
 	Text  Secret
-	// Err says why the file can't be read. It is an error only where the file is needed.
+	// Err is the error from reading the file. It matters only if the file is needed.
 	Err error
-	// Properties are all that the options give to Java, also where they name no file. The file may refer to them.
+	// Properties are the Java system properties in the options, even if there is no file. The file may refer to them.
 	Properties map[string]Secret
 }
 
-// JAAS returns the JAAS file. It was read when the configuration was made, if a listener asks for logins.
+// JAAS returns the JAAS file. It is read when the configuration is loaded, if a listener uses SASL.
 func (c *Config) JAAS() JAASFile { return c.jaas }
 
 // jaasFile reads the file that Java's options name.
 func jaasFile(environ map[string]string) JAASFile {
 	f, variable := JAASFile{Properties: map[string]Secret{}}, ""
 	for _, options := range javaOptions {
-		for _, option := range strings.Fields(unquote(environ[options])) { // Kafka's scripts know no quotes inside
+		for _, option := range strings.Fields(unquote(environ[options])) { // Kafka's scripts ignore inner quotes
 			if definition, ok := strings.CutPrefix(unquote(option), "-D"); ok {
 				name, value, _ := strings.Cut(definition, "=")
-				if f.Properties[name] = Secret(unquote(value)); name == jaasProperty {
+				f.Properties[name] = Secret(unquote(value))
+				if name == jaasProperty {
 					variable = options
 				}
 			}
 		}
 	}
-	// A second equals sign says that no other file counts.
+	// A second equals sign tells Java to ignore its default files.
 	named := strings.TrimPrefix(string(f.Properties[jaasProperty]), "=")
 	if named == "" {
 		return f
@@ -67,7 +68,7 @@ func jaasFile(environ map[string]string) JAASFile {
 	return f
 }
 
-// smallText reads a small file in any of the encodings that people save text in.
+// smallText reads a small file in UTF-8 or UTF-16.
 func smallText(path string) (string, error) {
 	content, err := smallFile(path)
 	if err != nil {
@@ -80,10 +81,10 @@ func smallText(path string) (string, error) {
 func smallFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, errors.Unwrap(err) // the path is known
+		return nil, errors.Unwrap(err) // the caller adds the path
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxJAASFile {
-		return nil, fmt.Errorf("it is not a file of at most %d MiB", maxJAASFile>>20)
+		return nil, fmt.Errorf("must be a regular file of at most %d MiB", maxJAASFile>>20)
 	}
 	content, err := os.ReadFile(path)
 	if err != nil {

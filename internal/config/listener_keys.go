@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// listenerPrefix begins the names of settings for a single listener: listener.name.LISTENER.SETTING, with the listener
+// listenerPrefix starts the names of settings for a single listener: listener.name.LISTENER.SETTING, with the listener
 // in lower case.
 const listenerPrefix = "listener.name."
 
@@ -15,7 +15,7 @@ var mechanismKeys = []string{
 	"connections.max.reauth.ms",
 }
 
-// effectiveListenerKeys are the settings that kbroker obeys for single listeners, beside those of TLS and SASL that
+// effectiveListenerKeys are the settings that have an effect per listener, besides the TLS and SASL settings that
 // have an effect at all.
 var effectiveListenerKeys = []string{
 	"connections.max.reauth.ms", "max.connection.creation.rate", "max.connections", "sasl.jaas.config",

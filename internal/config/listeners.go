@@ -32,7 +32,7 @@ func parseEndpoint(s string) (endpoint, error) {
 	return endpoint{name: strings.ToUpper(name), host: host, port: n}, nil
 }
 
-// resolveListeners makes the listeners, either from --listen and --advertise or from Kafka's listeners and
+// resolveListeners builds the listeners, either from --listen and --advertise or from Kafka's listeners and
 // advertised.listeners. Kafka's properties are more detailed, so they win, unless only --listen or --advertise was
 // given as a flag.
 func (b *builder) resolveListeners() ([]Listener, error) {
@@ -53,10 +53,8 @@ func (b *builder) resolveListeners() ([]Listener, error) {
 		}
 		protocol, ok := protocols[e.name]
 		if !ok {
-			return nil,
-				problem(
-					"no security protocol is defined for the listener %s (allowed: a listener of listener.security.protocol.map)",
-					e.name)
+			return nil, problem("no security protocol is defined for the listener %s. Add it to listener.security.protocol.map",
+				e.name)
 		}
 		i, found := index[e.name]
 		if !found {
@@ -66,14 +64,13 @@ func (b *builder) resolveListeners() ([]Listener, error) {
 		}
 		for _, l := range listeners {
 			if e.port != 0 && slices.Contains(l.Addresses, e.address()) {
-				return nil, problem("the address %s is there twice", e.address())
+				return nil, problem("the address %s is listed twice", e.address())
 			}
 		}
 		listeners[i].Addresses = append(listeners[i].Addresses, e.address())
 	}
 	if len(listeners) == 0 {
-		return nil,
-			problem("there is no listener for clients (allowed: at least one that isn't in controller.listener.names)")
+		return nil, problem("there is no listener for clients. Add one that isn't in controller.listener.names")
 	}
 	b.warnOfOverridden(listeners)
 	if err := b.resolveAdvertised(listeners, index, controllers); err != nil {
@@ -81,17 +78,17 @@ func (b *builder) resolveListeners() ([]Listener, error) {
 	}
 	if name, set := b.get("inter.broker.listener.name"); set {
 		if _, ok := index[strings.ToUpper(trim(name.Value))]; !ok {
-			return nil, fmt.Errorf("%s: inter.broker.listener.name: there is no listener %s (allowed: one of listeners)",
+			return nil, fmt.Errorf("%s: inter.broker.listener.name: there is no listener %s. Use a name from listeners",
 				name.Origin.place(), name.Value)
 		}
 	}
 	return listeners, nil
 }
 
-// imageListen is what the container images set --listen to, for the case that nothing else is said.
+// imageListen is the container images' default for --listen.
 const imageListen = "0.0.0.0:9092"
 
-// warnOfOverridden warns if somebody has set --listen, and the property listeners has won over it.
+// warnOfOverridden warns if --listen is set but the property listeners overrides it.
 func (b *builder) warnOfOverridden(listeners []Listener) {
 	listen := b.own[ownListen]
 	if listen.origin.Kind == FromDefault || listen.origin == b.listenFrom {
@@ -101,12 +98,12 @@ func (b *builder) warnOfOverridden(listeners []Listener) {
 		host, _, _ := net.SplitHostPort(l.Addresses[0])
 		return !IsLoopback(host)
 	}) {
-		b.warn(listen.origin, "it is ignored, because the listeners are set in %s: %s", b.listenFrom.place(),
+		b.warn(listen.origin, "ignored, because the listeners are set in %s: %s", b.listenFrom.place(),
 			endpointsOf(listeners))
 	}
 }
 
-// listenersWithout names the listeners whose protocol lacks something.
+// listenersWithout returns the names of the listeners whose protocol doesn't satisfy has.
 func listenersWithout(listeners []Listener, has func(Protocol) bool) (names []string) {
 	for _, l := range listeners {
 		if !has(l.Protocol) {
@@ -144,7 +141,7 @@ func (b *builder) listenEndpoints() ([]endpoint, problemFunc, error) {
 			if slices.Contains(names, e.name) &&
 				!slices.ContainsFunc(endpoints,
 					func(o endpoint) bool { return o.name == e.name && o.port == e.port && isIPv6(o.host) != isIPv6(e.host) }) {
-				return nil, nil, problem("each listener must have a different name; %s is there twice", e.name)
+				return nil, nil, problem("each listener must have a different name, but %s is listed twice", e.name)
 			}
 			endpoints, names = append(endpoints, e), append(names, e.name)
 		}
@@ -208,7 +205,7 @@ func (b *builder) protocols() (map[string]Protocol, error) {
 		name, value, ok := strings.Cut(entry, ":")
 		protocol, known := ParseProtocol(strings.ToUpper(trim(value)))
 		if !ok || trim(name) == "" || !known {
-			return nil, propertyProblem(s)("%q is not NAME:PROTOCOL (allowed protocols: %s)", entry,
+			return nil, propertyProblem(s)("%q is not NAME:PROTOCOL. The protocols are %s", entry,
 				strings.Join(securityProtocols, ", "))
 		}
 		protocols[strings.ToUpper(trim(name))] = protocol
@@ -224,7 +221,7 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 	if set && !(advertise.origin.Kind == FromFlag && property.Origin.Kind != FromFlag) {
 		b.advertiseFrom = property.Origin
 		if advertise.origin.Kind != FromDefault && !strings.EqualFold(advertise.joined(), "auto") {
-			b.warn(advertise.origin, "it is ignored, because advertised.listeners is set in %s", property.Origin.place())
+			b.warn(advertise.origin, "ignored, because advertised.listeners is set in %s", property.Origin.place())
 		}
 		for _, s := range SplitList(property.Value) {
 			problem := propertyProblem(property)
@@ -237,19 +234,19 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 			}
 			i, ok := index[e.name]
 			if !ok {
-				return problem("there is no listener %s (allowed: names of listeners)", e.name)
+				return problem("there is no listener %s. Use a name from listeners", e.name)
 			}
-			if e.host == "" && e.port != 0 { // Kafka takes the machine's name
+			if e.host == "" && e.port != 0 { // Kafka uses the host name
 				if _, port, _ := net.SplitHostPort(listeners[i].Addresses[0]); port == strconv.Itoa(e.port) {
-					continue // the address at which a client came in serves more clients than that name
+					continue // advertising the address that a client connected to works for more clients
 				}
-				e.host, _ = os.Hostname() // without one, advertisable refuses
+				e.host, _ = os.Hostname() // if it fails, advertisable rejects the empty host
 			}
 			if err := advertisable(e); err != nil {
 				return problem("%v", err)
 			}
 			if strings.ContainsAny(e.host, "{$") {
-				b.warn(property.Origin, "clients are told to connect to %q: nothing has filled that in", e.host)
+				b.warn(property.Origin, "the advertised host %q contains a placeholder that was not expanded", e.host)
 			}
 			listeners[i].AdvertisedHost, listeners[i].AdvertisedPort = e.host, int32(e.port)
 		}
@@ -260,7 +257,7 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 			continue
 		}
 		problem := func(err error) error {
-			return advertise.problem(ownAdvertise, "%v (allowed: auto or HOST:PORT)", err)
+			return advertise.problem(ownAdvertise, "%v (use auto or HOST:PORT)", err)
 		}
 		name, address, named := strings.Cut(s, "://")
 		if !named {
@@ -289,7 +286,7 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 // advertisable checks that clients can connect to an address at all.
 func advertisable(e endpoint) error {
 	if a, err := netip.ParseAddr(e.host); e.host == "" || (err == nil && a.IsUnspecified()) {
-		return fmt.Errorf("clients can't connect to the host %q; name an address that they reach", e.host)
+		return fmt.Errorf("clients can't connect to the host %q. Advertise an address that they can reach", e.host)
 	}
 	if e.port == 0 {
 		return fmt.Errorf("clients can't connect to port 0")

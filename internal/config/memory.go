@@ -10,8 +10,8 @@ import (
 )
 
 // MachineMemory returns how much memory the process may use, in bytes. That is the limit of its container (cgroup
-// version 2 or 1), or else the machine's memory; 0 if unknown. contained says that a container limits it. It finds that
-// out once.
+// version 2 or 1), or else the machine's memory, or 0 if unknown. contained reports whether a container limits it. The
+// result is cached.
 func MachineMemory() (limit int64, contained bool) { return machineMemory() }
 
 var machineMemory = sync.OnceValues(func() (int64, bool) { return memoryUnder("/") })

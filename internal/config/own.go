@@ -15,9 +15,9 @@ import (
 // or as name in a YAML file.
 type ownSetting struct {
 	name     string
-	argument string // its name in the usage text
+	argument string // the placeholder in the help
 	fallback string // the default; empty if it depends on something else
-	// repeatable says that the setting may be given more than once.
+	// repeatable is set if the setting may be given more than once.
 	repeatable bool
 	// separator separates several values in the environment.
 	separator string
@@ -190,7 +190,7 @@ func (v ownValue) problem(name, format string, args ...any) error {
 	return fmt.Errorf("%s: %s", where, fmt.Sprintf(format, args...))
 }
 
-// oneOf checks that a setting has one of the allowed values. Upper and lower case don't matter.
+// oneOf checks that a setting has one of the allowed values. It ignores case.
 func (b *builder) oneOf(name string, allowed ...string) (string, error) {
 	v := b.own[name]
 	if s := spelled(v.joined(), allowed); slices.Contains(allowed, s) {
@@ -198,10 +198,10 @@ func (b *builder) oneOf(name string, allowed ...string) (string, error) {
 		b.own[name] = v
 		return s, nil
 	}
-	return "", v.problem(name, "%q is not allowed (allowed: %s)", v.joined(), strings.Join(allowed, ", "))
+	return "", v.problem(name, "invalid value %q: must be one of %s", v.joined(), strings.Join(allowed, ", "))
 }
 
-// httpAddress reads the address for HTTP; empty means off.
+// httpAddress parses the address for HTTP; empty means off.
 func (b *builder) httpAddress() (string, error) {
 	v := b.own[ownHTTP]
 	address := strings.TrimSuffix(strings.TrimPrefix(v.joined(), "http://"), "/")
@@ -209,7 +209,7 @@ func (b *builder) httpAddress() (string, error) {
 	if off {
 		address = "off"
 	} else if err := checkAddress(address); err != nil {
-		return "", v.problem(ownHTTP, "%v (allowed: HOST:PORT or off)", err)
+		return "", v.problem(ownHTTP, "%v (use off to disable HTTP)", err)
 	}
 	v.values = []string{address}
 	b.own[ownHTTP] = v
@@ -219,7 +219,7 @@ func (b *builder) httpAddress() (string, error) {
 	return address, nil
 }
 
-// control says whether the control API is served.
+// control reports whether the control API is enabled.
 func (b *builder) control(p Profile) (bool, error) {
 	v, given := b.own[ownControl]
 	if !given {
@@ -249,7 +249,7 @@ func checkAddress(address string) error {
 		return fmt.Errorf("%q is not HOST:PORT", address)
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
-		return fmt.Errorf("the port of %q is not a number from 0 to 65535", address)
+		return fmt.Errorf("invalid port in %q: must be a number from 0 to 65535", address)
 	}
 	return nil
 }
@@ -263,10 +263,10 @@ func (b *builder) level() (slog.Level, error) {
 	return l, l.UnmarshalText([]byte(name))
 }
 
-// isName says whether s consists of 1 to most ASCII letters, digits and other characters that are allowed. A regular
-// expression would have a copy for each of most characters, and take a part of each command's time.
-func isName(s string, most int, others string) bool {
-	return s != "" && len(s) <= most && !strings.ContainsFunc(s, func(r rune) bool {
+// isName reports whether s consists of 1 to maxLen ASCII letters, digits and characters of others. A regular expression
+// with such a repeat count would be slow to compile at every start.
+func isName(s string, maxLen int, others string) bool {
+	return s != "" && len(s) <= maxLen && !strings.ContainsFunc(s, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune(others, r)
 	})
 }
@@ -278,11 +278,11 @@ var sizePattern = sync.OnceValue(func() *regexp.Regexp {
 // minMemoryBudget is the smallest memory budget that a broker can work with, in bytes.
 const minMemoryBudget = 16 << 20
 
-// parseSize reads sizes such as 512MiB, 1.5g or a number of bytes. All units are powers of 1024, even GB.
+// parseSize parses sizes such as 512MiB, 1.5g or a number of bytes. All units are powers of 1024, even GB.
 func parseSize(s string) (int64, error) {
 	m := sizePattern().FindStringSubmatch(wholeNumber(strings.TrimSpace(s)))
 	if m == nil || m[2] != "" && m[3] == "" {
-		return 0, fmt.Errorf("%q is not a size (allowed: bytes, or a number with KiB, MiB, GiB or TiB, such as 1.5GiB)", s)
+		return 0, fmt.Errorf("%q is not a size: use bytes, or a number with KiB, MiB, GiB or TiB, such as 1.5GiB", s)
 	}
 	shift := map[string]int{"": 0, "k": 10, "m": 20, "g": 30, "t": 40}[strings.ToLower(m[3])]
 	n, err := strconv.ParseInt(m[1], 10, 64)
@@ -299,12 +299,12 @@ func (v ownValue) memoryBudget() (int64, error) {
 		return 0, v.problem(ownMemoryBudget, "%v", err)
 	}
 	if n < minMemoryBudget {
-		return 0, v.problem(ownMemoryBudget, "%s is too little (allowed: %d MiB or more)", v.joined(), minMemoryBudget>>20)
+		return 0, v.problem(ownMemoryBudget, "%s is too small: must be at least %d MiB", v.joined(), minMemoryBudget>>20)
 	}
 	return n, nil
 }
 
-// minDiskBudget is the smallest disk budget, in bytes, that leaves room for records next to the reserve for internal
+// minDiskBudget is the smallest disk budget, in bytes, that leaves space for records besides the reserve for internal
 // topics.
 const minDiskBudget = 16 << 20
 
@@ -314,7 +314,7 @@ func (v ownValue) diskBudget() (int64, error) {
 		return 0, v.problem(ownDiskBudget, "%v", err)
 	}
 	if n < minDiskBudget {
-		return 0, v.problem(ownDiskBudget, "%s is too little (allowed: %d MiB or more)", v.joined(), minDiskBudget>>20)
+		return 0, v.problem(ownDiskBudget, "%s is too small: must be at least %d MiB", v.joined(), minDiskBudget>>20)
 	}
 	return n, nil
 }
@@ -322,7 +322,7 @@ func (v ownValue) diskBudget() (int64, error) {
 func (v ownValue) percent(name string) (int, error) {
 	n, err := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(v.joined()), "%")))
 	if err != nil || n < 1 || n > 100 {
-		return 0, v.problem(name, "%q is not a share (allowed: 1 to 100, in percent)", v.joined())
+		return 0, v.problem(name, "invalid percentage %q: must be from 1 to 100", v.joined())
 	}
 	return n, nil
 }

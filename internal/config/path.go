@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// Path returns the file or folder that a typed text means if no shell has processed it: in a file, in a container's
-// environment, or after "--name=". It removes quotes around the text, and expands ~ and variables as a shell does. If a
-// file with exactly the typed name exists, that file is meant.
+// Path expands a path that no shell has processed: one in a file, in a container's environment, or after "--name=". It
+// removes surrounding quotes, and expands ~ and variables as a shell does, unless a file with exactly that name exists.
 func Path(typed string) (string, error) {
 	path := unquote(typed)
 	if path == typed && !strings.Contains(path, "$") && !strings.HasPrefix(path, "~") {
@@ -21,7 +20,7 @@ func Path(typed string) (string, error) {
 	if rest, home := strings.CutPrefix(path, "~"); home && (rest == "" || os.IsPathSeparator(rest[0])) {
 		dir, err := os.UserHomeDir()
 		if err != nil {
-			return "", fmt.Errorf("%q: it isn't known where ~ is (allowed: the whole path)", typed)
+			return "", fmt.Errorf("cannot expand %q: the home directory is unknown. Use an absolute path", typed)
 		}
 		path = dir + rest
 	}
@@ -29,7 +28,7 @@ func Path(typed string) (string, error) {
 	path = os.Expand(path, func(name string) string {
 		value, set := os.LookupEnv(name)
 		if !set || value == "" {
-			unset = errors.Join(unset, fmt.Errorf("%q: there is no variable %s in the environment (allowed: the whole path)",
+			unset = errors.Join(unset, fmt.Errorf("cannot expand %q: the variable %s is not set. Set it, or use an absolute path",
 				typed, name))
 		}
 		return value
@@ -50,14 +49,14 @@ func unquote(s string) string {
 	return s
 }
 
-// pathSettings are the program's own settings that name files or folders. pathProperties are Kafka's.
+// pathSettings are the program's own settings that name files or directories. pathProperties are Kafka's.
 var (
 	pathSettings = []string{ownDataDir, ownClusterKeyFile, ownInternalCert, ownInternalCertKey, ownInternalCA, ownTLSCert,
 		ownTLSKey, ownUserFile}
 	pathProperties = []string{"log.dirs", "log.dir", "metadata.log.dir"}
 )
 
-// readPaths replaces each setting that names a file or folder by what Path says it means.
+// readPaths replaces each setting that names a file or directory with its expansion by Path.
 func (b *builder) readPaths() error {
 	for _, name := range pathSettings {
 		v, given := b.own[name]

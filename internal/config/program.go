@@ -11,14 +11,14 @@ import (
 type Profile string
 
 const (
-	// ProfileDev is for development and tests. Groups form at once, and topics get no more replicas than there are
-	// brokers.
+	// ProfileDev is for development and tests. Groups have no initial rebalance delay, and replication factors are
+	// capped at the number of brokers.
 	ProfileDev Profile = "dev"
 	// ProfileProduction uses Kafka's defaults, syncs to disk, and doesn't create topics automatically.
 	ProfileProduction Profile = "production"
 )
 
-// Durability says when the broker acknowledges a write.
+// Durability determines when the broker acknowledges a write.
 type Durability string
 
 const (
@@ -49,13 +49,13 @@ type Config struct {
 	Profile Profile
 	// NodeID is -1 until the cluster has assigned a number.
 	NodeID int32
-	// ClusterID is the id for new data directories. Existing ones must have the same. Empty accepts any.
+	// ClusterID is the ID for new data directories. Existing ones must match it. Empty accepts any.
 	ClusterID string
 	// DataDirs are the directories for logs, at least one. MemoryDataDir, as the only one, keeps everything in memory.
 	DataDirs []string
 	// MetadataDir is the directory for the metadata log; empty means the first of DataDirs.
 	MetadataDir string
-	// Adopt says that data directories of a stopped Kafka may be taken over.
+	// Adopt allows importing a stopped Kafka broker's data directories.
 	Adopt bool
 	// Listeners are the listeners for clients, at least one. Listeners for controllers aren't included.
 	Listeners []Listener
@@ -68,7 +68,7 @@ type Config struct {
 	MemoryBudget int64
 	// DiskBudget bounds the logs on disk, in bytes; 0 means no limit.
 	DiskBudget int64
-	// DiskSoftPercent is the share of DiskBudget above which records are deleted early, unless their topic's settings
+	// DiskSoftPercent is the percentage of DiskBudget above which records are deleted early, unless their topic's settings
 	// protect them.
 	DiskSoftPercent int
 	LogLevel        slog.Level
@@ -77,28 +77,28 @@ type Config struct {
 	ReadyText string
 	// ClampReplicas reduces a topic's number of replicas to the number of brokers if more are requested.
 	ClampReplicas bool
-	// Control serves the control API.
+	// Control enables the control API.
 	Control bool
-	// Follow is the link that --follow names, and whether links can be steered by HTTP.
+	// Follow is the link that --follow names, and whether links can be managed over HTTP.
 	Follow Follow
-	// Backups lets kbroker backup copy everything by HTTP.
+	// Backups lets kbroker backup read all data over HTTP.
 	Backups bool
-	// UI says what the console may do.
+	// UI is the access level of the console.
 	UI UI
-	// Registry says where the schema registry is served.
+	// Registry is the schema registry's configuration.
 	Registry Registry
-	// HTTPHosts are further names under which browsers may reach HTTP.
+	// HTTPHosts are additional names under which browsers may reach HTTP.
 	HTTPHosts []string
-	// NoHTTPLogin says that clients need logins or rights, and that there is no user who could log in by HTTP.
+	// NoHTTPLogin is set if Kafka clients are authenticated or authorized, but HTTP has no users.
 	NoHTTPLogin bool
 	// AdvertisedAtRunTime allows PUT /advertised.
 	AdvertisedAtRunTime bool
 	// Cluster is nil for a node that isn't part of a cluster.
 	Cluster *Cluster
-	// Static holds Kafka's broker properties, including those that the fields above were made from.
+	// Static holds Kafka's broker properties, including those that the fields above were derived from.
 	Static *Static
-	// Ignored names the properties that were set but have no effect in kbroker, and environment variables that begin
-	// like kbroker's but aren't settings. The broker logs them in one line.
+	// Ignored names the properties that were set but have no effect in kbroker, and environment variables that have
+	// kbroker's prefix but aren't settings. The broker logs them in one line.
 	Ignored []string
 	// Warnings are about settings that don't do what they seem to. The broker logs each.
 	Warnings []Warning
@@ -113,13 +113,13 @@ type Config struct {
 // Listener is a named set of addresses that clients connect to.
 type Listener struct {
 	Name string
-	// Protocol says whether connections are encrypted, and whether clients log in.
+	// Protocol is the security protocol.
 	Protocol Protocol
 	// Addresses are HOST:PORT. The host localhost stands for both loopback addresses (IPv4 and IPv6), an empty host for
 	// all interfaces. Port 0 is any free port.
 	Addresses []string
-	// AdvertisedHost is the host that clients are told to connect to. If it is empty, they are told the address that
-	// they came in at.
+	// AdvertisedHost is the host advertised to clients. If it is empty, each client gets the address that it
+	// connected to.
 	AdvertisedHost string
 	// AdvertisedPort is the port that belongs to AdvertisedHost.
 	AdvertisedPort int32
@@ -133,22 +133,22 @@ func (l Listener) advertised() string {
 	return net.JoinHostPort(l.AdvertisedHost, strconv.Itoa(int(l.AdvertisedPort)))
 }
 
-// InMemory says whether everything is kept in memory.
+// InMemory reports whether everything is kept in memory.
 func (c *Config) InMemory() bool { return len(c.DataDirs) == 1 && c.DataDirs[0] == MemoryDataDir }
 
-// EffectiveSetting is a setting's effective value, for people to read.
+// EffectiveSetting is a setting's effective value, for display.
 type EffectiveSetting struct {
 	Name   string `json:"name"`
 	Value  string `json:"value"`
 	Origin string `json:"origin"`
-	// Kafka says that this is one of Kafka's properties, not one of the program's own flags.
+	// Kafka is set for Kafka properties, as opposed to the program's own flags.
 	Kafka bool `json:"kafka"`
-	// Ignored says that the setting has no effect in kbroker.
+	// Ignored is set if the setting has no effect in kbroker.
 	Ignored bool `json:"ignored,omitempty"`
 }
 
 // Effective lists the effective settings and their sources: first the program's own settings, then the Kafka properties
-// that were set. With defaults, it lists all Kafka properties. Secrets are not shown.
+// that were set. With defaults, it lists all Kafka properties. Secrets are masked.
 func (c *Config) Effective(defaults bool) []EffectiveSetting {
 	var list []EffectiveSetting
 	for _, o := range ownSettings {

@@ -14,7 +14,7 @@ import (
 )
 
 // A value may refer to a secret that is kept elsewhere, as ${PROVIDER:PATH:KEY} or ${PROVIDER:KEY} (KIP-297, KIP-421).
-// Kafka leaves a reference that it can't resolve in place, so that its text becomes the password. Here that fails.
+// Kafka leaves a reference that it can't resolve in place, so its text becomes the password. Here it is an error.
 
 // The Java classes of the providers that Kafka has.
 const (
@@ -40,7 +40,7 @@ type providers struct {
 	files map[string]map[string]string
 }
 
-// ResolveProviders replaces the references in the properties of a client by what config.providers gives for them.
+// ResolveProviders replaces the references in the properties of a client with the values from config.providers.
 func ResolveProviders(properties map[string]string) error {
 	p := providers{property: func(name string) string { return trim(properties[name]) }, variable: os.LookupEnv}
 	for _, name := range sortedKeys(properties) {
@@ -53,7 +53,7 @@ func ResolveProviders(properties map[string]string) error {
 	return nil
 }
 
-// resolveProviders replaces the references in the broker's properties. Those of plugins stay, as nobody reads them.
+// resolveProviders replaces the references in the broker's properties. It skips unknown properties, which are never read.
 func (b *builder) resolveProviders(environ map[string]string) error {
 	p := providers{
 		property: func(name string) string { return trim(b.kafka[name].Value) },
@@ -73,7 +73,7 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 			return propertyProblem(s)("%v", err)
 		}
 		if value == s.Value && reference().MatchString(value) {
-			b.warn(s.Origin, "%s has text of the form ${NAME:KEY}, which counts as it stands, because %s isn't set", name,
+			b.warn(s.Origin, "%s contains ${NAME:KEY}, which is used literally because %s isn't set", name,
 				configProviders)
 		}
 		s.Value = value
@@ -82,11 +82,11 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 	return nil
 }
 
-// usualProviders are the names that people give to providers. Where no provider is set at all, a reference with another
-// name may be a part of a password.
+// usualProviders are common provider names. If no provider is configured, a reference with any other name may be part
+// of a password.
 var usualProviders = []string{"file", "dir", "directory", "env"}
 
-// resolve replaces the references in a value. What a provider gives isn't searched for further ones.
+// resolve replaces the references in a value. It doesn't resolve references in the results.
 func (p *providers) resolve(value string) (string, error) {
 	if !strings.Contains(value, "${") {
 		return value, nil
@@ -103,16 +103,16 @@ func (p *providers) resolve(value string) (string, error) {
 			if len(declared) == 0 && !slices.Contains(usualProviders, name) && p.property(classOf(name)) == "" {
 				continue
 			}
-			return "", fmt.Errorf("it refers to the provider %.40q, which isn't in %s (allowed: those named there, each with "+
-				"%s)", name, configProviders, classOf("NAME"))
+			return "", fmt.Errorf("the provider %.40q isn't in %s. Add it there, and set %s", name, configProviders, classOf("NAME"))
 		}
 		found, err := p.lookup(name, path, key)
 		if err != nil {
 			return "", fmt.Errorf("%.300s can't be resolved: %w", value[at[0]:at[1]], err)
 		}
 		resolved.WriteString(value[done:at[0]] + found)
-		if done = at[1]; resolved.Len() > maxResolved {
-			return "", fmt.Errorf("with what it refers to it has more than %d MiB", maxResolved>>20)
+		done = at[1]
+		if resolved.Len() > maxResolved {
+			return "", fmt.Errorf("the resolved value is larger than %d MiB", maxResolved>>20)
 		}
 	}
 	return resolved.String() + value[done:], nil
@@ -124,14 +124,14 @@ func parameterOf(provider, name string) string {
 	return configProviders + "." + provider + ".param." + name
 }
 
-// lookup asks one provider.
+// lookup queries one provider.
 func (p *providers) lookup(provider, path, key string) (string, error) {
 	switch class := p.property(classOf(provider)); class {
 	case environmentProvider:
 		return p.fromEnvironment(provider, path, key)
 	case fileProvider, directoryProvider:
 		if path == "" {
-			return "", fmt.Errorf("it has no path (allowed: ${%s:PATH:KEY})", provider)
+			return "", fmt.Errorf("the path is missing. Use ${%s:PATH:KEY}", provider)
 		}
 		if err := p.checkPath(provider, path); err != nil {
 			return "", err
@@ -141,16 +141,16 @@ func (p *providers) lookup(provider, path, key string) (string, error) {
 		}
 		return fromDirectory(path, key)
 	case "":
-		return "", fmt.Errorf("%s isn't set (allowed: %s, %s or %s)", classOf(provider), fileProvider, directoryProvider,
+		return "", fmt.Errorf("%s isn't set. Set it to %s, %s or %s", classOf(provider), fileProvider, directoryProvider,
 			environmentProvider)
 	}
-	return "", fmt.Errorf("%s: Java classes can't be loaded (allowed: %s, %s or %s)", classOf(provider), fileProvider,
+	return "", fmt.Errorf("%s: Java classes can't be loaded. Use %s, %s or %s", classOf(provider), fileProvider,
 		directoryProvider, environmentProvider)
 }
 
 func (p *providers) fromEnvironment(provider, path, name string) (string, error) {
 	if path != "" {
-		return "", fmt.Errorf("the environment has no paths (allowed: ${%s:VARIABLE})", provider)
+		return "", fmt.Errorf("the environment provider takes no path. Use ${%s:VARIABLE}", provider)
 	}
 	if setting := parameterOf(provider, "allowlist.pattern"); p.property(setting) != "" {
 		allowed, err := regexp.Compile(`^(?:` + p.property(setting) + `)$`)
@@ -163,12 +163,12 @@ func (p *providers) fromEnvironment(provider, path, name string) (string, error)
 	}
 	value, set := p.variable(name)
 	if !set {
-		return "", errors.New("there is no such variable in the environment")
+		return "", errors.New("the environment variable is not set")
 	}
 	return value, nil
 }
 
-// checkPath refuses a path outside those that the provider is confined to.
+// checkPath rejects a path outside those that the provider is confined to.
 func (p *providers) checkPath(provider, path string) error {
 	setting := parameterOf(provider, "allowed.paths")
 	allowed := SplitList(p.property(setting))
@@ -207,7 +207,7 @@ func (p *providers) fromFile(path, key string) (string, error) {
 	return value, nil
 }
 
-// fromDirectory returns the text of a file in a directory, without the line end that editors add.
+// fromDirectory returns the text of a file in a directory, without a trailing newline.
 func fromDirectory(dir, name string) (string, error) {
 	if name != filepath.Base(name) {
 		return "", errors.New("the key is not the name of a file in the directory")

@@ -1,4 +1,4 @@
 package config
 
-// Restore returns the file with the snapshot that a broker without data starts from; empty if there is none.
+// Restore returns the snapshot file that a broker without data starts from, or "" if there is none.
 func (c *Config) Restore() string { return c.own[ownRestore].joined() }

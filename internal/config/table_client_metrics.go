@@ -6,7 +6,7 @@ var clientMetricsKeys = []Key{
 		Valid: "[100,...,3600000]", UpdateMode: ClusterWide,
 		Doc: "How often a client pushes its metrics."},
 	{Scope: ClientMetrics, Name: "match", Type: TypeList, HasDefault: true, UpdateMode: ClusterWide,
-		Doc: "Which clients the subscription is for, as SELECTOR=REGULAR-EXPRESSION; empty is all."},
+		Doc: "Clients that the subscription applies to, as SELECTOR=REGEXP; empty means all."},
 	{Scope: ClientMetrics, Name: "metrics", Type: TypeList, HasDefault: true, UpdateMode: ClusterWide,
-		Doc: "Prefixes of the names of the metrics that are asked for; * is all, empty none."},
+		Doc: "Name prefixes of the requested metrics; * means all, and empty means none."},
 }

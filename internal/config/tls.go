@@ -17,72 +17,71 @@ const (
 
 var tlsSettings = []ownSetting{
 	{name: ownTLS, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Encrypts --listen's addresses that have no name. Without --tls-cert, a certificate and its authority are " +
-			"made in the " +
-			"data directory."},
-	{name: ownTLSCert, argument: "FILE", doc: "The certificate for that, in PEM, with those that signed it."},
-	{name: ownTLSKey, argument: "FILE", doc: "That certificate's private key, in PEM."},
+		doc: "Enable TLS on the unnamed addresses of --listen. Without --tls-cert, a CA and a certificate are generated " +
+			"in the data directory."},
+	{name: ownTLSCert, argument: "FILE", doc: "PEM file with the broker's certificate chain. Implies --tls."},
+	{name: ownTLSKey, argument: "FILE", doc: "PEM file with the private key of --tls-cert."},
 	{name: ownHTTPTLS, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Encrypts --http with the same certificate."},
+		doc: "Enable TLS on --http, with the same certificate."},
 }
 
-// TLS says how the program's own flags encrypt connections. Listeners with a key store of Kafka's settings use that.
+// TLS holds the program's own TLS flags. A listener that has a key store in Kafka's properties uses that instead.
 type TLS struct {
-	// On says that the addresses of --listen without a name are encrypted.
+	// On enables TLS on the unnamed addresses of --listen.
 	On bool
-	// CertFile and KeyFile are PEM files; if they are empty, the broker makes its own certificate.
+	// CertFile and KeyFile are PEM files; if they are empty, the broker generates a certificate.
 	CertFile, KeyFile string
-	// HTTP says that HTTP is encrypted.
+	// HTTP enables TLS on the HTTP listener.
 	HTTP bool
 }
 
-// TLS returns the settings that begin with tls, and http-tls.
+// TLS returns the values of the TLS flags.
 func (c *Config) TLS() TLS {
-	t, _ := tlsOf(c.own) // checked when the configuration was made
+	t, _ := tlsOf(c.own) // validated when the configuration was loaded
 	return t
 }
 
 func tlsOf(own map[string]ownValue) (t TLS, err error) {
 	for name, to := range map[string]*bool{ownTLS: &t.On, ownHTTPTLS: &t.HTTP} {
 		if *to, err = strconv.ParseBool(own[name].joined()); err != nil {
-			return t, own[name].problem(name, "%q is not allowed (allowed: true, false)", own[name].joined())
+			return t, own[name].problem(name, "invalid value %q: must be true or false", own[name].joined())
 		}
 	}
 	t.CertFile, t.KeyFile = own[ownTLSCert].joined(), own[ownTLSKey].joined()
 	switch {
 	case t.CertFile != "" && t.KeyFile == "":
-		return t, own[ownTLSCert].problem(ownTLSCert, "the key is missing (allowed: together with --%s)", ownTLSKey)
+		return t, own[ownTLSCert].problem(ownTLSCert, "the private key is missing. Pass it with --%s", ownTLSKey)
 	case t.CertFile == "" && t.KeyFile != "":
-		return t, own[ownTLSKey].problem(ownTLSKey, "the certificate is missing (allowed: together with --%s)", ownTLSCert)
+		return t, own[ownTLSKey].problem(ownTLSKey, "the certificate is missing. Pass it with --%s", ownTLSCert)
 	}
 	t.On = t.On || t.CertFile != ""
 	return t, nil
 }
 
-// checkTLS refuses --tls where it would encrypt no listener, and warns of what is less protected than it looks.
+// checkTLS rejects --tls if it would apply to no listener, and warns about listeners that it leaves unprotected.
 func (b *builder) checkTLS(c *Config) error {
 	t, err := tlsOf(b.own)
 	if err != nil {
 		return err
 	}
 	v, name := b.own[ownTLS], ownTLS
-	asked, _ := strconv.ParseBool(v.joined()) // checked by tlsOf
-	if !asked && t.On && !t.HTTP {            // with --http-tls, the certificate may be for HTTP alone
-		v, name, asked = b.own[ownTLSCert], ownTLSCert, true
+	requested, _ := strconv.ParseBool(v.joined()) // checked by tlsOf
+	if !requested && t.On && !t.HTTP {            // with --http-tls, the certificate may be only for HTTP
+		v, name, requested = b.own[ownTLSCert], ownTLSCert, true
 	}
 	switch plain := listenersWithout(c.Listeners, Protocol.TLS); {
-	case !asked || len(plain) == 0:
+	case !requested || len(plain) == 0:
 	case len(plain) == len(c.Listeners):
-		return v.problem(name, "nothing would be encrypted, because %s sets the listeners %s (allowed: a listener of %s or "+
-			"%s there, or --%s without a name)", b.listenFrom.place(), endpointsOf(c.Listeners), SSL, SASLSSL, ownListen)
+		return v.problem(name, "nothing would be encrypted, because %s sets the listeners %s. Add an %s or %s "+
+			"listener there, or use --%s without a name", b.listenFrom.place(), endpointsOf(c.Listeners), SSL, SASLSSL, ownListen)
 	default:
-		b.warn(v.origin, "these listeners aren't encrypted all the same: %s", strings.Join(plain, ", "))
+		b.warn(v.origin, "these listeners remain unencrypted: %s", strings.Join(plain, ", "))
 	}
 	if s, set := b.get(clientAuth); set && !strings.EqualFold(trim(s.Value), "none") {
 		for _, l := range c.Listeners {
 			if _, own := b.get(ListenerName(l.Name, clientAuth)); l.Protocol == SASLSSL && !own {
-				b.warn(s.Origin, "%s is for listeners of SSL alone, as in Kafka; clients of %s show a certificate only if %s "+
-					"says so", clientAuth, l.Name, ListenerName(l.Name, clientAuth))
+				b.warn(s.Origin, "%s applies only to SSL listeners, as in Kafka. To request client certificates on %s, "+
+					"set %s", clientAuth, l.Name, ListenerName(l.Name, clientAuth))
 			}
 		}
 	}
@@ -91,8 +90,8 @@ func (b *builder) checkTLS(c *Config) error {
 
 const clientAuth = "ssl.client.auth"
 
-// ClientAuth returns whether the clients of a listener show a certificate. As in Kafka, the setting for all listeners
-// doesn't count where clients log in.
+// ClientAuth returns a listener's ssl.client.auth. As in Kafka, the broker-wide setting doesn't apply to SASL
+// listeners.
 func (l Layers) ClientAuth(listener Listener) string {
 	if _, own := l.brokerValue(ListenerName(listener.Name, clientAuth)); listener.Protocol.SASL() && !own {
 		return "none"
@@ -106,8 +105,8 @@ func (b *builder) listenerOfAddress() (string, error) {
 	return protocolOf(t.On, len(b.users.passwords) > 0).String(), err
 }
 
-// ListenerProblem returns an error about a setting of a listener. It begins with the place where the setting was made
-// and with its name there, which may be that of all listeners.
+// ListenerProblem returns an error about a setting of a listener. It starts with the setting's source and its
+// name there, which may be the broker-wide one.
 func (s *Static) ListenerProblem(listener, name string, err error) error {
 	full := ListenerName(listener, name)
 	if !s.IsSet(full) {

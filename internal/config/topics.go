@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// SeedTopic is a topic to create at the start.
+// SeedTopic is a topic to create at startup.
 type SeedTopic struct {
 	Name string
 	// Partitions is 0 or -1 if num.partitions applies.
 	Partitions int32
-	// Replicas is 0 if the topic gets as many as any other.
+	// Replicas is 0 if the default replication factor applies.
 	Replicas int16
 	// Cleanup is the topic's cleanup.policy; empty for the broker's default.
 	Cleanup string
@@ -23,7 +23,7 @@ const (
 	maxSeedPartitions = 10_000
 	// maxTopicName is the length of the longest topic name that Kafka allows.
 	maxTopicName = 249
-	// createTopics is the variable for topics that images of Kafka have.
+	// createTopics is the variable with which Kafka container images create topics.
 	createTopics = "KAFKA_CREATE_TOPICS"
 )
 
@@ -39,7 +39,7 @@ func (t SeedTopic) String() string {
 	return strings.TrimRight(strings.Join(fields, ":"), ":")
 }
 
-// topics reads the topics of --topic.
+// topics parses the topics of --topic.
 func (v ownValue) topics() ([]SeedTopic, error) {
 	var topics []SeedTopic
 	for _, given := range v.values {
@@ -48,22 +48,22 @@ func (v ownValue) topics() ([]SeedTopic, error) {
 			return nil, v.problem(ownTopic, "%v", err)
 		}
 		if slices.ContainsFunc(topics, func(t SeedTopic) bool { return t.Name == topic.Name }) {
-			return nil, v.problem(ownTopic, "the topic %q is named twice", topic.Name)
+			return nil, v.problem(ownTopic, "the topic %q is listed twice", topic.Name)
 		}
 		topics = append(topics, topic)
 	}
 	return topics, nil
 }
 
-// parseSeedTopic reads NAME:PARTITIONS:REPLICAS:CLEANUP.
+// parseSeedTopic parses NAME:PARTITIONS:REPLICAS:CLEANUP.
 func parseSeedTopic(given string) (SeedTopic, error) {
 	fields := strings.Split(given, ":")
 	name := strings.TrimSpace(fields[0])
 	if !isName(name, maxTopicName, "._-") || name == "." || name == ".." {
-		return SeedTopic{}, fmt.Errorf("%q is not a topic's name (allowed: 1 to 249 letters, digits, '.', '_' and '-')", name)
+		return SeedTopic{}, fmt.Errorf("invalid topic name %q: must be 1 to 249 letters, digits, '.', '_' or '-'", name)
 	}
 	if len(fields) > 4 {
-		return SeedTopic{}, fmt.Errorf("%q has %d parts (allowed: NAME:PARTITIONS:REPLICAS:CLEANUP)", given, len(fields))
+		return SeedTopic{}, fmt.Errorf("%q has %d parts: use NAME:PARTITIONS:REPLICAS:CLEANUP", given, len(fields))
 	}
 	fields = append(fields[1:], "", "", "")
 	partitions, ok := seedCount(fields[0], maxSeedPartitions)
@@ -76,34 +76,34 @@ func parseSeedTopic(given string) (SeedTopic, error) {
 	}
 	cleanup := strings.ToLower(strings.TrimSpace(fields[2]))
 	if !slices.Contains([]string{"", "compact", "delete"}, cleanup) {
-		return SeedTopic{}, fmt.Errorf("%q: %q is no way to clean up (allowed: compact, delete)", given, fields[2])
+		return SeedTopic{}, fmt.Errorf("%q: invalid cleanup policy %q: must be compact or delete", given, fields[2])
 	}
 	return SeedTopic{Name: name, Partitions: int32(partitions), Replicas: int16(replicas), Cleanup: cleanup}, nil
 }
 
-// seedCount reads a number of partitions or replicas; 0 if there is none.
-func seedCount(s string, most int) (n int, ok bool) {
+// seedCount parses a number of partitions or replicas; 0 if there is none.
+func seedCount(s string, maxCount int) (n int, ok bool) {
 	if s = strings.TrimSpace(s); s == "" {
 		return 0, true
 	}
 	n, err := strconv.Atoi(s)
-	return n, err == nil && n >= 1 && n <= most
+	return n, err == nil && n >= 1 && n <= maxCount
 }
 
-// topicsOfImages takes the topics of KAFKA_CREATE_TOPICS, unless the program's own settings name some. Compose files
-// divide them by commas, spaces or line ends. A wrong one stops the start of no image, so here it gets a warning.
+// topicsOfImages reads KAFKA_CREATE_TOPICS, unless --topic is set. Compose files separate the topics with commas,
+// spaces or newlines. An invalid entry doesn't stop Kafka's images from starting, so here it only causes a warning.
 func (b *builder) topicsOfImages(value string) {
 	if len(b.own[ownTopic].values) > 0 {
 		return
 	}
 	taken, names := ownValue{origin: Origin{Kind: FromEnvironment, Name: createTopics}}, map[string]bool{}
-	divides := func(r rune) bool { return strings.ContainsRune(", ;\t\r\n", r) }
-	for given := range strings.FieldsFuncSeq(unquote(value), divides) {
+	isSeparator := func(r rune) bool { return strings.ContainsRune(", ;\t\r\n", r) }
+	for given := range strings.FieldsFuncSeq(unquote(value), isSeparator) {
 		switch topic, err := parseSeedTopic(given); {
 		case err != nil:
-			b.warn(taken.origin, "%v, so it is left out", err)
+			b.warn(taken.origin, "%v; the topic is skipped", err)
 		case names[topic.Name]:
-			b.warn(taken.origin, "the topic %q is named twice; the first counts", topic.Name)
+			b.warn(taken.origin, "the topic %q is listed twice; the first entry is used", topic.Name)
 		default:
 			taken.values, names[topic.Name] = append(taken.values, given), true
 		}

@@ -33,12 +33,12 @@ func TestTopics(t *testing.T) {
 
 func TestTopics_wrong_ones_are_named(t *testing.T) {
 	for text, want := range map[string]string{
-		"a b:1":               "is not a topic's name",
+		"a b:1":               "invalid topic name",
 		"orders:0":            "from 1 to 10000",
 		"orders:1:x":          "replicas must be from 1",
-		"orders:1:1:squash":   "allowed: compact, delete",
+		"orders:1:1:squash":   "must be compact or delete",
 		"orders:1:1:delete:1": "has 5 parts",
-		"a,a":                 "named twice",
+		"a,a":                 "listed twice",
 	} {
 		_, err := load(t, given{env: map[string]string{"KBROKER_TOPIC": text}})
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -86,13 +86,13 @@ func TestLoad_says_where_in_a_file_something_is_wrong(t *testing.T) {
 		"an unknown one":       {"k.yaml", "\nfoo: 1\n", "line 2"},
 		"a tab":                {"k.yaml", "kafka:\n\tlog.retention.ms: 1\n", "line 2 is indented with a tab"},
 		"a no-break space": {"k.yaml", "kafka:\n  log.retention.ms:\u00a01\n  log.roll.ms: 1",
-			"line 2 has a no-break space"},
-		"copied marks":      {"k.yaml", "```yaml\nnode-id: 1\n```\n", "line 1 is a mark"},
+			"line 2 contains a no-break space"},
+		"copied marks":      {"k.yaml", "```yaml\nnode-id: 1\n```\n", "line 1 is a Markdown code fence"},
 		"YAML not in UTF-8": {"k.yaml", "node-id: 1\n# Z\xfcrich\n", "line 2"},
 		"a second document": {"k.yaml", "node-id: 1\n---\nnode-id: 2\n", "second document"},
 		"a map":             {"k.yaml", "data-dir: {a: b}\n", "line 1: data-dir must be a value"},
 		"no map":            {"k.yaml", "kafka: 3\n", "line 1: kafka must be a map"},
-		"a text":            {"k.yaml", "hello\n", "not YAML with names and values"},
+		"a text":            {"k.yaml", "hello\n", "must be a map of names and values"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := load(t, given{file: map[string]string{tt.file: tt.text}})
@@ -145,9 +145,9 @@ func TestLoad_takes_paths_as_they_are_meant(t *testing.T) {
 func TestLoad_a_near_miss_is_named_with_what_is_meant(t *testing.T) {
 	for text, want := range map[string]string{
 		"data_dir: x": `did you mean "data-dir"`, "dataDir: x": `did you mean "data-dir"`,
-		"port: 9092": `did you mean "listen"`, "listeners: x": "", "set: {a: b}": "stand under kafka",
-		"log:\n  retention.ms: 5": "stand under kafka", "log.retention.huors: 5": `did you mean "log.retention.hours"`,
-		"config: x": "can't name another", "listen: 9092": "localhost:9092",
+		"port: 9092": `did you mean "listen"`, "listeners: x": "", "set: {a: b}": "under the key kafka",
+		"log:\n  retention.ms: 5": "under the key kafka", "log.retention.huors: 5": `did you mean "log.retention.hours"`,
+		"config: x": "can't include another", "listen: 9092": "localhost:9092",
 		"topics: [a]": `did you mean "topic"`,
 	} {
 		_, err := load(t, given{file: map[string]string{"k.yaml": text}})

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Kafka ignores properties that it doesn't know, so people's files are full of them: typing mistakes, settings of
-// clients, of plugins and of old versions. In what is written for Kafka (a server.properties, KAFKA_ variables,
-// --override) they are ignored with a warning. In what is written for kbroker (--set, a YAML file) they are errors.
+// Kafka ignores properties that it doesn't know, so real files are full of them: typos, and settings of clients, plugins
+// and old versions. In sources written for Kafka (a server.properties, KAFKA_ variables, --override) they are ignored
+// with a warning. In sources written for kbroker (--set, a YAML file) they are errors.
 
 // addFromKafka adds a property that was written for Kafka.
 func (b *builder) addFromKafka(s Setting) {
@@ -17,31 +17,31 @@ func (b *builder) addFromKafka(s Setting) {
 		b.strange = append(b.strange, s)
 		return
 	}
-	if s.Name == quorumVoters && trim(s.Value) == "" { // as files leave it that name bootstrap servers
+	if s.Name == quorumVoters && trim(s.Value) == "" { // files that use bootstrap servers may leave it empty
 		delete(b.kafka, s.Name)
 		return
 	}
 	if ok && k.Type == TypeList && s.Name != "listeners" && s.Name != "advertised.listeners" {
 		list := SplitList(s.Value)
 		if once := k.distinct(list); len(once) < len(list) {
-			b.warn(s.Origin, "%s has an entry twice, which counts once", s.Name)
+			b.warn(s.Origin, "%s contains a duplicate entry, which is ignored", s.Name)
 			s.Value = strings.Join(once, ",")
 		}
 	}
 	b.add(s)
 }
 
-// warnOfStrange warns of each property that Kafka ignores.
+// warnOfStrange warns about each property that Kafka ignores.
 func (b *builder) warnOfStrange() {
 	for _, s := range b.strange[:min(len(b.strange), maxWarnings+1)] {
 		switch k, ok := Lookup(Broker, s.Name); {
 		case s.Origin.Kind == FromEnvironment && b.provided[s.Origin.Name]: // a provider's value, not a property
 		case ok && k.DynamicOnly:
-			b.warn(s.Origin, "%s is ignored here; kafka-configs sets it on a running broker", s.Name)
+			b.warn(s.Origin, "%s is ignored at startup. Set it on a running broker with kafka-configs", s.Name)
 		case s.Origin.Kind == FromFile && !looksLikeName(s.Name):
-			b.warn(s.Origin, "the line is no property and is ignored; does the one before it lack a backslash at its end?")
+			b.warn(s.Origin, "ignoring a line that is not a property. Is a backslash missing at the end of the previous line?")
 		default:
-			b.warn(s.Origin, "Kafka has no broker property %.200q, so it is ignored%s", s.Name, hintFor(s))
+			b.warn(s.Origin, "ignoring unknown broker property %.200q%s", s.Name, hintFor(s))
 		}
 	}
 }
@@ -49,19 +49,19 @@ func (b *builder) warnOfStrange() {
 // maxWord is the length of the longest name without a dot that is shown. Longer ones may be lines of a private key.
 const maxWord = 40
 
-// looksLikeName reports whether the beginning of a line may be shown as a property's name.
+// looksLikeName reports whether the start of a line may be shown as a property's name.
 func looksLikeName(s string) bool {
 	return isName(s, len(s), "._-") && (strings.Contains(s, ".") || len(s) <= maxWord)
 }
 
-// checkKafkasFile refuses a properties file that can't have been written for Kafka's broker: one with kbroker's own
-// settings, or, where nothing else configures the broker, one without any property of a broker.
+// checkKafkasFile rejects a properties file that can't have been written for a Kafka broker: one with kbroker's own
+// settings, or, if nothing else configures the broker, one without any broker property.
 func checkKafkasFile(lines []Setting, alone bool) error {
 	for _, s := range lines {
 		// Single words such as topic and user are in the files of many programs.
 		if isOwn(s.Name) && (strings.Contains(s.Name, "-") || s.Name == ownTLS) {
-			return fmt.Errorf("%s: %s is kbroker's own setting, and a properties file has only Kafka's (allowed: as %s, "+
-				"as --%s, or in a YAML file)", s.Origin.place(), s.Name, Environment(s.Name), s.Name)
+			return fmt.Errorf("%s: %s is a kbroker flag, but a properties file can contain only Kafka properties. "+
+				"Set it as %s, as --%s, or in a YAML file", s.Origin.place(), s.Name, Environment(s.Name), s.Name)
 		}
 	}
 	if alone && len(lines) > 0 && !slices.ContainsFunc(lines, func(s Setting) bool { return known(s.Name) }) {
@@ -74,8 +74,8 @@ func isOwn(name string) bool {
 	return slices.ContainsFunc(ownSettings, func(o ownSetting) bool { return o.name == name })
 }
 
-// brokersName maps settings of clients, of tools and of old brokers to the broker's property for the same purpose.
-var brokersName = map[string]string{
+// brokerEquivalents maps settings of clients, of tools and of old brokers to the broker's property for the same purpose.
+var brokerEquivalents = map[string]string{
 	"advertised.host": "advertised.listeners", "advertised.host.name": "advertised.listeners",
 	"advertised.hostname": "advertised.listeners", "advertised.port": "advertised.listeners",
 	"host.name": "listeners", "port": "listeners", "security.protocol": "listener.security.protocol.map",
@@ -96,14 +96,14 @@ func meantProperty(name string) string {
 	if k, ok := Lookup(Topic, name); ok && len(k.Synonyms) > 0 && !known(name) {
 		return k.Synonyms[0]
 	}
-	if meant, ok := brokersName[name]; ok {
+	if meant, ok := brokerEquivalents[name]; ok {
 		return meant
 	}
 	name = strings.NewReplacer("_", ".", "-", ".").Replace(strings.TrimPrefix(name, "kafka."))
 	return nearest(name, min(hintTypos, len(name)/4))
 }
 
-// hintFor suggests what was meant, in the form that the setting's source takes; "" if nothing is similar.
+// hintFor suggests what was meant, in the syntax of the setting's source; "" if nothing is similar.
 func hintFor(s Setting) string {
 	meant := meantProperty(s.Name)
 	switch {

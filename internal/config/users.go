@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// The names of the settings for users without Kafka's JAAS lines.
+// The names of the settings that define users without JAAS.
 const (
 	ownUser     = "user"
 	ownUserFile = "user-file"
@@ -17,23 +17,23 @@ const (
 
 var userSettings = []ownSetting{
 	{name: ownUser, argument: "NAME:PASSWORD", repeatable: true, separator: "\n", secret: true,
-		doc: "A user that may log in, by PLAIN or SCRAM. With one, --listen's addresses that have no name ask for a login. " +
-			"Repeatable; in the environment one a line. Others on this machine can read a command line, so prefer --" +
-			ownUserFile + " there."},
-	{name: ownUserFile, argument: "FILE", doc: "A file with such users, one a line."},
+		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on the unnamed addresses of " +
+			"--listen. Repeatable; in the environment variable, one user per line. Other local users can see a command " +
+			"line, so prefer --" + ownUserFile + " on shared machines."},
+	{name: ownUserFile, argument: "FILE", doc: "Like --user, with one NAME:PASSWORD per line of this file."},
 }
 
 const (
 	maxUserFile = 1 << 20
-	// maxUsers is how many users the program's own settings may have. Their passwords are hashed at each start.
+	// maxUsers limits the users of --user and --user-file, because their passwords are hashed at every start.
 	maxUsers = 1000
 )
 
 // Users returns the users of --user and --user-file with their passwords. The file was read when the configuration was
-// made. The map must not be changed.
+// loaded. The map must not be changed.
 func (c *Config) Users() map[string]Secret { return c.users.passwords }
 
-// FirstUser returns the user that was named first; "" if there is none. Commands log in as this one.
+// FirstUser returns the first user, or "" if there is none. Commands authenticate as this user.
 func (c *Config) FirstUser() (name string, password Secret) {
 	return c.users.first, c.users.passwords[c.users.first]
 }
@@ -53,9 +53,9 @@ func usersOf(own map[string]ownValue) (users, error) {
 			case !ok || user == "" || password == "":
 				return v.problem(name, "user %d is not NAME:PASSWORD", i+1)
 			case all.passwords[user] != "":
-				return v.problem(name, "the user %s is there twice", user)
+				return v.problem(name, "the user %s is listed twice", user)
 			case len(all.passwords) == maxUsers:
-				return v.problem(name, "there are more than %d users (allowed: more with kafka-configs)", maxUsers)
+				return v.problem(name, "there are more than %d users. Create further users with kafka-configs", maxUsers)
 			}
 			if all.first == "" {
 				all.first = user
@@ -79,14 +79,14 @@ func usersOf(own map[string]ownValue) (users, error) {
 	return all, nil
 }
 
-// userLines reads a file with one user a line. Empty lines and those that begin with # don't count.
+// userLines reads a file with one user per line. It skips empty lines and lines that start with #.
 func userLines(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxUserFile {
-		return nil, fmt.Errorf("%s is not a file of at most %d KiB", path, maxUserFile>>10)
+		return nil, fmt.Errorf("%s must be a regular file of at most %d KiB", path, maxUserFile>>10)
 	}
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -100,7 +100,7 @@ func userLines(path string) ([]string, error) {
 	return slices.DeleteFunc(lines, func(s string) bool { return strings.HasPrefix(s, "#") }), nil
 }
 
-// checkUsers refuses users that no listener would ask for: whoever names users wants nobody else in.
+// checkUsers rejects users if no listener uses SASL, because the broker would be open despite them.
 func (b *builder) checkUsers(c *Config) error {
 	if len(b.users.passwords) == 0 {
 		return b.checkEmptyUserFile(c)
@@ -111,25 +111,25 @@ func (b *builder) checkUsers(c *Config) error {
 	}
 	switch open := listenersWithout(c.Listeners, Protocol.SASL); len(open) {
 	case len(c.Listeners):
-		return v.problem(name, "no listener asks for a login (allowed: with a listener of %s or %s, or --%s without a name)",
+		return v.problem(name, "no listener requires authentication. Add a %s or %s listener, or use --%s without a name",
 			SASLPlaintext, SASLSSL, ownListen)
 	case 0:
 	default:
-		b.warn(v.origin, "these listeners ask for no password all the same: %s", strings.Join(open, ", "))
+		b.warn(v.origin, "these listeners still accept clients without a password: %s", strings.Join(open, ", "))
 	}
 	return nil
 }
 
-// checkEmptyUserFile keeps a file without users, such as a secret that isn't filled in yet, from letting everybody in.
+// checkEmptyUserFile prevents an empty file, such as an unpopulated secret, from disabling authentication.
 func (b *builder) checkEmptyUserFile(c *Config) error {
 	file := b.own[ownUserFile]
 	switch {
 	case file.joined() == "":
 	case len(listenersWithout(c.Listeners, Protocol.SASL)) == len(c.Listeners):
-		return file.problem(ownUserFile, "%s has no user, so clients would need no login (allowed: a NAME:PASSWORD in "+
-			"each line, or leave the setting out)", file.joined())
+		return file.problem(ownUserFile, "%s contains no users, so authentication would be disabled. Add one "+
+			"NAME:PASSWORD per line, or omit the setting", file.joined())
 	default:
-		b.warn(file.origin, "%s has no user", file.joined())
+		b.warn(file.origin, "%s contains no users", file.joined())
 	}
 	return nil
 }

@@ -48,11 +48,11 @@ func TestUsers_refuse(t *testing.T) {
 	}{
 		{"no password", "user 2 is not NAME:PASSWORD", map[string][]string{"user": {"alice:secret", "secret"}}},
 		{"an empty one", "user 1 is not NAME:PASSWORD", map[string][]string{"user": {"secret:"}}},
-		{"a user twice", "the user alice is there twice", map[string][]string{"user": {"alice:secret", "alice:secret"}}},
+		{"a user twice", "the user alice is listed twice", map[string][]string{"user": {"alice:secret", "alice:secret"}}},
 		{"no such file", "--user-file", map[string][]string{"user-file": {"/nowhere/users"}}},
-		{"an empty file", "has no user", map[string][]string{"user-file": {testkit.TempFile(t, "users", "")}}},
-		{"a file of comments", "has no user", map[string][]string{"user-file": {testkit.TempFile(t, "users", "# a:b\n")}}},
-		{"an open listener", "no listener asks for a login",
+		{"an empty file", "contains no users", map[string][]string{"user-file": {testkit.TempFile(t, "users", "")}}},
+		{"a file of comments", "contains no users", map[string][]string{"user-file": {testkit.TempFile(t, "users", "# a:b\n")}}},
+		{"an open listener", "no listener requires authentication",
 			map[string][]string{"user": {"alice:secret"}, "listen": {"PLAINTEXT://localhost:9092"}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestUsers_an_empty_file_is_no_harm_where_logins_are_asked_for(t *testing.T)
 	testkit.Check(t, err)
 	c := mustLoad(t, given{args: []string{"--user-file", empty, "--listen", "SASL_PLAINTEXT://localhost:9092",
 		"--set", "sasl.enabled.mechanisms=SCRAM-SHA-256"}})
-	if said := fmt.Sprint(c.Warnings); !strings.Contains(said, "has no user") {
+	if said := fmt.Sprint(c.Warnings); !strings.Contains(said, "contains no users") {
 		t.Errorf("the warnings are %s", said)
 	}
 }

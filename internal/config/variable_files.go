@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// fileSuffix ends the name of a variable that has a file's name instead of a setting's value.
+// fileSuffix marks a variable that holds a file name instead of a setting's value.
 const fileSuffix = "_FILE"
 
-// withFiles returns the environment by name. Where NAME_FILE names a file, NAME has its text, as container images do it
-// for secrets. Both together are an error.
+// withFiles returns the environment by name. If NAME_FILE is set, NAME gets that file's content, as is common for
+// secrets in container images. Setting both is an error.
 func withFiles(environ []string) (map[string]string, error) {
 	variables := make(map[string]string, len(environ))
 	for _, entry := range environ {
@@ -24,7 +24,7 @@ func withFiles(environ []string) (map[string]string, error) {
 			continue
 		}
 		if variables[setting] != "" {
-			return nil, fmt.Errorf("environment %s: %s is set, too (allowed: one of them)", name, setting)
+			return nil, fmt.Errorf("environment %s: %s is also set. Set only one of them", name, setting)
 		}
 		value, err := smallText(path)
 		if err != nil {
@@ -36,7 +36,7 @@ func withFiles(environ []string) (map[string]string, error) {
 	return variables, nil
 }
 
-// isVariable says whether an environment variable is a setting of the program or one of Kafka's properties.
+// isVariable reports whether an environment variable is a setting of the program or one of Kafka's properties.
 func isVariable(name string) bool {
 	if strings.HasPrefix(name, "KBROKER_") {
 		return slices.ContainsFunc(ownSettings, func(o ownSetting) bool { return Environment(o.name) == name })
@@ -47,7 +47,7 @@ func isVariable(name string) bool {
 	return IsPropertyVariable(name)
 }
 
-// IsPropertyVariable says whether an environment variable stands for one of Kafka's properties.
+// IsPropertyVariable reports whether an environment variable stands for one of Kafka's properties.
 func IsPropertyVariable(name string) bool {
 	_, ok := LookupBroker(propertyOfVariable(name))
 	return ok && strings.HasPrefix(name, "KAFKA_")

@@ -33,11 +33,11 @@ func TestVariableFiles(t *testing.T) {
 			c.Static.Int("num.partitions"), c.ClusterID, c.Users())
 	}
 	for name, want := range map[string]map[string]string{
-		"environment KAFKA_NUM_PARTITIONS_FILE: KAFKA_NUM_PARTITIONS is set, too": {
+		"environment KAFKA_NUM_PARTITIONS_FILE: KAFKA_NUM_PARTITIONS is also set": {
 			"KAFKA_NUM_PARTITIONS_FILE": file("both", "1"), "KAFKA_NUM_PARTITIONS": "2"},
 		"environment KAFKA_NUM_PARTITIONS_FILE: " + filepath.Join(dir, "missing") + ": ": {
 			"KAFKA_NUM_PARTITIONS_FILE": filepath.Join(dir, "missing")},
-		"is not a file of at most": {"KAFKA_NUM_PARTITIONS_FILE": dir},
+		"must be a regular file of at most": {"KAFKA_NUM_PARTITIONS_FILE": dir},
 	} {
 		if _, err := load(t, given{env: want}); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%v doesn't say %q", err, name)

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// Warning says that a setting doesn't do what it seems to. The broker starts all the same, as Kafka would.
+// Warning reports a setting that doesn't do what it seems to. The broker starts anyway, as Kafka would.
 type Warning struct {
-	// Place is where the setting was made: a variable, a flag, or a file with its line.
+	// Place is the setting's source: a variable, a flag, or a file with its line.
 	Place string
-	// Text says what happens instead, and what was probably meant. It has no secret.
+	// Text describes what happens instead, and what was probably meant. It contains no secrets.
 	Text string
 }
 
 func (w Warning) String() string { return w.Place + ": " + w.Text }
 
-// maxWarnings bounds how many warnings are kept. A last one says that there are more.
+// maxWarnings limits the number of warnings. One more reports that the rest were omitted.
 const maxWarnings = 200
 
 // warn adds a warning. The arguments of format must not be secret.
@@ -25,14 +25,14 @@ func (b *builder) warn(at Origin, format string, args ...any) {
 	case n < maxWarnings:
 		b.warnings = append(b.warnings, Warning{at.place(), fmt.Sprintf(format, args...)})
 	case n == maxWarnings:
-		b.warnings = append(b.warnings, Warning{at.place(), "from here on, further warnings are left out"})
+		b.warnings = append(b.warnings, Warning{at.place(), "further warnings are omitted"})
 	}
 }
 
-// warnOfIneffective warns of valid settings that people rely on and that have no effect here.
+// warnOfIneffective warns about valid settings that users rely on but that have no effect in kbroker.
 func (b *builder) warnOfIneffective(c *Config) {
 	if s, set := b.get("zookeeper.connect"); set && c.Cluster == nil {
-		b.warn(s.Origin, "there is no ZooKeeper, so this broker is alone: several form a cluster with %s or --%s",
+		b.warn(s.Origin, "ZooKeeper is not supported, so this broker runs standalone. To form a cluster, use %s or --%s",
 			quorumVoters, ownJoin)
 	}
 	for _, name := range sortedKeys(b.kafka) {
@@ -48,7 +48,7 @@ func (b *builder) warnOfIneffective(c *Config) {
 	}
 }
 
-// pluginSettings name Java classes that decide who a client is, or how much it may take.
+// pluginSettings name Java classes that determine a client's identity or quota.
 var pluginSettings = []string{"client.quota.callback.class", "principal.builder.class",
 	"sasl.oauthbearer.jwt.validator.class", "sasl.server.callback.handler.class"}
 
@@ -56,7 +56,7 @@ var pluginSettings = []string{"client.quota.callback.class", "principal.builder.
 func (b *builder) hasListener(c *Config, name string) bool {
 	name = strings.ToUpper(name)
 	_, mapped := b.get("listener.security.protocol.map")
-	protocols, _ := b.protocols() // checked when the listeners were made
+	protocols, _ := b.protocols() // validated when the listeners were resolved
 	_, inMap := protocols[name]
 	return mapped && inMap || slices.Contains(b.upper("controller.listener.names"), name) ||
 		slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Name == name })

@@ -1,5 +1,5 @@
-// Package text reads text files that people have saved, and displays text from untrusted sources. It doesn't interpret
-// the text.
+// Package text decodes text files, parses durations and times, and formats text for display, including text from
+// untrusted sources.
 package text
 
 import (
@@ -32,7 +32,7 @@ func Decode(content []byte) (string, error) {
 // mark is the byte-order mark in UTF-8.
 const mark = "\ufeff"
 
-var errNoText = errors.New("it isn't text (allowed: a file saved as UTF-8)")
+var errNoText = errors.New("not a text file. Save it as UTF-8")
 
 // utf16Order detects UTF-16 by its byte-order mark, or by the zero bytes that make up half of an ASCII text.
 func utf16Order(content []byte) (order unicode.Endianness, ok bool) {
@@ -56,8 +56,9 @@ func utf16Order(content []byte) (order unicode.Endianness, ok bool) {
 func CheckUTF8(s string) error {
 	number := 0
 	for line := range strings.Lines(s) {
-		if number++; !utf8.ValidString(line) {
-			return fmt.Errorf("line %d: %.100q isn't UTF-8 (allowed: a file saved as UTF-8)", number, strings.TrimSpace(line))
+		number++
+		if !utf8.ValidString(line) {
+			return fmt.Errorf("line %d: %.100q isn't valid UTF-8. Save the file as UTF-8", number, strings.TrimSpace(line))
 		}
 	}
 	return nil

@@ -33,10 +33,10 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// beyondASCII says whether a character is not a printable ASCII character.
+// beyondASCII reports whether a character is not a printable ASCII character.
 func beyondASCII(r rune) bool { return r < ' ' || r > '~' }
 
-// hidden says whether a character is invisible, or changes how others are displayed. Joiners are allowed, because words
+// hidden reports whether a character is invisible, or changes how others are displayed. Joiners are allowed, because words
 // and emoji contain them.
 func hidden(r rune) bool {
 	const nonJoiner, joiner = '\u200c', '\u200d'

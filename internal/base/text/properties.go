@@ -12,7 +12,7 @@ import (
 // Property is an entry of a Java properties file.
 type Property struct {
 	Key, Value string
-	// Line is the number of the line where the entry begins, from 1.
+	// Line is the number of the line where the entry starts, from 1.
 	Line int
 }
 
@@ -41,7 +41,7 @@ func ParseProperties(s string) ([]Property, error) {
 		key, value := cutProperty(line)
 		if !utf8.ValidString(line) {
 			return nil,
-				fmt.Errorf(`line %d: %.100q isn't UTF-8 (allowed: a file saved as UTF-8, or \u and four digits for a letter)`,
+				fmt.Errorf(`line %d: %.100q isn't valid UTF-8. Save the file as UTF-8, or use \uXXXX escapes`,
 					number, key)
 		}
 		p := Property{Line: number}
@@ -56,7 +56,7 @@ func ParseProperties(s string) ([]Property, error) {
 	return all, nil
 }
 
-// continues says whether a line ends with an odd number of backslashes, so that the next line continues it.
+// continues reports whether a line ends with an odd number of backslashes, so that the next line continues it.
 func continues(line string) bool {
 	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
 }
@@ -81,7 +81,7 @@ func cutProperty(line string) (key, value string) {
 	return key, value
 }
 
-var errEscape = errors.New(`\u needs four hexadecimal digits (allowed: \\ for a backslash, or / in a path)`)
+var errEscape = errors.New(`\u needs four hexadecimal digits. Write a backslash as \\, or use / in a path`)
 
 // unescape replaces Java's escapes. A backslash before any other character is dropped.
 func unescape(s string) (string, error) {
@@ -125,7 +125,7 @@ func unescape(s string) (string, error) {
 	return b.String(), nil
 }
 
-// codeUnit parses the four hexadecimal digits at the beginning of s.
+// codeUnit parses the four hexadecimal digits at the start of s.
 func codeUnit(s string) (rune, bool) {
 	if len(s) < 4 {
 		return 0, false

@@ -49,7 +49,7 @@ func plainName(name string) string {
 	}, strings.ToLower(name))
 }
 
-// meantSetting finds the program's own setting that a wrong name probably means.
+// meantSetting finds the program's own setting that an unknown name probably means.
 func meantSetting(name string) (ownSetting, bool) {
 	names := make([]string, len(ownSettings))
 	for i, o := range ownSettings {
@@ -63,14 +63,14 @@ func meantSetting(name string) (ownSetting, bool) {
 	return ownSettings[i], true
 }
 
-// IsProperty says whether name is one of Kafka's broker properties.
+// IsProperty reports whether name is one of Kafka's broker properties.
 func IsProperty(name string) bool { return strings.Contains(name, ".") && known(name) }
 
 // FlagHint suggests a flag for an unknown one; "" if none is similar.
 func FlagHint(name string) string {
 	if property := strings.ReplaceAll(strings.ToLower(name), "-", "."); IsProperty(property) &&
 		otherNames[plainName(name)] == "" {
-		return fmt.Sprintf("Kafka's properties are given as --%s %s=VALUE", ownSet, property)
+		return fmt.Sprintf("set Kafka properties with --%s %s=VALUE", ownSet, property)
 	}
 	if o, ok := meantSetting(name); ok {
 		return fmt.Sprintf("did you mean --%s %s?", o.name, o.argument)
@@ -80,13 +80,13 @@ func FlagHint(name string) string {
 
 // unknownOwn returns the error for an unknown setting in a YAML file. It suggests the one that was probably meant.
 func unknownOwn(at Origin, name string) error {
-	hint := ""
+	hint := fmt.Sprintf(". Keys must be flag names without --, Kafka properties, or %s for a map of them", kafkaMap)
 	switch o, found := meantSetting(name); {
 	case found && o.name == ownConfig:
-		hint = "; a file can't name another"
+		hint = ". A configuration file can't include another"
 	case found && o.hidden, slices.ContainsFunc(table(Broker),
 		func(k *Key) bool { return strings.HasPrefix(k.Name, name+".") }):
-		hint = fmt.Sprintf("; Kafka's properties stand under %s", kafkaMap)
+		hint = fmt.Sprintf(". Put Kafka properties under the key %s", kafkaMap)
 	case found:
 		hint = fmt.Sprintf("; did you mean %q?", o.name)
 	default:
@@ -94,7 +94,5 @@ func unknownOwn(at Origin, name string) error {
 			hint = fmt.Sprintf("; did you mean %q?", near)
 		}
 	}
-	return fmt.Errorf(
-		"%s: there is no setting %q%s (allowed: the flags' names without --, %s for a map of Kafka's properties, or one "+
-			"of these)", at.place(), name, hint, kafkaMap)
+	return fmt.Errorf("%s: unknown setting %q%s", at.place(), name, hint)
 }

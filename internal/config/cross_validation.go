@@ -5,58 +5,59 @@ import (
 	"strings"
 )
 
-// checkTogether checks that settings fit together (Kafka's KafkaConfig and its parts). The error names the settings and
-// what is allowed.
+// checkTogether validates the constraints between settings, as Kafka's KafkaConfig does.
 func (s *Static) checkTogether() error {
 	for _, name := range []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"} {
 		if v, set := s.Get(name); set && trim(v) == "0" {
-			return s.refuse(name, "it is 0 (allowed: -1 for ever, or 1 and more)")
+			return s.refuse(name, "invalid value 0: must be at least 1, or -1 for unlimited")
 		} else if set {
-			break // the first that is set counts
+			break // the first one that is set applies
 		}
 	}
 	if s.IsSet("log.roll.ms") && s.Long("log.roll.ms") < 1 {
-		return s.refuse("log.roll.ms", "it is %d (allowed: 1 and more)", s.Long("log.roll.ms"))
+		return s.refuse("log.roll.ms", "invalid value %d: must be at least 1", s.Long("log.roll.ms"))
 	}
 	if s.IsSet("log.roll.jitter.ms") && s.Long("log.roll.jitter.ms") < 0 {
-		return s.refuse("log.roll.jitter.ms", "it is %d (allowed: 0 and more)", s.Long("log.roll.jitter.ms"))
+		return s.refuse("log.roll.jitter.ms", "invalid value %d: must be at least 0", s.Long("log.roll.jitter.ms"))
 	}
-	for _, o := range orders {
+	for _, o := range orderedPairs {
 		if s.Long(o.least) > s.Long(o.most) {
 			name := o.least
 			if !s.IsSet(name) {
 				name = o.most
 			}
-			return s.refuse(name, "%s is %d and %s is %d (allowed: the first not above the second)", o.least, s.Long(o.least),
+			return s.refuse(name, "%s (%d) must not be greater than %s (%d)", o.least, s.Long(o.least),
 				o.most, s.Long(o.most))
 		}
 	}
 	for _, prefix := range []string{"group.consumer", "group.share", "group.streams"} {
 		session, heartbeat := prefix+".session.timeout.ms", prefix+".heartbeat.interval.ms"
 		if s.Long(heartbeat) >= s.Long(session) {
-			return s.refuse(heartbeat, "it is %d (allowed: less than %s, %d)", s.Long(heartbeat), session, s.Long(session))
+			return s.refuse(heartbeat, "invalid value %d: must be less than %s (%d)", s.Long(heartbeat), session,
+				s.Long(session))
 		}
 	}
 	if n := s.Long("queued.max.request.bytes"); n > 0 && n < s.Long("socket.request.max.bytes") {
-		return s.refuse("queued.max.request.bytes", "it is %d (allowed: -1, or socket.request.max.bytes, %d, and more)", n,
-			s.Long("socket.request.max.bytes"))
+		return s.refuse("queued.max.request.bytes",
+			"invalid value %d: must be -1, or at least socket.request.max.bytes (%d)", n, s.Long("socket.request.max.bytes"))
 	}
 	if s.Int("max.connections.per.ip") == 0 && s.String("max.connections.per.ip.overrides") == "" {
 		return s.refuse("max.connections.per.ip",
-			"it is 0 (allowed: 1 and more, or 0 where max.connections.per.ip.overrides is set)")
+			"invalid value 0: must be at least 1, unless max.connections.per.ip.overrides is set")
 	}
 	if _, err := s.ConnectionOverrides(); err != nil {
-		return s.refuse("max.connections.per.ip.overrides", "%v (allowed: HOST:LIMIT,HOST:LIMIT)", err)
+		return s.refuse("max.connections.per.ip.overrides", "%v. Use HOST:LIMIT,HOST:LIMIT", err)
 	}
 	if n := s.Long("log.cleaner.dedupe.buffer.size") / max(1, s.Long("log.cleaner.threads")); n <= 1<<20 {
 		return s.refuse("log.cleaner.dedupe.buffer.size",
-			"%d bytes for a thread (allowed: more than 1 MiB for each of log.cleaner.threads)", n)
+			"only %d bytes per thread: must be more than 1 MiB for each of log.cleaner.threads", n)
 	}
 	if n := s.Int("offsets.topic.compression.codec"); n < 0 || n > 4 {
-		return s.refuse("offsets.topic.compression.codec", "it is %d (allowed: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd)", n)
+		return s.refuse("offsets.topic.compression.codec",
+			"invalid value %d: must be 0 (none), 1 (gzip), 2 (snappy), 3 (lz4) or 4 (zstd)", n)
 	}
 	if class := s.String("replica.selector.class"); class != "" && class != RackAwareReplicaSelector {
-		return s.refuse("replica.selector.class", "%q isn't known (allowed: none, or %s)", class, RackAwareReplicaSelector)
+		return s.refuse("replica.selector.class", "unknown class %q: must be empty or %s", class, RackAwareReplicaSelector)
 	}
 	return nil
 }
@@ -65,11 +66,11 @@ func (s *Static) checkTogether() error {
 // (KIP-392).
 const RackAwareReplicaSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
-// CheckTogether checks that settings fit together, for settings that change at run time.
+// CheckTogether validates the constraints between settings after a dynamic change.
 func (s *Static) CheckTogether() error { return s.checkTogether() }
 
-// orders are pairs of settings. The first must not be greater than the second.
-var orders = []struct{ least, most string }{
+// orderedPairs are pairs of settings. The first must not be greater than the second.
+var orderedPairs = []struct{ least, most string }{
 	{"group.min.session.timeout.ms", "group.max.session.timeout.ms"},
 	{"group.consumer.min.session.timeout.ms", "group.consumer.session.timeout.ms"},
 	{"group.consumer.session.timeout.ms", "group.consumer.max.session.timeout.ms"},
@@ -94,7 +95,7 @@ func (s *Static) refuse(name, format string, args ...any) error {
 	return fmt.Errorf("%s: %s: %s", s.Origin(name).place(), name, fmt.Sprintf(format, args...))
 }
 
-// ConnectionOverrides reads max.connections.per.ip.overrides: the limits of hosts that have one of their own. A limit
+// ConnectionOverrides parses max.connections.per.ip.overrides: the connection limits by host. A limit
 // of zero or less allows no connections.
 func (s *Static) ConnectionOverrides() (map[string]int, error) {
 	value := s.String("max.connections.per.ip.overrides")

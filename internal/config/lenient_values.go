@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// meant returns the only possible meaning of a value that Kafka refuses: one in quotes that no shell has removed, yes
-// for true, GZIP for gzip, 1GiB or 1_000_000 for a number, or a list with a comma at its end. It is for values that
-// people type. Values from clients are handled as in Kafka.
+// meant normalizes an unambiguous value that Kafka would reject: one in quotes that no shell has removed, yes for
+// true, GZIP for gzip, 1GiB or 1_000_000 for a number, or a list with a trailing comma. It applies to the startup
+// configuration only. Values from clients are validated as in Kafka.
 func (k *Key) meant(value string) (string, bool) {
 	plain := unquote(value)
 	switch k.Type {
@@ -40,7 +40,7 @@ func listed(value string, allowed []string) (list []string) {
 	return list
 }
 
-// spelled returns the allowed word that equals s except for upper and lower case, or else s.
+// spelled returns the allowed word that equals s ignoring case, or else s.
 func spelled(s string, allowed []string) string {
 	for _, a := range allowed {
 		if strings.EqualFold(s, a) {
@@ -50,7 +50,7 @@ func spelled(s string, allowed []string) string {
 	return s
 }
 
-// truth replaces the usual words for true and false with "true" and "false". Other values stay as they are.
+// truth replaces the usual words for true and false with "true" and "false". Other values are unchanged.
 func truth(s string) string {
 	switch strings.ToLower(s) {
 	case "yes", "on", "1", "y", "t":
@@ -61,7 +61,7 @@ func truth(s string) string {
 	return s
 }
 
-// wholeNumber writes 1_000_000, 1e6 and 0x10 as plain digits. Other values stay as they are.
+// wholeNumber writes 1_000_000, 1e6 and 0x10 as plain digits. Other values are unchanged.
 func wholeNumber(s string) string {
 	if strings.Trim(s, "0123456789") == "" {
 		return s

@@ -2,7 +2,7 @@ package config
 
 import "slices"
 
-// WithChanges returns effective settings with those on top that were made while the broker ran. Secrets are not shown.
+// WithChanges returns the effective settings with the dynamic configuration applied. Secrets are masked.
 func WithChanges(list []EffectiveSetting, layers Layers) []EffectiveSetting {
 	for _, layer := range []struct {
 		origin   string
@@ -16,7 +16,7 @@ func WithChanges(list []EffectiveSetting, layers Layers) []EffectiveSetting {
 				s.Value = hiddenSecret
 			}
 			i := slices.IndexFunc(list, func(e EffectiveSetting) bool { return e.Kafka && e.Name == name })
-			if i < 0 || s.Ignored && !list[i].Ignored { // the value of the start goes on
+			if i < 0 || s.Ignored && !list[i].Ignored { // the value from startup still applies
 				list = append(list, s)
 			} else {
 				list[i] = s
