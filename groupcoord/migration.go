@@ -18,7 +18,7 @@ func (s *Shard) upgrades(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (refus
 	size := s.host.MaxSize(modern.Consumer, g.id)
 	switch policy := consumer.Policy(settings); {
 	case policy != "bidirectional" && policy != "upgrade":
-		message = "group.consumer.migration.policy doesn't let a classic group become a consumer group."
+		message = "group.consumer.migration.policy doesn't allow upgrading a classic group to a consumer group."
 	case !g.usesConsumerProtocol():
 		message = "The group's members aren't consumers."
 	case len(g.members) > size:
@@ -58,8 +58,8 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 	}
 	records, err := consumer.Upgrade(g.id, s.host, c)
 	if err != nil {
-		s.log.Warn("a classic group can't become a consumer group", "group", g.id, "error", err)
-		fail(out, kerr.GroupIDNotFound.Code, "The classic group can't become a consumer group: "+err.Error()+".")
+		s.log.Warn("cannot upgrade a classic group to a consumer group", "group", g.id, "error", err)
+		fail(out, kerr.GroupIDNotFound.Code, "The classic group cannot be upgraded to a consumer group: "+err.Error()+".")
 		return
 	}
 	appended := false
@@ -67,7 +67,7 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 		Records: append([]coord.Record{groupTombstone(g.id)}, records...),
 		Appended: func(out *coord.Output) {
 			appended = true
-			s.log.Info("a classic group became a consumer group", "group", g.id, "members", len(g.members))
+			s.log.Info("upgraded a classic group to a consumer group", "group", g.id, "members", len(g.members))
 			for _, m := range g.members { // they join again
 				g.failParked(out, m, m.id, kerr.RebalanceInProgress)
 			}
@@ -111,14 +111,14 @@ func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c 
 		Records: append(from.Tombstones(), record),
 		Appended: func(out *coord.Output) {
 			g := s.groups[id]
-			s.log.Info("a consumer group became a classic group", "group", id, "members", len(members))
+			s.log.Info("downgraded a consumer group to a classic group", "group", id, "members", len(members))
 			for _, m := range members { // the record has only the chosen protocol
 				n := g.byID[m.id]
 				g.update(n, m.protocols, m.rebalanceTimeoutMillis, m.sessionTimeoutMillis)
 				s.startSession(out, g, n, int64(m.sessionTimeoutMillis))
 			}
 			if !c.Settled {
-				s.prepareRebalance(out, g, "the group was a consumer group")
+				s.prepareRebalance(out, g, "the group was downgraded from a consumer group")
 			}
 		},
 		Done: func(out *coord.Output, err error) {

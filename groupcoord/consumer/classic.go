@@ -152,7 +152,7 @@ func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, Classi
 	g, place := h.g, ClassicPlace{h.after.ID, h.after.Epoch, j.Protocols[0].Name}
 	g.WriteHeartbeat(h.out, place.MemberID, h.records, h.assigns, func(out *coord.Output, m *member) {
 		g.topicsVersion = h.topicsVersion
-		g.awaitClassic(out, m, "it has not asked for its assignment in time")
+		g.awaitClassic(out, m, "it did not send SyncGroup in time")
 		if h.replaced != nil && h.replaced.classic == nil {
 			g.downgrade(out, nil, nil)
 		}
@@ -173,7 +173,7 @@ func (g *Group) awaitClassic(out *coord.Output, m *member, reason string) {
 // mustRejoin makes sure that a classic member joins again in time.
 func (g *Group) mustRejoin(out *coord.Output, m *member) *kerr.Error {
 	if !m.HasDeadline() {
-		g.awaitClassic(out, m, "it has not joined again in time")
+		g.awaitClassic(out, m, "it did not rejoin in time")
 	}
 	return kerr.RebalanceInProgress
 }

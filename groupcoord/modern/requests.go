@@ -11,22 +11,22 @@ import (
 func Invalid(group string, instanceID, rackID *string, epoch, rebalanceTimeoutMillis int32) string {
 	switch {
 	case Blank(group):
-		return "The group id is empty."
+		return "The group ID is empty."
 	case instanceID != nil && Blank(*instanceID):
-		return "The instance id is empty."
+		return "The instance ID is empty."
 	case rackID != nil && Blank(*rackID):
-		return "The rack id is empty."
+		return "The rack ID is empty."
 	case epoch < LeavesAWhile:
 		return "The member epoch is below -2."
 	case epoch == LeavesAWhile && instanceID == nil:
-		return "Only a member with an instance id can leave for a while."
+		return "Only a static member can leave temporarily."
 	case epoch == Joins && rebalanceTimeoutMillis == -1:
-		return "A member that joins must name its rebalance timeout."
+		return "A joining member must set its rebalance timeout."
 	}
 	return ""
 }
 
-// Blank says whether an id has nothing but white space.
+// Blank reports whether an id has nothing but white space.
 func Blank(id string) bool { return strings.TrimSpace(id) == "" }
 
 // Find returns the member that a heartbeat comes from; nil if it is a new one. replaces says that m is a static member

@@ -59,7 +59,7 @@ func ask[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int
 		}
 		return r.resp.(R), nil
 	case <-ctx.Done():
-		return none, fmt.Errorf("broker %d doesn't answer", node)
+		return none, fmt.Errorf("broker %d is not responding", node)
 	}
 }
 
@@ -214,7 +214,7 @@ func (k *kafka) spans(ctx context.Context, ids []partitionID) map[partitionID]sp
 }
 
 func unreachable(id partitionID) error {
-	return refuse(http.StatusBadGateway, "%s has no leader that answers", id)
+	return refuse(http.StatusBadGateway, "the leader of %s is not responding", id)
 }
 
 // sizes returns the bytes of partitions on their leaders. A partition whose leader doesn't answer is missing.

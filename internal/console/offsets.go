@@ -110,7 +110,7 @@ func (c *call) moveOffsets() (any, error) {
 		return nil, err
 	}
 	if len(in.Moves) == 0 {
-		return nil, invalid("there is no offset to move")
+		return nil, invalid("no offsets were given")
 	}
 	committed := g.committed()
 	for _, m := range in.Moves {
@@ -122,15 +122,15 @@ func (c *call) moveOffsets() (any, error) {
 			return nil, err
 		}
 		if m.To < 0 {
-			return nil, invalid("an offset can't be %d", m.To)
+			return nil, invalid("invalid offset %d: must not be negative", m.To)
 		}
 		if now, ok := committed[m.partitionID]; ok && in.Relative && now != m.From {
-			return nil, refuse(http.StatusConflict, "nothing was changed: the group has gone on to offset %d in %s meanwhile",
+			return nil, refuse(http.StatusConflict, "nothing was changed: the group has gone on to offset %d in %s since the preview",
 				now, m.partitionID)
 		}
 	}
 	if len(g.Members) > 0 && !in.Evict {
-		return nil, refuse(http.StatusConflict, "nothing was changed: the group has members now")
+		return nil, refuse(http.StatusConflict, "nothing was changed: the group now has active members")
 	}
 	if err := c.evict(g, g.Members); err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (c *call) moveOffsets() (any, error) {
 	switch code {
 	case kerr.UnknownMemberID.Code, kerr.NonEmptyGroup.Code, kerr.IllegalGeneration.Code:
 		return nil, refuse(http.StatusConflict,
-			"no offset was moved: a client joined the group first. Try again, or stop the clients")
+			"no offset was changed: a client joined the group first. Try again, or stop the clients")
 	}
 	return map[string]int{"absent": absent}, cmp.Or(err, refusal(code, nil))
 }
@@ -217,7 +217,7 @@ func (c *call) evictMembers() (any, error) {
 	}
 	i := slices.IndexFunc(g.Members, func(m *member) bool { return m.ID == in.Member })
 	if i < 0 {
-		return nil, refuse(http.StatusNotFound, "group %s has no member %s any more", g.Name, in.Member)
+		return nil, refuse(http.StatusNotFound, "group %s no longer has the member %s", g.Name, in.Member)
 	}
 	return done{}, c.evict(g, g.Members[i:i+1])
 }

@@ -145,7 +145,7 @@ func (c *call) searchRecords() (any, error) {
 		m.lanes = append(m.lanes, newLane(id, has))
 	}
 	if len(missing) > 0 {
-		found.Problems = []string{fmt.Sprintf("Records are missing here: %v (%d of %d partitions are so).",
+		found.Problems = []string{fmt.Sprintf("Records are missing here: %v (%d of %d partitions are affected).",
 			unreachable(missing[0]), len(missing), len(s.ids))}
 	}
 	if found.Rows, err = m.run(c.ctx, time.Now().Add(searchTime)); err != nil {
@@ -174,14 +174,14 @@ func (c *call) recordAt(at partitionID, offset int64) (*record, error) {
 	case !ok:
 		return nil, unreachable(at)
 	case offset < s.start:
-		return nil, refuse(http.StatusNotFound, "offset %d was deleted: %s begins at %d now", offset, at, s.start)
+		return nil, refuse(http.StatusNotFound, "offset %d was deleted: %s now starts at offset %d", offset, at, s.start)
 	case offset >= s.end:
-		return nil, refuse(http.StatusNotFound, "there is no offset %d yet: the next record in %s gets %d", offset, at, s.end)
+		return nil, refuse(http.StatusNotFound, "there is no offset %d yet: the end offset of %s is %d", offset, at, s.end)
 	}
 	r, err := c.first(c.ctx, at, span{offset, offset + 1}, func(*record) bool { return true })
 	if r == nil && err == nil {
 		err = refuse(http.StatusNotFound,
-			"offset %d of %s has no record: compaction has removed it, or it ends a transaction", offset, at)
+			"offset %d of %s has no record: it was compacted, or it is a marker that ends a transaction", offset, at)
 	}
 	return r, err
 }

@@ -50,7 +50,7 @@ func eachVisible(r replica.ReadResult, from int64, fn func(batch.Header, []byte)
 	for len(rest) > 0 {
 		h, err := batch.ParseHeader(rest)
 		if err != nil || h.Size() > len(rest) || h.Size() < batch.HeaderSize {
-			return next, false, fmt.Errorf("the log is damaged at offset %d", next)
+			return next, false, fmt.Errorf("the log is corrupt at offset %d", next)
 		}
 		b := rest[:h.Size()]
 		rest = rest[h.Size():]

@@ -17,21 +17,21 @@ import (
 
 func aclsTool() tool {
 	return tool{"This tool helps to manage acls on kafka.", slices.Concat(connection, []option{
-		{"add", "", "Give or take rights."}, {"remove", "", "Remove rules."}, {"list", "", "List rules."},
+		{"add", "", "Add or remove ACLs."}, {"remove", "", "Remove rules."}, {"list", "", "List rules."},
 		{"topic", "<NAME>", "A topic. Repeatable."}, {"group", "<NAME>", "A group. Repeatable."},
-		{"transactional-id", "<ID>", "A transactional id. Repeatable."}, {"cluster", "", "The cluster."},
+		{"transactional-id", "<ID>", "A transactional ID. Repeatable."}, {"cluster", "", "The cluster."},
 		{"delegation-token", "<ID>", "A delegation token. Repeatable."},
-		{"user-principal", "<NAME>", "A user whose tokens are meant. Repeatable."},
+		{"user-principal", "<NAME>", "A user principal as the resource, for token operations. Repeatable."},
 		{"resource-pattern-type", "<TYPE>", "literal, prefixed, and for --list and --remove any and match."},
-		{"allow-principal", "<TYPE:NAME>", "Who may. Repeatable."}, {"deny-principal", "<TYPE:NAME>",
-			"Who may not. Repeatable."},
-		{"allow-host", "<HOST>", "From where; * by default. Repeatable."}, {"deny-host", "<HOST>",
-			"From where not. Repeatable."},
-		{"principal", "<TYPE:NAME>", "With --list: only rules for them. Repeatable."},
-		{"operation", "<NAME>", "What: read, write, create, ... all by default. Repeatable."},
-		{"producer", "", "All that a producer needs."}, {"consumer", "", "All that a consumer needs."},
-		{"idempotent", "", "With --producer: for producers of older brokers."},
-		{"force", "", "Remove rules without asking."},
+		{"allow-principal", "<TYPE:NAME>", "Principal to allow. Repeatable."}, {"deny-principal", "<TYPE:NAME>",
+			"Principal to deny. Repeatable."},
+		{"allow-host", "<HOST>", "Host to allow; * by default. Repeatable."}, {"deny-host", "<HOST>",
+			"Host to deny. Repeatable."},
+		{"principal", "<TYPE:NAME>", "With --list: list only this principal's ACLs. Repeatable."},
+		{"operation", "<NAME>", "Operation, such as read, write or create; all by default. Repeatable."},
+		{"producer", "", "The ACLs that a producer needs."}, {"consumer", "", "The ACLs that a consumer needs."},
+		{"idempotent", "", "With --producer: also IdempotentWrite, which older brokers require."},
+		{"force", "", "Remove ACLs without confirmation."},
 	}), func(c *call) error {
 		action, err := c.one("add", "remove", "list")
 		if err != nil {

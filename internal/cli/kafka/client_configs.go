@@ -31,7 +31,7 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 				return err
 			}
 			if strings.Contains(user.Password, ",iterations=") {
-				fmt.Fprintln(c.Err, "all behind password= is the password; iterations= has to stand before it")
+				fmt.Fprintln(c.Err, "everything after password= is part of the password; put iterations= before it")
 			}
 			set = append(set, user)
 			continue
@@ -51,7 +51,7 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 	}
 	if len(set)+len(gone) > 0 {
 		if entities[0].kind != "users" || !entities[0].named || len(entities) > 1 {
-			return errors.New("only a user has SCRAM credentials")
+			return errors.New("only users can have SCRAM credentials")
 		}
 		if len(quotas) > 0 {
 			return errors.New("Cannot alter both quota and SCRAM credential configs simultaneously")

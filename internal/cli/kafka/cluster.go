@@ -81,11 +81,11 @@ func versionLine(k kmsg.ApiVersionsResponseApiKey) string {
 // clusterTool has commands before its options.
 func clusterTool() tool {
 	return tool{"This tool is used to get the ID of a cluster and unregister a broker from it.",
-		slices.Concat([]option{{"cluster-id", "", "Show the cluster's id."},
+		slices.Concat([]option{{"cluster-id", "", "Print the cluster ID."},
 			{"list-endpoints", "", "List the brokers' addresses."},
-			{"unregister", "", "Forget a broker that is gone for good."},
-			{"include-fenced-brokers", "", "Also brokers that may not lead now."},
-			{"id", "<ID>", "The broker to forget."}, {"config", "<FILE>", "The same as --command-config."}}, connection),
+			{"unregister", "", "Unregister a broker that was removed permanently."},
+			{"include-fenced-brokers", "", "Include fenced brokers."},
+			{"id", "<ID>", "The broker to unregister."}, {"config", "<FILE>", "The same as --command-config."}}, connection),
 		func(c *call) error {
 			action, err := c.one("cluster-id", "list-endpoints", "unregister")
 			if err != nil {

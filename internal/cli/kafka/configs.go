@@ -18,19 +18,19 @@ func configsTool() tool {
 		slices.Concat(connection, []option{
 			{"describe", "", "Show settings."},
 			{"alter", "", "Change settings."},
-			{"all", "", "Show also settings that are at their defaults."},
+			{"all", "", "Include configs that have their default value."},
 			{"entity-type", "<TYPE>", "topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups. " +
 				"Repeatable."},
-			{"entity-name", "<NAME>", "What the settings belong to, in the order of the types. Repeatable."},
-			{"entity-default", "", "What holds where nothing else is set."},
-			{"topic", "<NAME>", "A topic."}, {"client", "<ID>", "A client id."}, {"user", "<NAME>", "A user."},
+			{"entity-name", "<NAME>", "Name of the entity, in the order of the types. Repeatable."},
+			{"entity-default", "", "Use the default entity instead of a name."},
+			{"topic", "<NAME>", "A topic."}, {"client", "<ID>", "A client ID."}, {"user", "<NAME>", "A user."},
 			{"broker", "<ID>", "A broker."}, {"broker-logger", "<ID>", "A broker's loggers."}, {"ip", "<IP>", "An address."},
-			{"group", "<NAME>", "A group."}, {"client-metrics", "<NAME>", "A subscription of client metrics."},
-			{"user-defaults", "", "The default of users."}, {"client-defaults", "", "The default of clients."},
-			{"broker-defaults", "", "The default of brokers."}, {"ip-defaults", "", "The default of addresses."},
-			{"add-config", "<NAME=VALUE,...>", "Settings to make. Values with commas stand in [brackets]."},
-			{"add-config-file", "<FILE>", "The same, from a properties file."},
-			{"delete-config", "<NAME,...>", "Settings to remove. Repeatable."}, {"force", "", ignored},
+			{"group", "<NAME>", "A group."}, {"client-metrics", "<NAME>", "A client metrics subscription."},
+			{"user-defaults", "", "The defaults for all users."}, {"client-defaults", "", "The defaults for all clients."},
+			{"broker-defaults", "", "The defaults for all brokers."}, {"ip-defaults", "", "The defaults for all IP addresses."},
+			{"add-config", "<NAME=VALUE,...>", "Configs to set. Put values that contain commas in [brackets]."},
+			{"add-config-file", "<FILE>", "Like --add-config, from a properties file."},
+			{"delete-config", "<NAME,...>", "Configs to delete. Repeatable."}, {"force", "", ignored},
 		}), func(c *call) error {
 			action, err := c.one("describe", "alter")
 			if err != nil {

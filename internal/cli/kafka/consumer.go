@@ -24,28 +24,28 @@ func consumerTool() tool {
 		connection[0], connection[1],
 		{"topic", "<NAME>", "The topic."},
 		{"include", "<EXPRESSION>", "Topics, as a regular expression."},
-		{"partition", "<N>", "The partition; without --offset from its end."},
-		{"offset", "<OFFSET>", "Where to begin in the partition: a number, earliest or latest."},
-		{"from-beginning", "", "Begin with the first record, unless the group has committed offsets."},
-		{"max-messages", "<N>", "End after as many records."},
-		{"timeout-ms", "<MS>", "End when no record has come for so long."},
+		{"partition", "<N>", "The partition to read. Without --offset, start at its end."},
+		{"offset", "<OFFSET>", "Where to start in the partition: a number, earliest or latest."},
+		{"from-beginning", "", "Start at the earliest record, unless the group has committed offsets."},
+		{"max-messages", "<N>", "Exit after this many records."},
+		{"timeout-ms", "<MS>", "Exit if no record arrives for this long."},
 		{"group", "<NAME>", "The consumer group; none by default."},
-		{"isolation-level", "<LEVEL>", "read_committed leaves out records of open and aborted transactions."},
-		{"formatter-property", "<NAME=VALUE>", "What is shown: print.key, print.value, print.headers, print.timestamp, " +
+		{"isolation-level", "<LEVEL>", "read_committed omits records of open and aborted transactions."},
+		{"formatter-property", "<NAME=VALUE>", "What to print: print.key, print.value, print.headers, print.timestamp, " +
 			"print.partition, print.offset, key.separator, line.separator, headers.separator, null.literal. Repeatable."},
-		{"property", "<NAME=VALUE>", "The same, deprecated. Repeatable."},
+		{"property", "<NAME=VALUE>", "Deprecated; use --formatter-property. Repeatable."},
 		{"formatter-config", "<FILE>", "Properties of the formatter."},
-		{"key-deserializer", "<CLASS>", "What keys are: a Java deserializer's name, such as LongDeserializer."},
-		{"value-deserializer", "<CLASS>", "What values are."},
+		{"key-deserializer", "<CLASS>", "Class name of the key deserializer, such as LongDeserializer."},
+		{"value-deserializer", "<CLASS>", "Class name of the value deserializer."},
 		{"command-property", "<NAME=VALUE>", "A property of the consumer. Repeatable."},
-		{"consumer-property", "<NAME=VALUE>", "The same, deprecated. Repeatable."},
-		{"consumer.config", "<FILE>", "The same as --command-config, deprecated."},
+		{"consumer-property", "<NAME=VALUE>", "Deprecated; use --command-property. Repeatable."},
+		{"consumer.config", "<FILE>", "Deprecated; use --command-config."},
 		{"formatter", "<CLASS>", "DefaultMessageFormatter; NoOpMessageFormatter, which shows nothing; for internal " +
 			"topics OffsetsMessageFormatter, GroupMetadataMessageFormatter, TransactionLogMessageFormatter, " +
 			"ShareGroupMessageFormatter and ShareGroupStateMessageFormatter; for records with schemas AvroMessageFormatter, " +
 			"ProtobufMessageFormatter and JsonSchemaMessageFormatter, with the properties schema.registry.url and " +
 			"print.schema.ids."},
-		{"skip-message-on-error", "", "Go on behind a record that can't be shown."},
+		{"skip-message-on-error", "", "Skip records that can't be formatted."},
 		{"enable-systest-events", "", ignored}, {"new-consumer", "", ignored},
 	}, (*call).consume}
 }
@@ -69,7 +69,7 @@ func (c *call) consume() error {
 		return wrong("Options group and partition cannot be specified together.")
 	}
 	if level := c.text("isolation-level"); level != "" && level != "read_committed" && level != "read_uncommitted" {
-		return wrong("Invalid value %s for configuration isolation.level (allowed: read_committed, read_uncommitted)", level)
+		return wrong("Invalid value %s for configuration isolation.level: must be read_committed or read_uncommitted", level)
 	}
 	format, err := c.formatter()
 	if err != nil {

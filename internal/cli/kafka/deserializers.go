@@ -25,7 +25,7 @@ func deserializerOf(property string, given map[string]string) (deserializer, err
 	innerClass := cmp.Or(own("windowed.inner.deserializer.class"), own("windowed.inner.class.serde"),
 		own("default.windowed.key.serde.inner"), own("default.windowed.value.serde.inner"))
 	if innerClass == "" {
-		return nil, fmt.Errorf("%s.windowed.inner.deserializer.class is missing: it says what the windows' keys are",
+		return nil, fmt.Errorf("%s.windowed.inner.deserializer.class is missing: set it to the deserializer of the inner key",
 			property)
 	}
 	inner, err := plainDeserializer(innerClass)
@@ -53,7 +53,7 @@ func long(b []byte) int64 { return int64(binary.BigEndian.Uint64(b)) }
 func windowed(inner deserializer, size int, window func([]byte) (start, end int64)) deserializer {
 	return func(r *kgo.Record, b []byte) (string, error) {
 		if len(b) < size {
-			return "", fmt.Errorf("%d bytes are no key with a window", len(b))
+			return "", fmt.Errorf("%d bytes are too few for a windowed key", len(b))
 		}
 		key, err := inner(r, b[:len(b)-size])
 		start, end := window(b[len(b)-size:])
@@ -97,8 +97,8 @@ func plainDeserializer(class string) (deserializer, error) {
 	case "Double":
 		return sized(8, func(b []byte) string { return javaDouble(math.Float64frombits(binary.BigEndian.Uint64(b))) })
 	}
-	return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: the deserializers of Kafka, such as "+
-		"LongDeserializer)", class)
+	return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of Kafka's deserializers, such as "+
+		"LongDeserializer", class)
 }
 
 // escapedBytes writes all but printable ASCII as \xNN.

@@ -16,12 +16,12 @@ func featuresTool() tool {
 		{"describe", "", "Show the features."},
 		{"upgrade", "", "Raise the level of features."}, {"downgrade", "", "Lower it."}, {"disable", "", "Set it to 0."},
 		{"version-mapping", "", "Show the levels of a release."},
-		{"feature-dependencies", "", "Show what the level of a feature needs."},
+		{"feature-dependencies", "", "Show the dependencies of a feature level."},
 		{"feature", "<NAME=LEVEL>", "A feature; for disable only its name. Repeatable."},
 		{"release-version", "<VERSION>", "All features, at the levels of a release such as 4.0."},
-		{"metadata", "<VERSION>", "metadata.version alone, deprecated."},
-		{"node-id", "<ID>", "The broker that describes."},
-		{"unsafe", "", "Even if metadata may be lost."}, {"dry-run", "", "Only ask whether it is possible."},
+		{"metadata", "<VERSION>", "Deprecated; sets only metadata.version."},
+		{"node-id", "<ID>", "The broker to query."},
+		{"unsafe", "", "Even if metadata may be lost."}, {"dry-run", "", "Validate the change without applying it."},
 	}), func(c *call) error {
 		action, err := c.one("describe", "upgrade", "downgrade", "disable", "version-mapping", "feature-dependencies")
 		if err != nil {

@@ -38,7 +38,7 @@ func (c *call) formatter() (formatter, error) {
 	case "NoOpMessageFormatter":
 		return func(*bytes.Buffer, *kgo.Record) error { return nil }, nil
 	}
-	return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: the formatters that --help lists)",
+	return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of the formatters that --help lists",
 		c.text("formatter"))
 }
 

@@ -181,7 +181,7 @@ func shareStateRecords() recordKinds {
 	}
 }
 
-var errNotInternal = errors.New("it is no record of this formatter's internal topic")
+var errNotInternal = errors.New("the record is not from this formatter's internal topic")
 
 // write writes a record as JSON if it is of one of the kinds. As in the original, no line ends behind it.
 func (kinds recordKinds) write(out *bytes.Buffer, r *kgo.Record) error {
@@ -200,7 +200,7 @@ func (kinds recordKinds) write(out *bytes.Buffer, r *kgo.Record) error {
 	if d.Ok() && r.Value != nil {
 		d = &decoder{Reader: kbin.Reader{Src: r.Value}}
 		if d.version = d.Int16(); d.version < 0 || d.version > kind.newest {
-			return fmt.Errorf("version %d of its value isn't known", d.version)
+			return fmt.Errorf("unknown value version %d", d.version)
 		}
 		d.flexible = d.version >= kind.flexible
 		value = object("version", d.version, "data", kind.value(d))

@@ -13,12 +13,12 @@ import (
 func electionTool() tool {
 	return tool{"This tool attempts to elect a new leader for a set of topic partitions.", slices.Concat(connection,
 		[]option{
-			{"election-type", "<TYPE>", "preferred: the first replica leads again. unclean: a replica that isn't in sync " +
-				"leads a partition without a leader."},
+			{"election-type", "<TYPE>", "preferred: elect the first replica. unclean: elect an " +
+				"out-of-sync replica for a partition without a leader."},
 			{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "Its partition."},
 			{"all-topic-partitions", "", "All partitions that need an election."},
 			{"path-to-json-file", "<FILE>", `Partitions, as {"partitions": [{"topic": "orders", "partition": 0}]}.`},
-			{"admin.config", "<FILE>", "The same as --command-config, deprecated."},
+			{"admin.config", "<FILE>", "Deprecated; use --command-config."},
 		}), (*call).elect}
 }
 
@@ -37,7 +37,7 @@ func (c *call) elect() error {
 		return err
 	}
 	if c.has("topic") != c.has("partition") {
-		return wrong("--topic and --partition belong together")
+		return wrong("--topic and --partition must be used together")
 	}
 	if scope != "all-topic-partitions" {
 		places, err := c.electionPlaces()

@@ -13,11 +13,11 @@ import (
 
 func offsetsTool() tool {
 	return tool{"An interactive shell for getting topic-partition offsets.", slices.Concat(connection, []option{
-		{"topic", "<EXPRESSION>", "Topics; all without it."},
+		{"topic", "<EXPRESSION>", "Topics to list; all by default."},
 		{"partitions", "<0,1>", "Only these partitions."},
-		{"topic-partitions", "<NAME:0-2,...>", "Topics with ranges of partitions; the end of a range isn't in it."},
+		{"topic-partitions", "<NAME:0-2,...>", "Topics with partition ranges, whose ends are exclusive."},
 		{"time", "<TIME>", "latest or -1, earliest or -2, max-timestamp or -3, or milliseconds since 1970."},
-		{"exclude-internal-topics", "", "Leave out internal topics."},
+		{"exclude-internal-topics", "", "Omit internal topics."},
 		{"offsets", "<N>", ignored}, {"max-wait-ms", "<MS>", ignored},
 	}), func(c *call) error {
 		wanted, err := c.rangeFilter()

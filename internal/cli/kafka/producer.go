@@ -22,16 +22,16 @@ func producerTool() tool {
 		{"reader-property", "<NAME=VALUE>",
 			"How lines are read: parse.key, parse.headers, key.separator, headers.delimiter, " +
 				"headers.separator, headers.key.separator, null.marker, ignore.error. Repeatable."},
-		{"property", "<NAME=VALUE>", "The same, deprecated. Repeatable."},
+		{"property", "<NAME=VALUE>", "Deprecated; use --reader-property. Repeatable."},
 		{"reader-config", "<FILE>", "Properties of the reader."},
 		{"command-property", "<NAME=VALUE>", "A property of the producer. Repeatable."},
-		{"producer-property", "<NAME=VALUE>", "The same, deprecated. Repeatable."},
-		{"producer.config", "<FILE>", "The same as --command-config, deprecated."},
+		{"producer-property", "<NAME=VALUE>", "Deprecated; use --command-property. Repeatable."},
+		{"producer.config", "<FILE>", "Deprecated; use --command-config."},
 		{"compression-codec", "[CODEC]", "none, gzip, snappy, lz4 or zstd; gzip without a value."},
-		{"request-required-acks", "<-1|0|1|all>", "Which acknowledgement to wait for."},
-		{"sync", "", "Send one record after the other."},
+		{"request-required-acks", "<-1|0|1|all>", "The producer's acks."},
+		{"sync", "", "Send records synchronously, one at a time."},
 		{"batch-size", "<BYTES>", "Largest batch."},
-		{"timeout", "<MS>", "How long records wait for others, for a batch."},
+		{"timeout", "<MS>", "How long to wait for more records to fill a batch."},
 		{"line-reader", "<CLASS>", "LineMessageReader; for JSON that is encoded by a schema AvroMessageReader, " +
 			"ProtobufMessageReader or JsonSchemaMessageReader, with the properties schema.registry.url and value.schema, " +
 			"value.schema.file or value.schema.id."},

@@ -35,7 +35,7 @@ func ready(ctx context.Context, args []string, io IO) int {
 		return 0
 	}
 	if len(args) == 0 || args[0] != "kafka-ready" {
-		return fail(wrong("this is possible: cub kafka-ready -b HOST:PORT BROKERS SECONDS, cub %s HOST PORT SECONDS",
+		return fail(wrong("usage: cub kafka-ready -b HOST:PORT BROKERS SECONDS, cub %s HOST PORT SECONDS",
 			strings.Join(sortedKeys(services), "|")))
 	}
 	var s kafkaclient.Settings
@@ -59,7 +59,7 @@ func ready(ctx context.Context, args []string, io IO) int {
 			s.Properties = kafkaclient.Merge(s.Properties, map[string]string{"security.protocol": value})
 		case "-z", "--zookeeper_connect":
 		default:
-			err = wrong("%s isn't known", rest[0])
+			err = wrong("unknown option %s", rest[0])
 		}
 		if err != nil {
 			return fail(err)

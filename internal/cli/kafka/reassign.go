@@ -13,22 +13,22 @@ import (
 
 func reassignTool() tool {
 	return tool{"This tool helps to move topic partitions between replicas.", slices.Concat(connection, []option{
-		{"generate", "", "Propose where the partitions of topics could be."},
-		{"execute", "", "Begin to move partitions."},
-		{"verify", "", "Show how far they are, and remove the throttles when all have arrived."},
-		{"cancel", "", "Let them stay where they were."},
-		{"list", "", "List the partitions that are moving."},
-		{"reassignment-json-file", "<FILE>", `Where they go, as {"partitions": [{"topic": "orders", "partition": 0, ` +
+		{"generate", "", "Generate a reassignment proposal."},
+		{"execute", "", "Start the reassignment."},
+		{"verify", "", "Show its progress, and remove the throttles once it is complete."},
+		{"cancel", "", "Cancel the reassignment."},
+		{"list", "", "List active reassignments."},
+		{"reassignment-json-file", "<FILE>", `The reassignment, as {"partitions": [{"topic": "orders", "partition": 0, ` +
 			`"replicas": [1, 2], "log_dirs": ["any", "/disk2"]}]}.`},
 		{"topics-to-move-json-file", "<FILE>", `The topics for --generate, as {"topics": [{"topic": "orders"}]}.`},
 		{"broker-list", "<ID,...>", "The brokers for --generate."},
-		{"disable-rack-aware", "", "Propose without regard to racks."},
-		{"throttle", "<BYTES>", "How much a broker copies a second."},
-		{"replica-alter-log-dirs-throttle", "<BYTES>", "How much it copies a second between its directories."},
-		{"timeout", "<MS>", "How long to wait until a move between directories can begin; 10000 by default."},
-		{"additional", "", "Execute though partitions are moving; this also changes their throttle."},
+		{"disable-rack-aware", "", "Ignore racks in the proposal."},
+		{"throttle", "<BYTES>", "Limit replication between brokers, in bytes per second."},
+		{"replica-alter-log-dirs-throttle", "<BYTES>", "Limit moves between log directories, in bytes per second."},
+		{"timeout", "<MS>", "How long to wait until a move between directories can start; 10000 by default."},
+		{"additional", "", "Execute even if reassignments are active; this also changes their throttle."},
 		{"preserve-throttles", "", "Leave the throttles as they are."},
-		{"disallow-replication-factor-change", "", "Refuse what changes the number of a partition's replicas."},
+		{"disallow-replication-factor-change", "", "Reject changes of the replication factor."},
 	}), func(c *call) error {
 		action, err := c.one("generate", "execute", "verify", "cancel", "list")
 		if err != nil {

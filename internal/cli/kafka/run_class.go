@@ -31,7 +31,7 @@ func runClass(ctx context.Context, args []string, io IO) int {
 	}
 	name := classes[className(args[0])]
 	if name == "" {
-		fmt.Fprintf(io.Err, "kafka-run-class: %s: Java classes can't be run (allowed: those of %s)\n",
+		fmt.Fprintf(io.Err, "kafka-run-class: %s: Java classes can't be run. Only the classes of these tools are supported: %s\n",
 			text.Printable(args[0]), strings.Join(sortedKeys(tools()), ", "))
 		return 1
 	}

@@ -84,10 +84,10 @@ func (c *call) schemaFormatter(given map[string]string) (formatter, error) {
 			d, err := codec.Decode(c.ctx, r.Topic, part, b, headers)
 			switch {
 			case errors.Is(err, serde.ErrNoSchema) && part == serde.Key:
-				return "", errors.New("Unknown magic byte! The key names no schema (allowed: --key-deserializer " +
+				return "", errors.New("Unknown magic byte! The key has no schema ID (for other keys, use --key-deserializer " +
 					"org.apache.kafka.common.serialization.StringDeserializer)")
 			case errors.Is(err, serde.ErrNoSchema):
-				return "", errors.New("Unknown magic byte! The value names no schema")
+				return "", errors.New("Unknown magic byte! The value has no schema ID")
 			case err != nil:
 				return "", fmt.Errorf("its %s: %w", part, err)
 			case isTrue(given["print.schema.ids"]):
@@ -145,8 +145,8 @@ func plainSerializer(class string) (serializer, error) {
 	size, known := map[string]int{"StringSerializer": 0, "ShortSerializer": 2, "IntegerSerializer": 4,
 		"LongSerializer": 8}[className(class)]
 	if !known {
-		return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: Kafka's serializers for String, Short, Integer "+
-			"and Long)", class)
+		return nil, fmt.Errorf("%s: Java classes can't be loaded. Use Kafka's serializers for String, Short, Integer "+
+			"and Long", class)
 	}
 	return func(text []byte) ([]byte, error) {
 		if size == 0 {
@@ -182,7 +182,7 @@ func (c *call) schemaSerializer(registry *client.Client, language schema.Type, p
 	case "TopicRecordNameStrategy":
 		subject = c.text("topic") + "-" + parsed.Name(indexes)
 	default:
-		return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: Confluent's own strategies)", strategy)
+		return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of Confluent's own strategies", strategy)
 	}
 	var v client.Version
 	switch register := isTrue(cmp.Or(given["auto.register.schemas"], given["auto.register"], "true")); {

@@ -24,7 +24,7 @@ func serviceReady(ctx context.Context, name string, args []string) error {
 	}
 	seconds, err := strconv.ParseFloat(args[2], 64)
 	if err != nil {
-		return wrong("%q are no seconds", args[2])
+		return wrong("%q is not a number of seconds", args[2])
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
 	defer cancel()
@@ -52,7 +52,7 @@ func answers(ctx context.Context, url string) error {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("it answers with %s", response.Status)
+		return fmt.Errorf("it returned %s", response.Status)
 	}
 	return nil
 }

@@ -15,13 +15,13 @@ import (
 func tokensTool() tool {
 	return tool{"This tool helps to create, renew, expire, or describe delegation tokens.", slices.Concat(connection,
 		[]option{
-			{"create", "", "Make a token."}, {"renew", "", "Let a token last longer."},
-			{"expire", "", "Let a token end."}, {"describe", "", "Show the tokens that the user may see."},
-			{"owner-principal", "<TYPE:NAME>", "Whose token is made, or whose are shown. Repeatable."},
+			{"create", "", "Create a token."}, {"renew", "", "Renew a token."},
+			{"expire", "", "Expire a token."}, {"describe", "", "Show the tokens that the user may see."},
+			{"owner-principal", "<TYPE:NAME>", "Owner of the token to create, or of the tokens to describe. Repeatable."},
 			{"renewer-principal", "<TYPE:NAME>", "Who else may renew the token. Repeatable."},
-			{"max-life-time-period", "<MS>", "How long the token can last at most; -1 for the brokers' default."},
-			{"renew-time-period", "<MS>", "How long it lasts from now on; -1 for the brokers' default."},
-			{"expiry-time-period", "<MS>", "When it ends; -1 for at once."},
+			{"max-life-time-period", "<MS>", "Maximum lifetime of the token; -1 for the brokers' default."},
+			{"renew-time-period", "<MS>", "Time from now until the renewed token expires; -1 for the brokers' default."},
+			{"expiry-time-period", "<MS>", "Time from now until the token expires; -1 for immediately."},
 			{"hmac", "<BASE64>", "The token."},
 		}), func(c *call) error {
 		action, err := c.one("create", "renew", "expire", "describe")

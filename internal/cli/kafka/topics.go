@@ -21,25 +21,25 @@ func topicsTool() tool {
 	return tool{"This tool helps to create, delete, describe, or change a topic.", slices.Concat(connection, []option{
 		{"list", "", "List all topics."},
 		{"create", "", "Create a topic."},
-		{"describe", "", "Show partitions and settings."},
+		{"describe", "", "Show partitions and configs."},
 		{"alter", "", "Add partitions."},
 		{"delete", "", "Delete topics."},
 		{"topic", "<NAME>", "The topic, or a regular expression for all but --create."},
-		{"topic-id", "<ID>", "The topic to describe, by its id."},
-		{"partitions", "<N>", "How many partitions the topic has; the cluster's default if left out."},
-		{"replication-factor", "<N>", "How many replicas a partition has; the cluster's default if left out."},
+		{"topic-id", "<ID>", "The topic to describe, by its ID."},
+		{"partitions", "<N>", "Number of partitions; the cluster's default if omitted."},
+		{"replication-factor", "<N>", "Replication factor; the cluster's default if omitted."},
 		{"replica-assignment", "<1:2,2:3>", "The brokers of each partition."},
-		{"config", "<NAME=VALUE>", "A setting of the new topic. Repeatable."},
+		{"config", "<NAME=VALUE>", "A config of the new topic. Repeatable."},
 		{"delete-config", "<NAME>", "No longer supported: see kafka-configs. Repeatable."},
 		{"if-exists", "", "Do nothing if there is no such topic."},
 		{"if-not-exists", "", "Do nothing if the topic exists."},
-		{"exclude-internal", "", "Leave out internal topics."},
-		{"under-replicated-partitions", "", "Show only partitions with too few replicas in sync."},
+		{"exclude-internal", "", "Omit internal topics."},
+		{"under-replicated-partitions", "", "Show only under-replicated partitions."},
 		{"unavailable-partitions", "", "Show only partitions without a leader."},
 		{"under-min-isr-partitions", "", "Show only partitions with fewer replicas in sync than min.insync.replicas."},
-		{"at-min-isr-partitions", "", "Show only partitions with as many as min.insync.replicas."},
-		{"topics-with-overrides", "", "Show only topics with settings of their own."},
-		{"partition-size-limit-per-response", "<N>", "Most partitions of one answer."},
+		{"at-min-isr-partitions", "", "Show only partitions with exactly min.insync.replicas replicas in sync."},
+		{"topics-with-overrides", "", "Show only topics with config overrides."},
+		{"partition-size-limit-per-response", "<N>", "Maximum number of partitions per response."},
 	}), func(c *call) error {
 		action, err := c.one("list", "describe", "create", "alter", "delete")
 		if err != nil {
@@ -174,7 +174,7 @@ func assignment(s string) (all []kmsg.CreateTopicsRequestTopicReplicaAssignment,
 		for id := range strings.SplitSeq(partition, ":") {
 			n, err := strconv.ParseInt(strings.TrimSpace(id), 10, 32)
 			if err != nil {
-				return nil, wrong("%q is not a broker's number", id)
+				return nil, wrong("%q is not a broker ID", id)
 			}
 			if slices.Contains(a.Replicas, int32(n)) {
 				return nil, fmt.Errorf("Partition replica lists may not contain duplicate entries: %d", n)

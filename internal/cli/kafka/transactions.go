@@ -17,21 +17,21 @@ import (
 func transactionsTool() tool {
 	return tool{"This tool is used to analyze the transactional state of producers in the cluster. It can be used to " +
 		"detect and recover from hanging transactions.", slices.Concat(connection, []option{
-		{"list", "", "List the transactional ids."},
+		{"list", "", "List the transactional IDs."},
 		{"describe", "", "Show the transaction of --transactional-id."},
 		{"describe-producers", "", "Show the producers of a partition."},
-		{"find-hanging", "", "List open transactions that no coordinator will end, of --topic or --broker-id."},
+		{"find-hanging", "", "Find hanging transactions in --topic or --broker-id."},
 		{"abort", "", "Abort the transaction that begins at --start-offset of a partition."},
 		{"forceTerminateTransaction", "", "Abort the transaction of --transactionalId, and fence its producer."},
-		{"duration-filter", "<MS>", "List only transactions that are open for longer."},
-		{"transactional-id-pattern", "<EXPRESSION>", "List only ids that match."},
-		{"transactional-id", "<ID>", "The id to describe."}, {"transactionalId", "<ID>", "The id to terminate."},
+		{"duration-filter", "<MS>", "List only transactions that have been open for longer than this."},
+		{"transactional-id-pattern", "<EXPRESSION>", "List only IDs that match."},
+		{"transactional-id", "<ID>", "The ID to describe."}, {"transactionalId", "<ID>", "The ID to terminate."},
 		{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "Its partition."},
-		{"broker-id", "<ID>", "Ask this broker instead of the leader."},
-		{"max-transaction-timeout", "<MINUTES>", "How long a transaction is quiet until it may hang; 15 by default."},
-		{"start-offset", "<OFFSET>", "Where the transaction to abort begins."},
-		{"producer-id", "<ID>", "Its producer, in place of --start-offset."}, {"producer-epoch", "<N>", "Its epoch."},
-		{"coordinator-epoch", "<N>", "That of its coordinator."},
+		{"broker-id", "<ID>", "Query this broker instead of the leader."},
+		{"max-transaction-timeout", "<MINUTES>", "Minutes of inactivity after which a transaction may be hanging; 15 by default."},
+		{"start-offset", "<OFFSET>", "Start offset of the transaction to abort."},
+		{"producer-id", "<ID>", "Producer ID of the transaction, instead of --start-offset."}, {"producer-epoch", "<N>", "Its epoch."},
+		{"coordinator-epoch", "<N>", "Epoch of the transaction's coordinator."},
 	}), func(c *call) error {
 		action, err := c.one("list", "describe", "describe-producers", "find-hanging", "abort", "forceTerminateTransaction")
 		if err != nil {

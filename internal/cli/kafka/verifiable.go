@@ -55,13 +55,13 @@ func verifiableProducerTool() tool {
 		"each \"send\" request, making externally visible which messages have been acked and which have not.",
 		slices.Concat(connection, []option{
 			{"topic", "<NAME>", "The topic."},
-			{"max-messages", "<N>", "How many records; -1, the default, for no end."},
-			{"throughput", "<N>", "Most records a second; -1 for no limit."},
-			{"acks", "<-1|0|1>", "Which acknowledgement to wait for."},
-			{"message-create-time", "<MS>", "The time of the first record, since 1970."},
-			{"value-prefix", "<N>", "What stands before each value, with a dot."},
-			{"repeating-keys", "<N>", "Keys count from 0 up to this, again and again."},
-			{"producer.config", "<FILE>", "The same as --command-config, deprecated."},
+			{"max-messages", "<N>", "Number of records; -1, the default, for no limit."},
+			{"throughput", "<N>", "Maximum records per second; -1 for no limit."},
+			{"acks", "<-1|0|1>", "The producer's acks."},
+			{"message-create-time", "<MS>", "Timestamp of the first record, in milliseconds since 1970."},
+			{"value-prefix", "<N>", "Prefix of each value, separated by a dot."},
+			{"repeating-keys", "<N>", "Keys cycle from 0 up to this number."},
+			{"producer.config", "<FILE>", "Deprecated; use --command-config."},
 		}), (*call).produceVerifiably}
 }
 
@@ -151,14 +151,14 @@ func verifiableConsumerTool() tool {
 		{"group-id", "<NAME>", "The group."},
 		{"group-instance-id", "<ID>", "Makes it a static member."},
 		{"group-protocol", "<classic|consumer>", "The group's protocol."},
-		{"group-remote-assignor", "<uniform|range>", "Who assigns partitions in the consumer protocol."},
-		{"assignment-strategy", "<CLASS>", "Who does in the classic one; RangeAssignor by default."},
-		{"session-timeout", "<MS>", "How long the group waits for this member."},
-		{"max-messages", "<N>", "How many records; -1, the default, for no end."},
-		{"reset-policy", "<earliest|latest|none>", "Where a group without offsets begins."},
-		{"enable-autocommit", "", "Commit from time to time, and not after each poll."},
+		{"group-remote-assignor", "<uniform|range>", "Server-side assignor, for the consumer protocol."},
+		{"assignment-strategy", "<CLASS>", "Assignor for the classic protocol; RangeAssignor by default."},
+		{"session-timeout", "<MS>", "Session timeout."},
+		{"max-messages", "<N>", "Number of records; -1, the default, for no limit."},
+		{"reset-policy", "<earliest|latest|none>", "Where a group without committed offsets starts."},
+		{"enable-autocommit", "", "Commit periodically instead of after each poll."},
 		{"verbose", "", "Print each record."},
-		{"consumer.config", "<FILE>", "The same as --command-config, deprecated."},
+		{"consumer.config", "<FILE>", "Deprecated; use --command-config."},
 	}), (*call).consumeVerifiably}
 }
 
@@ -173,7 +173,7 @@ func (c *call) verifiableMember(given map[string]string, e *events) ([]kgo.Opt, 
 	begin, known := map[string]kgo.Offset{"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(),
 		"none": kgo.NewOffset().AtCommitted()}[cmp.Or(c.text("reset-policy"), "earliest")]
 	if !known {
-		return nil, wrong("Invalid value %s for reset-policy (allowed: earliest, latest, none)", c.text("reset-policy"))
+		return nil, wrong("Invalid value %s for reset-policy: must be earliest, latest or none", c.text("reset-policy"))
 	}
 	tell := func(name string) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(ctx context.Context, client *kgo.Client, changed map[string][]int32) {
@@ -199,7 +199,7 @@ func (c *call) verifiableMember(given map[string]string, e *events) ([]kgo.Opt, 
 			"RoundRobinAssignor": kgo.RoundRobinBalancer(), "StickyAssignor": kgo.StickyBalancer(),
 			"CooperativeStickyAssignor": kgo.CooperativeStickyBalancer()}[className(c.text("assignment-strategy"))]
 		if balancer == nil {
-			return nil, fmt.Errorf("%s: Java classes can't be loaded (allowed: Kafka's own assignors)",
+			return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of Kafka's own assignors",
 				c.text("assignment-strategy"))
 		}
 		opts = append(opts, kgo.Balancers(balancer))

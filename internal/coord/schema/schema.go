@@ -8,7 +8,7 @@
 //		c.Tags()
 //	}
 //
-// A record's key begins with its kind, its value with its version. Keys have fixed lengths, values are flexible:
+// A record's key starts with its kind, its value with its version. Keys have fixed lengths, values are flexible:
 // compact lengths, and each struct ends with its tagged fields. Numbers are big endian.
 //
 // The records of committed offsets, classic groups and transactions have several versions, and kmsg has generated types
@@ -22,10 +22,10 @@ import (
 	"math"
 )
 
-// ErrMalformed says that bytes don't have the form that was expected.
+// ErrMalformed is the error for a record that can't be decoded.
 var ErrMalformed = errors.New("malformed record")
 
-// Record lists its fields, in the order in which they stand in the record.
+// Record lists its fields, in their encoded order.
 type Record interface{ Fields(c *Codec) }
 
 // FieldsFunc is a Record whose fields a function lists.
@@ -42,7 +42,7 @@ type Codec struct {
 	err      error
 }
 
-// Key returns a record's key. It is nil if a text is too long for a key; a coordinator doesn't write such a record.
+// Key returns a record's key. It is nil if a string is too long for a key; a coordinator doesn't write such a record.
 func Key(kind int16, key Record) []byte {
 	c := Codec{}
 	c.Int16(&kind)
@@ -53,7 +53,7 @@ func Key(kind int16, key Record) []byte {
 	return c.b
 }
 
-// KindOf returns the kind of record that a key stands for.
+// KindOf returns the kind of record that a key belongs to.
 func KindOf(key []byte) (int16, error) {
 	if len(key) < 2 {
 		return 0, fmt.Errorf("%w: a key of %d bytes", ErrMalformed, len(key))
@@ -102,7 +102,7 @@ func (c *Codec) fixed(n int) []byte {
 		c.b = append(c.b, make([]byte, n)...)
 		return c.b[at:]
 	case n > len(c.b):
-		c.err = fmt.Errorf("%w: it ends %d bytes early", ErrMalformed, n-len(c.b))
+		c.err = fmt.Errorf("%w: truncated by %d bytes", ErrMalformed, n-len(c.b))
 		return nil
 	}
 	b := c.b[:n]
@@ -161,7 +161,7 @@ func (c *Codec) Int64(v *int64) {
 	}
 }
 
-// UUID is an id of 16 bytes.
+// UUID is an ID of 16 bytes.
 func (c *Codec) UUID(v *[16]byte) {
 	if b := c.fixed(16); b == nil {
 		return
@@ -183,7 +183,7 @@ func (c *Codec) uvarint(v uint64) uint64 {
 	}
 	v, n := binary.Uvarint(c.b)
 	if n <= 0 || v > math.MaxUint32 {
-		c.err = fmt.Errorf("%w: a bad length", ErrMalformed)
+		c.err = fmt.Errorf("%w: invalid length", ErrMalformed)
 		return 0
 	}
 	c.b = c.b[n:]
@@ -191,7 +191,7 @@ func (c *Codec) uvarint(v uint64) uint64 {
 }
 
 // length is the length of a string, of bytes or of an array; -1 stands for null. Every element has at least one byte,
-// so a length beyond what is left is refused before anything is allocated.
+// so a length beyond what is left is rejected before anything is allocated.
 func (c *Codec) length(n int) int {
 	switch {
 	case c.flexible:
@@ -212,13 +212,13 @@ func (c *Codec) length(n int) int {
 	return n
 }
 
-// String is a text.
+// String is a string.
 func (c *Codec) String(v *string) {
 	n := c.length(len(*v))
 	switch {
 	case c.err != nil:
 	case n < 0:
-		c.err = fmt.Errorf("%w: null, where a text must be", ErrMalformed)
+		c.err = fmt.Errorf("%w: a string is null", ErrMalformed)
 	case c.reading:
 		*v = string(c.fixed(n))
 	default:
@@ -226,7 +226,7 @@ func (c *Codec) String(v *string) {
 	}
 }
 
-// NullableString is a text, or nil.
+// NullableString is a string or nil.
 func (c *Codec) NullableString(v **string) {
 	n := -1
 	if *v != nil {
@@ -245,13 +245,13 @@ func (c *Codec) NullableString(v **string) {
 	}
 }
 
-// Bytes are bytes that mean something to others.
+// Bytes is an opaque byte array.
 func (c *Codec) Bytes(v *[]byte) {
 	n := c.length(len(*v))
 	switch {
 	case c.err != nil:
 	case n < 0:
-		c.err = fmt.Errorf("%w: null, where bytes must be", ErrMalformed)
+		c.err = fmt.Errorf("%w: a byte array is null", ErrMalformed)
 	case c.reading:
 		*v = append([]byte{}, c.fixed(n)...)
 	default:
@@ -264,7 +264,7 @@ func Array[T any](c *Codec, v *[]T, item func(c *Codec, v *T)) {
 	n := c.length(len(*v))
 	if n < 0 {
 		if c.err == nil {
-			c.err = fmt.Errorf("%w: null, where a list must be", ErrMalformed)
+			c.err = fmt.Errorf("%w: an array is null", ErrMalformed)
 		}
 		return
 	}
@@ -293,7 +293,7 @@ func NullableArray[T any](c *Codec, v *[]T, item func(c *Codec, v *T)) {
 	Array(c, v, item)
 }
 
-// Nullable is a struct that may be missing: a byte says whether it is there.
+// Nullable is a struct that may be missing: a byte marks its presence.
 func Nullable[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 	there := int8(-1)
 	if *v != nil {
@@ -329,7 +329,7 @@ func NullableTag[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 // Tag is a field that only some records have.
 type Tag struct {
 	Number uint32
-	// Present says that the field differs from its default, so that it is written.
+	// Present is set if the field differs from its default, so that it is written.
 	Present bool
 	Field   func(c *Codec)
 }
