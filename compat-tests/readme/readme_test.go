@@ -1,4 +1,4 @@
-// Package readme runs what the README tells a new user to copy, against the built broker.
+// Package readme runs the examples of the README and the clients page against the built broker.
 package readme
 
 import (
@@ -17,13 +17,13 @@ import (
 // limit is how long one snippet may take, including what it installs.
 const limit = 5 * time.Minute
 
-// snippet returns the README's code block in a language, with the broker's address instead of localhost:9092.
+// snippet returns the clients page's code block in a language, with the broker's address instead of localhost:9092.
 func snippet(t *testing.T, b *proc.Broker, language string) string {
 	t.Helper()
-	text := testkit.ReadFile(t, "../../README.md")
+	text := testkit.ReadFile(t, "../../docs/running/clients.md")
 	m := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(text)
 	if m == nil {
-		t.Fatalf("the README has no block in %s", language)
+		t.Fatalf("the page has no block in %s", language)
 	}
 	return strings.ReplaceAll(m[1], "localhost:9092", b.Addr)
 }
@@ -71,6 +71,20 @@ func TestKcat(t *testing.T) {
 		}
 	}
 	t.Error("the README doesn't read with kcat")
+}
+
+func TestCommands(t *testing.T) {
+	b := proc.Start(t)
+	_, section, _ := strings.Cut(testkit.ReadFile(t, "../../README.md"), "\n## Commands\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var out string
+	for line := range strings.Lines(section) {
+		if args, ok := strings.CutPrefix(line, "    bin/kbroker "); ok {
+			out += run(t, ".", proc.Binary(t), append(strings.Fields(args), "--broker", b.Addr)...)
+		}
+	}
+	prints(t, out, "hello")
+	prints(t, out, "billing")
 }
 
 func TestGo(t *testing.T) {
