@@ -25,7 +25,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster cluster-down build test test-all test-more api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster upgrade compose image-test chaos docs docker dist sdk clean
+.PHONY: help run cluster cluster-down build test test-all test-more api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -116,6 +116,14 @@ kdiff: build ## the same requests to Apache Kafka and to us, and every differenc
 
 kdiff-cluster: build ## the same with three brokers on each side, one of which stops; takes minutes and memory for three JVMs, and isn't part of make test-all
 	compat-tests/kdiff_cluster.sh
+
+kafka-versions: build ## --kafka-version against Kafka 2.8.2 and 3.9.1, and with clients from 2017 to 2019; needs Java, Maven and micromamba
+	compat-tests/kafkaversion/old_clients.sh
+	KAFKA_ORACLE_BROKER=2.8.2 compat-tests/kdiff.sh
+	KAFKA_ORACLE_BROKER=3.9.1 compat-tests/kdiff.sh
+
+ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark against the built binary; needs Java, Maven and PostgreSQL
+	compat-tests/ecosystem/run.sh
 
 upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
 	@dir=$$(mktemp -d); trap 'rm -rf $$dir' EXIT; git archive $(FROM) | tar -x -C $$dir && (cd $$dir && $(GO) build -o released ./cmd/kbroker) && \
