@@ -161,7 +161,7 @@ func TestFsync(t *testing.T) {
 			for what, p := range map[string]*replica.Partition{"the log itself": p, "one beside it": neighbour} {
 				if _, err := p.Append(replica.AppendRequest{Batch: testBatch("y"), Acks: 1}); !errors.Is(err,
 					storage.ErrStorage) {
-					t.Errorf("RELIABILITY fail-stop: %s: %v", what, err)
+					t.Errorf("fail-stop: %s: %v", what, err)
 				}
 			}
 			if _, late := await(t, p, info.LastOffset); !errors.Is(late(), storage.ErrStorage) {

@@ -2,7 +2,7 @@ package cluster
 
 import "testing"
 
-func TestNode_RELIABILITY_9_says_when_its_lease_ends(t *testing.T) {
+func TestNode_says_when_its_lease_ends(t *testing.T) {
 	n := runNode(t, newMem())
 	ended := make(chan struct{}, 2)
 	n.leaseChanged(false) // no function is set yet

@@ -182,7 +182,7 @@ func TestLeaderChange_REPL_03_15_PROD_26(t *testing.T) {
 				t.Error(got)
 			}
 		})
-	t.Run("RELIABILITY 2 a follower that knows of no commit keeps what may be committed", func(t *testing.T) {
+	t.Run("a follower that knows of no commit keeps what may be committed", func(t *testing.T) {
 		one, two, info := handPair(t)
 		one.put(testBatch("a"))
 		two.fetchOnce(one)
@@ -370,7 +370,7 @@ func TestNewLeader_REPL_14_IDEM_10_TXN_27_producers_go_on(t *testing.T) {
 		t.Error("the transaction isn't open any more")
 	}
 	if _, _, lso := two.Offsets(); lso != 0 {
-		t.Errorf("RELIABILITY 4 last stable offset %d", lso)
+		t.Errorf("last stable offset %d", lso)
 	}
 }
 

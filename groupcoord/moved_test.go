@@ -38,7 +38,7 @@ func fetchAll(w *world, group string) (offsets []int64) {
 }
 
 // If a topic was deleted while its offsets weren't loaded anywhere, they must be deleted later. Others stay
-// (RELIABILITY 9, OFFS-18).
+// (OFFS-18).
 func TestLoad_OFFS_18_topics_that_went_meanwhile(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
@@ -155,7 +155,7 @@ func TestMoved_CGRP_41_CGRP_40_parked_joins_go_to_the_next_coordinator(t *testin
 
 // Another broker may already have accepted newer offsets. So this broker answers only after it knows that it still
 // coordinates. It also must not answer with offsets that it read before.
-func TestOffsetFetch_OFFS_01_RELIABILITY_9_asks_whether_another_one_coordinates(t *testing.T) {
+func TestOffsetFetch_OFFS_01_asks_whether_another_one_coordinates(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		var asked []func(error)
 		w.ReadNewest(func(done func(error)) { asked = append(asked, done) })
@@ -194,7 +194,7 @@ func TestOffsetFetch_OFFS_01_RELIABILITY_9_asks_whether_another_one_coordinates(
 
 // A broker that is cut off may be the last to learn who coordinates now, so it must not keep requests waiting. If it
 // remains the coordinator, its groups continue with the members that come back.
-func TestLeaseEnded_RELIABILITY_9_sends_who_is_parked_to_look_for_the_coordinator(t *testing.T) {
+func TestLeaseEnded_sends_who_is_parked_to_look_for_the_coordinator(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		first := w.alone(t, "g")
 		parked := make(chan int16, 1)

@@ -252,7 +252,7 @@ func TestOffsetCommit_OFFS_01_LOG_02_a_full_disk(t *testing.T) {
 }
 
 // TestOffsetCommit_register checks that a fetch returns the newest acknowledged commit, or one that is under way, while
-// coordinators change (RELIABILITY 9; the invariants Commit register and No reset).
+// coordinators change (a fetch returns the latest acknowledged commit).
 func TestOffsetCommit_register(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()

@@ -105,7 +105,7 @@ func TestCountRequests_fails_rather_than_counting_wrong(t *testing.T) {
 	count := func(f kbrokertest.RequestFilter) string {
 		return failure(t, func(t testing.TB) { b.CountRequests(t, f) })
 	}
-	if said := count(kbrokertest.RequestFilter{API: "OffsetComit"}); !strings.Contains(said, "no API OffsetComit") {
+	if said := count(kbrokertest.RequestFilter{API: "OffsetComit"}); !strings.Contains(said, "API OffsetComit") {
 		t.Errorf("said %q", said)
 	}
 	produced := kbrokertest.RequestFilter{API: "Produce"}

@@ -17,7 +17,7 @@ type Topic struct {
 	Failed func(partition int32, err error)
 }
 
-// Follow applies a metadata change to a runtime's shards (RELIABILITY 9). It loads a partition that this broker leads
+// Follow applies a metadata change to a runtime's shards. It loads a partition that this broker leads
 // now, under its leader epoch. It unloads one at once that this broker led under another epoch or no longer leads.
 //
 // Follow compares the change with the shards that the runtime has, not with the previous state that the change names.

@@ -129,7 +129,7 @@ func TestFollow_CGRP_38_the_shard_is_where_the_leader_is(t *testing.T) {
 	}
 }
 
-// What a broker loaded under an earlier epoch, or still loads, must not be used under the next one (RELIABILITY 9).
+// What a broker loaded under an earlier epoch, or still loads, must not be used under the next one.
 func TestFollow_a_change_that_skips_leaderships(t *testing.T) {
 	j := newJournals(t, 3)
 	testkit.Check(t, j.write(0, "a"))
@@ -244,7 +244,7 @@ func TestFollow_other_topics_deletions_and_what_cannot_be_opened(t *testing.T) {
 
 // A log that can't be opened for lack of room must not be taken for an empty one. Requests are answered only after it
 // was replayed, when there is room again.
-func TestFollow_RELIABILITY_9_a_log_that_has_no_room_to_be_opened(t *testing.T) {
+func TestFollow_a_log_that_has_no_room_to_be_opened(t *testing.T) {
 	for _, roomless := range []error{storage.ErrNoSpace, storage.ErrMemoryBudget} {
 		synctest.Test(t, func(t *testing.T) {
 			now := func() int64 { return time.Now().UnixMilli() }
@@ -298,7 +298,7 @@ func TestFollow_RELIABILITY_9_a_log_that_has_no_room_to_be_opened(t *testing.T) 
 }
 
 // TestFollow_loads_and_unloads_race changes leaders while loads run and records are written, in many different orders.
-// In the end, every acknowledged record must be there exactly once (RELIABILITY 9).
+// In the end, every acknowledged record must be there exactly once.
 func TestFollow_loads_and_unloads_race(t *testing.T) {
 	j := newJournals(t, 3)
 	acks := make(chan string) // a writer blocks until its acknowledged key is taken

@@ -470,7 +470,7 @@ func TestPartitionFor_CGRP_38_is_Kafka_s(t *testing.T) {
 
 // A broker that is cut off doesn't hear that another one coordinates now. Its partition knows that it may no longer
 // lead, so requests are refused, because the shard's state may be outdated. The shard's own operations continue.
-func TestDo_RELIABILITY_9_answers_nobody_while_another_broker_may_coordinate(t *testing.T) {
+func TestDo_answers_nobody_while_another_broker_may_coordinate(t *testing.T) {
 	r, l := newRuntime(t), &coordtest.Log{}
 	r.LoadEmpty(0, 1, l)
 	ran := 0
