@@ -31,7 +31,7 @@ func (h *Handlers) offsetCommit(r *wire.Request) {
 			answer(resp)
 		}
 	}
-	h.Groups.OffsetCommit(groupCaller(r), req, reply)
+	h.Groups.OffsetCommit(groupCaller(r), req, h.linkedCommit(r, req, reply))
 }
 
 // refusedCommits answers topics of an OffsetCommit with an error.

@@ -26,6 +26,9 @@ func (h *Handlers) offsetFetch(r *wire.Request) {
 	default:
 		reply = h.visibleGroupOffsets(r, req)
 	}
+	if h.hasLinks() && !r.Internal() && !h.refreshOffsets(r, req, reply) {
+		return
+	}
 	h.Groups.OffsetFetch(groupCaller(r), req, reply)
 }
 

@@ -35,6 +35,9 @@ func (h *Handlers) createTopics(r *wire.Request) {
 		}
 		op.Topics = append(op.Topics, n)
 	}
+	if !req.ValidateOnly {
+		h.mirrorBeforeCreating(op.Topics)
+	}
 	var result any = []metadata.CreatedTopic(nil)
 	var err error
 	if len(op.Topics) > 0 || len(refused) == 0 {
@@ -102,7 +105,7 @@ func newCreatedRow(name string) kmsg.CreateTopicsResponseTopic {
 }
 
 func createdConfigs(layers config.Layers) []kmsg.CreateTopicsResponseTopicConfig {
-	keys := config.Shown(config.Topic, layers.Topic)
+	keys := layers.Static.KafkaVersion().Shown(config.Topic, layers.Topic)
 	rows := make([]kmsg.CreateTopicsResponseTopicConfig, 0, len(keys))
 	for _, k := range keys {
 		entry := layers.Resolve(k)

@@ -91,7 +91,7 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 		ID: req.TransactionalID, Producer: txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions: asked.partitions,
 		Reply: func(code int16) {
-			asked.all(code)
+			asked.all(h.retriableDuringPromotion(code))
 			reply()
 		},
 	})

@@ -29,7 +29,7 @@ func (h *Handlers) addOffsetsToTxn(r *wire.Request) {
 		ID: req.TransactionalID, Producer: txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions: []storage.TopicPartition{tp},
 		Reply: func(code int16) {
-			resp.ErrorCode = beforeFencing(code, r.Version, 2)
+			resp.ErrorCode = beforeFencing(h.retriableDuringPromotion(code), r.Version, 2)
 			r.SetResult(resp.ErrorCode)
 			r.Reply(resp)
 		},

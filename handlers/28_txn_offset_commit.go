@@ -35,6 +35,9 @@ func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 			return
 		}
 	}
+	if h.hasLinks() {
+		h.Links.OffsetsCommitted(req.Group)
+	}
 	h.commitTxnOffsets(r, req, reply)
 }
 
@@ -64,7 +67,11 @@ func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRe
 		}
 		h.ask(req.TransactionalID, txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 			[]storage.TopicPartition{tp}, rules.Adds(), func(codes []int16) {
-				if code := rules.Refusal(codes[0]); code != 0 {
+				code := rules.Refusal(codes[0])
+				if h.retriableDuringPromotion(codes[0]) != codes[0] {
+					code = kerr.CoordinatorLoadInProgress.Code
+				}
+				if code != 0 {
 					refuseTxnOffsets(r, req, code, reply)
 					return
 				}

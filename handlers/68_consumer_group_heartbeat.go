@@ -33,6 +33,9 @@ func (h *Handlers) consumerGroupHeartbeat(r *wire.Request) {
 	if h.Authorizer != nil {
 		caller.Sees = func(topic string) bool { return h.mayTopic(r, kmsg.ACLOperationDescribe, topic) }
 	}
-	h.ConsumerGroups.ConsumerGroupHeartbeat(caller, req,
-		func(resp *kmsg.ConsumerGroupHeartbeatResponse) { r.Reply(resp) })
+	isMember := req.MemberEpoch > 0
+	h.ConsumerGroups.ConsumerGroupHeartbeat(caller, req, func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
+		resp.ErrorCode = h.rejoinIfMoved(isMember, resp.ErrorCode)
+		r.Reply(resp)
+	})
 }

@@ -26,6 +26,9 @@ func (h *Handlers) shareGroupHeartbeat(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	h.ShareGroups.ShareGroupHeartbeat(groupCaller(r), req,
-		func(resp *kmsg.ShareGroupHeartbeatResponse) { r.Reply(resp) })
+	isMember := req.MemberEpoch > 0
+	h.ShareGroups.ShareGroupHeartbeat(groupCaller(r), req, func(resp *kmsg.ShareGroupHeartbeatResponse) {
+		resp.ErrorCode = h.rejoinIfMoved(isMember, resp.ErrorCode)
+		r.Reply(resp)
+	})
 }

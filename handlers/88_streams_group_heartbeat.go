@@ -35,11 +35,13 @@ func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
+	isMember := req.MemberEpoch > 0
 	h.StreamsGroups.StreamsGroupHeartbeat(groupCaller(r), req,
 		func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic) {
 			if len(missing) > 0 && h.mayCreateForStreams(r, resp, missing) {
 				h.createForStreams(r, resp, missing)
 			}
+			resp.ErrorCode = h.rejoinIfMoved(isMember, resp.ErrorCode)
 			r.Reply(resp)
 		})
 }

@@ -2,58 +2,121 @@ package handlers
 
 import (
 	"context"
-	"time"
+	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/wire"
 )
 
-// Links is what handlers need of the links that copy other clusters (*follow.Service).
+// Links is what handlers need from cluster links (*clusterlink.Service).
 type Links interface {
-	// Forwards says whether a write to a copy goes on to its source. It may first wait for a promotion, which the write
-	// may also cause.
-	Forwards(ctx context.Context, topic string) bool
-	// Forward sends a batch to the source. wait returns once the copy has it too; the batch must not change until then.
-	Forward(ctx context.Context, tp storage.TopicPartition, batch []byte) (wait func() (storage.AppendInfo, error))
-	// HoldsJoin says whether a new member has to wait, because its group is still moving here.
+	// Route reports whether a write to a topic is forwarded to a source, or returns why it is rejected. It may first wait
+	// for a promotion, which the write may also start.
+	Route(ctx context.Context, topic string) (forward bool, err error)
+	// Forward sends one batch per partition to the source, in order with earlier batches of the same client. It keeps
+	// none of the bytes, and calls done once for each batch, possibly before it returns.
+	Forward(ctx context.Context, client any, partitions []storage.TopicPartition, batches [][]byte,
+		done func(i int, info storage.AppendInfo, err error))
+	// ClaimTopics mirrors those of the topics that a source has, and returns the names that are free for local topics.
+	ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string)
+	// HoldsJoin reports whether a new member has to wait because its group is still moving from a source.
 	HoldsJoin(group string) bool
+	// RefreshOffsets copies the groups' current offsets from the sources, and reports whether they are up to date.
+	RefreshOffsets(ctx context.Context, groups []string) (current bool)
+	// OffsetsCommitted records that a client commits offsets of a group in this cluster. It does not block.
+	OffsetsCommitted(group string)
+	// Promoting reports whether a promotion is in progress.
+	Promoting() bool
 }
 
-// maxForwardWait bounds how long a produce waits for the source, whatever time it names.
-const maxForwardWait = 30 * time.Second
+func (h *Handlers) hasLinks() bool { return h.Links != nil && h.Metadata.Image().HasLinks() }
 
-// holdsJoin is Links.HoldsJoin if there are links.
-func (h *Handlers) holdsJoin(group string) bool {
-	return h.Links != nil && h.Metadata.Image().HasLinks() && h.Links.HoldsJoin(group)
+func (h *Handlers) holdsJoin(group string) bool { return h.hasLinks() && h.Links.HoldsJoin(group) }
+
+// withoutLinkedTopics returns the names that may be auto-created: a cluster link owns the names that it selects.
+func (h *Handlers) withoutLinkedTopics(names []string) []string {
+	if !h.hasLinks() {
+		return names
+	}
+	return h.Links.ClaimTopics(h.Context, names, true)
 }
 
-// forward sends those of the request's appends to the source whose topics say so, and returns the others. It waits for
-// the source: the connection's next batches must not overtake these.
-func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf func(int) string) []rowAppend {
-	asked := time.Duration(p.r.Body.(*kmsg.ProduceRequest).TimeoutMillis) * time.Millisecond
-	ctx, cancel := context.WithTimeout(p.h.Context, min(max(asked, time.Second), maxForwardWait))
-	defer cancel()
-	var rows []*produceRow
-	var waits []func() (storage.AppendInfo, error)
-	here := appends[:0]
-	for _, a := range appends {
-		topic := nameOf(a.topic)
-		if state, _ := img.FollowState(topic); !state.Copy() && !state.InPromotion() || !p.h.Links.Forwards(ctx, topic) {
-			here = append(here, a)
-			continue
-		}
-		row := &p.topics[a.topic].rows[a.row]
-		tp := storage.TopicPartition{Topic: img.Topic(topic).Name, Partition: row.partition}
-		rows, waits = append(rows, row), append(waits, p.h.Links.Forward(ctx, tp, a.batch.Bytes()))
+// mirrorBeforeCreating mirrors those of the topics that a source has, so that creating them fails as it would there.
+func (h *Handlers) mirrorBeforeCreating(topics []metadata.NewTopic) {
+	if !h.hasLinks() {
+		return
 	}
-	for i, wait := range waits {
-		var err error
-		if rows[i].info, err = wait(); err != nil {
-			p.fail(rows[i], err)
-			p.errs = true
-		}
+	names := make([]string, len(topics))
+	for i, t := range topics {
+		names[i] = t.Name
 	}
-	return here
+	h.Links.ClaimTopics(h.Context, names, false)
+}
+
+// rejoinIfMoved replaces GROUP_ID_NOT_FOUND, which is fatal to a member that arrives from a link's source, with the
+// error that makes it join again.
+func (h *Handlers) rejoinIfMoved(isMember bool, code int16) int16 {
+	if code == kerr.GroupIDNotFound.Code && isMember && h.hasLinks() {
+		return kerr.UnknownMemberID.Code
+	}
+	return code
+}
+
+// retriableDuringPromotion replaces INVALID_PRODUCER_ID_MAPPING, which is fatal to a producer, while its transactional
+// ID may still arrive from a link's source.
+func (h *Handlers) retriableDuringPromotion(code int16) int16 {
+	if code == kerr.InvalidProducerIDMapping.Code && h.hasLinks() && h.Links.Promoting() {
+		return kerr.ConcurrentTransactions.Code
+	}
+	return code
+}
+
+// linkedCommit reports a client's commit to the links, and returns how to respond to it.
+func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
+	reply func(*kmsg.OffsetCommitResponse)) func(*kmsg.OffsetCommitResponse) {
+	if !h.hasLinks() || r.Internal() {
+		return reply
+	}
+	isMember := req.Generation >= 0
+	if !isMember && len(req.Topics) > 0 { // members have passed HoldsJoin
+		h.Links.OffsetsCommitted(req.Group)
+	}
+	return func(resp *kmsg.OffsetCommitResponse) {
+		for _, t := range resp.Topics {
+			for i := range t.Partitions {
+				t.Partitions[i].ErrorCode = h.rejoinIfMoved(isMember, t.Partitions[i].ErrorCode)
+			}
+		}
+		reply(resp)
+	}
+}
+
+// refreshOffsets brings the requested groups up to date, for consumers that never join because they use assign(). If
+// that fails and the client requires stable offsets, as consumers do, it responds with a retriable error and returns
+// false. Monitoring tools get the offsets that are here.
+func (h *Handlers) refreshOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
+	reply func(*kmsg.OffsetFetchResponse)) bool {
+	var groups []string
+	for _, g := range req.Groups {
+		groups = append(groups, g.Group)
+	}
+	if r.Version < 8 {
+		groups = []string{req.Group}
+	}
+	r.FlushAnswers()
+	if h.Links.RefreshOffsets(h.Context, slices.Compact(groups)) || !req.RequireStable {
+		return true
+	}
+	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
+	resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
+	for _, g := range req.Groups {
+		resp.Groups = append(resp.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: resp.ErrorCode})
+	}
+	r.SetResult(resp.ErrorCode)
+	reply(resp)
+	return false
 }

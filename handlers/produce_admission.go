@@ -5,6 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -88,7 +89,11 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 			if message != "" {
 				err = &rowError{err, message}
 			}
-			if u.err = err; err == nil && u.asks() {
+			if p.h.retriableDuringPromotion(codes[i]) != codes[i] {
+				err = kerr.NotLeaderForPartition
+			}
+			u.err = err
+			if err == nil && u.asks() {
 				askedAgain, openAgain = append(askedAgain, asked[i]), append(openAgain, u)
 			}
 		}

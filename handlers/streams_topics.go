@@ -89,6 +89,7 @@ func (h *Handlers) createStreamsTopics(client quota.Client, topics []metadata.Ne
 	for i := range topics {
 		topics[i].ClampReplicas = h.ClampReplicas
 	}
+	h.mirrorBeforeCreating(topics)
 	result, err := h.createFor(client, internalTopicTimeout, metadata.CreateTopics{Topics: topics})
 	failed := map[string]string{}
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Links, the topics that they copy and what they have noted are stored as settings of resource types of our own.
+// Cluster links, their topics and their notes are stored as settings of private resource types.
 const (
 	// resourceLinks has one resource, with a link as JSON under each link's name.
 	resourceLinks int8 = -16
@@ -22,84 +22,102 @@ const (
 
 var allLinks = ConfigResource{Type: resourceLinks}
 
-// Link says what this cluster copies from another one, its source.
+// Link is a cluster link: it describes what this cluster mirrors from another one, its source.
 type Link struct {
 	Name string `json:"name"`
-	// From are the source's first addresses, Properties those of a Java client for it. They may hold a password.
+	// From are the source's bootstrap addresses, Properties those of a Java client for it. They may hold a password.
 	From       []string          `json:"from"`
 	Properties map[string]string `json:"properties,omitempty"`
-	// Topics and Exclude are regular expressions for whole names.
+	// Topics and Exclude are regular expressions that match whole names.
 	Topics  []string `json:"topics,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// SinceMillis is the time of the first records to copy, in ms since 1970; 0: all.
+	// SinceMillis is the time of the first records to mirror, in Unix milliseconds; 0 for all.
 	SinceMillis int64 `json:"sinceMillis,omitempty"`
-	// BytesPerSecond bounds what the whole cluster copies; 0: no limit.
+	// BytesPerSecond limits what the whole cluster mirrors; 0 for no limit.
 	BytesPerSecond int64 `json:"bytesPerSecond,omitempty"`
-	// IntervalMillis is how often the source is asked for new topics, settings, groups and rights.
+	// IntervalMillis is how often topics, settings, groups and ACLs are synced.
 	IntervalMillis int64 `json:"intervalMillis"`
 	// Groups copies committed offsets, Rights ACLs and quotas.
 	Groups bool `json:"groups,omitempty"`
 	Rights bool `json:"rights,omitempty"`
-	// Writable ends the following of a topic at the first write here. Forward sends writes on to the source.
+	// Writable stops mirroring a topic at the first local write. Forward sends writes to the source.
 	Writable bool `json:"writable,omitempty"`
 	Forward  bool `json:"forward,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
-	// Ending says that the link goes once all of its topics are this cluster's own.
+	// Ending marks a link that is removed once all of its topics are promoted.
 	Ending bool `json:"ending,omitempty"`
 }
 
-// FollowState says how far a topic is on its way from a copy to a topic of this cluster's own. Empty: it is no link's.
+// FollowState is a topic's stage on the way from a mirror to an ordinary topic. It is empty outside a link.
 type FollowState string
 
 const (
-	// Following topics are copies: they take records from the source alone.
+	// Following topics are mirrors: they accept records only from the source.
 	Following FollowState = "following"
-	// Stopped topics are copies that get no more records, for a reason.
+	// Stopped topics are mirrors that receive no more records, for a recorded reason.
 	Stopped FollowState = "stopped"
-	// Promoting topics are still copied, while producers are told to try again. They may go back to Following.
+	// Promoting topics are still mirrored, while producers get retriable errors. They may return to Following.
 	Promoting FollowState = "promoting"
-	// Sealed topics are copied no more, and never again. They take only the markers that end open transactions.
+	// Sealed topics will never be mirrored again. They accept only the markers that end open transactions.
 	Sealed FollowState = "sealed"
-	// Promoted topics are this cluster's own.
+	// Promoted topics are ordinary topics.
 	Promoted FollowState = "promoted"
 )
 
-// Copy says whether the log is the source's: it has the source's offsets and epochs, and none of this cluster's.
+// Copy reports whether the log is the source's: it has the source's offsets and epochs, and none of this cluster's.
 func (s FollowState) Copy() bool { return s == Following || s == Stopped || s == Promoting }
 
-// InPromotion says whether a promotion is under way.
+// InPromotion reports whether a promotion is in progress.
 func (s FollowState) InPromotion() bool { return s == Promoting || s == Sealed }
 
 // Followed is a topic of a link.
 type Followed struct {
 	Link  string      `json:"-"`
 	State FollowState `json:"-"`
-	// SourceID is the topic's id at the source; zero if the source has no ids.
+	// SourceID is the topic's ID at the source; zero if the source has no topic IDs.
 	SourceID TopicID `json:"sourceId"`
-	// Reason says why the topic is stopped, why a promotion failed, or what a promotion lacked.
+	// Reason is why the topic is stopped, why a promotion failed, or what a promotion left behind.
 	Reason string `json:"reason,omitempty"`
-	// Promotion is the one under way, or the one that was made.
+	// Promotion is the one in progress, or the completed one.
 	Promotion Promotion `json:"promotion,omitzero"`
-	// Ends are the partitions' ends at the moment of the seal, at SealedMillis.
+	// Ends are the partitions' end offsets when the topic was sealed, at SealedMillis.
 	Ends         []int64 `json:"ends,omitempty"`
 	SealedMillis int64   `json:"sealedMillis,omitempty"`
 }
 
-// Promotion says how topics are to become this cluster's own. Topics with the same one are promoted together.
+// Promotion describes how mirrors become ordinary topics. Topics with the same one are promoted together.
 type Promotion struct {
-	// BegunMillis is when it was asked for, in ms since 1970.
+	// BegunMillis is when it was requested, in Unix milliseconds.
 	BegunMillis int64 `json:"begunMillis,omitempty"`
-	// DeadlineMillis is when it is given up, in ms since 1970.
+	// DeadlineMillis is when it times out, in Unix milliseconds.
 	DeadlineMillis int64 `json:"deadlineMillis"`
-	// QuietMillis is how long nobody may have written at the source.
+	// QuietMillis is how long no producer may have written to the source.
 	QuietMillis int64 `json:"quietMillis"`
-	// Force takes what is here, whatever the source has.
+	// Force promotes the topics as they are, whatever the source has.
 	Force bool `json:"force,omitempty"`
-	// Why says what caused a promotion that nobody asked for by name.
+	// Why is the cause of a promotion that the operator did not request.
 	Why string `json:"why,omitempty"`
+
+	// The fields below are new in format version 8. Older brokers drop them.
+
+	// Topics is how many topics the promotion started with. It fails if one of them drops out.
+	Topics int `json:"topics,omitempty"`
+	// All includes every topic that the link selects, also those that appear at the source meanwhile.
+	All bool `json:"all,omitempty"`
+	// AcceptLoss proceeds although the result differs from the source.
+	AcceptLoss bool `json:"acceptLoss,omitempty"`
+	// DirectQuietMillis is how long the source must have received no writes other than forwarded ones.
+	DirectQuietMillis int64 `json:"directQuietMillis,omitempty"`
 }
 
-// HasLinks says whether there is any link.
+// same reports whether two values describe one promotion, even if one has passed through an older broker.
+func (p Promotion) same(other Promotion) bool {
+	p.Topics, p.All, p.AcceptLoss = other.Topics, other.All, other.AcceptLoss
+	p.DirectQuietMillis = other.DirectQuietMillis
+	return p == other
+}
+
+// HasLinks reports whether there is any link.
 func (i *Image) HasLinks() bool { return len(i.Configs(allLinks)) > 0 }
 
 // Link returns a link by its name.
@@ -124,7 +142,7 @@ func (i *Image) FollowState(topic string) (state FollowState, link string) {
 	return FollowState(c[followedStateKey]), c[followedLinkKey]
 }
 
-// Followed returns what a link knows of a topic; ok is false if the topic is no link's.
+// Followed returns a link's state for a topic; ok is false if no link has the topic.
 func (i *Image) Followed(topic string) (f Followed, ok bool) {
 	details, ok := i.Configs(ConfigResource{resourceFollowed, topic})[followedDetailsKey]
 	f.State, f.Link = i.FollowState(topic)
@@ -141,23 +159,23 @@ func (i *Image) FollowedTopics(link string) (topics []string) {
 	return topics
 }
 
-// FollowedTopicOf returns the topic whose following a changed resource is about.
+// FollowedTopicOf returns the topic whose link state a changed resource holds.
 func FollowedTopicOf(r ConfigResource) (topic string, ok bool) {
 	return r.Name, r.Type == resourceFollowed
 }
 
-// AboutLinks says whether a changed resource is about a link, its topics or its notes.
+// AboutLinks reports whether a changed resource is about a link, its topics or its notes.
 func AboutLinks(r ConfigResource) bool {
 	return r.Type == resourceLinks || r.Type == resourceFollowed || r.Type == resourceLinkNote
 }
 
-// LinkNote returns one of a link's notes: a text that its brokers leave for each other.
+// LinkNote returns one of a link's notes: a small value that its brokers share.
 func (i *Image) LinkNote(link, name string) (text string, ok bool) {
 	text, ok = i.Configs(noteResource(link, name))[noteKey]
 	return text, ok
 }
 
-// LinkNotes returns a link's notes whose names begin with prefix, by the rest of their names.
+// LinkNotes returns a link's notes whose names start with prefix, by the rest of their names.
 func (i *Image) LinkNotes(link, prefix string) map[string]string {
 	notes, whole := map[string]string{}, link+"/"+prefix
 	for r, c := range i.configs.All() {
@@ -168,10 +186,10 @@ func (i *Image) LinkNotes(link, prefix string) map[string]string {
 	return notes
 }
 
-// BrokerNote names the note by which a broker says that it knows what links are.
+// BrokerNote names the note by which a broker confirms that it supports links.
 func BrokerNote(broker int32) string { return "broker/" + strconv.Itoa(int(broker)) }
 
-// refusalOfCopy returns the refusal of a change to a topic that is a copy; nil for any other topic.
+// refusalOfCopy returns the error for a change to a mirror; nil for any other topic.
 func (i *Image) refusalOfCopy(topic string) *Refusal {
 	if state, link := i.FollowState(topic); state.Copy() {
 		return CopyRefusal(topic, link)
@@ -179,9 +197,9 @@ func (i *Image) refusalOfCopy(topic string) *Refusal {
 	return nil
 }
 
-// CopyRefusal tells a client that a topic is a link's copy, and how it becomes writable.
+// CopyRefusal is the error for a write to a mirror. It explains how to make the topic writable.
 func CopyRefusal(topic, link string) *Refusal {
-	return Refuse(kerr.PolicyViolation, "The topic %s is a read-only copy that the link %s keeps. "+
+	return Refuse(kerr.PolicyViolation, "Topic %s is a read-only mirror of cluster link %s. "+
 		"'kbroker follow promote %s --topic %s' makes it writable.", topic, link, link, topic)
 }
 
@@ -196,7 +214,7 @@ func (f Followed) records(topic string) []Record {
 		ConfigRecord{r, followedDetailsKey, new(string(details))}}
 }
 
-// unfollowed returns the records that make a topic no link's.
+// unfollowed returns the records that remove a topic from its link.
 func unfollowed(img *Image, topic string) (records []Record) {
 	r := ConfigResource{resourceFollowed, topic}
 	for _, key := range sortedKeys(img.Configs(r)) {

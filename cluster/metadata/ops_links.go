@@ -3,6 +3,7 @@ package metadata
 import (
 	"encoding/json"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,23 +12,25 @@ import (
 const (
 	// maxLinks is how many links a cluster may have.
 	maxLinks = 32
-	// maxLinkBytes bounds a link with its properties, which may hold certificates.
+	// maxLinkBytes limits a link with its properties, which may hold certificates.
 	maxLinkBytes = 256 << 10
-	// maxLinkNotes bounds the notes of all links: one for each ACL, quota and group that has come over, and a few more.
+	// maxLinkNotes limits the notes of all links: a few for each ACL, quota, group and topic.
 	maxLinkNotes = 500_000
 )
 
-// SetLink makes a link or changes it. It has no result.
+// SetLink creates or changes a link. It has no result.
 type SetLink struct {
 	Link Link
-	// New refuses if the link exists; otherwise it has to.
+	// New requires that the link does not exist; without it, the link must exist.
 	New bool
+	// Previous, if not nil, must be the current link. It keeps concurrent changes from overwriting each other.
+	Previous *Link `json:",omitempty"`
 }
 
-// Lasting is true: a copy without its link would take writes.
+// Lasting is true: a mirror without its link would accept writes.
 func (SetLink) Lasting() bool { return true }
 
-// Decide makes the link's record.
+// Decide returns the link's record.
 func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 	is, exists := img.Link(op.Link.Name)
 	value, err := json.Marshal(op.Link)
@@ -35,30 +38,32 @@ func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 	case err != nil:
 		return Decision{}, err
 	case exists && is.Ending && !op.Link.Ending:
-		return Decision{}, Refuse(kerr.InvalidRequest, "the link %s is being stopped", is.Name)
+		return Decision{}, Refuse(kerr.InvalidRequest, "link %s is being stopped", is.Name)
 	case exists && op.New:
-		return Decision{}, Refuse(kerr.InvalidRequest, "there is a link %s already", is.Name)
+		return Decision{}, Refuse(kerr.InvalidRequest, "link %s already exists", is.Name)
 	case !exists && !op.New:
 		return Decision{}, noLink(op.Link.Name)
+	case op.Previous != nil && !reflect.DeepEqual(*op.Previous, is):
+		return Decision{}, Refuse(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", is.Name)
 	case !exists && len(img.Configs(allLinks)) >= maxLinks:
-		return Decision{}, Refuse(kerr.PolicyViolation, "there are %d links; this broker supports no more", maxLinks)
+		return Decision{}, Refuse(kerr.PolicyViolation, "a cluster can have at most %d links", maxLinks)
 	case len(value) > maxLinkBytes:
-		return Decision{}, Refuse(kerr.PolicyViolation, "the link's settings have more than %d KiB", maxLinkBytes>>10)
+		return Decision{}, Refuse(kerr.PolicyViolation, "the link's settings are larger than %d KiB", maxLinkBytes>>10)
 	}
 	return Decision{Records: []Record{ConfigRecord{allLinks, op.Link.Name, new(string(value))}}}, nil
 }
 
-func noLink(name string) *Refusal { return Refuse(kerr.InvalidRequest, "there is no link %s", name) }
+func noLink(name string) *Refusal { return Refuse(kerr.InvalidRequest, "there is no link named %s", name) }
 
-// RemoveLink forgets a link whose topics are all promoted. It has no result.
+// RemoveLink removes a link whose topics are all promoted. It has no result.
 type RemoveLink struct{ Name string }
 
-// Decide makes the records that remove all that is about the link.
+// Decide returns the records that remove the link, its notes and its topics' states.
 func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 	d := Decision{Records: []Record{ConfigRecord{Resource: allLinks, Key: op.Name}}}
 	for _, topic := range img.FollowedTopics(op.Name) {
 		if state, _ := img.FollowState(topic); state != Promoted {
-			return Decision{}, Refuse(kerr.InvalidRequest, "the topic %s is still %s", topic, state)
+			return Decision{}, Refuse(kerr.InvalidRequest, "topic %s is still %s", topic, state)
 		}
 		d.Records = append(d.Records, unfollowed(img, topic)...)
 	}
@@ -72,12 +77,19 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 type SetLinkNotes struct {
 	Link  string
 	Notes map[string]string
+	// If has the texts that notes must currently have, or nothing is written. An empty text means no note.
+	If map[string]string `json:",omitempty"`
 }
 
-// Decide makes the records of the notes that change.
+// Decide returns the records of the notes that change.
 func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 	if _, ok := img.Link(op.Link); !ok {
 		return d, noLink(op.Link)
+	}
+	for _, name := range sortedKeys(op.If) {
+		if is, _ := img.LinkNote(op.Link, name); is != op.If[name] {
+			return d, Refuse(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", op.Link)
+		}
 	}
 	added := 0
 	for _, name := range sortedKeys(op.Notes) {
@@ -96,7 +108,7 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 		d.Records = append(d.Records, r)
 	}
 	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.ConfigResources(resourceLinkNote))+added > maxLinkNotes {
-		return Decision{}, Refuse(kerr.PolicyViolation, "links would keep more than %d notes", maxLinkNotes)
+		return Decision{}, Refuse(kerr.PolicyViolation, "links would store more than %d notes", maxLinkNotes)
 	}
 	return d, nil
 }
@@ -104,16 +116,16 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 // SourceTopic is a topic as a link's source has it.
 type SourceTopic struct {
 	Name string
-	// ID is zero if the source has no ids.
+	// ID is zero if the source has no topic IDs.
 	ID TopicID
-	// LeaderEpochs has an epoch for each partition. The copy's is never below it: clients hang on a record whose epoch is
+	// LeaderEpochs has an epoch for each partition. The mirror's is never below it: clients hang on a record whose epoch is
 	// above that of the metadata.
 	LeaderEpochs []int32
-	// Configs are the settings that the copy is to have; nil leaves them as they are.
+	// Configs are the settings that the mirror is to have; nil leaves them as they are.
 	Configs map[string]string
 }
 
-// FollowTopics makes copies of topics, or gives existing ones the partitions, epochs and settings that the source has
+// FollowTopics creates mirrors, or gives existing ones the partitions, epochs and settings that the source has
 // now. The result is []*Refusal, one for each topic.
 type FollowTopics struct {
 	Link   string
@@ -123,14 +135,14 @@ type FollowTopics struct {
 // Lasting is true: the log is about to get records with these epochs.
 func (FollowTopics) Lasting() bool { return true }
 
-// Decide makes the records of what differs.
+// Decide returns the records of what differs.
 func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	if l, ok := img.Link(op.Link); !ok || l.Ending {
 		return Decision{}, noLink(op.Link)
 	}
 	for _, b := range img.Brokers() { // those that are fenced have to register again, and are checked then
 		if _, knows := img.LinkNote(op.Link, BrokerNote(b.ID)); !knows && !b.Fenced {
-			return Decision{}, Refuse(kerr.UnsupportedVersion, "broker %d hasn't confirmed that it keeps copies read-only; "+
+			return Decision{}, Refuse(kerr.UnsupportedVersion, "broker %d has not confirmed that it keeps mirrors read-only; "+
 				"if it runs an older version, upgrade it", b.ID)
 		}
 	}
@@ -154,10 +166,10 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 
 func (c *topicCreation) createCopy(link string, t SourceTopic) *Refusal {
 	if other := c.img.TopicByID(t.ID); other != nil {
-		return Refuse(kerr.TopicAlreadyExists, "the topic %s here has its id", other.Name)
+		return Refuse(kerr.TopicAlreadyExists, "local topic %s has the same topic ID", other.Name)
 	}
 	if IsInternalTopic(t.Name) {
-		return Refuse(kerr.InvalidTopicException, "each cluster has its own")
+		return Refuse(kerr.InvalidTopicException, "it is an internal topic")
 	}
 	wanted := NewTopic{Name: t.Name, Partitions: int32(len(t.LeaderEpochs)), ReplicationFactor: -1, ClampReplicas: true}
 	for _, key := range sortedKeys(t.Configs) {
@@ -190,7 +202,7 @@ func (c *topicCreation) updateCopy(link string, t SourceTopic) *Refusal {
 	f, followed := c.img.Followed(t.Name)
 	switch {
 	case !followed || f.Link != link:
-		return Refuse(kerr.TopicAlreadyExists, "there is another topic of that name here; delete that, and it is copied")
+		return Refuse(kerr.TopicAlreadyExists, "a local topic has the same name. Delete it to mirror the source's, or exclude it")
 	case !f.State.Copy() || f.SourceID != t.ID:
 		return nil
 	}
@@ -220,8 +232,8 @@ func (c *topicCreation) updateCopy(link string, t SourceTopic) *Refusal {
 	return nil
 }
 
-// ChangedSettings returns the records that give a copy these settings. min.insync.replicas stays: it goes with this
-// cluster's replicas.
+// ChangedSettings returns the records that give a mirror these settings. min.insync.replicas is kept: it depends on
+// this cluster's replicas.
 func ChangedSettings(img *Image, topic string, wanted map[string]string) (records []Record) {
 	r := ConfigResource{ResourceTopic, topic}
 	has, all := img.Configs(r), maps.Clone(wanted)
@@ -240,35 +252,35 @@ func ChangedSettings(img *Image, topic string, wanted map[string]string) (record
 	return records
 }
 
-// inEpoch returns the record of a partition that goes on as it is, in a later leader epoch.
+// inEpoch returns the record of a partition that is unchanged except for a higher leader epoch.
 func inEpoch(t *TopicInfo, partition int, epoch int32) Record {
 	p := *t.Partitions[partition]
 	p.LeaderEpoch, p.PartitionEpoch = epoch, p.PartitionEpoch+1
 	return PartitionRecord{TopicID: t.ID, Partition: int32(partition), PartitionInfo: p}
 }
 
-// MoveFollowed takes topics of a link to another state, all or none. It has no result. Each topic must be in one of the
-// states From, so two brokers that both think that it is their turn can't both move it.
+// MoveFollowed moves topics of a link to another state, all or none. It has no result. Each topic must be in one of the
+// states From, so two brokers that both act as the link's coordinator cannot both move it.
 type MoveFollowed struct {
 	Link   string
 	Topics []MovedTopic
 	From   []FollowState
 	To     FollowState
-	// Promotion is the one that begins. From Promoting to Following or Sealed, it has to be the one under way.
+	// Promotion is the one that starts. From Promoting to Following or Sealed, it must be the one in progress.
 	Promotion Promotion
 }
 
-// MovedTopic is a topic with what is to be kept of its move.
+// MovedTopic is a topic with the details to store for its new state.
 type MovedTopic struct {
 	Name, Reason string
 	// Ends are for Sealed.
 	Ends []int64
 }
 
-// Lasting is true: records that are written after a promotion must not meet a copy again.
+// Lasting is true: records that are written after a promotion must never end up in a mirror.
 func (MoveFollowed) Lasting() bool { return true }
 
-// Decide makes the records of the new states. Sealed partitions get a new leader epoch, above all of the source's.
+// Decide returns the records of the new states. Sealed partitions get a new leader epoch, above all of the source's.
 func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {
 	for _, t := range op.Topics {
 		f, ok := img.Followed(t.Name)
@@ -276,13 +288,14 @@ func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {
 		ends := f.State == Promoting && (op.To == Following || op.To == Sealed)
 		switch {
 		case !ok || f.Link != op.Link || topic == nil:
-			return Decision{}, Refuse(kerr.UnknownTopicOrPartition, "the link %s has no topic %s", op.Link, t.Name)
-		case !slices.Contains(op.From, f.State), ends && f.Promotion != op.Promotion:
-			return Decision{}, Refuse(kerr.InvalidRequest, "the topic %s is %s", t.Name, f.State)
+			return Decision{}, Refuse(kerr.UnknownTopicOrPartition, "link %s does not mirror topic %s", op.Link, t.Name)
+		case !slices.Contains(op.From, f.State), ends && !f.Promotion.same(op.Promotion):
+			return Decision{}, Refuse(kerr.InvalidRequest, "topic %s is %s", t.Name, f.State)
 		case op.To == Sealed && len(t.Ends) != len(topic.Partitions):
-			return Decision{}, Refuse(kerr.InvalidRequest, "the topic %s has got more partitions", t.Name)
+			return Decision{}, Refuse(kerr.InvalidRequest, "topic %s has more partitions now", t.Name)
 		}
-		if f.State = op.To; op.To != Promoted {
+		f.State = op.To
+		if op.To != Promoted {
 			f.Reason, f.Promotion = t.Reason, op.Promotion
 		}
 		if op.To == Sealed {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/clusterlink"
 	"github.com/kbroker/kbroker/internal/config"
@@ -25,70 +26,124 @@ import (
 
 func (p program) followCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "follow", Short: "Copy the topics of a running Kafka at their offsets, and take them over",
-		Long: "Steers the links of the broker that answers at --http. A link copies another Kafka while it runs: records at " +
-			"their offsets, settings, groups' offsets, ACLs and quotas.",
+		Use: "follow", Short: "Mirror topics from a running Kafka cluster, and promote them",
+		Long: "Manages the cluster links of the broker at --http. A link mirrors another Kafka cluster while it runs: " +
+			"records at the same offsets, topic settings, consumer group offsets, ACLs, quotas and schemas.",
+		Example: "  kbroker follow start prod --from kafka-1:9092 --forward\n  kbroker follow status prod\n" +
+			"  kbroker follow promote prod",
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(p.followStartCommand(), p.followStatusCommand(), p.followPromoteCommand(),
-		p.linkCommand("pause", "Stop asking the source; the copies can still be read", http.MethodPost, "/pause", nil),
-		p.linkCommand("resume", "Go on after a pause, and try stopped topics again", http.MethodPost, "/resume", nil),
-		p.linkCommand("stop", "End a link; its topics keep what they have, and take writes", http.MethodDelete, "", nil))
+	cmd.AddCommand(p.followStartCommand(), p.followUpdateCommand(), p.followStatusCommand(), p.followPromoteCommand(),
+		p.linkCommand("pause", "Pause mirroring; the topics can still be read", http.MethodPost, "/pause", nil),
+		p.linkCommand("resume", "Resume a paused link, and retry stopped and unverified topics", http.MethodPost, "/resume",
+			nil),
+		p.linkCommand("recover", "Append records that the source received after the promotion", http.MethodPost, "/recover",
+			nil),
+		p.linkCommand("stop", "Remove a link; its topics keep their records and accept writes", http.MethodDelete, "", nil))
 	return cmd
 }
 
+// linkFlags are the flags of follow start and follow update.
+type linkFlags struct {
+	clusterlink.Start
+	file string
+}
+
+func (a *linkFlags) register(cmd *cobra.Command, interval string) {
+	f := cmd.Flags()
+	f.StringSliceVar(&a.From, "from", nil, "Bootstrap brokers of the source, as `HOST:PORT`.")
+	f.StringVar(&a.file, "from-config", "", "Java client properties `FILE` with the TLS and SASL settings for the source.")
+	f.StringVar(&a.Registry, "from-registry", "",
+		"Import schemas from the schema registry at this `URL`, for a source whose _schemas topic cannot be read.")
+	f.StringArrayVar(&a.Topics, "topic", nil,
+		"Mirror topics whose whole name matches `REGEXP`; by default all that do not start with _. Repeatable.")
+	f.StringArrayVar(&a.Exclude, "exclude", nil, "Do not mirror topics whose whole name matches `REGEXP`. Repeatable.")
+	f.StringVar(&a.Since, "since", "", "Skip records older than `DURATION`, such as 24h or 7d; by default none are skipped.")
+	f.StringVar(&a.Rate, "rate", "", "Mirror at most `SIZE` per second, such as 50MiB; 0 for no limit.")
+	f.StringVar(&a.Interval, "interval", interval, "Sync topics, settings, groups and ACLs once per `DURATION`.")
+	f.BoolVar(&a.NoGroups, "no-groups", false, "Do not copy consumer group offsets.")
+	f.BoolVar(&a.NoRights, "no-rights", false, "Do not copy ACLs and quotas.")
+	f.BoolVar(&a.Forward, "forward", false, "Forward writes to the source until the topics are promoted.")
+	f.BoolVar(&a.Writable, "writable", false, "Stop mirroring a topic when it is first written to here.")
+}
+
+func (a *linkFlags) readProperties() (err error) {
+	if a.file != "" {
+		a.Properties, err = kafkaclient.ReadProperties(a.file)
+	}
+	return err
+}
+
 func (p program) followStartCommand() *cobra.Command {
-	var a clusterlink.Start
-	var file string
-	cmd := p.linkCommand("start", "Start a link", http.MethodPut, "", func() (_ any, err error) {
-		if file != "" {
-			a.Properties, err = kafkaclient.ReadProperties(file)
-		} else if len(a.From) == 0 {
-			err = errors.New("--from is missing: the address of the Kafka to follow")
+	var a linkFlags
+	cmd := p.linkCommand("start", "Start a cluster link", http.MethodPut, "", func() (any, error) {
+		if a.file == "" && len(a.From) == 0 {
+			return nil, errors.New("--from is missing. Pass the HOST:PORT of the Kafka cluster to mirror")
 		}
-		return a, err
+		return &a.Start, a.readProperties()
 	})
 	cmd.Example = "  kbroker follow start prod --from kafka-1:9092 --from-config prod.properties --topic 'orders.*'"
-	f := cmd.Flags()
-	f.StringSliceVar(&a.From, "from", nil, "the source's brokers, as `HOST:PORT`")
-	f.StringVar(&file, "from-config", "", "a `FILE` with the properties of a Java client for the source: TLS and login")
-	f.StringArrayVar(&a.Topics, "topic", nil, "a `REGEXP` for topics to copy; by default all that don't begin with _")
-	f.StringArrayVar(&a.Exclude, "exclude", nil, "a `REGEXP` for topics to leave out")
-	f.StringVar(&a.Since, "since", "", "the age of the first records as a `TIME`, such as 24h or 7d; by default all")
-	f.StringVar(&a.Rate, "rate", "", "the most that is copied in a second, as a `SIZE` such as 50MiB")
-	f.StringVar(&a.Interval, "interval", clusterlink.DefaultInterval.String(),
-		"the `TIME` between two looks at topics, settings, groups and rights")
-	f.BoolVar(&a.NoGroups, "no-groups", false, "copy no offsets of groups")
-	f.BoolVar(&a.NoRights, "no-rights", false, "copy no ACLs and quotas")
-	f.BoolVar(&a.Forward, "forward", false, "send what is produced here on to the source")
-	f.BoolVar(&a.Writable, "writable", false, "stop following a topic at the first write here")
+	a.register(cmd, clusterlink.DefaultInterval.String())
+	return cmd
+}
+
+// ifChanged returns value if the flag was given, otherwise nil.
+func ifChanged[T any](cmd *cobra.Command, flag string, value *T) *T {
+	if !cmd.Flags().Changed(flag) {
+		return nil
+	}
+	return value
+}
+
+func (p program) followUpdateCommand() *cobra.Command {
+	var a linkFlags
+	var cmd *cobra.Command
+	cmd = p.linkCommand("update", "Change a link's settings; its mirrors are kept", http.MethodPatch, "",
+		func() (any, error) {
+			a.Properties = map[string]string{} // an empty --from-config removes the properties
+			return clusterlink.Update{
+				From: ifChanged(cmd, "from", &a.From), Properties: ifChanged(cmd, "from-config", &a.Properties),
+				Registry: ifChanged(cmd, "from-registry", &a.Registry), Topics: ifChanged(cmd, "topic", &a.Topics),
+				Exclude: ifChanged(cmd, "exclude", &a.Exclude), Since: ifChanged(cmd, "since", &a.Since),
+				Rate: ifChanged(cmd, "rate", &a.Rate), Interval: ifChanged(cmd, "interval", &a.Interval),
+				NoGroups: ifChanged(cmd, "no-groups", &a.NoGroups), NoRights: ifChanged(cmd, "no-rights", &a.NoRights),
+				Writable: ifChanged(cmd, "writable", &a.Writable), Forward: ifChanged(cmd, "forward", &a.Forward),
+			}, a.readProperties()
+		})
+	cmd.Long = "Changes the settings that are given, and keeps the others. New addresses and credentials are tried " +
+		"first. --topic and --exclude replace all earlier patterns. An empty value restores the default, and " +
+		"--forward=false turns a switch off. --since applies only to partitions that have no records here yet."
+	cmd.Example = "  kbroker follow update prod --from-config new-password.properties\n" +
+		"  kbroker follow update prod --rate 200MiB"
+	a.register(cmd, "")
 	return cmd
 }
 
 func (p program) followPromoteCommand() *cobra.Command {
 	var a clusterlink.Promote
-	cmd := p.linkCommand("promote", "Wait for the source's end, then make the topics writable here", http.MethodPost,
+	cmd := p.linkCommand("promote", "Catch up with the source, then make the topics writable", http.MethodPost,
 		"/promote", func() (any, error) { return a, nil })
-	cmd.Long = "Waits until nobody writes at the source any more and the copies have everything, then makes them this " +
-		"cluster's own. Meanwhile producers that come here keep their records and try again.\n\n" +
-		"If that isn't reached in time, the topics are followed as before, and the exit code is 1."
+	cmd.Long = "Waits until no producer writes to the source and the mirrors have caught up, compares topics, settings, " +
+		"groups, ACLs and schemas with the source, and makes the topics writable. Meanwhile, producers that connect " +
+		"here retry.\n\nIf the wait times out or there are differences, nothing is promoted and the exit code is 1."
 	f := cmd.Flags()
-	f.StringSliceVar(&a.Topics, "topic", nil, "the `NAME` of a topic to promote; by default all")
-	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "the `TIME` after which it is given up")
-	f.StringVar(&a.Quiet, "quiet", "", "the `TIME` for which nobody may have written at the source (default "+
-		clusterlink.DefaultQuiet.String()+"; 1s if the link forwards)")
-	f.BoolVar(&a.Force, "force", false, "take what is here, for a source that is gone; it says what lacks")
+	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
+	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
+	f.StringVar(&a.Quiet, "quiet", "", "Require that no producer has written to the source for `DURATION`; by default "+
+		clusterlink.DefaultQuiet.String()+", during which a link with --forward holds its own writes for only 1s.")
+	f.BoolVar(&a.Force, "force", false, "Do not wait for the source, which may be gone, and list what is missing.")
+	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote despite differences from the source, and list them.")
 	return cmd
 }
 
-// linkCommand makes a command that sends one call about a link, and prints the link's status. body may be nil.
+// linkCommand returns a command that sends one request about a link and prints the link's status. body may be nil.
 func (p program) linkCommand(name, short, method, path string, body func() (any, error)) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: name + " LINK", Short: short,
+		Use: name + " LINK", Short: short, Example: "  kbroker follow " + name + " prod",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usageError{fmt.Errorf("the link's name is missing, as in kbroker follow %s prod", name)}
+				return usageError{fmt.Errorf("the link name is missing, as in 'kbroker follow %s prod'", name)}
 			}
 			return noArguments(cmd, args[1:])
 		},
@@ -106,22 +161,23 @@ func (p program) linkCommand(name, short, method, path string, body func() (any,
 			case asJSON:
 				_, err = p.out.Write(raw)
 			case method == http.MethodDelete:
-				_, err = fmt.Fprintf(p.out, "The link %s has ended. Its topics take writes.\n", text.Printable(args[0]))
+				err = printStopped(p.out, args[0], raw)
 			default:
 				err = printLink(p.out, s)
 			}
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
 	return cmd
 }
 
 func (p program) followStatusCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "status [LINK]", Short: "Show how far links are; exit with 0 if all is well, else with 1",
-		Args: func(cmd *cobra.Command, args []string) error { return noArguments(cmd, args[min(len(args), 1):]) },
+		Use: "status [LINK]", Short: "Show the state and lag of links; exit with 1 if one is not healthy",
+		Example: "  kbroker follow status prod",
+		Args:    func(cmd *cobra.Command, args []string) error { return noArguments(cmd, args[min(len(args), 1):]) },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all := make([]clusterlink.Status, 1)
 			path, into := "", any(&all)
@@ -134,14 +190,15 @@ func (p program) followStatusCommand() *cobra.Command {
 			}
 			var out bytes.Buffer
 			if len(all) == 0 {
-				out.WriteString("There is no link. kbroker follow start makes one.\n")
+				out.WriteString("There is no link. Create one with 'kbroker follow start'.\n")
 			}
 			for i, s := range all {
 				if i > 0 {
 					out.WriteString("\n")
 				}
-				if _ = printLink(&out, s); !s.Healthy {
-					err = fmt.Errorf("the link %s isn't well", s.Name)
+				_ = printLink(&out, s) // a buffer does not fail
+				if !s.Healthy {
+					err = fmt.Errorf("link %s is not healthy", s.Name)
 				}
 			}
 			if !asJSON {
@@ -151,11 +208,11 @@ func (p program) followStatusCommand() *cobra.Command {
 			return cmp.Or(written, err)
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
 	return cmd
 }
 
-// callFollow sends a call to the broker at --http, as the first user of --user. It also returns the answer's JSON.
+// callFollow sends a request to the broker at --http, as the first user of --user. It also returns the response's JSON.
 func callFollow(cmd *cobra.Command, method, path string, argument, result any) ([]byte, error) {
 	cfg, err := config.Load(cmd.Flags())
 	if err != nil {
@@ -184,13 +241,28 @@ func callFollow(cmd *cobra.Command, method, path string, argument, result any) (
 	var problem clusterlink.Problem
 	switch {
 	case status == http.StatusUnauthorized:
-		return nil, errors.New("this needs one of the broker's users: --user NAME:PASSWORD, or --user-file")
+		return nil, errors.New("the broker requires authentication. Pass --user NAME:PASSWORD or --user-file")
 	case status != http.StatusOK && json.Unmarshal(raw, &problem) == nil:
 		return nil, errors.New(problem.Error)
 	case status != http.StatusOK:
-		return nil, fmt.Errorf("%s answers %d: %.200s", request.URL, status, strings.TrimSpace(string(raw)))
+		return nil, fmt.Errorf("%s responded with HTTP %d: %.200s", request.URL, status, strings.TrimSpace(string(raw)))
 	}
 	return text.PrintableJSON(raw), json.Unmarshal(raw, result)
+}
+
+// printStopped prints the result of follow stop.
+func printStopped(out io.Writer, link string, response []byte) error {
+	var stopped clusterlink.Stopped
+	if err := json.Unmarshal(response, &stopped); err != nil {
+		return err
+	}
+	message := fmt.Sprintf("Removed link %s. Its topics accept writes.\n", text.Printable(link))
+	if len(stopped.NotCompared) > 0 {
+		message += "These topics had not been promoted, and may be missing records: " +
+			text.Printable(strings.Join(stopped.NotCompared, ", ")) + "\n"
+	}
+	_, err := io.WriteString(out, message)
+	return err
 }
 
 // printLink prints a link's status as text.
@@ -202,21 +274,30 @@ func printLink(out io.Writer, s clusterlink.Status) error {
 		}
 		fmt.Fprintln(w, strings.TrimRight(strings.Join(cells, "\t"), "\t"))
 	}
-	writes := map[bool]string{true: ", forwards writes"}[s.Forward] + map[bool]string{true: ", writable"}[s.Writable]
-	line("link", s.Name+", from "+strings.Join(s.From, ",")+", "+s.State+writes)
-	for _, part := range []string{"topics", "settings", "groups", "acls", "quotas", "users"} {
+	link := []string{s.Name, "from " + strings.Join(s.From, ","), s.State}
+	if s.Forward {
+		link = append(link, "forwards writes")
+	}
+	if s.Writable {
+		link = append(link, "writable")
+	}
+	if rate := s.Settings.BytesPerSecond; rate > 0 {
+		link = append(link, "at most "+progress.Bytes(rate)+"/s")
+	}
+	line("link", strings.Join(link, ", "))
+	for _, part := range []string{"topics", "settings", "groups", "acls", "quotas", "users", "schemas"} {
 		if part == "users" && s.UsersWithoutPassword != "" {
 			line(part, "need a password here: "+s.UsersWithoutPassword)
-		} else if outcome, told := s.Parts[part]; told {
-			line(part, outcome)
+		} else if result, ok := s.Parts[part]; ok {
+			line(part, result)
 		}
 	}
 	line()
 	if len(s.Topics)+len(s.NotCopied) == 0 {
-		line("No topic is copied yet.")
-		return w.Flush()
+		line("No topic is mirrored yet.")
+	} else {
+		line("TOPIC", "STATE", "PARTITIONS", "RECORDS BEHIND", "SECONDS BEHIND", "NOTE")
 	}
-	line("TOPIC", "STATE", "PARTITIONS", "RECORDS BEHIND", "SECONDS BEHIND", "NOTE")
 	for _, t := range s.Topics {
 		records, seconds := "-", "-"
 		if t.RecordsBehind != nil && t.SecondsBehind != nil {
@@ -226,6 +307,20 @@ func printLink(out io.Writer, s clusterlink.Status) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.NotCopied)) {
 		line(name, "not copied", "-", "-", "-", s.NotCopied[name])
+	}
+	if len(s.Groups) > 0 {
+		line()
+		line("GROUP", "STATE", "NOTE")
+	}
+	for _, g := range s.Groups {
+		line(g.Name, g.State, cmp.Or(g.Detail, "-"))
+	}
+	if len(s.Accepted) > 0 {
+		line()
+		line("Promoted despite these differences:")
+	}
+	for _, difference := range s.Accepted {
+		line("- " + difference)
 	}
 	return w.Flush()
 }

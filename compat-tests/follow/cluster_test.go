@@ -107,9 +107,9 @@ func TestCluster_is_cut_back_after_an_unclean_election(t *testing.T) {
 	}
 	b.follow("resume", "prod")
 	awaitSame(from, here, "shorter", "equal", "longer")
-	b.awaitStatus("prod", "cut back from offset 10 to 5")
+	b.awaitStatus("prod", "truncated from offset 10 to 5")
 	source.Nodes[1].Kill()
-	if out := b.follow("promote", "prod", "--force"); !strings.Contains(out, "the source doesn't say what it has after") {
+	if out := b.follow("promote", "prod", "--force"); !strings.Contains(out, "unknown what the source has after") {
 		t.Error(out)
 	}
 	want := map[string][]byte{}

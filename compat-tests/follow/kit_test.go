@@ -34,19 +34,20 @@ type side struct {
 	t    *testing.T
 	addr string
 	*kadm.Client
-	raw *kgo.Client
+	raw  *kgo.Client
+	opts []kgo.Opt
 }
 
-func at(t *testing.T, addr string) side {
-	s := side{t: t, addr: addr}
+func at(t *testing.T, addr string, opts ...kgo.Opt) side {
+	s := side{t: t, addr: addr, opts: opts}
 	s.raw = s.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	s.Client = kadm.NewClient(s.raw)
 	return s
 }
 
 func (s side) client(opts ...kgo.Opt) *kgo.Client {
-	return testkit.Client(s.t, append([]kgo.Opt{kgo.SeedBrokers(strings.Split(s.addr, ",")...),
-		kgo.MetadataMinAge(50 * time.Millisecond), kgo.ProducerLinger(0)}, opts...)...)
+	return testkit.Client(s.t, slices.Concat([]kgo.Opt{kgo.SeedBrokers(strings.Split(s.addr, ",")...),
+		kgo.MetadataMinAge(50 * time.Millisecond), kgo.ProducerLinger(0)}, s.opts, opts)...)
 }
 
 // create makes a topic, and waits until it is led. settings are key=value.

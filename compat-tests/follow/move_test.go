@@ -232,7 +232,7 @@ func writerStays(t *testing.T, s source) {
 	var l ledger
 	stop := l.produce(t, from.client(), "stays", "left")
 	l.awaitMore(t, 10)
-	b.refusesPromotion("still writes to stays-0", "--topic", "stays", "--wait", "3s", "--quiet", "2900ms")
+	b.refusesPromotion("still writing to stays-0", "--topic", "stays", "--wait", "3s", "--quiet", "2900ms")
 	stop()
 	awaitSame(from, here, "stays", "stays.open") // they are followed again
 	b.follow("pause", "prod")
@@ -247,7 +247,7 @@ func writerStays(t *testing.T, s source) {
 	}
 	from.write("stays", 0, 2)
 	b.follow("resume", "prod")
-	b.awaitStatus("prod", "9 offsets are only at the source", "isn't well")
+	b.awaitStatus("prod", "9 offsets are only at the source", "is not healthy")
 }
 
 func groupMoves(t *testing.T, s source) {
@@ -381,13 +381,13 @@ func rightsAreTaken(t *testing.T, s source) {
 	testkit.Eventually(t, patience, acls(5))
 
 	testkit.Must(from.DeleteACLs(ctx, cluster))
-	b.awaitStatus("prod", "acls the link's user lacks a right", "quotas the link's user lacks a right", "settings ok")
+	b.awaitStatus("prod", "acls the link's user is not authorized", "quotas the link's user is not authorized", "settings ok")
 	testkit.Must(from.DeleteACLs(ctx, settings))
-	b.awaitStatus("prod", "settings guarded: the link's user lacks a right")
+	b.awaitStatus("prod", "settings guarded: the link's user is not authorized")
 	from.write("guarded", 0, 3)
 	awaitSame(from, here, "guarded")
 	testkit.Must(from.DeleteACLs(ctx, read))
-	b.awaitStatus("prod", "TOPIC_AUTHORIZATION_FAILED", "isn't well")
+	b.awaitStatus("prod", "TOPIC_AUTHORIZATION_FAILED", "is not healthy")
 	if err := errors.Join(acls(5)(), same(here.ends("guarded")[0], 6),
 		same(here.setting("guarded", "retention.ms"), "86400000")); err != nil {
 		t.Errorf("something is gone with the rights: %v", err)

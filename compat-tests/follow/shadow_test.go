@@ -177,11 +177,11 @@ func topicMadeAnew(t *testing.T, s source) {
 	b, here := linked(t, s.addr, "anew")
 	awaitSame(from, here, "anew")
 	testkit.Must(from.DeleteTopic(t.Context(), "anew"))
-	b.awaitStatus("prod", "isn't well")
+	b.awaitStatus("prod", "is not healthy")
 	from.create("anew", 1)
 	from.write("anew", 0, 5)
 	from.write("anew", 0, 5)
-	b.awaitStatus("prod", "anew stopped", "made anew")
+	b.awaitStatus("prod", "anew stopped", "re-created")
 	if err := same(here.ends("anew")[0], 5); err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +202,7 @@ func retentionOvertakes(t *testing.T, s source) {
 	b.awaitStatus("prod", "overtaken paused 1 10")
 	b.follow("resume", "prod")
 	awaitSame(from, here, "overtaken")
-	b.awaitStatus("prod", "deleted offsets 5 to 7 before they were copied")
+	b.awaitStatus("prod", "deleted offsets 5 to 7 before they were mirrored")
 }
 
 // A key that is deleted while the link rests, and whose tombstone goes too, must not live on in the copy.

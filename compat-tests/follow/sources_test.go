@@ -14,18 +14,19 @@ type source struct{ addr, login string }
 
 // scenarios need nothing but clients of the source, and each has topics of its own.
 var scenarios = map[string]func(*testing.T, source){
-	"a shadow has the source's bytes":  shadowHasTheBytes,
-	"a shadow begins at a time":        shadowSince,
-	"a writable shadow forks":          shadowForks,
-	"a topic that is made anew stops":  topicMadeAnew,
-	"retention overtakes a copy":       retentionOvertakes,
-	"compaction overtakes a copy":      compactionOvertakes,
-	"producers move and are promoted":  producersMove,
-	"producers are forwarded":          producersAreForwarded,
-	"a transactional producer goes on": transactionsMove,
-	"a writer stays at the source":     writerStays,
-	"a group moves":                    groupMoves,
-	"rights are copied and taken away": rightsAreTaken,
+	"a shadow has the source's bytes":    shadowHasTheBytes,
+	"a shadow begins at a time":          shadowSince,
+	"a writable shadow forks":            shadowForks,
+	"a topic that is re-created stops":   topicMadeAnew,
+	"retention overtakes a mirror":       retentionOvertakes,
+	"compaction overtakes a mirror":      compactionOvertakes,
+	"producers move and are promoted":    producersMove,
+	"producers are forwarded":            producersAreForwarded,
+	"a transactional producer continues": transactionsMove,
+	"a writer stays at the source":       writerStays,
+	"offsets are current on request":     offsetsAreCurrent,
+	"a group moves":                      groupMoves,
+	"permissions are copied and revoked": rightsAreTaken,
 }
 
 func runScenarios(t *testing.T, s source) {

@@ -21,26 +21,28 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/httpapi/door"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/registry"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/wire"
 )
 
 const (
-	// shadowLink is the name of the link that --follow makes.
+	// shadowLink is the name of the link that --follow creates.
 	shadowLink = "shadow"
-	// linkAskTime is how long a broker of this cluster may take to answer a link.
-	linkAskTime = 10 * time.Second
-	// linkConnections is how many connections links have to each broker: a commit must not hold up a look at offsets.
+	// linkRequestTimeout is how long a broker of this cluster may take to respond to a link.
+	linkRequestTimeout = 10 * time.Second
+	// linkConnections is how many connections links have to each broker: a commit must not delay a ListOffsets.
 	linkConnections = 4
 	// linksAddress is where a broker's links reach it, in a network of their own.
 	linksAddress = "127.0.0.1:9092"
 )
 
-// newLinks makes what follows other clusters. Its connections are made when there is a link.
+// newLinks creates the cluster link service. It connects only once there is a link.
 func (b *state) newLinks(ctx context.Context) {
 	own := sync.OnceValues(func() (*memnet.Network, error) { return b.serveOwnLinks(ctx) })
-	brokers := interbroker.New(interbroker.Config{ClientID: "follow", Timeout: linkAskTime, Connections: linkConnections,
+	brokers := interbroker.New(interbroker.Config{ClientID: "follow", Timeout: linkRequestTimeout, Connections: linkConnections,
 		Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 			if node != b.cfg.NodeID && b.dial != nil {
 				return b.dial(ctx, node)
@@ -53,7 +55,7 @@ func (b *state) newLinks(ctx context.Context) {
 		}})
 	b.clients = append(b.clients, brokers)
 	b.links = clusterlink.New(clusterlink.Deps{Node: b.node, Static: b.cfg.Static, Log: b.loggers.Logger("cluster"),
-		Coordinator: b.coordinatorOf, Adopt: b.adoptProducer,
+		Coordinator: b.coordinatorOf, Adopt: b.adoptProducer, SchemasTopic: b.cfg.Registry.Topic, Schemas: linkSchemas{b.Broker},
 		Ask: func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
 			type outcome struct {
 				resp kmsg.Response
@@ -70,7 +72,20 @@ func (b *state) newLinks(ctx context.Context) {
 		}})
 }
 
-// serveOwnLinks answers this broker's links as it answers other brokers, until ctx ends.
+// linkSchemas gives cluster links access to the schema registry.
+type linkSchemas struct{ broker *Broker }
+
+func (s linkSchemas) Read(ctx context.Context, read func(*catalog.Catalog) error) error {
+	return s.broker.registry.service.Ask(ctx, read)
+}
+
+func (s linkSchemas) Write(ctx context.Context, records []catalog.Record) error {
+	_, err := s.broker.registry.service.Change(ctx, catalog.Change{Kind: catalog.Replay, Records: records},
+		registry.Unrestricted)
+	return err
+}
+
+// serveOwnLinks serves this broker's links as it serves other brokers, until ctx is canceled.
 func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
 	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
 	if err != nil {
@@ -89,7 +104,7 @@ func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
 	return network, nil
 }
 
-// coordinatorOf is follow.Deps.Coordinator.
+// coordinatorOf is clusterlink.Deps.Coordinator.
 func (b *state) coordinatorOf(ctx context.Context, topic, key string) (int32, error) {
 	if err := b.handlers.EnsureInternalTopic(ctx, topic); err != nil {
 		return -1, err
@@ -101,7 +116,7 @@ func (b *state) coordinatorOf(ctx context.Context, topic, key string) (int32, er
 	return t.Partitions[coord.PartitionFor(key, int32(len(t.Partitions)))].Leader, nil
 }
 
-// adoptProducer is follow.Deps.Adopt.
+// adoptProducer is clusterlink.Deps.Adopt.
 func (b *state) adoptProducer(ctx context.Context, id string, producerID int64, epoch int16,
 	timeoutMillis int32) int16 {
 	done := make(chan int16, 1)
@@ -115,7 +130,7 @@ func (b *state) adoptProducer(ctx context.Context, id string, producerID int64, 
 	}
 }
 
-// startLinks runs the links of the metadata, and makes that of --follow.
+// startLinks runs the stored links, and creates that of --follow.
 func (b *state) startLinks(ctx context.Context) error {
 	b.running.Go(func() error { return b.links.Run(b.handlers.Context) })
 	f := b.cfg.Follow
@@ -137,7 +152,7 @@ func (b *state) startLinks(ctx context.Context) error {
 	return err
 }
 
-// linksForHTTP returns the calls and metrics of links.
+// linksForHTTP returns the HTTP API and metrics of links.
 func (b *Broker) linksForHTTP(d *door.Door) *httpapi.Links {
 	service := func() *clusterlink.Service {
 		if live := b.live(); live != nil {
@@ -156,7 +171,7 @@ func (b *Broker) linksForHTTP(d *door.Door) *httpapi.Links {
 	}}
 	links.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !b.cfg.Follow.Control {
-			clusterlink.Refuse(w, http.StatusForbidden, "links can't be steered by HTTP here: start the broker with "+
+			clusterlink.Refuse(w, http.StatusForbidden, "managing cluster links over HTTP is disabled. Start the broker with "+
 				"--follow-control on, or with --user")
 			return
 		}

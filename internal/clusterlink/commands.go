@@ -1,9 +1,9 @@
 package clusterlink
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"reflect"
 	"slices"
@@ -13,335 +13,363 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-const (
-	// DefaultInterval is how often a link asks for new topics, settings, groups and rights.
-	DefaultInterval = 30 * time.Second
-	minInterval     = 100 * time.Millisecond
-	// DefaultWait is how long a promotion may take. Java's producers keep their records for two minutes.
-	DefaultWait = 100 * time.Second
-	maxWait     = time.Hour
-	// DefaultQuiet is how long nobody may have written at the source. With forwarding, the writers are expected here.
-	DefaultQuiet, forwardingQuiet = 10 * time.Second, time.Second
+// maxModifyAttempts limits how often a change is retried because of concurrent ones.
+const maxModifyAttempts = 5
 
-	maxNameLength = 64
-	maxPatterns   = 1000
-	minRate       = 1 << 10
-)
-
-// Start is what a new link is to do. Times and sizes are texts, such as 90m, 7d and 50MiB.
-type Start struct {
-	// From are the source's first addresses, Properties those of a Java client for it.
-	From       []string          `json:"from"`
-	Properties map[string]string `json:"properties,omitempty"`
-	// Topics and Exclude are regular expressions for whole names.
-	Topics  []string `json:"topics,omitempty"`
-	Exclude []string `json:"exclude,omitempty"`
-	// Since is how old the first records may be.
-	Since string `json:"since,omitempty"`
-	// Rate is the most bytes a second.
-	Rate     string `json:"rate,omitempty"`
-	Interval string `json:"interval,omitempty"`
-	NoGroups bool   `json:"noGroups,omitempty"`
-	NoRights bool   `json:"noRights,omitempty"`
-	Writable bool   `json:"writable,omitempty"`
-	Forward  bool   `json:"forward,omitempty"`
-}
-
-func invalid(format string, args ...any) error {
-	return metadata.Refuse(kerr.InvalidRequest, format, args...)
-}
-
-// duration reads a time, which is fallback if the text is empty.
-func duration(name, text string, fallback, least, most time.Duration) (time.Duration, error) {
-	if text == "" {
-		return fallback, nil
-	}
-	d, err := config.ParseDuration(text)
-	if err != nil || d < least || d > most {
-		return 0, invalid("%s: %q is not allowed (allowed: a time such as 30s, 2h or 7d, from %v on)", name, text, least)
-	}
-	return d, nil
-}
-
-// link checks what was asked for.
-func (a Start) link(name string, now time.Time) (l metadata.Link, err error) {
-	l = metadata.Link{Name: name, Groups: !a.NoGroups, Rights: !a.NoRights, Writable: a.Writable, Forward: a.Forward}
-	l.Topics, l.Exclude = append(l.Topics, a.Topics...), append(l.Exclude, a.Exclude...)
-	if len(a.Properties) > 0 {
-		l.Properties = a.Properties
-	}
-	switch {
-	case len(name) > maxNameLength || metadata.CheckTopicName(name) != nil:
-		return l, invalid("%q can't be a link's name (allowed: up to %d letters, digits, ., _ and -)", name, maxNameLength)
-	case a.Writable && a.Forward:
-		return l, invalid("a write either goes on to the source (forward) or ends the following (writable)")
-	case len(a.Topics)+len(a.Exclude) > maxPatterns:
-		return l, invalid("there are more than %d patterns", maxPatterns)
-	}
-	from := cmp.Or(strings.Join(a.From, ","), a.Properties["bootstrap.servers"])
-	if l.From, err = kafkaclient.Addresses(from); err != nil {
-		return l, invalid("from: %v", err)
-	}
-	if _, err := newChoice(l); err != nil {
-		return l, invalid("topics: %v", err)
-	}
-	since, err := duration("since", a.Since, -1, 0, time.Since(time.UnixMilli(1)))
+// checkSource returns nil if a link's source responds, is another cluster, and is the one that its mirrors came from.
+func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
+	source := s.newSource(l)
+	defer source.close()
+	m, err := source.metadata(ctx, nil, false)
 	if err != nil {
-		return l, err
+		return err
 	}
-	if since >= 0 {
-		l.SinceMillis = now.Add(-since).UnixMilli()
+	img := s.Node.Image()
+	if isSelf(img, l.Name, m) {
+		return errSelf
 	}
-	interval, err := duration("interval", a.Interval, DefaultInterval, minInterval, renewOffsets)
+	mirrors := topicsIn(img, l.Name, metadata.Following)
+	if old, _ := img.Link(l.Name); len(mirrors) == 0 || slices.Equal(old.From, l.From) ||
+		slices.ContainsFunc(mirrors, func(name string) bool {
+			f, _ := img.Followed(name)
+			t, listed := m.topics[name]
+			return listed && !wasRecreated(f, t)
+		}) {
+		return nil
+	}
+	return errors.New("it has none of the link's topics, so it seems to be another cluster. Start a new link for it")
+}
+
+func unusableSource(err error) error { return invalid("the source cannot be used: %s", describe(err)) }
+
+// checkRegistry returns nil unless the link names a registry that cannot be read.
+func checkRegistry(ctx context.Context, l metadata.Link) error {
+	if l.Properties[registryURLProperty] == "" {
+		return nil
+	}
+	client, closeClient, err := newRegistryClient(l.Properties)
+	if err == nil {
+		defer closeClient()
+		_, err = client.Subjects(ctx)
+	}
 	if err != nil {
-		return l, err
+		return invalid("the source's schema registry cannot be used: %v", err)
 	}
-	if l.IntervalMillis = interval.Milliseconds(); a.Rate != "" {
-		if l.BytesPerSecond, err = config.ParseSize(strings.TrimSuffix(a.Rate, "/s")); err != nil ||
-			l.BytesPerSecond < minRate {
-			return l, invalid("rate: %q is not allowed (allowed: a size such as 50MiB, from 1KiB on)", a.Rate)
-		}
-	}
-	return l, nil
+	return nil
 }
 
-// reach returns nil if a link's source answers.
-func reach(ctx context.Context, l metadata.Link) error {
-	s := newSource(l)
-	defer s.close()
-	ctx, cancel := context.WithTimeout(ctx, askTime)
-	defer cancel()
-	_, err := s.connected(ctx)
-	return err
-}
-
-// Start makes a link, if its source answers. It returns once the topics exist here, or it is known why they don't.
-// Starting the same link again changes nothing.
+// Start creates a link if its source responds, and returns after its first sync. Starting the same link again changes
+// nothing.
 func (s *Service) Start(ctx context.Context, name string, a Start) error {
 	l, err := a.link(name, time.Now())
 	if err != nil {
 		return err
 	}
-	if is, exists := s.Node.Image().Link(name); exists {
-		if l.SinceMillis, l.Paused = is.SinceMillis, is.Paused; reflect.DeepEqual(is, l) {
+	if old, exists := s.Node.Image().Link(name); exists {
+		l.SinceMillis, l.Paused = old.SinceMillis, old.Paused
+		if reflect.DeepEqual(old, l) {
 			return nil
 		}
+		return invalid("link %s already exists with other settings. Change it with 'kbroker follow update'", name)
 	}
-	if err := reach(ctx, l); err != nil {
-		return invalid("the source can't be used: %s", inWords(err))
+	if err := s.checkSource(ctx, l); err != nil {
+		return unusableSource(err)
 	}
-	return s.store(ctx, l, true)
+	if err := checkRegistry(ctx, l); err != nil {
+		return err
+	}
+	if _, err := s.do(ctx, metadata.SetLink{Link: l, New: true}); err != nil {
+		return err
+	}
+	s.awaitFirstSync(ctx, name, requiredParts(l))
+	return nil
 }
 
-// Keep makes a link that the broker's own settings name, or changes it to what they say now. A source that is away is
-// no reason not to start, but settings that can't work are.
+// Keep creates the link that the broker's own settings describe, or changes it to match them. An unreachable source
+// does not keep the broker from starting, but settings that cannot work do.
 func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 	l, err := a.link(name, time.Now())
 	if err != nil {
 		return err
 	}
-	is, exists := s.Node.Image().Link(name)
-	if exists && (is.SinceMillis > 0) == (l.SinceMillis > 0) {
-		l.SinceMillis = is.SinceMillis
+	old, exists := s.Node.Image().Link(name)
+	if exists && (old.SinceMillis > 0) == (l.SinceMillis > 0) {
+		l.SinceMillis = old.SinceMillis
 	}
-	if exists && (is.Ending || reflect.DeepEqual(is, l)) {
+	if exists && (old.Ending || reflect.DeepEqual(old, l)) {
 		return nil
 	}
-	var away net.Error
-	if err := reach(ctx, l); err != nil && !errors.As(err, &away) {
-		return invalid("the source can't be used: %s", inWords(err))
+	err = s.checkSource(ctx, l)
+	if _, unreachable := errors.AsType[net.Error](err); err != nil && !unreachable {
+		return unusableSource(err)
 	}
-	if err := s.store(ctx, l, !exists); err != nil {
-		if _, meanwhile := s.Node.Image().Link(name); !meanwhile || exists { // else another broker was faster
+	if _, err := s.do(ctx, metadata.SetLink{Link: l, New: !exists}); err != nil {
+		if _, created := s.Node.Image().Link(name); !created || exists { // otherwise another broker was faster
 			return err
 		}
 	}
+	s.awaitFirstSync(ctx, name, []string{partTopics})
 	return nil
 }
 
-func (s *Service) store(ctx context.Context, l metadata.Link, isNew bool) error {
-	if _, err := s.do(ctx, metadata.SetLink{Link: l, New: isNew}); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTime)
-	defer cancel()
-	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // the status says what has become of it
-		outcome, told := img.LinkNote(l.Name, partNote+"topics")
-		return told && !strings.Contains(outcome, kerr.UnsupportedVersion.Message) // brokers confirm in a moment
-	})
-	return nil
-}
-
-// errNoLink says that there is no link of that name.
+// errNoLink reports that no link has the name.
 var errNoLink = errors.New("there is no link")
 
 // linkNamed returns a link as the controller has it now.
 func (s *Service) linkNamed(ctx context.Context, name string) (metadata.Link, error) {
-	caughtUp, cancel := context.WithTimeout(ctx, time.Second)
+	limited, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_ = s.Node.CatchUp(caughtUp) // without a controller, what this broker knows has to do
-	l, exists := s.Node.Image().Link(name)
-	if !exists {
-		return l, noLinkError{name, s.Node.Image().Links()}
+	_ = s.Node.CatchUp(limited) // without a controller, this broker's metadata has to do
+	img := s.Node.Image()
+	l, exists := img.Link(name)
+	if exists {
+		return l, nil
 	}
-	return l, nil
-}
-
-type noLinkError struct {
-	name  string
-	links []metadata.Link
-}
-
-func (e noLinkError) Is(target error) bool { return target == errNoLink }
-
-func (e noLinkError) Error() string {
-	text := errNoLink.Error() + " " + e.name
-	for i, l := range e.links {
-		text += map[bool]string{true: ", only ", false: ", "}[i == 0] + l.Name
+	var names []string
+	for _, other := range img.Links() {
+		names = append(names, other.Name)
 	}
-	return text
+	if len(names) == 0 {
+		return l, fmt.Errorf("%w named %s", errNoLink, name)
+	}
+	return l, fmt.Errorf("%w named %s. Existing links: %s", errNoLink, name, strings.Join(names, ", "))
 }
 
-// Pause stops a link from asking its source. Its topics can still be read.
-func (s *Service) Pause(ctx context.Context, name string) error {
-	l, err := s.linkNamed(ctx, name)
-	if err == nil {
-		l.Paused = true
-		_, err = s.do(ctx, metadata.SetLink{Link: l})
+// modify changes a link, without overwriting a concurrent change. It returns the new link.
+func (s *Service) modify(ctx context.Context, name string,
+	change func(metadata.Link) (metadata.Link, error)) (metadata.Link, error) {
+	for attempts := 1; ; attempts++ {
+		old, err := s.linkNamed(ctx, name)
+		if err != nil {
+			return old, err
+		}
+		l, err := change(old)
+		if err != nil {
+			return l, err
+		}
+		_, err = s.do(ctx, metadata.SetLink{Link: l, Previous: &old})
+		if !errors.Is(err, kerr.InvalidUpdateVersion) || attempts == maxModifyAttempts {
+			return l, err
+		}
+	}
+}
+
+// Update changes a link, which keeps its mirrors. New addresses and credentials are tried first.
+func (s *Service) Update(ctx context.Context, name string, u Update) error {
+	if u == (Update{}) {
+		return invalid("the update changes nothing. Name at least one setting")
+	}
+	l, err := s.modify(ctx, name, func(old metadata.Link) (metadata.Link, error) {
+		l, err := u.apply(old, time.Now())
+		if err != nil || reflect.DeepEqual(l, old) {
+			return l, err
+		}
+		if len(topicsIn(s.Node.Image(), name, metadata.Promoting, metadata.Sealed)) > 0 {
+			return l, invalid("link %s cannot be updated while a promotion is in progress", name)
+		}
+		if u.From != nil || u.Properties != nil {
+			if err := s.checkSource(ctx, l); err != nil {
+				return l, unusableSource(err)
+			}
+		}
+		if u.Registry != nil || u.Properties != nil {
+			if err := checkRegistry(ctx, l); err != nil {
+				return l, err
+			}
+		}
+		// The results of the latest sync say nothing about the new settings.
+		_, err = s.do(ctx, metadata.SetLinkNotes{Link: name, Notes: replacing(s.Node.Image(), name, partNote, nil)})
+		return l, err
+	})
+	if err == nil && !l.Paused {
+		s.awaitFirstSync(ctx, name, requiredParts(l))
 	}
 	return err
 }
 
-// Resume lets a link go on, and tries its stopped topics again.
+// Pause stops mirroring. The link's topics can still be read.
+func (s *Service) Pause(ctx context.Context, name string) error { return s.setPaused(ctx, name, true) }
+
+func (s *Service) setPaused(ctx context.Context, name string, paused bool) error {
+	_, err := s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {
+		l.Paused = paused
+		return l, nil
+	})
+	return err
+}
+
+// Resume continues a paused link, retries its stopped topics, and copies partitions again that may have missed
+// tombstones.
 func (s *Service) Resume(ctx context.Context, name string) error {
-	l, err := s.linkNamed(ctx, name)
-	if err != nil {
+	if err := s.setPaused(ctx, name, false); err != nil {
 		return err
 	}
-	l.Paused = false
-	if _, err := s.do(ctx, metadata.SetLink{Link: l}); err != nil {
+	img, notes := s.Node.Image(), map[string]string{}
+	for partition := range img.LinkNotes(name, tombstonesNote) {
+		notes[tombstonesNote+partition] = recopyText
+	}
+	if _, err := s.do(ctx, metadata.SetLinkNotes{Link: name, Notes: notes}); err != nil {
 		return err
 	}
-	_, err = s.do(ctx, metadata.MoveFollowed{Link: name, Topics: topicsIn(s.Node.Image(), name, metadata.Stopped),
+	retried := slices.DeleteFunc(topicsIn(img, name, metadata.Stopped), func(topic string) bool {
+		f, _ := img.Followed(topic)
+		return f.Reason == reasonDeselected
+	})
+	_, err := s.do(ctx, metadata.MoveFollowed{Link: name, Topics: withReason(retried, ""),
 		From: []metadata.FollowState{metadata.Stopped}, To: metadata.Following})
 	return err
 }
 
-func topicsIn(img *metadata.Image, link string, states ...metadata.FollowState) (topics []metadata.MovedTopic) {
-	for _, name := range img.FollowedTopics(link) {
-		if state, _ := img.FollowState(name); slices.Contains(states, state) {
-			topics = append(topics, metadata.MovedTopic{Name: name})
-		}
-	}
-	return topics
+// Stopped is the result of Stop.
+type Stopped struct {
+	// NotCompared are the topics that had not been promoted. They may be missing records.
+	NotCompared []string `json:"notCompared,omitempty"`
 }
 
-// Stop ends a link without asking its source. Its topics stay as they are, and take writes.
-func (s *Service) Stop(ctx context.Context, name string) error {
+// Stop removes a link. Its topics keep their records and accept writes. It does not contact the source, unless the link
+// forwards: then writes that were acknowledged here may not be mirrored yet, so it first catches up.
+func (s *Service) Stop(ctx context.Context, name string) (Stopped, error) {
 	l, err := s.linkNamed(ctx, name)
 	if err != nil {
-		return err
+		return Stopped{}, err
 	}
-	l.Ending = true
-	if _, err := s.do(ctx, metadata.SetLink{Link: l}); err != nil {
-		return err
+	if active := topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting); l.Forward && !l.Ending &&
+		len(active) > 0 {
+		err := s.promote(ctx, name, Promote{Topics: active, Quiet: "0s", Wait: requestTimeout.String(), AcceptLoss: true})
+		if err != nil {
+			return Stopped{}, metadata.Refuse(kerr.PolicyViolation, "link %s forwards writes, and those may be only at the "+
+				"source (%s). Promote it first, with --force if the source is gone", name, reasonOf(err))
+		}
+	}
+	result := Stopped{topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting, metadata.Stopped)}
+	_, err = s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {
+		l.Ending = true
+		return l, nil
+	})
+	if err != nil {
+		return result, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, DefaultWait)
 	defer cancel()
-	return s.Node.AwaitImage(ctx, func(img *metadata.Image) bool { _, exists := img.Link(name); return !exists })
+	return result, s.Node.AwaitImage(ctx, func(img *metadata.Image) bool {
+		_, exists := img.Link(name)
+		return !exists
+	})
 }
 
-// Promote says which topics become this cluster's own, and how.
-type Promote struct {
-	// Topics are names; none for all of the link's.
-	Topics []string `json:"topics,omitempty"`
-	// Wait is how long the promotion may take, Quiet how long nobody may have written at the source.
-	Wait  string `json:"wait,omitempty"`
-	Quiet string `json:"quiet,omitempty"`
-	// Force takes what is here, for a source that is gone.
-	Force bool `json:"force,omitempty"`
-}
-
-// errNotPromoted says that the topics are still copies.
-var errNotPromoted = errors.New("nothing is promoted")
-
-// promote makes topics this cluster's own, all or none, and returns when they take writes. The promotion goes on if ctx
-// ends; asking again waits for it.
+// promote promotes topics, all or none, and returns when they accept writes. The promotion continues if ctx is
+// canceled; repeating the request waits for it.
 func (s *Service) promote(ctx context.Context, name string, a Promote) error {
-	l, err := s.linkNamed(ctx, name)
+	spec, err := s.linkNamed(ctx, name)
 	if err != nil {
 		return err
 	}
-	quiet := DefaultQuiet
-	if l.Forward {
-		quiet = forwardingQuiet
-	}
-	wait, wrongWait := duration("wait", a.Wait, DefaultWait, time.Millisecond, maxWait)
-	quiet, wrongQuiet := duration("quiet", a.Quiet, quiet, 0, maxWait)
-	switch {
-	case wrongWait != nil || wrongQuiet != nil:
-		return cmp.Or(wrongWait, wrongQuiet)
-	case !a.Force && wait <= quiet:
-		return invalid("wait (%v) has to be longer than quiet (%v)", wait, quiet)
-	case !a.Force && l.Paused:
-		return invalid("the link is paused, so its copies can't reach the source's end: resume it first")
-	}
-	img := s.Node.Image()
-	topics := slices.Compact(slices.Sorted(slices.Values(a.Topics)))
-	if len(topics) == 0 {
-		topics = img.FollowedTopics(name)
-	}
-	now := time.Now()
-	move := metadata.MoveFollowed{Link: name, From: []metadata.FollowState{metadata.Following}, To: metadata.Promoting,
-		Promotion: metadata.Promotion{BegunMillis: now.UnixMilli(), DeadlineMillis: now.Add(wait).UnixMilli(),
-			QuietMillis: quiet.Milliseconds(), Force: a.Force}}
-	if a.Force {
-		move.From = append(move.From, metadata.Stopped, metadata.Promoting)
-	}
-	for _, topic := range topics {
-		switch f, followed := img.Followed(topic); {
-		case !followed || f.Link != name:
-			return invalid("the link %s has no topic %s", name, topic)
-		case slices.Contains(move.From, f.State):
-			move.Topics = append(move.Topics, metadata.MovedTopic{Name: topic})
-		case f.State == metadata.Stopped:
-			return invalid("the topic %s is stopped, and only force promotes it: %s", topic, f.Reason)
-		}
-	}
-	if _, err := s.do(ctx, move); err != nil {
+	p, err := a.promotion(spec, time.Now())
+	if err != nil {
 		return err
 	}
-	return s.awaitPromoted(ctx, topics, wait)
+	l := s.newLink(ctx, spec)
+	defer l.stop()
+	var differences []string
+	if !a.Force && !l.knownUnreachable() {
+		// Compare first, so that no producer is held for a promotion that must fail. The promotion retries after an error.
+		differences, _ = l.compare(ctx, l.requestedTopics(a, metadata.Following, metadata.Promoting), p.All, false)
+	}
+	for _, topic := range a.Topics {
+		switch f, followed := s.Node.Image().Followed(topic); {
+		case !followed || f.Link != name:
+			return invalid("link %s does not mirror topic %s", name, topic)
+		case f.State == metadata.Stopped && !a.Force:
+			differences = append(differences, "topic "+topic+" is stopped: "+f.Reason)
+		}
+	}
+	if err := rejectDifferences(p, differences); err != nil {
+		return fmt.Errorf("%w: %w", errNotPromoted, err)
+	}
+	p, _ = a.promotion(spec, time.Now()) // the comparison does not count against the wait
+	if err := l.startPromotion(ctx, a, p); err != nil {
+		return err
+	}
+	if err := l.awaitPromoted(ctx, a, p); err != nil {
+		return err
+	}
+	if len(l.Node.Image().FollowedTopics(name)) == 0 && len(differences) == 0 {
+		return fmt.Errorf("%w: link %s has no topics", errNotPromoted, name)
+	}
+	return l.promoteStopped(ctx, a, p, differences)
 }
 
-func (s *Service) awaitPromoted(ctx context.Context, topics []string, wait time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, wait+2*askTime)
+// requestedTopics returns the sorted topics of a request that are in one of the states.
+func (l *link) requestedTopics(a Promote, states ...metadata.FollowState) []string {
+	return slices.DeleteFunc(topicsIn(l.Node.Image(), l.Name, states...), func(name string) bool {
+		return len(a.Topics) > 0 && !slices.Contains(a.Topics, name)
+	})
+}
+
+func (l *link) startPromotion(ctx context.Context, a Promote, p metadata.Promotion) (err error) {
+	from := []metadata.FollowState{metadata.Following}
+	if a.Force {
+		from = append(from, metadata.Stopped, metadata.Promoting)
+	}
+	for range maxModifyAttempts { // a concurrent command may have moved some of the topics
+		topics := l.requestedTopics(a, from...)
+		p.Topics = len(topics)
+		_, err = l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""), From: from,
+			To: metadata.Promoting, Promotion: p})
+		if !errors.Is(err, kerr.InvalidRequest) {
+			break
+		}
+		_ = l.Node.CatchUp(ctx) // the next attempt fails if this did
+	}
+	return err
+}
+
+// awaitPromoted returns nil once none of the requested topics is being mirrored any more.
+func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotion) error {
+	topics := l.requestedTopics(a, metadata.Following, metadata.Promoting, metadata.Sealed)
+	ctx, cancel := context.WithDeadline(ctx, time.UnixMilli(p.DeadlineMillis).Add(2*requestTimeout))
 	defer cancel()
-	var failed error
-	err := s.Node.AwaitImage(ctx, func(img *metadata.Image) bool {
-		failed = nil
-		for _, topic := range topics {
-			switch state, _ := img.FollowState(topic); state {
-			case metadata.Promoting, metadata.Sealed:
-				return false
-			case metadata.Following, metadata.Stopped:
-				f, _ := img.Followed(topic)
-				failed = notPromotedError(strings.TrimPrefix(f.Reason, notPromoted))
+	if l.Node.AwaitImage(ctx, func(*metadata.Image) bool {
+		return len(l.requestedTopics(a, metadata.Promoting, metadata.Sealed)) == 0
+	}) != nil {
+		return errors.New("the promotion has not finished and is still in progress. Check that all partitions have a " +
+			"leader and that the controller is available")
+	}
+	img := l.Node.Image()
+	for _, topic := range topics {
+		if f, _ := img.Followed(topic); f.State.Copy() {
+			return fmt.Errorf("%w: %s", errNotPromoted, strings.TrimPrefix(f.Reason, notPromoted))
+		}
+	}
+	if added := l.requestedTopics(a, metadata.Following); len(added) > 0 {
+		return metadata.Refuse(kerr.PolicyViolation, "topic %s appeared at the source while the others were promoted. "+
+			"Promote again to include it", added[0])
+	}
+	return nil
+}
+
+// promoteStopped promotes the requested topics that are stopped, which cannot be compared with the source.
+func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promotion, differences []string) error {
+	stopped := l.requestedTopics(a, metadata.Stopped)
+	if len(stopped) > 0 && !a.AcceptLoss {
+		f, _ := l.Node.Image().Followed(stopped[0])
+		return metadata.Refuse(kerr.PolicyViolation, "topic %s is stopped and was not promoted: %s", stopped[0], f.Reason)
+	}
+	if p.All && !a.Force && len(differences) > 0 || len(stopped) > 0 {
+		if l.note(acceptedNote+fmt.Sprint(p.BegunMillis)) == "" { // no active mirror was promoted
+			if err := l.recordAccepted(ctx, p.BegunMillis, differences); err != nil {
+				return err
 			}
 		}
-		return true
-	})
-	if err != nil {
-		return errors.New("the promotion hasn't ended, and goes on: a partition or the controller is missing here")
 	}
-	return failed
+	if len(stopped) == 0 {
+		return nil
+	}
+	if err := l.detach(ctx, stopped, "it was stopped, and was promoted as it was"); err != nil {
+		return err
+	}
+	p.DeadlineMillis = time.Now().UnixMilli()
+	return l.awaitPromoted(ctx, a, p)
 }
-
-type notPromotedError string
-
-func (e notPromotedError) Error() string        { return errNotPromoted.Error() + ": " + string(e) }
-func (e notPromotedError) Is(target error) bool { return target == errNotPromoted }

@@ -1,23 +1,30 @@
-// Package clusterlink copies topics from another Kafka while it runs, record for record at the same offsets, and makes
-// them this cluster's own when it is told to. docs/running/following.md describes it for users.
+// Package clusterlink mirrors topics from another Kafka cluster, batch for batch at the same offsets, and promotes them
+// to ordinary topics on request. docs/running/following.md describes it for users.
 //
-// A link (metadata.Link) names a source and its topics. All that has to survive is in the metadata: the link, each
-// topic's state, and notes that brokers leave for each other. Every broker runs each link, and does three jobs for it:
+// A link (metadata.Link) names a source and selects topics. All durable state is in the metadata: the link, the state
+// of each topic, and notes, which are small values that brokers share. Every broker runs every link, in these roles:
 //
-//	copying     the partitions that it leads: a fetcher for each broker of the source, which asks as a consumer does
-//	steward     if it is the active broker with the lowest id: topics, settings, offsets of groups, ACLs and quotas
-//	promoting   the steward again: waits for the source's end, seals topics, ends open transactions
+//	mirroring     the partitions that it leads, with one fetcher per source broker (mirror*.go, fetcher.go)
+//	forwarding    writes to those partitions, if the link forwards (forward*.go)
+//	coordinator   on the active broker with the lowest ID: topics, settings, group offsets, ACLs, quotas and schemas
+//	              (coordinator.go), and promotions (promotion.go)
 //
-// Two brokers may both think for a moment that they are the steward. So everything that it does can be done twice, and
-// each change of a topic's state names the state that it comes from.
+// Two brokers may briefly both act as the coordinator. Everything it does is therefore idempotent, and each change of a
+// topic's state names the state that it starts from.
+//
+// The decisions are made by cores without a clock or network: mirror.go, promotion_rules.go, group_rules.go,
+// settings.go and the import plan in schemas.go. Tests also run the whole Service against a simulated source.
 //
 // # Invariants
 //
-//   - A copy is a prefix of a history that the source has had. Whenever the source's leader epoch changes, or the log
-//     here does without this package, the two are compared before the next fetch.
+//   - A mirror is a prefix of a log that the source has had. Whenever the source's leader epoch changes, or the local
+//     log changes outside this package, the two are compared before the next fetch.
 //   - A partition's leader epoch is never below that of its records. A promotion raises it above all of the source's.
-//   - A copied offset of a group is never above the copy's end, has no leader epoch, and never replaces a larger one.
-//   - Before the seal a promotion can fail, and the topic is followed again. After it, it only goes forward.
-//   - A forwarded batch is acknowledged only once the copy has it, so no promotion can leave it behind.
-//   - Nothing here is deleted because the source doesn't list it: a lost right looks the same.
+//   - A copied group offset is never above the mirror's end, has no leader epoch, and never replaces a higher one.
+//   - A promotion succeeds only if it has compared both clusters and found them equal. Otherwise it lists the
+//     differences, and proceeds only with Force or AcceptLoss. What could not be compared is a difference.
+//   - Until its topics are sealed a promotion can fail, and mirroring continues. After that it only moves forward.
+//   - A forwarded batch is acknowledged when the source acknowledges it. A promotion waits until no broker has one in
+//     flight, so none is left behind.
+//   - No topic is deleted because the source stops listing it.
 package clusterlink

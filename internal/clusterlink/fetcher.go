@@ -3,6 +3,7 @@ package clusterlink
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -10,64 +11,65 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/storage"
 )
 
 const (
-	// pollTime is how long the source holds a fetch while it has nothing new.
-	pollTime = 500 * time.Millisecond
-	// fetchBytes and partitionBytes bound what a fetch asks for.
+	// fetchMaxWait is how long the source holds a fetch while it has no new records.
+	fetchMaxWait = 500 * time.Millisecond
+	// fetchBytes and partitionBytes limit what a fetch requests.
 	fetchBytes, partitionBytes = 8 << 20, 1 << 20
-	// fetchTime bounds a fetch, with the pauses that the source's quotas ask for.
-	fetchTime = time.Minute
+	// fetchTimeout limits a fetch, including throttling by the source.
+	fetchTimeout = time.Minute
 )
 
-// fetcher copies the partitions that one broker of the source leads, with one request at a time: a session reads each
-// partition from the offset that was named last, so a second fetch would bring the same records.
+// fetcher mirrors the partitions that one broker of the source leads, with one request at a time: a session reads each
+// partition from the offset that was named last, so a second fetch would return the same records.
 type fetcher struct {
-	broker kmsg.Requestor
-	copies []*partitionCopy
+	broker  kmsg.Requestor
+	mirrors []*mirror
 	// sinceMillis is metadata.Link.SinceMillis.
 	sinceMillis int64
-	// maxBytes bounds a fetch.
+	// maxBytes limits a fetch.
 	maxBytes int32
 	now      func() time.Time
 
 	// session is the fetch session (KIP-227), and what it knows of each partition. With it, a fetch names only changes.
 	sessionID, sessionEpoch int32
-	session                 map[*partitionCopy]replica.CopyPosition
-	byName                  map[partition]*partitionCopy
+	session                 map[*mirror]replica.CopyPosition
+	byName                  map[partition]*mirror
 	names                   map[metadata.TopicID]string
 }
 
-func newFetcher(broker kmsg.Requestor, copies []*partitionCopy, sinceMillis int64, now func() time.Time) *fetcher {
-	f := &fetcher{broker: broker, copies: copies, sinceMillis: sinceMillis, maxBytes: fetchBytes, now: now,
-		session: map[*partitionCopy]replica.CopyPosition{}, byName: map[partition]*partitionCopy{},
+func newFetcher(broker kmsg.Requestor, mirrors []*mirror, sinceMillis int64, now func() time.Time) *fetcher {
+	f := &fetcher{broker: broker, mirrors: mirrors, sinceMillis: sinceMillis, maxBytes: fetchBytes, now: now,
+		session: map[*mirror]replica.CopyPosition{}, byName: map[partition]*mirror{},
 		names: map[metadata.TopicID]string{}}
-	for _, c := range copies {
-		f.byName[c.tp], f.names[c.topicID] = c, c.tp.Topic
+	for _, m := range mirrors {
+		f.byName[m.tp], f.names[m.topicID] = m, m.tp.Topic
 	}
 	return f
 }
 
-// round asks the source what the copies need next. It returns how many bytes have come, and false if no copy was ready.
-func (f *fetcher) round(ctx context.Context) (bytes int, asked bool) {
-	var astray, toCheck, toFetch []*partitionCopy
+// step sends the requests that the mirrors need next. It returns the bytes fetched, and false if no mirror was ready.
+func (f *fetcher) step(ctx context.Context) (bytes int, requested bool) {
+	var toLocate, toVerify, toFetch []*mirror
 	now := f.now()
-	for _, c := range f.copies {
+	for _, m := range f.mirrors {
 		switch {
-		case !c.ready(now):
-		case !c.placed || c.lost:
-			astray = append(astray, c)
-		case c.checkedIn != c.epoch:
-			toCheck = append(toCheck, c)
+		case !m.ready(now):
+		case !m.initialized || m.outOfRange:
+			toLocate = append(toLocate, m)
+		case m.verifiedEpoch != m.epoch:
+			toVerify = append(toVerify, m)
 		default:
-			toFetch = append(toFetch, c)
+			toFetch = append(toFetch, m)
 		}
 	}
-	if len(astray)+len(toCheck) > 0 {
-		f.find(ctx, astray)
-		f.check(ctx, toCheck)
+	if len(toLocate)+len(toVerify) > 0 {
+		f.locate(ctx, toLocate)
+		f.verify(ctx, toVerify)
 		return 0, true
 	}
 	if len(toFetch) == 0 {
@@ -76,94 +78,96 @@ func (f *fetcher) round(ctx context.Context) (bytes int, asked bool) {
 	return f.fetch(ctx, toFetch), true
 }
 
-// outcome lets a copy rest if err isn't nil.
-func (f *fetcher) outcome(ctx context.Context, c *partitionCopy, err error) {
+// backOffOnError backs a mirror off if err is not nil.
+func (f *fetcher) backOffOnError(ctx context.Context, m *mirror, err error) {
 	if err != nil && ctx.Err() == nil {
-		c.failed(f.now(), err)
+		m.fail(f.now(), err)
 	}
 }
 
-// find looks up where new copies begin, and where those go on whose offset the source doesn't have.
-func (f *fetcher) find(ctx context.Context, copies []*partitionCopy) {
+// locate looks up where new mirrors start, and where those continue whose offset is out of range.
+func (f *fetcher) locate(ctx context.Context, mirrors []*mirror) {
 	all, recent := map[partition]int32{}, map[partition]int32{}
-	for _, c := range copies {
-		// An old record of a compacted topic is still the newest of its key.
-		if all[c.tp] = c.epoch; !c.placed && f.sinceMillis > 0 && c.tombstoneLife < 0 {
-			recent[c.tp] = c.epoch
+	for _, m := range mirrors {
+		all[m.tp] = m.epoch
+		// An old record of a compacted topic may still be the latest of its key.
+		if !m.initialized && f.sinceMillis > 0 && m.deleteRetention < 0 {
+			recent[m.tp] = m.epoch
 		}
 	}
-	// The ends come before the times: a record that is written in between must not be skipped.
-	ends := listing{partitions: all, timestamp: latest}.ask(ctx, f.broker)
-	starts := listing{partitions: all, timestamp: earliest}.ask(ctx, f.broker)
-	wanted := listing{partitions: recent, timestamp: f.sinceMillis}.ask(ctx, f.broker)
-	for _, c := range copies {
-		start, end, first := starts[c.tp], ends[c.tp], wanted[c.tp]
+	// The end offsets are listed first: a record that is written in between must not be skipped.
+	ends := listOffsets{partitions: all, timestamp: latest}.send(ctx, f.broker)
+	starts := listOffsets{partitions: all, timestamp: earliest}.send(ctx, f.broker)
+	wanted := listOffsets{partitions: recent, timestamp: f.sinceMillis}.send(ctx, f.broker)
+	for _, m := range mirrors {
+		start, end, first := starts[m.tp], ends[m.tp], wanted[m.tp]
 		err := cmp.Or(start.err, end.err, first.err)
 		switch {
 		case err != nil:
-		case c.placed:
-			err = c.find(start.offset, end.offset)
+		case m.initialized:
+			err = m.handleOutOfRange(start.offset, end.offset)
 		default:
-			err = c.place(start.offset, end.offset, first.offset)
+			err = m.initialize(start.offset, end.offset, first.offset)
 		}
-		f.outcome(ctx, c, err)
+		f.backOffOnError(ctx, m, err)
 	}
 }
 
-// check asks where the last epoch of each copy has ended at the source. Fetches ask that too, but only from Kafka 2.7
-// on.
-func (f *fetcher) check(ctx context.Context, copies []*partitionCopy) {
-	if len(copies) == 0 {
+// verify requests the end offset of each mirror's last epoch. Fetches check that too, but only since Kafka 2.7.
+func (f *fetcher) verify(ctx context.Context, mirrors []*mirror) {
+	if len(mirrors) == 0 {
 		return
 	}
-	r, left := kmsg.NewPtrOffsetForLeaderEpochRequest(), map[partition]*partitionCopy{}
+	r := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	r.ReplicaID = -1
-	for _, c := range copies {
-		if n := len(r.Topics); n == 0 || r.Topics[n-1].Topic != c.tp.Topic {
-			r.Topics = append(r.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: c.tp.Topic})
+	for _, m := range mirrors {
+		if n := len(r.Topics); n == 0 || r.Topics[n-1].Topic != m.tp.Topic {
+			r.Topics = append(r.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: m.tp.Topic})
 		}
 		t := &r.Topics[len(r.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: c.tp.Partition,
-			CurrentLeaderEpoch: c.epoch, LeaderEpoch: c.at.LastEpoch})
-		left[c.tp] = c
+		t.Partitions = append(t.Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: m.tp.Partition,
+			CurrentLeaderEpoch: m.epoch, LeaderEpoch: m.at.LastEpoch})
 	}
-	parts, err := askInParts(ctx, f.broker, r)
-	for _, part := range parts {
-		for _, t := range part.(*kmsg.OffsetForLeaderEpochResponse).Topics {
+	limited, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	resp, err := r.RequestWith(limited, f.broker)
+	results := map[partition]kmsg.OffsetForLeaderEpochResponseTopicPartition{}
+	if err == nil {
+		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				tp := partition{Topic: t.Topic, Partition: p.Partition}
-				switch c := left[tp]; {
-				case c == nil:
-				case p.ErrorCode == kerr.ClusterAuthorizationFailed.Code: // before Kafka 2.3 only brokers may ask
-					c.checkedIn = c.epoch
-				case p.ErrorCode != 0:
-					f.outcome(ctx, c, kerr.ErrorForCode(p.ErrorCode))
-				default:
-					f.outcome(ctx, c, c.check(storage.EpochEnd{Epoch: p.LeaderEpoch, EndOffset: p.EndOffset}))
-				}
-				delete(left, tp)
+				results[partition{Topic: t.Topic, Partition: p.Partition}] = p
 			}
 		}
 	}
-	for _, c := range left {
-		f.outcome(ctx, c, cmp.Or(err, errNoAnswer))
+	for _, m := range mirrors {
+		switch p, found := results[m.tp]; {
+		// Before Kafka 2.3 only brokers may send this request, and some other implementations do not have it.
+		case p.ErrorCode == kerr.ClusterAuthorizationFailed.Code, errors.Is(err, kafkaclient.ErrUnsupportedAPI):
+			m.verifiedEpoch = m.epoch
+		case !found:
+			f.backOffOnError(ctx, m, cmp.Or(err, errOmitted))
+		case p.ErrorCode != 0:
+			f.backOffOnError(ctx, m, kerr.ErrorForCode(p.ErrorCode))
+		default:
+			f.backOffOnError(ctx, m, m.verify(storage.EpochEnd{Epoch: p.LeaderEpoch, EndOffset: p.EndOffset}))
+		}
 	}
 }
 
-// fetch sends one fetch and appends what it brings.
-func (f *fetcher) fetch(ctx context.Context, copies []*partitionCopy) (bytes int) {
-	asking, cancel := context.WithTimeout(ctx, fetchTime)
+// fetch sends one fetch and appends the records.
+func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
+	limited, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	r := f.request(copies)
-	resp, err := r.RequestWith(asking, f.broker)
+	r := f.request(mirrors)
+	resp, err := r.RequestWith(limited, f.broker)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
 		f.endSession()
-		if r.SessionEpoch == 0 { // else the session may be all that is wrong
-			for _, c := range copies {
-				f.outcome(ctx, c, err)
+		if r.SessionEpoch == 0 { // otherwise only the session may be at fault
+			for _, m := range mirrors {
+				f.backOffOnError(ctx, m, err)
 			}
 		}
 		return 0
@@ -173,60 +177,61 @@ func (f *fetcher) fetch(ctx context.Context, copies []*partitionCopy) (bytes int
 		name := cmp.Or(t.Topic, f.names[t.TopicID])
 		for i := range t.Partitions {
 			row := &t.Partitions[i]
-			c := f.byName[partition{Topic: name, Partition: row.Partition}]
-			if _, asked := f.session[c]; asked {
+			m := f.byName[partition{Topic: name, Partition: row.Partition}]
+			if _, requested := f.session[m]; requested {
 				bytes += len(row.RecordBatches)
-				f.outcome(ctx, c, c.fetched(now, row))
+				f.backOffOnError(ctx, m, m.handleFetched(now, row))
 			}
 		}
 	}
-	for _, c := range copies {
-		c.heard(now)
+	for _, m := range mirrors {
+		m.fetchCompleted(now)
 	}
-	if f.sessionID, f.sessionEpoch = resp.SessionID, max(f.sessionEpoch+1, 1); resp.SessionID == 0 {
+	f.sessionID, f.sessionEpoch = resp.SessionID, max(f.sessionEpoch+1, 1)
+	if resp.SessionID == 0 {
 		f.endSession()
-		f.copies = append(f.copies[1:], f.copies[0]) // without a session the source doesn't take turns
+		f.mirrors = append(f.mirrors[1:], f.mirrors[0]) // without a session the source does not rotate partitions
 	}
 	return bytes
 }
 
 func (f *fetcher) endSession() {
-	f.sessionEpoch = 0 // with the old id, this closes it at the source
+	f.sessionEpoch = 0 // with the old ID, this closes it at the source
 	clear(f.session)
 }
 
-// request returns a fetch of these copies, which names those that the session doesn't know as they are.
-func (f *fetcher) request(copies []*partitionCopy) *kmsg.FetchRequest {
+// request returns a fetch for the mirrors. It names only those whose position the session does not know.
+func (f *fetcher) request(mirrors []*mirror) *kmsg.FetchRequest {
 	r := kmsg.NewPtrFetchRequest()
-	r.ReplicaID, r.MaxWaitMillis, r.MinBytes, r.MaxBytes = -1, int32(pollTime.Milliseconds()), 1, f.maxBytes
+	r.ReplicaID, r.MaxWaitMillis, r.MinBytes, r.MaxBytes = -1, int32(fetchMaxWait.Milliseconds()), 1, f.maxBytes
 	r.SessionID, r.SessionEpoch = f.sessionID, f.sessionEpoch
-	for _, c := range copies {
-		if at, known := f.session[c]; known && at.End == c.at.End && at.LastEpoch == c.at.LastEpoch {
+	for _, m := range mirrors {
+		if at, known := f.session[m]; known && at.End == m.at.End && at.LastEpoch == m.at.LastEpoch {
 			continue
 		}
-		f.session[c] = c.at
-		if n := len(r.Topics); n == 0 || r.Topics[n-1].Topic != c.tp.Topic {
-			r.Topics = append(r.Topics, kmsg.FetchRequestTopic{Topic: c.tp.Topic, TopicID: c.topicID})
+		f.session[m] = m.at
+		if n := len(r.Topics); n == 0 || r.Topics[n-1].Topic != m.tp.Topic {
+			r.Topics = append(r.Topics, kmsg.FetchRequestTopic{Topic: m.tp.Topic, TopicID: m.topicID})
 		}
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = c.tp.Partition, c.epoch, c.at.End,
-			c.at.LastEpoch
+		p.Partition, p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = m.tp.Partition, m.epoch, m.at.End,
+			m.at.LastEpoch
 		p.PartitionMaxBytes = min(partitionBytes, f.maxBytes)
 		t := &r.Topics[len(r.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 	}
-	if len(f.session) == len(copies) {
+	if len(f.session) == len(mirrors) {
 		return r
 	}
-	wanted := make(map[*partitionCopy]bool, len(copies))
-	for _, c := range copies {
-		wanted[c] = true
+	wanted := make(map[*mirror]bool, len(mirrors))
+	for _, m := range mirrors {
+		wanted[m] = true
 	}
-	for _, c := range f.copies {
-		if _, known := f.session[c]; known && !wanted[c] {
-			delete(f.session, c)
-			r.ForgottenTopics = append(r.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: c.tp.Topic,
-				TopicID: c.topicID, Partitions: []int32{c.tp.Partition}})
+	for _, m := range f.mirrors {
+		if _, known := f.session[m]; known && !wanted[m] {
+			delete(f.session, m)
+			r.ForgottenTopics = append(r.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: m.tp.Topic,
+				TopicID: m.topicID, Partitions: []int32{m.tp.Partition}})
 		}
 	}
 	return r

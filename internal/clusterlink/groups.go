@@ -3,11 +3,12 @@ package clusterlink
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,168 +18,270 @@ import (
 )
 
 const (
-	// movedNote, with a group's name, says that the group has had a member here. Its offsets are no longer copied.
-	movedNote = "group/"
-	// renewOffsets is how often offsets are committed although they haven't changed. A group without members expires.
-	renewOffsets = 12 * time.Hour
-	// groupsAtATime bounds one OffsetFetch.
-	groupsAtATime = 200
-
-	// moveTime is how long a new member waits for its group's members at the source to leave. moveLook is how often the
-	// source is asked, and sourceLostTime how long it may fail to answer.
-	moveTime, moveLook, sourceLostTime = time.Minute, 250 * time.Millisecond, 5 * time.Second
-	// maxMoves is how many groups may be moving at a time, maxMoved how many a broker remembers that have moved.
-	maxMoves, maxMoved = 256, 100_000
+	// offsetRenewalInterval is how often unchanged offsets are committed again: a group without members expires.
+	offsetRenewalInterval = 12 * time.Hour
+	// maxGroupsPerRequest limits one OffsetFetch.
+	maxGroupsPerRequest = 200
+	// probeGroup is a group that only an ACL for all groups covers.
+	probeGroup = "~kbroker-follow-probe"
 )
 
-// committed is a group's offset in a partition.
-type committed struct {
-	offset   int64
-	metadata *string
+type groupSyncOptions struct {
+	// renew also commits unchanged offsets. stable fails while a transaction at the source has pending offsets.
+	renew, stable bool
 }
 
-type groupOffsets map[partition]committed
+// groupSync is the result of syncing all groups.
+type groupSync struct {
+	// states has the groups that have, or may have, offsets in the topics.
+	states map[string]GroupStatus
+	// hidden is set if the source may have groups that the link's user cannot list.
+	hidden bool
+}
 
-// syncGroups copies the offsets that the source's groups have in these topics.
-func (l *link) syncGroups(ctx context.Context, topics []string, renew bool) error {
-	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, l.source)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
+// problems returns how the groups differ from the source's.
+func (s groupSync) problems() (problems []string) {
+	if s.hidden {
+		problems = append(problems, "the link's user cannot list all groups. Grant it Describe on the cluster or on all "+
+			"groups at the source, or update the link with --no-groups")
 	}
+	for _, name := range sortedKeys(s.states) {
+		if g := s.states[name]; g.isProblem() {
+			problems = append(problems, "group "+name+": "+g.Detail)
+		}
+	}
+	return problems
+}
+
+// syncGroups copies the offsets that the source's groups have in the topics, which must be sorted.
+func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptions) (groupSync, error) {
+	result := groupSync{states: map[string]GroupStatus{}}
+	listed, err := l.listSourceGroups(ctx)
 	if err != nil {
-		return err
+		return result, err
 	}
-	img := l.Node.Image()
 	var groups []string
-	for _, g := range resp.Groups {
-		if _, moved := img.LinkNote(l.Name, movedNote+g.Group); !moved && !strings.EqualFold(g.GroupType, "share") {
+	for _, g := range listed {
+		if !strings.EqualFold(g.GroupType, "share") {
 			groups = append(groups, g.Group)
+		} else if l.shareGroupReads(ctx, g.Group, topics) {
+			result.states[g.Group] = GroupStatus{State: groupNotCopied, Detail: "the progress of share groups is not copied"}
 		}
 	}
 	slices.Sort(groups)
 	var first error
-	for some := range slices.Chunk(slices.Compact(groups), groupsAtATime) {
-		theirs, err := l.offsetsAtSource(ctx, some, topics)
-		first = cmp.Or(first, err)
-		ends := l.copiedEnds(ctx, theirs)
-		for group, offsets := range theirs {
-			if _, err := l.copyOffsets(ctx, group, offsets, ends, renew); err != nil && first == nil {
-				first = fmt.Errorf("%s: %w", group, err)
-			}
-		}
-	}
-	return first
-}
-
-// offsetsAtSource returns the offsets of those groups that have any in these topics, which are sorted.
-func (l *link) offsetsAtSource(ctx context.Context, groups, topics []string) (map[string]groupOffsets, error) {
-	r := kmsg.NewPtrOffsetFetchRequest()
-	for _, group := range groups {
-		g := kmsg.NewOffsetFetchRequestGroup()
-		g.Group = group
-		r.Groups = append(r.Groups, g)
-	}
-	parts, err := askInParts(ctx, l.source, r)
-	all, img := map[string]groupOffsets{}, l.Node.Image()
-	for _, part := range parts {
-		for _, g := range part.(*kmsg.OffsetFetchResponse).Groups {
-			if g.ErrorCode != kerr.GroupIDNotFound.Code {
-				err = cmp.Or(err, kerr.ErrorForCode(g.ErrorCode))
-			}
-			offsets := offsetsOf(img, g)
-			for tp := range offsets {
-				if _, found := slices.BinarySearch(topics, tp.Topic); !found {
-					delete(offsets, tp)
-				}
-			}
-			if len(offsets) > 0 {
-				all[g.Group] = offsets
-			}
-		}
-	}
-	return all, err
-}
-
-func offsetsOf(img *metadata.Image, g kmsg.OffsetFetchResponseGroup) groupOffsets {
-	offsets := groupOffsets{}
-	for _, t := range g.Topics {
-		name := t.Topic
-		if known := img.TopicByID(t.TopicID); name == "" && known != nil { // copies have the source's ids
-			name = known.Name
-		}
-		for _, p := range t.Partitions {
-			if p.ErrorCode == 0 && p.Offset >= 0 && img.Partition(name, p.Partition) != nil {
-				offsets[partition{Topic: name, Partition: p.Partition}] = committed{p.Offset, p.Metadata}
-			}
-		}
-	}
-	return offsets
-}
-
-// copiedEnds returns up to where the partitions of these groups have the source's records.
-func (l *link) copiedEnds(ctx context.Context, groups map[string]groupOffsets) map[partition]listed {
-	img, ask, sealed := l.Node.Image(), map[partition]int32{}, map[partition]listed{}
-	followed := map[string]metadata.Followed{}
-	for _, offsets := range groups {
-		for tp := range offsets {
-			f, known := followed[tp.Topic]
-			if !known {
-				f, _ = img.Followed(tp.Topic)
-				followed[tp.Topic] = f
-			}
+	for some := range slices.Chunk(slices.Compact(groups), maxGroupsPerRequest) {
+		for name, g := range l.copyGroups(ctx, some, topics, o) {
 			switch {
-			case f.State == metadata.Stopped: // the source's offsets may be those of another topic
-				sealed[tp] = listed{}
-			case f.State.Copy():
-				ask[tp] = -1
-			case int(tp.Partition) < len(f.Ends):
-				sealed[tp] = listed{offset: f.Ends[tp.Partition]}
+			case denied(g.err):
+				result.states[name] = GroupStatus{State: groupNotCopied, Detail: describe(g.err)}
+			case g.err != nil:
+				first = cmp.Or(first, fmt.Errorf("group %s: %w", name, g.err))
+			case len(g.source) > 0:
+				result.states[name] = g.status()
 			}
 		}
 	}
-	ends := l.listHere(ctx, ask, latest)
-	for tp, end := range sealed {
-		ends[tp] = end
-	}
-	return ends
+	result.hidden, err = l.groupsAreHidden(ctx)
+	return result, cmp.Or(first, err)
 }
 
-// copyOffsets commits a group's offsets here, cut to the ends, where they are above those that it has. whole says that
-// no copy is still behind one of them.
-func (l *link) copyOffsets(ctx context.Context, group string, theirs groupOffsets, ends map[partition]listed,
-	renew bool) (whole bool, err error) {
-	coordinator, has, err := l.offsetsHere(ctx, group)
-	if err != nil {
-		return false, err
+func (l *link) recordGroupStates(ctx context.Context, states map[string]GroupStatus) error {
+	texts := make(map[string]string, len(states))
+	for name, g := range states {
+		texts[name] = g.String()
 	}
-	img, next := l.Node.Image(), groupOffsets{}
-	whole = true
-	for tp, o := range theirs {
-		end, known := ends[tp]
-		state, _ := img.FollowState(tp.Topic)
-		if end.err != nil {
-			err = end.err
+	return l.writeNotes(ctx, replacing(l.Node.Image(), l.Name, groupStateNote, texts))
+}
+
+func (l *link) listSourceGroups(ctx context.Context) ([]kmsg.ListGroupsResponseGroup, error) {
+	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, l.source)
+	return resp.Groups, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
+}
+
+// groupsAreHidden reports whether ListGroups may omit groups. It silently lists only those that the user may describe,
+// unless the user may describe the cluster, which DescribeAcls requires too.
+func (l *link) groupsAreHidden(ctx context.Context) (bool, error) {
+	r := describeAllACLs()
+	r.ResourceType, r.ResourceName = kmsg.ACLResourceTypeGroup, new(probeGroup)
+	resp, err := r.RequestWith(ctx, l.source)
+	if err == nil && (resp.ErrorCode == 0 || resp.ErrorCode == kerr.SecurityDisabled.Code) {
+		return false, nil
+	}
+	err = l.sourceOffsets(ctx, []string{probeGroup}, nil, false)[probeGroup].err
+	if denied(err) {
+		return true, nil
+	}
+	return false, err
+}
+
+// shareGroupReads reports whether a share group has, or may have, progress in the topics.
+func (l *link) shareGroupReads(ctx context.Context, group string, topics []string) bool {
+	r := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
+	resp, err := r.RequestWith(ctx, l.source)
+	return err != nil || len(resp.Groups) != 1 || resp.Groups[0].ErrorCode != 0 ||
+		slices.ContainsFunc(resp.Groups[0].Topics, func(t kmsg.DescribeShareGroupOffsetsResponseGroupTopic) bool {
+			return slices.Contains(topics, t.Topic)
+		})
+}
+
+// copiedGroup is the result of copying one group's offsets.
+type copiedGroup struct {
+	groupView
+	// readsOthers is set if the group has offsets in other topics than those that were requested.
+	readsOthers bool
+	err         error
+}
+
+// copyGroups copies the groups' offsets in the topics, and returns a result for each group.
+func (l *link) copyGroups(ctx context.Context, groups, topics []string, o groupSyncOptions) map[string]*copiedGroup {
+	all := l.sourceOffsets(ctx, groups, topics, o.stable)
+	ranges, failures := l.mirroredRanges(ctx, all)
+	for _, name := range sortedKeys(all) {
+		g := all[name]
+		g.ranges = ranges
+		for tp := range g.source {
+			g.err = cmp.Or(g.err, failures[tp])
 		}
-		if !known || end.err != nil || state == metadata.Stopped {
+		if g.err == nil && len(g.source) > 0 {
+			g.err = l.copyGroup(ctx, name, g, topics, o)
+		}
+	}
+	return all
+}
+
+func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topics []string, o groupSyncOptions) error {
+	g.moved, g.baseline = l.baselineOf(name)
+	if g.moved {
+		return nil
+	}
+	coordinator, local, err := l.localOffsets(ctx, name)
+	if err != nil {
+		return err
+	}
+	g.local = local
+	if g.status().State == groupAhead { // another broker may have copied newer offsets since they were read
+		again := l.sourceOffsets(ctx, []string{name}, topics, o.stable)[name]
+		if again.err != nil {
+			return again.err
+		}
+		maps.Copy(g.source, again.source)
+	}
+	err = commit(ctx, coordinator, name, g.offsetsToCommit(o.renew))
+	if !errors.Is(err, kerr.UnknownMemberID) && !errors.Is(err, kerr.RebalanceInProgress) {
+		return err
+	}
+	// The group has members here. Unless it has just moved, they joined before the link saw it at the source.
+	g.moved, g.baseline = true, groupView{source: local, ranges: g.ranges}.currentBaseline()
+	return l.swapNote(ctx, joinedNote+name, "", asJSON(g.baseline))
+}
+
+// baselineOf reports whether a group has been used in this cluster, and returns its baseline from that time.
+func (l *link) baselineOf(group string) (moved bool, b baseline) {
+	text := cmp.Or(l.note(committedNote+group), l.note(joinedNote+group))
+	_ = json.Unmarshal([]byte(text), &b) // older versions stored no baseline
+	return text != "", b
+}
+
+// sourceOffsets returns each group's offsets in the topics, which must be sorted.
+func (l *link) sourceOffsets(ctx context.Context, groups, topics []string, stable bool) map[string]*copiedGroup {
+	r, all := kmsg.NewPtrOffsetFetchRequest(), make(map[string]*copiedGroup, len(groups))
+	r.RequireStable = stable
+	for _, name := range groups {
+		g := kmsg.NewOffsetFetchRequestGroup()
+		g.Group = name
+		r.Groups, all[name] = append(r.Groups, g), &copiedGroup{err: errOmitted}
+	}
+	img := l.Node.Image()
+	wanted := func(tp partition) bool {
+		_, found := slices.BinarySearch(topics, tp.Topic)
+		return found && img.Partition(tp.Topic, tp.Partition) != nil
+	}
+	for _, shard := range requestSharded(ctx, l.source, r) {
+		if shard.Err != nil {
+			failed := cmp.Or(shard.Req, kmsg.Request(r)).(*kmsg.OffsetFetchRequest)
+			all[failed.Group] = &copiedGroup{err: shard.Err} // before version 8, a request has one group
+			for _, g := range failed.Groups {
+				all[g.Group] = &copiedGroup{err: shard.Err}
+			}
 			continue
 		}
-		whole = whole && (o.offset <= end.offset || !state.Copy())
-		o.offset = min(o.offset, end.offset)
-		if own, ok := has[tp]; !ok || o.offset > own.offset || renew && o.offset == own.offset {
-			next[tp] = o
+		for _, g := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
+			result := &copiedGroup{}
+			result.source, result.readsOthers, result.err = offsetsOf(g, wanted)
+			all[g.Group] = result
 		}
 	}
-	refused := commit(ctx, coordinator, group, next)
-	if errors.Is(refused, kerr.UnknownMemberID) || errors.Is(refused, kerr.RebalanceInProgress) {
-		return true, l.note(ctx, map[string]string{movedNote + group: "moved"}) // it has members here
-	}
-	return whole && err == nil, cmp.Or(refused, err)
+	maps.DeleteFunc(all, func(name string, _ *copiedGroup) bool { return !slices.Contains(groups, name) })
+	return all
 }
 
-// offsetsHere returns a group's coordinator in this cluster, and its offsets.
-func (s *Service) offsetsHere(ctx context.Context, group string) (ownBroker, groupOffsets, error) {
+// offsetsOf returns a group's offsets in the wanted partitions, and whether it has offsets in others.
+func offsetsOf(g kmsg.OffsetFetchResponseGroup, wanted func(partition) bool) (_ groupOffsets, others bool, err error) {
+	offsets := groupOffsets{}
+	if g.ErrorCode != kerr.GroupIDNotFound.Code {
+		err = kerr.ErrorForCode(g.ErrorCode)
+	}
+	for _, t := range g.Topics {
+		for _, p := range t.Partitions {
+			switch tp := (partition{Topic: t.Topic, Partition: p.Partition}); {
+			case !wanted(tp):
+				others = true
+			case p.ErrorCode != 0:
+				err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
+			case p.Offset >= 0:
+				offsets[tp] = committed{p.Offset, p.Metadata}
+			}
+		}
+	}
+	return offsets, others, err
+}
+
+// mirroredRanges returns the range of each partition in which the groups have offsets, or why it is unknown.
+func (l *link) mirroredRanges(ctx context.Context, groups map[string]*copiedGroup) (
+	ranges map[partition]mirroredRange, failures map[partition]error) {
+	lowest := map[partition]int64{}
+	for _, g := range groups {
+		for tp, o := range g.source {
+			if known, ok := lowest[tp]; !ok || o.offset < known {
+				lowest[tp] = o.offset
+			}
+		}
+	}
+	img, growing := l.Node.Image(), map[partition]int32{}
+	ranges, failures = map[partition]mirroredRange{}, map[partition]error{}
+	for topic, numbers := range byTopic(lowest) {
+		f, _ := img.Followed(topic)
+		for _, n := range numbers {
+			switch tp := (partition{Topic: topic, Partition: n}); {
+			case f.State == metadata.Stopped:
+			case f.State.Copy():
+				growing[tp] = -1
+			case int(n) < len(f.Ends):
+				ranges[tp] = mirroredRange{end: f.Ends[n], sealed: true}
+			}
+		}
+	}
+	starts, ends, unread := l.listLocal(ctx, growing, earliest), l.listLocal(ctx, growing, latest), map[partition]int32{}
+	for tp := range growing {
+		ranges[tp] = mirroredRange{start: starts[tp].offset, end: ends[tp].offset}
+		failures[tp] = cmp.Or(starts[tp].err, ends[tp].err)
+		if lowest[tp] < starts[tp].offset {
+			unread[tp] = -1
+		}
+	}
+	for tp, start := range l.listSource(ctx, unread, earliest) {
+		r := ranges[tp]
+		r.sourceStart = start.offset
+		ranges[tp], failures[tp] = r, cmp.Or(failures[tp], start.err)
+	}
+	return ranges, failures
+}
+
+// localOffsets returns a group's coordinator in this cluster, and its offsets.
+func (s *Service) localOffsets(ctx context.Context, group string) (localBroker, groupOffsets, error) {
 	id, err := s.Coordinator(ctx, metadata.ConsumerOffsetsTopic, group)
-	coordinator := ownBroker{s, id}
+	coordinator := localBroker{s, id}
 	if err != nil {
 		return coordinator, nil, err
 	}
@@ -187,14 +290,15 @@ func (s *Service) offsetsHere(ctx context.Context, group string) (ownBroker, gro
 	r.Version, r.Groups = 8, []kmsg.OffsetFetchRequestGroup{g}
 	resp, err := r.RequestWith(ctx, coordinator)
 	if err != nil || len(resp.Groups) != 1 {
-		return coordinator, nil, cmp.Or(err, errNoAnswer)
+		return coordinator, nil, cmp.Or(err, errOmitted)
 	}
-	return coordinator, offsetsOf(s.Node.Image(), resp.Groups[0]), kerr.ErrorForCode(resp.Groups[0].ErrorCode)
+	offsets, _, err := offsetsOf(resp.Groups[0], func(partition) bool { return true })
+	return coordinator, offsets, err
 }
 
-// commit commits as a client that is no member, which a group with members refuses. It names no leader epoch: Java's
-// consumer would wait for a leader that has reached it.
-func commit(ctx context.Context, coordinator ownBroker, group string, offsets groupOffsets) error {
+// commit commits as a client that is not a member, which a group with members rejects. It sends no leader epoch: the
+// Java consumer would wait for a leader that has reached it.
+func commit(ctx context.Context, coordinator localBroker, group string, offsets groupOffsets) error {
 	if len(offsets) == 0 {
 		return nil
 	}
@@ -219,128 +323,4 @@ func commit(ctx context.Context, coordinator ownBroker, group string, offsets gr
 		}
 	}
 	return err
-}
-
-// groupMoves knows which groups have asked to join at this broker.
-type groupMoves struct {
-	mu     sync.Mutex
-	moving map[string]bool
-	// moved also has groups that the source doesn't know, for which there is no note.
-	moved map[string]bool
-}
-
-// HoldsJoin says whether a new member has to wait. A group's first member here does until the group has no members at
-// the source and its last offsets are copied, so that no record is processed on both sides.
-func (s *Service) HoldsJoin(group string) (holds bool) {
-	img := s.Node.Image()
-	for _, l := range *s.links.Load() {
-		if _, moved := img.LinkNote(l.Name, movedNote+group); l.Groups && !l.Ending && !moved && l.holds(group) {
-			holds = true
-		}
-	}
-	return holds
-}
-
-func (l *link) holds(group string) bool {
-	m := &l.moves
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.moved[group] || m.moving[group] || len(m.moving) == maxMoves {
-		return !m.moved[group]
-	}
-	if m.moving == nil {
-		m.moving, m.moved = map[string]bool{}, map[string]bool{}
-	}
-	group = strings.Clone(group)
-	m.moving[group] = true
-	l.spawn(func(ctx context.Context) {
-		l.moveGroup(ctx, group)
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if delete(m.moving, group); len(m.moved) == maxMoved {
-			clear(m.moved)
-		}
-		m.moved[group] = true
-	})
-	return true
-}
-
-// moveGroup returns when the group may have members here.
-func (l *link) moveGroup(ctx context.Context, group string) {
-	began, answered, known := time.Now(), time.Now(), false
-	for {
-		waitsFor, has, err := l.tryMove(ctx, group)
-		if known = known || has; err == nil {
-			answered = time.Now()
-		} else {
-			waitsFor = inWords(err)
-		}
-		if waitsFor != "" && (time.Since(began) > moveTime || time.Since(answered) > sourceLostTime) {
-			l.log.Warn("a group gets members here before it has moved; records may be processed twice", "group", group,
-				"reason", waitsFor)
-			waitsFor, known = "", true
-		}
-		if waitsFor == "" && (!known || l.note(ctx, map[string]string{movedNote + group: "moved"}) == nil) {
-			return
-		}
-		if !sleep(ctx, moveLook, nil) {
-			return
-		}
-	}
-}
-
-// tryMove copies a group's offsets once more. It returns what the move still waits for, and whether the source has the
-// group. Members are asked for first: offsets that are read after the last one has left are its last.
-func (l *link) tryMove(ctx context.Context, group string) (waitsFor string, known bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, sourceLostTime)
-	defer cancel()
-	active, err := l.activeAtSource(ctx, group)
-	if err != nil {
-		return "", false, err
-	}
-	theirs, err := l.offsetsAtSource(ctx, []string{group}, l.Node.Image().FollowedTopics(l.Name))
-	if errors.Is(err, kerr.GroupAuthorizationFailed) {
-		return "", false, nil
-	}
-	if err != nil {
-		return "", false, err
-	}
-	whole := true
-	if known = len(theirs[group]) > 0; known {
-		if whole, err = l.copyOffsets(ctx, group, theirs[group], l.copiedEnds(ctx, theirs), false); err != nil {
-			return "", known, err
-		}
-	}
-	switch {
-	case active:
-		return "it still has members at the source", true, nil
-	case !whole && !l.Paused:
-		return "the copy hasn't reached its offsets", true, nil
-	}
-	return "", known, nil
-}
-
-// activeAtSource says whether a group of any protocol has members there.
-func (l *link) activeAtSource(ctx context.Context, group string) (bool, error) {
-	described, err := (&kmsg.DescribeGroupsRequest{Groups: []string{group}}).RequestWith(ctx, l.source)
-	if errors.Is(err, kerr.GroupAuthorizationFailed) {
-		return false, nil
-	}
-	if err != nil || len(described.Groups) != 1 {
-		return false, cmp.Or(err, errNoAnswer)
-	}
-	g := described.Groups[0]
-	if err := kerr.ErrorForCode(g.ErrorCode); kerr.IsRetriable(err) {
-		return false, err
-	}
-	if g.ErrorCode == 0 && g.State != "Dead" {
-		return len(g.Members) > 0, nil
-	}
-	listed, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, l.source) // newer kinds of groups aren't described
-	if err != nil {
-		return false, err
-	}
-	return slices.ContainsFunc(listed.Groups, func(g kmsg.ListGroupsResponseGroup) bool {
-		return g.Group == group && !slices.Contains([]string{"", "Empty", "Dead"}, g.GroupState)
-	}), nil
 }

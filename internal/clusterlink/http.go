@@ -16,36 +16,37 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// maxBodyBytes bounds a request, which may have certificates among its properties.
+// maxBodyBytes limits a request, which may have certificates among its properties.
 const maxBodyBytes = 1 << 20
 
-// Handler serves the paths from /follow on. service returns nil while the broker isn't ready.
+// Handler serves /follow and the paths below it. service returns nil while the broker is not ready.
 //
 //	GET    /follow                 the Status of each link
-//	GET    /follow/NAME            one Status, as all that follow answer
+//	GET    /follow/NAME            one Status, which is also the response to PUT, PATCH and POST
 //	PUT    /follow/NAME            Start
+//	PATCH  /follow/NAME            Update
 //	POST   /follow/NAME/pause
 //	POST   /follow/NAME/resume
 //	POST   /follow/NAME/promote    Promote
-//	DELETE /follow/NAME            Stop; it answers {}
+//	POST   /follow/NAME/recover
+//	DELETE /follow/NAME            responds with Stopped
 func Handler(service func() *Service) http.Handler {
 	mux := http.NewServeMux()
 	route := func(pattern string, do func(*Service, *http.Request) (any, error)) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			s := service()
 			if s == nil {
-				Refuse(w, http.StatusServiceUnavailable, "the broker isn't ready")
+				Refuse(w, http.StatusServiceUnavailable, "the broker is not ready")
 				return
 			}
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + time.Minute))
 			r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
 			result, err := do(s, r)
 			if err != nil {
-				status, reason := problem(err)
-				Refuse(w, status, reason)
+				Refuse(w, statusOf(err), reasonOf(err))
 				return
 			}
-			answer(w, http.StatusOK, result)
+			respond(w, http.StatusOK, result)
 		})
 	}
 	route("GET /follow", func(s *Service, r *http.Request) (any, error) { return s.statuses(r.Context()), nil })
@@ -53,11 +54,13 @@ func Handler(service func() *Service) http.Handler {
 		return s.Status(r.Context(), r.PathValue("name"))
 	})
 	route("PUT /follow/{name}", change((*Service).Start))
+	route("PATCH /follow/{name}", change((*Service).Update))
+	route("POST /follow/{name}/recover", change(withoutBody((*Service).Recover)))
 	route("POST /follow/{name}/promote", change((*Service).promote))
 	route("POST /follow/{name}/pause", change(withoutBody((*Service).Pause)))
 	route("POST /follow/{name}/resume", change(withoutBody((*Service).Resume)))
 	route("DELETE /follow/{name}", func(s *Service, r *http.Request) (any, error) {
-		return struct{}{}, s.Stop(r.Context(), r.PathValue("name"))
+		return s.Stop(r.Context(), r.PathValue("name"))
 	})
 	return mux
 }
@@ -68,12 +71,12 @@ func withoutBody(do func(*Service, context.Context, string) error) command[struc
 	return func(s *Service, ctx context.Context, link string, _ struct{}) error { return do(s, ctx, link) }
 }
 
-// change carries out a command with the body as its argument, and answers with the link's status.
+// change runs a command with the body as its argument, and responds with the link's status.
 func change[A any](do command[A]) func(*Service, *http.Request) (any, error) {
 	return func(s *Service, r *http.Request) (any, error) {
 		var argument A
 		if err := readBody(r, &argument); err != nil {
-			return nil, invalid("the body is not what is expected: %s", strings.TrimPrefix(err.Error(), "json: "))
+			return nil, invalid("the request body is invalid: %s", strings.TrimPrefix(err.Error(), "json: "))
 		}
 		if err := do(s, r.Context(), r.PathValue("name"), argument); err != nil {
 			return nil, err
@@ -96,30 +99,36 @@ func readBody(r *http.Request, into any) error {
 	return d.Decode(into)
 }
 
-func problem(err error) (status int, reason string) {
-	var refusal *metadata.Refusal
+func statusOf(err error) int {
+	_, rejected := errors.AsType[*metadata.Refusal](err)
 	switch {
 	case errors.Is(err, errNoLink):
-		return http.StatusNotFound, err.Error()
-	case errors.Is(err, errNotPromoted):
-		return http.StatusConflict, err.Error()
-	case errors.As(err, &refusal) && errors.Is(err, kerr.InvalidRequest):
-		return http.StatusBadRequest, refusal.Message
-	case errors.As(err, &refusal):
-		return http.StatusConflict, refusal.Message
+		return http.StatusNotFound
+	case rejected && errors.Is(err, kerr.InvalidRequest):
+		return http.StatusBadRequest
+	case rejected || errors.Is(err, errNotPromoted):
+		return http.StatusConflict
 	}
-	return http.StatusServiceUnavailable, err.Error()
+	return http.StatusServiceUnavailable
 }
 
-// Problem is the body of an answer with an error.
+// reasonOf returns an error's message without a Kafka error code.
+func reasonOf(err error) string {
+	if refusal, ok := errors.AsType[*metadata.Refusal](err); ok {
+		return refusal.Message
+	}
+	return err.Error()
+}
+
+// Problem is the body of an error response.
 type Problem struct {
 	Error string `json:"error"`
 }
 
-// Refuse answers with an error.
-func Refuse(w http.ResponseWriter, status int, reason string) { answer(w, status, Problem{reason}) }
+// Refuse responds with an error.
+func Refuse(w http.ResponseWriter, status int, reason string) { respond(w, status, Problem{reason}) }
 
-func answer(w http.ResponseWriter, status int, result any) {
+func respond(w http.ResponseWriter, status int, result any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

@@ -1,6 +1,7 @@
 package clusterlink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,48 +9,50 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
 )
 
-// What ListOffsets takes in the place of a time.
+// The special timestamps of ListOffsets.
 const (
-	latest   = -1
-	earliest = -2
-	newest   = -3 // the record with the largest timestamp
+	latest       = -1
+	earliest     = -2
+	maxTimestamp = -3
 )
 
 type partition = storage.TopicPartition
 
-// listed is ListOffsets' answer for a partition.
+// listed is the result of ListOffsets for a partition.
 type listed struct {
 	offset, timestampMillis int64
+	leaderEpoch             int32
 	err                     error
 }
 
-// listing is a ListOffsets.
-type listing struct {
-	// partitions has the leader epoch that each is asked in; -1 for any.
-	partitions map[partition]int32
-	timestamp  int64
-	committed  bool
+// listOffsets is a ListOffsets request.
+type listOffsets struct {
+	// partitions has the expected leader epoch of each partition; -1 for any.
+	partitions    map[partition]int32
+	timestamp     int64
+	readCommitted bool
 }
 
-// ask returns an answer for each partition.
-func (l listing) ask(ctx context.Context, of kmsg.Requestor) map[partition]listed {
+// send returns a result for each partition.
+func (l listOffsets) send(ctx context.Context, to kmsg.Requestor) map[partition]listed {
 	found := make(map[partition]listed, len(l.partitions))
 	if len(l.partitions) == 0 {
 		return found
 	}
 	r := kmsg.NewPtrListOffsetsRequest()
-	if r.Version, r.ReplicaID = 7, -1; l.committed {
+	r.Version, r.ReplicaID = 7, -1
+	if l.readCommitted {
 		r.IsolationLevel = 1
 	}
 	for topic, numbers := range byTopic(l.partitions) {
-		t := kmsg.NewListOffsetsRequestTopic()
-		t.Topic = topic
+		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, n := range numbers {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
 			p.Partition, p.Timestamp, p.CurrentLeaderEpoch = n, l.timestamp, l.partitions[partition{Topic: topic, Partition: n}]
@@ -57,54 +60,47 @@ func (l listing) ask(ctx context.Context, of kmsg.Requestor) map[partition]liste
 		}
 		r.Topics = append(r.Topics, t)
 	}
-	resp, err := askInParts(ctx, of, r)
-	for tp := range l.partitions {
-		found[tp] = listed{err: errNoAnswer}
-		if err != nil {
-			found[tp] = listed{err: err}
+	var failure error
+	for _, shard := range requestSharded(ctx, to, r) {
+		if shard.Err != nil {
+			failure = shard.Err
+			continue
 		}
-	}
-	for _, part := range resp {
-		for _, t := range part.(*kmsg.ListOffsetsResponse).Topics {
+		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
 			for _, p := range t.Partitions {
-				found[partition{Topic: t.Topic, Partition: p.Partition}] = listed{p.Offset, p.Timestamp,
+				found[partition{Topic: t.Topic, Partition: p.Partition}] = listed{p.Offset, p.Timestamp, p.LeaderEpoch,
 					kerr.ErrorForCode(p.ErrorCode)}
 			}
+		}
+	}
+	for tp := range l.partitions {
+		if _, ok := found[tp]; !ok {
+			found[tp] = listed{err: cmp.Or(failure, errOmitted)}
 		}
 	}
 	return found
 }
 
-var errNoAnswer = errors.New("the answer leaves it out")
+var errOmitted = errors.New("the response omits it")
 
-// askInParts returns the answers that there are. A request to a whole source has one for each broker that it concerns,
-// so that a broker or topic in trouble doesn't hide the others.
-func askInParts(ctx context.Context, of kmsg.Requestor, r kmsg.Request) (parts []kmsg.Response, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+// requestSharded returns one result per broker for a request to a whole source, so that a failing broker or topic does
+// not hide the others.
+func requestSharded(ctx context.Context, to kmsg.Requestor, r kmsg.Request) []kgo.ResponseShard {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	s, whole := of.(*source)
-	if !whole {
-		resp, err := of.Request(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		return []kmsg.Response{resp}, nil
+	s, isCluster := to.(*source)
+	if !isCluster {
+		resp, err := to.Request(ctx, r)
+		return []kgo.ResponseShard{{Req: r, Resp: resp, Err: err}}
 	}
 	c, err := s.connected(ctx)
 	if err != nil {
-		return nil, err
+		return []kgo.ResponseShard{{Req: r, Err: err}}
 	}
-	for _, shard := range c.RequestSharded(ctx, r) {
-		if shard.Err != nil {
-			err = shard.Err
-		} else {
-			parts = append(parts, shard.Resp)
-		}
-	}
-	return parts, err
+	return c.RequestSharded(ctx, r)
 }
 
-// byTopic returns the numbers of the partitions, sorted.
+// byTopic returns the sorted partition numbers of each topic.
 func byTopic[V any](partitions map[partition]V) map[string][]int32 {
 	topics := map[string][]int32{}
 	for tp := range partitions {
@@ -116,7 +112,15 @@ func byTopic[V any](partitions map[partition]V) map[string][]int32 {
 	return topics
 }
 
-// partitionsOf returns all partitions that these topics have here, for a listing.
+func comparePartitions(a, b partition) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+func sortedPartitions[V any](partitions map[partition]V) []partition {
+	return slices.SortedFunc(maps.Keys(partitions), comparePartitions)
+}
+
+// partitionsOf returns all partitions that the topics have in this cluster, for listOffsets.
 func partitionsOf(img *metadata.Image, topics []string) map[partition]int32 {
 	all := map[partition]int32{}
 	for _, name := range topics {
@@ -129,28 +133,42 @@ func partitionsOf(img *metadata.Image, topics []string) map[partition]int32 {
 	return all
 }
 
-// ownBroker is a broker of this cluster.
-type ownBroker struct {
+// firstError returns the error of the first partition that has one. where names the cluster.
+func firstError(offsets map[partition]listed, where string) error {
+	for _, tp := range sortedPartitions(offsets) {
+		if err := offsets[tp].err; err != nil {
+			return fmt.Errorf("%v %s: %s", tp, where, describe(err))
+		}
+	}
+	return nil
+}
+
+// localBroker is a broker of this cluster.
+type localBroker struct {
 	service *Service
 	id      int32
 }
 
 // Request is part of kmsg.Requestor.
-func (b ownBroker) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
+func (b localBroker) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	if b.id < 0 {
-		return nil, fmt.Errorf("no broker here leads it: %w", kerr.LeaderNotAvailable)
+		return nil, kerr.LeaderNotAvailable
 	}
 	return b.service.Ask(ctx, b.id, r)
 }
 
-// byLeader groups partitions by the brokers that lead them here.
-func (s *Service) byLeader(partitions map[partition]int32) map[ownBroker]map[partition]int32 {
-	img, led := s.Node.Image(), map[ownBroker]map[partition]int32{}
+func (s *Service) leaderOf(tp partition) localBroker {
+	if p := s.Node.Image().Partition(tp.Topic, tp.Partition); p != nil {
+		return localBroker{s, p.Leader}
+	}
+	return localBroker{s, -1}
+}
+
+// byLeader groups partitions by their leaders in this cluster.
+func (s *Service) byLeader(partitions map[partition]int32) map[localBroker]map[partition]int32 {
+	led := map[localBroker]map[partition]int32{}
 	for tp, epoch := range partitions {
-		leader := ownBroker{s, -1}
-		if p := img.Partition(tp.Topic, tp.Partition); p != nil {
-			leader.id = p.Leader
-		}
+		leader := s.leaderOf(tp)
 		if led[leader] == nil {
 			led[leader] = map[partition]int32{}
 		}
@@ -159,11 +177,16 @@ func (s *Service) byLeader(partitions map[partition]int32) map[ownBroker]map[par
 	return led
 }
 
-// listHere asks the leaders in this cluster.
-func (s *Service) listHere(ctx context.Context, partitions map[partition]int32, timestamp int64) map[partition]listed {
+// listLocal lists offsets at the leaders in this cluster.
+func (s *Service) listLocal(ctx context.Context, partitions map[partition]int32, timestamp int64) map[partition]listed {
 	found := make(map[partition]listed, len(partitions))
 	for leader, led := range s.byLeader(partitions) {
-		maps.Copy(found, listing{partitions: led, timestamp: timestamp}.ask(ctx, leader))
+		maps.Copy(found, listOffsets{partitions: led, timestamp: timestamp}.send(ctx, leader))
 	}
 	return found
+}
+
+// listSource lists offsets at the source.
+func (l *link) listSource(ctx context.Context, partitions map[partition]int32, timestamp int64) map[partition]listed {
+	return listOffsets{partitions: partitions, timestamp: timestamp}.send(ctx, l.source)
 }

@@ -6,317 +6,383 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
 const (
-	// promotionLook is how often a promotion asks both sides for their ends.
-	promotionLook = 50 * time.Millisecond
-	// forcedAskTime is how long a forced promotion waits for a source that may be gone.
-	forcedAskTime = 2 * time.Second
-	// adoptionTime is how long sealed topics wait for the coordinators to take over transactional ids.
-	adoptionTime = 5 * time.Second
+	// promotionInterval is how often a promotion compares the two clusters.
+	promotionInterval = 50 * time.Millisecond
+	// forcedTimeout is how long a forced promotion waits for a source that may be gone.
+	forcedTimeout = 8 * time.Second
+	// adoptionTimeout is how long sealed topics wait for the transaction coordinators to adopt transactional IDs.
+	adoptionTimeout = 5 * time.Second
+
+	// notPromoted starts the reason of a topic whose latest promotion failed.
+	notPromoted = "not promoted: "
 )
 
-// handOver is what the steward knows of a promotion under way. Another steward begins its count anew.
-type handOver struct {
-	metadata.Promotion
-	// ends are the source's, which haven't moved since still.
-	ends  map[partition]int64
-	still time.Time
-	// waitsFor is why the last attempt didn't seal.
-	waitsFor string
-}
-
-// promoteTopics takes topics from Promoting to Promoted while this broker is the steward, and ends a link that is
-// ending.
-func (l *link) promoteTopics(ctx context.Context) {
-	underWay := map[metadata.Promotion]*handOver{}
+// runPromotions takes topics from Promoting to Promoted while this broker is the coordinator, and removes a link that
+// is being stopped.
+func (l *link) runPromotions(ctx context.Context) {
+	attempts := map[metadata.Promotion]*attempt{}
 	for {
-		news, img := l.news.Wait(), l.Node.Image()
+		changed, img := l.changed.Wait(), l.Node.Image()
 		wait := l.interval()
-		if l.isSteward(img) && l.promoteOnce(ctx, img, underWay) {
-			wait = promotionLook
+		if !l.isCoordinator(img) {
+			clear(attempts)
+		} else if l.stepPromotions(ctx, img, attempts) {
+			wait = promotionInterval
 		}
-		if !sleep(ctx, wait, news) {
+		if !sleep(ctx, wait, changed) {
 			return
 		}
 	}
 }
 
-// promoteOnce takes each promotion a step on. It returns false if there is nothing to do.
-func (l *link) promoteOnce(ctx context.Context, img *metadata.Image, underWay map[metadata.Promotion]*handOver) bool {
-	promoting, sealed, copies := map[metadata.Promotion][]string{}, []string(nil), []metadata.MovedTopic(nil)
-	for _, name := range img.FollowedTopics(l.Name) {
-		switch state, _ := img.FollowState(name); state {
-		case metadata.Promoting:
-			f, _ := img.Followed(name)
-			promoting[f.Promotion] = append(promoting[f.Promotion], name)
-		case metadata.Sealed:
-			sealed = append(sealed, name)
-		case metadata.Following, metadata.Stopped:
-			copies = append(copies, metadata.MovedTopic{Name: name})
-		}
+// promotionsOf returns the topics of each promotion that has not sealed them yet.
+func promotionsOf(img *metadata.Image, link string) map[metadata.Promotion][]string {
+	promotions := map[metadata.Promotion][]string{}
+	for _, name := range topicsIn(img, link, metadata.Promoting) {
+		f, _ := img.Followed(name)
+		promotions[f.Promotion] = append(promotions[f.Promotion], name)
 	}
-	maps.DeleteFunc(underWay, func(p metadata.Promotion, _ *handOver) bool { return promoting[p] == nil })
+	return promotions
+}
+
+// stepPromotions advances each promotion by one step. It returns false if there is nothing to do.
+func (l *link) stepPromotions(ctx context.Context, img *metadata.Image, attempts map[metadata.Promotion]*attempt) bool {
+	promotions, sealed := promotionsOf(img, l.Name), topicsIn(img, l.Name, metadata.Sealed)
+	maps.DeleteFunc(attempts, func(p metadata.Promotion, _ *attempt) bool { return promotions[p] == nil })
 	var failures []error
-	for p, topics := range promoting {
-		if underWay[p] == nil {
-			underWay[p] = &handOver{Promotion: p}
+	for p, topics := range promotions {
+		if attempts[p] == nil {
+			attempts[p] = &attempt{Promotion: p}
 		}
-		failures = append(failures, l.advance(ctx, underWay[p], topics))
+		failures = append(failures, l.advance(ctx, attempts[p], topics))
 	}
 	if len(sealed) > 0 {
 		failures = append(failures, l.open(ctx, img, sealed))
 	}
-	switch {
-	case l.Ending && len(copies) > 0:
-		failures = append(failures, l.force(ctx, copies, "the link was stopped"))
-	case l.Ending && len(promoting)+len(sealed) == 0:
-		_, err := l.do(ctx, metadata.RemoveLink{Name: l.Name})
-		failures = append(failures, err)
+	busy := len(promotions)+len(sealed) > 0
+	if l.Ending {
+		if mirrors := topicsIn(img, l.Name, metadata.Following, metadata.Stopped); len(mirrors) > 0 {
+			failures = append(failures, l.detach(ctx, mirrors, "the link was stopped"))
+		} else if !busy {
+			_, err := l.do(ctx, metadata.RemoveLink{Name: l.Name})
+			failures = append(failures, err)
+		}
 	}
 	if err := errors.Join(failures...); err != nil && ctx.Err() == nil {
-		l.log.Debug("a promotion tries again", "error", err)
+		l.log.Debug("promotion will be retried", "error", err)
 	}
-	return l.Ending || len(promoting)+len(sealed) > 0
+	return busy || l.Ending
 }
 
-// force begins a promotion that takes what is here and doesn't ask the source.
-func (l *link) force(ctx context.Context, topics []metadata.MovedTopic, why string) error {
-	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: topics, To: metadata.Promoting,
+// detach starts a promotion that keeps the topics as they are and does not contact the source.
+func (l *link) detach(ctx context.Context, topics []string, why string) error {
+	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""), To: metadata.Promoting,
 		From:      []metadata.FollowState{metadata.Following, metadata.Stopped},
 		Promotion: metadata.Promotion{BegunMillis: time.Now().UnixMilli(), Force: true, Why: why}})
 	return err
 }
 
-// advance seals the topics if that is safe or forced, and gives up at the deadline.
-func (l *link) advance(ctx context.Context, h *handOver, topics []string) error {
-	move := metadata.MoveFollowed{Link: l.Name, From: []metadata.FollowState{metadata.Promoting}, To: metadata.Sealed,
-		Promotion: h.Promotion}
-	var err error
-	switch {
-	case h.Force:
-		move.Topics, err = l.takeWhatIsHere(ctx, h, topics)
-	case l.Ending || time.Now().UnixMilli() > h.DeadlineMillis:
-		move.To = metadata.Following
-		for _, name := range topics {
-			move.Topics = append(move.Topics, metadata.MovedTopic{Name: name, Reason: notPromoted + h.waitsFor})
-		}
-	default:
-		deadline := time.UnixMilli(h.DeadlineMillis)
-		asking, cancel := context.WithDeadline(ctx, deadline)
-		defer cancel()
-		move.Topics, err = l.takeAll(asking, h, topics)
-		if err != nil && (time.Now().Before(deadline) || h.waitsFor == "") { // an attempt that is cut short says little
-			h.waitsFor = err.Error()
-		}
-	}
-	if err != nil {
-		return err
-	}
-	_, err = l.do(ctx, move)
-	return err
-}
-
-// notPromoted begins the reason of a topic whose last promotion failed.
-const notPromoted = "not promoted: "
-
-// takeAll returns the topics' ends once nothing is only at the source any more. Otherwise its error says what is.
-func (l *link) takeAll(ctx context.Context, h *handOver, topics []string) ([]metadata.MovedTopic, error) {
-	partitions := partitionsOf(l.Node.Image(), topics)
-	if err := l.standsStill(ctx, h, partitions); err != nil {
-		return nil, err
-	}
-	here := l.listHere(ctx, partitions, latest)
-	for tp, end := range h.ends {
-		switch own := here[tp]; {
-		case own.err != nil:
-			return nil, fmt.Errorf("%v here: %w", tp, own.err)
-		case own.offset != end:
-			return nil, fmt.Errorf("%v ends at %d here, and at %d at the source", tp, own.offset, end)
-		}
-	}
-	if err := l.lastLook(ctx, topics); err != nil {
-		return nil, err
-	}
-	if err := l.standsStill(ctx, h, partitions); err != nil { // the last look has taken time
-		return nil, err
-	}
-	return movedTopics(l.Node.Image(), topics, here), nil
-}
-
-// standsStill returns nil if nobody has written at the source for the quiet time, and no transaction is open there.
-func (l *link) standsStill(ctx context.Context, h *handOver, partitions map[partition]int32) error {
-	stable := listing{partitions: partitions, timestamp: latest, committed: true}.ask(ctx, l.source)
-	ends := listing{partitions: partitions, timestamp: latest}.ask(ctx, l.source)
-	next := make(map[partition]int64, len(ends))
-	var open error
-	written := ""
-	for tp, end := range ends {
-		if err := errors.Join(end.err, stable[tp].err); err != nil {
-			return fmt.Errorf("%v at the source: %s", tp, strings.Split(inWords(err), "\n")[0])
-		}
-		if stable[tp].offset < end.offset {
-			open = fmt.Errorf("%v has an open transaction at the source, from offset %d on", tp, stable[tp].offset)
-		}
-		if before, known := h.ends[tp]; known && before != end.offset {
-			written = max(written, tp.String())
-		}
-		next[tp] = end.offset
-	}
-	if !maps.Equal(h.ends, next) {
-		h.ends, h.still = next, time.Now()
-	}
-	quiet := time.Duration(h.QuietMillis) * time.Millisecond
-	switch {
-	case written != "":
-		return fmt.Errorf("somebody still writes to %s at the source", written)
-	case open != nil:
-		return open
-	case time.Since(h.still) < quiet && strings.HasPrefix(h.waitsFor, "somebody still"):
-		return errors.New(h.waitsFor)
-	case time.Since(h.still) < quiet:
-		return fmt.Errorf("the source's ends haven't stood still for %v yet", quiet)
-	}
-	return nil
-}
-
-// lastLook copies what belongs to the topics once more: partitions, epochs, settings, offsets and transactional ids.
-func (l *link) lastLook(ctx context.Context, topics []string) error {
-	if _, err := l.syncTopics(ctx); err != nil {
-		return fmt.Errorf("topics: %s", inWords(err))
-	}
-	img := l.Node.Image()
-	if l.Groups {
-		if err := l.syncGroups(ctx, topics, false); err != nil && !denied(err) {
-			return fmt.Errorf("groups: %s", inWords(err))
-		}
-	}
-	if err := l.noteTransactions(ctx, partitionsOf(img, topics)); err != nil {
-		return fmt.Errorf("transactional ids: %s", inWords(err))
-	}
-	return nil
-}
-
-// denied says whether the source refuses for a right that the link's user lacks. Waiting wouldn't help.
-func denied(err error) bool {
-	return errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
-		errors.Is(err, kerr.TransactionalIDAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed)
-}
-
-// takeWhatIsHere returns the topics' ends here, with what they lack as far as the source still says.
-func (l *link) takeWhatIsHere(ctx context.Context, h *handOver, topics []string) ([]metadata.MovedTopic, error) {
-	img := l.Node.Image()
-	partitions := partitionsOf(img, topics)
-	var source map[partition]listed
-	if h.Why == "" {
-		asking, cancel := context.WithTimeout(ctx, forcedAskTime)
-		source = listing{partitions: partitions, timestamp: latest}.ask(asking, l.source)
-		_ = l.lastLook(asking, topics) // as far as the source answers
-		cancel()
-	}
-	here := l.listHere(ctx, partitions, latest)
-	for tp, end := range here {
-		if end.err != nil {
-			return nil, fmt.Errorf("%v here: %w", tp, end.err)
-		}
-	}
-	moved := movedTopics(img, topics, here)
-	for i := range moved {
-		t := &moved[i]
-		switch err := source[partition{Topic: t.Name}].err; {
-		case h.Why != "":
-			t.Reason = h.Why
-		case err != nil:
-			t.Reason = fmt.Sprintf("forced; the source doesn't say what it has after offsets %v: %s",
-				t.Ends[:min(len(t.Ends), partitionsNamed)], inWords(err))
-		case lacking(t.Name, t.Ends, source) != "":
-			t.Reason = "forced; " + lacking(t.Name, t.Ends, source)
-		}
-	}
-	return moved, nil
-}
-
-// movedTopics returns topics with their ends. One that has got partitions since has too few, and is refused.
-func movedTopics(img *metadata.Image, topics []string, ends map[partition]listed) (moved []metadata.MovedTopic) {
-	for _, name := range topics {
-		t := metadata.MovedTopic{Name: name}
-		for n := range img.Topic(name).Partitions {
-			if end, ok := ends[partition{Topic: name, Partition: int32(n)}]; ok {
-				t.Ends = append(t.Ends, end.offset)
-			}
-		}
-		moved = append(moved, t)
+func withReason(topics []string, reason string) []metadata.MovedTopic {
+	moved := make([]metadata.MovedTopic, len(topics))
+	for i, name := range topics {
+		moved[i] = metadata.MovedTopic{Name: name, Reason: reason}
 	}
 	return moved
 }
 
-// open lets clients write to sealed topics. Before that it ends what the source has left open: its transactions, and
-// offsets beyond the end, which would skip new records.
+// advance seals the topics if that is safe or forced. It gives up at the deadline, and as soon as it finds differences.
+func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
+	move := metadata.MoveFollowed{Link: l.Name, From: []metadata.FollowState{metadata.Promoting}, To: metadata.Sealed,
+		Promotion: a.Promotion}
+	giveUp := func(reason string) error {
+		move.To, move.Topics = metadata.Following, withReason(topics, notPromoted+reason)
+		_, err := l.do(ctx, move)
+		return err
+	}
+	deadline := time.UnixMilli(a.DeadlineMillis)
+	var accepted []string
+	var err error
+	switch {
+	case a.Force:
+		move.Topics, accepted, err = l.prepareForced(ctx, a, topics)
+	case l.Ending:
+		return giveUp("the link is being stopped")
+	case len(topics) < a.Topics:
+		return giveUp("one of the topics was stopped or promoted separately. Check the link's status")
+	case time.Now().After(deadline):
+		return giveUp(a.waitsFor)
+	default:
+		limited, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		move.Topics, accepted, err = l.prepare(limited, a, topics)
+		if err != nil && (limited.Err() == nil || a.waitsFor == "") { // an interrupted step explains little
+			a.waitsFor = err.Error()
+		}
+	}
+	if _, permanent := errors.AsType[differencesError](err); permanent {
+		return giveUp(err.Error())
+	}
+	if err == nil {
+		err = l.recordAccepted(ctx, a.BegunMillis, accepted)
+	}
+	if err == nil {
+		_, err = l.do(ctx, move)
+	}
+	return err
+}
+
+func (l *link) recordAccepted(ctx context.Context, begunMillis int64, differences []string) error {
+	return l.writeNotes(ctx, map[string]string{
+		acceptedNote + strconv.FormatInt(begunMillis, 10): strings.Join(firstOf(differences, maxDifferences), "\n")})
+}
+
+// prepare returns the topics with their end offsets once nothing is left at the source, and the differences that were
+// accepted. Otherwise its error says what the promotion waits for.
+func (l *link) prepare(ctx context.Context, a *attempt, topics []string) ([]metadata.MovedTopic, []string, error) {
+	if err := l.includeNewTopics(ctx, a); err != nil {
+		return nil, nil, err
+	}
+	reports, err := l.drainReports(a.Promotion)
+	if err != nil {
+		return nil, nil, err
+	}
+	partitions := partitionsOf(l.Node.Image(), topics)
+	if err := l.checkQuiet(ctx, a, partitions); err != nil {
+		return nil, nil, err
+	}
+	ends, local := a.ends, l.listLocal(ctx, partitions, latest)
+	if err := a.checkCaughtUp(local); err != nil {
+		return nil, nil, err
+	}
+	if err := a.checkNoDirectWrites(time.Now(), reports); err != nil {
+		return nil, nil, err
+	}
+	differences, err := l.compare(ctx, topics, a.All, true)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := rejectDifferences(a.Promotion, differences); err != nil {
+		return nil, nil, err
+	}
+	if err := l.recordTransactions(ctx, partitions); err != nil {
+		return nil, nil, fmt.Errorf("transactional IDs: %s", describe(err))
+	}
+	// The comparison has taken time, and may have found new topics.
+	if err := l.includeNewTopics(ctx, a); err != nil {
+		return nil, nil, err
+	}
+	if err := l.checkQuiet(ctx, a, partitions); err != nil {
+		return nil, nil, err
+	}
+	return withEnds(topics, ends), differences, nil
+}
+
+// includeNewTopics adds new mirrors to a promotion of all topics. It returns an error if there were any.
+func (l *link) includeNewTopics(ctx context.Context, a *attempt) error {
+	added := topicsIn(l.Node.Image(), l.Name, metadata.Following)
+	if !a.All || len(added) == 0 {
+		return nil
+	}
+	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(added, ""), To: metadata.Promoting,
+		From: []metadata.FollowState{metadata.Following}, Promotion: a.Promotion})
+	return errors.Join(err, fmt.Errorf("topic %s has just appeared at the source", added[0]))
+}
+
+func (l *link) checkQuiet(ctx context.Context, a *attempt, partitions map[partition]int32) error {
+	stable := listOffsets{partitions: partitions, timestamp: latest, readCommitted: true}.send(ctx, l.source)
+	ends := l.listSource(ctx, partitions, latest)
+	return a.checkQuiet(time.Now(), stable, ends)
+}
+
+// withEnds returns topics with their end offsets. The controller rejects a topic that has more partitions by now.
+func withEnds(topics []string, ends map[partition]listed) []metadata.MovedTopic {
+	moved, numbers := withReason(topics, ""), byTopic(ends)
+	for i, name := range topics {
+		for _, n := range numbers[name] {
+			moved[i].Ends = append(moved[i].Ends, ends[partition{Topic: name, Partition: n}].offset)
+		}
+	}
+	return moved
+}
+
+// compare syncs everything except records once more, and returns how the topics would differ from the source if they
+// were promoted. all includes the topics that have no active mirror. final requires stable offsets and reads all schema
+// settings. An error may be temporary.
+func (l *link) compare(ctx context.Context, topics []string, all, final bool) (differences []string, err error) {
+	add := func(prefix string, items ...string) {
+		for _, item := range items {
+			differences = append(differences, prefix+item)
+		}
+	}
+	synced, err := l.syncTopics(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("topics: %s", describe(err))
+	}
+	img := l.Node.Image()
+	for _, name := range sortedKeys(synced.rejected) {
+		if all || slices.Contains(topics, name) {
+			add("topic "+name+" is not mirrored: ", synced.rejected[name])
+		}
+	}
+	if all {
+		add("", synced.unmatchedPatterns()...)
+		for _, name := range topicsIn(img, l.Name, metadata.Stopped) {
+			f, _ := img.Followed(name)
+			add("topic "+name+" is stopped: ", f.Reason)
+		}
+	}
+	missed := missedTombstones(img, l.Name)
+	for _, name := range topics {
+		if missed[name] != "" {
+			add("topic "+name+": ", missed[name])
+		}
+	}
+	add("settings of ", synced.settingsOf(topics)...)
+	if l.Groups {
+		groups, err := l.syncGroups(ctx, topics, groupSyncOptions{stable: final})
+		if err != nil && !denied(err) {
+			return differences, fmt.Errorf("groups: %s", describe(err))
+		}
+		if err != nil {
+			add("groups: ", describe(err))
+		}
+		add("", groups.problems()...)
+	}
+	if l.Rights {
+		for i, sync := range []func(context.Context) error{l.syncACLs, l.syncQuotas} {
+			part, err := []string{"ACLs", "quotas"}[i], sync(ctx)
+			if isPermanent(err) {
+				add(part+" are not copied (--no-rights skips them): ", describe(err))
+			} else if err != nil {
+				return differences, fmt.Errorf("%s: %s", part, describe(err))
+			}
+		}
+	}
+	if l.importsSchemas(img) {
+		conflicts, err := l.syncSchemas(ctx, final)
+		if err != nil {
+			conflicts = append(conflicts, describe(err))
+		}
+		add("schemas: ", conflicts...)
+	}
+	return differences, ctx.Err()
+}
+
+// prepareForced returns the topics with their local end offsets, and what they are missing as far as the source still
+// responds. Only a transaction that may be split needs more than Force.
+func (l *link) prepareForced(ctx context.Context, a *attempt, topics []string) ([]metadata.MovedTopic, []string, error) {
+	partitions := partitionsOf(l.Node.Image(), topics)
+	local := l.listLocal(ctx, partitions, latest)
+	if err := firstError(local, "in this cluster"); err != nil {
+		return nil, nil, err
+	}
+	if !a.observe(time.Now(), local) || time.Since(a.unchangedSince) < promotionInterval {
+		return nil, nil, errors.New("the fetchers may still be running")
+	}
+	moved := withEnds(topics, local)
+	if a.Why != "" {
+		for i := range moved {
+			moved[i].Reason = a.Why
+		}
+		return moved, nil, nil
+	}
+	producers, err := l.localProducers(ctx, partitions)
+	if err != nil {
+		return nil, nil, err
+	}
+	limited, cancel := context.WithTimeout(ctx, forcedTimeout)
+	defer cancel()
+	source := l.listSource(limited, partitions, latest)
+	differences := splitTransactions(producers, local, source)
+	if err := rejectDifferences(a.Promotion, differences); err != nil {
+		return nil, nil, err
+	}
+	for i, t := range moved {
+		if difference := forcedDifference(t, source); difference != "" {
+			moved[i].Reason = "forced; " + difference
+			differences = append(differences, "topic "+t.Name+": "+difference)
+		}
+	}
+	for _, p := range producers {
+		if p.openFrom >= 0 {
+			differences = append(differences, fmt.Sprintf("the open transaction of producer %d in %v, from offset %d, was "+
+				"aborted", p.id, p.tp, p.openFrom))
+		}
+	}
+	others, err := l.compare(limited, topics, a.All, false)
+	if err != nil {
+		others = append(others, "topics, settings and groups were not fully compared with the source: "+describe(err))
+	}
+	_ = l.recordTransactions(limited, partitions) // as far as the source responds
+	return moved, append(differences, others...), nil
+}
+
+// open lets clients write to sealed topics. First it aborts the source's open transactions, and lowers group offsets
+// that are beyond the end, which would skip new records.
 func (l *link) open(ctx context.Context, img *metadata.Image, topics []string) error {
-	move := metadata.MoveFollowed{Link: l.Name, From: []metadata.FollowState{metadata.Sealed}, To: metadata.Promoted}
 	partitions, forced, recent := map[partition]int32{}, false, false
 	for _, name := range topics {
 		f, _ := img.Followed(name)
 		forced = forced || f.Promotion.Force
-		recent = recent || time.Duration(l.Node.WallMillis()-f.SealedMillis)*time.Millisecond < adoptionTime
+		recent = recent || millis(l.Node.WallMillis()-f.SealedMillis) < adoptionTimeout
 		for n, p := range img.Topic(name).Partitions {
 			partitions[partition{Topic: name, Partition: int32(n)}] = p.LeaderEpoch
 		}
-		move.Topics = append(move.Topics, metadata.MovedTopic{Name: name})
 	}
-	ends := l.listHere(ctx, partitions, latest) // in the seal's epoch, so no leader copies any more
-	for tp, end := range ends {
-		if end.err != nil {
-			return fmt.Errorf("%v: %w", tp, end.err)
-		}
+	ends := l.listLocal(ctx, partitions, latest) // in the seal's epoch, so no leader is mirroring any more
+	if err := firstError(ends, "in this cluster"); err != nil {
+		return err
 	}
 	if err := l.abortTransactions(ctx, partitions); err != nil {
 		return err
 	}
 	if forced && l.Groups {
-		if err := l.cutOffsets(ctx, ends); err != nil {
+		if err := l.lowerOffsets(ctx, ends); err != nil {
 			return err
 		}
 	}
 	if recent && len(img.LinkNotes(l.Name, transactionNote)) > 0 {
-		return errors.New("transactional ids are still being taken over")
+		return errors.New("transactional IDs are still being adopted")
 	}
-	_, err := l.do(ctx, move)
+	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""),
+		From: []metadata.FollowState{metadata.Sealed}, To: metadata.Promoted})
 	if err == nil {
-		l.log.Info("topics are promoted", "topics", topics[:min(len(topics), partitionsNamed)], "count", len(topics))
+		l.log.Info("promoted topics", "topics", firstOf(topics, maxListed), "count", len(topics))
 	}
 	return err
 }
 
-// cutOffsets lowers offsets that are beyond the ends. There are such only where a copy was cut back.
-func (l *link) cutOffsets(ctx context.Context, ends map[partition]listed) error {
+// lowerOffsets caps group offsets at the end offsets. They are higher only where a mirror was truncated.
+func (l *link) lowerOffsets(ctx context.Context, ends map[partition]listed) error {
 	img := l.Node.Image()
 	if img.Topic(metadata.ConsumerOffsetsTopic) == nil {
 		return nil
 	}
 	for _, b := range slices.DeleteFunc(img.Brokers(), func(b *metadata.BrokerInfo) bool { return b.Fenced }) {
-		listed, err := (&kmsg.ListGroupsRequest{Version: 4}).RequestWith(ctx, ownBroker{l.Service, b.ID})
+		listed, err := (&kmsg.ListGroupsRequest{Version: 4}).RequestWith(ctx, localBroker{l.Service, b.ID})
 		if err != nil {
 			return err
 		}
 		for _, g := range listed.Groups {
 			if g.GroupState != "Empty" || g.ProtocolType == "share" {
-				continue // members notice by the epoch
+				continue // members detect the truncation by the leader epoch
 			}
-			coordinator, has, err := l.offsetsHere(ctx, g.Group)
+			coordinator, offsets, err := l.localOffsets(ctx, g.Group)
 			if err != nil {
 				return err
 			}
 			lowered := groupOffsets{}
-			for tp, o := range has {
+			for tp, o := range offsets {
 				if end, ok := ends[tp]; ok && o.offset > end.offset {
 					lowered[tp] = committed{end.offset, o.metadata}
 				}
@@ -327,4 +393,12 @@ func (l *link) cutOffsets(ctx context.Context, ends map[partition]listed) error 
 		}
 	}
 	return nil
+}
+
+// Promoting reports whether a promotion is in progress on any link.
+func (s *Service) Promoting() bool {
+	img := s.Node.Image()
+	return slices.ContainsFunc(sortedKeys(s.runningLinks()), func(name string) bool {
+		return len(topicsIn(img, name, metadata.Promoting, metadata.Sealed)) > 0
+	})
 }

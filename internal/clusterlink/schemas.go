@@ -1,19 +1,213 @@
 package clusterlink
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// firstLocalSchemaID is the lowest ID of a schema that is registered here while a source may still assign IDs.
-const firstLocalSchemaID = 1_000_000_000
+// The source's schemas reach the registry in one of three ways. By default _schemas is mirrored like any other topic.
+// The first local change to the registry promotes it, and from then on the link imports the source's new records. With
+// a registry URL, the link imports through the registry's REST API instead (schemas_url.go).
 
-// BeforeSchemaChange is called before the registry writes a client's change to a subject. It returns the lowest ID
-// that a new schema may get.
-func (s *Service) BeforeSchemaChange(_ context.Context, _ string) (minID int32, err error) {
-	if state, _ := s.Node.Image().FollowState(schemasTopic); state == metadata.Promoted {
-		return firstLocalSchemaID, nil
+const (
+	// firstLocalSchemaID is the lowest ID of a schema that is registered here while a source may still assign IDs.
+	firstLocalSchemaID = 1_000_000_000
+	// reasonLocalSchemas is why the schemas topic is promoted early.
+	reasonLocalSchemas = "it also holds local schemas; the source's new schemas are imported"
+)
+
+// Registry is what links need from the schema registry.
+type Registry interface {
+	// Read calls read with the current catalog, which it must not keep.
+	Read(ctx context.Context, read func(*catalog.Catalog) error) error
+	// Write appends records to the registry's topic.
+	Write(ctx context.Context, records []catalog.Record) error
+}
+
+// bringsSchemas reports whether the source's schemas still come to this cluster.
+func (l *link) bringsSchemas(img *metadata.Image) bool {
+	return (l.Properties[registryURLProperty] != "" || l.selection.has(l.SchemasTopic)) && !l.Ending &&
+		!finished(img, l.Name)
+}
+
+// importsSchemas reports whether the source's schemas come by import, and not in a mirror of the schemas topic.
+func (l *link) importsSchemas(img *metadata.Image) bool {
+	state, owner := img.FollowState(l.SchemasTopic)
+	if !l.bringsSchemas(img) || owner == l.Name && state != metadata.Promoted {
+		return false
 	}
-	return 0, nil
+	return owner == l.Name || l.Properties[registryURLProperty] != "" || l.note(localSchemasNote) != ""
+}
+
+// BeforeSchemaChange is called before the registry writes a client's change to a subject. It makes the schemas topic
+// writable, and returns the lowest ID that a new schema may get.
+func (s *Service) BeforeSchemaChange(ctx context.Context, subject string) (minID int32, err error) {
+	img := s.Node.Image()
+	_, unqualified := catalog.Split(subject)
+	for _, spec := range img.Links() {
+		l := s.newLink(ctx, spec)
+		defer l.stop()
+		if !l.bringsSchemas(img) {
+			continue
+		}
+		for _, suffix := range []string{"-key", "-value"} {
+			topic, found := strings.CutSuffix(unqualified, suffix)
+			if state, owner := img.FollowState(topic); found && owner == l.Name && state.Copy() && !l.Writable {
+				return 0, fmt.Errorf("subject %s belongs to topic %s, which link %s mirrors. Until the topic is promoted, "+
+					"make the change in the source's registry; the link copies it", subject, topic, l.Name)
+			}
+		}
+		minID = firstLocalSchemaID
+		switch state, owner := img.FollowState(s.SchemasTopic); {
+		case img.Topic(s.SchemasTopic) == nil:
+			err = cmp.Or(err, l.writeNotes(ctx, map[string]string{localSchemasNote: "true"}))
+		case owner == l.Name && (state == metadata.Following || state == metadata.Stopped):
+			_ = l.detach(ctx, []string{s.SchemasTopic}, reasonLocalSchemas) // a concurrent change may have been first
+			fallthrough
+		case owner == l.Name:
+			limited, cancel := context.WithTimeout(ctx, requestTimeout)
+			s.awaitWritable(limited, s.SchemasTopic)
+			cancel()
+		}
+	}
+	return minID, err
+}
+
+// syncSchemas imports the source's new schemas, and returns those that conflict with local ones.
+func (l *link) syncSchemas(ctx context.Context, allSettings bool) (conflicts []string, err error) {
+	if l.Properties[registryURLProperty] != "" {
+		err = l.importFromURL(ctx, allSettings)
+	} else {
+		err = l.importSchemasTopic(ctx)
+	}
+	notes := l.Node.Image().LinkNotes(l.Name, schemaConflictNote)
+	for _, name := range sortedKeys(notes) {
+		conflicts = append(conflicts, notes[name])
+	}
+	return conflicts, err
+}
+
+// importSchemasTopic imports the records that the source's schemas topic has received since it was last read.
+func (l *link) importSchemasTopic(ctx context.Context) error {
+	topics, err := l.source.topics(ctx, []string{l.SchemasTopic})
+	t := topics[l.SchemasTopic]
+	f, followed := l.Node.Image().Followed(l.SchemasTopic)
+	switch {
+	case !followed && (errors.Is(t.err, kerr.UnknownTopicOrPartition) || denied(t.err)):
+		return nil // the source shows no registry
+	case err != nil || t.err != nil:
+		return cmp.Or(err, t.err)
+	case wasRecreated(f, t):
+		return errors.New("the schemas topic was deleted and re-created at the source")
+	}
+	progress := l.recoveredOf(l.SchemasTopic, 1)
+	tp := partition{Topic: l.SchemasTopic}
+	return l.readSource(ctx, tp, t.leader(0), progress.Next[0], func(fetched []*kgo.Record, next int64) error {
+		records := make([]catalog.Record, len(fetched))
+		for i, r := range fetched {
+			records[i] = catalog.Record{Key: r.Key, Value: r.Value}
+		}
+		if err := l.importRecords(ctx, records); err != nil {
+			return err
+		}
+		progress.Next[0] = next
+		return l.writeNotes(ctx, map[string]string{recoveredNote + l.SchemasTopic: asJSON(progress)})
+	})
+}
+
+// importRecords writes records of the source's registry to the local one. Writing a record twice does no harm.
+func (l *link) importRecords(ctx context.Context, records []catalog.Record) error {
+	var conflicts map[string]string
+	err := l.Schemas.Read(ctx, func(c *catalog.Catalog) error {
+		records, conflicts = planImport(c, records, l.Name)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	notes := map[string]string{}
+	for name, conflict := range conflicts {
+		notes[schemaConflictNote+name] = conflict
+	}
+	if err := l.writeNotes(ctx, notes); err != nil || len(records) == 0 {
+		return err
+	}
+	return l.Schemas.Write(ctx, records)
+}
+
+// schemaKey is the key of a record in the schemas topic.
+type schemaKey struct {
+	Type    string `json:"keytype"`
+	Subject string `json:"subject,omitempty"`
+	Version int32  `json:"version,omitempty"`
+	Magic   int    `json:"magic"`
+}
+
+// planImport returns the records to write, and the conflicts by subject and version. No local version is replaced, and
+// no ID gets a second schema. The source's modes are not imported: a read-only source does not make this registry so.
+func planImport(c *catalog.Catalog, records []catalog.Record, link string) ([]catalog.Record, map[string]string) {
+	var planned []catalog.Record
+	conflicts := map[string]string{}
+	for _, r := range records {
+		var key schemaKey
+		if json.Unmarshal(r.Key, &key) != nil || key.Type == "NOOP" || key.Type == "MODE" {
+			continue
+		}
+		var value struct {
+			ID     int32  `json:"id"`
+			Schema string `json:"schema"`
+		}
+		_ = json.Unmarshal(r.Value, &value) // a tombstone has no value
+		name := fmt.Sprintf("%s/%d", key.Subject, key.Version)
+		local, missing := c.Version(key.Subject, key.Version, catalog.All)
+		holder, unused := c.ByID(value.ID, key.Subject)
+		switch exists := missing == nil; {
+		case key.Type != "SCHEMA", exists && local.ID == value.ID && local.Text == value.Schema:
+			planned = append(planned, r)
+		case r.Value == nil:
+			if !exists || local.ID < firstLocalSchemaID {
+				planned = append(planned, r)
+			}
+		case unused == nil && holder.Text != value.Schema && sameContext(holder.Subject, key.Subject):
+			conflicts[name] = fmt.Sprintf("version %d of %s has ID %d at the source, which is another schema's ID here",
+				key.Version, key.Subject, value.ID)
+		case exists && local.ID != value.ID:
+			moved := key.Subject + ".from-" + link // so that consumers can still look the ID up
+			conflicts[name] = fmt.Sprintf("version %d of %s was registered both here and at the source; the source's is "+
+				"stored under %s", key.Version, key.Subject, moved)
+			planned = append(planned, catalog.Record{Key: withSubject(r.Key, moved), Value: withSubject(r.Value, moved)})
+		default:
+			planned = append(planned, r)
+		}
+	}
+	return planned, conflicts
+}
+
+func sameContext(a, b string) bool {
+	first, _ := catalog.Split(a)
+	second, _ := catalog.Split(b)
+	return first == second
+}
+
+// withSubject returns a JSON object with another subject.
+func withSubject(object []byte, subject string) []byte {
+	return withFields(object, map[string]json.RawMessage{"subject": json.RawMessage(asJSON(subject))})
+}
+
+func withFields(object []byte, changed map[string]json.RawMessage) []byte {
+	fields := map[string]json.RawMessage{}
+	_ = json.Unmarshal(object, &fields) // the registry skips a record that is not valid
+	maps.Copy(fields, changed)
+	return []byte(asJSON(fields))
 }

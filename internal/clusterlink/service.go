@@ -11,73 +11,87 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
 const (
-	// askTime bounds a request to the source or to this cluster, but for fetches.
-	askTime = 10 * time.Second
-	// firstPause and longestPause bound the time between two attempts.
-	firstPause, longestPause = 100 * time.Millisecond, 5 * time.Second
+	// requestTimeout limits a request to the source or to this cluster, except for fetches.
+	requestTimeout = 10 * time.Second
+	// minBackoff and maxBackoff limit the time between two attempts.
+	minBackoff, maxBackoff = 100 * time.Millisecond, 5 * time.Second
 )
 
-// Deps is what links need of their broker.
+// Node is the part of *cluster.Node that links use.
+type Node interface {
+	NodeID() int32
+	WallMillis() int64
+	Image() *metadata.Image
+	AwaitImage(ctx context.Context, ok func(*metadata.Image) bool) error
+	CatchUp(ctx context.Context) error
+	Subscribe(func(metadata.Delta, *metadata.Image))
+	Do(ctx context.Context, op metadata.Operation) (any, error)
+	Partition(topic string, partition int32) (*replica.Partition, error)
+}
+
+// Deps is what links need from their broker.
 type Deps struct {
-	Node   *cluster.Node
+	Node   Node
 	Static *config.Static
 	Log    *slog.Logger
-	// Ask sends a request to a broker of this cluster, with all rights. The caller sets the version.
+	// Ask sends a request to a broker of this cluster, with all permissions. The caller sets the version.
 	Ask func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error)
-	// Coordinator returns the broker that coordinates a key of an internal topic, and makes the topic if necessary.
+	// Coordinator returns the broker that coordinates a key of an internal topic, and creates the topic if necessary.
 	Coordinator func(ctx context.Context, topic, key string) (int32, error)
-	// Adopt tells this broker's coordinator of a transactional id's producer. It returns an error code.
+	// Adopt registers a transactional ID's producer with this broker's transaction coordinator. It returns an error code.
 	Adopt func(ctx context.Context, id string, producerID int64, epoch int16, timeoutMillis int32) int16
+	// Schemas is this cluster's schema registry, which stores its data in SchemasTopic.
+	Schemas      Registry
+	SchemasTopic string
 }
 
 // Service runs a broker's part of all links.
 type Service struct {
 	Deps
-	// news announces each change of the metadata that may concern a link.
-	news *wake.Broadcaster
-	// links are those that run, by name. Only Run replaces the map.
+	network network
+	// changed announces each metadata change that may concern a link.
+	changed *wake.Broadcaster
+	// links are the running links by name. Only Run replaces the map.
 	links atomic.Pointer[map[string]*link]
-	// forwards has an element for each batch on its way to a source.
-	forwards chan struct{}
 }
 
-// New makes a Service, and starts nothing.
+// New returns a Service. It starts nothing.
 func New(deps Deps) *Service {
-	s := &Service{Deps: deps, news: wake.NewBroadcaster(), forwards: make(chan struct{}, maxForwards)}
+	s := &Service{Deps: deps, network: kafkaNetwork{}, changed: wake.NewBroadcaster()}
 	s.links.Store(&map[string]*link{})
 	return s
 }
 
-// Run runs the links that the metadata have, until ctx ends.
+// Run runs the links that are in the metadata until ctx is canceled.
 func (s *Service) Run(ctx context.Context) error {
 	s.Node.Subscribe(func(d metadata.Delta, img *metadata.Image) {
 		if img.HasLinks() || slices.ContainsFunc(d.Configs, metadata.AboutLinks) {
-			s.news.Broadcast()
+			s.changed.Broadcast()
 		}
 	})
 	for {
-		news := s.news.Wait()
+		changed := s.changed.Wait()
 		s.runLinks(ctx, s.Node.Image().Links())
 		select {
 		case <-ctx.Done():
 			s.runLinks(ctx, nil)
 			return nil
-		case <-news:
+		case <-changed:
 		}
 	}
 }
 
-// runLinks ends the links that are gone or have changed, and starts those that don't run.
+// runLinks stops the links that were removed or changed, and starts those that are not running.
 func (s *Service) runLinks(ctx context.Context, wanted []metadata.Link) {
-	old, next := *s.links.Load(), map[string]*link{}
-	for name, l := range old {
+	next := map[string]*link{}
+	for name, l := range s.runningLinks() {
 		if slices.ContainsFunc(wanted, func(w metadata.Link) bool { return reflect.DeepEqual(w, l.Link) }) {
 			next[name] = l
 		} else {
@@ -86,96 +100,96 @@ func (s *Service) runLinks(ctx context.Context, wanted []metadata.Link) {
 	}
 	for _, w := range wanted {
 		if next[w.Name] == nil {
-			next[w.Name] = s.startLink(ctx, w)
+			next[w.Name] = s.newLink(ctx, w)
+			next[w.Name].start()
 		}
 	}
 	s.links.Store(&next)
 }
 
-// running returns a link that this broker runs; nil if it doesn't, or not yet.
-func (s *Service) running(name string) *link { return (*s.links.Load())[name] }
+// runningLinks returns the links that this broker runs. They may briefly lag behind the metadata.
+func (s *Service) runningLinks() map[string]*link { return *s.links.Load() }
 
-// link is a link as one broker runs it. A link that changes is stopped and started again.
+// link is a link as one broker runs it. A link that changes is stopped and replaced.
 type link struct {
 	metadata.Link
 	*Service
-	log    *slog.Logger
-	choice choice
-	source *source
-	copier *copier
-	moves  groupMoves
+	log       *slog.Logger
+	selection selection
+	source    *source
+	mirrors   *mirrorManager
+	forwarder *forwarder
+	moves     groupMoves
+	// verifiedSchemas has the versions, as SUBJECT/VERSION, that are known to equal those in the source's registry.
+	verifiedSchemas sync.Map
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	// mu keeps jobs from being added once stop waits for them.
-	mu   sync.Mutex
-	jobs sync.WaitGroup
+	// mu keeps tasks from being added once stop waits for them.
+	mu    sync.Mutex
+	tasks sync.WaitGroup
 }
 
-func (s *Service) startLink(ctx context.Context, spec metadata.Link) *link {
-	l := &link{Link: spec, Service: s, log: s.Log.With("link", spec.Name), source: newSource(spec)}
-	l.choice, _ = newChoice(spec) // it was checked before it was stored
-	l.copier = newCopier(l)
+// newLink returns a link that runs no tasks yet. A command uses one of its own, so that it does not depend on the
+// running one. The caller must stop it.
+func (s *Service) newLink(ctx context.Context, spec metadata.Link) *link {
+	l := &link{Link: spec, Service: s, log: s.Log.With("link", spec.Name), source: s.newSource(spec)}
+	l.selection, _ = newSelection(spec) // validated before it was stored
+	l.mirrors, l.forwarder = newMirrorManager(l), newForwarder(l)
 	l.ctx, l.cancel = context.WithCancel(ctx)
-	l.log.Info("following", "from", spec.From, "topics", spec.Topics, "paused", spec.Paused)
-	l.spawn(l.confirm)
-	l.spawn(l.promoteTopics)
-	l.spawn(l.adoptTransactions)
-	if !spec.Paused {
-		l.spawn(l.copier.run)
-		l.spawn(l.steward)
-	}
 	return l
 }
 
-// spawn runs a job in the background, unless the link has stopped.
-func (l *link) spawn(job func(context.Context)) {
+func (l *link) start() {
+	l.log.Info("starting cluster link", "from", l.From, "topics", l.Topics, "paused", l.Paused)
+	l.spawn(l.confirm)
+	l.spawn(l.runPromotions)
+	l.spawn(l.reportDrained)
+	l.spawn(l.adoptTransactions)
+	if !l.Paused {
+		l.spawn(l.mirrors.run)
+		l.spawn(l.coordinate)
+	}
+}
+
+// spawn runs a task in the background, unless the link has stopped.
+func (l *link) spawn(task func(context.Context)) (started bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.ctx.Err() == nil {
-		l.jobs.Go(func() { job(l.ctx) })
+	if l.ctx.Err() != nil {
+		return false
 	}
+	l.tasks.Go(func() { task(l.ctx) })
+	return true
 }
 
 func (l *link) stop() {
+	l.forwarder.close(l.ctx)
 	l.mu.Lock()
 	l.cancel()
 	l.mu.Unlock()
-	l.jobs.Wait()
+	l.tasks.Wait()
 	l.source.close()
 }
 
-// confirm tells the controller that this broker keeps copies read-only. No topic is copied before all brokers have.
+// confirm records that this broker keeps mirrors read-only; no topic is mirrored before all brokers have done so. It
+// also clears the waiting groups of an earlier run.
 func (l *link) confirm(ctx context.Context) {
-	for l.note(ctx, map[string]string{metadata.BrokerNote(l.Node.NodeID()): "confirmed"}) != nil &&
-		sleep(ctx, firstPause, nil) {
+	notes := replacing(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
+	notes[metadata.BrokerNote(l.Node.NodeID())] = confirmedWithDrain
+	for l.writeNotes(ctx, notes) != nil && sleep(ctx, minBackoff, nil) {
 	}
 }
 
-// note writes those of the notes that differ from what is there.
-func (l *link) note(ctx context.Context, notes map[string]string) error {
-	img, changed := l.Node.Image(), map[string]string{}
-	for name, text := range notes {
-		if is, _ := img.LinkNote(l.Name, name); is != text {
-			changed[name] = text
-		}
-	}
-	if len(changed) == 0 {
-		return nil
-	}
-	_, err := l.do(ctx, metadata.SetLinkNotes{Link: l.Name, Notes: changed})
-	return err
-}
-
-// do has the controller carry out an operation.
+// do has the controller apply an operation.
 func (s *Service) do(ctx context.Context, op metadata.Operation) (any, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return s.Node.Do(ctx, op)
 }
 
-// isSteward says whether this broker is the active one with the lowest id.
-func (s *Service) isSteward(img *metadata.Image) bool {
+// isCoordinator reports whether this broker is the active one with the lowest ID.
+func (s *Service) isCoordinator(img *metadata.Image) bool {
 	for _, b := range img.Brokers() {
 		if b.Active() {
 			return b.ID == s.Node.NodeID()
@@ -184,9 +198,34 @@ func (s *Service) isSteward(img *metadata.Image) bool {
 	return false
 }
 
-func (l *link) interval() time.Duration { return time.Duration(l.IntervalMillis) * time.Millisecond }
+// topicsIn returns a link's topics that are in one of the states, sorted.
+func topicsIn(img *metadata.Image, link string, states ...metadata.FollowState) []string {
+	return slices.DeleteFunc(img.FollowedTopics(link), func(name string) bool {
+		state, _ := img.FollowState(name)
+		return !slices.Contains(states, state)
+	})
+}
 
-// sleep waits for a time, or for a signal. It returns false if ctx has ended.
+// finished reports whether the operator has promoted all of a link's topics. The source may then be shut down, so
+// nothing in this cluster waits for it any more.
+func finished(img *metadata.Image, link string) (requested bool) {
+	for _, name := range img.FollowedTopics(link) {
+		if state, _ := img.FollowState(name); state != metadata.Promoted {
+			return false
+		}
+		if !requested {
+			f, _ := img.Followed(name)
+			requested = f.Promotion.Why == ""
+		}
+	}
+	return requested
+}
+
+func (l *link) interval() time.Duration { return millis(l.IntervalMillis) }
+
+func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// sleep waits for a duration or a signal. It returns false if ctx is canceled.
 func sleep(ctx context.Context, d time.Duration, signal <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -198,5 +237,6 @@ func sleep(ctx context.Context, d time.Duration, signal <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// longer returns the pause after the next failure.
-func longer(pause time.Duration) time.Duration { return min(max(2*pause, firstPause), longestPause) }
+func nextBackoff(backoff time.Duration) time.Duration {
+	return min(max(2*backoff, minBackoff), maxBackoff)
+}

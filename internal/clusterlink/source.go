@@ -2,9 +2,11 @@ package clusterlink
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -12,146 +14,256 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 const (
-	// connectTime is how long a source that refuses connections is tried before that is told.
-	connectTime = 2 * time.Second
-	// idleTime keeps a connection from one of the steward's rounds to the next, which spares the source a login.
-	idleTime = 2 * DefaultInterval
-	// maxAnswerBytes bounds an answer of the source. A fetch has at least one batch, whatever its size.
-	maxAnswerBytes = 256 << 20
+	// connectRetryTime is how long a source that refuses connections is retried before that is reported.
+	connectRetryTime = 2 * time.Second
+	// idleTimeout keeps connections open from one sync to the next, which saves the source an authentication.
+	idleTimeout = 2 * DefaultInterval
+	// maxResponseBytes limits a response of the source. A fetch returns at least one batch, whatever its size.
+	maxResponseBytes = 256 << 20
+	// requestRetries lets a request move on to other brokers when one is down.
+	requestRetries = 3
+
+	// The highest versions that identify topics by name. A source may advertise higher ones and still have no topic IDs.
+	fetchByName, produceByName, offsetFetchByName = 12, 12, 9
 )
 
-// source is the cluster that a link copies, as a client reaches it. It connects with the first request.
+// network connects to sources. Tests replace it.
+type network interface {
+	client(ctx context.Context, s kafkaclient.Settings, clientID string) (clusterClient, error)
+	dial(ctx context.Context, s kafkaclient.Settings, address, clientID string) (brokerConn, error)
+}
+
+// clusterClient is the part of *kgo.Client that links use.
+type clusterClient interface {
+	kmsg.Requestor
+	RequestSharded(ctx context.Context, r kmsg.Request) []kgo.ResponseShard
+	Close()
+}
+
+// brokerConn is the interface of *kafkaclient.Conn.
+type brokerConn interface {
+	kmsg.Requestor
+	Send(r kmsg.Request) error
+	Receive(r kmsg.Request) (kmsg.Response, error)
+	LimitVersion(key kmsg.Key, version int16)
+	Expiring() bool
+	Release()
+	Close()
+}
+
+type kafkaNetwork struct{}
+
+func (kafkaNetwork) client(ctx context.Context, s kafkaclient.Settings, clientID string) (clusterClient, error) {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(int16(kmsg.OffsetFetch), offsetFetchByName)
+	return kafkaclient.New(ctx, s, kgo.ClientID(clientID), kgo.BrokerMaxReadBytes(maxResponseBytes),
+		kgo.MaxVersions(versions), kgo.RequestRetries(requestRetries), kgo.MetadataMinAge(minBackoff),
+		kgo.RetryBackoffFn(func(int) time.Duration { return minBackoff }), kgo.ConnIdleTimeout(idleTimeout),
+		kgo.DisableClientMetrics())
+}
+
+func (kafkaNetwork) dial(ctx context.Context, s kafkaclient.Settings, address, clientID string) (brokerConn, error) {
+	return kafkaclient.Dial(ctx, s, address, clientID, maxResponseBytes)
+}
+
+// knownBrokers are the brokers of a source that has had more than one. They serve as further bootstrap addresses for as
+// long as the link has the addresses From.
+type knownBrokers struct {
+	From      []string         `json:"from"`
+	Addresses map[int32]string `json:"addresses"`
+}
+
+// source is the cluster that a link mirrors. It connects on the first request.
 type source struct {
+	network  network
 	settings kafkaclient.Settings
 	clientID string
-	// turn is held by whoever connects.
-	turn   chan struct{}
-	client atomic.Pointer[kgo.Client]
-	// alone says that the source had one broker. The client then takes the given address for all.
-	alone atomic.Bool
+	// stored returns the link's brokersNote.
+	stored func() string
+	// connecting is held by the goroutine that connects.
+	connecting chan struct{}
+	client     atomic.Pointer[clusterClient]
+	// single is set while the client takes the bootstrap address for that of the only broker.
+	single atomic.Bool
+	seen   atomic.Pointer[knownBrokers]
 }
 
-func newSource(l metadata.Link) *source {
-	return &source{settings: kafkaclient.Settings{Brokers: l.From, Properties: l.Properties, Patience: connectTime},
-		clientID: "kbroker-follow-" + l.Name, turn: make(chan struct{}, 1)}
+func (s *Service) newSource(l metadata.Link) *source {
+	return &source{network: s.network, clientID: "kbroker-follow-" + l.Name, connecting: make(chan struct{}, 1),
+		settings: kafkaclient.Settings{Brokers: l.From, Properties: l.Properties, Patience: connectRetryTime,
+			HandshakeTimeout: requestTimeout},
+		stored: func() string {
+			text, _ := s.Node.Image().LinkNote(l.Name, brokersNote)
+			return text
+		}}
 }
 
-func (s *source) connected(ctx context.Context) (*kgo.Client, error) {
+// knownBrokers returns nil for a source that has only ever had one broker.
+func (s *source) knownBrokers() *knownBrokers {
+	if seen := s.seen.Load(); seen != nil {
+		return seen
+	}
+	var stored knownBrokers
+	if json.Unmarshal([]byte(s.stored()), &stored) != nil || !slices.Equal(stored.From, s.settings.Brokers) {
+		return nil
+	}
+	return &stored
+}
+
+func (s *source) connected(ctx context.Context) (clusterClient, error) {
 	if c := s.client.Load(); c != nil {
-		return c, nil
+		return *c, nil
 	}
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.connecting <- struct{}{}:
+		defer func() { <-s.connecting }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	if c := s.client.Load(); c != nil {
-		return c, nil
+		return *c, nil
 	}
-	c, err := kafkaclient.New(ctx, s.settings, kgo.ClientID(s.clientID), kgo.BrokerMaxReadBytes(maxAnswerBytes),
-		kgo.RequestRetries(1), kgo.MetadataMinAge(firstPause), kgo.ConnIdleTimeout(idleTime), kgo.DisableClientMetrics())
-	if err == nil {
-		s.client.Store(c)
+	settings := s.settings
+	if known := s.knownBrokers(); known != nil {
+		settings.MultiBroker, settings.Brokers = true, slices.Clone(settings.Brokers)
+		for _, address := range known.Addresses {
+			if !slices.Contains(settings.Brokers, address) {
+				settings.Brokers = append(settings.Brokers, address)
+			}
+		}
 	}
-	return c, err
+	c, err := s.network.client(ctx, settings, s.clientID)
+	if err != nil {
+		return nil, err
+	}
+	s.client.Store(&c)
+	return c, nil
 }
 
 func (s *source) close() {
 	if c := s.client.Swap(nil); c != nil {
-		c.Close()
+		(*c).Close()
 	}
 }
 
-// Request sends a request to the brokers that it is for, and gives them askTime.
+// dial opens a connection to one broker.
+func (s *source) dial(ctx context.Context, address string) (brokerConn, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return s.network.dial(ctx, s.settings, address, s.clientID)
+}
+
+// Request routes a request to the right brokers and waits for at most requestTimeout.
 func (s *source) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	c, err := s.connected(ctx)
 	if err != nil {
 		return nil, err
 	}
 	resp, err := c.Request(ctx, r)
-	if err != nil { // kgo may have a part of the answer
+	if err != nil { // kgo may return a partial response
 		return r.ResponseKind(), err
 	}
 	return resp, nil
 }
 
-// sourceBroker is one broker of a source.
-type sourceBroker struct {
-	source *source
-	id     int32
+// supports reports whether the source advertises an API.
+func (s *source) supports(ctx context.Context, key kmsg.Key) (bool, error) {
+	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, s)
+	return err == nil && slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+		return k.ApiKey == int16(key)
+	}), err
 }
 
-// Request is part of kmsg.Requestor.
-func (b sourceBroker) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
-	c, err := b.source.connected(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return c.Broker(int(b.id)).Request(ctx, r)
-}
-
-// sourceTopic is a topic as the source's metadata have it.
+// sourceTopic is a topic in the source's metadata.
 type sourceTopic struct {
 	id       metadata.TopicID
 	internal bool
-	// leaders and epochs are by partition; -1 where there is none.
-	leaders, epochs []int32
-	// addresses are those of the source's brokers, by id.
-	addresses map[int32]string
-	// err is why the source tells nothing of it.
-	err error
+	// leaders has each partition's leader address, "" without a leader. epochs has its leader epoch, or -1.
+	leaders []string
+	epochs  []int32
+	err     error
 }
 
-// topics asks for the metadata of these topics; nil for all.
+// leader returns the address of a partition's leader, or "" if there is none.
+func (t sourceTopic) leader(partition int32) string {
+	if t.err != nil || int(partition) >= len(t.leaders) {
+		return ""
+	}
+	return t.leaders[partition]
+}
+
+// sourceMetadata is the source's response to a Metadata request.
+type sourceMetadata struct {
+	clusterID string
+	topics    map[string]sourceTopic
+}
+
+// topics returns the metadata of the named topics, or of all topics for nil.
 func (s *source) topics(ctx context.Context, names []string) (map[string]sourceTopic, error) {
+	m, err := s.metadata(ctx, names, false)
+	return m.topics, err
+}
+
+func (s *source) metadata(ctx context.Context, names []string, autoCreate bool) (sourceMetadata, error) {
 	r := kmsg.NewPtrMetadataRequest()
+	r.AllowAutoTopicCreation = autoCreate
 	for _, name := range names {
-		t := kmsg.NewMetadataRequestTopic()
-		t.Topic = &name
-		r.Topics = append(r.Topics, t)
+		r.Topics = append(r.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
 	resp, err := r.RequestWith(ctx, s)
 	if err != nil {
-		return nil, err
+		return sourceMetadata{}, err
 	}
-	if alone := len(resp.Brokers) == 1; s.alone.Swap(alone) && !alone {
-		s.close()
+	m := sourceMetadata{topics: make(map[string]sourceTopic, len(resp.Topics))}
+	if resp.ClusterID != nil {
+		m.clusterID = *resp.ClusterID
 	}
-	topics := make(map[string]sourceTopic, len(resp.Topics))
-	addresses := map[int32]string{}
-	for _, b := range resp.Brokers {
-		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-		if len(resp.Brokers) == 1 && len(s.settings.Brokers) == 1 { // what it advertises may be good only for others
-			addresses[b.NodeID] = s.settings.Brokers[0]
-		}
-	}
+	addresses := s.addressesOf(resp.Brokers)
 	for _, t := range resp.Topics {
-		if found := topicOf(t); t.Topic != nil {
-			found.addresses = addresses
-			topics[*t.Topic] = found
+		if t.Topic != nil {
+			m.topics[*t.Topic] = topicOf(t, addresses)
 		}
 	}
-	return topics, nil
+	return m, nil
 }
 
-func topicOf(t kmsg.MetadataResponseTopic) sourceTopic {
+// addressesOf returns where to connect to the brokers, and remembers them if there are several.
+func (s *source) addressesOf(brokers []kmsg.MetadataResponseBroker) map[int32]string {
+	addresses := map[int32]string{}
+	for _, b := range brokers {
+		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	if len(brokers) > 1 {
+		s.seen.Store(&knownBrokers{From: s.settings.Brokers, Addresses: addresses})
+	}
+	single := len(brokers) == 1 && s.knownBrokers() == nil
+	if s.single.Swap(single) && !single {
+		s.close()
+	}
+	if single && len(s.settings.Brokers) == 1 { // the advertised address may work only inside the source's network
+		addresses[brokers[0].NodeID] = s.settings.Brokers[0]
+	}
+	return addresses
+}
+
+func topicOf(t kmsg.MetadataResponseTopic, addresses map[int32]string) sourceTopic {
 	n := len(t.Partitions)
-	found := sourceTopic{id: t.TopicID, internal: t.IsInternal, leaders: make([]int32, n), epochs: make([]int32, n),
+	found := sourceTopic{id: t.TopicID, internal: t.IsInternal, leaders: make([]string, n), epochs: make([]int32, n),
 		err: kerr.ErrorForCode(t.ErrorCode)}
 	for _, p := range t.Partitions {
 		if p.Partition < 0 || int(p.Partition) >= n {
-			return sourceTopic{err: fmt.Errorf("it has a partition %d among %d", p.Partition, n)}
+			return sourceTopic{err: fmt.Errorf("the source lists partition %d among %d partitions", p.Partition, n)}
 		}
-		found.leaders[p.Partition], found.epochs[p.Partition] = p.Leader, p.LeaderEpoch
+		found.leaders[p.Partition], found.epochs[p.Partition] = addresses[p.Leader], p.LeaderEpoch
 	}
 	if found.err == nil && n == 0 {
 		found.err = kerr.LeaderNotAvailable
@@ -159,18 +271,22 @@ func topicOf(t kmsg.MetadataResponseTopic) sourceTopic {
 	return found
 }
 
-// inWords returns an error of the source as operators should read it.
-func inWords(err error) string {
-	var kafka *kerr.Error
+// denied reports whether the source rejected a request because the link's user is missing a permission.
+func denied(err error) bool {
+	return errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
+		errors.Is(err, kerr.TransactionalIDAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed)
+}
+
+// describe returns an error of the source as a message for operators.
+func describe(err error) string {
+	kafka, _ := errors.AsType[*kerr.Error](err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return "no answer in time"
+		return "the request timed out"
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
-		return "the source doesn't list it: it is deleted there, or the link's user may not see it"
-	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed),
-		errors.Is(err, kerr.ClusterAuthorizationFailed):
-		errors.As(err, &kafka)
-		return "the link's user lacks a right at the source (" + kafka.Message + ")"
+		return "the topic does not exist at the source"
+	case denied(err):
+		return "the link's user is not authorized at the source (" + kafka.Message + ")"
 	}
 	return err.Error()
 }

@@ -13,50 +13,67 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// statusTime is how long a status waits for the source's ends.
-const statusTime = 3 * time.Second
+// statusTimeout is how long a status waits for the source. It allows for two new connections over a slow network.
+const statusTimeout = 8 * time.Second
 
-// The states that users see beside those of the metadata.
+// The topic states that users see besides those in the metadata.
 const (
-	// copying topics are further behind than a living copy is.
-	copying = "copying"
-	paused  = "paused"
-	// copyingAge is how old the newest record of a copy that is behind may be while it counts as following.
+	// stateCopying topics lag by more than copyingAge.
+	stateCopying = "copying"
+	statePaused  = "paused"
+	// stateUnverified topics may hold keys that were deleted at the source.
+	stateUnverified = "unverified"
+
 	copyingAge = 5 * time.Second
 )
 
-// Status describes a link. It has none of its properties, which may hold passwords.
+// Status describes a link. It omits the link's properties, which may hold passwords.
 type Status struct {
 	Name string   `json:"name"`
 	From []string `json:"from"`
 	// State is running, paused or ending.
-	State    string `json:"state"`
-	Forward  bool   `json:"forward,omitempty"`
-	Writable bool   `json:"writable,omitempty"`
-	// Healthy says that all topics get on, and that nothing was left behind at the source.
+	State    string   `json:"state"`
+	Forward  bool     `json:"forward,omitempty"`
+	Writable bool     `json:"writable,omitempty"`
+	Settings Settings `json:"settings"`
+	// Healthy reports that every part was compared with the source and is in sync, that all topics make progress, and
+	// that nothing was left behind at the source.
 	Healthy bool `json:"healthy"`
-	// Parts says "ok", or what is wrong, for topics, settings, groups, acls, quotas and users.
+	// Parts has "ok", or what is wrong, for topics, settings, groups, acls, quotas, users and schemas.
 	Parts  map[string]string `json:"parts"`
 	Topics []TopicStatus     `json:"topics"`
-	// NotCopied says why some of the chosen topics have no copy.
+	Groups []GroupStatus     `json:"groups,omitempty"`
+	// NotCopied has the reason for each selected topic that has no mirror.
 	NotCopied map[string]string `json:"notCopied,omitempty"`
-	// UsersWithoutPassword are SCRAM users of the source that can't log in here yet.
+	// UsersWithoutPassword are the source's SCRAM users that cannot authenticate here yet.
 	UsersWithoutPassword string `json:"usersWithoutPassword,omitempty"`
+	// Accepted are the differences despite which topics were promoted.
+	Accepted []string `json:"accepted,omitempty"`
+}
+
+// Settings are the settings of a link that an Update can change and that are not secret.
+type Settings struct {
+	Topics         []string `json:"topics,omitempty"`
+	Exclude        []string `json:"exclude,omitempty"`
+	BytesPerSecond int64    `json:"bytesPerSecond,omitempty"`
+	Interval       string   `json:"interval"`
+	NoGroups       bool     `json:"noGroups,omitempty"`
+	NoRights       bool     `json:"noRights,omitempty"`
 }
 
 // TopicStatus describes a topic of a link.
 type TopicStatus struct {
 	Name string `json:"name"`
-	// State is copying, following, paused, stopped, promoting or promoted.
+	// State is copying, following, unverified, paused, stopped, promoting or promoted.
 	State      string `json:"state"`
 	Partitions int    `json:"partitions"`
-	// RecordsBehind is how many offsets the source has more, SecondsBehind the age of the newest record here if there are
-	// any. Both are missing where a side doesn't answer.
+	// RecordsBehind is how many more offsets the source has. SecondsBehind is then the age of the latest local record.
+	// Both are omitted if a cluster does not respond.
 	RecordsBehind *int64   `json:"recordsBehind,omitempty"`
 	SecondsBehind *float64 `json:"secondsBehind,omitempty"`
-	// Trouble is why the topic doesn't get on, or what is only at the source after its promotion.
+	// Trouble is why the topic makes no progress, or what is only at the source after its promotion.
 	Trouble string `json:"trouble,omitempty"`
-	// Note is the last thing that has happened to it.
+	// Note is the latest event.
 	Note string `json:"note,omitempty"`
 }
 
@@ -64,11 +81,11 @@ type TopicStatus struct {
 func (s *Service) statuses(ctx context.Context) []Status {
 	links := s.Node.Image().Links()
 	all := make([]Status, len(links))
-	var asking sync.WaitGroup
+	var pending sync.WaitGroup
 	for i, l := range links {
-		asking.Go(func() { all[i] = s.status(ctx, l) })
+		pending.Go(func() { all[i] = s.status(ctx, l) })
 	}
-	asking.Wait()
+	pending.Wait()
 	return all
 }
 
@@ -81,128 +98,193 @@ func (s *Service) Status(ctx context.Context, name string) (Status, error) {
 	return s.status(ctx, l), nil
 }
 
-func (s *Service) status(ctx context.Context, l metadata.Link) Status {
-	img := s.Node.Image()
-	st := Status{Name: l.Name, From: l.From, State: "running", Forward: l.Forward, Writable: l.Writable,
-		Parts: img.LinkNotes(l.Name, partNote), NotCopied: img.LinkNotes(l.Name, refusedNote), Topics: []TopicStatus{}}
-	st.UsersWithoutPassword, _ = img.LinkNote(l.Name, usersNote)
-	if l.Ending {
-		st.State = "ending"
-	} else if l.Paused {
-		st.State = paused
+func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
+	l := s.runningLinks()[spec.Name]
+	if l == nil || !slices.Equal(l.From, spec.From) || !maps.Equal(l.Properties, spec.Properties) {
+		l = s.newLink(ctx, spec)
+		defer l.stop()
 	}
-	names := img.FollowedTopics(l.Name)
-	copies := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		state, _ := img.FollowState(name)
-		return !state.Copy() || state == metadata.Stopped
-	})
-	ends, troubles := s.endsOf(ctx, l, partitionsOf(img, copies)), troublesOf(img, l.Name)
-	st.Healthy = len(st.NotCopied) == 0 && (st.Parts["topics"] == wellDone || len(copies) == 0 && len(names) > 0)
-	for _, name := range names {
+	img := s.Node.Image()
+	st := Status{Name: spec.Name, From: spec.From, State: "running", Forward: spec.Forward, Writable: spec.Writable,
+		Parts: img.LinkNotes(spec.Name, partNote), NotCopied: img.LinkNotes(spec.Name, rejectedNote),
+		Settings: Settings{spec.Topics, spec.Exclude, spec.BytesPerSecond, millis(spec.IntervalMillis).String(),
+			!spec.Groups, !spec.Rights},
+		Topics: l.topicStatuses(ctx, img, spec.Paused)}
+	if spec.Ending {
+		st.State = "ending"
+	} else if spec.Paused {
+		st.State = statePaused
+	}
+	if spec.Groups {
+		st.Groups = groupStatuses(img, spec.Name)
+	}
+	if spec.Rights {
+		st.UsersWithoutPassword = l.note(usersNote)
+	}
+	for _, part := range requiredParts(spec) {
+		st.Parts[part] = cmp.Or(st.Parts[part], notChecked+" yet")
+	}
+	accepted := img.LinkNotes(spec.Name, acceptedNote)
+	for _, begun := range sortedKeys(accepted) {
+		st.Accepted = append(st.Accepted, strings.Split(accepted[begun], "\n")...)
+	}
+	st.Healthy = st.isHealthy()
+	return st
+}
+
+// isHealthy ignores the parts once all topics are promoted: the source may have been shut down.
+func (st Status) isHealthy() bool {
+	promoted := len(st.Topics) > 0
+	for _, t := range st.Topics {
+		if t.Trouble != "" {
+			return false
+		}
+		promoted = promoted && t.State == string(metadata.Promoted)
+	}
+	for part, result := range st.Parts {
+		if result != partOK && part != partUsers && !promoted {
+			return false
+		}
+	}
+	return len(st.NotCopied) == 0 &&
+		!slices.ContainsFunc(st.Groups, func(g GroupStatus) bool { return g.State == groupConflict })
+}
+
+func groupStatuses(img *metadata.Image, link string) (all []GroupStatus) {
+	states := img.LinkNotes(link, groupStateNote)
+	has := func(note string) bool {
+		_, ok := img.LinkNote(link, note)
+		return ok
+	}
+	for name, reason := range liveBrokerNotes(img, link, waitingNote) {
+		if !has(joinedNote + name) {
+			states[name] = GroupStatus{State: groupWaiting, Detail: reason}.String()
+		}
+	}
+	for _, name := range sortedKeys(states) {
+		g := GroupStatus{Name: name}
+		g.State, g.Detail, _ = strings.Cut(states[name], ": ")
+		if (g.State == groupSynced || g.State == groupBehind) && (has(joinedNote+name) || has(committedNote+name)) {
+			g.State, g.Detail = groupMoved, "" // since the latest sync
+		}
+		all = append(all, g)
+	}
+	return all
+}
+
+// missedTombstones describes the topics that may hold keys which were deleted at the source.
+func missedTombstones(img *metadata.Image, link string) map[string]string {
+	topics := map[string]string{}
+	for name := range img.LinkNotes(link, tombstonesNote) {
+		topic, _, _ := strings.Cut(name, "/")
+		topics[topic] = "deleted keys may remain, because the copy took longer than delete.retention.ms. Raise that " +
+			"setting at the source or the link's --rate, then resume the link to copy the topic again"
+	}
+	return topics
+}
+
+func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bool) []TopicStatus {
+	limited, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	partitions := partitionsOf(img, topicsIn(img, l.Name, metadata.Following, metadata.Promoting))
+	lag := lagView{source: l.listSource(limited, partitions, latest), local: l.listLocal(ctx, partitions, latest)}
+	maps.DeleteFunc(partitions, func(tp partition, _ int32) bool { return lag.source[tp].offset <= lag.local[tp].offset })
+	lag.latest = l.listLocal(ctx, partitions, maxTimestamp)
+	late, lateErr := map[string]*lateTopic(nil), errUnreachable
+	if !l.knownUnreachable() {
+		late, lateErr = l.findLateRecords(limited, 0)
+	}
+	problems, missed := liveBrokerNotes(img, l.Name, problemNote), missedTombstones(img, l.Name)
+	all := []TopicStatus{}
+	for _, name := range img.FollowedTopics(l.Name) {
 		f, _ := img.Followed(name)
-		t := TopicStatus{Name: name, State: string(f.State), Partitions: len(img.Topic(name).Partitions)}
-		event, _ := img.LinkNote(l.Name, eventNote+name)
-		t.Note = cmp.Or(f.Reason, event)
+		event := l.note(eventNote + name)
+		reason, _, _ := strings.Cut(f.Reason, ":\n") // the parts show the differences as they are now
+		t := TopicStatus{Name: name, State: string(f.State), Partitions: len(img.Topic(name).Partitions),
+			Note: cmp.Or(reason, event)}
 		switch f.State {
 		case metadata.Stopped:
 			t.Trouble, t.Note = f.Reason, event
 		case metadata.Sealed:
 			t.State = string(metadata.Promoting)
 		case metadata.Promoted:
-			t.Trouble, _ = img.LinkNote(l.Name, lateNote+name)
+			t.Trouble = l.note(lateNote + name)
+			if found := late[name]; found != nil && (found.late != "" || lateErr == nil) {
+				t.Trouble = found.late
+			}
+			if t.Trouble != "" {
+				t.Trouble += ". 'kbroker follow recover' copies them"
+			} else if l.note(recoveredNote+name) != "" {
+				t.Note = cmp.Or(event, reason)
+			}
 		default:
-			t.Trouble = cmp.Or(troubles[name], ends.measure(&t))
-			if f.State == metadata.Following && l.Paused {
-				t.State, t.Trouble = paused, ""
-			} else if f.State == metadata.Following && t.SecondsBehind != nil && *t.SecondsBehind > copyingAge.Seconds() {
-				t.State = copying
+			t.Trouble = cmp.Or(problems[name], lag.measure(time.Now(), &t), missed[name])
+			switch {
+			case f.State != metadata.Following:
+			case missed[name] != "":
+				t.State = stateUnverified
+			case paused:
+				t.State, t.Trouble = statePaused, ""
+			case t.SecondsBehind != nil && *t.SecondsBehind > copyingAge.Seconds():
+				t.State = stateCopying
 			}
 		}
-		st.Healthy = st.Healthy && t.Trouble == ""
-		st.Topics = append(st.Topics, t)
+		all = append(all, t)
 	}
-	return st
+	return all
 }
 
-// troublesOf returns what the brokers that are there say of a link's topics.
-func troublesOf(img *metadata.Image, link string) map[string]string {
-	troubles, notes := map[string]string{}, img.LinkNotes(link, troubleNote)
-	for _, name := range slices.Sorted(maps.Keys(notes)) {
-		id, topic, _ := strings.Cut(name, "/")
-		if n, _ := strconv.ParseInt(id, 10, 32); img.Broker(int32(n)) != nil && !img.Broker(int32(n)).Fenced {
-			troubles[topic] = notes[name]
-		}
-	}
-	return troubles
+// lagView has the end offsets at the source and here, and the latest local record of each partition that lags.
+type lagView struct {
+	source, local, latest map[partition]listed
 }
 
-// bothEnds are the ends of partitions at the source and here, and the newest records here.
-type bothEnds struct {
-	source, here, newest map[partition]listed
-}
-
-func (s *Service) endsOf(ctx context.Context, spec metadata.Link, partitions map[partition]int32) bothEnds {
-	from := newSource(spec)
-	defer from.close()
-	if l := s.running(spec.Name); l != nil {
-		from = l.source
-	}
-	asking, cancel := context.WithTimeout(ctx, statusTime)
-	defer cancel()
-	e := bothEnds{source: listing{partitions: partitions, timestamp: latest}.ask(asking, from)}
-	e.here = s.listHere(ctx, partitions, latest)
-	behind := maps.Clone(partitions)
-	maps.DeleteFunc(behind, func(tp partition, _ int32) bool { return e.source[tp].offset <= e.here[tp].offset })
-	e.newest = s.listHere(ctx, behind, newest)
-	return e
-}
-
-// measure says how far a topic is behind, or returns why that isn't known.
-func (e bothEnds) measure(t *TopicStatus) (trouble string) {
+// measure sets a topic's lag, or returns why it is unknown.
+func (v lagView) measure(now time.Time, t *TopicStatus) (problem string) {
 	records, age := int64(0), time.Duration(0)
 	for n := range int32(t.Partitions) {
 		tp := partition{Topic: t.Name, Partition: n}
-		if err := e.source[tp].err; err != nil {
-			return inWords(err)
+		if err := v.source[tp].err; err != nil {
+			return describe(err)
 		}
-		if err := e.here[tp].err; err != nil {
-			return "partition " + strconv.Itoa(int(n)) + " here: " + err.Error()
+		if err := v.local[tp].err; err != nil {
+			return "partition " + strconv.Itoa(int(n)) + " in this cluster: " + err.Error()
 		}
-		records += max(e.source[tp].offset-e.here[tp].offset, 0)
-		if last, behind := e.newest[tp]; behind && last.err == nil && last.timestampMillis > 0 {
-			age = max(age, time.Since(time.UnixMilli(last.timestampMillis)))
+		records += max(v.source[tp].offset-v.local[tp].offset, 0)
+		if last, lags := v.latest[tp]; lags && last.err == nil && last.timestampMillis > 0 {
+			age = max(age, now.Sub(time.UnixMilli(last.timestampMillis)))
 		}
 	}
 	t.RecordsBehind, t.SecondsBehind = &records, new(age.Round(100*time.Millisecond).Seconds())
 	return ""
 }
 
-// Measure is what a broker knows by itself of a topic of a link, for metrics.
+// Measure holds a broker's metrics for a topic of a link.
 type Measure struct {
 	Link, Topic string
-	// State is the topic's if this broker is the steward, else empty: one broker of the cluster tells it.
+	// State is empty unless this broker is the coordinator, so that one broker of the cluster reports it.
 	State string
-	// Late says that the source has got records since the promotion; it goes with State.
+	// Late reports that the source has received records since the promotion. It is set only with State.
 	Late bool
-	// Leads says that the other fields count partitions that this broker leads.
+	// Leads reports that this broker leads partitions of the topic, which the other fields count.
 	Leads         bool
 	RecordsBehind int64
-	// SecondsBehind is how long ago the partition that is furthest behind had all of the source's records.
+	// SecondsBehind is how long ago the partition that lags most had all of the source's records.
 	SecondsBehind float64
 	Cuts          int64
 }
 
-// Measures returns the metrics of all links' topics. It asks nobody.
+// Measures returns the metrics of all links' topics. It sends no requests.
 func (s *Service) Measures() (all []Measure) {
 	img := s.Node.Image()
 	for _, spec := range img.Links() {
 		byName := map[string]*Measure{}
-		names := img.FollowedTopics(spec.Name)
-		for _, name := range names {
+		for _, name := range img.FollowedTopics(spec.Name) {
 			m := &Measure{Link: spec.Name, Topic: name}
-			if state, _ := img.FollowState(name); s.isSteward(img) {
-				if m.State = string(state); state == metadata.Following && spec.Paused {
-					m.State = paused
+			if state, _ := img.FollowState(name); s.isCoordinator(img) {
+				m.State = string(state)
+				if state == metadata.Following && spec.Paused {
+					m.State = statePaused
 				} else if state == metadata.Sealed {
 					m.State = string(metadata.Promoting)
 				}
@@ -210,15 +292,15 @@ func (s *Service) Measures() (all []Measure) {
 			}
 			byName[name] = m
 		}
-		if l := s.running(spec.Name); l != nil {
-			for _, c := range l.copier.shared.Load().copies {
-				if m, r := byName[c.tp.Topic], c.reported(); m != nil {
-					m.Leads, m.RecordsBehind, m.Cuts = true, m.RecordsBehind+r.behind, m.Cuts+r.cuts
-					m.SecondsBehind = max(m.SecondsBehind, time.Since(r.caughtUp).Seconds())
+		if l := s.runningLinks()[spec.Name]; l != nil {
+			for _, mirror := range l.mirrors.shared.Load().mirrors {
+				if m, r := byName[mirror.tp.Topic], mirror.currentReport(); m != nil {
+					m.Leads, m.RecordsBehind, m.Cuts = true, m.RecordsBehind+r.lag, m.Cuts+r.truncations
+					m.SecondsBehind = max(m.SecondsBehind, time.Since(r.caughtUpAt).Seconds())
 				}
 			}
 		}
-		for _, name := range names {
+		for _, name := range sortedKeys(byName) {
 			all = append(all, *byName[name])
 		}
 	}

@@ -13,19 +13,22 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// transactionNote, with a transactional id, has the id's producer until the coordinator here has taken it over.
-const transactionNote = "transaction/"
-
-// movedProducer is the producer that a transactional id has at the source.
+// movedProducer is the producer that a transactional ID has at the source.
 type movedProducer struct {
 	ID            int64 `json:"id"`
 	Epoch         int16 `json:"epoch"`
 	TimeoutMillis int32 `json:"timeoutMillis"`
 }
 
-// eachProducer calls fn for the producers that these partitions remember here.
-func (l *link) eachProducer(ctx context.Context, partitions map[partition]int32,
-	fn func(ownBroker, partition, kmsg.DescribeProducersResponseTopicPartitionActiveProducer) error) error {
+// activeProducer is a producer that a partition of this cluster knows.
+type activeProducer struct {
+	producerState
+	epoch            int16
+	coordinatorEpoch int32
+}
+
+// describeProducers returns the producers of local partitions, sorted by partition.
+func (l *link) describeProducers(ctx context.Context, partitions map[partition]int32) (all []activeProducer, _ error) {
 	for leader, led := range l.byLeader(partitions) {
 		r := kmsg.NewPtrDescribeProducersRequest()
 		for topic, numbers := range byTopic(led) {
@@ -33,64 +36,73 @@ func (l *link) eachProducer(ctx context.Context, partitions map[partition]int32,
 		}
 		resp, err := r.RequestWith(ctx, leader)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-					return err
+					return nil, err
 				}
-				for _, producer := range p.ActiveProducers {
-					if err := fn(leader, partition{Topic: t.Topic, Partition: p.Partition}, producer); err != nil {
-						return err
-					}
+				for _, a := range p.ActiveProducers {
+					all = append(all, activeProducer{producerState{partition{Topic: t.Topic, Partition: p.Partition},
+						a.ProducerID, a.CoordinatorEpoch >= 0, a.CurrentTxnStartOffset}, int16(a.ProducerEpoch), a.CoordinatorEpoch})
 				}
 			}
 		}
 	}
-	return nil
+	slices.SortFunc(all, func(a, b activeProducer) int {
+		return cmp.Or(comparePartitions(a.tp, b.tp), cmp.Compare(a.id, b.id))
+	})
+	return all, nil
 }
 
-// abortTransactions ends the transactions that are open in sealed partitions. Their coordinators are the source's.
+func (l *link) localProducers(ctx context.Context, partitions map[partition]int32) (states []producerState, _ error) {
+	producers, err := l.describeProducers(ctx, partitions)
+	for _, p := range producers {
+		states = append(states, p.producerState)
+	}
+	return states, err
+}
+
+// abortTransactions aborts the transactions that are open in sealed partitions. Their coordinators are at the source.
 func (l *link) abortTransactions(ctx context.Context, partitions map[partition]int32) error {
-	return l.eachProducer(ctx, partitions, func(leader ownBroker, tp partition,
-		p kmsg.DescribeProducersResponseTopicPartitionActiveProducer) error {
-		// Once the topic is promoted, the open transactions are this cluster's.
-		if state, _ := l.Node.Image().FollowState(tp.Topic); p.CurrentTxnStartOffset < 0 || state != metadata.Sealed {
-			return nil
+	producers, err := l.describeProducers(ctx, partitions)
+	for _, p := range producers {
+		// Once the topic is promoted, open transactions belong to this cluster.
+		if state, _ := l.Node.Image().FollowState(p.tp.Topic); p.openFrom < 0 || state != metadata.Sealed {
+			continue
 		}
-		l.log.Warn("a transaction that was open at the source is aborted", "partition", tp.String(), "producer",
-			p.ProducerID, "from", p.CurrentTxnStartOffset)
+		l.log.Warn("aborting a transaction that was open at the source", "partition", p.tp.String(), "producer", p.id,
+			"from", p.openFrom)
 		r := &kmsg.WriteTxnMarkersRequest{Version: 1, Markers: []kmsg.WriteTxnMarkersRequestMarker{{
-			ProducerID: p.ProducerID, ProducerEpoch: int16(p.ProducerEpoch), CoordinatorEpoch: max(p.CoordinatorEpoch, 0),
-			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}},
+			ProducerID: p.id, ProducerEpoch: p.epoch, CoordinatorEpoch: max(p.coordinatorEpoch, 0),
+			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: p.tp.Topic, Partitions: []int32{p.tp.Partition}}},
 		}}}
-		resp, err := r.RequestWith(ctx, leader)
+		resp, err := r.RequestWith(ctx, l.leaderOf(p.tp))
+		if err == nil {
+			err = kerr.ErrorForCode(resp.Markers[0].Topics[0].Partitions[0].ErrorCode)
+		}
 		if err != nil {
 			return err
 		}
-		return kerr.ErrorForCode(resp.Markers[0].Topics[0].Partitions[0].ErrorCode)
-	})
+	}
+	return err
 }
 
-// noteTransactions leaves a note for each transactional id whose producer has written to these partitions, so that it
-// can go on here without a restart. A source that is too old to tell, or refuses to, has none.
-func (l *link) noteTransactions(ctx context.Context, partitions map[partition]int32) error {
+// recordTransactions writes a note for each transactional ID whose producer has written to the partitions, so that it
+// can continue here without a restart. A source that is too old to list them, or denies it, has none.
+func (l *link) recordTransactions(ctx context.Context, partitions map[partition]int32) error {
 	list := kmsg.NewPtrListTransactionsRequest()
-	err := l.eachProducer(ctx, partitions, func(_ ownBroker, _ partition,
-		p kmsg.DescribeProducersResponseTopicPartitionActiveProducer) error {
-		if p.CoordinatorEpoch >= 0 { // a marker has ended one of its transactions
-			list.ProducerIDFilters = append(list.ProducerIDFilters, p.ProducerID)
+	producers, err := l.localProducers(ctx, partitions)
+	for _, p := range producers {
+		if p.hasMarker {
+			list.ProducerIDFilters = append(list.ProducerIDFilters, p.id)
 		}
-		return nil
-	})
+	}
 	if err != nil || len(list.ProducerIDFilters) == 0 {
 		return err
 	}
-	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, l.source)
-	if err != nil || !slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
-		return k.ApiKey == list.Key()
-	}) {
+	if supported, err := l.source.supports(ctx, kmsg.ListTransactions); !supported {
 		return err
 	}
 	slices.Sort(list.ProducerIDFilters)
@@ -113,29 +125,26 @@ func (l *link) noteTransactions(ctx context.Context, partitions map[partition]in
 			notes[transactionNote+t.TransactionalID] = asJSON(movedProducer{t.ProducerID, t.ProducerEpoch, t.TimeoutMillis})
 		}
 	}
-	return l.note(ctx, notes)
+	return l.writeNotes(ctx, notes)
 }
 
-// adoptTransactions takes over the noted ids that this broker coordinates, once a topic is sealed. Before that the
-// promotion may still fail, and the producers go on at the source.
+// adoptTransactions adopts the recorded IDs that this broker coordinates, once a topic is sealed. Before that the
+// promotion may still fail, and the producers continue at the source.
 func (l *link) adoptTransactions(ctx context.Context) {
 	for {
-		news, img, wait := l.news.Wait(), l.Node.Image(), l.interval()
-		if notes := img.LinkNotes(l.Name, transactionNote); len(notes) > 0 &&
-			slices.ContainsFunc(img.FollowedTopics(l.Name), func(topic string) bool {
-				state, _ := img.FollowState(topic)
-				return !state.Copy()
-			}) {
+		changed, img, wait := l.changed.Wait(), l.Node.Image(), l.interval()
+		notes := img.LinkNotes(l.Name, transactionNote)
+		if len(notes) > 0 && len(topicsIn(img, l.Name, metadata.Sealed, metadata.Promoted)) > 0 {
 			done := map[string]string{}
 			for id, text := range notes {
 				if err := l.adopt(ctx, id, text); err == nil {
 					done[transactionNote+id] = ""
 				}
 			}
-			_ = l.note(ctx, done) // a note that stays is found to be done next time
-			wait = firstPause
+			_ = l.writeNotes(ctx, done) // adopting an ID again changes nothing
+			wait = minBackoff
 		}
-		if !sleep(ctx, wait, news) {
+		if !sleep(ctx, wait, changed) {
 			return
 		}
 	}
@@ -143,18 +152,18 @@ func (l *link) adoptTransactions(ctx context.Context) {
 
 var errElsewhere = errors.New("another broker coordinates it")
 
-// adopt leaves an id alone that is known here already: its producer has moved before.
+// adopt skips an ID that is already known here: its producer has moved earlier.
 func (l *link) adopt(ctx context.Context, id, text string) error {
 	var p movedProducer
 	if json.Unmarshal([]byte(text), &p) != nil {
-		return nil //nolint:nilerr // nobody can use the note, so it goes
+		return nil //nolint:nilerr // an unreadable note is removed
 	}
 	coordinator, err := l.Coordinator(ctx, metadata.TransactionStateTopic, id)
 	if err != nil || coordinator != l.Node.NodeID() {
 		return cmp.Or(err, errElsewhere)
 	}
 	resp, err := (&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{id}}).RequestWith(ctx,
-		ownBroker{l.Service, coordinator})
+		localBroker{l.Service, coordinator})
 	if err != nil {
 		return err
 	}

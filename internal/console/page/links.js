@@ -1,4 +1,4 @@
-// Links to other clusters: how far each copy is, and the commands of `kbroker follow`.
+// Cluster links: the lag of each mirror, the state of each group, and the commands of `kbroker follow`.
 
 import { call, reason } from "./api.js";
 import { badge, button, h, muted, notice, patch } from "./dom.js";
@@ -9,16 +9,23 @@ import { about, href } from "./page.js";
 
 /**
  * @typedef {{name: string, state: string, partitions: number, recordsBehind?: number, secondsBehind?: number,
- *   trouble?: string, note?: string}} Copy
+ *   trouble?: string, note?: string}} Mirror
  */
 /**
  * @typedef {{name: string, from: string[], state: string, forward?: boolean, writable?: boolean, healthy: boolean,
- *   parts: Record<string, string> | null, topics: Copy[], notCopied?: Record<string, string>,
- *   usersWithoutPassword?: string}} Link
+ *   parts: Record<string, string> | null, topics: Mirror[], notCopied?: Record<string, string>,
+ *   usersWithoutPassword?: string, groups?: Group[], accepted?: string[], settings: Settings}} Link
+ */
+/** @typedef {{name: string, state: string, detail?: string}} Group */
+/**
+ * @typedef {{topics?: string[], exclude?: string[], bytesPerSecond?: number, interval: string, noGroups?: boolean,
+ *   noRights?: boolean}} Settings
  */
 
 const pageRows = 50;
-/** A promotion has to end before the page gives up its call. */
+/** Other group states need attention. @type {Record<string, "good" | "warn">} */
+const groupLooks = { synced: "good", moved: "good", behind: "warn", waiting: "warn" };
+/** A promotion must finish before the page's request times out. */
 const promotionWait = "30s";
 
 /** @param {string} name */
@@ -29,7 +36,7 @@ export function show(page) {
   const all = h("div", "stack");
   page.show(
     { title: "Links", actions: about.writes && button("Follow a Kafka", start, "primary") },
-    h("div", "filters", searchField(page, "Search topics")),
+    h("div", "filters", searchField(page, "Search topics and groups")),
     all,
   );
   /** @type {Link[] | undefined} */
@@ -38,14 +45,14 @@ export function show(page) {
     links &&
     patch(
       all,
-      links.length === 0 && h("div", "card empty", "There is no link. A link keeps a living copy of another Kafka."),
+      links.length === 0 && h("div", "card empty", "There is no link. A link mirrors the topics of another Kafka cluster."),
       links.map((link) => section(page, link)),
     );
   page.load([], async (signal) => {
     links = await call("GET", "follow", undefined, { signal });
     paint();
   });
-  // A status asks the source, so searching and paging work with the last one.
+  // A status queries the source, so searching and paging reuse the latest one.
   addEventListener("hashchange", paint, { signal: page.signal });
   page.watch(["q"], paint);
 }
@@ -53,19 +60,20 @@ export function show(page) {
 /** @param {import("./page.js").Page} page @param {Link} link */
 function section(page, link) {
   const notCopied = Object.entries(link.notCopied ?? {}).map(
-    ([name, trouble]) => /** @type {Copy} */ ({ name, state: "not copied", partitions: -1, trouble }),
+    ([name, trouble]) => /** @type {Mirror} */ ({ name, state: "not copied", partitions: -1, trouble }),
   );
   const wanted = page.get("q").trim().toLowerCase();
   const rows = [...notCopied, ...link.topics]
     .filter((t) => t.name.toLowerCase().includes(wanted))
     .toSorted((a, b) => Number(!a.trouble) - Number(!b.trouble));
-  const param = `skip.${link.name}`;
-  const asked = Number(page.get(param));
-  const skip = asked > 0 && asked < rows.length ? Math.floor(asked) : 0;
+  const groups = (link.groups ?? [])
+    .filter((g) => g.name.toLowerCase().includes(wanted))
+    .toSorted((a, b) => Number(a.state in groupLooks) - Number(b.state in groupLooks));
   const problems = Object.entries(link.parts ?? {})
     .filter(([, text]) => text !== "ok")
     .map(([part, text]) => `${words(part)}: ${text}`);
   if (link.usersWithoutPassword) problems.push(`These users need a password here: ${link.usersWithoutPassword}`);
+  for (const difference of link.accepted ?? []) problems.push(`Accepted difference: ${difference}`);
   return h(
     "section",
     { class: "stack", "data-key": link.name, "aria-label": `Link ${link.name}` },
@@ -83,7 +91,7 @@ function section(page, link) {
             ? badge(words(link.state), "warn")
             : link.healthy
               ? badge("Healthy", "good")
-              : badge("In trouble", "bad"),
+              : badge("Unhealthy", "bad"),
           link.forward && badge("Forwards writes"),
           link.writable && badge("Writable"),
           muted(`from ${link.from.join(", ")}`),
@@ -91,25 +99,28 @@ function section(page, link) {
       ),
       about.writes && link.state !== "ending" && h("div", "actions", commands(link)),
     ),
-    h(
-      "div",
-      "card",
-      pagedTable(
-        page,
-        copies(link),
-        { rows: rows.slice(skip, skip + pageRows), total: rows.length, skip, problems },
-        param,
-      ),
-    ),
+    card(page, topicTable(link), rows, `skip.${link.name}`, problems),
+    groups.length > 0 && card(page, groupTable(link), groups, `groups.${link.name}`, []),
   );
 }
 
-/** @param {Link} link @returns {import("./lists.js").Table<Copy>} */
-const copies = (link) => ({
+/**
+ * @template T @param {import("./page.js").Page} page @param {import("./lists.js").Table<T>} table @param {T[]} rows
+ * @param {string} param The parameter of the page's address that holds the first row. @param {string[]} problems
+ */
+function card(page, table, rows, param, problems) {
+  const requested = Number(page.get(param));
+  const skip = requested > 0 && requested < rows.length ? Math.floor(requested) : 0;
+  const list = { rows: rows.slice(skip, skip + pageRows), total: rows.length, skip, problems };
+  return h("div", "card", pagedTable(page, table, list, param));
+}
+
+/** @param {Link} link @returns {import("./lists.js").Table<Mirror>} */
+const topicTable = (link) => ({
   label: `Topics of ${link.name}`,
   key: (t) => t.name,
   open: (t) => href("topics", t.name),
-  empty: "No topic.",
+  empty: "No topics.",
   columns: [
     {
       head: "Topic",
@@ -132,43 +143,64 @@ const copies = (link) => ({
   ],
 });
 
+/** @param {Link} link @returns {import("./lists.js").Table<Group>} */
+const groupTable = (link) => ({
+  label: `Groups of ${link.name}`,
+  key: (g) => g.name,
+  open: (g) => href("groups", g.name),
+  empty: "No groups.",
+  columns: [
+    {
+      head: "Group",
+      look: "wrap",
+      cell: (g) => [h("span", "name", g.name), g.detail && h("small", {}, reason(g.detail))],
+    },
+    { head: "State", look: "s", cell: (g) => badge(words(g.state), groupLooks[g.state] ?? "bad") },
+  ],
+});
+
 /** @param {Link} link */
 function commands(link) {
-  const copied = link.topics.filter((t) => t.state !== "promoted");
-  /** @param {string} label @param {string} what @param {string} effect @param {string} done */
-  const simple = (label, what, effect, done) =>
+  const mirrors = link.topics.filter((t) => t.state !== "promoted");
+  /** @param {string} label @param {string} action @param {string} effect @param {string} done */
+  const simple = (label, action, effect, done) =>
     button(label, () =>
       dialog({
         title: `${label} ${link.name}`,
         content: h("p", {}, effect),
         confirm: label,
-        run: () => call("POST", `${path(link.name)}/${what}`).then(() => done),
+        run: () => call("POST", `${path(link.name)}/${action}`).then(() => done),
       }),
     );
   return [
+    button("Edit", () => edit(link)),
     link.state !== "paused" &&
-      simple("Pause", "pause", "Nothing is copied, and forwarded producers wait.", "The link is paused."),
-    (link.state === "paused" || copied.some((t) => t.state === "stopped")) &&
-      simple("Resume", "resume", "The copies go on. Stopped topics are tried again.", "The link goes on."),
-    copied.length > 0 && button("Promote", () => promote(link, copied.length)),
+      simple("Pause", "pause", "Mirroring stops, and forwarded producers wait.", "The link is paused."),
+    (link.state === "paused" || mirrors.some((t) => t.state === "stopped" || t.state === "unverified")) &&
+      simple("Resume", "resume", "Mirroring continues. Stopped and unverified topics are retried.", "Link resumed."),
+    link.topics.some((t) => t.state === "promoted" && t.trouble) &&
+      simple("Recover", "recover", "The source's late records are appended at new offsets.", "Late records recovered."),
+    mirrors.length > 0 && button("Promote", () => promote(link, mirrors.length)),
     button("Stop", () => stop(link)),
   ];
 }
+
+const checkbox = (checked = false) => Object.assign(h("input", { type: "checkbox" }), { checked });
 
 function start() {
   const name = input("", { required: true, maxlength: 64 });
   const from = input("", { required: true, placeholder: "kafka-1:9092" });
   const topics = input("", { placeholder: "orders.*" });
   const since = input("", { placeholder: "1h" });
-  const [shadow, forward] = [h("input", { type: "checkbox" }), h("input", { type: "checkbox" })];
+  const [shadow, forward] = [checkbox(), checkbox()];
   dialog({
     title: "Follow a Kafka",
     content: [
       field("Name", name),
-      field("Source", from, "For TLS or a login, use kbroker follow start with --from-config."),
-      field("Topics", topics, "A regular expression for whole names. Empty for all topics."),
-      field("Since", since, "How old the first records may be. Empty for all records."),
-      h("label", "check", shadow, "Only topics: no groups, rights and quotas"),
+      field("Source", from, "For TLS or SASL, use kbroker follow start with --from-config."),
+      field("Topics", topics, "A regular expression that matches whole names. Empty for all topics."),
+      field("Since", since, "Skip records older than this. Empty for all records."),
+      h("label", "check", shadow, "Topics only: no groups, ACLs or quotas"),
       h("label", "check", forward, "Forward writes to the source"),
     ],
     confirm: "Follow",
@@ -181,14 +213,75 @@ function start() {
         noRights: shadow.checked,
         forward: forward.checked,
       });
-      return "The link is made.";
+      return "Link created.";
+    },
+  });
+}
+
+/** @param {string} text */
+const lines = (text) => text.split("\n").map((line) => line.trim());
+
+/** Reads NAME=VALUE lines. A line that ends with a backslash continues on the next. @param {string} text */
+function parseProperties(text) {
+  const entries = lines(text.replace(/\\\r?\n\s*/g, "")).filter((line) => line && !/^[#!]/.test(line));
+  return Object.fromEntries(
+    entries.map((line, n) => {
+      const at = line.indexOf("=");
+      if (at < 1) throw new Error(`client property ${n + 1} is not NAME=VALUE`);
+      return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
+    }),
+  );
+}
+
+/** Sends only the settings that were changed. @param {Link} link */
+function edit(link) {
+  const { settings } = link;
+  /** @param {string[]} items */
+  const area = (items = []) => Object.assign(h("textarea", { rows: 2, spellcheck: "false" }), { value: items.join("\n") });
+  const from = input(link.from.join(","), { required: true });
+  const [topics, exclude, properties] = [area(settings.topics), area(settings.exclude), area()];
+  const rate = input(settings.bytesPerSecond ?? "", { placeholder: "50MiB" });
+  const interval = input(settings.interval);
+  const [groups, rights] = [checkbox(!settings.noGroups), checkbox(!settings.noRights)];
+  const forward = checkbox(link.forward);
+  const read = () => ({
+    from: [from.value.trim()],
+    topics: lines(topics.value),
+    exclude: lines(exclude.value),
+    properties: parseProperties(properties.value),
+    rate: rate.value.trim(),
+    interval: interval.value.trim(),
+    noGroups: !groups.checked,
+    noRights: !rights.checked,
+    forward: forward.checked,
+  });
+  const before = new Map(Object.entries(read()).map(([name, value]) => [name, JSON.stringify(value)]));
+  dialog({
+    title: `Edit ${link.name}`,
+    content: [
+      field("Source", from),
+      field("Client properties", properties, "NAME=VALUE lines that replace all stored ones. Empty keeps them."),
+      field("Topics", topics, "One regular expression per line. Empty for all topics."),
+      field("Excluded topics", exclude),
+      field("Rate", rate, "Maximum bytes per second. Empty for no limit."),
+      field("Sync interval", interval),
+      h("label", "check", groups, "Copy group offsets"),
+      h("label", "check", rights, "Copy ACLs and quotas"),
+      h("label", "check", forward, "Forward writes to the source"),
+    ],
+    confirm: "Save",
+    run: async () => {
+      const changed = Object.entries(read()).filter(([name, value]) => JSON.stringify(value) !== before.get(name));
+      if (changed.length === 0) return "Nothing was changed.";
+      await call("PATCH", path(link.name), Object.fromEntries(changed));
+      return "Link updated.";
     },
   });
 }
 
 /** @param {Link} link @param {number} topics */
 function promote(link, topics) {
-  const force = h("input", { type: "checkbox" });
+  const [force, acceptLoss] = [checkbox(), checkbox()];
   const waiting = h("div", { role: "status" });
   dialog({
     title: `Promote ${link.name}`,
@@ -196,20 +289,20 @@ function promote(link, topics) {
       h(
         "p",
         {},
-        `This makes ${count(topics, "topic")} this cluster's own, once nobody writes at the source and the copies `,
-        "have everything. What is written here afterwards doesn't flow back.",
+        `This makes ${count(topics, "topic")} writable, once no producer writes to the source and the mirrors have `,
+        "caught up. Records written here afterwards are not copied back.",
       ),
-      h("label", "check", force, "The source is gone: take what is here, also if records lack"),
+      h("label", "check", force, "The source is gone: do not wait, even if records are missing"),
+      h("label", "check", acceptLoss, "Accept differences in topics, settings, groups, ACLs and schemas"),
       waiting,
     ],
     confirm: "Promote",
     danger: true,
     run: async () => {
-      patch(waiting, notice("Waiting until the source is quiet. Closing this doesn't end the promotion.", ""));
-      await call("POST", `${path(link.name)}/promote`, { wait: promotionWait, force: force.checked }).finally(() =>
-        patch(waiting),
-      );
-      return "The topics take writes now.";
+      patch(waiting, notice("Waiting for the source to be quiet. Closing this does not cancel the promotion.", ""));
+      const request = { wait: promotionWait, force: force.checked, acceptLoss: acceptLoss.checked };
+      await call("POST", `${path(link.name)}/promote`, request).finally(() => patch(waiting));
+      return "The topics accept writes now.";
     },
   });
 }
@@ -218,9 +311,14 @@ function promote(link, topics) {
 function stop(link) {
   dialog({
     title: `Stop ${link.name}`,
-    content: h("p", {}, "The link ends without asking the source. Its topics keep what they have, and take writes."),
+    content: h(
+      "p",
+      {},
+      "This removes the link. Its topics keep their records and accept writes. ",
+      "Topics that were not promoted may be missing records.",
+    ),
     confirm: "Stop",
     danger: true,
-    run: () => call("DELETE", path(link.name)).then(() => "The link has ended."),
+    run: () => call("DELETE", path(link.name)).then(() => "Link removed."),
   });
 }

@@ -3,6 +3,7 @@ package clusterlink
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,35 +16,53 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// A note for each ACL and quota says that it came from the source. Only those go when the source drops them: what was
-// set here stays.
-const (
-	aclNote   = "acl/"
-	quotaNote = "quota/"
-	// usersNote names the source's users that have no password here.
-	usersNote = "users"
-	// rightsAtATime bounds one change of the metadata.
-	rightsAtATime = 1000
-	// usersNamed is how many users a note names.
-	usersNamed = 50
+// maxUsersListed is how many users a usersNote names.
+const maxUsersListed = 50
+
+var (
+	// errUnsupported reports that the source does not have an API.
+	errUnsupported = errors.New("the source does not support listing them")
+	// errRejected reports that this cluster does not accept an ACL or quota of the source.
+	errRejected = errors.New("was rejected here")
 )
 
-// syncACLs makes the source's ACLs here, and deletes those of them that the source no longer has.
-func (l *link) syncACLs(ctx context.Context) error {
+// isPermanent reports whether retrying would not help to copy ACLs or quotas.
+func isPermanent(err error) bool {
+	kafka, responded := errors.AsType[*kerr.Error](err)
+	return responded && !kafka.Retriable || errors.Is(err, errUnsupported) || errors.Is(err, errRejected)
+}
+
+// orUnsupported returns errUnsupported if that is why a request has failed.
+func (l *link) orUnsupported(ctx context.Context, key kmsg.Key, err error) error {
+	if supported, unknown := l.source.supports(ctx, key); !supported && unknown == nil {
+		return errUnsupported
+	}
+	return err
+}
+
+func describeAllACLs() *kmsg.DescribeACLsRequest {
 	r := kmsg.NewPtrDescribeACLsRequest()
 	r.ResourceType, r.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
 	r.Operation, r.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	resp, err := r.RequestWith(ctx, l.source)
-	if err != nil || resp.ErrorCode == kerr.SecurityDisabled.Code {
-		return err
+	return r
+}
+
+// syncACLs creates the source's ACLs here, and deletes those of them that the source no longer has.
+func (l *link) syncACLs(ctx context.Context) error {
+	resp, err := describeAllACLs().RequestWith(ctx, l.source)
+	if err != nil {
+		return l.orUnsupported(ctx, kmsg.DescribeACLs, err)
+	}
+	if resp.ErrorCode == kerr.SecurityDisabled.Code {
+		return nil
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return err
 	}
-	theirs := map[string]string{}
+	wanted := map[string]string{}
 	for _, res := range resp.Resources {
 		for _, e := range res.ACLs {
-			theirs[asJSON(metadata.ACL{
+			wanted[asJSON(metadata.ACL{
 				ACLPattern: metadata.ACLPattern{ResourceType: int8(res.ResourceType), PatternType: int8(res.ResourcePatternType),
 					Name: res.ResourceName},
 				ACLEntry: metadata.ACLEntry{Principal: e.Principal, Host: e.Host, Operation: int8(e.Operation),
@@ -51,7 +70,7 @@ func (l *link) syncACLs(ctx context.Context) error {
 			})] = "copied"
 		}
 	}
-	return l.mirror(ctx, aclNote, theirs, func(changes map[string]string) (refused map[string]error, err error) {
+	return l.reconcile(ctx, aclNote, wanted, func(changes map[string]string) (rejected map[string]error, err error) {
 		var create metadata.CreateACLs
 		var remove metadata.DeleteACLs
 		var created [][]string
@@ -83,13 +102,13 @@ type quota struct {
 // syncQuotas sets the source's quotas here, and removes those of them that the source no longer has.
 func (l *link) syncQuotas(ctx context.Context) error {
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, l.source)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
 	if err != nil {
+		return l.orUnsupported(ctx, kmsg.DescribeClientQuotas, err)
+	}
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return err
 	}
-	theirs := map[string]string{}
+	wanted := map[string]string{}
 	for _, e := range resp.Entries {
 		var entity []metadata.QuotaEntityPart
 		for _, part := range e.Entity {
@@ -97,10 +116,10 @@ func (l *link) syncQuotas(ctx context.Context) error {
 		}
 		slices.SortFunc(entity, func(a, b metadata.QuotaEntityPart) int { return strings.Compare(a.Type, b.Type) })
 		for _, v := range e.Values {
-			theirs[asJSON(quota{entity, v.Key})] = asJSON(v.Value)
+			wanted[asJSON(quota{entity, v.Key})] = asJSON(v.Value)
 		}
 	}
-	return l.mirror(ctx, quotaNote, theirs, func(changes map[string]string) (map[string]error, error) {
+	return l.reconcile(ctx, quotaNote, wanted, func(changes map[string]string) (map[string]error, error) {
 		var op metadata.AlterClientQuotas
 		var keys [][]string
 		at := map[string]int{}
@@ -110,7 +129,8 @@ func (l *link) syncQuotas(ctx context.Context) error {
 			if err := json.Unmarshal([]byte(key), &q); err != nil {
 				return nil, err
 			}
-			if change.Key = q.Key; value != "" {
+			change.Key = q.Key
+			if value != "" {
 				if err := json.Unmarshal([]byte(value), &change.Value); err != nil {
 					return nil, err
 				}
@@ -126,58 +146,58 @@ func (l *link) syncQuotas(ctx context.Context) error {
 	})
 }
 
-// doEach carries out an operation whose result has a refusal for each list of keys, and returns those that there are.
+// doEach applies an operation whose result has an entry for each list of keys, and returns the errors by key.
 func (l *link) doEach(ctx context.Context, op metadata.Operation, keys [][]string) (map[string]error, error) {
 	result, err := l.do(ctx, op)
 	if err != nil {
 		return nil, err
 	}
-	refused := map[string]error{}
+	rejected := map[string]error{}
 	for i, r := range result.([]*metadata.Refusal) {
 		for _, key := range keys[i] {
 			if r != nil {
-				refused[key] = r
+				rejected[key] = r
 			}
 		}
 	}
-	return refused, nil
+	return rejected, nil
 }
 
-// mirror compares what the source has with the notes of what was copied, has apply carry out the difference, and notes
-// it. An empty value says that the thing is gone.
-func (l *link) mirror(ctx context.Context, prefix string, theirs map[string]string,
-	apply func(changes map[string]string) (refused map[string]error, err error)) (first error) {
+// reconcile compares what the source has with the notes of what was copied, passes the changes to apply, and records
+// them. An empty value is a deletion.
+func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]string,
+	apply func(changes map[string]string) (rejected map[string]error, err error)) (first error) {
 	copied := l.Node.Image().LinkNotes(l.Name, prefix)
 	all := maps.Clone(copied)
-	maps.Copy(all, theirs)
+	maps.Copy(all, wanted)
 	changed := slices.DeleteFunc(slices.Sorted(maps.Keys(all)),
-		func(key string) bool { return copied[key] == theirs[key] })
-	for some := range slices.Chunk(changed, rightsAtATime) {
+		func(key string) bool { return copied[key] == wanted[key] })
+	for some := range slices.Chunk(changed, maxNotesPerWrite) {
 		changes, notes := map[string]string{}, map[string]string{}
 		for _, key := range some {
-			changes[key] = theirs[key]
+			changes[key] = wanted[key]
 		}
-		refused, err := apply(changes)
+		rejected, err := apply(changes)
 		if err != nil {
 			return err
 		}
 		for _, key := range some {
-			if refused[key] == nil {
+			if rejected[key] == nil {
 				notes[prefix+key] = changes[key]
 			} else if first == nil {
-				first = fmt.Errorf("%s is refused here: %s", key, refused[key].Error())
+				first = fmt.Errorf("%s %w: %s", key, errRejected, rejected[key].Error())
 			}
 		}
-		if err := l.note(ctx, notes); err != nil {
+		if err := l.writeNotes(ctx, notes); err != nil {
 			return err
 		}
 	}
 	return first
 }
 
-// syncUsers notes which of the source's SCRAM users need a password here: Kafka tells names, and never keys.
+// syncUsers records which of the source's SCRAM users need a password here: Kafka returns names, never credentials.
 func (l *link) syncUsers(ctx context.Context) error {
-	own := newSource(l.Link) // without the right, Kafka 4.4 answers nothing more on that connection
+	own := l.newSource(l.Link) // without the permission, Kafka 4.4 stops responding on that connection
 	defer own.close()
 	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, own)
 	if err == nil {
@@ -194,13 +214,6 @@ func (l *link) syncUsers(ctx context.Context) error {
 			missing = append(missing, u.User)
 		}
 	}
-	if slices.Sort(missing); len(missing) > usersNamed {
-		missing = append(missing[:usersNamed], fmt.Sprintf("and %d more", len(missing)-usersNamed))
-	}
-	return l.note(ctx, map[string]string{usersNote: strings.Join(missing, ", ")})
-}
-
-func asJSON(v any) string {
-	b, _ := json.Marshal(v) // only numbers that JSON lacks fail, and leave the text empty
-	return string(b)
+	slices.Sort(missing)
+	return l.writeNotes(ctx, map[string]string{usersNote: strings.Join(firstOf(missing, maxUsersListed), ", ")})
 }

@@ -74,7 +74,7 @@ func (s *simSource) elect(unclean bool) {
 	}
 }
 
-// endOf is Kafka's answer to where an epoch has ended.
+// endOf is Kafka's response for where an epoch has ended.
 func (s *simSource) endOf(epoch int32) (found int32, end int64) {
 	if epoch > s.epoch {
 		return -1, -1
@@ -144,8 +144,8 @@ func (s *simSource) fetch(p kmsg.FetchRequestTopicPartition) kmsg.FetchResponseT
 	return row
 }
 
-// simCopy is a partition here with two replicas, of which either leads and copies.
-type simCopy struct {
+// simMirror is a partition here with two replicas, of which either leads and copies.
+type simMirror struct {
 	t        *testing.T
 	source   *simSource
 	replicas [2]*replica.Partition
@@ -154,8 +154,8 @@ type simCopy struct {
 	now      time.Time
 }
 
-func newSimCopy(t *testing.T, source *simSource) *simCopy {
-	w := &simCopy{t: t, source: source, now: time.UnixMilli(1),
+func newSimMirror(t *testing.T, source *simSource) *simMirror {
+	w := &simMirror{t: t, source: source, now: time.UnixMilli(1),
 		info: metadata.PartitionInfo{Replicas: []int32{0, 1}, ISR: []int32{0, 1}}}
 	for id := range int32(2) {
 		m, err := dirs.OpenManager(t.Context(), dirs.ManagerConfig{FS: vfs.NewMem(vfs.MemOptions{}),
@@ -177,39 +177,39 @@ func newSimCopy(t *testing.T, source *simSource) *simCopy {
 }
 
 // lead makes a replica the leader. If it leads already, that is like a new process.
-func (w *simCopy) lead(id int32) {
+func (w *simMirror) lead(id int32) {
 	w.info.Leader = id
 	w.raise(w.info.LeaderEpoch + 1)
-	c := newCopy(w.replicas[id], w.now)
-	c.origin = origin{epoch: w.source.epoch, tombstoneLife: -1}
-	w.fetcher = newFetcher(w.source, []*partitionCopy{c}, 0, func() time.Time { return w.now })
+	c := newMirror(w.replicas[id], w.now)
+	c.origin = origin{epoch: w.source.epoch, deleteRetention: -1}
+	w.fetcher = newFetcher(w.source, []*mirror{c}, 0, func() time.Time { return w.now })
 }
 
-func (w *simCopy) raise(epoch int32) {
+func (w *simMirror) raise(epoch int32) {
 	w.info.LeaderEpoch, w.info.PartitionEpoch = max(w.info.LeaderEpoch, epoch), w.info.PartitionEpoch+1
 	for _, p := range w.replicas {
 		p.Update(new(w.info), 1)
 	}
 }
 
-// copyOnce is a round of the fetcher, and what the copier does about its report.
-func (w *simCopy) copyOnce() {
-	w.now = w.now.Add(longestPause)
-	w.fetcher.round(w.t.Context())
-	c := w.fetcher.copies[0]
-	r := c.reported()
-	if r.stop != "" {
-		w.t.Fatal(r.stop)
+// copyOnce is a round of the fetcher, and what the mirrorManager does about its report.
+func (w *simMirror) copyOnce() {
+	w.now = w.now.Add(maxBackoff)
+	w.fetcher.step(w.t.Context())
+	c := w.fetcher.mirrors[0]
+	r := c.currentReport()
+	if r.stopReason != "" {
+		w.t.Fatal(r.stopReason)
 	}
-	if r.stale {
-		c.tell(func(r *report) { r.stale = false })
+	if r.staleMetadata {
+		c.updateReport(func(r *report) { r.staleMetadata = false })
 		c.epoch = w.source.epoch
-		w.raise(max(w.source.epoch, r.epoch))
+		w.raise(max(w.source.epoch, r.neededEpoch))
 	}
 }
 
 // replicate is one fetch of the follower here.
-func (w *simCopy) replicate() {
+func (w *simMirror) replicate() {
 	leader, follower, epoch := w.replicas[w.info.Leader], w.replicas[1-w.info.Leader], w.info.LeaderEpoch
 	at, _ := follower.Following()
 	got, err := leader.ReadAsReplica(replica.ReplicaRead{ReplicaID: 1 - w.info.Leader, ReplicaEpoch: -1, Offset: at.Offset,
@@ -242,7 +242,7 @@ func bytesOf(r storage.Records) (b []byte) {
 
 // holds says whether a replica's records from the source's start on are a run of a history's batches, and returns where
 // they end.
-func (w *simCopy) holds(p *replica.Partition, h history) (end int64, ok bool) {
+func (w *simMirror) holds(p *replica.Partition, h history) (end int64, ok bool) {
 	start, end, _ := p.LogRange()
 	start = max(start, w.source.start)
 	var want, got []byte
@@ -268,7 +268,7 @@ func TestCopy_is_always_a_prefix_of_a_history_of_the_source(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			source := &simSource{rng: rng, old: seed%2 == 0}
-			w := newSimCopy(t, source)
+			w := newSimMirror(t, source)
 			for step := range 200 {
 				switch n := rng.IntN(100); {
 				case n < 30:
@@ -282,7 +282,7 @@ func TestCopy_is_always_a_prefix_of_a_history_of_the_source(t *testing.T) {
 				case n < 95:
 					source.start += rng.Int64N(source.log.end() - source.start + 1)
 				default:
-					cuts += int(w.fetcher.copies[0].reported().cuts)
+					cuts += int(w.fetcher.mirrors[0].currentReport().truncations)
 					w.lead(rng.Int32N(2))
 				}
 				for id, p := range w.replicas {
@@ -307,6 +307,6 @@ func TestCopy_is_always_a_prefix_of_a_history_of_the_source(t *testing.T) {
 		})
 	}
 	if cuts == 0 {
-		t.Error("no copy was ever cut back")
+		t.Error("no mirror was ever truncated")
 	}
 }

@@ -1,0 +1,101 @@
+package handlers
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// maxForwardWait limits how long a produce request blocks its connection, whatever its timeout.
+const maxForwardWait = 30 * time.Second
+
+// forward sends the appends for topics of a forwarding link to their source, and returns the other appends. The request
+// then waits for the source as it waits for a commit, so the connection's next requests are pipelined behind it.
+func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf func(int) string) []rowAppend {
+	timeout := time.Duration(p.r.Body.(*kmsg.ProduceRequest).TimeoutMillis) * time.Millisecond
+	ctx, cancel := context.WithTimeout(p.h.Context, min(max(timeout, time.Second), maxForwardWait))
+	defer cancel()
+	var partitions []storage.TopicPartition
+	var batches [][]byte
+	var results []*forwardedAppend
+	local := appends[:0]
+	for _, a := range appends {
+		topic, row := img.Topic(nameOf(a.topic)), &p.topics[a.topic].rows[a.row]
+		forward, err := false, error(nil)
+		if topic != nil {
+			forward, err = p.h.Links.Route(ctx, topic.Name)
+		}
+		switch {
+		case err != nil:
+			p.fail(row, err)
+			p.errs = true
+		case forward:
+			result := &forwardedAppend{Partition: a.part, row: row}
+			partitions = append(partitions, storage.TopicPartition{Topic: topic.Name, Partition: row.partition})
+			batches, results = append(batches, a.batch.Bytes()), append(results, result)
+			p.pending = append(p.pending, pendingAppend{p: result, topic: a.topic, row: a.row})
+		default:
+			local = append(local, a)
+		}
+	}
+	if len(results) > 0 {
+		p.h.Links.Forward(ctx, p.r.Conn, partitions, batches, func(i int, info storage.AppendInfo, err error) {
+			results[i].complete(info, err)
+		})
+	}
+	return local
+}
+
+// forwardedAppend takes the place of the partition in a pendingAppend. It counts as committed once the source has
+// acknowledged the batch, and writes the source's offset to the row only while the request waits for it.
+type forwardedAppend struct {
+	Partition
+	row *produceRow
+
+	mu        sync.Mutex
+	completed bool
+	info      storage.AppendInfo
+	err       error
+	waiter    func(error)
+}
+
+func (f *forwardedAppend) complete(info storage.AppendInfo, err error) {
+	f.mu.Lock()
+	f.completed, f.info, f.err = true, info, err
+	waiter := f.waiter
+	if waiter != nil {
+		f.row.info = info
+	}
+	f.mu.Unlock()
+	if waiter != nil {
+		waiter(err)
+	}
+}
+
+// Committed leaves the result to AwaitCommitted, which can also report an error.
+func (f *forwardedAppend) Committed(int64, int32) bool { return false }
+
+// AwaitCommitted is part of Partition.
+func (f *forwardedAppend) AwaitCommitted(_ int64, _ int32, done func(error)) (already bool, withdraw func()) {
+	f.mu.Lock()
+	completed, err := f.completed, f.err
+	if !completed {
+		f.waiter = done
+	} else if err == nil {
+		f.row.info = f.info
+	}
+	f.mu.Unlock()
+	if err != nil {
+		done(err)
+	}
+	return completed && err == nil, func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.waiter = nil
+	}
+}

@@ -1,0 +1,157 @@
+package clusterlink
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// The parts of a link, each of which has its own line in the status.
+const (
+	partTopics   = "topics"
+	partSettings = "settings"
+	partGroups   = "groups"
+	partACLs     = "acls"
+	partQuotas   = "quotas"
+	partUsers    = "users"
+	partSchemas  = "schemas"
+
+	// partOK is the result of a part that was compared with the source and found equal.
+	partOK = "ok"
+	// notChecked starts the result of a part that was not compared.
+	notChecked = "not checked"
+)
+
+// requiredParts returns the parts that must be ok for a link to be healthy.
+func requiredParts(l metadata.Link) []string {
+	parts := []string{partTopics, partSettings}
+	if l.Groups {
+		parts = append(parts, partGroups)
+	}
+	if l.Rights {
+		parts = append(parts, partACLs, partQuotas)
+	}
+	if l.Properties[registryURLProperty] != "" {
+		parts = append(parts, partSchemas)
+	}
+	return parts
+}
+
+// coordinate syncs everything except records while this broker is the link's coordinator.
+func (l *link) coordinate(ctx context.Context) {
+	var due, renewedAt time.Time
+	var backoff time.Duration
+	for {
+		changed := l.changed.Wait()
+		if l.isCoordinator(l.Node.Image()) && !l.Ending && !time.Now().Before(due) {
+			renew := time.Since(renewedAt) > offsetRenewalInterval
+			if l.syncAll(ctx, renew) {
+				backoff, due = 0, time.Now().Add(l.interval())
+				if renew {
+					renewedAt = time.Now()
+				}
+			} else {
+				backoff = nextBackoff(backoff)
+				due = time.Now().Add(min(backoff, l.interval()))
+			}
+		}
+		wait := time.Until(due)
+		if wait <= 0 {
+			wait = l.interval()
+		}
+		if !sleep(ctx, wait, changed) {
+			return
+		}
+	}
+}
+
+// syncAll syncs each part and records its result; a failing part does not stop the others. It returns false if an error
+// may be brief, so that it should run again soon.
+func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
+	complete = true
+	record := func(part string, differences []string, err error) {
+		complete = complete && !kerr.IsRetriable(err)
+		l.recordPart(ctx, part, differences, err)
+	}
+	topics, err := l.syncTopics(ctx)
+	if err != nil {
+		notes := map[string]string{}
+		for _, part := range requiredParts(l.Link)[1:] {
+			notes[partNote+part] = notChecked + ": the topics could not be synced"
+		}
+		if !errors.Is(err, kerr.UnsupportedVersion) { // that is the controller, until all brokers have confirmed
+			notes[unreachableNote] = "true"
+		}
+		_ = l.writeNotes(ctx, notes) // retried with the next sync
+		record(partTopics, nil, err)
+		return false
+	}
+	record(partSettings, topics.settingsOf(sortedKeys(topics.settings)), nil)
+	record(partTopics, topics.unmatchedPatterns(), nil)
+	if l.Groups {
+		groups, err := l.syncGroups(ctx, l.Node.Image().FollowedTopics(l.Name), groupSyncOptions{renew: renewOffsets})
+		if err == nil {
+			err = l.recordGroupStates(ctx, groups.states)
+		}
+		record(partGroups, groups.problems(), err)
+	}
+	if l.Rights {
+		record(partACLs, nil, l.syncACLs(ctx))
+		record(partQuotas, nil, l.syncQuotas(ctx))
+	}
+	if l.importsSchemas(l.Node.Image()) {
+		conflicts, err := l.syncSchemas(ctx, false)
+		record(partSchemas, conflicts, err)
+	}
+	if l.Rights {
+		l.recordPart(ctx, partUsers, nil, l.syncUsers(ctx))
+	}
+	l.watchLateRecords(ctx)
+	return complete
+}
+
+// recordPart stores the result of syncing a part, and logs it if it is a new problem.
+func (l *link) recordPart(ctx context.Context, part string, differences []string, err error) {
+	result := partOK
+	if err != nil {
+		result = describe(err)
+	} else if len(differences) > 0 {
+		result = summary(differences, "; ")
+	}
+	if l.note(partNote+part) == result || ctx.Err() != nil {
+		return
+	}
+	if result != partOK && !errors.Is(err, kerr.UnsupportedVersion) {
+		l.log.Warn("part of the cluster link is not in sync", "part", part, "reason", result)
+	}
+	_ = l.writeNotes(ctx, map[string]string{partNote + part: result}) // retried with the next sync
+}
+
+// knownUnreachable reports whether the latest sync failed to reach the source, so that clients need not wait for it.
+func (l *link) knownUnreachable() bool { return !l.Paused && l.note(unreachableNote) != "" }
+
+var errUnreachable = errors.New("the source is unreachable")
+
+// awaitFirstSync waits, for a limited time, until the parts have a result.
+func (s *Service) awaitFirstSync(ctx context.Context, link string, parts []string) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // the status shows what is still missing
+		if result, _ := img.LinkNote(link, partNote+partTopics); strings.Contains(result, kerr.UnsupportedVersion.Message) {
+			return false // the brokers are about to confirm the link
+		}
+		_, unreachable := img.LinkNote(link, unreachableNote)
+		for _, part := range parts {
+			result, _ := img.LinkNote(link, partNote+part)
+			if result == "" || strings.HasPrefix(result, notChecked) && !unreachable {
+				return false
+			}
+		}
+		return true
+	})
+}

@@ -1,0 +1,576 @@
+package clusterlink
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// fakeSource is a Kafka cluster without sockets. Partition n is led by broker n modulo the number of live brokers.
+type fakeSource struct {
+	mu        sync.Mutex
+	clusterID string
+	// brokers are the addresses of the live brokers; with none the source is unreachable.
+	brokers []string
+	topics  map[string]*fakeTopic
+	groups  map[string]*fakeGroup
+	acls    []string
+	quotas  map[string]float64
+	users   []string
+	created int
+	// password is what the property of that name must be.
+	password string
+	// noTopicIDs and missing describe old sources.
+	noTopicIDs bool
+	missing    []kmsg.Key
+	// The permissions that the link's user lacks.
+	denyCluster, denyOtherGroups, denyConfigs bool
+	autoCreate, fetchesStall                  bool
+	produceDelay                              time.Duration
+	produceError                              int16
+	// before is called before each request, without the mutex.
+	before func(kmsg.Request)
+
+	requests map[kmsg.Key]int
+	conns    []*fakeConn
+}
+
+type fakeTopic struct {
+	id         metadata.TopicID
+	partitions []*fakePartition
+	// own are the topic's settings, defaults those of the source's version.
+	own, defaults map[string]string
+	hidden        bool
+}
+
+type fakePartition struct {
+	log   history
+	start int64
+	epoch int32
+	// open has the first offset of each producer's open transaction.
+	open    map[int64]int64
+	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction
+}
+
+type fakeGroup struct {
+	offsets                         map[partition]int64
+	members                         int
+	denied, unstable, modern, share bool
+}
+
+func newFakeSource() *fakeSource {
+	return &fakeSource{clusterID: "source", brokers: []string{"s1:9092"}, topics: map[string]*fakeTopic{},
+		groups: map[string]*fakeGroup{}, requests: map[kmsg.Key]int{}}
+}
+
+// change modifies the source.
+func (s *fakeSource) change(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *fakeSource) createLocked(name string, partitions int) *fakeTopic {
+	s.created++
+	t := &fakeTopic{id: metadatatest.ID(s.created), own: map[string]string{}, defaults: map[string]string{}}
+	for range partitions {
+		t.partitions = append(t.partitions, &fakePartition{open: map[int64]int64{}})
+	}
+	s.topics[name] = t
+	return t
+}
+
+func (s *fakeSource) create(name string, partitions int) (t *fakeTopic) {
+	s.change(func() { t = s.createLocked(name, partitions) })
+	return t
+}
+
+func (p *fakePartition) append(b []byte) int64 {
+	b = slices.Clone(b)
+	binary.BigEndian.PutUint64(b, uint64(p.log.end()))
+	binary.BigEndian.PutUint32(b[12:], uint32(p.epoch))
+	h, _ := batch.ParseHeader(b)
+	p.log = append(p.log, storedBatch{h, b})
+	return h.BaseOffset
+}
+
+func (p *fakePartition) stable() int64 {
+	end := p.log.end()
+	for _, first := range p.open {
+		end = min(end, first)
+	}
+	return end
+}
+
+func record(value string) []byte {
+	return batch.NewBuilder().Append(time.Now().UnixMilli(), nil, []byte(value)).Build()
+}
+
+// write appends one batch per value.
+func (s *fakeSource) write(topic string, n int, values ...string) {
+	s.change(func() {
+		for _, v := range values {
+			s.topics[topic].partitions[n].append(record(v))
+		}
+	})
+}
+
+func (p *fakePartition) writeInTransaction(producer int64, value string) {
+	offset := p.append(batch.NewBuilder().SetProducer(producer, 0, 0).SetTransactional().
+		Append(time.Now().UnixMilli(), nil, []byte(value)).Build())
+	if _, open := p.open[producer]; !open {
+		p.open[producer] = offset
+	}
+}
+
+func (p *fakePartition) endTransaction(producer int64, kind batch.ControlType) {
+	if kind == batch.ControlAbort {
+		p.aborted = append(p.aborted, kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: producer,
+			FirstOffset: p.open[producer]})
+	}
+	delete(p.open, producer)
+	p.append(batch.EndTxnMarker(time.Now().UnixMilli(), producer, 0, kind, 0))
+}
+
+func (s *fakeSource) commit(group, topic string, n int32, offset int64) (g *fakeGroup) {
+	s.change(func() {
+		g = cmp.Or(s.groups[group], &fakeGroup{offsets: map[partition]int64{}})
+		s.groups[group], g.offsets[partition{Topic: topic, Partition: n}] = g, offset
+	})
+	return g
+}
+
+func (s *fakeSource) count(key kmsg.Key) (n int) {
+	s.change(func() { n = s.requests[key] })
+	return n
+}
+
+var errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("connection refused")}
+
+func (s *fakeSource) connect(settings kafkaclient.Settings, addresses ...string) (*fakeConn, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.ContainsFunc(addresses, func(a string) bool { return slices.Contains(s.brokers, a) }) {
+		return nil, errRefused
+	}
+	if settings.Properties["password"] != s.password {
+		return nil, kerr.SaslAuthenticationFailed
+	}
+	c := &fakeConn{source: s, password: s.password, closed: make(chan struct{}), limits: map[kmsg.Key]int16{}}
+	s.conns = append(s.conns, c)
+	return c, nil
+}
+
+func (s *fakeSource) client(_ context.Context, settings kafkaclient.Settings, _ string) (clusterClient, error) {
+	return s.connect(settings, settings.Brokers...)
+}
+
+func (s *fakeSource) dial(_ context.Context, settings kafkaclient.Settings, address, _ string) (brokerConn, error) {
+	c, err := s.connect(settings, address)
+	if err == nil {
+		c.address, c.pipeline = address, make(chan kmsg.Request, 1000)
+	}
+	return c, err
+}
+
+// fakeConn is a client of the whole source, or a connection to the broker at address.
+type fakeConn struct {
+	source            *fakeSource
+	address, password string
+	limits            map[kmsg.Key]int16
+	pipeline          chan kmsg.Request
+	closed            chan struct{}
+	closeOnce         sync.Once
+	// expiring and produced are guarded by the source's mutex.
+	expiring bool
+	produced int
+}
+
+func (c *fakeConn) Close()                                   { c.closeOnce.Do(func() { close(c.closed) }) }
+func (c *fakeConn) Release()                                 {}
+func (c *fakeConn) LimitVersion(key kmsg.Key, version int16) { c.limits[key] = version }
+
+func (c *fakeConn) Expiring() (expiring bool) {
+	c.source.change(func() { expiring = c.expiring })
+	return expiring
+}
+
+func (c *fakeConn) isClosed() bool {
+	select {
+	case <-c.closed:
+		return true
+	default:
+		return false
+	}
+}
+
+func (c *fakeConn) Send(r kmsg.Request) error {
+	if c.isClosed() {
+		return net.ErrClosed
+	}
+	c.pipeline <- r
+	return nil
+}
+
+// Receive handles one request at a time, as Kafka does.
+func (c *fakeConn) Receive(kmsg.Request) (kmsg.Response, error) {
+	var delay time.Duration
+	c.source.change(func() { delay = c.source.produceDelay })
+	sleep(context.Background(), delay, c.closed)
+	if c.isClosed() {
+		return nil, net.ErrClosed
+	}
+	return c.Request(context.Background(), <-c.pipeline)
+}
+
+func (c *fakeConn) RequestSharded(ctx context.Context, r kmsg.Request) []kgo.ResponseShard {
+	resp, err := c.Request(ctx, r)
+	return []kgo.ResponseShard{{Req: r, Resp: resp, Err: err}}
+}
+
+func (c *fakeConn) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
+	s := c.source
+	var before func(kmsg.Request)
+	s.change(func() { before = s.before; s.requests[kmsg.Key(r.Key())]++ })
+	if before != nil {
+		before(r)
+	}
+	for waited := time.Duration(0); sleep(ctx, time.Millisecond, nil); waited += 100 * time.Millisecond {
+		resp, err := c.handle(r)
+		fetched, isFetch := resp.(*kmsg.FetchResponse)
+		if !isFetch || !isEmpty(fetched) || waited >= fetchMaxWait {
+			return resp, err
+		}
+		sleep(ctx, 99*time.Millisecond, nil)
+	}
+	return nil, ctx.Err()
+}
+
+func isEmpty(resp *kmsg.FetchResponse) bool {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (c *fakeConn) handle(request kmsg.Request) (kmsg.Response, error) {
+	s := c.source
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case len(s.brokers) == 0 || c.address != "" && !slices.Contains(s.brokers, c.address):
+		return nil, errRefused
+	case c.password != s.password:
+		return nil, kerr.SaslAuthenticationFailed
+	case slices.Contains(s.missing, kmsg.Key(request.Key())):
+		return nil, kafkaclient.ErrUnsupportedAPI
+	}
+	switch r := request.(type) {
+	case *kmsg.MetadataRequest:
+		return s.metadata(r), nil
+	case *kmsg.ListOffsetsRequest:
+		return s.listOffsets(r), nil
+	case *kmsg.OffsetForLeaderEpochRequest:
+		return s.epochEnds(r), nil
+	case *kmsg.FetchRequest:
+		if s.noTopicIDs && c.limits[kmsg.Fetch] != 12 {
+			return &kmsg.FetchResponse{ErrorCode: kerr.UnknownTopicID.Code}, nil
+		}
+		return s.fetch(r), nil
+	case *kmsg.ProduceRequest:
+		c.produced++
+		return s.produce(r), nil
+	case *kmsg.OffsetFetchRequest:
+		return s.offsetFetch(r), nil
+	case *kmsg.DescribeConfigsRequest:
+		return s.describeConfigs(r), nil
+	}
+	return s.admin(request), nil
+}
+
+func (s *fakeSource) partition(topic string, n, epoch int32) (*fakePartition, int16) {
+	switch t := s.topics[topic]; {
+	case t == nil || int(n) >= len(t.partitions):
+		return nil, kerr.UnknownTopicOrPartition.Code
+	case t.hidden:
+		return nil, kerr.TopicAuthorizationFailed.Code
+	case epoch >= 0 && epoch != t.partitions[n].epoch:
+		return nil, kerr.FencedLeaderEpoch.Code
+	default:
+		return t.partitions[n], 0
+	}
+}
+
+func (s *fakeSource) metadata(r *kmsg.MetadataRequest) kmsg.Response {
+	resp := &kmsg.MetadataResponse{ClusterID: new(s.clusterID)}
+	for id, address := range s.brokers {
+		host, _, _ := net.SplitHostPort(address)
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(id), Host: host, Port: 9092})
+	}
+	var names []string
+	for _, t := range r.Topics {
+		names = append(names, *t.Topic)
+		if s.topics[*t.Topic] == nil && r.AllowAutoTopicCreation && s.autoCreate {
+			s.createLocked(*t.Topic, 1)
+		}
+	}
+	if r.Topics == nil {
+		names = slices.DeleteFunc(sortedKeys(s.topics), func(name string) bool { return s.topics[name].hidden })
+	}
+	for _, name := range names {
+		row := kmsg.MetadataResponseTopic{Topic: &name}
+		if _, row.ErrorCode = s.partition(name, 0, -1); row.ErrorCode == 0 {
+			if !s.noTopicIDs {
+				row.TopicID = s.topics[name].id
+			}
+			for n, p := range s.topics[name].partitions {
+				row.Partitions = append(row.Partitions, kmsg.MetadataResponseTopicPartition{Partition: int32(n),
+					Leader: int32(n % len(s.brokers)), LeaderEpoch: p.epoch})
+			}
+		}
+		resp.Topics = append(resp.Topics, row)
+	}
+	return resp
+}
+
+func (s *fakeSource) listOffsets(r *kmsg.ListOffsetsRequest) kmsg.Response {
+	resp := &kmsg.ListOffsetsResponse{}
+	for _, t := range r.Topics {
+		rows := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
+		for _, asked := range t.Partitions {
+			row := kmsg.ListOffsetsResponseTopicPartition{Partition: asked.Partition, Offset: -1}
+			p, code := s.partition(t.Topic, asked.Partition, asked.CurrentLeaderEpoch)
+			switch row.ErrorCode = code; {
+			case code != 0:
+			case asked.Timestamp == earliest:
+				row.Offset = p.start
+			case asked.Timestamp == latest && r.IsolationLevel == 1:
+				row.Offset = p.stable()
+			case asked.Timestamp == latest:
+				row.Offset, row.LeaderEpoch = p.log.end(), p.epoch
+			default:
+				if i := slices.IndexFunc(p.log, func(b storedBatch) bool { return b.MaxTimestamp >= asked.Timestamp }); i >= 0 {
+					row.Offset = p.log[i].BaseOffset
+				}
+			}
+			rows.Partitions = append(rows.Partitions, row)
+		}
+		resp.Topics = append(resp.Topics, rows)
+	}
+	return resp
+}
+
+func (s *fakeSource) epochEnds(r *kmsg.OffsetForLeaderEpochRequest) kmsg.Response {
+	resp := &kmsg.OffsetForLeaderEpochResponse{}
+	for _, t := range r.Topics {
+		rows := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
+		for _, asked := range t.Partitions {
+			p, code := s.partition(t.Topic, asked.Partition, asked.CurrentLeaderEpoch)
+			row := kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: asked.Partition, ErrorCode: code}
+			if code == 0 {
+				row.LeaderEpoch, row.EndOffset = (&simSource{log: p.log, start: p.start, epoch: p.epoch}).endOf(asked.LeaderEpoch)
+			}
+			rows.Partitions = append(rows.Partitions, row)
+		}
+		resp.Topics = append(resp.Topics, rows)
+	}
+	return resp
+}
+
+func (s *fakeSource) fetch(r *kmsg.FetchRequest) kmsg.Response {
+	resp := &kmsg.FetchResponse{}
+	for _, t := range r.Topics {
+		rows := kmsg.FetchResponseTopic{Topic: t.Topic}
+		for _, asked := range t.Partitions {
+			row := kmsg.NewFetchResponseTopicPartition()
+			p, code := s.partition(t.Topic, asked.Partition, asked.CurrentLeaderEpoch)
+			switch row.Partition, row.ErrorCode = asked.Partition, code; {
+			case code != 0:
+			case t.TopicID != [16]byte{} && t.TopicID != s.topics[t.Topic].id:
+				row.ErrorCode = kerr.UnknownTopicID.Code
+			case asked.FetchOffset < p.start || asked.FetchOffset > p.log.end():
+				row.ErrorCode = kerr.OffsetOutOfRange.Code
+			default:
+				row.HighWatermark, row.LastStableOffset, row.LogStartOffset = p.log.end(), p.stable(), p.start
+				row.AbortedTransactions = p.aborted
+				for _, b := range p.log {
+					if b.NextOffset() > asked.FetchOffset && len(row.RecordBatches) < int(asked.PartitionMaxBytes) &&
+						!s.fetchesStall && (r.IsolationLevel == 0 || b.BaseOffset < p.stable()) {
+						row.RecordBatches = append(row.RecordBatches, b.bytes...)
+					}
+				}
+			}
+			rows.Partitions = append(rows.Partitions, row)
+		}
+		resp.Topics = append(resp.Topics, rows)
+	}
+	return resp
+}
+
+func (s *fakeSource) produce(r *kmsg.ProduceRequest) kmsg.Response {
+	resp := &kmsg.ProduceResponse{}
+	for _, t := range r.Topics {
+		rows := kmsg.ProduceResponseTopic{Topic: t.Topic}
+		for _, sent := range t.Partitions {
+			p, code := s.partition(t.Topic, sent.Partition, -1)
+			row := kmsg.ProduceResponseTopicPartition{Partition: sent.Partition, ErrorCode: cmp.Or(code, s.produceError),
+				LogAppendTime: -1}
+			if r.Acks != -1 {
+				row.ErrorCode = kerr.InvalidRequiredAcks.Code
+			}
+			if row.ErrorCode == 0 {
+				row.BaseOffset = p.append(sent.Records)
+			} else {
+				row.ErrorMessage = new("It is a test.")
+			}
+			rows.Partitions = append(rows.Partitions, row)
+		}
+		resp.Topics = append(resp.Topics, rows)
+	}
+	return resp
+}
+
+func (s *fakeSource) deniesGroup(name string) bool {
+	g := s.groups[name]
+	return g == nil && s.denyOtherGroups || g != nil && g.denied
+}
+
+func (s *fakeSource) offsetFetch(r *kmsg.OffsetFetchRequest) kmsg.Response {
+	resp := &kmsg.OffsetFetchResponse{}
+	for _, asked := range r.Groups {
+		row := kmsg.OffsetFetchResponseGroup{Group: asked.Group}
+		if g := s.groups[asked.Group]; s.deniesGroup(asked.Group) {
+			row.ErrorCode = kerr.GroupAuthorizationFailed.Code
+		} else if g != nil {
+			row = offsetRows(asked.Group, g.offsets)
+			if g.unstable && r.RequireStable {
+				row.Topics[0].Partitions[0].ErrorCode = kerr.UnstableOffsetCommit.Code
+			}
+		}
+		resp.Groups = append(resp.Groups, row)
+	}
+	return resp
+}
+
+func offsetRows(group string, offsets map[partition]int64) kmsg.OffsetFetchResponseGroup {
+	row := kmsg.OffsetFetchResponseGroup{Group: group}
+	for _, tp := range sortedPartitions(offsets) {
+		row.Topics = append(row.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: tp.Topic,
+			Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{Partition: tp.Partition, Offset: offsets[tp]}}})
+	}
+	return row
+}
+
+func (s *fakeSource) describeConfigs(r *kmsg.DescribeConfigsRequest) kmsg.Response {
+	resp := &kmsg.DescribeConfigsResponse{}
+	for _, asked := range r.Resources {
+		row := kmsg.DescribeConfigsResponseResource{ResourceName: asked.ResourceName}
+		if _, row.ErrorCode = s.partition(asked.ResourceName, 0, -1); s.denyConfigs {
+			row.ErrorCode = kerr.TopicAuthorizationFailed.Code
+		} else if t := s.topics[asked.ResourceName]; t != nil {
+			row.Configs = append(configEntries(kmsg.ConfigSourceDefaultConfig, t.defaults),
+				configEntries(kmsg.ConfigSourceDynamicTopicConfig, t.own)...)
+		}
+		resp.Resources = append(resp.Resources, row)
+	}
+	return resp
+}
+
+func configEntries(from kmsg.ConfigSource, values map[string]string) (all []kmsg.DescribeConfigsResponseResourceConfig) {
+	for name, value := range values {
+		all = append(all, kmsg.DescribeConfigsResponseResourceConfig{Name: name, Value: &value, Source: from})
+	}
+	return all
+}
+
+func (s *fakeSource) admin(request kmsg.Request) kmsg.Response {
+	clusterError := int16(0)
+	if s.denyCluster {
+		clusterError = kerr.ClusterAuthorizationFailed.Code
+	}
+	response := request.ResponseKind()
+	switch resp := response.(type) {
+	case *kmsg.ApiVersionsResponse:
+		for key := range kmsg.Key(kmsg.MaxKey) {
+			if !slices.Contains(s.missing, key) {
+				resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: int16(key)})
+			}
+		}
+	case *kmsg.ListGroupsResponse:
+		for _, name := range sortedKeys(s.groups) {
+			g, row := s.groups[name], kmsg.ListGroupsResponseGroup{Group: name, GroupState: "Empty"}
+			if g.members > 0 {
+				row.GroupState = "Stable"
+			}
+			if g.share {
+				row.GroupType = "Share"
+			}
+			if !g.denied || !s.denyCluster {
+				resp.Groups = append(resp.Groups, row)
+			}
+		}
+	case *kmsg.DescribeGroupsResponse:
+		name, row := request.(*kmsg.DescribeGroupsRequest).Groups[0], kmsg.DescribeGroupsResponseGroup{State: "Dead"}
+		if g := s.groups[name]; s.deniesGroup(name) {
+			row.ErrorCode = kerr.GroupAuthorizationFailed.Code
+		} else if g != nil && !g.modern {
+			row.State, row.Members = "Stable", make([]kmsg.DescribeGroupsResponseGroupMember, g.members)
+		}
+		resp.Groups = append(resp.Groups, row)
+	case *kmsg.DescribeShareGroupOffsetsResponse:
+		var row kmsg.DescribeShareGroupOffsetsResponseGroup
+		for tp := range s.groups[request.(*kmsg.DescribeShareGroupOffsetsRequest).Groups[0].GroupID].offsets {
+			row.Topics = append(row.Topics, kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: tp.Topic})
+		}
+		resp.Groups = append(resp.Groups, row)
+	case *kmsg.DescribeACLsResponse:
+		resp.ErrorCode = clusterError
+		for _, principal := range s.acls {
+			resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{ResourceType: kmsg.ACLResourceTypeTopic,
+				ResourceName: "orders", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+				ACLs: []kmsg.DescribeACLsResponseResourceACL{{Principal: principal, Host: "*", Operation: kmsg.ACLOperationRead,
+					PermissionType: kmsg.ACLPermissionTypeAllow}}})
+		}
+	case *kmsg.DescribeClientQuotasResponse:
+		resp.ErrorCode = clusterError
+		for key, value := range s.quotas {
+			resp.Entries = append(resp.Entries, kmsg.DescribeClientQuotasResponseEntry{
+				Entity: []kmsg.DescribeClientQuotasResponseEntryEntity{{Type: "user", Name: new("alice")}},
+				Values: []kmsg.DescribeClientQuotasResponseEntryValue{{Key: key, Value: value}}})
+		}
+	case *kmsg.DescribeUserSCRAMCredentialsResponse:
+		resp.ErrorCode = clusterError
+		for _, user := range s.users {
+			resp.Results = append(resp.Results, kmsg.DescribeUserSCRAMCredentialsResponseResult{User: user})
+		}
+	case *kmsg.ListTransactionsResponse:
+		for _, id := range request.(*kmsg.ListTransactionsRequest).ProducerIDFilters {
+			resp.TransactionStates = append(resp.TransactionStates,
+				kmsg.ListTransactionsResponseTransactionState{TransactionalID: "txn-" + asJSON(id)})
+		}
+	case *kmsg.DescribeTransactionsResponse:
+		for _, id := range request.(*kmsg.DescribeTransactionsRequest).TransactionalIDs {
+			resp.TransactionStates = append(resp.TransactionStates, kmsg.DescribeTransactionsResponseTransactionState{
+				TransactionalID: id, ProducerID: 7, ProducerEpoch: 3, TimeoutMillis: 60_000})
+		}
+	}
+	return response
+}

@@ -1,0 +1,195 @@
+package clusterlink
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+const (
+	// reasonForked is why a topic of a writable link is promoted.
+	reasonForked = "it was written to here, and is no longer mirrored"
+	// maxHold is how long a promotion holds the writes of a forwarding link. After that they are rejected, well before a
+	// producer with the usual request timeout gives up and resends them.
+	maxHold = 5 * time.Second
+)
+
+// Route reports whether a write to a topic is forwarded to a source, or returns why it is rejected. A writable link
+// first promotes the topic. A forwarding link first waits for a promotion in progress.
+func (s *Service) Route(ctx context.Context, topic string) (forward bool, err error) {
+	state, name := s.Node.Image().FollowState(topic)
+	switch l := s.runningLinks()[name]; {
+	case state == "":
+		return false, s.rejectShadowingTopic(topic)
+	case state == metadata.Promoted:
+	case l == nil:
+		return false, replica.ErrNotLeader // the link is about to start
+	case l.Writable:
+		l.fork(ctx, topic, state)
+	case l.Link.Forward:
+		return l.awaitPromotion(ctx, topic, state) == metadata.Following, nil
+	}
+	return false, nil
+}
+
+// rejectShadowingTopic returns an error for a local topic that keeps a forwarding link from mirroring the source's
+// topic of that name: its producers expect their records to reach the source.
+func (s *Service) rejectShadowingTopic(topic string) error {
+	for _, l := range s.runningLinks() {
+		if l.Link.Forward && l.note(rejectedNote+topic) != "" && !finished(s.Node.Image(), l.Name) {
+			return metadata.Refuse(kerr.PolicyViolation, "Link %s cannot forward writes to topic %s, because a local topic "+
+				"has that name. Delete the local topic, or exclude it with 'kbroker follow update %s --exclude %s'.", l.Name,
+				topic, l.Name, topic)
+		}
+	}
+	return nil
+}
+
+// fork promotes a topic because it is written to.
+func (l *link) fork(ctx context.Context, topic string, state metadata.FollowState) {
+	if !state.InPromotion() && l.detach(ctx, []string{topic}, reasonForked) == nil {
+		l.log.Warn("topic was written to and is no longer mirrored", "topic", topic)
+	}
+	l.awaitWritable(ctx, topic)
+}
+
+// awaitWritable waits until a topic accepts writes. If that takes too long, the write fails and the client retries.
+func (s *Service) awaitWritable(ctx context.Context, topic string) {
+	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool {
+		state, _ := img.FollowState(topic)
+		return state == metadata.Promoted || state == ""
+	})
+}
+
+// awaitPromotion returns the topic's state once no promotion is in progress, or maxHold after it started. An error
+// would delay producers for longer: some wait five seconds before they retry.
+func (l *link) awaitPromotion(ctx context.Context, topic string, state metadata.FollowState) metadata.FollowState {
+	if !state.InPromotion() {
+		return state
+	}
+	f, _ := l.Node.Image().Followed(topic)
+	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0) // by another broker's clock
+	ctx, cancel := context.WithTimeout(ctx, maxHold-age)
+	defer cancel()
+	_ = l.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // the state shows how the wait ended
+		state, _ = img.FollowState(topic)
+		return !state.InPromotion()
+	})
+	return state
+}
+
+// forwardedBatch is a batch on its way to the source.
+type forwardedBatch struct {
+	tp      partition
+	header  batch.Header
+	records []byte
+	local   *replica.Partition
+	done    func(storage.AppendInfo, error)
+}
+
+// Forward sends one batch per partition to the source, in one request per leader there and in order with the client's
+// earlier batches. It blocks only while too many bytes are in flight. done is called once for each batch.
+func (s *Service) Forward(ctx context.Context, client any, partitions []storage.TopicPartition, batches [][]byte,
+	done func(i int, info storage.AppendInfo, err error)) {
+	type destination struct {
+		link    *link
+		address string
+	}
+	requests := map[destination][]forwardedBatch{}
+	for i, tp := range partitions {
+		b := forwardedBatch{tp: tp, done: func(info storage.AppendInfo, err error) { done(i, info, err) }}
+		_, name := s.Node.Image().FollowState(tp.Topic)
+		to := destination{link: s.runningLinks()[name]}
+		err := replica.ErrNotLeader
+		if to.link != nil {
+			to.address, err = to.link.prepareBatch(&b, batches[i])
+		}
+		if err != nil {
+			done(i, storage.AppendInfo{}, err)
+			continue
+		}
+		requests[to] = append(requests[to], b)
+	}
+	for to, batches := range requests {
+		to.link.forwarder.send(ctx, client, to.address, batches)
+	}
+}
+
+// prepareBatch fills in a batch, and returns the address of its leader at the source.
+func (l *link) prepareBatch(b *forwardedBatch, records []byte) (address string, err error) {
+	if b.header, err = batch.ParseHeader(records); err != nil {
+		return "", err
+	}
+	if b.header.IsTransactional() {
+		return "", metadata.Refuse(kerr.PolicyViolation, "Link %s does not forward transactions. Write them to the "+
+			"source until topic %s is promoted.", l.Name, b.tp.Topic)
+	}
+	if b.local, err = l.Node.Partition(b.tp.Topic, b.tp.Partition); err != nil {
+		return "", err
+	}
+	if _, err := b.local.CopyPosition(); err != nil {
+		return "", err
+	}
+	address = l.mirrors.shared.Load().topics[b.tp.Topic].leader(b.tp.Partition)
+	if address == "" {
+		return "", replica.ErrNotLeader
+	}
+	b.records = slices.Clone(records)
+	return address, nil
+}
+
+// reportDrained keeps this broker's drainReports up to date.
+func (l *link) reportDrained(ctx context.Context) {
+	for {
+		changed, img := l.changed.Wait(), l.Node.Image()
+		wait, reports := l.interval(), map[string]string{}
+		for p, topics := range promotionsOf(img, l.Name) {
+			wait = promotionInterval
+			// No write to these topics starts any more: send checks the state after it has counted the batch.
+			if l.Link.Forward && !p.Force && l.forwarder.idle(topics) {
+				reports[strconv.FormatInt(p.BegunMillis, 10)] = asJSON(l.drainReportOf(topics))
+			}
+		}
+		_ = l.writeNotes(ctx, replacing(img, l.Name, l.ownNote(drainedNote), reports)) // retried with the next step
+		if !sleep(ctx, wait, changed) {
+			return
+		}
+	}
+}
+
+func (l *link) drainReportOf(topics []string) (r drainReport) {
+	for _, m := range l.mirrors.shared.Load().mirrors {
+		if _, found := slices.BinarySearch(topics, m.tp.Topic); found {
+			r.Offsets += m.local.LogEndOffset() // first, so that the time covers these offsets
+			r.DirectWriteMillis = max(r.DirectWriteMillis, m.currentReport().directWriteAt.UnixMilli())
+		}
+	}
+	return r
+}
+
+// drainReports returns the brokers' reports for a promotion, or an error until all have reported. An older broker
+// writes none: it acknowledges a forwarded batch only once the mirror has it.
+func (l *link) drainReports(p metadata.Promotion) (reports []drainReport, err error) {
+	for _, b := range l.Node.Image().Brokers() {
+		if !l.Link.Forward || b.Fenced || l.note(metadata.BrokerNote(b.ID)) != confirmedWithDrain {
+			continue
+		}
+		var r drainReport
+		text := l.note(brokerPrefix(drainedNote, b.ID) + strconv.FormatInt(p.BegunMillis, 10))
+		if json.Unmarshal([]byte(text), &r) != nil {
+			return nil, fmt.Errorf("broker %d is still forwarding writes", b.ID)
+		}
+		reports = append(reports, r)
+	}
+	return reports, nil
+}

@@ -1,0 +1,392 @@
+package clusterlink
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+const (
+	// maxForwardedBytes limits the batches that a link has in flight on one broker. More wait for their turn.
+	maxForwardedBytes = 64 << 20
+	// maxLanes limits the connections to one broker of the source. Beyond it, clients share connections.
+	maxLanes = 256
+	// maxPipelined limits the requests of a connection that await their responses.
+	maxPipelined = 64
+	// forwardTimeout is how long the source may take to respond.
+	forwardTimeout = 30 * time.Second
+	// laneIdleTimeout closes an unused connection.
+	laneIdleTimeout = 30 * time.Second
+	// closeTimeout is how long a link that is being replaced waits for its batches in flight.
+	closeTimeout = 5 * time.Second
+	// maxFingerprints limits the forwarded batches that are remembered until they are mirrored.
+	maxFingerprints = 100_000
+)
+
+// forwarder sends produce requests to a source. Kafka handles the requests of one connection one at a time, so each
+// client gets a lane, a connection of its own, for as long as it has requests in flight. That keeps its batches in
+// order, and gives it the throughput of a direct connection.
+type forwarder struct {
+	link *link
+	// released announces each completed request.
+	released *wake.Broadcaster
+
+	mu     sync.Mutex
+	closed bool
+	lanes  map[string][]*lane
+	leases map[leaseKey]*lease
+	// inFlight counts batches by topic, bytes their size.
+	inFlight map[string]int
+	bytes    int
+	// forwarded counts the batches that were sent and not mirrored yet. Dropping one only makes a promotion wait longer.
+	forwarded map[fingerprint]int
+}
+
+type leaseKey struct {
+	client  any
+	address string
+}
+
+// lease binds a client to a lane until its requests are complete.
+type lease struct {
+	lane     *lane
+	requests int
+}
+
+// lane is a connection to a broker of the source. The forwarder's mutex guards its fields.
+type lane struct {
+	address string
+	queued  chan struct{}
+	// conn is nil until it is connected.
+	conn   brokerConn
+	unsent []*forwardRequest
+	// requests counts the unsent requests and those that await a response.
+	requests int
+	// broken lanes accept no more requests.
+	broken bool
+}
+
+func (l *lane) usable() bool { return !l.broken && (l.conn == nil || !l.conn.Expiring()) }
+
+type forwardRequest struct {
+	key     leaseKey
+	batches []forwardedBatch
+	bytes   int
+	// deadline is when the client stops waiting, and may send the batches again.
+	deadline time.Time
+	produce  *kmsg.ProduceRequest
+}
+
+// fingerprint identifies a batch by the fields that a broker leaves as they are.
+type fingerprint struct {
+	tp                        partition
+	producerID, baseTimestamp int64
+	baseSequence, records     int32
+}
+
+func fingerprintOf(tp partition, h batch.Header) fingerprint {
+	return fingerprint{tp, h.ProducerID, h.BaseTimestamp, h.BaseSequence, h.NumRecords}
+}
+
+func newForwarder(l *link) *forwarder {
+	return &forwarder{link: l, released: wake.NewBroadcaster(), lanes: map[string][]*lane{},
+		leases: map[leaseKey]*lease{}, inFlight: map[string]int{}, forwarded: map[fingerprint]int{}}
+}
+
+// send queues one request. It waits only while there is no capacity for it.
+func (f *forwarder) send(ctx context.Context, client any, address string, batches []forwardedBatch) {
+	r := &forwardRequest{key: leaseKey{client, address}, batches: batches, deadline: time.Now().Add(forwardTimeout)}
+	if deadline, ok := ctx.Deadline(); ok {
+		r.deadline = deadline
+	}
+	for _, b := range batches {
+		r.bytes += len(b.records)
+	}
+	for {
+		released := f.released.Wait()
+		queued, err := f.enqueue(r)
+		if err == nil && !queued && !sleep(ctx, forwardTimeout, released) {
+			err = kerr.RequestTimedOut
+		}
+		if err != nil {
+			r.fail(err)
+		}
+		if queued || err != nil {
+			return
+		}
+	}
+}
+
+func (r *forwardRequest) fail(err error) {
+	for _, b := range r.batches {
+		b.done(storage.AppendInfo{}, err)
+	}
+}
+
+// enqueue returns false if the request has to wait for another one to complete.
+func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	img := f.link.Node.Image() // read under the mutex, so that idle sees every batch that passes this check
+	for _, b := range r.batches {
+		if state, _ := img.FollowState(b.tp.Topic); state != metadata.Following || f.closed {
+			return false, replica.ErrNotLeader
+		}
+	}
+	held := f.leases[r.key]
+	if f.bytes > 0 && f.bytes+r.bytes > maxForwardedBytes || held != nil && !held.lane.usable() {
+		return false, nil
+	}
+	if held == nil {
+		if held = f.newLease(r.key.address); held == nil {
+			return false, replica.ErrNotLeader
+		}
+		f.leases[r.key] = held
+	}
+	if len(f.forwarded) >= maxFingerprints {
+		clear(f.forwarded)
+	}
+	for _, b := range r.batches {
+		f.inFlight[b.tp.Topic]++
+		f.forwarded[fingerprintOf(b.tp, b.header)]++
+	}
+	f.bytes += r.bytes
+	held.requests++
+	held.lane.requests++
+	held.lane.unsent = append(held.lane.unsent, r)
+	wake.Signal(held.lane.queued)
+	return true, nil
+}
+
+// newLease picks an idle lane, a new one, or the least busy one. It returns nil if the link has stopped.
+func (f *forwarder) newLease(address string) *lease {
+	var best *lane
+	for _, l := range f.lanes[address] {
+		if l.usable() && (best == nil || l.requests < best.requests) {
+			best = l
+		}
+	}
+	if best == nil || best.requests > 0 && len(f.lanes[address]) < maxLanes {
+		best = &lane{address: address, queued: make(chan struct{}, 1)}
+		if !f.link.spawn(func(ctx context.Context) { f.runLane(ctx, best) }) {
+			return nil
+		}
+		f.lanes[address] = append(f.lanes[address], best)
+	}
+	return &lease{lane: best}
+}
+
+// release ends a request whose batches have their results.
+func (f *forwarder) release(r *forwardRequest) {
+	f.mu.Lock()
+	for _, b := range r.batches {
+		f.inFlight[b.tp.Topic]--
+	}
+	f.bytes -= r.bytes
+	held := f.leases[r.key]
+	held.requests--
+	held.lane.requests--
+	if held.requests == 0 {
+		delete(f.leases, r.key)
+	}
+	f.mu.Unlock()
+	f.released.Broadcast()
+}
+
+// runLane connects, and writes requests until the connection fails or is idle.
+func (f *forwarder) runLane(ctx context.Context, l *lane) {
+	defer f.retire(l)
+	conn, err := f.link.source.dial(ctx, l.address)
+	if err != nil {
+		return
+	}
+	conn.LimitVersion(kmsg.Produce, produceByName)
+	f.mu.Lock()
+	l.conn = conn
+	f.mu.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	context.AfterFunc(ctx, conn.Close)
+	sent := make(chan *forwardRequest, maxPipelined)
+	var reading sync.WaitGroup
+	reading.Go(func() { f.readResponses(l, conn, sent, cancel) })
+	defer reading.Wait()
+	defer close(sent)
+	defer cancel()
+	for ctx.Err() == nil {
+		r, idle := f.next(ctx, l)
+		switch {
+		case idle:
+			return
+		case r == nil:
+		case time.Now().After(r.deadline):
+			r.fail(kerr.RequestTimedOut)
+			f.release(r)
+		default:
+			r.produce = produceRequest(r.batches)
+			timeout := time.AfterFunc(forwardTimeout, cancel)
+			if conn.Send(r.produce) != nil {
+				cancel()
+				conn.Close() // now, so that the read of this response fails
+			}
+			timeout.Stop()
+			sent <- r
+		}
+	}
+}
+
+// next returns the lane's next request, or nil after waiting for one. An idle lane is marked as broken.
+func (f *forwarder) next(ctx context.Context, l *lane) (r *forwardRequest, idle bool) {
+	f.mu.Lock()
+	if len(l.unsent) > 0 {
+		r, l.unsent[0], l.unsent = l.unsent[0], nil, l.unsent[1:]
+	}
+	f.mu.Unlock()
+	if r != nil {
+		return r, false
+	}
+	since := time.Now()
+	sleep(ctx, laneIdleTimeout, l.queued)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	idle = l.requests == 0 && time.Since(since) >= laneIdleTimeout
+	l.broken = l.broken || idle
+	return nil, idle
+}
+
+// retire removes a lane, and fails the requests that it has not sent.
+func (f *forwarder) retire(l *lane) {
+	f.mu.Lock()
+	unsent := l.unsent
+	l.broken, l.unsent = true, nil
+	f.lanes[l.address] = slices.DeleteFunc(f.lanes[l.address], func(other *lane) bool { return other == l })
+	f.mu.Unlock()
+	for _, r := range unsent {
+		r.fail(replica.ErrNotLeader)
+		f.release(r)
+	}
+}
+
+// produceRequest always waits for all replicas: a promotion compares high watermarks.
+func produceRequest(batches []forwardedBatch) *kmsg.ProduceRequest {
+	r := kmsg.NewPtrProduceRequest()
+	r.Acks, r.TimeoutMillis = -1, int32((forwardTimeout - closeTimeout).Milliseconds())
+	for _, b := range batches {
+		if n := len(r.Topics); n == 0 || r.Topics[n-1].Topic != b.tp.Topic {
+			r.Topics = append(r.Topics, kmsg.ProduceRequestTopic{Topic: b.tp.Topic})
+		}
+		t := &r.Topics[len(r.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: b.tp.Partition, Records: b.records})
+	}
+	return r
+}
+
+func (f *forwarder) readResponses(l *lane, conn brokerConn, sent <-chan *forwardRequest, abort func()) {
+	var err error
+	for r := range sent {
+		var resp kmsg.Response
+		if err == nil {
+			timeout := time.AfterFunc(forwardTimeout, abort)
+			resp, err = conn.Receive(r.produce)
+			timeout.Stop()
+		}
+		if err != nil {
+			f.mu.Lock()
+			l.broken = true
+			f.mu.Unlock()
+			abort()
+			r.fail(kerr.RequestTimedOut) // the batches may have been written
+		} else {
+			f.deliver(r, resp.(*kmsg.ProduceResponse))
+		}
+		f.release(r)
+	}
+}
+
+// deliver passes the source's results on.
+func (f *forwarder) deliver(r *forwardRequest, resp *kmsg.ProduceResponse) {
+	rows := make(map[partition]*kmsg.ProduceResponseTopicPartition, len(r.batches))
+	for _, t := range resp.Topics {
+		for i, p := range t.Partitions {
+			rows[partition{Topic: t.Topic, Partition: p.Partition}] = &t.Partitions[i]
+		}
+	}
+	for _, b := range r.batches {
+		b.done(f.resultOf(b, rows[b.tp]))
+	}
+}
+
+func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPartition) (storage.AppendInfo, error) {
+	if row == nil {
+		return storage.AppendInfo{}, kerr.RequestTimedOut
+	}
+	if row.ErrorCode != 0 {
+		message := "The source of link " + f.link.Name + " rejected the batch."
+		if row.ErrorMessage != nil {
+			message += " " + *row.ErrorMessage
+		}
+		return storage.AppendInfo{}, &metadata.Refusal{Kafka: metadata.KafkaError(row.ErrorCode), Message: message}
+	}
+	// A promotion does not wait for this broker if it is forced, or if the broker is fenced. The batch may then never be
+	// mirrored, so the producer has to send it again.
+	img := f.link.Node.Image()
+	self := img.Broker(f.link.Node.NodeID())
+	if _, err := b.local.CopyPosition(); err != nil && (self == nil || self.Fenced || b.isLedBy(img, self.ID)) ||
+		!isMirrored(img, b.tp.Topic) {
+		return storage.AppendInfo{}, replica.ErrNotLeader
+	}
+	return storage.AppendInfo{FirstOffset: row.BaseOffset, LastOffset: row.BaseOffset + int64(b.header.LastOffsetDelta),
+		LogAppendTimeMillis: row.LogAppendTime, LogStartOffset: row.LogStartOffset}, nil
+}
+
+// isLedBy reports whether the metadata name a broker as the leader. If it cannot serve anyway, it has lost its lease.
+func (b forwardedBatch) isLedBy(img *metadata.Image, broker int32) bool {
+	p := img.Partition(b.tp.Topic, b.tp.Partition)
+	return p != nil && p.Leader == broker
+}
+
+// idle reports whether no batch for the topics is in flight.
+func (f *forwarder) idle(topics []string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !slices.ContainsFunc(topics, func(topic string) bool { return f.inFlight[topic] > 0 })
+}
+
+// wasForwarded reports whether a mirrored batch is one that this broker has sent.
+func (f *forwarder) wasForwarded(tp partition, h batch.Header) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	key := fingerprintOf(tp, h)
+	count := f.forwarded[key]
+	if count > 1 {
+		f.forwarded[key]--
+	} else {
+		delete(f.forwarded, key)
+	}
+	return count > 0
+}
+
+// close rejects new requests and waits for those in flight, so that their producers need not send them again.
+func (f *forwarder) close(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+	defer cancel()
+	for {
+		released := f.released.Wait()
+		f.mu.Lock()
+		f.closed = true
+		busy := len(f.leases) > 0
+		f.mu.Unlock()
+		if !busy || !sleep(ctx, closeTimeout, released) {
+			return
+		}
+	}
+}

@@ -1,0 +1,262 @@
+package clusterlink
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// moveInterval is how often the source is checked for a group whose first member waits here.
+	moveInterval = 250 * time.Millisecond
+	// abandonedAfter ends the wait of a group whose members have stopped trying to join.
+	abandonedAfter = 30 * time.Second
+	// maxMoves is how many groups a broker moves at a time; others wait their turn. maxLocalGroups limits its cache.
+	maxMoves, maxLocalGroups = 256, 100_000
+)
+
+// groupMoves tracks the groups that clients have started to use at this broker.
+type groupMoves struct {
+	mu sync.Mutex
+	// joining has, for each group that is moving, when a member last tried to join.
+	joining map[string]time.Time
+	// committing has the groups whose first commit is being recorded.
+	committing map[string]bool
+	// local has the groups that the source does not have, which need no note. The value is set once members may join.
+	local map[string]bool
+}
+
+func (m *groupMoves) isLocal(group string) (local, mayJoin bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	mayJoin, local = m.local[group]
+	return local, mayJoin
+}
+
+func (m *groupMoves) setLocal(group string, mayJoin bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.local == nil || len(m.local) == maxLocalGroups {
+		m.local = map[string]bool{}
+	}
+	m.local[group] = m.local[group] || mayJoin
+}
+
+func (l *link) copiesGroups() bool { return l.Groups && !l.Ending }
+
+// HoldsJoin reports whether a new member has to wait. A group's first member here waits until the group has no members
+// at the source and its last offsets are copied, so that no record is processed on both sides.
+func (s *Service) HoldsJoin(group string) (holds bool) {
+	for _, spec := range s.Node.Image().Links() {
+		if spec.Groups && !spec.Ending {
+			l := s.runningLinks()[spec.Name]
+			holds = l == nil || l.holdsJoin(group) || holds
+		}
+	}
+	return holds
+}
+
+func (l *link) holdsJoin(group string) bool {
+	m := &l.moves
+	if _, mayJoin := m.isLocal(group); l.note(joinedNote+group) != "" || mayJoin && !l.isKnown(group) {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, moving := m.joining[group]
+	if !moving && len(m.joining) == maxMoves {
+		return true
+	}
+	if m.joining == nil {
+		m.joining = map[string]time.Time{}
+	}
+	group = strings.Clone(group) // it points into the request
+	m.joining[group] = time.Now()
+	if !moving {
+		l.spawn(func(ctx context.Context) { l.moveGroup(ctx, group) })
+	}
+	return true
+}
+
+// isKnown reports whether a sync has seen the group at the source.
+func (l *link) isKnown(group string) bool { return l.note(groupStateNote+group) != "" }
+
+// moveGroup returns when the group may have members here, or when they have stopped trying to join.
+func (l *link) moveGroup(ctx context.Context, group string) {
+	m, waiting := &l.moves, l.ownNote(waitingNote)+group
+	for {
+		reason := l.tryMove(ctx, group)
+		m.mu.Lock()
+		abandoned := time.Since(m.joining[group]) > abandonedAfter
+		m.mu.Unlock()
+		if reason == "" || abandoned {
+			break
+		}
+		if l.note(waiting) != reason && l.writeNotes(ctx, map[string]string{waiting: reason}) == nil {
+			l.log.Info("group waits to join", "group", group, "reason", reason)
+		}
+		if !sleep(ctx, moveInterval, nil) {
+			return
+		}
+	}
+	_ = l.writeNotes(ctx, map[string]string{waiting: ""}) // the status ignores the note once the group has joined
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.joining, group)
+}
+
+// tryMove copies a group's offsets once more, and records the move or returns what it waits for. The members are
+// checked first: offsets that are read after the last member has left are final.
+func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
+	g, active := &copiedGroup{err: errUnreachable}, false
+	if !l.knownUnreachable() {
+		active, g.err = l.activeAtSource(ctx, group)
+	}
+	if g.err == nil {
+		g = l.copyGroups(ctx, []string{group}, l.Node.Image().FollowedTopics(l.Name), groupSyncOptions{stable: true})[group]
+	}
+	if ctx.Err() != nil {
+		return ctx.Err().Error()
+	}
+	v := l.moveViewOf(group, g)
+	v.active = active && (len(g.source) > 0 || !g.readsOthers)
+	if reason := v.waitsFor(); reason != "" {
+		return reason
+	}
+	if len(g.source) == 0 && !v.known {
+		l.moves.setLocal(group, true)
+		return ""
+	}
+	text := "moved"
+	if g.err == nil {
+		text = asJSON(g.currentBaseline())
+	}
+	if err := l.swapNote(ctx, joinedNote+group, "", text); err != nil && !errors.Is(err, kerr.InvalidUpdateVersion) {
+		return err.Error()
+	}
+	return ""
+}
+
+func (l *link) moveViewOf(group string, g *copiedGroup) moveView {
+	// A broker's error code, other than for a missing permission, is brief and says nothing about the group.
+	_, responded := errors.AsType[*kerr.Error](g.err)
+	return moveView{err: g.err, known: l.isKnown(group) || len(g.source) > 0 || responded && !denied(g.err),
+		finished: g.err != nil && finished(l.Node.Image(), l.Name), behind: g.behind()}
+}
+
+// activeAtSource reports whether a group of any protocol has members at the source.
+func (l *link) activeAtSource(ctx context.Context, group string) (bool, error) {
+	described, err := (&kmsg.DescribeGroupsRequest{Groups: []string{group}}).RequestWith(ctx, l.source)
+	if err != nil || len(described.Groups) != 1 {
+		return false, cmp.Or(err, errOmitted)
+	}
+	g := described.Groups[0]
+	if err := kerr.ErrorForCode(g.ErrorCode); kerr.IsRetriable(err) || denied(err) {
+		return false, err
+	}
+	if g.ErrorCode == 0 && g.State != "Dead" {
+		return len(g.Members) > 0, nil
+	}
+	listed, err := l.listSourceGroups(ctx) // DescribeGroups covers only classic groups
+	return slices.ContainsFunc(listed, func(g kmsg.ListGroupsResponseGroup) bool {
+		return g.Group == group && !slices.Contains([]string{"", "Empty", "Dead"}, g.GroupState)
+	}), err
+}
+
+// awaitsOffsets reports whether a group has not been used here, so that its offsets still come from the source.
+func (l *link) awaitsOffsets(group string) bool {
+	local, _ := l.moves.isLocal(group)
+	return l.copiesGroups() && l.note(joinedNote+group) == "" && l.note(committedNote+group) == "" &&
+		(!local || l.isKnown(group))
+}
+
+// RefreshOffsets copies the groups' current offsets from the sources, and reports whether they are up to date. It is
+// called before a client reads offsets, because a consumer that uses assign() never joins its group.
+func (s *Service) RefreshOffsets(ctx context.Context, groups []string) (current bool) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	current = true
+	for _, l := range s.runningLinks() {
+		var names []string
+		for _, name := range groups {
+			if l.awaitsOffsets(name) {
+				names = append(names, strings.Clone(name))
+			}
+		}
+		for some := range slices.Chunk(names, maxGroupsPerRequest) {
+			for name, g := range l.copyUnlessUnreachable(ctx, some) {
+				current = current && l.moveViewOf(name, g).waitsFor() == ""
+			}
+		}
+	}
+	return current
+}
+
+func (l *link) copyUnlessUnreachable(ctx context.Context, groups []string) map[string]*copiedGroup {
+	if !l.knownUnreachable() {
+		return l.copyGroups(ctx, groups, l.Node.Image().FollowedTopics(l.Name), groupSyncOptions{stable: true})
+	}
+	all := map[string]*copiedGroup{}
+	for _, name := range groups {
+		all[name] = &copiedGroup{err: errUnreachable}
+	}
+	return all
+}
+
+// OffsetsCommitted records in the background that a client commits offsets of a group here. From then on the group's
+// offsets are not copied, and progress at the source is reported as a conflict.
+func (s *Service) OffsetsCommitted(group string) {
+	for _, l := range s.runningLinks() {
+		if l.awaitsOffsets(group) {
+			l.startRecordingCommit(strings.Clone(group))
+		}
+	}
+}
+
+func (l *link) startRecordingCommit(group string) {
+	m := &l.moves
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.committing[group] || len(m.committing) == maxMoves {
+		return // the next commit tries again
+	}
+	if m.committing == nil {
+		m.committing = map[string]bool{}
+	}
+	m.committing[group] = true
+	l.spawn(func(ctx context.Context) {
+		if l.recordCommit(ctx, group) != nil {
+			sleep(ctx, maxBackoff, nil)
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.committing, group)
+	})
+}
+
+func (l *link) recordCommit(ctx context.Context, group string) error {
+	all := l.sourceOffsets(ctx, []string{group}, l.Node.Image().FollowedTopics(l.Name), false)
+	g := all[group]
+	if g.err != nil {
+		return g.err
+	}
+	if len(g.source) == 0 {
+		l.moves.setLocal(group, false)
+		return nil
+	}
+	var failures map[partition]error
+	g.ranges, failures = l.mirroredRanges(ctx, all)
+	for _, err := range failures {
+		if err != nil {
+			return err
+		}
+	}
+	return l.swapNote(ctx, committedNote+group, "", asJSON(g.currentBaseline()))
+}

@@ -1,0 +1,182 @@
+package clusterlink
+
+import (
+	"fmt"
+	"strings"
+)
+
+// The states of a consumer group.
+const (
+	// groupSynced has the source's offsets here.
+	groupSynced = "synced"
+	// groupBehind has offsets at the source that the mirror has not reached yet.
+	groupBehind = "behind"
+	// groupWaiting has a member here that may not join yet.
+	groupWaiting = "waiting"
+	// groupMoved has consumers here, so its offsets are no longer copied.
+	groupMoved = "moved"
+
+	// groupUnread has not read records that are older than the mirror's first one.
+	groupUnread = "unread"
+	// groupAhead has higher offsets here than at the source, although it has not been used here.
+	groupAhead = "ahead"
+	// groupConflict has made progress at the source since it moved.
+	groupConflict = "conflict"
+	// groupNotCopied has offsets that cannot be copied.
+	groupNotCopied = "not copied"
+)
+
+// GroupStatus describes a consumer group of the source.
+type GroupStatus struct {
+	Name string `json:"name"`
+	// State is synced, behind, waiting or moved; or, for a group that needs attention, unread, ahead, conflict or
+	// "not copied".
+	State  string `json:"state"`
+	Detail string `json:"detail,omitempty"`
+}
+
+// isProblem reports whether the group would skip or repeat records.
+func (g GroupStatus) isProblem() bool {
+	return g.State == groupUnread || g.State == groupAhead || g.State == groupConflict || g.State == groupNotCopied
+}
+
+// String returns the text of a groupStateNote.
+func (g GroupStatus) String() string { return strings.TrimSuffix(g.State+": "+g.Detail, ": ") }
+
+// committed is a group's offset in a partition.
+type committed struct {
+	offset   int64
+	metadata *string
+}
+
+type groupOffsets map[partition]committed
+
+// mirroredRange is what a partition has of the source's records.
+type mirroredRange struct {
+	// sourceStart is the source's log start offset; start and end are the mirror's.
+	sourceStart, start, end int64
+	// sealed is set once end no longer grows.
+	sealed bool
+}
+
+// baseline is, by topic, the sum of a group's offsets when it moved. Progress at the source raises the sum.
+type baseline map[string]int64
+
+// groupView is what both clusters have of a group.
+type groupView struct {
+	source, local groupOffsets
+	// ranges omits the partitions of stopped topics, whose offsets at the source may be those of another topic.
+	ranges map[partition]mirroredRange
+	// moved is set once the group has been used here. baseline is nil if an older version recorded the move.
+	moved    bool
+	baseline baseline
+}
+
+// currentBaseline returns the offsets that the group can resume from here.
+func (v groupView) currentBaseline() baseline {
+	sums := baseline{}
+	for tp, o := range v.source {
+		if r, ok := v.ranges[tp]; ok {
+			sums[tp.Topic] += min(o.offset, r.end)
+		}
+	}
+	return sums
+}
+
+// offsetsToCommit returns the source's offsets, capped at the mirror's end, where they are above the local ones. renew
+// includes unchanged offsets, which keeps them from expiring.
+func (v groupView) offsetsToCommit(renew bool) groupOffsets {
+	next := groupOffsets{}
+	for tp, o := range v.source {
+		r, mirrored := v.ranges[tp]
+		o.offset = min(o.offset, r.end)
+		local, exists := v.local[tp]
+		if mirrored && !v.moved && (!exists || o.offset > local.offset || renew && o.offset == local.offset) {
+			next[tp] = o
+		}
+	}
+	return next
+}
+
+// behind reports whether the group has consumed records that are still to be mirrored.
+func (v groupView) behind() bool {
+	for tp, o := range v.source {
+		if r, ok := v.ranges[tp]; ok && !r.sealed && o.offset > r.end {
+			return true
+		}
+	}
+	return false
+}
+
+// status returns the group's state once offsetsToCommit are committed.
+func (v groupView) status() GroupStatus {
+	var ahead GroupStatus
+	sums := baseline{}
+	for _, tp := range sortedPartitions(v.source) {
+		r, ok := v.ranges[tp]
+		if !ok {
+			continue
+		}
+		offset := v.source[tp].offset
+		if next := max(offset, r.sourceStart); next < r.start {
+			return GroupStatus{State: groupUnread, Detail: fmt.Sprintf("it has not read offsets %d to %d of %v, which are "+
+				"older than --since and were not mirrored", next, r.start-1, tp)}
+		}
+		if local := v.local[tp].offset; local > offset && ahead.State == "" {
+			ahead = GroupStatus{State: groupAhead, Detail: fmt.Sprintf("its offset in %v is %d here and %d at the source. "+
+				"Reset it here if it was rewound there", tp, local, offset)}
+		}
+		if r.sealed { // late records are reported with their topic
+			offset = min(offset, r.end)
+		}
+		sums[tp.Topic] += offset
+	}
+	switch {
+	case v.moved:
+		return v.baseline.compare(sums)
+	case ahead.State != "":
+		return ahead
+	case v.behind():
+		return GroupStatus{State: groupBehind, Detail: "the mirror has not reached its offsets yet"}
+	}
+	return GroupStatus{State: groupSynced}
+}
+
+// compare returns the state of a moved group, given its current sums at the source.
+func (b baseline) compare(sums baseline) GroupStatus {
+	repeated := int64(0)
+	for topic, sum := range sums {
+		repeated += max(sum-b[topic], 0)
+	}
+	if b == nil || repeated == 0 {
+		return GroupStatus{State: groupMoved}
+	}
+	return GroupStatus{State: groupConflict, Detail: fmt.Sprintf("it is used here, but has also consumed %d offsets at "+
+		"the source, so records may be processed twice", repeated)}
+}
+
+// moveView is what is known when a consumer wants to start reading here.
+type moveView struct {
+	// err is why the source's offsets could not be copied.
+	err error
+	// known is set if a sync has seen the group at the source. finished is set if the link's topics are all promoted.
+	known, finished bool
+	// active is set if the group has members at the source that may read the link's topics.
+	active, behind bool
+}
+
+// waitsFor returns why the consumer has to wait, or "" if it may start. There is no timeout: it would process records
+// twice.
+func (v moveView) waitsFor() string {
+	switch {
+	case v.err != nil && v.known && !v.finished:
+		return "its offsets cannot be copied: " + describe(v.err)
+	case v.err != nil:
+		return ""
+	case v.active:
+		return "it still has members at the source"
+	case v.behind:
+		return "the mirror has not reached its offsets yet"
+	}
+	return ""
+}

@@ -1,0 +1,277 @@
+package clusterlink
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+const (
+	// lateWatchTime is how long after a promotion the coordinator watches the source. A status always checks.
+	lateWatchTime = time.Hour
+	// recoveryLockTime is how long a recovery that makes no progress keeps others out.
+	recoveryLockTime = time.Minute
+	// recoveredBatchBytes is the size at which a batch of recovered records is written. It fits most topics' limits.
+	recoveredBatchBytes = 16 << 10
+)
+
+// recoveredOffsets records how far a promoted topic's late records have been copied.
+type recoveredOffsets struct {
+	// SealedMillis identifies the promotion, in case the topic is deleted and mirrored again.
+	SealedMillis int64   `json:"sealedMillis"`
+	Next         []int64 `json:"next"`
+}
+
+// recoveredOf returns, for each of the source's partitions, the first offset that this cluster does not have.
+func (l *link) recoveredOf(topic string, partitions int) recoveredOffsets {
+	f, _ := l.Node.Image().Followed(topic)
+	var r recoveredOffsets
+	if json.Unmarshal([]byte(l.note(recoveredNote+topic)), &r) != nil || r.SealedMillis != f.SealedMillis {
+		r = recoveredOffsets{f.SealedMillis, f.Ends}
+	}
+	r.Next = append(r.Next, make([]int64, max(partitions-len(r.Next), 0))...)
+	return r
+}
+
+// lateTopic is a promoted topic as the source has it now.
+type lateTopic struct {
+	sourceTopic
+	recovered recoveredOffsets
+	// late describes the records that are only at the source; "" if there are none.
+	late string
+}
+
+// findLateRecords compares the source with the topics that the operator promoted after sinceMillis. It omits those that
+// no longer exist there.
+func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[string]*lateTopic, error) {
+	img, followed := l.Node.Image(), map[string]metadata.Followed{}
+	for _, name := range topicsIn(img, l.Name, metadata.Promoted) {
+		f, _ := img.Followed(name)
+		if f.Promotion.Why == "" && f.SealedMillis >= sinceMillis && (name != l.SchemasTopic || !l.importsSchemas(img)) {
+			followed[name] = f
+		}
+	}
+	if len(followed) == 0 {
+		return nil, nil
+	}
+	topics, err := l.source.topics(ctx, sortedKeys(followed))
+	found, partitions := map[string]*lateTopic{}, map[partition]int32{}
+	for name, t := range topics {
+		if errors.Is(t.err, kerr.UnknownTopicOrPartition) || wasRecreated(followed[name], t) {
+			continue
+		}
+		err = cmp.Or(err, t.err)
+		found[name] = &lateTopic{sourceTopic: t, recovered: l.recoveredOf(name, len(t.leaders))}
+		for n := range t.leaders {
+			partitions[partition{Topic: name, Partition: int32(n)}] = -1
+		}
+	}
+	ends := l.listSource(ctx, partitions, latest)
+	for name, t := range found {
+		t.late = missingOffsets(name, t.recovered.Next, ends)
+	}
+	return found, cmp.Or(err, firstError(ends, "at the source"))
+}
+
+// watchLateRecords reports producers that have stayed at the source.
+func (l *link) watchLateRecords(ctx context.Context) {
+	topics, err := l.findLateRecords(ctx, l.Node.WallMillis()-lateWatchTime.Milliseconds())
+	_ = l.recordLateRecords(ctx, topics, err == nil) // retried with the next sync
+}
+
+// recordLateRecords stores what findLateRecords has found. Only a complete result clears a finding.
+func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTopic, complete bool) error {
+	notes := map[string]string{}
+	for name, t := range topics {
+		if t.late != "" && l.note(lateNote+name) == "" {
+			l.log.Warn("the source has records that were written after the promotion", "topic", name, "offsets", t.late)
+		}
+		if t.late != "" || complete {
+			notes[lateNote+name] = t.late
+		}
+	}
+	return l.writeNotes(ctx, notes)
+}
+
+// Recover appends the committed records that the source has received since the promotion to the promoted topics, at new
+// offsets. If it is interrupted, the next call may repeat the last batch.
+func (s *Service) Recover(ctx context.Context, name string) error {
+	spec, err := s.linkNamed(ctx, name)
+	if err != nil {
+		return err
+	}
+	if len(topicsIn(s.Node.Image(), name, metadata.Promoted)) == 0 {
+		return invalid("link %s has no promoted topic, so there are no late records to recover", name)
+	}
+	r := recovery{link: s.newLink(ctx, spec)}
+	defer r.stop()
+	r.lock = r.note(recoveryLockNote)
+	if until, _ := strconv.ParseInt(r.lock, 10, 64); until > time.Now().UnixMilli() {
+		return metadata.Refuse(kerr.PolicyViolation, "another recovery of link %s is running. If it has failed, try again "+
+			"in a minute", name)
+	}
+	if err := r.checkpoint(ctx, map[string]string{}); err != nil {
+		return err
+	}
+	defer func() { _ = r.swapNote(context.WithoutCancel(ctx), recoveryLockNote, r.lock, "") }() // or it expires
+	topics, err := r.findLateRecords(ctx, 0)
+	if err != nil {
+		return fmt.Errorf("the source could not be checked for late records: %s", describe(err))
+	}
+	for _, name := range sortedKeys(topics) {
+		if err := r.recoverTopic(ctx, name, topics[name]); err != nil {
+			return fmt.Errorf("recovering topic %s: %w", name, err)
+		}
+	}
+	topics, err = r.findLateRecords(ctx, 0)
+	if err := cmp.Or(err, r.recordLateRecords(ctx, topics, err == nil)); err != nil {
+		return err
+	}
+	for _, name := range sortedKeys(topics) {
+		if late := topics[name].late; late != "" {
+			return metadata.Refuse(kerr.PolicyViolation, "topic %s: %s. A producer is still writing there, or its "+
+				"transaction is open. Stop it and recover again", name, late)
+		}
+	}
+	return nil
+}
+
+// recovery is one run of Recover.
+type recovery struct {
+	*link
+	// lock is the text of the recoveryLockNote.
+	lock string
+}
+
+// checkpoint writes notes and extends the lock, unless another recovery has taken it.
+func (r *recovery) checkpoint(ctx context.Context, notes map[string]string) error {
+	notes[recoveryLockNote] = strconv.FormatInt(time.Now().Add(recoveryLockTime).UnixMilli(), 10)
+	_, err := r.do(ctx, metadata.SetLinkNotes{Link: r.Name, Notes: notes, If: map[string]string{recoveryLockNote: r.lock}})
+	if err == nil {
+		r.lock = notes[recoveryLockNote]
+	}
+	return err
+}
+
+func (r *recovery) recoverTopic(ctx context.Context, name string, t *lateTopic) error {
+	local := r.Node.Image().Topic(name)
+	if t.late == "" || local == nil {
+		return nil
+	}
+	if name == r.SchemasTopic {
+		return r.importSchemasTopic(ctx)
+	}
+	count := 0
+	for n := range int32(len(t.leaders)) {
+		from, to := partition{Topic: name, Partition: n}, partition{Topic: name, Partition: n % int32(len(local.Partitions))}
+		err := r.readSource(ctx, from, t.leader(n), t.recovered.Next[n], func(records []*kgo.Record, next int64) error {
+			for {
+				written, err := r.appendRecords(ctx, to, records)
+				if err != nil {
+					return err
+				}
+				records, count = records[written:], count+written
+				t.recovered.Next[n] = next
+				if len(records) > 0 {
+					t.recovered.Next[n] = records[0].Offset
+				}
+				err = r.checkpoint(ctx, map[string]string{recoveredNote + name: asJSON(t.recovered),
+					eventNote + name: fmt.Sprintf("%s recovered %d late records", time.Now().UTC().Format(time.RFC3339), count)})
+				if err != nil || len(records) == 0 {
+					return err
+				}
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// appendRecords writes as many of the records as fit into one batch, and returns how many.
+func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.Record) (int, error) {
+	b := batch.NewBuilder()
+	for _, r := range records {
+		if b.Len() > 0 && b.Size()+len(r.Key)+len(r.Value) > recoveredBatchBytes {
+			break
+		}
+		var headers []batch.RecordHeader
+		for _, h := range r.Headers {
+			headers = append(headers, batch.RecordHeader{Key: h.Key, Value: h.Value})
+		}
+		b.Append(r.Timestamp.UnixMilli(), r.Key, r.Value, headers...)
+	}
+	count := b.Len()
+	if count == 0 {
+		return 0, nil
+	}
+	r := produceRequest([]forwardedBatch{{tp: tp, records: b.Build()}})
+	r.Version = 9
+	resp, err := r.RequestWith(ctx, l.leaderOf(tp))
+	if err != nil {
+		return 0, err
+	}
+	return count, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+}
+
+// readSource passes a partition's committed records to handle, from an offset up to the current last stable offset.
+// next is where to continue after them.
+func (l *link) readSource(ctx context.Context, tp partition, address string, offset int64,
+	handle func(records []*kgo.Record, next int64) error) error {
+	one := map[partition]int32{tp: -1}
+	start := l.listSource(ctx, one, earliest)[tp]
+	end := listOffsets{partitions: one, timestamp: latest, readCommitted: true}.send(ctx, l.source)[tp]
+	if err := cmp.Or(start.err, end.err); err != nil {
+		return err
+	}
+	if offset < start.offset {
+		l.log.Warn("the source has deleted records before they were recovered", "partition", tp.String(), "from", offset,
+			"to", start.offset-1)
+		offset = start.offset
+		if err := handle(nil, offset); err != nil {
+			return err
+		}
+	}
+	conn := &fetchConn{source: l.source, address: address, byName: true}
+	defer conn.close()
+	for offset < end.offset {
+		r, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = tp.Partition, offset, partitionBytes
+		r.ReplicaID, r.IsolationLevel, r.MaxBytes = -1, 1, partitionBytes
+		r.Topics = []kmsg.FetchRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+		limited, cancel := context.WithTimeout(ctx, fetchTimeout)
+		resp, err := r.RequestWith(limited, conn)
+		cancel()
+		if err != nil {
+			return err
+		}
+		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errOmitted)
+		}
+		row := &resp.Topics[0].Partitions[0]
+		row.RecordBatches = slices.Clone(row.RecordBatches)
+		fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset,
+			IsolationLevel: kgo.ReadCommitted()}, row, kgo.DefaultDecompressor(), nil)
+		if fetched.Err != nil || next <= offset {
+			return cmp.Or(fetched.Err, fmt.Errorf("the source returns no records at offset %d of %v", offset, tp))
+		}
+		if err := handle(fetched.Records, next); err != nil {
+			return err
+		}
+		offset = next
+	}
+	return nil
+}

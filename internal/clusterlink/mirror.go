@@ -1,0 +1,374 @@
+package clusterlink
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+const (
+	// unverified is the verifiedEpoch of a mirror that has to be compared with the source.
+	unverified = -2
+	// minInitialCopyTime is how long the first copy of a compacted partition may always take. The cleaner needs two
+	// passes to remove a tombstone, and without this minimum no topic with a tiny delete.retention.ms could be promoted.
+	minInitialCopyTime = 5 * time.Second
+)
+
+// origin is where a partition is fetched from. Its fetcher is restarted when that changes.
+type origin struct {
+	topicID metadata.TopicID
+	// address and epoch are those of the leader at the source.
+	address string
+	epoch   int32
+	// deleteRetention is the topic's delete.retention.ms if it is compacted, otherwise negative.
+	deleteRetention time.Duration
+}
+
+// tombstoneState tracks whether a compacted mirror may hold keys that were deleted at the source.
+type tombstoneState int8
+
+const (
+	tombstonesSeen tombstoneState = iota
+	// tombstonesMissed: the source may have removed tombstones before the initial copy reached them.
+	tombstonesMissed
+	recopyRequested
+	// recopyStarted: the log was emptied, so an earlier finding no longer applies.
+	recopyStarted
+)
+
+// mirror applies the source's responses to a partition that this broker leads. Its only I/O is on that partition's log,
+// and it is given the time. One fetcher at a time owns it; only its report is shared.
+type mirror struct {
+	tp    partition
+	local *replica.Partition
+	origin
+	// wasForwarded reports whether this broker has forwarded a batch. It is nil if the link does not forward.
+	wasForwarded func(partition, batch.Header) bool
+	// at is the position of the log when it was last read.
+	at replica.CopyPosition
+	// verifiedEpoch is the source's leader epoch in which the mirror was found to be a prefix of the source's log.
+	verifiedEpoch int32
+	// initialized is set once the log has its start offset. outOfRange is set if the source does not have its end offset.
+	initialized, outOfRange bool
+	// floor is where the log is to start once the records before it are committed.
+	floor int64
+
+	// syncedAt is a time after which every tombstone that the mirror still needs was written or first cleaned, so the
+	// source keeps them until syncedAt plus deleteRetention. It moves to checkpoint.at when the log reaches
+	// checkpoint.end, which was the source's end at that time.
+	syncedAt   time.Time
+	checkpoint struct {
+		at  time.Time
+		end int64
+	}
+	// initialCopy is set while a log that started empty has not caught up.
+	initialCopy bool
+
+	retryAt time.Time
+	backoff time.Duration
+
+	mu     sync.Mutex
+	report report
+}
+
+// report is the part of a mirror's state that other goroutines use.
+type report struct {
+	// lag is how many more offsets the source has. caughtUpAt is when that was last 0.
+	lag         int64
+	caughtUpAt  time.Time
+	truncations int64
+	// directWriteAt is when the latest batch arrived that this broker had not forwarded.
+	directWriteAt time.Time
+	// problem is why the mirror makes no progress at present, stopReason why it never will. event is for the operator.
+	problem, stopReason, event string
+	// staleMetadata requests the source's metadata. neededEpoch is what the local leader epoch has to be raised to.
+	staleMetadata bool
+	neededEpoch   int32
+	tombstones    tombstoneState
+}
+
+func newMirror(local *replica.Partition, now time.Time) *mirror {
+	m := &mirror{tp: local.Name(), local: local, verifiedEpoch: unverified, syncedAt: now, report: report{caughtUpAt: now}}
+	if found, err := local.MaxTimestamp(); err == nil && found.Offset >= 0 {
+		m.syncedAt = time.UnixMilli(min(found.TimestampMillis, now.UnixMilli())) // the best estimate after a restart
+		m.report.directWriteAt = m.syncedAt
+	}
+	return m
+}
+
+func (m *mirror) updateReport(change func(*report)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change(&m.report)
+}
+
+func (m *mirror) currentReport() (r report) {
+	m.updateReport(func(current *report) { r = *current })
+	return r
+}
+
+// ready reads the log's position and reports whether the partition may be requested from the source now.
+func (m *mirror) ready(now time.Time) bool {
+	r := m.currentReport()
+	if now.Before(m.retryAt) || r.stopReason != "" {
+		return false
+	}
+	at, err := m.local.CopyPosition()
+	if err == nil && m.floor > at.Start {
+		err = m.local.AdvanceCopyStart(m.floor)
+	}
+	if err != nil {
+		m.fail(now, err)
+		return false
+	}
+	if at.End != m.at.End { // another broker has led in the meantime
+		m.verifiedEpoch = unverified
+	}
+	m.at, m.initialized = at, m.initialized || at.End > 0
+	if r.tombstones == recopyRequested {
+		if err := m.reset(at.Start); err != nil {
+			m.fail(now, err)
+			return false
+		}
+	}
+	if m.at.LastEpoch < 0 || m.epoch < 0 {
+		m.verifiedEpoch = m.epoch // there is nothing to compare
+	}
+	return true
+}
+
+// fail backs off after an error.
+func (m *mirror) fail(now time.Time, err error) {
+	m.backoff = nextBackoff(m.backoff)
+	m.retryAt = now.Add(m.backoff)
+	rejected, isRejected := errors.AsType[*storage.AppendError](err)
+	m.updateReport(func(r *report) {
+		switch {
+		case isRejected:
+			r.stopReason = fmt.Sprintf("partition %d: the source's batch at offset %d was rejected: %s", m.tp.Partition,
+				m.at.End, rejected.Message)
+		case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrCopyMoved):
+			m.retryAt = now.Add(minBackoff)
+		case errors.Is(err, replica.ErrEpochAhead), kerr.IsRetriable(err):
+			r.staleMetadata = true
+			if m.backoff == maxBackoff { // most of these errors are brief
+				r.problem = describe(err)
+			}
+		default:
+			r.problem, r.staleMetadata = describe(err), true
+		}
+	})
+}
+
+// initialize starts an empty log at the first offset to mirror. wanted is -1 if no record is recent enough.
+func (m *mirror) initialize(start, end, wanted int64) error {
+	if wanted < 0 {
+		wanted = end
+	}
+	if first := max(start, wanted); first > 0 {
+		if err := m.reset(first); err != nil {
+			return err
+		}
+	}
+	m.initialized, m.outOfRange = true, false
+	m.updateReport(func(r *report) { r.tombstones = recopyStarted })
+	return nil
+}
+
+// handleOutOfRange continues after OFFSET_OUT_OF_RANGE, given the source's start and end offsets.
+func (m *mirror) handleOutOfRange(start, end int64) error {
+	from := m.at.End
+	switch {
+	case from < start:
+		if err := m.reset(start); err != nil {
+			return err
+		}
+		m.recordEvent("the source deleted offsets %d to %d before they were mirrored", from, start-1)
+	case from > end && m.at.LastEpoch < 0:
+		if err := m.reset(end); err != nil {
+			return err
+		}
+	case from > end || m.at.LastEpoch > m.epoch:
+		m.stopDiverged()
+	default:
+		m.verifiedEpoch = unverified
+		return kerr.OffsetNotAvailable
+	}
+	m.outOfRange = false
+	return nil
+}
+
+func (m *mirror) stopDiverged() {
+	m.updateReport(func(r *report) {
+		r.stopReason = fmt.Sprintf("partition %d has a different log at the source: it was re-created or restored there",
+			m.tp.Partition)
+	})
+}
+
+// verify takes the source's end offset for the mirror's last epoch.
+func (m *mirror) verify(end storage.EpochEnd) error {
+	switch {
+	case end.EndOffset < 0 && m.at.LastEpoch > m.epoch:
+		m.stopDiverged()
+	case end.EndOffset >= 0 && (end.Epoch >= 0 && end.Epoch < m.at.LastEpoch || end.EndOffset < m.at.End):
+		return m.truncate(end)
+	default:
+		m.verifiedEpoch = m.epoch
+	}
+	return nil
+}
+
+// truncate removes what the source no longer has. The rest is verified again.
+func (m *mirror) truncate(end storage.EpochEnd) error {
+	before := m.at.End
+	m.verifiedEpoch = unverified
+	if err := m.local.CutCopy(m.at, end); err != nil {
+		return err
+	}
+	if err := m.readPosition(); err != nil {
+		return err
+	}
+	if m.at.End == before {
+		return fmt.Errorf("the source reports that epoch %d ends at offset %d, which does not match the mirror", end.Epoch,
+			end.EndOffset)
+	}
+	m.floor = min(m.floor, m.at.Start)
+	m.recordEvent("the source lost records, so the mirror was truncated from offset %d to %d", before, m.at.End)
+	m.updateReport(func(r *report) { // consumers validate their position when the leader epoch increases
+		r.truncations, r.neededEpoch, r.staleMetadata = r.truncations+1, m.local.LeaderEpoch()+1, true
+	})
+	return nil
+}
+
+// reset empties the log and continues at offset.
+func (m *mirror) reset(offset int64) error {
+	if err := m.local.RestartCopy(m.at, offset); err != nil {
+		return err
+	}
+	m.floor = offset
+	m.updateReport(func(r *report) { r.tombstones = recopyStarted })
+	return m.readPosition()
+}
+
+func (m *mirror) readPosition() (err error) {
+	m.at, err = m.local.CopyPosition()
+	return err
+}
+
+func (m *mirror) recordEvent(format string, args ...any) {
+	m.updateReport(func(r *report) {
+		r.event = fmt.Sprintf("partition %d: ", m.tp.Partition) + fmt.Sprintf(format, args...)
+	})
+}
+
+// handleFetched applies the partition's part of a fetch response.
+func (m *mirror) handleFetched(now time.Time, row *kmsg.FetchResponseTopicPartition) error {
+	switch err := kerr.ErrorForCode(row.ErrorCode); {
+	case errors.Is(err, kerr.OffsetOutOfRange):
+		m.outOfRange = true
+		return nil
+	case err != nil:
+		return err
+	case row.DivergingEpoch.EndOffset >= 0:
+		return m.truncate(storage.EpochEnd{Epoch: row.DivergingEpoch.Epoch, EndOffset: row.DivergingEpoch.EndOffset})
+	}
+	switch {
+	case m.at.End == m.at.Start: // an empty log has no key that a tombstone would have to delete
+		m.syncedAt, m.checkpoint.at, m.initialCopy = now, time.Time{}, true
+	case !m.tombstonesMayHaveExpired(now) || !hasGap(row.RecordBatches, m.at.End):
+	case m.initialCopy: // starting over would take as long again
+		m.updateReport(func(r *report) { r.tombstones = tombstonesMissed })
+	default:
+		m.recordEvent("copied again, because the source compacted it while the mirror lagged by more than " +
+			"delete.retention.ms")
+		return m.reset(max(row.LogStartOffset, 0))
+	}
+	if err := m.append(now, row.RecordBatches); err != nil {
+		return err
+	}
+	if m.checkpoint.at.IsZero() {
+		m.checkpoint.at, m.checkpoint.end = now, row.HighWatermark
+	}
+	if m.at.End >= m.checkpoint.end {
+		m.syncedAt = m.checkpoint.at
+		m.checkpoint.at, m.checkpoint.end = now, row.HighWatermark
+	}
+	m.floor, m.backoff = max(m.floor, row.LogStartOffset), 0
+	m.updateReport(func(r *report) { r.lag, r.problem = max(row.HighWatermark-m.at.End, 0), "" })
+	return nil
+}
+
+func (m *mirror) tombstonesMayHaveExpired(now time.Time) bool {
+	age := now.Sub(m.syncedAt)
+	return m.deleteRetention >= 0 && age > m.deleteRetention && (!m.initialCopy || age > minInitialCopyTime)
+}
+
+// fetchCompleted is called after each fetch that included the partition, even if the response omits it as unchanged.
+func (m *mirror) fetchCompleted(now time.Time) {
+	if m.backoff > 0 || m.outOfRange || m.verifiedEpoch != m.epoch {
+		return
+	}
+	m.updateReport(func(r *report) {
+		if r.lag == 0 {
+			r.caughtUpAt = now
+			m.syncedAt, m.checkpoint.at, m.initialCopy = now, time.Time{}, false
+		}
+	})
+}
+
+// append appends fetched batches. The first one may start before the requested offset.
+func (m *mirror) append(now time.Time, records []byte) error {
+	highestEpoch, direct := int32(-1), false
+	for h := range batch.EachHeader(records) {
+		switch wanted := m.at.End; {
+		case h.Magic != batch.Magic:
+			return &storage.AppendError{Err: storage.ErrCorruptMessage, Message: "its format is older than Kafka 0.11"}
+		case h.LastOffset() < wanted:
+			records = records[h.Size():]
+			continue
+		case h.BaseOffset < wanted && m.at.Start == wanted: // the log is to start in the middle of this batch
+			if err := m.reset(h.BaseOffset); err != nil {
+				return err
+			}
+			m.floor = wanted
+		case h.BaseOffset < wanted:
+			return m.truncate(storage.EpochEnd{Epoch: -1, EndOffset: h.BaseOffset})
+		}
+		highestEpoch = max(highestEpoch, h.LeaderEpoch)
+		direct = m.wasForwarded != nil && !m.wasForwarded(m.tp, h) || direct
+	}
+	if len(records) == 0 {
+		return nil
+	}
+	if direct { // before the append, so that whoever sees the records also sees this
+		m.updateReport(func(r *report) { r.directWriteAt = now })
+	}
+	err := m.local.AppendCopied(m.at, records)
+	if errors.Is(err, replica.ErrEpochAhead) {
+		m.updateReport(func(r *report) { r.neededEpoch = max(r.neededEpoch, highestEpoch) })
+	}
+	if err != nil {
+		return err
+	}
+	return m.readPosition()
+}
+
+// hasGap reports whether compaction has removed any record at or after next.
+func hasGap(records []byte, next int64) bool {
+	for h := range batch.EachHeader(records) {
+		if h.BaseOffset > next || h.NumRecords <= h.LastOffsetDelta {
+			return true
+		}
+		next = h.NextOffset()
+	}
+	return false
+}

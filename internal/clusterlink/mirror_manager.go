@@ -1,0 +1,362 @@
+package clusterlink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+const (
+	// reportInterval is how often the mirrorManager reads the mirrors' reports.
+	reportInterval = 100 * time.Millisecond
+	// deletionGrace is how long the source must report a topic as unknown before it counts as deleted: one of its brokers
+	// may have stale metadata.
+	deletionGrace = 5 * time.Second
+
+	// The texts of a tombstonesNote.
+	tombstonesMissedText, recopyText = "missed", "recopy"
+)
+
+// mirrorManager runs a fetcher for each broker of the source that leads a partition which this broker leads, too. Its
+// loop owns everything except shared.
+type mirrorManager struct {
+	*link
+	active   map[partition]*mirror
+	fetchers map[string]*runningFetcher
+	// problems are this broker's problemNotes and tombstones all tombstonesNotes, as the metadata have them.
+	problems, tombstones map[string]string
+	// unknownSince has the topics that the source reports as unknown.
+	unknownSince map[string]time.Time
+	limiter      rateLimiter
+	// shared is replaced, never modified.
+	shared atomic.Pointer[mirrorView]
+}
+
+// mirrorView is the state of a mirrorManager that other goroutines may read.
+type mirrorView struct {
+	mirrors []*mirror
+	// topics is the source's latest metadata.
+	topics map[string]sourceTopic
+}
+
+type runningFetcher struct {
+	origins map[*mirror]origin
+	stop    func()
+}
+
+func newMirrorManager(l *link) *mirrorManager {
+	c := &mirrorManager{link: l, fetchers: map[string]*runningFetcher{}}
+	c.shared.Store(&mirrorView{})
+	return c
+}
+
+func (c *mirrorManager) run(ctx context.Context) {
+	defer c.assign(ctx, nil)
+	var index uint64
+	var backoff time.Duration
+	var refreshAt time.Time
+	stale := false
+	for {
+		changed, img := c.changed.Wait(), c.Node.Image()
+		reassign := img.Index != index
+		if reassign {
+			index, stale = img.Index, c.findMirrors(img) || stale
+		}
+		stale = c.readReports(ctx) || stale
+		if stale && !time.Now().Before(refreshAt) {
+			stale, reassign = !c.refresh(ctx, img), true
+			if time.Since(refreshAt) > maxBackoff {
+				backoff = 0
+			}
+			backoff = min(nextBackoff(backoff), time.Second)
+			refreshAt = time.Now().Add(backoff)
+		}
+		if reassign {
+			c.assign(ctx, c.origins(img))
+		}
+		wait := reportInterval
+		if len(c.active) == 0 {
+			wait = c.interval()
+		}
+		if !sleep(ctx, wait, changed) {
+			return
+		}
+	}
+}
+
+// isMirrored reports whether records are fetched for a topic. A forced promotion takes the log as it is.
+func isMirrored(img *metadata.Image, topic string) bool {
+	state, _ := img.FollowState(topic)
+	if state == metadata.Promoting {
+		f, _ := img.Followed(topic)
+		return !f.Promotion.Force
+	}
+	return state == metadata.Following
+}
+
+// findMirrors finds the partitions that this broker has to mirror, and reports whether any is new.
+func (c *mirrorManager) findMirrors(img *metadata.Image) (added bool) {
+	mirrors, brokers := map[partition]*mirror{}, 0
+	for _, name := range img.FollowedTopics(c.Name) {
+		if !isMirrored(img, name) {
+			continue
+		}
+		for n, info := range img.Topic(name).Partitions {
+			local, err := c.Node.Partition(name, int32(n))
+			if err != nil || info.Leader != c.Node.NodeID() {
+				continue
+			}
+			m := c.active[local.Name()]
+			if m == nil || m.local != local {
+				m, added = newMirror(local, time.Now()), true
+				if c.Link.Forward {
+					m.wasForwarded = c.forwarder.wasForwarded
+				}
+			}
+			mirrors[m.tp] = m
+		}
+	}
+	for _, b := range img.Brokers() {
+		if b.Active() {
+			brokers++
+		}
+	}
+	c.active = mirrors
+	c.problems, c.tombstones = img.LinkNotes(c.Name, c.ownNote(problemNote)), img.LinkNotes(c.Name, tombstonesNote)
+	c.limiter.set(c.BytesPerSecond / int64(max(brokers, 1)))
+	c.shared.Store(&mirrorView{slices.Collect(maps.Values(mirrors)), c.shared.Load().topics})
+	return added
+}
+
+// readReports publishes what the mirrors report. It returns true if the source's metadata must be requested.
+func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
+	notes, problems, stops := map[string]string{}, map[string]string{}, map[string]string{}
+	for tp, m := range c.active {
+		m.updateReport(func(r *report) {
+			if r.event != "" {
+				c.log.Warn("mirror changed", "topic", tp.Topic, "change", r.event)
+				notes[eventNote+tp.Topic] = time.Now().UTC().Format(time.RFC3339) + " " + r.event
+			}
+			if r.problem != "" {
+				problems[tp.Topic] = max(problems[tp.Topic], r.problem)
+			}
+			if r.stopReason != "" {
+				stops[tp.Topic] = r.stopReason
+			}
+			if r.tombstones != tombstonesSeen || len(c.tombstones) > 0 {
+				name := tp.Topic + "/" + strconv.Itoa(int(tp.Partition))
+				r.tombstones, notes[tombstonesNote+name] = reconcileTombstones(r.tombstones, c.tombstones[name])
+			}
+			stale, r.staleMetadata, r.event = stale || r.staleMetadata, false, ""
+		})
+	}
+	own := c.ownNote(problemNote)
+	for topic := range c.problems {
+		notes[own+topic] = ""
+	}
+	for topic, problem := range problems {
+		notes[own+topic] = problem
+	}
+	_ = c.writeNotes(ctx, notes) // retried with the next reports
+	for topic, reason := range stops {
+		c.stopTopic(ctx, topic, reason)
+	}
+	return stale
+}
+
+// reconcileTombstones returns a mirror's next state and tombstonesNote.
+func reconcileTombstones(state tombstoneState, note string) (tombstoneState, string) {
+	switch {
+	case state == recopyStarted && note == "":
+		return tombstonesSeen, ""
+	case state == recopyStarted:
+		return state, ""
+	case note == recopyText:
+		return recopyRequested, note
+	case state == tombstonesMissed:
+		return state, tombstonesMissedText
+	}
+	return state, note
+}
+
+// refresh reads the source's metadata and raises the local leader epochs to the source's. It returns false if it has to
+// be repeated.
+func (c *mirrorManager) refresh(ctx context.Context, img *metadata.Image) bool {
+	names := sortedKeys(byTopic(c.active))
+	if len(names) == 0 {
+		return true
+	}
+	topics, err := c.source.topics(ctx, names)
+	if err != nil {
+		return false
+	}
+	c.shared.Store(&mirrorView{c.shared.Load().mirrors, topics})
+	stops := c.stopReasons(img, topics)
+	complete, raised := true, map[string]metadata.SourceTopic{}
+	for tp, m := range c.active {
+		t, n := topics[tp.Topic], tp.Partition
+		switch {
+		case stops[tp.Topic] != "":
+			m.updateReport(func(r *report) { r.stopReason = stops[tp.Topic] })
+		case t.leader(n) == "":
+			complete = false
+			problem := fmt.Sprintf("partition %d has no leader at the source", n)
+			if t.err != nil {
+				problem = describe(t.err)
+			}
+			m.updateReport(func(r *report) { r.problem = problem })
+		case max(t.epochs[n], m.currentReport().neededEpoch) > m.local.LeaderEpoch():
+			if raised[tp.Topic].Name == "" {
+				f, _ := img.Followed(tp.Topic)
+				raised[tp.Topic] = metadata.SourceTopic{Name: tp.Topic, ID: f.SourceID, LeaderEpochs: slices.Clone(t.epochs)}
+			}
+			raised[tp.Topic].LeaderEpochs[n] = max(t.epochs[n], m.currentReport().neededEpoch)
+		}
+	}
+	_, err = c.applyTopics(ctx, slices.Collect(maps.Values(raised)))
+	return complete && err == nil
+}
+
+// stopReasons returns the topics that were deleted or re-created at the source.
+func (c *mirrorManager) stopReasons(img *metadata.Image, topics map[string]sourceTopic) map[string]string {
+	stops, unknownSince := map[string]string{}, map[string]time.Time{}
+	for name, t := range topics {
+		if f, _ := img.Followed(name); wasRecreated(f, t) {
+			stops[name] = reasonRecreated
+		}
+		if !errors.Is(t.err, kerr.UnknownTopicOrPartition) {
+			continue
+		}
+		since, known := c.unknownSince[name]
+		if !known {
+			since = time.Now()
+		}
+		unknownSince[name] = since
+		if time.Since(since) >= deletionGrace {
+			stops[name] = reasonDeleted
+		}
+	}
+	c.unknownSince = unknownSince
+	return stops
+}
+
+// origins returns where each mirror is fetched from, by the address of the source's broker.
+func (c *mirrorManager) origins(img *metadata.Image) map[string]map[*mirror]origin {
+	all, topics := map[string]map[*mirror]origin{}, c.shared.Load().topics
+	retentions := map[string]time.Duration{}
+	for tp, m := range c.active {
+		t := topics[tp.Topic]
+		address := t.leader(tp.Partition)
+		if address == "" || m.currentReport().stopReason != "" {
+			continue
+		}
+		if _, known := retentions[tp.Topic]; !known {
+			retentions[tp.Topic] = deleteRetention(img.Layers(c.Static, c.Node.NodeID(), tp.Topic))
+		}
+		if all[address] == nil {
+			all[address] = map[*mirror]origin{}
+		}
+		all[address][m] = origin{t.id, address, t.epochs[tp.Partition], retentions[tp.Topic]}
+	}
+	return all
+}
+
+// deleteRetention returns origin.deleteRetention.
+func deleteRetention(settings config.Layers) time.Duration {
+	if !slices.Contains(settings.List(config.Topic, "cleanup.policy"), "compact") {
+		return -1
+	}
+	return millis(min(settings.Long(config.Topic, "delete.retention.ms"), 1<<40))
+}
+
+// assign stops the fetchers whose partitions have changed before it starts new ones: a mirror has one owner.
+func (c *mirrorManager) assign(ctx context.Context, wanted map[string]map[*mirror]origin) {
+	for address, f := range c.fetchers {
+		if !maps.Equal(f.origins, wanted[address]) {
+			f.stop()
+			delete(c.fetchers, address)
+		}
+	}
+	for address, origins := range wanted {
+		if c.fetchers[address] != nil {
+			continue
+		}
+		mirrors := slices.SortedFunc(maps.Keys(origins), func(a, b *mirror) int { return comparePartitions(a.tp, b.tp) })
+		for _, m := range mirrors {
+			if m.origin != origins[m] {
+				m.origin, m.retryAt = origins[m], time.Time{}
+			}
+		}
+		fetching, cancel := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		running.Go(func() { c.fetch(fetching, address, mirrors) })
+		c.fetchers[address] = &runningFetcher{origins, func() { cancel(); running.Wait() }}
+	}
+}
+
+// fetch mirrors partitions that have the same leader at the source until ctx is canceled.
+func (c *mirrorManager) fetch(ctx context.Context, address string, mirrors []*mirror) {
+	conn := &fetchConn{source: c.source, address: address,
+		byName: slices.ContainsFunc(mirrors, func(m *mirror) bool { return m.topicID == metadata.TopicID{} })}
+	defer conn.close()
+	f := newFetcher(conn, mirrors, c.SinceMillis, time.Now)
+	for ctx.Err() == nil {
+		f.maxBytes = c.limiter.fetchBytes()
+		bytes, requested := f.step(ctx)
+		if delay := c.limiter.take(time.Now(), bytes); delay > 0 {
+			sleep(ctx, delay, nil)
+		} else if !requested {
+			sleep(ctx, minBackoff/4, nil)
+		}
+	}
+}
+
+// rateLimiter limits the bytes per second of all of a link's fetchers on one broker.
+type rateLimiter struct {
+	mu sync.Mutex
+	// perSecond is 0 without a limit.
+	perSecond int64
+	// paidUntil is when the bytes fetched so far are within the limit.
+	paidUntil time.Time
+}
+
+func (r *rateLimiter) set(perSecond int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.perSecond = perSecond
+}
+
+// fetchBytes returns how much a fetch should request: at most a quarter of a second's worth.
+func (r *rateLimiter) fetchBytes() int32 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.perSecond == 0 {
+		return fetchBytes
+	}
+	return int32(min(max(r.perSecond/4, 1), fetchBytes))
+}
+
+// take returns how long to wait after fetching bytes.
+func (r *rateLimiter) take(now time.Time, bytes int) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.perSecond == 0 || bytes == 0 {
+		return 0
+	}
+	if r.paidUntil.Before(now) {
+		r.paidUntil = now
+	}
+	r.paidUntil = r.paidUntil.Add(time.Duration(int64(bytes) * int64(time.Second) / r.perSecond))
+	return r.paidUntil.Sub(now)
+}

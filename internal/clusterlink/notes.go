@@ -1,0 +1,152 @@
+package clusterlink
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// The notes of a link. Their names are stored, so they must not change. A broker ignores notes that it does not know.
+const (
+	// partNote + PART is the result of the latest sync of a part: partOK, or what is wrong.
+	partNote = "part/"
+	// unreachableNote is set while the source's metadata cannot be read.
+	unreachableNote = "unreachable"
+	// brokersNote is a knownBrokers.
+	brokersNote = "brokers"
+	// rejectedNote + TOPIC is why a selected topic has no mirror.
+	rejectedNote = "refused/"
+	// problemNote + BROKER/TOPIC is why that broker makes no progress with the topic.
+	problemNote = "trouble/"
+	// eventNote + TOPIC is the latest event that the operator should know about.
+	eventNote = "event/"
+	// tombstonesNote + TOPIC/PARTITION is tombstonesMissedText or recopyText.
+	tombstonesNote = "tombstones/"
+	// lateNote + TOPIC describes what was written at the source after the promotion.
+	lateNote = "late/"
+	// recoveredNote + TOPIC is a recoveredOffsets.
+	recoveredNote = "recovered/"
+	// recoveryLockNote is the time, in Unix milliseconds, until which one command may recover late records.
+	recoveryLockNote = "recovering"
+	// drainedNote + BROKER/BEGUN is that broker's drainReport for the promotion that started at BEGUN.
+	drainedNote = "drained/"
+	// acceptedNote + BEGUN lists the differences that were accepted for the promotion that started at BEGUN.
+	acceptedNote = "accepted/"
+	// groupStateNote + GROUP is "STATE" or "STATE: DETAIL".
+	groupStateNote = "groupstate/"
+	// joinedNote + GROUP is the group's baseline from when it first had a member here, or "moved" without one.
+	joinedNote = "group/"
+	// committedNote + GROUP is the group's baseline from when a client that is no member first committed here.
+	committedNote = "committed/"
+	// waitingNote + BROKER/GROUP is why that broker holds the group's first member back.
+	waitingNote = "waiting/"
+	// transactionNote + ID is a movedProducer that the transaction coordinator has not adopted yet.
+	transactionNote = "transaction/"
+	// aclNote + ACL and quotaNote + QUOTA mark what came from the source. Only those are deleted when the source drops
+	// them.
+	aclNote, quotaNote = "acl/", "quota/"
+	// usersNote lists the source's SCRAM users that have no password here.
+	usersNote = "users"
+	// schemaConflictNote + SUBJECT/VERSION is why a schema could not be imported as it is.
+	schemaConflictNote = "schema/"
+	// localSchemasNote is set if a schema was registered here before the source showed a schemas topic.
+	localSchemasNote = "localschemas"
+
+	// confirmedWithDrain is the metadata.BrokerNote of a broker that writes drain reports.
+	confirmedWithDrain = "confirmed, drains"
+)
+
+const (
+	// maxNotesPerWrite limits one metadata change.
+	maxNotesPerWrite = 1000
+	// maxListed is how many items a message names.
+	maxListed = 8
+)
+
+// writeNotes writes the notes that differ from the stored ones. An empty text removes a note.
+func (l *link) writeNotes(ctx context.Context, notes map[string]string) error {
+	img := l.Node.Image()
+	var names []string
+	for name, text := range notes {
+		if stored, _ := img.LinkNote(l.Name, name); stored != text {
+			names = append(names, name)
+		}
+	}
+	for some := range slices.Chunk(names, maxNotesPerWrite) {
+		op := metadata.SetLinkNotes{Link: l.Name, Notes: map[string]string{}}
+		for _, name := range some {
+			op.Notes[name] = notes[name]
+		}
+		if _, err := l.do(ctx, op); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// swapNote writes a note if its current text is old.
+func (l *link) swapNote(ctx context.Context, name, old, text string) error {
+	_, err := l.do(ctx, metadata.SetLinkNotes{Link: l.Name, Notes: map[string]string{name: text},
+		If: map[string]string{name: old}})
+	return err
+}
+
+// note returns the text of a note, or "" if there is none.
+func (l *link) note(name string) string {
+	text, _ := l.Node.Image().LinkNote(l.Name, name)
+	return text
+}
+
+// replacing returns the notes to write so that exactly the wanted ones have a prefix.
+func replacing(img *metadata.Image, link, prefix string, wanted map[string]string) map[string]string {
+	notes := map[string]string{}
+	for name := range img.LinkNotes(link, prefix) {
+		notes[prefix+name] = ""
+	}
+	for name, text := range wanted {
+		notes[prefix+name] = text
+	}
+	return notes
+}
+
+// ownNote returns the prefix of this broker's notes of a kind that each broker writes for itself.
+func (s *Service) ownNote(kind string) string { return brokerPrefix(kind, s.Node.NodeID()) }
+
+func brokerPrefix(kind string, broker int32) string { return kind + strconv.Itoa(int(broker)) + "/" }
+
+// liveBrokerNotes returns the notes of such a kind that unfenced brokers have written, by the rest of their names.
+func liveBrokerNotes(img *metadata.Image, link, kind string) map[string]string {
+	notes := map[string]string{}
+	for _, b := range img.Brokers() {
+		if !b.Fenced {
+			maps.Copy(notes, img.LinkNotes(link, brokerPrefix(kind, b.ID)))
+		}
+	}
+	return notes
+}
+
+func asJSON(v any) string {
+	b, _ := json.Marshal(v) // only NaN and infinity fail, which leaves the text empty
+	return string(b)
+}
+
+// firstOf returns at most limit items, followed by the number of the others.
+func firstOf(items []string, limit int) []string {
+	if len(items) <= limit {
+		return items
+	}
+	return append(items[:limit:limit], fmt.Sprintf("and %d more", len(items)-limit))
+}
+
+// summary joins the first few items.
+func summary(items []string, separator string) string {
+	return strings.Join(firstOf(items, maxListed), separator)
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

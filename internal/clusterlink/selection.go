@@ -1,0 +1,63 @@
+package clusterlink
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// schemasTopic is selected unless it is excluded: consumers need it to decode the records.
+const schemasTopic = "_schemas"
+
+// selection decides which of the source's topics a link mirrors.
+type selection struct {
+	patterns         []string
+	include, exclude []*regexp.Regexp
+}
+
+func newSelection(l metadata.Link) (s selection, err error) {
+	s.patterns = l.Topics
+	if s.include, err = compileAnchored(l.Topics); err != nil {
+		return s, err
+	}
+	s.exclude, err = compileAnchored(l.Exclude)
+	return s, err
+}
+
+func compileAnchored(patterns []string) (all []*regexp.Regexp, err error) {
+	for _, p := range patterns {
+		anchored, wrong := regexp.Compile(`^(?:` + p + `)$`)
+		if _, err := regexp.Compile(p); err != nil || wrong != nil {
+			return nil, fmt.Errorf("%q is not a regular expression. For all topics that start with orders, use 'orders.*'", p)
+		}
+		all = append(all, anchored)
+	}
+	return all, nil
+}
+
+// has reports whether a topic is selected. Without patterns, every name that does not start with an underscore is.
+func (s selection) has(topic string) bool {
+	matches := func(p *regexp.Regexp) bool { return p.MatchString(topic) }
+	switch {
+	case metadata.IsInternalTopic(topic) || slices.ContainsFunc(s.exclude, matches):
+		return false
+	case topic == schemasTopic:
+		return true
+	case len(s.include) == 0:
+		return !strings.HasPrefix(topic, "_")
+	}
+	return slices.ContainsFunc(s.include, matches)
+}
+
+// unmatched returns the patterns that match none of the topics.
+func (s selection) unmatched(topics []string) (patterns []string) {
+	for i, p := range s.include {
+		if !slices.ContainsFunc(topics, p.MatchString) {
+			patterns = append(patterns, s.patterns[i])
+		}
+	}
+	return patterns
+}

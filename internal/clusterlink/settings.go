@@ -1,0 +1,94 @@
+package clusterlink
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// sourceSettings returns the settings that mirrors are to have, and how those differ from the source's. A topic whose
+// settings cannot be read has only a difference.
+func (l *link) sourceSettings(ctx context.Context, img *metadata.Image, topics []string) (
+	settings map[string]map[string]string, differences map[string]string) {
+	settings, differences = map[string]map[string]string{}, map[string]string{}
+	defaults := img.Layers(l.Static, l.Node.NodeID(), "")
+	for some := range slices.Chunk(topics, maxTopicsPerRequest) {
+		r := kmsg.NewPtrDescribeConfigsRequest()
+		for _, name := range some {
+			r.Resources = append(r.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic,
+				ResourceName: name})
+		}
+		resp, err := r.RequestWith(ctx, l.source)
+		for _, name := range some {
+			differences[name] = describe(cmp.Or(err, errOmitted))
+		}
+		for _, t := range resp.Resources {
+			if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
+				differences[t.ResourceName] = describe(err)
+				continue
+			}
+			copied, unsupported := mirroredSettings(t.Configs, defaults)
+			settings[t.ResourceName] = copied
+			delete(differences, t.ResourceName)
+			if len(unsupported) > 0 {
+				differences[t.ResourceName] = "not supported here: " + strings.Join(unsupported, ", ")
+			}
+		}
+	}
+	return settings, differences
+}
+
+const (
+	// timestampDifference is the setting that Kafka 3.6 split into timestampBefore and timestampAfter.
+	timestampDifference = "message.timestamp.difference.max.ms"
+	timestampBefore     = "message.timestamp.before.max.ms"
+	timestampAfter      = "message.timestamp.after.max.ms"
+	noLimit             = "9223372036854775807"
+)
+
+// mirroredSettings returns the topic settings that give a mirror the source's effective values: the topic's own, and
+// each inherited one that differs from this cluster's default. unsupported lists the values that cannot be applied.
+func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defaults config.Layers) (
+	settings map[string]string, unsupported []string) {
+	settings = map[string]string{}
+	values, own := map[string]string{}, map[string]bool{}
+	for _, e := range entries {
+		if e.Value != nil && !staysWithSource(e.Name) {
+			values[e.Name], own[e.Name] = *e.Value, e.Source == kmsg.ConfigSourceDynamicTopicConfig
+		}
+	}
+	if limit, ok := values[timestampDifference]; ok {
+		delete(values, timestampDifference)
+		for _, name := range []string{timestampBefore, timestampAfter} {
+			if cmp.Or(values[name], noLimit) == noLimit {
+				values[name] = limit
+			}
+		}
+	}
+	for _, name := range sortedKeys(values) {
+		value := values[name]
+		switch k, known := config.Lookup(config.Topic, name); {
+		case !own[name] && (!known || !k.Effect || value == defaults.Effective(config.Topic, name)):
+		case !known || k.Check(value) != nil:
+			unsupported = append(unsupported, name+"="+value)
+		default:
+			settings[name] = value
+		}
+	}
+	return settings, unsupported
+}
+
+// staysWithSource reports whether a setting describes the source's brokers, disks or old message formats.
+func staysWithSource(name string) bool {
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+	return name == metadata.MinInsyncReplicas || strings.HasSuffix(name, ".throttled.replicas") ||
+		slices.ContainsFunc([]string{"remote.", "local.retention.", "message.format.version", "message.downconversion.",
+			"confluent.placement.", "confluent.tier.", "redpanda.remote."}, hasPrefix)
+}

@@ -1,0 +1,265 @@
+package clusterlink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+const (
+	// maxTopicsPerRequest and maxPartitionsPerWrite limit one request for settings, and one metadata change.
+	maxTopicsPerRequest, maxPartitionsPerWrite = 200, 5000
+	// claimTimeout is how long the creation of a topic waits for the source.
+	claimTimeout = 5 * time.Second
+)
+
+// Why a topic is stopped.
+const (
+	reasonRecreated  = "the topic was deleted and re-created at the source. Delete it here to mirror the new one"
+	reasonDeleted    = "the topic was deleted at the source. Delete it here too, or keep it with promote --accept-loss"
+	reasonDeselected = "the link no longer selects the topic. Delete it here, or keep it with promote --accept-loss"
+)
+
+// topicSync is the result of syncing topics.
+type topicSync struct {
+	// rejected has, by topic, why a selected topic has no mirror.
+	rejected map[string]string
+	// settings has, by topic, how its settings differ from the source's.
+	settings map[string]string
+	// unmatched are the link's patterns that match no topic.
+	unmatched []string
+}
+
+func (s topicSync) settingsOf(topics []string) (differences []string) {
+	for _, name := range topics {
+		if s.settings[name] != "" {
+			differences = append(differences, name+": "+s.settings[name])
+		}
+	}
+	return differences
+}
+
+func (s topicSync) unmatchedPatterns() (differences []string) {
+	for _, pattern := range s.unmatched {
+		differences = append(differences, fmt.Sprintf("no topic that the link's user can see matches %q", pattern))
+	}
+	return differences
+}
+
+// syncTopics creates mirrors for the source's new topics, and gives all mirrors the source's partitions, leader epochs
+// and settings.
+func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
+	m, err := l.source.metadata(ctx, nil, false)
+	if err != nil {
+		return topicSync{}, err
+	}
+	img := l.Node.Image()
+	if isSelf(img, l.Name, m) {
+		return topicSync{}, errSelf
+	}
+	followed := img.FollowedTopics(l.Name)
+	for _, name := range followed {
+		f, _ := img.Followed(name)
+		t, listed := m.topics[name]
+		state, reason := nextTopicState(f, t, listed, l.selection.has(name))
+		if state == f.State && reason == f.Reason {
+			continue
+		}
+		if err := l.moveTopic(ctx, name, f.State, state, reason); err != nil {
+			return topicSync{}, err
+		}
+	}
+	result, err := l.mirrorTopics(ctx, m.topics)
+	if err != nil {
+		return result, err
+	}
+	result.unmatched = l.selection.unmatched(append(sortedKeys(m.topics), followed...))
+	for name, reason := range result.rejected {
+		if l.note(rejectedNote+name) != reason {
+			l.log.Warn("topic is not mirrored", "topic", name, "reason", reason)
+		}
+	}
+	notes := replacing(img, l.Name, rejectedNote, result.rejected)
+	notes[unreachableNote] = ""
+	if known := l.source.knownBrokers(); known != nil {
+		notes[brokersNote] = asJSON(known)
+	}
+	return result, l.writeNotes(ctx, notes)
+}
+
+var errSelf = errors.New("the source is this cluster itself: it has the same cluster ID and the same topics")
+
+// isSelf reports whether a source is this cluster. The cluster ID alone does not show that: an adopted or restored
+// cluster has the ID of its origin.
+func isSelf(img *metadata.Image, link string, m sourceMetadata) bool {
+	for name, t := range m.topics {
+		local := img.Topic(name)
+		if _, owner := img.FollowState(name); owner == link || local == nil || local.ID != t.id && t.id != (metadata.TopicID{}) {
+			return false
+		}
+	}
+	return m.clusterID == img.ClusterID
+}
+
+// nextTopicState returns the state and reason that a link's topic should have, given the source's list of topics. A
+// topic that is not listed may just be hidden; the mirrorManager finds out whether it was deleted.
+func nextTopicState(f metadata.Followed, t sourceTopic, listed, selected bool) (metadata.FollowState, string) {
+	stopped := f.State == metadata.Stopped
+	switch {
+	case !f.State.Copy() || f.State == metadata.Promoting && f.Promotion.Force:
+	case wasRecreated(f, t):
+		return metadata.Stopped, reasonRecreated
+	case !selected && !stopped:
+		return metadata.Stopped, reasonDeselected
+	case selected && stopped && f.Reason == reasonDeselected,
+		selected && stopped && f.Reason == reasonDeleted && listed && t.id != metadata.TopicID{}:
+		return metadata.Following, ""
+	}
+	return f.State, f.Reason
+}
+
+// wasRecreated reports whether a topic of the source is known not to be the one that was mirrored.
+func wasRecreated(f metadata.Followed, t sourceTopic) bool {
+	none := metadata.TopicID{}
+	return t.err == nil && t.id != none && f.SourceID != none && t.id != f.SourceID
+}
+
+// stopTopic stops mirroring a topic, which keeps its records.
+func (l *link) stopTopic(ctx context.Context, topic, reason string) {
+	img := l.Node.Image()
+	if state, _ := img.FollowState(topic); isMirrored(img, topic) {
+		_ = l.moveTopic(ctx, topic, state, metadata.Stopped, reason) // the mirror keeps reporting the reason
+	}
+}
+
+func (l *link) moveTopic(ctx context.Context, topic string, from, to metadata.FollowState, reason string) error {
+	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: []metadata.MovedTopic{{Name: topic, Reason: reason}},
+		From: []metadata.FollowState{from}, To: to})
+	if err == nil && to == metadata.Stopped {
+		l.log.Warn("stopped mirroring topic", "topic", topic, "reason", reason)
+	}
+	return err
+}
+
+// mirrorTopics creates or updates the mirrors for those of the topics that the link selects.
+func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) (topicSync, error) {
+	img, rejected := l.Node.Image(), map[string]string{}
+	var names []string
+	for _, name := range sortedKeys(topics) {
+		switch _, link := img.FollowState(name); {
+		case topics[name].internal || !l.selection.has(name):
+		case link == l.Name:
+			if topics[name].err == nil && isMirrored(img, name) {
+				names = append(names, name)
+			}
+		case name == schemasTopic && l.importsSchemas(img):
+		case topics[name].err != nil:
+			rejected[name] = describe(topics[name].err)
+		default:
+			names = append(names, name)
+		}
+	}
+	settings, differences := l.sourceSettings(ctx, img, names)
+	var changed []metadata.SourceTopic
+	for _, name := range names {
+		t := metadata.SourceTopic{Name: name, ID: topics[name].id, LeaderEpochs: topics[name].epochs, Configs: settings[name]}
+		if f, followed := img.Followed(name); followed && !wasRecreated(f, topics[name]) {
+			t.ID = f.SourceID // a source gets topic IDs when it is upgraded
+		}
+		if img.Topic(name) == nil && t.Configs == nil { // without the settings, nothing may be deleted
+			t.Configs = map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"}
+		}
+		if differs(img, l.Name, t) {
+			changed = append(changed, t)
+		}
+	}
+	refused, err := l.applyTopics(ctx, changed)
+	maps.Copy(rejected, refused)
+	return topicSync{rejected: rejected, settings: differences}, err
+}
+
+// differs reports whether the controller has anything to change for a topic.
+func differs(img *metadata.Image, link string, t metadata.SourceTopic) bool {
+	local := img.Topic(t.Name)
+	if _, owner := img.FollowState(t.Name); owner != link || local == nil || len(local.Partitions) < len(t.LeaderEpochs) {
+		return true
+	}
+	for n, epoch := range t.LeaderEpochs {
+		if epoch > local.Partitions[n].LeaderEpoch {
+			return true
+		}
+	}
+	return t.Configs != nil && len(metadata.ChangedSettings(img, t.Name, t.Configs)) > 0
+}
+
+// applyTopics sends topics to the controller, and returns why it rejected some of them.
+func (l *link) applyTopics(ctx context.Context, topics []metadata.SourceTopic) (map[string]string, error) {
+	rejected := map[string]string{}
+	for len(topics) > 0 {
+		n, partitions := 0, 0
+		for ; n < min(len(topics), maxTopicsPerRequest); n++ {
+			partitions += len(topics[n].LeaderEpochs)
+			if n > 0 && partitions > maxPartitionsPerWrite {
+				break
+			}
+		}
+		result, err := l.do(ctx, metadata.FollowTopics{Link: l.Name, Topics: topics[:n]})
+		if err != nil {
+			return nil, err
+		}
+		for i, r := range result.([]*metadata.Refusal) {
+			if r != nil {
+				rejected[topics[i].Name] = r.Message
+			}
+		}
+		topics = topics[n:]
+	}
+	return rejected, nil
+}
+
+// ClaimTopics is called before topics are created in this cluster. It mirrors those that a link selects and its source
+// has. It returns the names that are free for local topics, which excludes those that a source cannot be asked about.
+// With autoCreate, a link that forwards has its source auto-create the topics, so that writes to them reach it.
+func (s *Service) ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string) {
+	img := s.Node.Image()
+	free = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return img.Topic(name) != nil })
+	if len(free) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	for _, spec := range img.Links() {
+		selected, _ := newSelection(spec)
+		claimed := slices.DeleteFunc(slices.Clone(free), func(name string) bool {
+			return !selected.has(name) || metadata.CheckTopicName(name) != nil
+		})
+		if len(claimed) == 0 || spec.Ending || finished(img, spec.Name) {
+			continue
+		}
+		if l := s.runningLinks()[spec.Name]; l != nil && !l.knownUnreachable() {
+			claimed = l.claim(ctx, claimed, autoCreate && spec.Forward)
+		}
+		free = slices.DeleteFunc(free, func(name string) bool { return slices.Contains(claimed, name) })
+	}
+	return free
+}
+
+// claim mirrors those of the topics that the source has, and returns the names that the link keeps for itself.
+func (l *link) claim(ctx context.Context, names []string, createAtSource bool) []string {
+	m, err := l.source.metadata(ctx, names, createAtSource)
+	if err != nil {
+		return names
+	}
+	_, _ = l.mirrorTopics(ctx, m.topics) // the next sync reports any error
+	return slices.DeleteFunc(names, func(name string) bool {
+		err := m.topics[name].err
+		return !createAtSource && (errors.Is(err, kerr.UnknownTopicOrPartition) || denied(err))
+	})
+}
