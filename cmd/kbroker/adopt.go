@@ -31,28 +31,28 @@ func (p program) adoptCommand() *cobra.Command {
 	var f adoptFlags
 	cmd := &cobra.Command{
 		Use:   "adopt --from DIR [--from DIR2] --data-dir OUR_DIR",
-		Short: "Take topics over from a stopped Kafka's data directories", Args: noArguments,
-		Long: "Takes topics, their settings, and the offsets of consumer groups over from the data directories (log.dirs) " +
-			"of a stopped Kafka into --data-dir,\n" +
-			"a new one or one of a broker that isn't running. Kafka's directories aren't changed. A run that was interrupted " +
-			"is run again.",
-		RunE: func(cmd *cobra.Command, _ []string) error { return p.adopt(cmd, &f) },
+		Short: "Import topics from the data directories of a stopped Kafka", Args: noArguments,
+		Long: "Copies topics, their settings and consumer group offsets from the data directories (log.dirs) of a stopped " +
+			"Kafka into --data-dir, which is new or belongs to a stopped broker. Kafka's directories are not changed. If a " +
+			"run is interrupted, run it again.",
+		Example: "  kbroker adopt --from /var/lib/kafka/data --data-dir kbroker-data",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return p.adopt(cmd, &f) },
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.from, "from", nil, "A data directory of the stopped Kafka. Repeatable.")
 	flags.StringVar(&f.topics, "topic", "",
-		"Take only topics whose whole name this regular expression matches, and the groups' offsets.")
-	flags.BoolVar(&f.noGroups, "no-groups", false, "Leave the groups' offsets (__consumer_offsets) behind.")
+		"Adopt only topics whose whole name matches `REGEXP`, with their group offsets.")
+	flags.BoolVar(&f.noGroups, "no-groups", false, "Skip group offsets (__consumer_offsets).")
 	flags.BoolVar(&f.noTransactions, "no-transactions", false,
-		"Leave the transactional ids (__transaction_state) behind: open transactions then stay open.")
+		"Skip transactional IDs (__transaction_state). Open transactions then stay open.")
 	flags.BoolVar(&f.copy, "copy", false, "Copy all files (the default).")
 	flags.BoolVar(&f.link, "link", false, "Hard link closed segments instead of copying them; needs the same file system.")
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil,
-		"A topic's setting as NAME:KEY=VALUE, or a file of such lines or of what kafka-configs --describe --entity-type "+
-			"topics prints; over those in Kafka's metadata. Repeatable.")
-	flags.StringVar(&f.clusterID, "cluster-id", "", "The cluster id of a new --data-dir, instead of Kafka's.")
+		"A topic's setting as NAME:KEY=VALUE, or a file of such lines or of the output of kafka-configs --describe --entity-type "+
+			"topics. Overrides Kafka's metadata. Repeatable.")
+	flags.StringVar(&f.clusterID, "cluster-id", "", "The cluster ID of a new --data-dir, instead of Kafka's.")
 	flags.BoolVar(&f.missingEmpty, "missing-as-empty", false,
-		"Have partitions begin empty that none of the directories has.")
+		"Create partitions that are in none of the directories as empty.")
 	flags.BoolVar(&f.acceptLoss, "accept-loss", false,
 		"Adopt partitions even if records are lost: corrupt files, or records that are only in tiered storage.")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "Print what would be done, and change nothing.")
@@ -72,18 +72,18 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 	}
 	switch {
 	case cfg.InMemory():
-		return usageError{errors.New("data-dir: records can't be taken over into memory (allowed: a directory)")}
+		return usageError{errors.New("data-dir: records cannot be adopted into memory. Pass a directory")}
 	case f.link && f.copy:
-		return usageError{errors.New("link: not together with --copy")}
+		return usageError{errors.New("--link and --copy exclude each other")}
 	case len(f.from) == 0:
-		return usageError{errors.New("from: missing (allowed: a data directory of a stopped Kafka)")}
+		return usageError{errors.New("--from is missing. Pass a data directory of a stopped Kafka broker")}
 	}
 	if f.clusterID != "" {
 		o.ClusterID = f.clusterID
 	}
 	if f.topics != "" {
 		if o.Topics, err = regexp.Compile("^(?:" + f.topics + ")$"); err != nil {
-			return usageError{fmt.Errorf("topic: %w (allowed: a regular expression)", err)}
+			return usageError{fmt.Errorf("topic: not a regular expression: %w", err)}
 		}
 	}
 	if o.TopicSettings, err = topicSettings(f.topicConfigs); err != nil {
@@ -138,7 +138,7 @@ func topicSettings(given []string) (adopt.TopicSettings, error) {
 		}
 		info, err := os.Stat(file)
 		if err == nil && info.Size() > maxTopicConfigFile {
-			err = fmt.Errorf("it has more than %d bytes", maxTopicConfigFile)
+			err = fmt.Errorf("it is larger than %d bytes", maxTopicConfigFile)
 		}
 		var b []byte
 		if err == nil {

@@ -126,8 +126,8 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 		change func(*Options)
 		says   string
 	}{
-		{"no directory", nil, from("/nowhere"), "is no directory"},
-		{"the same directory", nil, from("/ours"), "is the data directory that is to take over"},
+		{"no directory", nil, from("/nowhere"), "is not a directory"},
+		{"the same directory", nil, from("/ours"), "is also the target data directory"},
 		{"a running Kafka", nil, func(o *Options) {
 			o.LockSource = func(string) (io.Closer, error) { return nil, ErrRunning }
 		}, "a running broker uses it"},
@@ -159,7 +159,7 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 			}
 		}, nil, "has the id of the topic 'other'"},
 		{"a partition twice", func(t *testing.T, fsys vfs.FS) { second(t, fsys, "orders", "") }, from("/kafka", "/second"),
-			"which of them is newer isn't known"},
+			"unknown which is newer"},
 		{"a partition missing", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, fsys.RemoveAll("/kafka/orders-0"))
 		}, nil, "partition 0 is in none of the directories"},
@@ -173,11 +173,11 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 		}, `no topic setting "no.such"`},
 		{"a setting of a topic that isn't taken", nil, func(o *Options) {
 			o.TopicSettings.Given = map[string]map[string]string{"other": {"retention.ms": "1"}}
-		}, `"other" isn't among those that are taken`},
+		}, `"other" is not among the adopted topics`},
 		{"nothing to take", nil, func(o *Options) {
 			o.Topics, o.NoGroups, o.NoTransactions = regexp.MustCompile("^none$"),
 				true, true
-		}, "hold no topic that is to be taken"},
+		}, "hold no topic to adopt"},
 		{"a damaged log start", func(t *testing.T, fsys vfs.FS) {
 			put(t, fsys, "/kafka/log-start-offset-checkpoint", []byte("0\n7\nx"))
 		}, nil, "malformed checkpoint"},
@@ -188,11 +188,11 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 				dirs.Identity{NodeID: 1, ClusterID: "their-cluster", DirectoryID: dirs.NewDirectoryID()}); err != nil {
 				t.Fatal(err)
 			}
-		}, nil, "the metadata don't know it"},
+		}, nil, "is not in the metadata"},
 		{"another Kafka's directory as ours", func(t *testing.T, fsys vfs.FS) { second(t, fsys, "other", "") },
 			func(o *Options) {
 				o.DataDirs, o.MetadataDir = []string{"/second"}, "/second"
-			}, "/second is Kafka's own"},
+			}, "/second is a Kafka directory"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{})
@@ -269,11 +269,11 @@ func TestRun_an_open_transaction_is_told(t *testing.T) {
 	k.stop(true)
 	_, out, err := adoptAll(t, fsys.Clone(), nil)
 	if err != nil || !strings.Contains(out,
-		"tx-0 has an open transaction of producer id 9 from offset 2 on: its producer ends it") {
+		"tx-0 has an open transaction of producer ID 9 starting at offset 2: its producer ends it") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	_, out, err = adoptAll(t, fsys, func(o *Options) { o.NoTransactions = true })
-	if err != nil || !strings.Contains(out, "from offset 2 on: nobody knows its transactional id here") {
+	if err != nil || !strings.Contains(out, "starting at offset 2: its transactional ID is not adopted") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -345,7 +345,7 @@ func TestRun_offsets_of_topics_that_come_later_are_kept(t *testing.T) {
 	}
 	_, out, err := adoptAll(t, fsys, only("orders"))
 	if err != nil || !strings.Contains(out,
-		"groups have offsets of 2 topics that aren't taken over: elsewhere, payments") {
+		"groups have offsets in 2 topics that are not adopted: elsewhere, payments") {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	img := ourImage(t, fsys)

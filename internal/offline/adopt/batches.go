@@ -22,7 +22,7 @@ const (
 )
 
 // errEndsHere says that there is no complete batch where one should be.
-var errEndsHere = errors.New("no whole batch")
+var errEndsHere = errors.New("incomplete batch")
 
 // walkBatches calls fn at each batch of a .log file, in order, without reading its records. If the file ends within a
 // batch or contains something else, walkBatches returns errEndsHere after the batches before that place.
@@ -64,7 +64,7 @@ func eachBatch(fsys vfs.FS, name string, fn func(h batch.Header, b []byte) error
 			return err
 		}
 		if !batch.ValidCRC(b) {
-			return fmt.Errorf("%w at %d of %s: wrong checksum", errEndsHere, at.Position(), name)
+			return fmt.Errorf("%w at %d of %s: checksum mismatch", errEndsHere, at.Position(), name)
 		}
 		return fn(h, b)
 	})
@@ -120,7 +120,7 @@ func checkMagic(fsys vfs.FS, name string, tp storage.TopicPartition) error {
 		}
 		if !zero {
 			return fmt.Errorf(
-				"%v: %s holds records of the message format %d of Kafka before 0.11, which isn't served (only format 2 is)", tp,
+				"%v: %s has records in message format %d, which is older than Kafka 0.11. Only format 2 is supported", tp,
 				name, b[magicAt])
 		}
 	}

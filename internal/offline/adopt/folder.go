@@ -141,7 +141,7 @@ func eachHeader(fsys vfs.FS, name string, fn func(batch.Header)) error {
 		return nil
 	})
 	if errors.Is(err, errEndsHere) {
-		return fmt.Errorf("%s: the result of a compaction isn't whole: %w", name, err)
+		return fmt.Errorf("%s: a compacted segment is incomplete: %w", name, err)
 	}
 	return err
 }

@@ -105,7 +105,7 @@ func checkInPlace(ctx context.Context, o Options, paths []string, theirs []clust
 	for _, dir := range paths {
 		if there, err := exists(o.FS, dir+"/"+KeptDir); err != nil || there {
 			return errors.Join(err, fmt.Errorf(
-				"data-dir: %s/%s is there already, from an earlier time: rename or remove it first", dir, KeptDir))
+				"data-dir: %s/%s already exists from an earlier run. Rename or remove it", dir, KeptDir))
 		}
 		if slices.Contains(o.From, dir) {
 			continue
@@ -117,7 +117,7 @@ func checkInPlace(ctx context.Context, o Options, paths []string, theirs []clust
 		if slices.ContainsFunc(entries,
 			func(e fs.DirEntry) bool { _, ok := storage.ParsePartitionDir(e.Name()); return ok }) {
 			return fmt.Errorf(
-				"data-dir: %s is Kafka's and %s isn't: what is Kafka's is taken over into the others with kbroker adopt --from %s",
+				"data-dir: %s is a Kafka directory and %s is not. Copy Kafka's data into the others with 'kbroker adopt --from %s'",
 				o.From[0], dir, o.From[0])
 		}
 	}

@@ -91,9 +91,9 @@ func TestInPlace_refuses_before_anything_is_changed(t *testing.T) {
 		}, "partition 0 is in none of the directories"},
 		{"one of them is ours", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, dirs.WriteIdentity(fsys, "/b", dirs.Identity{NodeID: 1, ClusterID: "their-cluster"}))
-		}, "/a is Kafka's and /b isn't"},
+		}, "/a is a Kafka directory and /b is not"},
 		{"it was done before", func(t *testing.T, fsys vfs.FS) { put(t, fsys, "/b/"+KeptDir+"/meta.properties", nil) },
-			"is there already"},
+			"already exists"},
 	} {
 		fsys := vfs.NewMem(vfs.MemOptions{})
 		twoDisks(t, fsys)

@@ -119,7 +119,7 @@ func readMetadataFrom(fsys vfs.FS, folder, snapshot string, logs []string) (*kaf
 			return nil, fmt.Errorf("%s/%s: %w", folder, name, err)
 		}
 		if base > next {
-			return nil, fmt.Errorf("%s: the metadata's entries from %d to %d are missing", folder, next, base-1)
+			return nil, fmt.Errorf("%s: metadata records %d to %d are missing", folder, next, base-1)
 		}
 		if i+1 < len(logs) {
 			if after, err := strconv.ParseInt(logs[i+1][:offsetDigits], 10, 64); err == nil && after <= next {

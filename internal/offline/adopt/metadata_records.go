@@ -35,7 +35,7 @@ const frameVersion = 1
 // noLeaderChange is the leader in a PartitionChangeRecord that doesn't change it.
 const noLeaderChange = -2
 
-var errBadMetadata = errors.New("record of __cluster_metadata can't be decoded")
+var errBadMetadata = errors.New("a __cluster_metadata record cannot be decoded")
 
 // metadataRecord is a record of Kafka's metadata log. When Kafka adds a field to a record, it puts it after the fields
 // that are read here, or uses a tag. So newer versions can be read, too. (The partition's eligible leaders, in a tag,
@@ -68,7 +68,7 @@ type metadataRecord struct {
 func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	d := decoder{kbin.Reader{Src: b}}
 	if v := d.Uvarint(); d.Ok() && v != frameVersion {
-		return metadataRecord{}, fmt.Errorf("%w: frame version %d, this program knows %d", errBadMetadata, v, frameVersion)
+		return metadataRecord{}, fmt.Errorf("%w: frame version is %d; only %d is supported", errBadMetadata, v, frameVersion)
 	}
 	r := metadataRecord{kind: int(d.Uvarint()), leader: noLeaderChange}
 	version := d.Uvarint()
@@ -137,7 +137,7 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	return r, nil
 }
 
-var errShort = errors.New("it ends inside of a field")
+var errShort = errors.New("it is truncated")
 
 // decoder reads Kafka's compact encodings. After its first error, everything that it reads is zero.
 type decoder struct{ kbin.Reader }

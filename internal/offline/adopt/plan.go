@@ -58,7 +58,7 @@ type openTxn struct {
 
 func (p *partition) sourceDir() string { return p.from.dir + "/" + partitionName(p.tp) }
 
-var errNothing = errors.New("from: the directories hold no topic that is to be taken")
+var errNothing = errors.New("from: the directories hold no topic to adopt")
 
 // makePlan decides what to take over, and finds every reason why that can't work.
 func (r *run) makePlan() error {
@@ -75,7 +75,7 @@ func (r *run) makePlan() error {
 	}
 	for name := range r.o.TopicSettings.Given {
 		if !slices.ContainsFunc(r.topics, func(t *topic) bool { return t.name == name }) {
-			return fmt.Errorf("topic-config: topic %q isn't among those that are taken", name)
+			return fmt.Errorf("topic-config: topic %q is not among the adopted topics", name)
 		}
 	}
 	if err := r.checkTiered(); err != nil {
@@ -128,7 +128,7 @@ func (r *run) chooseTopics() error {
 			}
 			if t := found[name]; t != nil {
 				if id != (storage.TopicID{}) && t.id != (storage.TopicID{}) && t.id != id {
-					return fmt.Errorf("topic %s has two ids: the folders in %s don't belong together", name, s.dir)
+					return fmt.Errorf("topic %s has two IDs: the partition directories in %s are from different topics", name, s.dir)
 				}
 				if t.id == (storage.TopicID{}) {
 					t.id = id
@@ -140,14 +140,14 @@ func (r *run) chooseTopics() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		if found[name] == nil {
-			r.note("%s is left out: Kafka's metadata don't know its folders (it was deleted)", name)
+			r.note("%s is skipped: it is not in Kafka's metadata, so it was deleted", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		t := found[name]
 		if t.id == (storage.TopicID{}) {
 			t.id = madeUpID(r.clusterID, name)
-			r.note("%s has no topic id (its Kafka is older than 2.8); it gets one", name)
+			r.note("%s has no topic ID (Kafka before 2.8), so one is assigned", name)
 		}
 		r.topics = append(r.topics, t)
 	}
@@ -198,12 +198,12 @@ func (r *run) choosePartitions() error {
 		}
 		if len(missing) > 0 && !r.o.MissingEmpty {
 			return fmt.Errorf(
-				"topic %s has %d partitions, and partition %s is in none of the directories: give the others with --from too, "+
-					"leave the topic out with --topic, or say --missing-as-empty",
+				"topic %s has %d partitions, and partition %s is in none of the directories. Pass the others with --from, "+
+					"omit the topic with --topic, or pass --missing-as-empty",
 				t.name, count, strings.Join(missing, ", "))
 		}
 		if len(missing) > 0 {
-			r.note("%s: partition %s is in none of the directories and begins empty", t.name, strings.Join(missing, ", "))
+			r.note("%s: partition %s is in none of the directories and starts empty", t.name, strings.Join(missing, ", "))
 		}
 	}
 	return nil
@@ -233,12 +233,12 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 		return nil
 	case 1:
 	default:
-		return fmt.Errorf("partition %v is in %s and in %s: which of them is newer isn't known; give one of them", p.tp,
+		return fmt.Errorf("partition %v is in %s and in %s: it is unknown which is newer. Pass only one of them", p.tp,
 			has[0].dir, has[1].dir)
 	}
 	p.from = has[0]
 	if known != nil && p.from.NodeID >= 0 && !known.complete(p.from.NodeID) {
-		r.note("%v: node %d, whose directory this is, wasn't in sync (%v were): records may be missing", p.tp, p.from.NodeID,
+		r.note("%v: node %d, whose directory this is, was not in the ISR %v, so records may be missing", p.tp, p.from.NodeID,
 			known.isr)
 	}
 	return nil
@@ -304,7 +304,7 @@ func (r *run) checkOurs() error {
 			}
 			if r.stagedFrom(is.Dir, p.tp) == "" {
 				errs = append(errs, fmt.Errorf(
-					"%s/%v is there, though the metadata don't know it; a start of the broker sets it aside", is.Dir, p.tp))
+					"%s/%v exists but is not in the metadata. Start the broker once, which renames it to -stray", is.Dir, p.tp))
 				continue
 			}
 			p.inPlace, p.dir = true, is.Dir
@@ -315,7 +315,7 @@ func (r *run) checkOurs() error {
 
 func (r *run) conflict(t *topic, err error) error {
 	if t.name == metadata.ConsumerOffsetsTopic && r.image.Topic(t.name) != nil {
-		return fmt.Errorf("%w (--no-groups leaves Kafka's groups behind, --no-transactions its transactional ids)", err)
+		return fmt.Errorf("%w (--no-groups skips Kafka's groups, --no-transactions its transactional IDs)", err)
 	}
 	return err
 }

@@ -61,20 +61,20 @@ const maxNamed = 20
 func (r *run) printSummary() {
 	for _, p := range r.partitions() {
 		for _, txn := range p.log.openTxns {
-			ends := "its producer ends it, or its coordinator when its time is over"
+			ends := "its producer ends it, or it is aborted when it times out"
 			if r.o.NoTransactions {
 				ends =
-					"nobody knows its transactional id here: until kafka-transactions aborts it, read_committed consumers wait there"
+					"its transactional ID is not adopted, so it blocks read_committed consumers until kafka-transactions aborts it"
 			}
-			r.printf("note: %v has an open transaction of producer id %d from offset %d on: %s\n", p.tp, txn.producerID,
+			r.printf("note: %v has an open transaction of producer ID %d starting at offset %d: %s\n", p.tp, txn.producerID,
 				txn.firstOffset, ends)
 		}
 	}
 	if len(r.expected) > 0 {
-		r.printf("note: groups have offsets of %d topics that aren't taken over: %s. They are kept for when they are.\n",
+		r.printf("note: groups have offsets in %d topics that are not adopted: %s. They are kept for a later run.\n",
 			len(r.expected), named(slices.Sorted(maps.Keys(r.expected))))
 	}
-	r.printf("taken over: %d topics, %d partitions, %s (%s of it linked)\n", r.summary.Topics, r.summary.Partitions,
+	r.printf("adopted: %d topics, %d partitions, %s (%s of it linked)\n", r.summary.Topics, r.summary.Partitions,
 		progress.Bytes(r.summary.Bytes), progress.Bytes(r.summary.Linked))
 	r.printf("groups with offsets or members: %d", len(r.summary.Groups))
 	if len(r.summary.Groups) > 0 {

@@ -65,7 +65,7 @@ func (r *run) keepLonger() error {
 	if len(names) > 0 {
 		r.note(
 			"Kafka kept records longer than this broker would (log.retention.*): %s. They are kept until you set "+
-				"retention.ms, or give Kafka's server.properties with --config", named(names))
+				"retention.ms. To keep Kafka's value, pass its server.properties with --config", named(names))
 	}
 	return nil
 }

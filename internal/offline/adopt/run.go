@@ -144,7 +144,7 @@ func (r *run) ours() error {
 			return fmt.Errorf("data-dir: %w", err)
 		}
 		if !begun {
-			return fmt.Errorf("data-dir: %s is Kafka's own (allowed: a new directory, or one of kbroker's)", k.Dir)
+			return fmt.Errorf("data-dir: %s is a Kafka directory. Use a new directory or one of kbroker's", k.Dir)
 		}
 	}
 	if err := r.fitTogether(); err != nil {
@@ -160,7 +160,7 @@ func (r *run) ours() error {
 		}
 		lock, err := r.o.FS.Lock(dir + "/.lock")
 		if err != nil {
-			return fmt.Errorf("data-dir: %s: %w (allowed: a directory that no running broker uses)", dir, err)
+			return fmt.Errorf("data-dir: %s: %w. Stop the broker that uses it", dir, err)
 		}
 		if err := lock.Close(); err != nil {
 			return err
@@ -267,7 +267,7 @@ func (r *run) register(ctx context.Context) error {
 	select {
 	case <-node.Ready():
 	case err := <-stopped:
-		return errors.Join(errors.New("the metadata can't be opened"), err)
+		return errors.Join(errors.New("the metadata log cannot be opened"), err)
 	}
 	err := r.registerWith(ctx, node)
 	stop()
@@ -281,10 +281,10 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 		}
 	}
 	if err := r.takeLaterOffsets(ctx, node); err != nil {
-		return fmt.Errorf("taking over the groups' offsets: %w", err)
+		return fmt.Errorf("adopting group offsets: %w", err)
 	}
 	if err := errors.Join(r.takeLaterShareStates(ctx, node), r.takeLaterShareGroups(ctx, node)); err != nil {
-		return fmt.Errorf("taking over the share groups' state: %w", err)
+		return fmt.Errorf("adopting share group state: %w", err)
 	}
 	if _, err := node.Do(ctx, r.operation(r.topics)); err != nil {
 		return fmt.Errorf("registering the topics: %w", err)
@@ -292,10 +292,10 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 	for _, p := range r.partitions() {
 		is, err := node.Partition(p.tp.Topic, p.tp.Partition)
 		if err != nil {
-			return fmt.Errorf("%v can't be opened where it was taken in: %w", p.tp, err)
+			return fmt.Errorf("%v cannot be opened in its new directory: %w", p.tp, err)
 		}
 		if end := is.LogEndOffset(); p.from != nil && end != p.log.end {
-			return fmt.Errorf("%v ends at %d where it was taken in, it should at %d", p.tp, end, p.log.end)
+			return fmt.Errorf("%v ends at offset %d in its new directory, instead of %d", p.tp, end, p.log.end)
 		}
 	}
 	return nil
@@ -319,10 +319,10 @@ func (r *run) takeDefaults(ctx context.Context, node *cluster.Node) error {
 			}
 			result, err := node.Do(ctx, op.Asked(node.Image(), r.o.Static))
 			if err != nil {
-				return fmt.Errorf("taking over %s=%s: %w", key, value, err)
+				return fmt.Errorf("adopting %s=%s: %w", key, value, err)
 			}
 			if refusals, ok := result.([]*metadata.Refusal); ok && len(refusals) == 1 && refusals[0] != nil {
-				r.printf("note: the cluster's setting %s=%s isn't taken over: %s\n", key, value, refusals[0].Error())
+				r.printf("note: the cluster setting %s=%s is not adopted: %s\n", key, value, refusals[0].Error())
 			}
 		}
 	}

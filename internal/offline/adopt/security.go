@@ -123,15 +123,15 @@ func (r *run) noteSecurity() {
 	}
 	s := &r.metadata.kafkaSecurity
 	if n := len(s.acls) + len(s.quotas) + len(s.scrams); n > 0 {
-		what := "taken over"
+		what := "adopted"
 		if !r.fresh {
-			what = "left behind, because kbroker's directory has topics already"
+			what = "not adopted, because the data directory already has topics"
 		}
 		r.printf("note: %s: %d ACLs, quotas of %d entities, %d SCRAM credentials\n", what, len(s.acls), len(s.quotas),
 			len(s.scrams))
 	}
 	if len(s.tokens) > 0 {
-		r.printf("note: left behind: %d delegation tokens\n", len(s.tokens))
+		r.printf("note: not adopted: %d delegation tokens\n", len(s.tokens))
 	}
 }
 
@@ -178,11 +178,11 @@ func (r *run) takeScrams(ctx context.Context, node *cluster.Node) error {
 		}
 		result, err := node.Do(ctx, op)
 		if err != nil {
-			return fmt.Errorf("taking over SCRAM credentials: %w", err)
+			return fmt.Errorf("adopting SCRAM credentials: %w", err)
 		}
 		for _, u := range result.([]metadata.ScramResult) {
 			if u.Refusal != nil {
-				r.printf("note: the SCRAM credential of %s isn't taken over: %s\n", u.User, u.Refusal.Error())
+				r.printf("note: the SCRAM credential of %s is not adopted: %s\n", u.User, u.Refusal.Error())
 			}
 		}
 	}
@@ -196,12 +196,12 @@ const maxPerOperation = 1000
 func (r *run) doRows(ctx context.Context, node *cluster.Node, op metadata.Operation, name func(row int) string) error {
 	result, err := node.Do(ctx, op)
 	if err != nil {
-		return fmt.Errorf("taking over %s and others: %w", name(0), err)
+		return fmt.Errorf("adopting %s and others: %w", name(0), err)
 	}
 	refusals, _ := result.([]*metadata.Refusal)
 	for i, refusal := range refusals {
 		if refusal != nil {
-			r.printf("note: %s isn't taken over: %s\n", name(i), refusal.Error())
+			r.printf("note: %s is not adopted: %s\n", name(i), refusal.Error())
 		}
 	}
 	return nil

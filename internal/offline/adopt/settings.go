@@ -37,7 +37,7 @@ func (r *run) chooseConfigs(t *topic) error {
 	t.tiered = strings.EqualFold(strings.TrimSpace(theirs["remote.storage.enable"]), "true")
 	for key, value := range theirs {
 		if why := unsupportedConfig(key, value); why != "" {
-			r.note("%s: %s=%s isn't taken over: %s", t.name, key, value, why)
+			r.note("%s: %s=%s is not adopted: %s", t.name, key, value, why)
 			continue
 		}
 		t.configs[key] = value
@@ -59,7 +59,7 @@ func (r *run) chooseConfigs(t *topic) error {
 func unsupportedConfig(key, value string) string {
 	k, known := config.Lookup(config.Topic, key)
 	if !known {
-		return "it isn't known here"
+		return "it is not a known setting"
 	}
 	if err := k.Check(value); err != nil {
 		return err.Error()
@@ -81,13 +81,13 @@ func (r *run) printUnsettled() {
 	if len(names) == 0 {
 		return
 	}
-	r.printf("note: Kafka's settings of %d topics aren't known: %s\n", len(names), named(names))
+	r.printf("note: Kafka's settings of %d topics are unknown: %s\n", len(names), named(names))
 	r.printf(
-		"      Nothing of them is deleted or compacted until you set retention.ms, retention.bytes and cleanup.policy " +
+		"      None of their records is deleted or compacted until you set retention.ms, retention.bytes and cleanup.policy " +
 			"(kafka-configs --alter).\n")
 	r.printf(
-		"      To take Kafka's own settings over, give its metadata.log.dir with --from too, or with --topic-config a " +
-			"file of what\n" +
+		"      To adopt Kafka's settings, also pass its metadata.log.dir with --from, or pass --topic-config a " +
+			"file with what\n" +
 			"      kafka-configs --describe --entity-type topics prints.\n")
 }
 

@@ -27,18 +27,18 @@ type source struct {
 // openSources locks and reads Kafka's directories.
 func (r *run) openSources() error {
 	if len(r.o.From) == 0 {
-		return errors.New("from: no directory given (allowed: a data directory of a stopped Kafka, one of its log.dirs)")
+		return errors.New("from: no directory was given. Pass one of the log.dirs of a stopped Kafka broker")
 	}
 	for _, dir := range r.o.From {
 		dir = path.Clean(dir)
 		for _, ours := range r.o.DataDirs {
 			if ours = path.Clean(ours); ours == dir {
-				return fmt.Errorf("from: %s is the data directory that is to take over", dir)
+				return fmt.Errorf("from: %s is also the target data directory", dir)
 			}
 		}
 		info, err := r.o.FS.Stat(dir)
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
-			return fmt.Errorf("from: %s is no directory", dir)
+			return fmt.Errorf("from: %s is not a directory", dir)
 		}
 		if err != nil {
 			return fmt.Errorf("from: %w", err)
@@ -63,7 +63,7 @@ func (r *run) openSources() error {
 		}
 		metadata, err := readMetadata(r.o.FS, dir)
 		if err != nil {
-			return fmt.Errorf("from: %s: Kafka's metadata can't be read: %w", dir, err)
+			return fmt.Errorf("from: %s: Kafka's metadata cannot be read: %w", dir, err)
 		}
 		if metadata != nil && metadata.newer(r.metadata) { // each node of a cluster has a metadata log
 			r.metadata, r.metadataDir = metadata, dir

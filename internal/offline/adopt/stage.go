@@ -86,7 +86,7 @@ func (r *run) place() error {
 			continue
 		}
 		if _, free := r.o.FS.Usage(existingParent(r.o.FS, dir)); free >= 0 && free < need[i]+spare {
-			return fmt.Errorf("data-dir: %s has %s left, %s would be copied there", dir, progress.Bytes(free),
+			return fmt.Errorf("data-dir: %s has %s free, but %s would be copied there", dir, progress.Bytes(free),
 				progress.Bytes(need[i]))
 		}
 	}
@@ -268,12 +268,12 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	}
 	if point := p.from.recoveryPoint(p.tp); p.log.end < point && !r.o.AcceptLoss {
 		return fmt.Errorf(
-			"%w: Kafka had synced it up to offset %d, but its good records end at %d (kbroker log verify shows where; "+
-				"--accept-loss takes what is good, --topic leaves the topic out)",
+			"%w: Kafka had synced it up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for details. "+
+				"Pass --accept-loss to adopt the valid part, or omit the topic with --topic",
 			storage.ErrCorruptMessage, point, p.log.end)
 	}
 	if now, err := readFolder(fsys, p.sourceDir()); err != nil || now.fingerprint != p.folder.fingerprint {
-		return errors.Join(errors.New("the source has changed while it was copied"), err)
+		return errors.Join(errors.New("the source changed while it was being copied"), err)
 	}
 	if err := vfs.ReplaceFile(fsys, p.dir+"/"+stagingDir, partitionName(p.tp)+sourceSuffix,
 		[]byte(p.folder.fingerprint)); err != nil {
@@ -312,7 +312,7 @@ func (r *run) take(p *partition, f sourceFile, to string) error {
 			return nil
 		}
 		if !r.o.CopyWithoutLinks {
-			return fmt.Errorf("linking (--copy works across file systems): %w", err)
+			return fmt.Errorf("creating a hard link (use --copy across file systems): %w", err)
 		}
 	}
 	return copyFile(r.o.FS, from, to+"/"+f.as)
