@@ -53,7 +53,9 @@ func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 	return Decision{Records: []Record{ConfigRecord{allLinks, op.Link.Name, new(string(value))}}}, nil
 }
 
-func noLink(name string) *Refusal { return Refuse(kerr.InvalidRequest, "there is no link named %s", name) }
+func noLink(name string) *Refusal {
+	return Refuse(kerr.InvalidRequest, "there is no link named %s", name)
+}
 
 // RemoveLink removes a link whose topics are all promoted. It has no result.
 type RemoveLink struct{ Name string }
