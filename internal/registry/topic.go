@@ -18,7 +18,7 @@ const (
 	replicas      = 3
 	topicResource = int8(kmsg.ConfigResourceTypeTopic)
 	// A record with this header has catalog.Record.OurForm. If a canonical form ever changes, so must the header's name.
-	ourFormHeader = "kbroker.form.1"
+	ourFormHeader = "kbroker.form.2"
 )
 
 var errNoLeader = errors.New("it has no leader")

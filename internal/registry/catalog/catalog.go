@@ -49,6 +49,8 @@ type entry struct {
 	Content
 	// uses are the versions that have this id, oldest first. An entry goes with its last one.
 	uses []*version
+	// ourForm is set if this version of kbroker has printed the text.
+	ourForm bool
 	// forms is nil until the text is first compared. It belongs to parsedSchemas.mu.
 	forms *forms
 }
@@ -164,7 +166,8 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 		}
 		if e == nil {
 			e = c.addEntry(x, value)
-			c.parsed.added(e, r.OurForm)
+			e.ourForm = r.OurForm
+			c.parsed.added(e)
 		}
 		v = c.add(k, e)
 	}

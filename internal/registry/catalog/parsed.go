@@ -22,6 +22,9 @@ type forms struct {
 	canonical digest
 	// identity is what counts within a subject.
 	identity digest
+	// normalized is set only for Protobuf that another registry or an older release has printed. Their normal form may
+	// differ from ours.
+	normalized digest
 }
 
 // parsedSchemas has what is known from parsing stored texts. Questions fill it, so it has a lock of its own.
@@ -37,11 +40,11 @@ type parsedSchemas struct {
 	reprinted map[digest][]*entry
 }
 
-func (p *parsedSchemas) added(e *entry, ourForm bool) {
+func (p *parsedSchemas) added(e *entry) {
 	if p.places == nil {
 		p.places, p.reprinted = map[*entry]*list.Element{}, map[digest][]*entry{}
 	}
-	if !ourForm {
+	if !e.ourForm {
 		p.places[e] = p.unsurveyed.PushBack(e)
 	}
 }
@@ -156,6 +159,9 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	s, err := c.parser().stored(e)
 	if err == nil {
 		f.canonical, f.identity = e.digestWith(s.Canonical()), digestOf(s.Identity())
+		if e.Type == schema.Protobuf && !e.ourForm {
+			f.normalized = digestOf(s.Normalized())
+		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -126,7 +126,8 @@ func (c *Catalog) existing(n *candidate, among Filter) (*version, error) {
 	}
 	return c.matching(n, among, func(v *version) bool {
 		if slices.Equal(v.References, n.References) {
-			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity
+			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity ||
+				n.normalize && c.formsOf(v.entry).normalized == n.identity
 		}
 		// The types that the version refers to may be put in.
 		return n.Type == schema.Avro && len(n.References) == 0 && c.formsOf(v.entry).identity == n.identity

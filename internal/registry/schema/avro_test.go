@@ -178,7 +178,7 @@ func TestAvro_RecordsInBothStyles(t *testing.T) {
 func TestAvro_ADecimalWithTooManyDigitsIsNotShownAsAnotherNumber(t *testing.T) {
 	s := parse(t, schema.Avro, "{'type':'bytes','logicalType':'decimal','precision':4,'scale':1}")
 	text, err := s.ToJSON([]byte("11"), nil, schema.Readable) // it is 1259.3
-	if err == nil || !strings.Contains(err.Error(), "more than the 4 digits") {
+	if string(text) != "1259.3" || err == nil || !strings.Contains(err.Error(), "more than the 4 digits") {
 		t.Errorf("%s, %v", text, err)
 	}
 }

@@ -46,7 +46,7 @@ func TestBounds_HostileSchemasAreRefused(t *testing.T) {
 		{"very deep JSON", schema.JSON, nested(20000, "{'not':", "{}", "}"), "nests deeper"},
 		{"a growing $id", schema.JSON, nested(500, "{'$id':'abcdef/','not':", "{}", "}"), "URI is longer"},
 		{"patterns that unfold", schema.JSON, "{'anyOf':[" + repeat(300, "{'pattern':'%d(abc%d){1000}'}", ",") + "]}",
-			"too large together"},
+			"patterns are too large"},
 		{"deep messages", schema.Protobuf, nested(50, "message M {", "", "}"), "nesting"},
 		{"a deep option", schema.Protobuf, "option (a) = " + nested(5000, "{a:", "1", "}") + ";", "nests too deep"},
 		{"a long name", schema.Protobuf, "message " + long + " {}", "longer than"},

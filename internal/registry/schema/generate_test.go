@@ -109,7 +109,8 @@ func (g *generator) message(depth int) string {
 func (g *generator) jsonSchema(depth int, start string, all bool) string {
 	sub := func() string {
 		if depth == 0 {
-			return g.vary("{}", "{'type':'integer'}", "{'type':'number'}", "{'type':'string'}", "{'enum':[1,'a']}")
+			return g.vary("{}", "{'type':'integer'}", "{'type':'number'}", "{'type':'string'}", "{'enum':[1,'a']}",
+				"{'type':['string','null']}", "{'type':'string','enum':['a']}")
 		}
 		return g.jsonSchema(depth-1, "", all)
 	}
@@ -140,6 +141,10 @@ func (g *generator) jsonSchema(depth int, start string, all bool) string {
 	default:
 		keywords = []string{"'anyOf':[" + sub() + "," + sub() + "]", "'allOf':[" + sub() + "," + sub() + "]",
 			"'not':" + sub()}
+		if g.random.IntN(2) == 0 { // wrappers with a single part
+			keywords = []string{"'" + g.pick("anyOf", "oneOf", "allOf") + "':[" + sub() + "]"}
+			return "{" + start + keywords[0] + "}"
+		}
 		if all {
 			keywords = append(keywords, "'oneOf':["+sub()+","+sub()+"]", "'if':"+sub()+",'then':"+sub()+",'else':"+sub(),
 				"'unevaluatedProperties':false")

@@ -61,6 +61,9 @@ func checkRecord(t testing.TB, s *schema.Schema, data []byte) (isRecord bool) {
 			return false
 		}
 		back, err := s.FromJSON(text, nil, style)
+		if err != nil && strings.Contains(err.Error(), "appears twice") { // Avro's maps can repeat a key
+			return false
+		}
 		if err != nil {
 			t.Fatalf("%s in\n%s\n%v", text, s.Canonical(), err)
 		}
@@ -91,6 +94,16 @@ func TestProperty_PrintsAreFixedPointsAndCompatibleWithEachOther(t *testing.T) {
 			checkPrints(t, s)
 			serialized, _ := s.Format("serialized")
 			wantText(t, reparse(t, typ, serialized).Normalized(), s.Normalized())
+		}
+	}
+}
+
+func TestProperty_AJSONSchemaIsCompatibleWithItself(t *testing.T) {
+	for seed := range uint64(5 * seeds) {
+		text := js(newGenerator(seed, 1).jsonSchema(3, "", true))
+		described := reparse(t, schema.JSON, `{"description":"d",`+text[1:])
+		if reasons := schema.Backward(described, reparse(t, schema.JSON, text), schema.Strict); reasons != nil {
+			t.Fatalf("%s\n%s", text, reasons)
 		}
 	}
 }

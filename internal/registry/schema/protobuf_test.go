@@ -68,7 +68,7 @@ enum State {
 }
 
 service Orders {
-  rpc Watch(Order) returns (stream Order);
+  rpc Watch (Order) returns (stream Order);
 }
 `)
 }
@@ -91,9 +91,7 @@ message Order {
   optional string id = 1 [
     (confluent.field_meta) = {
       doc: 'a\n\001é',
-      tags: [
-        'PII'
-      ]
+      tags: 'PII'
     },
     json_name = 'ID'
   ];
@@ -116,7 +114,7 @@ enum State {
 }
 
 service Orders {
-  rpc Watch(.shop.Order) returns (stream .shop.Order);
+  rpc Watch (.shop.Order) returns (stream .shop.Order);
 }
 `)
 	serialized, _ := s.Format("serialized")
@@ -165,7 +163,7 @@ func TestProtobuf_OlderAndNewerSyntaxesSurviveTheirDescriptors(t *testing.T) {
 func TestProtobuf_KeepsOptionsThatNothingDefines(t *testing.T) {
 	s := parse(t, schema.Protobuf, proto3+"message M { int32 n = 1 [(rules).int32 = {gt: 0}]; }")
 	serialized, _ := s.Format("serialized")
-	if !strings.Contains(s.Canonical(), "(rules).int32") || !strings.Contains(s.Normalized(), "(rules).int32") ||
+	if !strings.Contains(s.Canonical(), "(rules).int32") || !strings.Contains(s.Normalized(), "(rules) = {") ||
 		strings.Contains(parse(t, schema.Protobuf, serialized).Canonical(), "rules") {
 		t.Error(s.Canonical(), s.Normalized())
 	}
@@ -182,22 +180,22 @@ func TestProtobuf_IgnoreExtensionsDropsCustomOptions(t *testing.T) {
 
 func TestProtobuf_RefusesInvalidSchemas(t *testing.T) {
 	refused(t, schema.Protobuf, map[string]string{
-		proto3 + "\nmessage M { int32 a = 1 }":                         "line 2, column",
-		proto3 + "message M { Nobody a = 1; }":                         "Nobody",
-		proto3 + "message M { int32 a = 1; int32 b = 1; }":             "same tag",
-		proto3 + "message M { int32 a = 1; bool a = 2; }":              "declared twice",
-		proto3 + "message M { int32 a = 0; }":                          "must be greater than zero",
-		proto3 + "message M { int32 a; }":                              "needs a number",
-		proto3 + "message M { reserved 1; int32 a = 1; }":              "reserved",
-		proto3 + "message M { required int32 a = 1; }":                 "required",
-		proto3 + "enum E { A = 1; }":                                   "zero",
-		proto3 + "import '/etc/passwd';":                               "neither among its references nor built in",
-		proto2 + "message M { optional int32 a = 1 [default = 'x']; }": "default",
-		"message M { int32 a = 1; }":                                   "needs optional, required or repeated",
-		"syntax = 'proto4';":                                           "syntax value",
-		"// nothing":                                                   "declares nothing",
-		"nonsense":                                                     "neither .proto text nor a FileDescriptorProto",
-		proto3 + "message M { M.E e = 1; int32 E = 2; }":               "is no message or enum",
+		proto3 + "\nmessage M { int32 a = 1 }":                                             "line 2, column",
+		proto3 + "message M { Nobody a = 1; }":                                             "Nobody",
+		proto3 + "message M { int32 a = 1; int32 b = 1; }":                                 "same tag",
+		proto3 + "message M { int32 a = 1; bool a = 2; }":                                  "declared twice",
+		proto3 + "message M { int32 a = 0; }":                                              "must be greater than zero",
+		proto3 + "message M { int32 a; }":                                                  "needs a number",
+		proto3 + "message M { reserved 1; int32 a = 1; }":                                  "reserved",
+		proto3 + "message M { required int32 a = 1; }":                                     "required",
+		proto3 + "enum E { A = 1; }":                                                       "zero",
+		proto3 + "import 'a.proto'; message M { A a = 1; }":                                "neither among its references nor built in",
+		proto2 + "message M { optional int32 a = 1 [default = 'x']; }":                     "default",
+		"message M { int32 a = 1; }":                                                       "needs optional, required or repeated",
+		"syntax = 'proto4';":                                                               "syntax value",
+		"// nothing":                                                                       "declares nothing",
+		"nonsense":                                                                         "neither .proto text nor a FileDescriptorProto",
+		proto3 + "message M { M.E e = 1; int32 E = 2; }":                                   "is no message or enum",
 		proto3 + "message M { XEntry x = 1; message XEntry { option map_entry = true; } }": "isn't one that map<K, V> would make",
 
 		proto3 + "enum E { X = 0; } service S { rpc C(E) returns (E); }":      "is no message",
@@ -267,11 +265,13 @@ func TestProtobuf_Compatibility(t *testing.T) {
 		{"a field becomes optional", "int32 a = 1;", "optional int32 a = 1;", "", ""},
 		{"an inner message goes", "message I {}", "", "MESSAGE_REMOVED", ""},
 		{"a oneof grows", "oneof o { A a = 1; }", "oneof o { A a = 1; B b = 2; }", "", left},
-		{"one field joins a new oneof", "A a = 1;", "oneof o { A a = 1; B b = 2; }", "", ""},
+		{"one field joins a new oneof", "A a = 1;", "oneof o { A a = 1; B b = 2; }", "", left},
 		{"two fields join a new oneof", "A a = 1; B b = 2;", "oneof o { A a = 1; B b = 2; }",
 			"MULTIPLE_FIELDS_MOVED_TO_ONEOF", ""},
 		{"a field joins an old oneof", "oneof o { A a = 1; } B b = 2;", "oneof o { A a = 1; B b = 2; }",
-			"FIELD_MOVED_TO_EXISTING_ONEOF", left},
+			"FIELD_MOVED_TO_EXISTING_ONEOF", ""},
+		{"a oneof is renamed and loses a field", "oneof o { A a = 1; B b = 2; }", "oneof p { A a = 1; }", left, ""},
+		{"a oneof is renamed", "oneof o { A a = 1; B b = 2; }", "oneof p { A a = 1; B b = 2; }", "", ""},
 	})
 	checkChanges(t, schema.Protobuf, schema.Strict, func(s string) string { return s }, []change{
 		{"a required field comes", "message M {}", "message M { required bool a = 1; }", "REQUIRED_FIELD_ADDED",

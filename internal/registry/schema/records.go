@@ -29,6 +29,8 @@ func (s Style) avro() avro.Style {
 
 // ToJSON converts a record's data, without the id before it, to JSON on one line. indexes are the path to a Protobuf
 // message in its file; none mean the first. The other languages ignore them.
+//
+// If a part of the record cannot be decoded or breaks the schema, ToJSON returns both an error and what it could read.
 func (s *Schema) ToJSON(data []byte, indexes []int, style Style) ([]byte, error) {
 	switch parsed := s.parsed.(type) {
 	case *avro.Schema:
@@ -39,19 +41,20 @@ func (s *Schema) ToJSON(data []byte, indexes []int, style Style) ([]byte, error)
 		}
 		return parsed.ToJSON(data, indexes, protobuf.Written)
 	}
-	return s.parsed.(*jsonschema.Schema).Check(data)
+	return s.parsed.(*jsonschema.Schema).ToJSON(data)
 }
 
-// FromJSON is the reverse of ToJSON. It takes both styles; style settles what could mean two things.
+// FromJSON is the reverse of ToJSON. In the Readable style, a value is stored so that it is read back as it was typed,
+// or the error names its field. The Confluent style rounds floats as Confluent's tools do.
 func (s *Schema) FromJSON(text []byte, indexes []int, style Style) ([]byte, error) {
 	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
 	switch parsed := s.parsed.(type) {
 	case *avro.Schema:
 		return parsed.FromJSON(text, style.avro())
 	case *protobuf.Schema:
-		return parsed.FromJSON(text, indexes)
+		return parsed.FromJSON(text, indexes, style == Readable)
 	}
-	return s.parsed.(*jsonschema.Schema).Check(text)
+	return s.parsed.(*jsonschema.Schema).FromJSON(text)
 }
 
 // Name returns what records of the schema are called: the full name of the Avro type or of the Protobuf message at the
@@ -77,6 +80,9 @@ func (s *Schema) Indexes(message string) ([]int, error) {
 
 // Validate returns an error unless data, without the ID before it, is a valid record of the schema.
 func (s *Schema) Validate(data []byte, indexes []int) error {
+	if parsed, ok := s.parsed.(*protobuf.Schema); ok {
+		return parsed.Validate(data, indexes)
+	}
 	_, err := s.ToJSON(data, indexes, Confluent)
 	return err
 }

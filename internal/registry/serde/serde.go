@@ -98,7 +98,7 @@ type Decoded struct {
 
 // Decode converts the key or value of a record of the topic, which may be empty. The error is ErrNoSchema if the data
 // doesn't claim to have a schema. Any other error is a reason to show beside the bytes, and comes with as much of
-// Decoded as is known.
+// Decoded as is known, which includes the JSON of the parts that could be read.
 func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte, headers []Header) (Decoded, error) {
 	f, err := readFrame(part, data, headers)
 	if err != nil {

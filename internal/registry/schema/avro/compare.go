@@ -159,7 +159,7 @@ func missingBranch(reader, writer string, at *verdict.Path, branch *node) (name,
 }
 
 func missingSymbols(r, w *node) (missing []string) {
-	if _, ok := r.defaultSymbol(); ok {
+	if symbol, ok := r.defaultSymbol(); ok && slices.Contains(r.symbols, symbol) {
 		return nil
 	}
 	for _, symbol := range w.symbols {

@@ -2,12 +2,14 @@ package avro
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
@@ -25,24 +27,34 @@ const (
 	Standard
 )
 
-var errShort = errors.New("the data ends too early")
+var (
+	errShort   = errors.New("the data ends too early")
+	errNotUTF8 = errors.New("a string isn't UTF-8")
+)
+
+// undecodable stands in the place of the first value that cannot be decoded. Nothing after it can be located.
+const undecodable = `"<undecodable>"`
+
+// errOutputLimit is wrapped by the error for a record whose JSON would be too long.
+var errOutputLimit = errors.New("the limit for a record of its size")
 
 // ToJSON converts a record in Avro's binary encoding. As with Confluent's serializers, a record of the schema "bytes"
-// has no length before it.
+// has no length before it. If only a part can be decoded, it returns that part and an error.
 func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	d := decoder{data: data, style: style, limit: jsontree.OutputLimit(len(data))}
 	if s.root.kind == kindBytes {
-		err := d.binary(s.root, data)
-		return d.out, err
+		d.binary(s.root, data)
+		return d.out, d.flaw
 	}
 	d.out = make([]byte, 0, 64+2*len(data))
-	if err := d.value(s.root, 0); err != nil {
+	err := d.value(s.root, 0)
+	switch {
+	case errors.Is(err, errOutputLimit), errors.Is(err, jsontree.ErrTooDeep), err != nil && string(d.out) == undecodable:
 		return nil, err
+	case err == nil && len(d.data) > 0:
+		err = fmt.Errorf("%d bytes are left after the end of the record", len(d.data))
 	}
-	if len(d.data) > 0 {
-		return nil, fmt.Errorf("%d bytes are left after the end of the record", len(d.data))
-	}
-	return d.out, nil
+	return d.out, cmp.Or(err, d.flaw)
 }
 
 // placedError is an error with the place in the record where it was met.
@@ -77,11 +89,23 @@ type decoder struct {
 	data, out []byte
 	style     Style
 	limit     int
+	// flaw is the first problem after which decoding could continue.
+	flaw error
 }
 
+// value appends valid JSON even if it fails: arrays and objects are closed, and other values replaced by undecodable.
 func (d *decoder) value(n *node, depth int) error {
+	start := len(d.out)
+	err := d.decode(n, depth)
+	if err != nil && len(d.out) == start {
+		d.out = append(d.out, undecodable...)
+	}
+	return err
+}
+
+func (d *decoder) decode(n *node, depth int) error {
 	if len(d.out) > d.limit {
-		return fmt.Errorf("as JSON it is longer than %d bytes, the limit for a record of its size", d.limit)
+		return fmt.Errorf("as JSON it is longer than %d bytes, %w", d.limit, errOutputLimit)
 	}
 	switch n.kind {
 	case kindNull:
@@ -103,7 +127,9 @@ func (d *decoder) value(n *node, depth int) error {
 		return d.float(n.bits())
 	case kindString:
 		s, err := d.string()
-		d.out = jsontree.AppendString(d.out, s)
+		if err == nil {
+			d.out = jsontree.AppendString(d.out, s)
+		}
 		return err
 	case kindBytes, kindFixed:
 		b, err := d.take(int64(n.size))
@@ -111,7 +137,7 @@ func (d *decoder) value(n *node, depth int) error {
 			b, err = d.counted()
 		}
 		if err == nil {
-			err = d.binary(n, b)
+			d.binary(n, b)
 		}
 		return err
 	case kindEnum:
@@ -131,7 +157,13 @@ func (d *decoder) value(n *node, depth int) error {
 		d.out = append(d.out, '{')
 		for _, f := range n.fields {
 			d.out = jsontree.AppendKey(d.out, f.name)
-			if err := d.value(f.typ, depth+1); err != nil {
+			flawless := d.flaw == nil
+			err := d.value(f.typ, depth+1)
+			if flawless && d.flaw != nil {
+				d.flaw = inside(f.name, d.flaw)
+			}
+			if err != nil {
+				d.out = append(d.out, '}')
 				return inside(f.name, err)
 			}
 		}
@@ -177,7 +209,8 @@ func (d *decoder) counted() ([]byte, error) {
 func (d *decoder) string() (string, error) {
 	b, err := d.counted()
 	if err == nil && !utf8.Valid(b) {
-		return "", errors.New("a string isn't UTF-8")
+		d.flaw = cmp.Or(d.flaw, errNotUTF8)
+		return strings.ToValidUTF8(string(b), string(utf8.RuneError)), nil
 	}
 	return string(b), err
 }
@@ -226,19 +259,20 @@ func (d *decoder) float(bits int) error {
 	return nil
 }
 
-func (d *decoder) binary(n *node, data []byte) error {
+func (d *decoder) binary(n *node, data []byte) {
 	if d.style == Readable && n.logical == logicalUUID {
 		d.out = jsontree.AppendString(d.out, formatUUID(data))
-		return nil
+		return
 	}
 	if d.style == Readable && n.logical == logicalDecimal {
 		if literal, ok := n.formatDecimal(data); ok {
 			d.out = append(d.out, literal...)
-			return nil
+			if digits := len(strings.TrimLeft(strings.Replace(literal, ".", "", 1), "-0")); digits > n.precision {
+				d.flaw = cmp.Or(d.flaw, fmt.Errorf("a decimal has more than the %d digits of its type", n.precision))
+			}
+			return
 		}
-		if isNumber(string(data)) { // as a string, these bytes would be taken for another number
-			return fmt.Errorf("a decimal has more than the %d digits of its type", n.precision)
-		}
+		d.flaw = cmp.Or(d.flaw, fmt.Errorf("a decimal of %d bytes is not a number, and is shown as bytes", len(data)))
 	}
 	d.out = append(d.out, '"')
 	for _, c := range data {
@@ -252,7 +286,6 @@ func (d *decoder) binary(n *node, data []byte) error {
 		}
 	}
 	d.out = append(d.out, '"')
-	return nil
 }
 
 func (d *decoder) union(n *node, depth int) error {
@@ -268,16 +301,14 @@ func (d *decoder) union(n *node, depth int) error {
 	if tagged {
 		d.out = jsontree.AppendKey(append(d.out, '{'), branch.label())
 	}
-	if err := d.value(branch, depth); err != nil {
-		return err
-	}
-	if !tagged && n.isAmbiguous(branch, d.out[start:]) {
+	err = d.value(branch, depth)
+	if err == nil && !tagged && n.isAmbiguous(branch, d.out[start:]) {
 		d.out, tagged = slices.Insert(d.out, start, jsontree.AppendKey([]byte{'{'}, branch.label())...), true
 	}
 	if tagged {
 		d.out = append(d.out, '}')
 	}
-	return nil
+	return err
 }
 
 // isAmbiguous reports whether the JSON of a union's branch could be taken for another branch.
@@ -305,18 +336,15 @@ func (d *decoder) blocks(n *node, depth int) error {
 		brackets = "{}"
 	}
 	d.out = append(d.out, brackets[0])
+	defer func() { d.out = append(d.out, brackets[1]) }()
 	for index := 0; ; {
 		count, err := d.long()
 		if err == nil && count < 0 { // the block's size in bytes follows
 			count = -max(count, -math.MaxInt64)
 			_, err = d.long()
 		}
-		if err != nil {
+		if err != nil || count == 0 {
 			return err
-		}
-		if count == 0 {
-			d.out = append(d.out, brackets[1])
-			return nil
 		}
 		for ; count > 0; count, index = count-1, index+1 {
 			if err := d.element(n, index, depth); err != nil {

@@ -16,10 +16,12 @@ const (
 	encodeStepsPerByte = 32
 )
 
-// FromJSON converts JSON of either style to Avro's binary encoding. The style only settles what a decimal's string
-// means if it looks like a number. A field that is left out gets its default, or null if it may be null.
+// FromJSON converts JSON to Avro's binary encoding. A field that is omitted gets its default, or null if it is nullable.
+//
+// In the Readable style a value is stored exactly or rejected. The Standard style behaves like Java's JSON decoder: it
+// rounds floats, and takes a string for the raw bytes of a decimal or UUID. Both accept each other's unions and times.
 func (s *Schema) FromJSON(text []byte, style Style) ([]byte, error) {
-	v, err := jsontree.Parse(string(text))
+	v, err := jsontree.ParseExact(string(text))
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +63,9 @@ func (m misfit) Error() string {
 	wanted := m.typ.describe()
 	switch n := m.typ; {
 	case n.logical == logicalDecimal:
-		wanted += fmt.Sprintf(" of %d digits, %d of them after the point", n.precision, n.scale)
+		wanted += fmt.Sprintf(" of %d digits, %d of them after the point, written like 1234.5", n.precision, n.scale)
+	case n.logical == logicalUUID:
+		wanted += ", written like " + formatUUID(make([]byte, uuidBytes))
 	case n.logical >= logicalDate:
 		example, _ := n.logical.formatTime(0)
 		wanted += fmt.Sprintf(", which takes a number or a text like %q", example)
@@ -166,6 +170,11 @@ func (e *encoder) float(n *node, v *jsontree.Value) error {
 		var err error
 		f, err = strconv.ParseFloat(v.Text, n.bits())
 		ok = err == nil
+		if e.exact() {
+			if err := jsontree.CheckFloat(v.Text, n.bits()); err != nil {
+				return err
+			}
+		}
 	}
 	switch {
 	case !ok:
@@ -182,9 +191,11 @@ func (e *encoder) float(n *node, v *jsontree.Value) error {
 
 // binary returns the content of bytes or a fixed.
 func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
-	if n.logical == logicalDecimal && (v.Kind == jsontree.Number || e.isQuotedNumber(v)) {
-		if data, ok := n.parseDecimal(v.Text); ok {
-			return data, nil
+	if n.logical == logicalDecimal && (v.Kind == jsontree.Number || e.exact()) {
+		if jsontree.IsNumber(v.Text) {
+			if data, ok := n.parseDecimal(v.Text); ok {
+				return data, nil
+			}
 		}
 		return nil, misfit{n, v}
 	}
@@ -194,6 +205,9 @@ func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
 	if n.logical == logicalUUID {
 		if data, ok := parseUUID(v.Text); ok {
 			return data, nil
+		}
+		if e.exact() {
+			return nil, misfit{n, v}
 		}
 	}
 	data := make([]byte, 0, len(v.Text))
@@ -209,18 +223,8 @@ func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
 	return data, nil
 }
 
-func (e *encoder) isQuotedNumber(v *jsontree.Value) bool {
-	return v.Kind == jsontree.String && e.style == Readable && !e.inDefault && isNumber(v.Text)
-}
-
-// isNumber says whether a text is a number of JSON, and nothing else.
-func isNumber(text string) bool {
-	if len(text) > jsontree.MaxNumberLength {
-		return false
-	}
-	v, err := jsontree.Parse(text)
-	return err == nil && v.Kind == jsontree.Number && v.Text == text
-}
+// exact reports whether values must be read back as they were typed.
+func (e *encoder) exact() bool { return e.style == Readable && !e.inDefault }
 
 func (e *encoder) record(n *node, v *jsontree.Value, depth int) error {
 	if err := e.spend(len(v.Keys), depth); err != nil {
@@ -297,7 +301,7 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		return err
 	}
 	for i, branch := range n.branches {
-		if !branch.takes(v.Kind) {
+		if !branch.takes(v.Kind) || branch.kind == kindFloat && !e.inDefault && n.prefersDouble(v) {
 			continue
 		}
 		err := try(i, v)
@@ -319,6 +323,14 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		return told
 	}
 	return misfit{n, v}
+}
+
+// prefersDouble reports whether a union has a double branch and v is not exactly a float. Readers that widen floats
+// would see other digits.
+func (n *node) prefersDouble(v *jsontree.Value) bool {
+	_, hasDouble := n.position["double"]
+	f, err := strconv.ParseFloat(v.Text, 64)
+	return hasDouble && (err != nil || float64(float32(f)) != f)
 }
 
 // branchNamed finds a union's branch by its label, or by its name without the namespace if only one has that.

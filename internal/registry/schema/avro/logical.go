@@ -108,8 +108,12 @@ func (l logicalType) formatTime(n int64) (string, bool) {
 
 // parseTime is the reverse of formatTime. It refuses digits that the type would lose.
 func (l logicalType) parseTime(text string) (int64, bool) {
+	text = jsontree.NormalizeTime(text)
+	if l >= logicalLocalMillis && len(text) == len(time.DateOnly) {
+		text += "T00:00:00"
+	}
 	t, err := time.Parse(l.layout(), text)
-	if err != nil {
+	if err != nil || jsontree.ExceedsNanoseconds(text) {
 		return 0, false
 	}
 	seconds, nanosPerUnit := t.Unix(), 1e9/l.perSecond()
@@ -124,7 +128,7 @@ func (l logicalType) parseTime(text string) (int64, bool) {
 	return n.Int64(), n.IsInt64() && int64(t.Nanosecond())%nanosPerUnit == 0
 }
 
-// formatDecimal returns the literal of a decimal in two's complement, if it has no more digits than its type allows.
+// formatDecimal returns the literal of a decimal in two's complement.
 func (n *node) formatDecimal(data []byte) (string, bool) {
 	if len(data) == 0 || len(data) > maxDecimalDigits {
 		return "", false
@@ -135,9 +139,6 @@ func (n *node) formatDecimal(data []byte) (string, bool) {
 		sign = "-"
 	}
 	digits := unscaled.String()
-	if len(digits) > n.precision {
-		return "", false
-	}
 	if n.scale == 0 {
 		return sign + digits, true
 	}
@@ -179,7 +180,7 @@ func parseUUID(text string) ([]byte, bool) {
 		return nil, false
 	}
 	data, err := hex.DecodeString(strings.ReplaceAll(text, "-", ""))
-	return data, err == nil && len(data) == uuidBytes
+	return data, err == nil && len(data) == uuidBytes && strings.EqualFold(formatUUID(data), text)
 }
 
 // specialFloat returns the value of the strings that stand for floats without a literal.

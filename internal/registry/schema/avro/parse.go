@@ -368,7 +368,7 @@ func (p *parser) symbols(n *node) error {
 		}
 		n.position[symbol] = i
 	}
-	if symbol, ok := n.defaultSymbol(); ok {
+	if symbol, ok := n.defaultSymbol(); ok && p.strict {
 		if _, known := n.position[symbol]; !known {
 			return fmt.Errorf("the default %q of the enum %s is none of its symbols", jsontree.Excerpt(symbol), n.name)
 		}

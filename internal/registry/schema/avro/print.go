@@ -132,7 +132,7 @@ func (p *printer) field(f *field, space string, depth int) {
 	p.node(f.typ, space, depth)
 	p.copyString(f.source, "doc")
 	if f.fallback != nil {
-		form := jsontree.Form{Number: javaNumber}
+		form := jsontree.Form{Sorted: p.sorted, Number: javaNumber}
 		if p.sorted && (f.typ.kind == kindFloat || f.typ.kind == kindDouble) {
 			form.Number = javaDouble
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
@@ -20,22 +21,41 @@ const (
 	maxCheckDepth     = 10 * jsontree.MaxDepth
 )
 
-// Check returns a record's JSON without spaces, or the first thing about it that the schema doesn't allow.
-func (s *Schema) Check(text []byte) ([]byte, error) {
+// ToJSON returns a record's JSON without spaces, and the first rule of the schema that it breaks. Valid JSON is returned
+// even then.
+func (s *Schema) ToJSON(text []byte) ([]byte, error) {
 	v, err := jsontree.Parse(string(text))
 	if err != nil {
 		return nil, err
 	}
-	c := checker{steps: baseCheckSteps + checkStepsPerByte*int64(len(text))}
-	f := c.check(s.root, v, nil, nil)
-	if c.steps < 0 {
-		return nil, fmt.Errorf("it can't be checked within %d levels and the steps allowed for a record of its size",
-			maxCheckDepth)
+	return jsontree.Form{}.Append(make([]byte, 0, len(text)), v), s.check(v, len(text))
+}
+
+// FromJSON returns a record's JSON without spaces if the schema allows it.
+func (s *Schema) FromJSON(text []byte) ([]byte, error) {
+	v, err := jsontree.ParseExact(string(text))
+	if err == nil {
+		err = s.check(v, len(text))
 	}
-	if f != nil {
-		return nil, f
+	if err != nil {
+		return nil, err
 	}
 	return jsontree.Form{}.Append(make([]byte, 0, len(text)), v), nil
+}
+
+func (s *Schema) check(v *jsontree.Value, bytes int) error {
+	c := checker{steps: baseCheckSteps + checkStepsPerByte*int64(bytes)}
+	f := c.check(s.root, v, nil, nil)
+	switch {
+	case c.undecided != nil:
+		return c.undecided
+	case c.steps < 0:
+		return fmt.Errorf("it can't be checked within %d levels and the steps allowed for a record of its size",
+			maxCheckDepth)
+	case f != nil:
+		return f
+	}
+	return nil
 }
 
 // failure is a broken rule. Most are dropped, so the text is made late.
@@ -60,6 +80,11 @@ type checker struct {
 	// steps is what is left of the work allowed. Below 0, outcomes mean nothing.
 	steps int64
 	depth int
+	// undecided is set if a pattern could not be evaluated. That ends the check, whatever keyword the pattern is under.
+	undecided    error
+	backtracking time.Duration
+	// scope has the resources that the check has entered, outermost first.
+	scope []*resource
 }
 
 // evaluated has the indexes of the items or properties that keywords have looked at. It is nil where nobody asks.
@@ -93,7 +118,11 @@ func (c *checker) check(n *node, v *jsontree.Value, at *verdict.Path, seen evalu
 		own = evaluated{}
 	}
 	c.depth++
-	defer func() { c.depth-- }()
+	outer := len(c.scope)
+	if outer == 0 || c.scope[outer-1] != n.resource {
+		c.scope = append(c.scope, n.resource)
+	}
+	defer func() { c.depth, c.scope = c.depth-1, c.scope[:outer] }()
 	f := c.itself(n, v, at)
 	if f == nil && v.Kind == jsontree.Array && n.array != nil {
 		f = c.items(n.array, v, at, own)
@@ -179,14 +208,33 @@ func (c *checker) itself(n *node, v *jsontree.Value, at *verdict.Path) *failure 
 		!jsontree.DecimalOf(v.Text).IsMultipleOf(*m) {
 		return &failure{at, v, "is no multiple of %s", n.source.Get("multipleOf").Text}
 	}
-	if p := n.pattern; p != nil && p.compiled != nil && v.Kind == jsontree.String && !c.matches(p, v.Text) {
+	if p := n.pattern; p != nil && v.Kind == jsontree.String && !c.matches(p, v.Text, at) {
 		return &failure{at, v, "doesn't match the pattern %s", p.text}
 	}
 	return nil
 }
 
-func (c *checker) matches(p *pattern, s string) bool {
-	return c.spend(p.cost(s)) && p.compiled != nil && p.compiled.MatchString(s)
+func (c *checker) matches(p *pattern, s string, at *verdict.Path) bool {
+	if !c.spend(p.cost(s)) {
+		return false
+	}
+	matched, err := p.match(s, &c.backtracking)
+	if err != nil {
+		c.undecided, c.steps = fmt.Errorf("at %s: %w", at, err), -1
+	}
+	return matched
+}
+
+// target returns the schema that n refers to. A dynamic reference leads to the outermost resource that has its anchor.
+func (c *checker) target(n *node) *node {
+	if n.dynamicAnchor != "" && c.spend(len(c.scope)/8) {
+		for _, r := range c.scope {
+			if anchored := r.dynamicAnchors[n.dynamicAnchor]; anchored != nil {
+				return anchored
+			}
+		}
+	}
+	return n.ref
 }
 
 func (c *checker) items(a *arrayRules, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
@@ -269,10 +317,9 @@ func (c *checker) property(o *objectRules, v *jsontree.Value, i int, at *verdict
 		if f != nil || c.steps < 0 {
 			break
 		}
-		if c.matches(p.pattern, name) {
+		if c.matches(p.pattern, name, at.To(name)) {
 			f, covered = c.check(p.schema, v.Items[i], at.To(name), nil), true
 		}
-		covered = covered || p.pattern.compiled == nil // it might match
 	}
 	if f == nil && !covered && o.additional != nil {
 		if o.additional.never {
@@ -288,7 +335,7 @@ func (c *checker) property(o *objectRules, v *jsontree.Value, i int, at *verdict
 
 // combined checks the keywords that apply other schemas to v itself.
 func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
-	if f := c.check(n.ref, v, at, seen); f != nil {
+	if f := c.check(c.target(n), v, at, seen); f != nil {
 		return f
 	}
 	for _, part := range n.allOf {

@@ -3,13 +3,15 @@ package jsonschema
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
 // Compare reports why reader may refuse a record that writer allows. Like Confluent's registry, it compares keyword
-// with keyword, and doesn't look at format, if, contains, propertyNames and the unevaluated ones.
+// with keyword, and ignores format, propertyNames and the schema in contains. Of if/then/else it only
+// considers whether they are present.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	(&comparison{report: report}).run(reader, writer)
 }
@@ -28,6 +30,8 @@ type comparison struct {
 	shapes  shapes
 	known   verdict.Memo[pair]
 	told    map[pair]bool
+	// backtracking is the time that patterns have taken.
+	backtracking time.Duration
 }
 
 func (c *comparison) run(reader, writer *Schema) {
@@ -95,13 +99,17 @@ func (j *judgement) rules(r, w *shape, at *verdict.Path) {
 	switch {
 	case r.kind == shapeAllOf:
 		j.allOf(r, w, at)
+	case w.kind == shapeAllOf && len(w.parts) > 1 && r.isUnion() && len(r.parts) > 1:
+		j.productToUnion(r, w, at)
 	case w.kind == shapeAllOf && j.acceptsAPart(r, w):
 	case w.isUnion() && len(w.parts) == 1:
-		j.need(r, j.shapes.ofPart(w.parts[0]), at)
+		if only := j.shapes.ofPart(w.parts[0]); !r.isUnion() || !j.aBranchAccepts(r, only) {
+			j.need(r, only, at)
+		}
 	case r.isUnion() && w.isUnion():
 		j.unions(r, w, at)
 	case r.isUnion():
-		if !slices.ContainsFunc(r.parts, func(p part) bool { return j.accepts(j.shapes.ofPart(p), w) }) {
+		if !j.aBranchAccepts(r, w) {
 			j.subschemasChanged(r.parts, w, at)
 		}
 	case w.kind == shapeAllOf:
@@ -112,6 +120,7 @@ func (j *judgement) rules(r, w *shape, at *verdict.Path) {
 		}
 	case !alike(r, w):
 		j.typeChanged(r, w, at)
+	case r.kind == shapeConditional:
 	case r.kind == shapeEnum:
 		j.enums(r.enum, w.enum, at.To("enum"))
 	case r.kind == shapeNot:
@@ -158,6 +167,22 @@ func (j *judgement) acceptsAPart(r, w *shape) bool {
 	return slices.ContainsFunc(w.parts, func(p part) bool { return j.accepts(r, j.shapes.ofPart(p)) })
 }
 
+func (j *judgement) aBranchAccepts(r, w *shape) bool {
+	return slices.ContainsFunc(r.parts, func(p part) bool { return j.accepts(j.shapes.ofPart(p), w) })
+}
+
+// productToUnion compares a writer that has several conditions, such as a type and an enum, with a reader that has
+// several branches. Confluent's registry pairs the conditions with the branches, so it rejects even a union that has the
+// whole writer as a branch.
+func (j *judgement) productToUnion(r, w *shape, at *verdict.Path) {
+	for _, p := range w.parts {
+		if union := j.shapes.ofPart(p); union.isUnion() && j.accepts(r, union) {
+			return
+		}
+	}
+	j.unions(r, w, at)
+}
+
 // allOf needs each of the reader's parts to accept the writer, or one of the writer's parts.
 func (j *judgement) allOf(r, w *shape, at *verdict.Path) {
 	for i := 0; i < len(r.parts) && !j.done(); i++ {
@@ -179,9 +204,9 @@ func (j *judgement) allOf(r, w *shape, at *verdict.Path) {
 
 // unions needs a branch of the reader for each of the writer's, and another for each.
 func (j *judgement) unions(r, w *shape, at *verdict.Path) {
-	if r.kind == shapeOneOf && w.kind == shapeAnyOf {
+	if r.kind == shapeOneOf && w.kind != shapeOneOf {
 		j.fail("COMBINED_TYPE_CHANGED", at, "The %[2]s schema has oneOf at path '%[1]s', where the %[3]s schema has "+
-			"anyOf or a list of types")
+			"anyOf, allOf or a list of types")
 		return
 	}
 	if len(r.parts) < len(w.parts) {
@@ -299,9 +324,9 @@ func (j *judgement) typed(r, w *shape, at *verdict.Path) {
 			j.fail("PATTERN_CHANGED", at.To("pattern"), keywordChanged)
 		}
 	case typeArray:
-		j.arrays(orEmpty(r.n.array), orEmpty(w.n.array), at)
+		j.arrays(r.n.comparedArray(), w.n.comparedArray(), at)
 	case typeObject:
-		j.objects(orEmpty(r.n.object), orEmpty(w.n.object), at)
+		j.objects(r.n.comparedObject(), w.n.comparedObject(), at)
 	}
 }
 

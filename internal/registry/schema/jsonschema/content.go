@@ -56,7 +56,46 @@ func (j *judgement) others(reason string, r, w *node, at *verdict.Path) {
 	}
 }
 
+// standsAlone reports whether no other schema evaluates n's members. Then unevaluatedProperties and unevaluatedItems
+// mean the same as additionalProperties and items.
+func (n *node) standsAlone() bool {
+	return n.ref == nil && n.condition == nil && len(n.allOf)+len(n.anyOf)+len(n.oneOf) == 0
+}
+
+func (n *node) comparedArray() *arrayRules {
+	a := *orEmpty(n.array)
+	if a.rest == nil && a.contains == nil && n.standsAlone() {
+		a.rest = a.unevaluated
+	}
+	return &a
+}
+
+func (n *node) comparedObject() *objectRules {
+	o := *orEmpty(n.object)
+	if o.additional == nil && n.standsAlone() {
+		o.additional = o.unevaluated
+	}
+	return &o
+}
+
+func (j *judgement) containsCounts(r, w *arrayRules, at *verdict.Path) {
+	if r.contains == nil || w.contains == nil {
+		return
+	}
+	if r.minContains.Compare(w.minContains) > 0 {
+		j.fail("MIN_CONTAINS_INCREASED", at.To("minContains"), keywordNarrowed)
+	}
+	switch {
+	case !r.hasMaxContains:
+	case !w.hasMaxContains:
+		j.fail("MAX_CONTAINS_ADDED", at.To("maxContains"), keywordAdded)
+	case r.maxContains.Compare(w.maxContains) < 0:
+		j.fail("MAX_CONTAINS_DECREASED", at.To("maxContains"), keywordNarrowed)
+	}
+}
+
 func (j *judgement) arrays(r, w *arrayRules, at *verdict.Path) {
+	j.containsCounts(r, w, at)
 	if r.unique && !w.unique {
 		j.fail("UNIQUE_ITEMS_ADDED", at.To("uniqueItems"), keywordAdded)
 	}
@@ -83,7 +122,11 @@ func (j *judgement) unnamed(o *objectRules, name string) *node {
 		if !j.report.Spend(p.pattern.cost(name)) {
 			break
 		}
-		if p.pattern.compiled != nil && p.pattern.compiled.MatchString(name) {
+		matched, err := p.pattern.match(name, &j.backtracking)
+		if err != nil {
+			j.report.Spend(verdict.MaxSteps + 1) // an undecided comparison is never compatible
+		}
+		if matched {
 			return p.schema
 		}
 	}

@@ -2,8 +2,8 @@
 // Confluent's registry does, and checks records against them. It does no I/O: a $ref is found in the schema or its
 // references, never at its URL. A Schema never changes.
 //
-// A schema that names no draft is of draft 7. "format" is a remark, not a rule. $dynamicRef and $recursiveRef are read
-// as $ref. A pattern that Go's regexp can't express, such as one that looks ahead, is compared but not checked.
+// A schema that names no draft is of draft 7. "format" is an annotation, not a rule. Comparisons read $dynamicRef and
+// $recursiveRef as $ref. A record is rejected if a pattern cannot be evaluated within its time limit.
 //
 // No library does this work: those that know all drafts compile their meta-schemas at each start of the program, and
 // none bounds the time that a check takes.
@@ -108,8 +108,19 @@ type place struct {
 	document *Schema
 	draft    draft
 	// base is the URI against which $ref and $id are resolved.
-	base *url.URL
+	base     *url.URL
+	resource *resource
 }
+
+// resource is a document, or a part of one that has its own $id.
+type resource struct {
+	// dynamicAnchors has the parts with a $dynamicAnchor, by name. The root is under recursiveAnchor if it has
+	// "$recursiveAnchor": true.
+	dynamicAnchors map[string]*node
+}
+
+// recursiveAnchor is not a valid name for a $dynamicAnchor.
+const recursiveAnchor = "#"
 
 // node is a schema or a part of one, in the terms of the newest draft. Through ref, nodes form loops.
 type node struct {
@@ -118,6 +129,8 @@ type node struct {
 	// never is set for the schema false.
 	never bool
 	ref   *node
+	// dynamicAnchor is set if the same anchor in an outer resource overrides ref.
+	dynamicAnchor string
 
 	types []jsonType
 	// enums has a set of values for "enum" and one for "const", by their keys.

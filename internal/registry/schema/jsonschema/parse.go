@@ -51,7 +51,7 @@ func parse(text string, references map[string]*Schema, strict bool) (*Schema, er
 		nodes: map[*jsontree.Value]*node{}, named: map[string]*node{}}
 	p := parser{schema: s, strict: strict}
 	base := &url.URL{Scheme: ownScheme, Path: "/"}
-	s.root = p.node(tree, place{s, draft7, base}, nil)
+	s.root = p.node(tree, place{s, draft7, base, new(resource)}, nil)
 	s.named[base.String()] = s.root
 	p.resolveAll()
 	if p.err != nil {
@@ -110,7 +110,6 @@ func (p *parser) node(v *jsontree.Value, in place, at *verdict.Path) *node {
 	if !onlyRef || at == nil {
 		k.identifiers()
 	}
-	k.references()
 	for _, keyword := range [...]string{"definitions", "$defs"} {
 		k.schemaMap(keyword, func(string, *node) {})
 	}
@@ -120,6 +119,7 @@ func (p *parser) node(v *jsontree.Value, in place, at *verdict.Path) *node {
 		k.arrays()
 		k.objects()
 	}
+	k.references()
 	return n
 }
 
@@ -190,6 +190,11 @@ func (k keywords) general() {
 	n := k.n
 	k.get("title", jsontree.String)
 	k.get("description", jsontree.String)
+	k.get("format", jsontree.String)
+	if n.draft >= draft7 {
+		k.get("readOnly", jsontree.Bool)
+		k.get("writeOnly", jsontree.Bool)
+	}
 	k.types()
 	if list := k.get("enum", jsontree.Array); list != nil {
 		set := make(map[string]bool, len(list.Items))
@@ -251,6 +256,10 @@ func (k keywords) numbers() {
 	for i := range limits {
 		l := &limits[i]
 		keyword, ok := l.keyword, false
+		if v := source.Get(keyword); l.exclusive && v != nil && v.Is(jsontree.Bool) != (k.n.draft == draft4) {
+			k.mistake(k.at.To(keyword), "%s is invalid: the value must be a boolean in draft 4 and a number in later drafts",
+				jsontree.Describe(v))
+		}
 		switch {
 		case l.of != typeNumber:
 			_, ok = k.count(keyword)

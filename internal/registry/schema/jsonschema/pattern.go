@@ -1,32 +1,113 @@
 package jsonschema
 
 import (
-	"errors"
+	"fmt"
 	"regexp"
 	"regexp/syntax"
 	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/dlclark/regexp2/v2"
 
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
 const (
-	// maxPatternBytes is the length of a pattern that is checked.
+	// maxPatternBytes is the length of the longest pattern that can be evaluated.
 	maxPatternBytes = 16 << 10
-	// maxPatternSize is the size of all compiled patterns of a schema together, in instructions of about 40 bytes.
+	// maxFoldingPatternBytes is the same for a case-insensitive pattern with non-ASCII characters, which is slow to compile.
+	maxFoldingPatternBytes = 256
+	// maxPatternSize bounds all compiled patterns of a schema, in instructions of about 40 bytes.
 	maxPatternSize = 1 << 20
+	// backtrackingTime bounds one match of the backtracking engine. No further match starts once those for one record or
+	// one comparison have taken that long in total.
+	backtrackingTime = time.Second
 )
 
+// pattern is a regular expression in ECMAScript's syntax. Go's engine runs in linear time, so it is used where it gives
+// the same result. A backtracking engine with a time limit does the rest.
 type pattern struct {
 	text string
-	// compiled is nil if Go can't express the pattern.
-	compiled *regexp.Regexp
-	size     int
+	// linear is nil if Go cannot express the pattern; size is its number of instructions.
+	linear *regexp.Regexp
+	size   int
+	// backtracking compiles the pattern on first use.
+	backtracking func() (*regexp2.Regexp, error)
 }
 
 // cost returns the steps that matching s may take.
 func (p *pattern) cost(s string) int {
-	return 1 + int(min(int64(len(s))*int64(p.size)/32, 1<<30))
+	return 1 + int(min(int64(len(s))*int64(max(p.size, 1))/32, 1<<30))
+}
+
+// match reports whether s contains a match, or returns an error if that cannot be determined. spent is the time that
+// the caller's backtracking has taken so far.
+func (p *pattern) match(s string, spent *time.Duration) (bool, error) {
+	if p.linear != nil && !strings.ContainsFunc(s, isUnusualSpace) {
+		return p.linear.MatchString(s), nil
+	}
+	engine, err := p.backtracking()
+	if err != nil && p.linear != nil {
+		return p.linear.MatchString(s), nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("the pattern %s cannot be evaluated: %s", jsontree.Excerpt(p.text),
+			jsontree.Excerpt(err.Error()))
+	}
+	if *spent < backtrackingTime {
+		start := time.Now()
+		matched, err := engine.MatchString(s)
+		*spent += time.Since(start)
+		if err == nil {
+			return matched, nil
+		}
+	}
+	return false, fmt.Errorf("the pattern %s needs too much backtracking (the limit is %v)", jsontree.Excerpt(p.text),
+		backtrackingTime)
+}
+
+// isUnusualSpace reports whether Go and ECMAScript may disagree on whether "." or \s matches r.
+func isUnusualSpace(r rune) bool {
+	return r == '\r' || r == '\v' || r > unicode.MaxASCII && (unicode.IsSpace(r) || r == '\uFEFF')
+}
+
+// compileBacktracking tries ECMAScript's Unicode mode, which JSON Schema asks for, then its more tolerant legacy mode.
+// Java's extensions, which Confluent's serializers accept, come last unless the legacy mode would misread them.
+func compileBacktracking(text string) (engine *regexp2.Regexp, err error) {
+	if len(text) > maxPatternBytes || len(text) > maxFoldingPatternBytes && foldsWideRanges(translate(text)) {
+		return nil, errPatternTooLarge
+	}
+	modes := []regexp2.RegexOptions{regexp2.ECMAScript | regexp2.Unicode, regexp2.ECMAScript, regexp2.RE2}
+	if hasEscape(text, "pPAzZQ") {
+		modes = []regexp2.RegexOptions{modes[0], regexp2.RE2}
+	}
+	for _, mode := range modes {
+		engine, err = regexp2.Compile(text, mode)
+		if err == nil {
+			engine.MatchTimeout = backtrackingTime
+			break
+		}
+	}
+	return engine, err
+}
+
+var errPatternTooLarge = fmt.Errorf("it is longer than %d bytes, or than %d bytes and ignores the case of non-ASCII "+
+	"letters", maxPatternBytes, maxFoldingPatternBytes)
+
+// hasEscape reports whether a pattern has a backslash before one of the letters.
+func hasEscape(text, letters string) bool {
+	for i := 0; i+1 < len(text); i++ {
+		if text[i] == '\\' {
+			i++
+			if strings.IndexByte(letters, text[i]) >= 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 type patternSet struct {
@@ -42,32 +123,31 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 	if set.byText == nil {
 		set.byText = map[string]*pattern{}
 	}
-	result := &pattern{text: text}
+	result := &pattern{text: text,
+		backtracking: sync.OnceValues(func() (*regexp2.Regexp, error) { return compileBacktracking(text) })}
 	set.byText[text] = result
-	if len(text) > maxPatternBytes || p.err != nil {
-		return result
-	}
 	translated := translate(text)
-	if foldsWideRanges(translated) {
+	if len(text) > maxPatternBytes || p.err != nil || foldsWideRanges(translated) {
 		return result
 	}
 	tree, err := syntax.Parse(translated, syntax.Perl)
-	if err != nil {
-		var cause *syntax.Error
-		if errors.As(err, &cause) && (cause.Code == syntax.ErrMissingParen || cause.Code == syntax.ErrMissingBracket ||
-			cause.Code == syntax.ErrUnexpectedParen || cause.Code == syntax.ErrMissingRepeatArgument ||
-			cause.Code == syntax.ErrTrailingBackslash) {
-			p.mistake(at, "%q is no regular expression: %s", jsontree.Excerpt(text), cause.Code)
-		}
-	} else {
+	// In ECMAScript, [] and [^] are complete classes and [[:alpha:]] is not one. Go has no surrogate pairs.
+	linear := err == nil && !strings.Contains(text, "[]") && !strings.Contains(text, "[^]") &&
+		!strings.Contains(text, "[:") && !strings.Contains(strings.ToLower(text), `\ud`)
+	if linear {
 		result.size = instructions(tree)
 	}
-	// A class of Unicode, such as \p{L}, is a table of hundreds of ranges, also in a pattern that fails.
-	set.size += result.size + 200*strings.Count(strings.ToLower(text), `\p`)
-	if set.size > maxPatternSize {
-		p.refuse(at, "its patterns are too large together (allowed: %d instructions)", maxPatternSize)
-	} else if err == nil {
-		result.compiled, _ = regexp.Compile(translated)
+	// A Unicode class such as \p{L} is a table of hundreds of ranges, also in a pattern that fails.
+	set.size += max(result.size, len(text)) + 200*strings.Count(strings.ToLower(text), `\p`)
+	switch {
+	case set.size > maxPatternSize:
+		p.refuse(at, "its patterns are too large: they compile to more than %d instructions in total", maxPatternSize)
+	case linear:
+		result.linear, _ = regexp.Compile(translated) // it has been parsed
+	case p.strict && !hasEscape(text, "pP"): // Java has classes that are unknown here, such as \p{javaLowerCase}
+		if _, err := result.backtracking(); err != nil {
+			p.mistake(at, "%q is not a valid regular expression: %s", jsontree.Excerpt(text), jsontree.Excerpt(err.Error()))
+		}
 	}
 	return result
 }

@@ -1,6 +1,7 @@
 package jsonschema
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"slices"
@@ -24,6 +25,8 @@ type unresolved struct {
 	n   *node
 	ref string
 	at  *verdict.Path
+	// dynamicAnchor is the anchor that makes the reference dynamic if its target has it; empty for $ref.
+	dynamicAnchor string
 }
 
 // resolve returns the URI that a $ref or $id means, and its fragment apart.
@@ -67,8 +70,10 @@ func (k keywords) identifiers() {
 			k.refuse(k.at.To(keyword), "the URI is longer than %d bytes", maxURIBytes)
 			return
 		}
-		if n.base = base; named[uri] == nil && id != "" && id[0] != '#' {
-			named[uri] = n
+		n.base = base
+		if id != "" && id[0] != '#' {
+			n.resource = new(resource)
+			named[uri] = cmp.Or(named[uri], n)
 		}
 		if fragment != "" {
 			named[uri+"#"+fragment] = n
@@ -79,17 +84,39 @@ func (k keywords) identifiers() {
 			named[k.countURI(n.base.String(), k.at)+"#"+anchor] = n
 		}
 	}
+	anchor, _ := n.source.GetString("$dynamicAnchor")
+	if n.source.Get("$recursiveAnchor").IsTrue() {
+		anchor = recursiveAnchor
+	}
+	if anchor != "" && n.draft >= draft2019 && n.document == k.schema { // other documents are immutable
+		if n.resource.dynamicAnchors == nil {
+			n.resource.dynamicAnchors = map[string]*node{}
+		}
+		n.resource.dynamicAnchors[anchor] = cmp.Or(n.resource.dynamicAnchors[anchor], n)
+	}
 }
 
 func (k keywords) references() {
+	holder := k.n
 	if ref := k.get("$ref", jsontree.String); ref != nil {
-		k.unresolved = append(k.unresolved, unresolved{k.n, ref.Text, k.at.To("$ref")})
-		return
+		k.unresolved = append(k.unresolved, unresolved{k.n, ref.Text, k.at.To("$ref"), ""})
+		holder = nil
 	}
 	for _, keyword := range [...]string{"$dynamicRef", "$recursiveRef"} {
-		if ref, ok := k.n.source.GetString(keyword); ok && k.n.draft >= draft2019 {
-			k.unresolved = append(k.unresolved, unresolved{k.n, ref, k.at.To(keyword)})
+		ref, ok := k.n.source.GetString(keyword)
+		if !ok || k.n.draft < draft2019 {
+			continue
 		}
+		if holder == nil { // a node has one reference, so further ones become parts of allOf
+			holder = &node{place: k.n.place}
+			k.n.allOf = append(k.n.allOf, holder)
+		}
+		anchor := recursiveAnchor
+		if keyword == "$dynamicRef" {
+			_, anchor, _ = strings.Cut(ref, "#")
+		}
+		k.unresolved = append(k.unresolved, unresolved{holder, ref, k.at.To(keyword), anchor})
+		holder = nil
 	}
 }
 
@@ -99,8 +126,11 @@ func (p *parser) resolveAll() {
 		if _, isMetaSchema := draftOf(u.ref); isMetaSchema {
 			continue
 		}
-		if u.n.ref = p.follow(u); u.n.ref == nil {
+		u.n.ref = p.follow(u)
+		if u.n.ref == nil {
 			p.mistake(u.at, "%q is neither in the schema nor among its references", jsontree.Excerpt(u.ref))
+		} else if u.n.ref.resource.dynamicAnchors[u.dynamicAnchor] == u.n.ref {
+			u.n.dynamicAnchor = u.dynamicAnchor
 		}
 	}
 	// A loop of nothing but $ref says nothing, and a check would never end.

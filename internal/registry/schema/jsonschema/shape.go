@@ -17,6 +17,8 @@ const (
 	shapeAllOf
 	shapeAnyOf
 	shapeOneOf
+	// shapeConditional is if, then and else, whatever they contain.
+	shapeConditional
 )
 
 // shape is a schema as it is compared: one thing at a time. A node that says several things is an allOf of them, a
@@ -44,7 +46,7 @@ func (s *shape) String() string {
 	if s.kind == shapeTyped {
 		return s.typ.String()
 	}
-	return [...]string{"anything", "nothing", "", "enum", "not", "allOf", "anyOf", "oneOf"}[s.kind]
+	return [...]string{"anything", "nothing", "", "enum", "not", "allOf", "anyOf", "oneOf", "if"}[s.kind]
 }
 
 // shapes makes each node's shape once. A missing schema, nil, allows anything.
@@ -82,7 +84,7 @@ func (all shapes) of(n *node) *shape {
 	return s
 }
 
-// statementsOf returns the things that a node says. Like Confluent's registry, it leaves out if, then and else.
+// statementsOf returns the things that a node says.
 func statementsOf(n *node) (said []part) {
 	if n == nil {
 		return nil
@@ -110,6 +112,9 @@ func statementsOf(n *node) (said []part) {
 	}
 	if n.not != nil {
 		say(shape{kind: shapeNot})
+	}
+	if n.condition != nil || n.then != nil || n.otherwise != nil {
+		say(shape{kind: shapeConditional})
 	}
 	if n.anyOf != nil {
 		say(shape{kind: shapeAnyOf, parts: partsOf("anyOf", n.anyOf)})

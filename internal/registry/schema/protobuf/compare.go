@@ -12,7 +12,8 @@ import (
 
 // Compare reports why reader can't read what writer wrote. Messages are matched by name, and fields by number.
 func Compare(reader, writer *Schema, report *verdict.Report) {
-	c := comparison{report: report, reader: reader.file, writer: writer.file, seen: map[protoreflect.FullName]bool{}}
+	c := comparison{report: report, reader: reader.file, writer: writer.file,
+		seen: map[[2]protoreflect.FullName]bool{}}
 	if r, w := reader.file.Package(), writer.file.Package(); r != w {
 		report.Add("PACKAGE_CHANGED", fmt.Sprintf("The package of the %s schema is \"%s\", and that of the %s schema \"%s\"",
 			report.Reader, r, report.Writer, w), "")
@@ -28,7 +29,7 @@ type comparison struct {
 	reader, writer protoreflect.FileDescriptor
 	// imported are the reader's and the writer's form of messages from other files that fields use, still to compare.
 	imported [][2]protoreflect.MessageDescriptor
-	seen     map[protoreflect.FullName]bool
+	seen     map[[2]protoreflect.FullName]bool
 }
 
 // localName returns a name without its package if it is from one of the two files, whose packages may differ.
@@ -37,6 +38,15 @@ func (c *comparison) localName(d protoreflect.Descriptor) string {
 		return string(d.FullName()[len(file.Package())+1:])
 	}
 	return string(d.FullName())
+}
+
+// nameInPackage returns a message's name without the package. A type may move to another file or package if its fields
+// stay compatible.
+func nameInPackage(m protoreflect.MessageDescriptor) string {
+	if file := m.ParentFile(); file != nil {
+		return strings.TrimPrefix(string(m.FullName()), string(file.Package())+".")
+	}
+	return string(m.Name()) // a placeholder
 }
 
 // fail adds a reason. In its description, %[1]s is the place, %[2]s the reader and %[3]s the writer.
@@ -73,11 +83,9 @@ func (c *comparison) message(r, w protoreflect.MessageDescriptor) {
 	for i := range w.Fields().Len() {
 		written := w.Fields().Get(i)
 		read := r.Fields().ByNumber(written.Number())
-		if oneof := realOneof(written); oneof != nil {
-			if kept := r.Oneofs().ByName(oneof.Name()); kept != nil && (read == nil || read.ContainingOneof() != kept) {
-				c.fail("ONEOF_FIELD_REMOVED", written,
-					"The %[2]s schema is missing a oneof field at path '%[1]s' in the %[3]s schema", string(written.Name()))
-			}
+		if read == nil && realOneof(written) != nil {
+			c.fail("ONEOF_FIELD_REMOVED", written,
+				"The %[2]s schema is missing a oneof field at path '%[1]s' in the %[3]s schema", string(written.Name()))
 		}
 		if read != nil {
 			c.field(read, written)
@@ -109,19 +117,19 @@ func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 // oneof fails if the writer could set two of the oneof's fields at once, since the reader would lose one.
 func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.MessageDescriptor) {
 	// Each field that stood alone counts, and each oneof that fields come from.
-	origins := map[protoreflect.Descriptor]bool{}
+	origins, fromOneof := map[protoreflect.Descriptor]bool{}, false
 	for i := range r.Fields().Len() {
 		switch written := w.Fields().ByNumber(r.Fields().Get(i).Number()); {
 		case written == nil:
 		case realOneof(written) != nil:
-			origins[realOneof(written)] = true
+			origins[realOneof(written)], fromOneof = true, true
 		default:
 			origins[written] = true
 		}
 	}
 	switch {
 	case len(origins) < 2:
-	case origins[w.Oneofs().ByName(r.Name())]:
+	case fromOneof:
 		c.fail("FIELD_MOVED_TO_EXISTING_ONEOF", r,
 			"The oneof at path '%[1]s' in the %[2]s schema has a field that is outside it in the %[3]s schema", "")
 	default:
@@ -184,6 +192,10 @@ func (c *comparison) field(r, w protoreflect.FieldDescriptor) {
 // typeChange returns the name of the reason why r's type can't read w's, or "". It doesn't look into maps.
 func (c *comparison) typeChange(r, w protoreflect.FieldDescriptor) string {
 	rm, wm := r.Message(), w.Message()
+	var names [2]protoreflect.FullName
+	if rm != nil && wm != nil {
+		names = [2]protoreflect.FullName{rm.FullName(), wm.FullName()}
+	}
 	switch {
 	case rm == nil && wm == nil:
 		if family(r.Kind()) != family(w.Kind()) {
@@ -196,10 +208,10 @@ func (c *comparison) typeChange(r, w protoreflect.FieldDescriptor) string {
 		if c.localName(rm) != c.localName(wm) {
 			return "FIELD_NAMED_TYPE_CHANGED"
 		}
-	case rm.FullName() != wm.FullName():
+	case rm.FullName() != wm.FullName() && nameInPackage(rm) != nameInPackage(wm):
 		return "FIELD_NAMED_TYPE_CHANGED"
-	case rm != wm && !c.seen[rm.FullName()]:
-		c.seen[rm.FullName()] = true
+	case rm != wm && !c.seen[names]:
+		c.seen[names] = true
 		c.imported = append(c.imported, [2]protoreflect.MessageDescriptor{rm, wm})
 	}
 	return ""

@@ -19,7 +19,7 @@ const maxNamesKept = 4
 // importer finds the files that a schema imports.
 type importer struct {
 	given map[string]*Schema
-	// strict refuses an import that is missing.
+	// strict is unset for schemas that a registry has already accepted.
 	strict bool
 }
 
@@ -33,7 +33,12 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 	if err != nil {
 		return nil, err
 	}
-	if s.outside.types, err = resolveNames(file, imports); err != nil {
+	s.outside.types, err = resolveNames(file, imports, from.strict)
+	if missing := slices.IndexFunc(s.imports, func(path string) bool { return s.outside.files[path] == nil }); err != nil &&
+		missing >= 0 {
+		return nil, fmt.Errorf("%w; the import %.200q is neither among its references nor built in", err, s.imports[missing])
+	}
+	if err != nil {
 		return nil, err
 	}
 	file.Name = proto.String(ownPath)
@@ -50,22 +55,24 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 	return s, nil
 }
 
-// findImports also drops from the descriptor what is imported twice, or missing and not needed.
+// findImports also drops from the descriptor what is imported twice, or missing.
 func (s *Schema) findImports(from importer) (imports []protoreflect.FileDescriptor, err error) {
 	file := s.resolved
 	paths, public := file.Dependency, indexSet(file.PublicDependency)
 	file.Dependency, file.PublicDependency, file.WeakDependency = nil, nil, nil
 	s.outside.files = map[string]protoreflect.FileDescriptor{}
+	seen := map[string]bool{}
 	for i, path := range paths {
-		if s.outside.files[path] != nil {
+		if seen[path] {
 			continue
 		}
+		if public[i] {
+			s.publicImports = append(s.publicImports, int32(len(s.imports)))
+		}
+		s.imports, seen[path] = append(s.imports, path), true
 		imported, err := from.find(path)
 		if err != nil {
 			return nil, fmt.Errorf("import %.200q: %w", path, err)
-		}
-		if imported == nil && from.strict {
-			return nil, fmt.Errorf("the import %.200q is neither among its references nor built in", path)
 		}
 		if imported == nil {
 			continue
@@ -76,6 +83,14 @@ func (s *Schema) findImports(from importer) (imports []protoreflect.FileDescript
 		file.Dependency, imports, s.outside.files[path] = append(file.Dependency, path), append(imports, imported), imported
 	}
 	return imports, nil
+}
+
+// withAllImports returns a shallow copy of the resolved descriptor for printing, with the missing imports put back.
+func (s *Schema) withAllImports() *descriptorpb.FileDescriptorProto {
+	r := s.resolved
+	return &descriptorpb.FileDescriptorProto{Package: r.Package, Syntax: r.Syntax, Edition: r.Edition,
+		Dependency: s.imports, PublicDependency: s.publicImports, Options: r.Options, MessageType: r.MessageType,
+		EnumType: r.EnumType, Extension: r.Extension, Service: r.Service}
 }
 
 func indexSet(indexes []int32) map[int]bool {

@@ -32,6 +32,9 @@ type names struct {
 	// used are the types of other files that the file uses.
 	used        map[fullName]protoreflect.Descriptor
 	types, uses int64
+	// Unless strict is set, a name that nothing declares stands for a message without known fields.
+	strict bool
+	pkg    fullName
 	// err is the first mistake.
 	err error
 }
@@ -39,8 +42,9 @@ type names struct {
 // resolveNames checks the names that a file declares, and writes those that it uses in full. It returns the types that
 // come from other files.
 func resolveNames(file *descriptorpb.FileDescriptorProto,
-	imports []protoreflect.FileDescriptor) (map[fullName]protoreflect.Descriptor, error) {
-	n := names{own: map[fullName]fieldType{}, visible: map[string]bool{}, used: map[fullName]protoreflect.Descriptor{}}
+	imports []protoreflect.FileDescriptor, strict bool) (map[fullName]protoreflect.Descriptor, error) {
+	n := names{own: map[fullName]fieldType{}, visible: map[string]bool{}, used: map[fullName]protoreflect.Descriptor{},
+		strict: strict, pkg: fullName(file.GetPackage())}
 	if n.files, n.err = register(imports); n.err != nil {
 		return nil, n.err
 	}
@@ -92,7 +96,7 @@ func (n *names) declare(scope fullName, name string, t fieldType) fullName {
 	full := scope.Append(protoreflect.Name(name))
 	if !protoreflect.Name(name).IsValid() {
 		n.fail("%q is no name", name)
-	} else if _, twice := n.own[full]; twice {
+	} else if _, twice := n.own[full]; twice && (n.strict || t != noType || n.own[full] != noType) {
 		n.fail("%s is declared twice", full)
 	}
 	if n.own[full] = t; t != noType {
@@ -172,6 +176,12 @@ func (n *names) find(scope, user fullName, written string) (*string, fieldType) 
 		if t != noType {
 			return proto.String("." + string(full)), t
 		}
+		if scope == "" && !n.strict && full.IsValid() {
+			if !absolute && !strings.Contains(name, ".") {
+				full = n.pkg.Append(protoreflect.Name(name))
+			}
+			return proto.String("." + string(full)), messageType
+		}
 		if scope == "" {
 			n.fail("%s: %q is no message or enum of the file or its imports", user, written)
 		}
@@ -205,7 +215,7 @@ type container interface {
 func checkUses(c container) error {
 	for i := range c.Extensions().Len() {
 		x := c.Extensions().Get(i)
-		if m := x.ContainingMessage(); m == nil || !m.ExtensionRanges().Has(x.Number()) {
+		if m := x.ContainingMessage(); m == nil || !m.IsPlaceholder() && !m.ExtensionRanges().Has(x.Number()) {
 			return fmt.Errorf("the number of the extension %s is in no extension range of its message", x.FullName())
 		}
 		if m := x.Message(); m != nil && m.IsMapEntry() {

@@ -192,9 +192,9 @@ func escape(s string, isText bool) string {
 	for i := 0; i < len(s); i++ {
 		c := s[i]
 		r, size := utf8.DecodeRuneInString(s[i:])
-		switch special := strings.IndexByte("\n\r\t\"\\", c); {
+		switch special := strings.IndexByte("\a\b\f\n\r\t\v\"'\\", c); {
 		case special >= 0:
-			out.WriteString(`\` + `nrt"\`[special:special+1])
+			out.WriteString(`\` + `abfnrtv"'\`[special:special+1])
 		case c >= ' ' && c <= '~' || isText && size > 1 && r != utf8.RuneError:
 			out.WriteString(s[i : i+size])
 			i += size - 1
@@ -294,8 +294,14 @@ func singleValue(f protoreflect.FieldDescriptor, v protoreflect.Value) value {
 	case protoreflect.DoubleKind:
 		return value{text: floatLiteral(v.Float(), 64)}
 	case protoreflect.EnumKind:
-		if named := f.Enum().Values().ByNumber(v.Enum()); named != nil {
-			return value{text: string(named.Name())}
+		all, name := f.Enum().Values(), ""
+		for i := range all.Len() { // of several aliases, the one that the normalized enum lists first
+			if alias := all.Get(i); alias.Number() == v.Enum() && (name == "" || string(alias.Name()) < name) {
+				name = string(alias.Name())
+			}
+		}
+		if name != "" {
+			return value{text: name}
 		}
 	}
 	return value{text: v.String()}

@@ -22,8 +22,10 @@ type (
 // kind, messages before enums, and oneofs after the other fields.
 type printer struct {
 	// source is set if the descriptor is that of a text and isn't resolved.
-	source       *source
-	normalize    bool
+	source    *source
+	normalize bool
+	// written is for normalize.
+	written      writtenValues
 	noExtensions bool
 
 	syntax string
@@ -78,7 +80,7 @@ func (l *lines) block(opening, closing string, content func()) {
 }
 
 func (p printer) file(file *descriptorpb.FileDescriptorProto) (string, error) {
-	p.out, p.syntax = &lines{fresh: true}, cmp.Or(file.GetSyntax(), "proto2")
+	p.out, p.syntax = &lines{}, cmp.Or(file.GetSyntax(), "proto2")
 	switch {
 	case p.syntax == "editions":
 		p.out.add("edition = ", quote(strings.TrimPrefix(file.GetEdition().String(), "EDITION_")), ";")
@@ -190,8 +192,9 @@ func (p printer) messageBody(m *messageProto) {
 		p.out.paragraph()
 		p.extensionRanges(m.ExtensionRange)
 		p.out.paragraph()
-		p.types(s, m.NestedType, m.EnumType)
 		p.extensions(s, m.Extension)
+		p.out.paragraph()
+		p.types(s, m.NestedType, m.EnumType)
 	})
 }
 
@@ -263,7 +266,7 @@ func (p printer) field(s scope, f *fieldProto) {
 	p.out.extend(";")
 }
 
-// fieldOptions ends with default and json_name.
+// fieldOptions ends with default and json_name, unless the print is normalized.
 func (p printer) fieldOptions(f *fieldProto) []option {
 	all := p.options(f.Options)
 	if f.DefaultValue != nil {
@@ -278,6 +281,9 @@ func (p printer) fieldOptions(f *fieldProto) []option {
 	}
 	if f.JsonName != nil {
 		all = append(all, option{"json_name", value{text: quote(f.GetJsonName())}})
+	}
+	if p.normalize {
+		return sorted(p, all, byOptionName)
 	}
 	last := map[string]int{"default": 1, "json_name": 2}
 	slices.SortStableFunc(all, func(a, b option) int { return last[a.name] - last[b.name] })
@@ -369,7 +375,7 @@ func (p printer) enum(e *enumProto) {
 			return int64(v.GetNumber())
 		}
 		for _, v := range sorted(p, e.Value, func(a, b *descriptorpb.EnumValueDescriptorProto) int {
-			return cmp.Compare(rank(a), rank(b))
+			return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a.GetName(), b.GetName()))
 		}) {
 			p.out.add(v.GetName(), " = ", strconv.Itoa(int(v.GetNumber())))
 			p.brackets(p.options(v.Options))
@@ -385,7 +391,7 @@ func (p printer) service(service *descriptorpb.ServiceDescriptorProto) {
 		p.statements(service.Options)
 		p.out.paragraph()
 		for _, m := range service.Method {
-			p.out.add("rpc ", m.GetName(), "(", stream[m.GetClientStreaming()], m.GetInputType(), ") returns (",
+			p.out.add("rpc ", m.GetName(), " (", stream[m.GetClientStreaming()], m.GetInputType(), ") returns (",
 				stream[m.GetServerStreaming()], m.GetOutputType(), ")")
 			if len(p.options(m.Options)) > 0 {
 				p.out.block(" {", "}", func() { p.statements(m.Options) })
@@ -400,6 +406,9 @@ func (p printer) options(options optionsMessage) []option {
 		return nil
 	}
 	all := interpreted(options)
+	if p.normalize {
+		return sorted(p, p.written.normalizedOptions(all, options.GetUninterpretedOption()), byOptionName)
+	}
 	for _, o := range options.GetUninterpretedOption() {
 		v := value{text: literalOf(o)}
 		if p.source != nil {
@@ -412,9 +421,11 @@ func (p printer) options(options optionsMessage) []option {
 			return strings.Contains(o.name, "(") && !strings.HasPrefix(strings.TrimLeft(o.name, "(."), "confluent.")
 		})
 	}
-	return sorted(p, all, func(a, b option) int {
-		return strings.Compare(strings.TrimPrefix(a.name, "("), strings.TrimPrefix(b.name, "("))
-	})
+	return all
+}
+
+func byOptionName(a, b option) int {
+	return strings.Compare(strings.TrimPrefix(a.name, "("), strings.TrimPrefix(b.name, "("))
 }
 
 // statements prints options on lines of their own.

@@ -35,6 +35,10 @@ type Schema struct {
 	resolved *descriptorpb.FileDescriptorProto
 	file     protoreflect.FileDescriptor
 	outside  outside
+	written  writtenValues
+	// imports and publicImports are as in a descriptor, and include the files that are missing.
+	imports       []string
+	publicImports []int32
 	// types finds extensions, and the messages inside an Any.
 	types func() *dynamicpb.Types
 
@@ -44,12 +48,13 @@ type Schema struct {
 }
 
 // Parse reads .proto text, or a FileDescriptorProto in base64. imports has the files that it may import beside the
-// built-in ones, by their paths.
+// built-in ones, by their paths. Any other import is ignored, which is enough if only options need it.
 func Parse(text string, imports map[string]*Schema) (*Schema, error) {
 	return parse(text, importer{given: imports, strict: true})
 }
 
-// ParseStored is Parse, but takes imports that are missing as long as none of their types is needed.
+// ParseStored is Parse, but accepts what older registries did not check: types that nothing defines, and declarations
+// that break protoc's rules, such as a field number that is used twice.
 func ParseStored(text string, imports map[string]*Schema) (*Schema, error) {
 	return parse(text, importer{given: imports})
 }
@@ -61,7 +66,7 @@ func parse(text string, from importer) (s *Schema, err error) {
 			return nil, err
 		}
 	}
-	src, err := parseSource(text)
+	src, err := parseSource(text, from.strict)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +79,7 @@ func parse(text string, from importer) (s *Schema, err error) {
 		return nil, errors.New("it declares nothing")
 	}
 	if canonical != text {
-		if src, err = parseSource(canonical); err != nil {
+		if src, err = parseSource(canonical, from.strict); err != nil {
 			return nil, fmt.Errorf("in its canonical form: %w", err)
 		}
 	}
@@ -85,6 +90,7 @@ func parse(text string, from importer) (s *Schema, err error) {
 	}
 	s.canonical = canonical
 	setCustomOptions(s.resolved, s.types)
+	s.written = src.writtenValues()
 	return s, nil
 }
 
@@ -117,7 +123,7 @@ func textOf(descriptor []byte, from importer) (string, error) {
 	if err := readCustomOptions(file, s.types); err != nil {
 		return "", err
 	}
-	return printer{}.file(file)
+	return printer{}.file(s.withAllImports())
 }
 
 // libraryError is an error of the Protobuf runtime, without the prefix that it varies on purpose.
@@ -144,7 +150,7 @@ func (s *Schema) Canonical() string { return s.canonical }
 // Normalized returns a print that is the same for a file and its descriptor, whatever the order of its fields, enum
 // values, imports and options. Messages keep their order, since records name them by it.
 func (s *Schema) Normalized() string {
-	if text, err := (printer{normalize: true}).file(s.resolved); err == nil && text != "" {
+	if text, err := (printer{normalize: true, written: s.written}).file(s.withAllImports()); err == nil && text != "" {
 		return text
 	}
 	return s.canonical
@@ -153,7 +159,7 @@ func (s *Schema) Normalized() string {
 // WithoutExtensions returns the canonical print without extensions, and without custom options other than Confluent's.
 func (s *Schema) WithoutExtensions() (text string, err error) {
 	defer contain(&err)
-	src, err := parseSource(s.canonical)
+	src, err := parseSource(s.canonical, false)
 	if err != nil {
 		return "", err
 	}

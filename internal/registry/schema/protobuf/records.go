@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
@@ -94,45 +96,75 @@ func (s *Schema) pathTo(name string) (path []int) {
 	return path
 }
 
-// ToJSON converts a message by Protobuf's JSON mapping, with the fields that have their zero value. It skips fields
-// whose numbers the schema doesn't know, as every reader does.
+// ToJSON converts a message by Protobuf's JSON mapping, including fields that have their zero value. It skips fields
+// whose numbers the schema does not know, as every reader does. If only a part can be decoded, it returns that part and
+// an error. An Any of an unknown type is shown with its payload in base64.
 func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err error) {
 	defer contain(&err)
-	descriptor, err := s.message(indexes)
+	in, m, err := s.inspect(data, indexes)
 	if err != nil {
 		return nil, err
 	}
-	in := inspection{types: s.types(), limit: jsontree.OutputLimit(len(data))}
-	m, err := in.read(descriptor, data, 0)
-	if err != nil {
-		return nil, err
-	}
-	format := protojson.MarshalOptions{Resolver: s.types(), UseProtoNames: names == Written, EmitDefaultValues: true}
+	// After a flaw, an absent field may be one that could not be read, so it must not be shown as zero.
+	format := protojson.MarshalOptions{Resolver: anyResolver{s.types()}, UseProtoNames: names == Written,
+		EmitDefaultValues: in.flaw == nil, AllowPartial: true}
 	text, err := format.Marshal(m)
-	if err != nil {
-		return nil, plain(err)
+	if err != nil || in.flaw != nil && string(text) == "{}" {
+		return nil, cmp.Or(in.flaw, plain(err))
 	}
 	var compact bytes.Buffer // the library adds spaces at random
 	if err := json.Compact(&compact, text); err != nil {
 		return nil, err
 	}
-	return compact.Bytes(), nil
+	return compact.Bytes(), cmp.Or(in.flaw, in.opaque)
 }
 
-// inspection looks at a message before it is printed, since printing has no limits: an Any is decoded only then, and
-// each empty message brings all its fields.
+// Validate returns an error unless data is a valid message. An Any may hold a type that the schema does not know.
+func (s *Schema) Validate(data []byte, indexes []int) (err error) {
+	defer contain(&err)
+	in, _, err := s.inspect(data, indexes)
+	if err != nil {
+		return err
+	}
+	return in.flaw
+}
+
+func (s *Schema) inspect(data []byte, indexes []int) (*inspection, proto.Message, error) {
+	descriptor, err := s.message(indexes)
+	if err != nil {
+		return nil, nil, err
+	}
+	in := &inspection{types: s.types(), limit: jsontree.OutputLimit(len(data))}
+	m, err := in.read(descriptor, data, 0)
+	return in, m, err
+}
+
+// anyResolver resolves unknown types to BytesValue, into which an inspection has wrapped their payloads.
+type anyResolver struct{ *dynamicpb.Types }
+
+func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, error) {
+	if found, err := r.Types.FindMessageByURL(url); err == nil {
+		return found, nil
+	}
+	return new(wrapperspb.BytesValue).ProtoReflect().Type(), nil
+}
+
+// inspection prepares a message for printing, which has no limits of its own: an Any is decoded only then, and each
+// empty message brings all its fields. Its errors are those after which nothing can be shown.
 type inspection struct {
 	types *dynamicpb.Types
 	// bytes is an estimate of what the schema adds to the JSON, by names and zero values.
 	bytes, limit int
+	// flaw is the first part that is invalid, and opaque the first that is valid but has no known type.
+	flaw, opaque error
 }
 
 func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byte, depth int) (proto.Message, error) {
 	m := dynamicpb.NewMessage(descriptor)
-	// The check for required fields looks at all fields of each message, so it is left to the printing.
+	// The check for required fields looks at all fields of each message, so it must wait for the limits.
 	format := proto.UnmarshalOptions{Resolver: in.types, RecursionLimit: maxDepth, AllowPartial: true}
 	if err := format.Unmarshal(data, m); err != nil {
-		return nil, plain(err)
+		in.flaw = cmp.Or(in.flaw, plain(err)) // m has the fields before the error
 	}
 	return m, in.message(m, depth)
 }
@@ -160,25 +192,46 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 		if err := in.add(size); err != nil {
 			return err
 		}
+		if f := fields.Get(i); in.flaw == nil && f.Cardinality() == protoreflect.Required && !m.Has(f) {
+			in.flaw = fmt.Errorf("the required field %s is not set", f.FullName())
+		}
 	}
 	for unknown := m.GetUnknown(); len(unknown) > 0; {
 		number, _, size := protowire.ConsumeField(unknown)
 		if size < 0 {
 			break
 		}
-		if f := fields.ByNumber(number); f != nil {
-			return fmt.Errorf("the data of the field %s isn't of the type %s", f.FullName(), typeName(f))
+		if f := fields.ByNumber(number); f != nil && in.flaw == nil {
+			in.flaw = fmt.Errorf("the data of the field %s isn't of the type %s", f.FullName(), typeName(f))
 		}
 		unknown = unknown[size:]
+	}
+	if m.Descriptor().IsPlaceholder() {
+		in.opaque = cmp.Or(in.opaque, fmt.Errorf("the type %s is not in the schema or its references, so its fields are "+
+			"not shown", m.Descriptor().FullName()))
 	}
 	if m.Descriptor().FullName() == "google.protobuf.Any" {
 		return in.any(m, depth)
 	}
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		if f.Message() != nil && !f.IsList() && !f.IsMap() && !isPrintable(v.Message()) {
+			in.flaw = cmp.Or(in.flaw, fmt.Errorf("the field %s is out of range for its type", f.FullName()))
+			m.Clear(f)
+			return true
+		}
 		err = in.field(f, v, depth)
 		return err == nil
 	})
 	return err
+}
+
+// isPrintable reports whether m is anything but a Timestamp or Duration that JSON cannot express.
+func isPrintable(m protoreflect.Message) bool {
+	if name := m.Descriptor().FullName(); name != "google.protobuf.Timestamp" && name != "google.protobuf.Duration" {
+		return true
+	}
+	_, err := protojson.Marshal(m.Interface())
+	return err == nil
 }
 
 func nameBytes(f protoreflect.FieldDescriptor) int {
@@ -191,12 +244,24 @@ func (in *inspection) any(m protoreflect.Message, depth int) error {
 	if url == "" {
 		return nil
 	}
-	inner, err := in.types.FindMessageByURL(url)
+	payload := m.Get(fields.ByNumber(2)).Bytes()
+	var inner proto.Message = wrapperspb.Bytes(payload)
+	known, err := in.types.FindMessageByURL(url)
 	if err != nil {
-		return fmt.Errorf("an Any holds %.200q, which neither the schema nor its imports declare", url)
+		in.opaque = cmp.Or(in.opaque, fmt.Errorf("an Any holds %.200q, which neither the schema nor its imports declare",
+			url))
+	} else if inner, err = in.read(known.Descriptor(), payload, depth+1); err != nil {
+		return err
 	}
-	_, err = in.read(inner.Descriptor(), m.Get(fields.ByNumber(2)).Bytes(), depth+1)
-	return err
+	if in.flaw == nil && in.opaque == nil {
+		return nil
+	}
+	payload, err = proto.MarshalOptions{AllowPartial: true}.Marshal(inner) // as the inspection has changed it
+	if err != nil {
+		return plain(err)
+	}
+	m.Set(fields.ByNumber(2), protoreflect.ValueOfBytes(payload))
+	return nil
 }
 
 func (in *inspection) field(f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) (err error) {
@@ -232,12 +297,26 @@ func (in *inspection) single(f protoreflect.FieldDescriptor, v protoreflect.Valu
 	return nil
 }
 
-// FromJSON converts JSON with either kind of names to a message.
-func (s *Schema) FromJSON(text []byte, indexes []int) (_ []byte, err error) {
+// FromJSON converts JSON with either kind of names to a message. If exact is set, it rejects numbers that would be
+// rounded.
+func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) (_ []byte, err error) {
 	defer contain(&err)
 	descriptor, err := s.message(indexes)
 	if err != nil {
 		return nil, err
+	}
+	if exact {
+		tree, err := jsontree.ParseExact(string(text))
+		if err != nil {
+			return nil, err
+		}
+		typed := input{types: s.types()}
+		if err := typed.message(descriptor, tree, nil); err != nil {
+			return nil, err
+		}
+		if typed.changed {
+			text = jsontree.Form{}.Append(nil, tree)
+		}
 	}
 	m := dynamicpb.NewMessage(descriptor)
 	format := protojson.UnmarshalOptions{Resolver: s.types(), RecursionLimit: maxDepth, AllowPartial: true}

@@ -31,7 +31,8 @@ type source struct {
 	result parser.Result
 }
 
-func parseSource(text string) (*source, error) {
+// parseSource parses text. Unless strict is set, it accepts what is well-formed but breaks protoc's rules.
+func parseSource(text string, strict bool) (*source, error) {
 	if countTokens(text) > maxTokens {
 		return nil, fmt.Errorf("it has more than %d words and signs", maxTokens)
 	}
@@ -40,10 +41,10 @@ func parseSource(text string) (*source, error) {
 	if err != nil {
 		return nil, placed(err)
 	}
-	if err := checkTree(tree, text); err != nil {
+	if err := checkTree(tree, text, strict); err != nil {
 		return nil, err
 	}
-	result, err := parser.ResultFromAST(tree, true, reporter.NewHandler(reporter.NewReporter(unlessTolerated, nil)))
+	result, err := parser.ResultFromAST(tree, strict, reporter.NewHandler(reporter.NewReporter(unlessTolerated, nil)))
 	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // which stands for errors that were all tolerated
 		return nil, placed(err)
 	}
@@ -103,7 +104,7 @@ func placed(err error) error {
 
 // checkTree refuses a tree that is too deep for functions that call themselves or too costly to make a descriptor of,
 // and labels that a descriptor would hide.
-func checkTree(tree *ast.FileNode, text string) error {
+func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	proto2 := tree.Edition == nil && (tree.Syntax == nil || tree.Syntax.Syntax.AsString() == "proto2")
 	copied, longestLine, rescanned := 0, 0, int64(0)
 	for line := range strings.Lines(text) {
@@ -116,7 +117,7 @@ func checkTree(tree *ast.FileNode, text string) error {
 		}
 		if f, ok := n.(*ast.FieldNode); ok {
 			_, inOneof := parent.(*ast.OneofNode)
-			if problem := labelProblem(f, proto2 && !inOneof, tree.Edition != nil); problem != "" {
+			if problem := labelProblem(f, proto2 && !inOneof, tree.Edition != nil); problem != "" && (strict || f.Tag == nil) {
 				return fmt.Errorf("line %d: the field %.200s %s", tree.NodeInfo(n).Start().Line, f.Name.Val, problem)
 			}
 		}
@@ -230,6 +231,7 @@ func (s *source) valueOf(n ast.ValueNode) value {
 		for _, field := range n.Elements {
 			v.items = append(v.items, option{field.Name.Value(), s.valueOf(field.Val)})
 		}
+		v.items = withKeysOnce(v.items)
 		return v
 	case *ast.ArrayLiteralNode:
 		v := value{kind: listValue}

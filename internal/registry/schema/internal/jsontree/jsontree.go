@@ -111,14 +111,29 @@ func (v *Value) Set(key string, item *Value) {
 }
 
 // Parse reads one JSON value. Of a key that comes twice, the last value counts.
-func Parse(text string) (*Value, error) {
+func Parse(text string) (*Value, error) { return parse(text, false) }
+
+// ParseExact is Parse for a record that is to be written. It rejects what Parse would silently change: duplicate keys,
+// and escapes of unpaired surrogates.
+func ParseExact(text string) (*Value, error) { return parse(text, true) }
+
+// IsNumber reports whether text is a JSON number and nothing else.
+func IsNumber(text string) bool {
+	if len(text) > MaxNumberLength {
+		return false
+	}
+	v, err := Parse(text)
+	return err == nil && v.Kind == Number && v.Text == text
+}
+
+func parse(text string, exact bool) (*Value, error) {
 	if !utf8.ValidString(text) {
 		return nil, errors.New("it isn't UTF-8")
 	}
 	if data := []byte(text); !json.Valid(data) {
 		return nil, syntaxError(data)
 	}
-	r := reader{text: text}
+	r := reader{text: text, exact: exact}
 	return r.value(0)
 }
 
@@ -140,6 +155,9 @@ func syntaxError(data []byte) error {
 type reader struct {
 	text string
 	at   int
+	// exact is set for ParseExact; key is the last key that was read.
+	exact bool
+	key   string
 }
 
 // next skips what stands between values, and returns the byte that follows.
@@ -205,6 +223,10 @@ func (r *reader) object(depth int) (*Value, error) {
 		if err != nil {
 			return nil, err
 		}
+		if r.exact && v.Get(key) != nil {
+			return nil, fmt.Errorf("the field %q appears twice", Excerpt(key))
+		}
+		r.key = key
 		item, err := r.value(depth)
 		if err != nil {
 			return nil, err
@@ -228,6 +250,13 @@ func (r *reader) string() (string, error) {
 		return r.text[start+1 : r.at-1], nil
 	}
 	var s string
-	err := json.Unmarshal([]byte(r.text[start:r.at]), &s)
+	literal := r.text[start:r.at]
+	err := json.Unmarshal([]byte(literal), &s)
+	const replacement = string(utf8.RuneError)
+	if r.exact && strings.Count(s, replacement) >
+		strings.Count(literal, replacement)+strings.Count(strings.ToLower(literal), `\ufffd`) {
+		return "", fmt.Errorf("at field %q: the string %s has an unpaired surrogate, which UTF-8 cannot store",
+			Excerpt(r.key), Excerpt(literal))
+	}
 	return s, err
 }
