@@ -85,7 +85,7 @@ func TestClient_SendsTheLoginAndEscapesSubjects(t *testing.T) {
 	for _, subject := range []string{"a/b c?%", "..", ""} {
 		c.Versions(t.Context(), subject)
 	}
-	if got := fmt.Sprint(paths); got != "[/registry/subjects/a%2Fb%20c%3F%25/versions /registry/subjects/%2E%2E/versions]" {
+	if got := fmt.Sprint(paths); got != "[/registry/subjects/a%2Fb%20c%3F%25/versions]" {
 		t.Error(got)
 	}
 }
@@ -149,13 +149,13 @@ func TestClient_SaysWhatIsWrongWithAnAnswer(t *testing.T) {
 		status               int
 		location, body, part string
 	}{
-		{200, "", "<html>", "doesn't answer as a schema registry does"},
-		{404, "", "no such page", "is a schema registry at this port and path?"},
-		{401, "", "", "needs a login"},
-		{502, "", "<html>", "answers 502 Bad Gateway"},
+		{200, "", "<html>", "does not respond like a schema registry"},
+		{404, "", "no such page", "a schema registry is at this port and path"},
+		{401, "", "", "requires credentials"},
+		{502, "", "<html>", "returned 502 Bad Gateway"},
 		{409, "", `{"error_code":409,"message":"incompatible\n"}`, `incompatible\n`},
-		{302, "http://other.test/", "", "sends its clients to http://other.test/"},
-		{307, "/again", "", "sends its clients to /again"},
+		{302, "http://other.test/", "", "redirects to http://other.test/"},
+		{307, "/again", "", "redirects to /again"},
 	} {
 		_, err := connect(t, "me:secret@registry.test", func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Host != "registry.test" {
@@ -178,9 +178,9 @@ func (endless) Read(p []byte) (int, error) { return len(p), nil }
 
 func TestClient_AnAnswerWithoutEndIsRefused(t *testing.T) {
 	c := connect(t, "registry.test", nil)
-	c.http.Transport = transport(func(*http.Request) (*http.Response, error) {
+	c.http.Transport = boundedTransport{transport(func(*http.Request) (*http.Response, error) {
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(endless{})}, nil
-	})
+	})}
 	_, err := c.Subjects(t.Context())
 	wantError(t, err, "is longer than")
 }
@@ -197,7 +197,7 @@ func TestClient_TriesTheNextAddressWhenOneIsSilent(t *testing.T) {
 			t.Error(names, err)
 		}
 		_, err := connect(t, "silent.test", handler).Subjects(t.Context())
-		if wantError(t, err, "didn't answer within 15s"); !errors.Is(err, context.DeadlineExceeded) {
+		if wantError(t, err, "did not respond within 15s"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
 	})

@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
 	"github.com/kbroker/kbroker/internal/registry/serde"
@@ -13,7 +14,7 @@ import (
 
 var _ serde.Source = (*Client)(nil)
 
-// SchemaByID is that of serde.Source.
+// SchemaByID implements serde.Source.
 func (c *Client) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
 	v, err := c.ByID(ctx, id, subject)
 	if err != nil {
@@ -23,16 +24,19 @@ func (c *Client) SchemaByID(ctx context.Context, id int, subject string) (serde.
 	return c.resolve(ctx, v)
 }
 
-// SchemaByGUID is that of serde.Source.
+// SchemaByGUID implements serde.Source.
 func (c *Client) SchemaByGUID(ctx context.Context, guid string) (serde.Registered, error) {
-	v := Version{GUID: guid}
-	if err := c.call(ctx, http.MethodGet, "/schemas/guids/"+segment(guid), nil, &v); err != nil {
+	v, err := c.callForVersion(ctx, func(ctx context.Context, cl *sr.Client) (sr.SubjectSchema, error) {
+		return cl.SchemaByGUID(ctx, guid)
+	})
+	if err != nil {
 		return serde.Registered{}, err
 	}
+	v.GUID = guid
 	return c.resolve(ctx, v)
 }
 
-// Newest is that of serde.Source.
+// Newest implements serde.Source.
 func (c *Client) Newest(ctx context.Context, subject string) (serde.Registered, error) {
 	v, err := c.Version(ctx, subject, Latest)
 	if err != nil {
@@ -112,7 +116,7 @@ func (r *resolution) fetch(ctx context.Context, at place) (*schema.Schema, error
 			schema.MaxReferences, schema.MaxTotalBytes)
 	}
 	r.parsed[at] = nil
-	v, err := r.client.version(ctx, at.subject, "/versions/"+versionSegment(at.version)+"?deleted=true", nil)
+	v, err := r.client.Version(sr.WithParams(ctx, sr.ShowDeleted), at.subject, at.version)
 	if err != nil {
 		return nil, fmt.Errorf("its reference to version %d of %.200q: %w", at.version, at.subject, err)
 	}
