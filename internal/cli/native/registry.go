@@ -128,7 +128,7 @@ func (d *decoding) decode(ctx context.Context, r *kgo.Record, part serde.Part, d
 	}
 	shown := &decoded{SchemaID: found.ID, Type: found.Type, Name: found.Name, JSON: found.JSON}
 	if err != nil {
-		shown.JSON, shown.Error = nil, err.Error()
+		shown.Error = err.Error()
 	}
 	return shown
 }

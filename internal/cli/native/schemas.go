@@ -2,6 +2,7 @@ package native
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/registry/client"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 	"github.com/kbroker/kbroker/internal/registry/serde"
@@ -174,13 +176,28 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	if err != nil {
 		return d, err
 	}
-	switch kind := strings.ToLower(f.kind); kind {
+	kind := f.kind
+	if body, ok := catalog.ParseRequestBody(d.Text); ok {
+		encoded, _ := json.Marshal(body) // it was JSON
+		if err := json.Unmarshal(encoded, &d); err != nil {
+			return d, fmt.Errorf("%s looks like a registry request, but cannot be read: %w", path, err)
+		}
+		if kind != "" && body.Type != "" && !strings.EqualFold(kind, string(body.Type)) {
+			return d, fmt.Errorf("--type is %s, but %s has the schemaType %s", kind, path, body.Type)
+		}
+		kind = cmp.Or(kind, string(body.Type), string(schema.Avro)) // Avro is the API's default
+	}
+	switch strings.ToLower(kind) {
 	case "avro", "protobuf", "json":
 		d.Type = schema.Type(strings.ToUpper(kind))
 	case "":
 		d.Type = typeOf(path, d.Text)
+		if d.Type == schema.JSON && hasNoKeywords(d.Text) {
+			return d, fmt.Errorf("%s is JSON without any schema keyword, so as a JSON Schema it would allow every record. "+
+				"Pass --type json if that is intended", path)
+		}
 	default:
-		return d, fmt.Errorf("type: %q isn't known (allowed: avro, protobuf, json)", f.kind)
+		return d, fmt.Errorf("unknown schema type %q: it must be avro, protobuf or json", kind)
 	}
 	for _, given := range f.references {
 		r, err := reference(ctx, registry, given)
@@ -209,6 +226,17 @@ func typeOf(path, content string) schema.Type {
 		return schema.Avro
 	}
 	return schema.JSON
+}
+
+// hasNoKeywords reports whether content is a JSON object that looks like data and not like a JSON Schema.
+func hasNoKeywords(content string) bool {
+	var top map[string]json.RawMessage
+	if json.Unmarshal([]byte(content), &top) != nil || len(top) == 0 {
+		return false
+	}
+	keywords := strings.Fields(`$schema $id $ref $defs definitions type enum const properties patternProperties
+		additionalProperties required items prefixItems allOf anyOf oneOf not if pattern minimum maximum minLength maxLength`)
+	return !slices.ContainsFunc(keywords, func(keyword string) bool { return top[keyword] != nil })
 }
 
 // reference reads NAME=SUBJECT:VERSION. Without a version it is the subject's newest.

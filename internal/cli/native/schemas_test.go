@@ -50,7 +50,11 @@ func TestSchema_is_added_checked_listed_and_shown(t *testing.T) {
 	s.want(first, "schema add orders-value -", "version 1")
 	s.refused("schema show orders", "did you mean orders-value?")
 	s.refused("schema show", "which schema?")
-	s.refused("schema add x "+needed+" --type xml", "allowed: avro")
+	s.refused("schema add x "+needed+" --type xml", "must be avro")
+	s.want(`{"schema": "\"long\""}`, "schema add curl-value - --json", `"schemaType":"AVRO","schema":"\"long\""`)
+	s.want(`{"schemaType":"JSON","schema":"{\"type\":\"null\"}","metadata":{"properties":{"owner":"me"}}}`,
+		"schema add curl-key - --json", `"schemaType":"JSON"`, `"owner":"me"`)
+	s.refused("schema add data "+testkit.TempFile(t, "order.json", `{"id":1}`), "without any schema keyword")
 	if got := s.completions("schema show o"); len(got) != 1 || got[0] != "orders-value" {
 		t.Errorf("a shell offers %q", got)
 	}
