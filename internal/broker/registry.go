@@ -24,6 +24,7 @@ type schemaRegistry struct {
 	// service exists even if the registry is off: this broker may lead the topic for others that have it on.
 	service *registry.Registry
 	topic   string
+	cors    httpapi.CORS
 	routes  *rest.Handler // nil if it is off
 	handler http.Handler  // routes behind the login; nil if it is off
 	addr    net.Addr      // of its first own port; nil if it has none
@@ -33,6 +34,7 @@ type schemaRegistry struct {
 func (b *Broker) newRegistry(d *door.Door) {
 	r := &b.registry
 	r.topic = b.cfg.Registry.Topic
+	r.cors = httpapi.CORS{Origins: b.cfg.Registry.AllowOrigins, Methods: b.cfg.Registry.AllowMethods}
 	r.service = registry.New(registry.Config{Broker: b.forRegistry, Logger: b.log,
 		DefaultLevel: catalog.Level(b.cfg.Registry.Level)})
 	if b.cfg.Registry.On {
@@ -97,7 +99,7 @@ func (r *schemaRegistry) forHTTP() *httpapi.Registry {
 	if r.routes == nil {
 		return &httpapi.Registry{Stats: r.stats}
 	}
-	return &httpapi.Registry{Handler: r.handler, Refuse: r.routes.Refuse, Stats: r.stats}
+	return &httpapi.Registry{Handler: r.handler, Refuse: r.routes.Refuse, Stats: r.stats, CORS: r.cors}
 }
 
 func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {

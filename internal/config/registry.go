@@ -1,6 +1,7 @@
 package config
 
 import (
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -10,21 +11,27 @@ const (
 	ownRegistryListen        = "registry-listen"
 	ownRegistryTopic         = "registry-topic"
 	ownRegistryCompatibility = "registry-compatibility"
+	ownRegistryAllowOrigin   = "registry-allow-origin"
+	ownRegistryAllowMethods  = "registry-allow-methods"
 )
 
 var registrySettings = []ownSetting{
 	{name: ownRegistry, argument: "HOST:PORT|on|off",
-		doc: "The schema registry: on serves it at --http below /registry, an address also on a port of its own, such as " +
-			"localhost:8081. By default on in dev, and off in production and where clients need logins or rights that " +
-			"aren't those of --user."},
+		doc: "Schema registry. With on, it is served under /registry on the --http port. With an address such as " +
+			"localhost:8081, it is also served on that port. Default: on in the dev profile, unless clients authenticate " +
+			"other than with --user; off in production."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
-		doc: "Ports of its own that the schema registry has if it is on and --registry names none. Repeatable. One that " +
-			"is in use is left out, with a warning. The container images have 0.0.0.0:8081."},
+		doc: "Additional address for the schema registry, used if it is on and --registry has no address. Repeatable. An " +
+			"address that is in use is skipped with a warning. The container images set 0.0.0.0:8081."},
 	{name: ownRegistryTopic, argument: "NAME", fallback: "_schemas",
-		doc: "The topic in which the schema registry keeps its schemas; the same for all brokers of a cluster."},
+		doc: "Topic that stores the schemas. It must be the same on all brokers of a cluster."},
 	{name: ownRegistryCompatibility, argument: "LEVEL", fallback: "BACKWARD",
-		doc: "The compatibility level of schemas where clients have set none: NONE, or BACKWARD, FORWARD or FULL, each " +
-			"also with _TRANSITIVE."},
+		doc: "Default compatibility level: NONE, BACKWARD, FORWARD or FULL, the last three optionally with _TRANSITIVE."},
+	{name: ownRegistryAllowOrigin, argument: "ORIGIN", repeatable: true, separator: ",",
+		doc: "Let web pages from this origin call the schema registry (CORS), such as https://app.example.com, or * for " +
+			"all. Repeatable."},
+	{name: ownRegistryAllowMethods, argument: "METHODS", fallback: "GET,POST,HEAD",
+		doc: "HTTP methods that pages from --registry-allow-origin may use."},
 }
 
 // Registry configures the schema registry.
@@ -37,6 +44,8 @@ type Registry struct {
 	IfFree []string
 	// Topic has the schemas. Level is the compatibility level that holds where clients have set none.
 	Topic, Level string
+	// AllowOrigins are the origins whose pages may call the registry, with AllowMethods.
+	AllowOrigins, AllowMethods []string
 }
 
 // registry reads --registry and the settings that go with it.
@@ -57,7 +66,7 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 			continue
 		}
 		if err := checkAddress(address); err != nil {
-			return r, listen.problem(ownRegistryListen, "%v (allowed: HOST:PORT or off)", err)
+			return r, listen.problem(ownRegistryListen, "%v; it must be HOST:PORT or off", err)
 		}
 		if r.On && r.Address == "" && !slices.Contains(r.IfFree, address) {
 			r.IfFree = append(r.IfFree, address)
@@ -66,12 +75,42 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 	topic := b.own[ownRegistryTopic]
 	if r.Topic = topic.joined(); !isName(r.Topic, 249, "._-") || r.Topic == "." || r.Topic == ".." ||
 		slices.Contains([]string{"__consumer_offsets", "__transaction_state", "__share_group_state"}, r.Topic) {
-		return r, topic.problem(ownRegistryTopic, "%q can't be the topic of schemas (allowed: letters, digits, '.', '_' "+
-			"and '-', and no topic of the coordinators)", r.Topic)
+		return r, topic.problem(ownRegistryTopic, "%q cannot be the schemas topic: the name must consist of letters, "+
+			"digits, '.', '_' and '-', and must not be that of an internal topic", r.Topic)
+	}
+	if r.AllowOrigins, r.AllowMethods, err = b.registryCORS(); err != nil {
+		return r, err
 	}
 	r.Level, err = b.oneOf(ownRegistryCompatibility, "NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD",
 		"FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE")
 	return r, err
+}
+
+// registryCORS reads --registry-allow-origin and --registry-allow-methods.
+func (b *builder) registryCORS() (origins, methods []string, err error) {
+	list := func(text string) []string {
+		return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
+	}
+	given := b.own[ownRegistryAllowOrigin]
+	for _, origin := range list(strings.Join(given.values, ",")) {
+		origin = strings.TrimSuffix(origin, "/")
+		if u, err := url.Parse(origin); origin != "*" && (err != nil || u.Host == "" || u.Scheme == "" || u.Path != "") {
+			return nil, nil, given.problem(ownRegistryAllowOrigin, "%q is not an origin; it must be SCHEME://HOST[:PORT] or *",
+				origin)
+		}
+		origins = append(origins, origin)
+	}
+	if len(origins) == 0 {
+		return nil, nil, nil
+	}
+	given = b.own[ownRegistryAllowMethods]
+	methods = list(strings.ToUpper(given.joined()))
+	for _, method := range methods {
+		if !slices.Contains(list("GET HEAD POST PUT DELETE OPTIONS PATCH"), method) {
+			return nil, nil, given.problem(ownRegistryAllowMethods, "%q is not an HTTP method", method)
+		}
+	}
+	return origins, methods, nil
 }
 
 // registryChoice reads --registry.
@@ -88,7 +127,7 @@ func (b *builder) registryChoice(c *Config) (on bool, address string, err error)
 	case isOff(choice):
 	default:
 		if err := checkAddress(choice); err != nil {
-			return false, "", v.problem(ownRegistry, "%v (allowed: HOST:PORT, on or off)", err)
+			return false, "", v.problem(ownRegistry, "%v; it must be HOST:PORT, on or off", err)
 		}
 		on, address = true, choice
 	}

@@ -47,9 +47,19 @@ type schemaRef struct {
 type content struct {
 	raw []byte
 	// decoded is nil without a schema. The others are as in datum.
-	decoded       []byte
+	decoded []byte
+	// partial is what could be decoded in spite of the problem. It is shown, but never replaces the bytes in a download.
+	partial       []byte
 	schema        *schemaRef
 	problem, note string
+}
+
+// readable returns as much as could be decoded; nil if that is nothing.
+func (c content) readable() []byte {
+	if c.decoded != nil {
+		return c.decoded
+	}
+	return c.partial
 }
 
 // show returns at most limit bytes of text.
@@ -59,8 +69,8 @@ func (c content) show(limit int) datum {
 	switch {
 	case c.raw == nil:
 		d.Form = asNull
-	case c.decoded != nil:
-		d.Form, text = asSchema, c.decoded
+	case c.readable() != nil:
+		d.Form, text = asSchema, c.readable()
 	case !isText(c.raw):
 		d.Form, d.Text, d.Cut = asHex, hex.EncodeToString(c.raw[:min(len(c.raw), limit/2)]), len(c.raw) > limit/2
 		return d

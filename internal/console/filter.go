@@ -3,15 +3,15 @@ package console
 import (
 	"bytes"
 	"encoding/hex"
-	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf16"
+
+	"github.com/kbroker/kbroker/internal/base/jsontext"
 )
 
 // needle is a text that is looked for, in any case. "0x00ff" also finds those bytes.
 type needle struct {
-	// forms are the text in lower case, and as other programs write it in JSON.
+	// forms are the text in lower case, with and without a space after the colons of JSON.
 	forms  [][]byte
 	binary []byte
 }
@@ -27,11 +27,9 @@ func newNeedle(text string) *needle {
 			n.binary = b
 		}
 	}
-	var forms []string
-	for _, form := range []string{lower, strings.ToLower(string(asciiJSON(text))), string(asciiJSON(lower))} {
-		compact := strings.ReplaceAll(form, `": `, `":`)
-		forms = append(forms, form, compact, strings.ReplaceAll(compact, `":`, `": `))
-	}
+	plain := strings.ToLower(string(jsontext.Unescape([]byte(text))))
+	compact := strings.ReplaceAll(plain, `": `, `":`)
+	forms := []string{lower, plain, compact, strings.ReplaceAll(compact, `":`, `": `)}
 	slices.Sort(forms)
 	for _, form := range slices.Compact(forms) {
 		n.forms = append(n.forms, []byte(form))
@@ -39,26 +37,22 @@ func newNeedle(text string) *needle {
 	return n
 }
 
-func asciiJSON(text string) (b []byte) {
-	for _, unit := range utf16.Encode([]rune(text)) {
-		if unit < 0x80 {
-			b = append(b, byte(unit))
-		} else {
-			b = fmt.Appendf(b, `\u%04x`, unit)
-		}
-	}
-	return b
-}
-
 func (n *needle) in(b []byte) bool {
 	if n == nil || n.binary != nil && bytes.Contains(b, n.binary) {
 		return true
 	}
+	plain := jsontext.Unescape(b)
+	return n.inText(plain) || len(plain) != len(b) && n.inText(b)
+}
+
+func (n *needle) inText(b []byte) bool {
 	b = bytes.ToLower(b)
 	return slices.ContainsFunc(n.forms, func(form []byte) bool { return bytes.Contains(b, form) })
 }
 
-func (n *needle) inContent(c content) bool { return n.in(c.raw) || c.decoded != nil && n.in(c.decoded) }
+func (n *needle) inContent(c content) bool {
+	return n.in(c.raw) || c.readable() != nil && n.in(c.readable())
+}
 
 // recordFilter says which records are wanted. All that is given has to hold.
 type recordFilter struct {

@@ -42,7 +42,12 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 	case errors.Is(err, serde.ErrNotFound):
 		return content{raw: raw, note: "It begins like a record with a schema, but can't be decoded: " + err.Error()}
 	}
-	return content{raw: raw, schema: &schemaRef{d.ID, string(d.Type), d.Name}, problem: "Can't be decoded: " + err.Error()}
+	problem := "Cannot be decoded: "
+	if d.JSON != nil {
+		problem = "Shown as far as it can be read: "
+	}
+	return content{raw: raw, partial: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name},
+		problem: problem + err.Error()}
 }
 
 // encode is entered.bytes, also for the form schema.

@@ -18,11 +18,11 @@ import (
 
 // Decoded is a key or value that names a schema of the registry.
 type Decoded struct {
-	JSON     json.RawMessage `json:"json,omitempty" jsonschema:"what it says; left out if there is an error"`
+	JSON     json.RawMessage `json:"json,omitempty" jsonschema:"the decoded data; if there is an error, the part that could be read, if any"`
 	SchemaID int             `json:"schemaId,omitempty"`
 	Type     string          `json:"type,omitempty" jsonschema:"AVRO, PROTOBUF or JSON"`
 	Name     string          `json:"name,omitempty" jsonschema:"of the Avro type or Protobuf message, or the JSON Schema's title"`
-	Error    string          `json:"error,omitempty" jsonschema:"why the bytes don't fit the schema"`
+	Error    string          `json:"error,omitempty" jsonschema:"why the data does not match the schema"`
 }
 
 // Unmarshal reads the JSON into v. It may be called on nil, which a record without a schema has.
@@ -82,11 +82,9 @@ func decode(ctx context.Context, codec *serde.Codec, topic string, part serde.Pa
 	if errors.Is(err, serde.ErrNoSchema) {
 		return nil
 	}
-	out := &Decoded{SchemaID: d.ID, Type: string(d.Type), Name: d.Name}
+	out := &Decoded{SchemaID: d.ID, Type: string(d.Type), Name: d.Name, JSON: d.JSON}
 	if err != nil {
 		out.Error = err.Error()
-	} else {
-		out.JSON = d.JSON
 	}
 	return out
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 	"github.com/kbroker/kbroker/storage"
@@ -57,10 +58,13 @@ func (c *Control) Records(ctx context.Context, f RecordFilter) ([]Record, error)
 // typedRecords is Records for a key that was typed into a query. It may be meant as JSON: as a body would have it.
 func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, error) {
 	var meant Data
-	if f.Key == nil || json.Unmarshal(*f.Key, &meant) != nil {
+	if f.Key == nil {
 		return c.find(ctx, f, nil)
 	}
-	return c.find(ctx, f, meant.Matches)
+	isJSON := json.Unmarshal(*f.Key, &meant) == nil
+	return c.find(ctx, f, func(key []byte) bool {
+		return isJSON && meant.Matches(key) || bytes.Equal(jsontext.Unescape(key), *f.Key)
+	})
 }
 
 // find is Records. similar, unless nil, says which keys will do while no record has the filter's.
@@ -228,7 +232,8 @@ func (s *search) selects(r *batch.Record, decoded func(serde.Part) *Decoded) (fo
 		return found, false
 	}
 	found.DecodedValue = decoded(serde.Value)
-	if part := []byte(f.Contains); !bytes.Contains(r.Value, part) && !bytes.Contains(found.DecodedValue.document(), part) {
+	if part := []byte(f.Contains); !jsontext.Contains(r.Value, part) &&
+		!jsontext.Contains(found.DecodedValue.document(), part) {
 		return found, false
 	}
 	if exact && !s.exact {

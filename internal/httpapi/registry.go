@@ -25,6 +25,7 @@ type Registry struct {
 	// Refuse writes an error in the form that the registry's clients read.
 	Refuse door.Refusal
 	Stats  func(context.Context) RegistryStats
+	CORS   CORS
 }
 
 // RegistryStats are the metrics of the schema registry.
@@ -48,7 +49,7 @@ type RejectedRecords struct {
 // registry returns what answers the registry's paths, behind the door's guard.
 func (s *Server) registry() http.Handler {
 	if r := s.deps.Registry; r != nil && r.Handler != nil {
-		return s.deps.Door.Guard(r.Handler, r.Refuse)
+		return r.CORS.wrap(s.deps.Door.Guard(r.Handler, r.Refuse))
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")

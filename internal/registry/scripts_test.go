@@ -34,9 +34,9 @@ func TestScripts(t *testing.T) {
 	for _, brokers := range []int{1, 3} {
 		t.Run(strconv.Itoa(brokers), func(t *testing.T) {
 			t.Parallel()
-			s := &stage{Cluster: kbrokertest.StartCluster(t, brokers, withHTTP()...), brokers: brokers}
 			scenario.Run(t, "testdata/scripts", func(t *testing.T) scenario.Driver {
-				s.Reset(t)
+				// IDs outlive a reset, so each script needs its own cluster.
+				s := &stage{Cluster: kbrokertest.StartCluster(t, brokers, withHTTP()...), brokers: brokers}
 				return func(line string) []string {
 					s.do(t, line)
 					return nil // a line has its own answer

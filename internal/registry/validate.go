@@ -96,6 +96,7 @@ func (r *Registry) Validate(ctx context.Context, topic string, rules ingest.Sche
 		return batch.ErrCorrupt
 	}
 	var failures []storage.RecordError
+	start := time.Now()
 	err := batch.ScanRecords(b.Bytes(), batch.DefaultMaxDecompressedBytes,
 		func(i int, record batch.Record, headers batch.Headers) error {
 			err := v.check(&key, record.Key, headers)
@@ -103,7 +104,7 @@ func (r *Registry) Validate(ctx context.Context, topic string, rules ingest.Sche
 				err = v.check(&value, record.Value, headers)
 			}
 			if err == nil {
-				return nil
+				return ctx.Err()
 			}
 			invalid, ok := errors.AsType[*invalidRecord](err)
 			if !ok {
@@ -111,7 +112,7 @@ func (r *Registry) Validate(ctx context.Context, topic string, rules ingest.Sche
 			}
 			r.validation.count(Rejection{topic, invalid.reason})
 			failures = append(failures, storage.RecordError{BatchIndex: int32(i), Message: invalid.message})
-			if len(failures) == maxRecordErrors {
+			if len(failures) == maxRecordErrors || time.Since(start) > validationTimeout { // patterns can be slow
 				return errEnoughErrors
 			}
 			return nil

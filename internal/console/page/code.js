@@ -9,11 +9,20 @@ const unseen = /([\u0080-\u00a0\u00ad\u061c\u200b\u200e\u200f\u2028-\u202e\u2060
 const maxDepth = 24;
 const maxColoured = 40_000;
 
+/** Replaces the \u escapes that JSON does not require by their characters. @param {string} json */
+export const unescaped = (json) =>
+  json.replace(/\\u(d[89ab][\da-f]{2})\\u(d[c-f][\da-f]{2})|\\u([\da-f]{4})|\\./gi, (written, high, low, single) => {
+    if (high) return String.fromCharCode(parseInt(high, 16), parseInt(low, 16));
+    const unit = parseInt(single ?? "0", 16);
+    const needed = unit < 0x20 || unit === 0x22 || unit === 0x5c || (unit >= 0xd800 && unit <= 0xdfff);
+    return needed ? written : String.fromCharCode(unit);
+  });
+
 /** @param {string} text @param {(token: string, kind: string) => void} emit */
 function layOut(text, emit) {
   let depth = 0;
   const line = () => `\n${"  ".repeat(Math.max(0, Math.min(depth, maxDepth)))}`;
-  const all = text.match(tokens) ?? [];
+  const all = unescaped(text).match(tokens) ?? [];
   all.forEach((token, i) => {
     if (token === "{" || token === "[") depth++;
     if (token === "}" || token === "]") depth--;

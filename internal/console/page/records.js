@@ -1,7 +1,7 @@
 // The records of a topic.
 
 import { post, withQuery } from "./api.js";
-import { visible } from "./code.js";
+import { unescaped, visible } from "./code.js";
 import { badge, h, muted, patch } from "./dom.js";
 import { feed, liveButton } from "./feed.js";
 import { bytes, count, moment, number, time } from "./format.js";
@@ -33,8 +33,8 @@ const place = (r) => `${r.partition}:${r.offset}`;
 export function brief(d) {
   if (d.form === "null" || d.bytes === 0) return h("i", "muted", d.form === "null" ? "null" : "empty");
   return [
-    d.problem && badge(d.schema ? "can't be decoded" : "not JSON", "bad"),
-    d.form === "hex" ? [muted("0x"), d.text] : visible(d.text),
+    d.problem && badge(d.form === "schema" ? "schema mismatch" : d.schema ? "undecodable" : "invalid JSON", "bad"),
+    d.form === "hex" ? [muted("0x"), d.text] : visible(d.form === "json" ? unescaped(d.text) : d.text),
   ].flat();
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"unicode/utf8"
 
+	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
@@ -64,7 +65,8 @@ func (d *Data) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Matches reports whether b has the same bytes, or is the same JSON object or list with other white space.
+// Matches reports whether b has the same bytes, or is the same JSON object or list with other white space
+// or escapes.
 func (d Data) Matches(b []byte) bool {
 	if bytes.Equal(d, b) {
 		return true
@@ -73,7 +75,8 @@ func (d Data) Matches(b []byte) bool {
 		return false
 	}
 	var x, y bytes.Buffer
-	return json.Compact(&x, d) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
+	return json.Compact(&x, d) == nil && json.Compact(&y, b) == nil &&
+		bytes.Equal(jsontext.Unescape(x.Bytes()), jsontext.Unescape(y.Bytes()))
 }
 
 func isDocument(b []byte) bool {

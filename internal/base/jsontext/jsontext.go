@@ -1,0 +1,58 @@
+// Package jsontext makes JSON searchable by the characters that it stands for. Many encoders escape characters that
+// need no escape: Python all beyond ASCII, Go "<" and "&", PHP "/".
+package jsontext
+
+import (
+	"bytes"
+	"strconv"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+const escapeLength = len(`\u0000`)
+
+// Unescape replaces the escapes that JSON does not require by their characters, so valid JSON keeps its meaning. It
+// returns text itself if there is no backslash.
+func Unescape(text []byte) []byte {
+	if bytes.IndexByte(text, '\\') < 0 {
+		return text
+	}
+	out := make([]byte, 0, len(text))
+	for {
+		at := bytes.IndexByte(text, '\\')
+		if at < 0 || at == len(text)-1 {
+			return append(out, text...)
+		}
+		out, text = append(out, text[:at]...), text[at:]
+		r, length := codeUnit(text), escapeLength
+		switch {
+		case text[1] == '/':
+			r, length = '/', 2
+		case utf16.IsSurrogate(r):
+			r, length = utf16.DecodeRune(r, codeUnit(text[escapeLength:])), 2*escapeLength
+		}
+		if r < ' ' || r == '"' || r == '\\' || r == unicode.ReplacementChar {
+			out, text = append(out, text[:2]...), text[2:]
+		} else {
+			out, text = utf8.AppendRune(out, r), text[length:]
+		}
+	}
+}
+
+// codeUnit returns the value of the \u escape that text starts with, or -1.
+func codeUnit(text []byte) rune {
+	if len(text) < escapeLength || text[0] != '\\' || text[1] != 'u' {
+		return -1
+	}
+	unit, err := strconv.ParseUint(string(text[2:escapeLength]), 16, 16)
+	if err != nil {
+		return -1
+	}
+	return rune(unit)
+}
+
+// Contains reports whether text contains part, however either of them escapes its characters.
+func Contains(text, part []byte) bool {
+	return bytes.Contains(text, part) || bytes.Contains(Unescape(text), Unescape(part))
+}
