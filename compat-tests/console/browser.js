@@ -95,7 +95,7 @@ export async function post(address, body) {
 /** @param {string} what @param {() => Promise<unknown>} holds */
 export async function until(what, holds) {
   for (const began = Date.now(); !(await holds()); await new Promise((again) => setTimeout(again, 50))) {
-    assert.ok(Date.now() - began < patienceMillis, `waited in vain until ${what}`);
+    assert.ok(Date.now() - began < patienceMillis, `timed out waiting until ${what}`);
   }
 }
 

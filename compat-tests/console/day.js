@@ -21,11 +21,11 @@ async function search(page, text) {
 }
 
 /** @type {import("./browser.js").Walk} */
-export async function aConsumerStandsStill(open) {
+export async function aConsumerStalls(open) {
   const page = await open(`${shop}/`);
   await sees(page, "orders");
   await reach(page, "Groups");
-  await sees(page, "1 group stands still");
+  await sees(page, "1 stalled group");
   await search(page, "bill");
   await page.keyboard.press("Enter");
   await sees(page, /No progress for .* in partition 1 of orders/);
@@ -45,7 +45,7 @@ export async function aConsumerStandsStill(open) {
   await page.bringToFront();
   await page.goBack();
   await sees(page, "No progress");
-  await reach(page, "Skip it");
+  await reach(page, "Skip this record");
   await sees(page, "skips 1", "dialog");
   await sees(page, "all are evicted first", "dialog");
   await inspect(page, "skip");
@@ -61,11 +61,11 @@ export async function aConsumerStandsStill(open) {
   await search(page, "orders");
   await sees(page, "2 found");
   for (const key of ["ArrowDown", "ArrowDown", "ArrowUp", "Enter"]) await page.keyboard.press(key);
-  await sees(page, "Readers");
+  await sees(page, "Consumers");
   await search(page, "müller");
   await page.keyboard.press("Enter");
   await sees(page, "Not valid JSON", ".panel");
-  await reach(page, "Send again");
+  await reach(page, "Resend");
   await inspect(page, "send-again");
   await page.keyboard.press("Control+Enter");
   await page.getByRole("dialog").waitFor({ state: "detached" });

@@ -7,7 +7,7 @@ export async function aMoveByALink(open) {
   const [source, here] = [env("SOURCE"), env("COPY")];
   await post(`${source}/v1/topics/parcels/records`, { value: "before the link" });
   const page = await open(`${here}/#/brokers`);
-  await follow(page, "Follow another Kafka");
+  await follow(page, "New cluster link");
   await sees(page, "There is no link");
   await press(page, "Follow a Kafka");
   await page.getByLabel("Name").fill("a move");

@@ -9,12 +9,12 @@ import { confirm, follow, inspect, picture, press, sees, shop } from "./browser.
 const views = [
   ["topics", "topics", "2 groups"],
   ["records", "topics/orders?record=0:44", "trace-id"],
-  ["partitions", "topics/payments?tab=partitions", "Next offset"],
-  ["groups", "groups", "Stands still"],
+  ["partitions", "topics/payments?tab=partitions", "End offset"],
+  ["groups", "groups", "Stalled"],
   ["group", "groups/billing", "No progress"],
   ["requests", "requests", "OffsetCommit"],
   ["brokers", "brokers", "Directory"],
-  ["tests", "tests", "There is no snapshot"],
+  ["tests", "tests", "There are no snapshots"],
 ];
 
 /** @param {import("./browser.js").Page} page @param {string} look */
@@ -32,7 +32,7 @@ export async function inTheLight(open) {
   await visitAll(page, "light");
   await page.goto(`${shop}/#/topics/orders?from=43&record=0:44`);
   await sees(page, "trace-id");
-  await sees(page, "not JSON");
+  await sees(page, "invalid JSON");
   await picture(page, "records");
 }
 
@@ -46,14 +46,14 @@ export async function inTheDark(open) {
   await press(page, "Make this fail");
   await sees(page, 'Group: "shipping", ClientID: "shipping-1", Error: "COORDINATOR_NOT_AVAILABLE", Times: 2}');
   await inspect(page, "fault");
-  await confirm(page, "Set fault");
-  await follow(page, "All of this client");
+  await confirm(page, "Inject fault");
+  await follow(page, "Requests from this client");
   await page.getByLabel("Fetches and heartbeats").uncheck();
   await page.locator("tbody").getByText("COORDINATOR_NOT_AVAILABLE").first().click();
-  await sees(page, "isn't ready yet", ".panel");
+  await sees(page, "is not ready yet", ".panel");
   await picture(page, "requests");
 
-  await press(page, "Switch between light and dark");
+  await press(page, "Toggle dark mode");
   await page.reload();
   await sees(page, "Requests");
   assert.equal(await page.locator("header").evaluate((e) => getComputedStyle(e).backgroundColor), "rgb(255, 255, 255)");
@@ -68,7 +68,7 @@ export async function onAPhone(open) {
   await sees(page, "P0 0");
   await inspect(page, "list-phone");
   await page.locator("tbody tr").first().tap();
-  await page.getByRole("button", { name: "Send again" }).tap();
+  await page.getByRole("button", { name: "Resend" }).tap();
   await inspect(page, "send-phone");
   await press(page, "Cancel");
   await press(page, "Close");

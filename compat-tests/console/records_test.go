@@ -46,7 +46,7 @@ func TestRecords(t *testing.T) {
 			t.Errorf("all pages have %d records", n)
 		}
 		c.refused("POST records/search?topic=mixed&from=yesterday", object{}, 400, "allowed: start")
-		c.refused("POST records/search?topic=mixed&partition=3", object{}, 404, "allowed: 0 to 2")
+		c.refused("POST records/search?topic=mixed&partition=3", object{}, 404, "partitions are 0 to 2")
 		c.refused("GET record?topic=mixed&partition=0&offset=134", nil, 404, "no offset 134 yet")
 	})
 
@@ -95,16 +95,16 @@ func TestRecords(t *testing.T) {
 		c := callerOf(t, b)
 		had := len(c.search("topic=copies"))
 		for text, body := range map[string]object{
-			"isn't JSON":       {"value": object{"form": "json", "text": "{"}},
-			"isn't hex":        {"key": object{"form": "hex", "text": "abc"}},
-			"has no schema":    {"value": object{"form": "schema", "text": "{}", "subject": "none"}},
-			"no header number": {"headers": []object{{"before": 0}}},
+			"is not valid JSON": {"value": object{"form": "json", "text": "{"}},
+			"is not valid hex":  {"key": object{"form": "hex", "text": "abc"}},
+			"has no schema":     {"value": object{"form": "schema", "text": "{}", "subject": "none"}},
+			"no header number":  {"headers": []object{{"before": 0}}},
 		} {
 			c.refused("POST records?topic=copies", body, 400, text)
 		}
 		c.refused("POST records?topic=copies", object{"value": object{"form": "text", "text": strings.Repeat("x", 2<<20)}},
 			409, "MESSAGE_TOO_LARGE")
-		c.refused("POST records?topic=__consumer_offsets", object{}, 403, "brokers' own")
+		c.refused("POST records?topic=__consumer_offsets", object{}, 403, "internal topic")
 		if has := len(c.search("topic=copies")); has != had {
 			t.Errorf("%d records, were %d", has, had)
 		}

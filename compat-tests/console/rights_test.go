@@ -71,7 +71,7 @@ func TestProduction_callers_have_their_own_rights(t *testing.T) {
 	c := callerOf(t, b)
 	admin, alice, bob := c.as("admin"), c.as("alice"), c.as("bob")
 	for call, body := range changes {
-		alice.refused(call, body, 403, "User:alice lacks the right")
+		alice.refused(call, body, 403, "User:alice does not have the")
 		if status, _ := admin.try(call, body, "Origin", "https://site.example"); status != 403 {
 			t.Errorf("%s from another site: %d", call, status)
 		}
@@ -85,7 +85,7 @@ func TestProduction_callers_have_their_own_rights(t *testing.T) {
 		"GET records/download?topic=salaries&partition=0&offset=0", "GET group?group=payroll",
 		"GET group/plan?group=payroll&to=end", "GET group/plan?group=billing&topic=salaries&to=end", "GET requests",
 		"GET request?number=1", "GET clients", "GET disks", "GET users", "GET rights"} {
-		alice.refused(call, object{}, 403, "User:alice lacks the right")
+		alice.refused(call, object{}, 403, "User:alice does not have the")
 	}
 	alice.await("GET /ui", nil, `"user":"alice"`, `"total":1`) // the answers that the page comes with
 	for _, call := range []string{"GET topics?internal=1", "GET groups", "GET group?group=billing",

@@ -36,7 +36,7 @@ export async function manyTopicsAndRequests(open) {
   await until("new requests are shown", async () => (await rows()) !== first);
   await page.keyboard.press("/");
   await page.keyboard.press("Enter");
-  await sees(page, /All of this client|isn't kept any more/); // the journal has five seconds of these
+  await sees(page, /Requests from this client|is no longer available/); // the journal has five seconds of these
   const opened = await rows();
   await sees(page, "Show new requests");
   assert.equal(await rows(), opened);
@@ -70,15 +70,15 @@ export async function oddRecords(open) {
   await page.getByRole("searchbox", { name: "Search values" }).fill("NEEDLE");
   await sees(page, "1 record", ".foot");
   await follow(page, "P0 2");
-  await sees(page, "Save has all 20.0 MiB");
+  await sees(page, "Save downloads all 20.0 MiB");
   /** @param {string} name */
   const download = async (name) => (await Promise.all([page.waitForEvent("download"), follow(page, name)]))[0].path();
   assert.equal(statSync(await download("Save value")).size, 20 * 2 ** 20 + 17);
-  await press(page, "Send again");
+  await press(page, "Resend");
   await confirm(page, "Send");
   await page.goto(`${shop}/#/topics/oddities?record=0:4`);
   await sees(page, "offset 4", ".panel");
-  await sees(page, "Save has all 20.0 MiB");
+  await sees(page, "Save downloads all 20.0 MiB");
   const lines = readFileSync(await download("Download"), "utf8")
     .trimEnd()
     .split("\n")
@@ -89,9 +89,9 @@ export async function oddRecords(open) {
   );
   assert.ok(lines[2].value === lines[4].value && lines[3].value === null);
 
-  await follow(page, "Readers");
+  await follow(page, "Consumers");
   await follow(page, markup);
-  await sees(page, "No consumer is in the group");
+  await sees(page, "The group has no active members");
   assert.equal(await page.locator("h1").textContent(), markup);
   await stayedText();
   await stage("ask-oddly");

@@ -56,14 +56,14 @@ export async function aTopicsLife(open) {
   await inspect(page, "settings");
 
   await post(`${small}/v1/groups/editors/offsets`, { topic: "drafts", offset: "end" });
-  await follow(page, "Readers");
+  await follow(page, "Consumers");
   await follow(page, "editors");
-  await press(page, "Move offsets");
-  await page.getByLabel("Move to").selectOption("shift");
+  await press(page, "Reset offsets");
+  await page.getByLabel("Reset to").selectOption("shift");
   await fill(page, { Records: "-5" });
-  await sees(page, "reads 5 again");
+  await sees(page, "replays 5");
   await inspect(page, "move");
-  await confirm(page, "Move offsets");
+  await confirm(page, "Reset offsets");
   await sees(page, /^10$/, ".summary");
   await press(page, "Delete group");
   await confirm(page, "Delete group");
@@ -116,7 +116,7 @@ export async function schemas(open) {
   await follow(page, "notes");
 
   await press(page, "Send a record");
-  await sees(page, "Value's subject");
+  await sees(page, "Value subject");
   await fill(page, { Value: '{"text": "Buy tea", "stars": "many"}' });
   await press(page, "Send");
   await sees(page, "at /stars");
@@ -139,12 +139,12 @@ export async function theBrokerRestarts(open) {
   const page = await open(`${small}/#/topics/notes?q=crash`);
   await sees(page, "before the crash");
   await stage("kill-small");
-  await sees(page, "The broker doesn't answer");
+  await sees(page, "The broker is not responding");
   await sees(page, "before the crash");
   assert.equal(await stage("start-small"), null);
   await post(`${small}/v1/topics/notes/records`, { value: "after the crash" });
   await sees(page, "after the crash");
-  await page.getByText("The broker doesn't answer").waitFor({ state: "detached" });
+  await page.getByText("The broker is not responding").waitFor({ state: "detached" });
   assert.equal(await page.locator("tbody tr").count(), 2);
 }
 
@@ -153,13 +153,13 @@ export async function theTestsView(open) {
   const page = await open(`${small}/#/tests`);
   await press(page, "New fault");
   const group = 'it\'s $(false) `a` \\ "group"';
-  await fill(page, { API: "OffsetCommit", Group: group, "How many times": "0" });
+  await fill(page, { API: "OffsetCommit", Group: group, "Times": "0" });
   assert.equal(
-    await page.getByRole("group", { name: "The same in a Go test" }).textContent(),
+    await page.getByRole("group", { name: "Equivalent Go test code" }).textContent(),
     `b.Fail(t, kbrokertest.Fault{API: "OffsetCommit", Group: ${JSON.stringify(group)}, Error: "REQUEST_TIMED_OUT", Times: kbrokertest.Always})`,
   );
-  const command = await page.getByRole("group", { name: "The same with curl" }).innerText();
-  await confirm(page, "Set fault");
+  const command = await page.getByRole("group", { name: "Equivalent curl command" }).innerText();
+  await confirm(page, "Inject fault");
   execSync(command, { stdio: "pipe" });
   const [byPage, byCurl] = await (await fetch(`${small}/v1/faults`)).json();
   assert.equal(byPage.group, group);
@@ -173,7 +173,7 @@ export async function theTestsView(open) {
   await inspect(page, "tests");
   await press(page, "Reset broker");
   await confirm(page, "Reset broker");
-  await sees(page, "No fault is set");
+  await sees(page, "There are no faults");
   const records = async () => (await (await fetch(`${small}/v1/topics/notes`)).json()).partitions[0].endOffset;
   await post(`${small}/v1/topics/other/records`, { value: "after the reset" });
   assert.equal(await records(), 0);
@@ -200,7 +200,7 @@ export async function productionOnlyShows(open) {
   await sees(page, "Copy link");
   assert.equal(await page.getByRole("button", { name: /Send/ }).count(), 0);
   await page.goto(`${readOnly}/#/topics/salaries`);
-  await sees(page, "User:alice lacks the right");
+  await sees(page, "User:alice does not have the");
 
   const admin = await open(`${readOnly}/#/access`, { httpCredentials: { username: "admin", password: "secret" } });
   await follow(admin, "alice");

@@ -88,7 +88,7 @@ func (b *Broker) serveRegistry(start, serving context.Context) error {
 	}
 	for _, address := range b.cfg.Registry.IfFree {
 		if err := serve(address); err != nil {
-			b.log.Warn("the schema registry goes without a port of --registry-listen", "reason", err)
+			b.log.Warn("skipping a --registry-listen address", "reason", err)
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ func refuse(status int, format string, args ...any) error {
 func invalid(format string, args ...any) error { return refuse(http.StatusBadRequest, format, args...) }
 
 // errNotReady makes the page wait, and ask again.
-var errNotReady = errors.New("the broker isn't ready")
+var errNotReady = errors.New("the broker is not ready")
 
 // written is the result of a call that has answered by itself.
 type written struct{}
@@ -112,11 +112,11 @@ func statusOf(err error) int {
 func (c *Console) changing(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(call *call) (any, error) {
 		if !c.cfg.Writes {
-			return nil, refuse(http.StatusForbidden, "this console only shows; --ui write lets it change something")
+			return nil, refuse(http.StatusForbidden, "the console is read-only; start the broker with --ui write to allow changes")
 		}
 		// Another site's form can't send this type, and its scripts must ask first.
 		if kind, _, _ := mime.ParseMediaType(call.r.Header.Get("Content-Type")); kind != "application/json" {
-			return nil, refuse(http.StatusUnsupportedMediaType, "changes need Content-Type: application/json")
+			return nil, refuse(http.StatusUnsupportedMediaType, "changes require Content-Type: application/json")
 		}
 		defer call.groups.outdate()
 		return f(call)
@@ -133,7 +133,7 @@ func reading(f func(*call) (any, error)) func(*call) (any, error) {
 			defer func() { <-c.readers }()
 			return f(c)
 		case <-wait.Done():
-			return nil, refuse(http.StatusTooManyRequests, "%d searches and downloads are running: try again", maxReaders)
+			return nil, refuse(http.StatusTooManyRequests, "%d searches and downloads are already running; try again later", maxReaders)
 		}
 	}
 }
@@ -144,10 +144,10 @@ func (c *call) body(into any) error {
 	d.DisallowUnknownFields()
 	err := d.Decode(into)
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
-		return refuse(http.StatusRequestEntityTooLarge, "the console takes at most %d MiB at once", maxBodyBytes>>20)
+		return refuse(http.StatusRequestEntityTooLarge, "the request is larger than the console's limit of %d MiB", maxBodyBytes>>20)
 	}
 	if err != nil {
-		return invalid("the request can't be read: %v", err)
+		return invalid("invalid request: %v", err)
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (c *call) body(into any) error {
 func (c *call) number(name string, bits int) (int64, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(c.query.Get(name)), 10, bits)
 	if err != nil || n < 0 {
-		return 0, invalid("%s can't be %q (allowed: a whole number, 0 or more)", name, c.query.Get(name))
+		return 0, invalid("%s must be a non-negative integer, not %q", name, c.query.Get(name))
 	}
 	return n, nil
 }
@@ -207,7 +207,7 @@ func (c *call) need(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string
 	if c.caller.May(op, kind, name) {
 		return nil
 	}
-	return refuse(http.StatusForbidden, "%s lacks the right %s on %s %s", c.caller.Session.Principal, op,
+	return refuse(http.StatusForbidden, "%s does not have the %s permission on %s %s", c.caller.Session.Principal, op,
 		strings.ToLower(kind.String()), name)
 }
 
@@ -215,7 +215,7 @@ func (c *call) needOnCluster(op kmsg.ACLOperation) error {
 	if c.caller.MayOnCluster(op) {
 		return nil
 	}
-	return refuse(http.StatusForbidden, "%s lacks the right %s on the cluster", c.caller.Session.Principal, op)
+	return refuse(http.StatusForbidden, "%s does not have the %s permission on the cluster", c.caller.Session.Principal, op)
 }
 
 // sees reports whether the caller may know of a topic or group.
@@ -236,7 +236,7 @@ func (c *call) topicNamed(op kmsg.ACLOperation, name string) (*metadata.TopicInf
 	if t := c.Image().Topic(name); t != nil {
 		return t, nil
 	}
-	return nil, refuse(http.StatusNotFound, "there is no topic %s", name)
+	return nil, refuse(http.StatusNotFound, "topic %s does not exist", name)
 }
 
 // partitions returns the partition of t that the parameter partition names, or else all.
@@ -254,7 +254,7 @@ func (c *call) partitions(t *metadata.TopicInfo) ([]partitionID, error) {
 
 func partitionOf(t *metadata.TopicInfo, n int32) (partitionID, error) {
 	if n < 0 || int(n) >= len(t.Partitions) {
-		return partitionID{}, refuse(http.StatusNotFound, "topic %s has no partition %d (allowed: 0 to %d)", t.Name, n,
+		return partitionID{}, refuse(http.StatusNotFound, "topic %s has no partition %d; its partitions are 0 to %d", t.Name, n,
 			len(t.Partitions)-1)
 	}
 	return partitionID{t.Name, n}, nil

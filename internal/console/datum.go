@@ -112,7 +112,7 @@ func looksLikeJSON(b []byte) bool {
 
 func whyNotJSON(b []byte) string {
 	if bytes.HasPrefix(b, []byte("\ufeff")) {
-		return "it begins with a byte order mark"
+		return "it starts with a byte order mark"
 	}
 	if err := json.Unmarshal(b, new(json.RawMessage)); err != nil {
 		return err.Error()

@@ -70,7 +70,7 @@ func (c *call) groupList(s *survey, groups []*group, counts func(topic string) b
 		}
 		row, state := g.row(counts), g.State
 		if row.StillMillis > 0 {
-			state, still = "stands still", still+1
+			state, still = "stalled", still+1
 		} else if strings.HasSuffix(state, "Rebalance") {
 			state = "rebalancing"
 		}

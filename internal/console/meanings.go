@@ -25,46 +25,46 @@ func meaning(code int16) string {
 	case nil:
 		return "No error."
 	case kerr.OffsetOutOfRange:
-		return "The partition doesn't have this offset: its records were deleted, or the topic was made anew. " +
-			"The consumer goes on as auto.offset.reset says."
+		return "The offset is not in the partition: its records were deleted, or the topic was re-created. " +
+			"The consumer continues according to auto.offset.reset."
 	case kerr.UnknownTopicOrPartition:
 		return "There is no such topic or partition. Check the name, or create the topic."
 	case kerr.UnknownTopicID:
-		return "The topic that the client knows was deleted. One with the same name is another topic."
+		return "The topic with this ID was deleted. A new topic with the same name has a different ID."
 	case kerr.NotLeaderForPartition:
-		return "This broker doesn't lead the partition. The client has to ask which one does."
+		return "This broker is not the partition's leader. The client must refresh its metadata."
 	case kerr.MessageTooLarge:
 		return "The batch is larger than the topic's max.message.bytes."
 	case kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable:
-		return "The broker that keeps this group or transaction isn't ready yet. That is usual after a start."
+		return "The group or transaction coordinator is not ready yet. This is normal after a broker starts."
 	case kerr.NotCoordinator:
-		return "Another broker keeps this group or transaction. The client has to ask which one."
+		return "Another broker coordinates this group or transaction. The client must find the coordinator again."
 	case kerr.NotEnoughReplicas:
 		return "Fewer replicas are in sync than min.insync.replicas, so nothing was written."
 	case kerr.IllegalGeneration:
-		return "The group has rebalanced since this member last joined. Its partitions may be another's now."
+		return "The group has rebalanced since this member last joined. Its partitions may have been reassigned."
 	case kerr.UnknownMemberID:
-		return "The group doesn't know this member any more: its session timed out, or it was evicted. It has to join again."
+		return "The member is no longer in the group: its session timed out, or it was evicted. It must rejoin."
 	case kerr.RebalanceInProgress:
-		return "A member has come or gone, and all have to join again. If it keeps happening, look for a consumer that " +
+		return "A member has joined or left, so all members must rejoin. If it keeps happening, look for a consumer that " +
 			"takes longer than max.poll.interval.ms."
 	case kerr.MemberIDRequired:
-		return "The usual first step of joining a group: the client gets an id, and asks again with it."
+		return "The normal first step of joining a group: the client receives a member ID and retries with it."
 	case kerr.InconsistentGroupProtocol:
-		return "This member has no assignor in common with the others, or the group is of another kind."
+		return "This member has no assignor in common with the others, or the group has another protocol type."
 	case kerr.FencedInstanceID:
-		return "Another consumer with the same group.instance.id has taken this one's place."
+		return "Another consumer with the same group.instance.id has replaced this one."
 	case kerr.NonEmptyGroup:
 		return "The group has members. Stop its clients first."
 	case kerr.ProducerFenced, kerr.InvalidProducerEpoch:
 		return "A newer producer has the same transactional.id, or the transaction has timed out."
 	case kerr.OutOfOrderSequenceNumber:
-		return "The batch doesn't continue the producer's last one: one before it is missing."
+		return "The batch's sequence number does not follow the producer's last one: an earlier batch is missing."
 	case kerr.PolicyViolation:
-		return "The topic's settings don't allow this. Records can only be deleted where cleanup.policy has delete."
+		return "The topic's settings do not allow this. Records can only be deleted if cleanup.policy includes delete."
 	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 		kerr.TransactionalIDAuthorizationFailed:
-		return "No access control list lets this user do that."
+		return "No ACL allows this operation for this user."
 	default:
 		return e.Description
 	}

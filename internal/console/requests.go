@@ -23,7 +23,7 @@ const (
 // maySteer returns an error unless the control API is on and lets the caller in. Requests show what all clients do.
 func (c *call) maySteer() error {
 	if c.cfg.Journal == nil {
-		return refuse(http.StatusNotFound, "requests are only kept where the control API is on (--control=on)")
+		return refuse(http.StatusNotFound, "requests are only recorded if the control API is enabled (--control=on)")
 	}
 	if c.caller.LoggedIn {
 		return c.needOnCluster(kmsg.ACLOperationAlter)
@@ -134,7 +134,7 @@ func (c *call) showRequest() (any, error) {
 			About []string `json:"about"`
 		}{row, explained, append([]string{}, message.About(kmsg.RequestForKey(e.Key))...)}, nil
 	}
-	return nil, refuse(http.StatusNotFound, "request %d isn't kept any more: newer ones have taken its place", number)
+	return nil, refuse(http.StatusNotFound, "request %d is no longer available: newer requests have replaced it", number)
 }
 
 func (c *call) listClients() (any, error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-var errNoRegistry = errors.New("the schema registry is off (--registry)")
+var errNoRegistry = errors.New("the schema registry is off; start the broker with --registry=on")
 
 func (c *Console) newCodec() *serde.Codec {
 	if c.cfg.Registry == nil {
@@ -40,7 +40,7 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil: // small numbers begin with zeros, too
 		return content{raw: raw}
 	case errors.Is(err, serde.ErrNotFound):
-		return content{raw: raw, note: "It begins like a record with a schema, but can't be decoded: " + err.Error()}
+		return content{raw: raw, note: "It appears to start with a schema ID, but cannot be decoded: " + err.Error()}
 	}
 	problem := "Cannot be decoded: "
 	if d.JSON != nil {
@@ -56,7 +56,7 @@ func (c *call) encode(e entered, before []byte) ([]byte, error) {
 		return e.bytes(before)
 	}
 	if c.codec == nil {
-		return nil, fmt.Errorf("can't have a schema: %w", errNoRegistry)
+		return nil, fmt.Errorf("cannot use a schema: %w", errNoRegistry)
 	}
 	encoder, err := c.codec.Encoder(c.ctx, serde.Target{Subject: e.Subject, Message: e.Message})
 	if err != nil {
@@ -64,7 +64,7 @@ func (c *call) encode(e entered, before []byte) ([]byte, error) {
 	}
 	b, err := encoder.Encode([]byte(e.Text))
 	if err != nil {
-		return nil, fmt.Errorf("can't be encoded: %w", err)
+		return nil, fmt.Errorf("cannot be encoded: %w", err)
 	}
 	return b, nil
 }

@@ -30,7 +30,7 @@ func (e entered) bytes(before []byte) ([]byte, error) {
 		return before, nil
 	case asJSON:
 		if !json.Valid([]byte(e.Text)) {
-			return nil, fmt.Errorf("isn't JSON: %s", whyNotJSON([]byte(e.Text)))
+			return nil, fmt.Errorf("is not valid JSON: %s", whyNotJSON([]byte(e.Text)))
 		}
 		return []byte(e.Text), nil
 	case asText:
@@ -38,17 +38,17 @@ func (e entered) bytes(before []byte) ([]byte, error) {
 	case asHex:
 		b, err := hex.DecodeString(strings.TrimPrefix(strings.Join(strings.Fields(e.Text), ""), "0x"))
 		if err != nil {
-			return nil, errors.New("isn't hex (allowed: pairs of 0-9 and a-f)")
+			return nil, errors.New("is not valid hex: it must be pairs of 0-9 and a-f")
 		}
 		return b, nil
 	case asBase64:
 		b, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.Join(strings.Fields(e.Text), ""), "="))
 		if err != nil {
-			return nil, fmt.Errorf("isn't Base64: %w", err)
+			return nil, fmt.Errorf("is not valid Base64: %w", err)
 		}
 		return b, nil
 	}
-	return nil, fmt.Errorf("can't be given as %q (allowed: text, json, hex, base64, schema, null)", e.Form)
+	return nil, fmt.Errorf("has the unknown format %q: it must be text, json, hex, base64, schema or null", e.Form)
 }
 
 // newRecord is a record that the page sends.
@@ -121,7 +121,7 @@ func (in *newRecord) headers(before *record) (headers []batch.RecordHeader, err 
 	for _, h := range in.Headers {
 		if h.Before != nil {
 			if *h.Before < 0 || *h.Before >= len(had) {
-				return nil, invalid("the record that is sent again has no header number %d", *h.Before)
+				return nil, invalid("the original record has no header number %d", *h.Before)
 			}
 			headers = append(headers, had[*h.Before])
 			continue

@@ -88,7 +88,7 @@ func (s *standIn) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, er
 	for wait.Err() == nil {
 		joined, err := ask[*kmsg.JoinGroupResponse](wait, s.kafka, s.group.Node, 9, &kmsg.JoinGroupRequest{
 			Group: s.group.Name, MemberID: s.id, SessionTimeoutMillis: millis, RebalanceTimeoutMillis: millis,
-			ProtocolType: "consumer", Reason: new("offsets are moved in the console"),
+			ProtocolType: "consumer", Reason: new("offsets are being reset from the console"),
 			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: s.group.Assignor, Metadata: subscription.AppendTo(nil)}}})
 		if err != nil {
 			return nil, err

@@ -217,7 +217,7 @@ func (c *call) createTopic() (any, error) {
 		}
 	}
 	if len(in.Name) > maxNameBytes {
-		return nil, invalid("a topic's name has at most %d characters", maxNameBytes)
+		return nil, invalid("a topic name can have at most %d characters", maxNameBytes)
 	}
 	t := kmsg.CreateTopicsRequestTopic{Topic: in.Name, NumPartitions: int32(cmp.Or(in.Partitions, -1)),
 		ReplicationFactor: cmp.Or(in.Replicas, -1)}
@@ -236,7 +236,7 @@ func (c *call) createTopic() (any, error) {
 func (c *call) ownTopic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 	t, err := c.topic(op)
 	if err == nil && c.internal(t.Name) {
-		return nil, refuse(http.StatusForbidden, "%s is the brokers' own topic: the console doesn't change it", t.Name)
+		return nil, refuse(http.StatusForbidden, "%s is an internal topic, which the console cannot modify", t.Name)
 	}
 	return t, err
 }

@@ -22,8 +22,8 @@ import (
 func (c *Control) recordRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/topics/{topic}/records",
-			"Reads committed records, and waits for them if count is given.", c.typedRecords),
-		rest.Call("POST", "/topics/{topic}/records", "Writes a record or a list. The topic is made if there is none.",
+			"Reads committed records. With count, waits until that many exist.", c.typedRecords),
+		rest.Call("POST", "/topics/{topic}/records", "Produces one or more records. Creates the topic if needed.",
 			c.Produce),
 	}
 }
@@ -38,10 +38,10 @@ type (
 // NewRecord is a record to write.
 type NewRecord struct {
 	Key       Data      `json:"key,omitempty"`
-	Value     Data      `json:"value,omitempty" jsonschema:"null deletes the key in a compacted topic"`
+	Value     Data      `json:"value,omitempty" jsonschema:"null is a tombstone"`
 	Headers   []Header  `json:"headers,omitempty"`
-	Partition *int32    `json:"partition,omitempty" jsonschema:"by default the key decides, as in Kafka's clients"`
-	Timestamp time.Time `json:"timestamp,omitzero" jsonschema:"now by default"`
+	Partition *int32    `json:"partition,omitempty" jsonschema:"default: chosen by the key, as in Kafka's Java client"`
+	Timestamp time.Time `json:"timestamp,omitzero" jsonschema:"default: the current time"`
 	Schemas
 }
 
@@ -69,7 +69,7 @@ type Written struct {
 // Produce writes records, and returns when they are committed. It makes the topic if there is none.
 func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) {
 	if len(p.Records) == 0 {
-		return nil, rest.Refuse(`there are no records (allowed: {"value": "text"}, or a list)`)
+		return nil, rest.Refuse(`the request has no records: send {"value": "text"} or a list of such objects`)
 	}
 	if ingest.CheckTopic(p.Topic, "") != nil {
 		return nil, rest.Refuse("cannot produce to %s: it is an internal topic that only the broker writes to", p.Topic)
@@ -220,9 +220,9 @@ func refusedBatch(err error) error {
 			Text: "the topic validates schemas, and the schema registry is unavailable; try again"}
 	case errors.Is(err, storage.ErrInvalidTimestamp), errors.Is(err, storage.ErrInvalidRecord):
 		if errors.As(err, &why) && len(why.RecordErrors) > 0 {
-			return rest.Refuse("the records are refused: %s", why.RecordErrors[0].Message)
+			return rest.Refuse("the records were rejected: %s", why.RecordErrors[0].Message)
 		}
-		return rest.Refuse("the records are refused: %v", err)
+		return rest.Refuse("the records were rejected: %v", err)
 	case errors.Is(err, storage.ErrMessageTooLarge):
 		return rest.Refuse("a record is larger than the topic's max.message.bytes allows")
 	}
@@ -251,7 +251,7 @@ func (c *Control) awaitCommitted(ctx context.Context, p *replica.Partition, info
 		return !kept || leader.Committed(info.LastOffset, epoch), nil
 	})
 	if err == nil && !ended {
-		err = &rest.Problem{Status: http.StatusGatewayTimeout, Text: "the records are written, but not committed: " +
+		err = &rest.Problem{Status: http.StatusGatewayTimeout, Text: "the records were written but not committed: " +
 			"too few replicas are in sync"}
 	}
 	return kept && err == nil, err

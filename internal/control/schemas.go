@@ -21,7 +21,7 @@ type Decoded struct {
 	JSON     json.RawMessage `json:"json,omitempty" jsonschema:"the decoded data; if there is an error, the part that could be read, if any"`
 	SchemaID int             `json:"schemaId,omitempty"`
 	Type     string          `json:"type,omitempty" jsonschema:"AVRO, PROTOBUF or JSON"`
-	Name     string          `json:"name,omitempty" jsonschema:"of the Avro type or Protobuf message, or the JSON Schema's title"`
+	Name     string          `json:"name,omitempty" jsonschema:"name of the Avro type or Protobuf message, or title of the JSON Schema"`
 	Error    string          `json:"error,omitempty" jsonschema:"why the data does not match the schema"`
 }
 
@@ -91,10 +91,10 @@ func decode(ctx context.Context, codec *serde.Codec, topic string, part serde.Pa
 
 // Schemas says by which schemas of the registry keys and values are encoded. They are given as JSON then.
 type Schemas struct {
-	KeySchema    string `json:"keySchema,omitempty" jsonschema:"a subject such as orders-key, whose newest schema encodes the key"`
-	ValueSchema  string `json:"valueSchema,omitempty" jsonschema:"the same for the value"`
-	KeyMessage   string `json:"keyMessage,omitempty" jsonschema:"the key's Protobuf message; by default the first in its file"`
-	ValueMessage string `json:"valueMessage,omitempty" jsonschema:"the same for the value"`
+	KeySchema    string `json:"keySchema,omitempty" jsonschema:"subject whose latest schema encodes the key, such as orders-key"`
+	ValueSchema  string `json:"valueSchema,omitempty" jsonschema:"subject whose latest schema encodes the value, such as orders-value"`
+	KeyMessage   string `json:"keyMessage,omitempty" jsonschema:"Protobuf message of the key; default: the first in the schema"`
+	ValueMessage string `json:"valueMessage,omitempty" jsonschema:"Protobuf message of the value; default: the first in the schema"`
 }
 
 // encoders encodes the records of one call.
@@ -140,7 +140,7 @@ func (e *encoders) encode(t serde.Target, given Data, part string, index int) (D
 		}
 	}
 	if err != nil {
-		return nil, rest.Refuse("%s of record %d can't be encoded for subject %s: %v", part, index+1, t.Subject, err)
+		return nil, rest.Refuse("%s of record %d cannot be encoded for subject %s: %v", part, index+1, t.Subject, err)
 	}
 	return data, nil
 }
@@ -150,10 +150,10 @@ func (e *encoders) find(t serde.Target) (*serde.Encoder, error) {
 	case e.known[t] != nil:
 		return e.known[t], nil
 	case t.Subject == "":
-		return nil, rest.Refuse("message %s needs its subject (allowed: keySchema, valueSchema)", t.Message)
+		return nil, rest.Refuse("message %s needs a subject: set keySchema or valueSchema", t.Message)
 	case e.codec == nil:
 		return nil, &rest.Problem{Status: http.StatusConflict,
-			Text: "there is no schema registry to encode by (allowed: --registry, or bytes as base64)"}
+			Text: "the schema registry is disabled; start the broker with --registry=on, or send encoded bytes as base64"}
 	}
 	encoder, err := e.codec.Encoder(e.ctx, t)
 	switch {

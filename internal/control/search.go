@@ -29,11 +29,11 @@ type RecordFilter struct {
 	Topic     string        `json:"topic"`
 	From      string        `json:"from,omitempty" jsonschema:"start (default), end, an offset, -5 for the last five offsets, or a time such as 2026-01-31T12:00:00Z"`
 	Partition *int32        `json:"partition,omitempty"`
-	Key       *Data         `json:"key,omitempty" jsonschema:"the key as it is, or decoded. If no record has that: the same JSON with other spaces, the text in its quotes, or {\"base64\": ...}"`
-	Contains  string        `json:"contains,omitempty" jsonschema:"text that the value has, as bytes or decoded"`
-	Limit     int           `json:"limit,omitempty" jsonschema:"at most so many records (1000 by default, 10000 at most); go on behind the last one with from and partition"`
-	Count     int           `json:"count,omitempty" jsonschema:"waits until there are so many"`
-	Timeout   time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait for count; 10s by default, 0 doesn't wait"`
+	Key       *Data         `json:"key,omitempty" jsonschema:"the raw or decoded key. If no record matches exactly, also the same JSON with other white space or escapes, the text inside its quotes, or {\"base64\": ...}"`
+	Contains  string        `json:"contains,omitempty" jsonschema:"text that the raw or decoded value contains; JSON escapes match their characters"`
+	Limit     int           `json:"limit,omitempty" jsonschema:"maximum number of records (default 1000, at most 10000); use from and partition for the next page"`
+	Count     int           `json:"count,omitempty" jsonschema:"wait until this many records match"`
+	Timeout   time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait for count; default 10s, 0 does not wait"`
 }
 
 // Record is a record of a topic.
@@ -45,8 +45,8 @@ type Record struct {
 	Value     Data      `json:"value"`
 	Headers   []Header  `json:"headers,omitempty"`
 	// DecodedKey and DecodedValue are nil unless the bytes name a schema.
-	DecodedKey   *Decoded `json:"decodedKey,omitempty" jsonschema:"the key by its schema, if it names one"`
-	DecodedValue *Decoded `json:"decodedValue,omitempty" jsonschema:"the value by its schema, if it names one"`
+	DecodedKey   *Decoded `json:"decodedKey,omitempty" jsonschema:"the decoded key, if it has a schema ID"`
+	DecodedValue *Decoded `json:"decodedValue,omitempty" jsonschema:"the decoded value, if it has a schema ID"`
 }
 
 // Records returns committed records, those of a partition in their order, and all by their timestamps as far as that
@@ -129,7 +129,7 @@ func newSearch(f RecordFilter) (*search, error) {
 		f.Limit = max(defaultLimit, f.Count)
 	}
 	if f.Limit < 0 || f.Limit > maxLimit || f.Count < 0 || f.Count > f.Limit {
-		return nil, rest.Refuse("limit and count must be 0 to %d, and count not above limit", maxLimit)
+		return nil, rest.Refuse("limit and count must be 0 to %d, and count must not exceed limit", maxLimit)
 	}
 	return &search{filter: f, from: from, places: map[int32]*place{}, lists: map[int32][]Record{}, partitions: -1}, nil
 }
@@ -252,7 +252,7 @@ func (s *search) selects(r *batch.Record, decoded func(serde.Part) *Decoded) (fo
 func (s *search) add(r Record) error {
 	if s.bytes += r.size(); s.bytes > maxAnswerBytes {
 		return &rest.Problem{Status: http.StatusRequestEntityTooLarge,
-			Text: "the records take more than 32 MiB: ask for fewer with limit, partition, from, key or contains"}
+			Text: "the response would exceed 32 MiB: narrow it with limit, partition, from, key or contains"}
 	}
 	s.lists[r.Partition] = append(s.lists[r.Partition], r)
 	s.found++

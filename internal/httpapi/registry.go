@@ -78,16 +78,16 @@ func (s *Server) ServeRegistry(ctx context.Context, l net.Listener) error {
 
 func (stats RegistryStats) collect(page *prom.Page) {
 	if stats.Schemas != nil {
-		page.Gauge(prom.New("kbroker_registry_subjects", "Subjects of the schema registry that aren't deleted."),
+		page.Gauge(prom.New("kbroker_registry_subjects", "Subjects in the schema registry, excluding deleted ones."),
 			float64(stats.Subjects))
-		page.Gauge(prom.New("kbroker_registry_versions", "Versions of all subjects that aren't deleted."),
+		page.Gauge(prom.New("kbroker_registry_versions", "Versions of all subjects, excluding deleted ones."),
 			float64(stats.Versions))
 	}
-	schemas := prom.New("kbroker_registry_schemas", "Schemas that have an id, by their type.", "type")
+	schemas := prom.New("kbroker_registry_schemas", "Schema IDs by schema type.", "type")
 	for _, language := range slices.Sorted(maps.Keys(stats.Schemas)) {
 		page.Gauge(schemas, float64(stats.Schemas[language]), language)
 	}
-	refusals := prom.New("kbroker_registry_refusals_total", "Errors that the schema registry has answered.", "code")
+	refusals := prom.New("kbroker_registry_refusals_total", "Error responses of the schema registry, by error code.", "code")
 	for _, code := range slices.Sorted(maps.Keys(stats.Refusals)) {
 		page.Counter(refusals, float64(stats.Refusals[code]), code)
 	}

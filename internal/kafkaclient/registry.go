@@ -65,10 +65,10 @@ func LocalRegistry(ctx context.Context, admin *kadm.Client, o client.Options) (*
 	}
 	id, err := clusterOf(ctx, url, o)
 	if err != nil {
-		return nil, fmt.Errorf("no schema registry answers at %s: %w", url, err)
+		return nil, fmt.Errorf("no schema registry responds at %s: %w", url, err)
 	}
 	if id != cluster.Cluster {
-		return nil, fmt.Errorf("the schema registry at %s is that of another cluster", url)
+		return nil, fmt.Errorf("the schema registry at %s belongs to another cluster", url)
 	}
 	return client.New(url, o)
 }

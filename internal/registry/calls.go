@@ -36,7 +36,7 @@ type answer struct {
 	Uncertain bool           `json:"uncertain,omitempty"`
 }
 
-var errNoRegistry = errors.New("its leader is starting, or runs a release without a schema registry")
+var errNoRegistry = errors.New("its leader is starting, or runs a version without a schema registry")
 
 func encode(message any) ([]byte, error) {
 	b, err := json.Marshal(message)
@@ -63,7 +63,7 @@ func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
 	case c.Change != nil:
 		a.Outcome, err = r.changeHere(ctx, b, *c.Change, plan{})
 	default:
-		err = errors.New("its leader doesn't know the request")
+		err = errors.New("its leader does not support the request")
 	}
 	if refusal, ok := errors.AsType[*catalog.Error](err); ok {
 		a = answer{Refusal: refusal}
@@ -72,7 +72,7 @@ func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
 	}
 	encoded, err := encode(a)
 	if err != nil {
-		r.cfg.Logger.Error("an answer for another broker can't be encoded", "error", err)
+		r.cfg.Logger.Error("failed to encode a response for another broker", "error", err)
 	}
 	return encoded
 }
@@ -113,13 +113,13 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a answ
 	var unsent interface{ NotSent() bool }
 	switch {
 	case err != nil && c.Change != nil && !errors.As(err, &unsent):
-		return a, fmt.Errorf("%w: asking broker %d: %w", errUncertain, leader, err)
+		return a, fmt.Errorf("%w: request to broker %d failed: %w", errUncertain, leader, err)
 	case err != nil:
-		return a, fmt.Errorf("asking broker %d: %w", leader, err)
+		return a, fmt.Errorf("request to broker %d failed: %w", leader, err)
 	case a.Refusal != nil:
 		return a, a.Refusal
 	case a.Uncertain:
-		return a, fmt.Errorf("%w: broker %d gave it up", errUncertain, leader)
+		return a, fmt.Errorf("%w: broker %d could not confirm it", errUncertain, leader)
 	case a.Failure != "":
 		return a, fmt.Errorf("broker %d: %s", leader, a.Failure)
 	}

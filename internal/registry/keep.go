@@ -81,7 +81,7 @@ func (r *Registry) records(ctx context.Context, b Broker) (all []catalog.Record,
 				return nil, err
 			}
 			if size > maxKeptBytes {
-				return nil, catalog.Refuse(catalog.TooLarge, "A reset can't keep more than %d MiB of schemas", maxKeptBytes>>20)
+				return nil, catalog.Refuse(catalog.TooLarge, "A reset cannot keep more than %d MiB of schemas", maxKeptBytes>>20)
 			}
 			at.Next, at.Epoch, rest = h.NextOffset(), h.LeaderEpoch, rest[h.Size():]
 		}

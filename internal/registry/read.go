@@ -88,7 +88,7 @@ func (r *Registry) readOn(ctx context.Context, b Broker) error {
 			end = p.End
 		}
 		if whole, err := r.apply(g, p); err != nil {
-			return catalog.Refuse(catalog.StoreFailed, "The topic %s can't be read at offset %d: %v", b.Topic, g.at.Next,
+			return catalog.Refuse(catalog.StoreFailed, "Failed to read topic %s at offset %d: %v", b.Topic, g.at.Next,
 				err)
 		} else if !whole {
 			r.beginAnew(b, position{Topic: g.at.Topic, Next: -1})
@@ -144,7 +144,7 @@ func (r *Registry) apply(g *reading, p piece) (whole bool, err error) {
 		if err := eachRecord(&h, rest[:h.Size()], g.at.Next, func(offset int64, record catalog.Record) {
 			if err := g.catalog.Apply(record); err != nil {
 				if g.skipped++; g.skipped <= maxWarnings {
-					r.cfg.Logger.Warn("a record in the topic of schemas is skipped", "offset", offset, "reason", err)
+					r.cfg.Logger.Warn("skipping a record in the schemas topic", "offset", offset, "reason", err)
 				}
 			}
 		}); err != nil {

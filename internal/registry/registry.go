@@ -158,7 +158,7 @@ func (r *Registry) AskLasting(ctx context.Context, question func(*catalog.Catalo
 	return r.Ask(ctx, question)
 }
 
-var errNotUp = errors.New("the broker isn't ready")
+var errNotUp = errors.New("the broker is not ready")
 
 // retry calls try until it succeeds, refuses with a *catalog.Error, or the time is over.
 func (r *Registry) retry(ctx context.Context, limit time.Duration, try func(context.Context, Broker) error) error {
@@ -193,7 +193,7 @@ func (r *Registry) givenUp(reason error) error {
 	case errors.Is(reason, errUncertain), errors.Is(reason, context.DeadlineExceeded):
 		code = catalog.TimedOut
 	}
-	return catalog.Refuse(code, "The topic %s can't be used now: %v", r.cfg.Broker().Topic, reason)
+	return catalog.Refuse(code, "Topic %s is unavailable: %v", r.cfg.Broker().Topic, reason)
 }
 
 // Counts counts what the registry holds. ok is false unless this broker leads the topic, so that one broker of a

@@ -53,7 +53,7 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 		case made.Refusal == nil:
 			r.cfg.Logger.Info("topic created", "how", "for the first schema", "topic", b.Topic, "replicas", made.Replicas)
 		case made.Refusal.Kafka != kerr.TopicAlreadyExists:
-			return nil, catalog.Refuse(catalog.StoreFailed, "The topic %s can't be created: %v", b.Topic, made.Refusal)
+			return nil, catalog.Refuse(catalog.StoreFailed, "Failed to create topic %s: %v", b.Topic, made.Refusal)
 		}
 		img = b.Node.Image()
 	}
@@ -72,9 +72,9 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 		return nil, err
 	}
 	if refusal := result.([]*metadata.Refusal)[0]; refusal != nil {
-		return nil, fmt.Errorf("it can't be made a compacted topic: %w", refusal)
+		return nil, fmt.Errorf("setting cleanup.policy=compact failed: %w", refusal)
 	}
-	r.cfg.Logger.Warn("the topic of schemas is compacted from now on, so that none expires", "topic", b.Topic,
+	r.cfg.Logger.Warn("changed the cleanup policy of the schemas topic to compact", "topic", b.Topic,
 		"was", was)
 	return t, nil
 }

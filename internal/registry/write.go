@@ -19,8 +19,8 @@ const recordRoom = 64
 
 var (
 	// errUncertain is in the error of an attempt that may have written its records.
-	errUncertain = errors.New("the change may have been made or not")
-	errOvertaken = errors.New("another registry writes to it at the same time")
+	errUncertain = errors.New("the change may or may not have been applied")
+	errOvertaken = errors.New("another registry is writing to it concurrently")
 )
 
 // Rights says whether a caller may write to a topic. Who may write to _schemas may change anything. Who may write to
@@ -39,9 +39,9 @@ func (may Rights) check(change catalog.Change, subject, schemas string) error {
 	case may(schemas):
 		return nil
 	case change.Kind != catalog.Register || change.Force || strings.HasPrefix(subject, ":."):
-		return catalog.Refuse(catalog.Forbidden, "This needs the right Write on the topic %s", schemas)
+		return catalog.Refuse(catalog.Forbidden, "This operation requires the Write permission on topic %s", schemas)
 	case !may(topic):
-		return catalog.Refuse(catalog.Forbidden, "A new schema for %s needs the right Write on the topic %s or %s",
+		return catalog.Refuse(catalog.Forbidden, "A new schema for %s requires the Write permission on topic %s or %s",
 			subject, topic, schemas)
 	}
 	return nil
@@ -177,7 +177,7 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 			errors.Is(err, replica.ErrShuttingDown), errors.Is(err, replica.ErrUnknownTopicOrPartition):
 			return err
 		case err != nil:
-			return catalog.Refuse(catalog.StoreFailed, "The topic %s can't be written: %v", p.Name().Topic, err)
+			return catalog.Refuse(catalog.StoreFailed, "Failed to write to topic %s: %v", p.Name().Topic, err)
 		}
 	}
 	err = awaitCommitted(ctx, p, info.LastOffset, epoch)
@@ -225,6 +225,6 @@ func awaitCommitted(ctx context.Context, p *replica.Partition, offset int64, epo
 		return err
 	case <-ctx.Done():
 		withdraw()
-		return fmt.Errorf("its replicas don't confirm it: %w", ctx.Err())
+		return fmt.Errorf("the in-sync replicas have not acknowledged the write: %w", ctx.Err())
 	}
 }

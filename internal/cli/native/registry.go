@@ -21,8 +21,8 @@ import (
 const registryVariable = "KBROKER_REGISTRY_URL"
 
 func (a *access) addRegistryFlag(f *pflag.FlagSet) {
-	f.StringVar(&a.registryURL, "registry-url", "", "The schema registry, as http[s]://[USER:PASSWORD@]HOST:PORT[/PATH] "+
-		"(default: that of the broker on this machine, or $"+registryVariable+").")
+	f.StringVar(&a.registryURL, "registry-url", "", "Schema registry `URL`: http[s]://[USER:PASSWORD@]HOST:PORT[/PATH] "+
+		"(default: $"+registryVariable+", or the registry of the local broker).")
 }
 
 // registry returns the schema registry. Without a URL it is the local broker's; if the session has brokers, only if it
@@ -50,7 +50,7 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	if s.admin != nil {
 		local, err := kafkaclient.LocalRegistry(ctx, s.admin, o)
 		if err != nil {
-			return nil, fmt.Errorf("%w (allowed: --registry-url)", err)
+			return nil, fmt.Errorf("%w. Pass --registry-url to use another registry", err)
 		}
 		return local, nil
 	}
@@ -79,7 +79,7 @@ func (s *Session) decoding() *decoding {
 func (d *decoding) source(ctx context.Context) (_ *client.Client, err error) {
 	if d.found == nil {
 		if d.found, err = d.session.registry(ctx); err != nil {
-			d.session.remark("Records that may have a schema are shown as bytes: %v", err)
+			d.session.remark("Showing records without decoding their schemas: %v", err)
 			d.codec = nil
 			return nil, errNoRegistry
 		}
@@ -175,7 +175,7 @@ func (e *encoding) encode(r *kgo.Record) (err error) {
 			continue
 		}
 		if *p.data, err = p.encoder.Encode(*p.data); err != nil {
-			return fmt.Errorf("the %s doesn't fit %s: %w", p.part, p.subject, err)
+			return fmt.Errorf("the %s cannot be encoded for subject %s: %w", p.part, p.subject, err)
 		}
 		// Such a header names the schema of the record that this one was copied from.
 		r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
@@ -192,7 +192,7 @@ func explainSubject(ctx context.Context, registry *client.Client, subject string
 	}
 	there, _ := registry.Subjects(ctx) // they only make the error better
 	if ofTopic := serde.Value.Subject(subject); slices.Contains(there, ofTopic) {
-		return fmt.Errorf("there is no subject %s; did you mean %s?", subject, ofTopic)
+		return fmt.Errorf("subject %s does not exist; did you mean %s?", subject, ofTopic)
 	}
 	return missing("subject", subject, there, "schema")
 }

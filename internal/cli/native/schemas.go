@@ -25,35 +25,37 @@ import (
 )
 
 func (s *Session) schemaCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "schema", Short: "List, show, add and check the schemas of a registry", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "schema", Short: "List, show, register and check schemas", Args: cobra.NoArgs,
 		RunE: s.withRegistry(s.listSubjects)}
-	list := &cobra.Command{Use: "list", Short: "List the subjects, with their newest versions", Args: cobra.NoArgs,
+	list := &cobra.Command{Use: "list", Short: "List subjects with their latest versions", Args: cobra.NoArgs,
 		RunE: cmd.RunE}
 	var version, id int
-	show := &cobra.Command{Use: "show [SUBJECT]", Short: "Print a subject's schema, or the one with an id",
+	show := &cobra.Command{Use: "show [SUBJECT]", Short: "Print a schema by subject or ID",
 		Args: cobra.MaximumNArgs(1),
 		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
 			return s.showSchema(ctx, registry, args, version, id)
 		})}
-	show.Flags().IntVar(&version, "version", 0, "This version (default: the newest).")
-	show.Flags().IntVar(&id, "id", 0, "The schema with this id, as records name it.")
+	show.Flags().IntVar(&version, "version", 0, "Print version `N` of the subject (default: the latest).")
+	show.Flags().IntVar(&id, "id", 0, "Print the schema with this `ID`.")
 	var file schemaFile
 	add := &cobra.Command{Use: "add SUBJECT FILE", Short: "Register a schema as a subject's next version",
+		Long: "Register a schema as a subject's next version. FILE is a schema, or a registry request such as " +
+			`{"schema": "..."}. Use - to read standard input.`,
 		Example: "  kbroker schema add orders-value order.avsc", Args: cobra.ExactArgs(2),
 		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
 			return s.addSchema(ctx, registry, args[0], args[1], file)
 		})}
-	add.Flags().BoolVar(&file.normalize, "normalize", false, "Register its normalized form.")
+	add.Flags().BoolVar(&file.normalize, "normalize", false, "Normalize the schema before registering it.")
 	check := &cobra.Command{Use: "check SUBJECT FILE", Args: cobra.ExactArgs(2),
-		Short: "Exit with 0 if a subject would take a schema, else with 1 and the reasons",
+		Short: "Check a schema's compatibility with a subject; exit with 1 if it is incompatible", Example: "  kbroker schema check orders-value order.avsc",
 		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
 			return s.checkSchema(ctx, registry, args[0], args[1], file)
 		})}
 	for _, c := range []*cobra.Command{add, check} {
 		c.Flags().StringVar(&file.kind, "type", "",
-			"avro, protobuf or json (default: as the file's name or content says). FILE may be - for the input.")
+			"Schema `TYPE`: avro, protobuf or json (default: detected from the file's name and content).")
 		c.Flags().StringArrayVar(&file.references, "reference", nil,
-			"A schema that it imports, as NAME=SUBJECT or NAME=SUBJECT:VERSION. Repeatable.")
+			"A schema that it references, as `NAME=SUBJECT[:VERSION]`. Repeatable.")
 	}
 	cmd.AddCommand(list, show, add, check)
 	s.access.addLoginFlags(cmd.PersistentFlags())
@@ -121,7 +123,7 @@ func (s *Session) showSchema(ctx context.Context, registry *client.Client, args 
 	var v client.Version
 	switch {
 	case (len(args) == 0) == (id == 0) || id != 0 && version != 0:
-		return errors.New("which schema? (allowed: SUBJECT, SUBJECT --version N, --id N)")
+		return errors.New("specify one schema: SUBJECT, SUBJECT --version N, or --id N")
 	case id != 0:
 		v, err = registry.ByID(ctx, id, "")
 		v.ID = id
@@ -139,10 +141,10 @@ func (s *Session) showSchema(ctx context.Context, registry *client.Client, args 
 		return s.printJSON(v)
 	}
 	if len(args) > 0 {
-		s.remark("Version %d of %s is %s, and has the id %d.", v.Version, args[0], v.Type, v.ID)
+		s.remark("%s version %d (%s, ID %d)", args[0], v.Version, typeName(v.Type), v.ID)
 	}
 	for _, r := range v.References {
-		s.remark("It refers to %s=%s:%d.", r.Name, r.Subject, r.Version)
+		s.remark("Reference: %s=%s:%d", r.Name, r.Subject, r.Version)
 	}
 	if indented := new(bytes.Buffer); json.Indent(indented, []byte(v.Text), "", "  ") == nil {
 		_, err = fmt.Fprintf(s.Out, "%s\n", text.PrintableJSON(indented.Bytes()))
@@ -242,7 +244,7 @@ func hasNoKeywords(content string) bool {
 // reference reads NAME=SUBJECT:VERSION. Without a version it is the subject's newest.
 func reference(ctx context.Context, registry *client.Client, given string) (r client.Reference, err error) {
 	if r.Name, r.Subject, _ = strings.Cut(given, "="); r.Name == "" || r.Subject == "" {
-		return r, fmt.Errorf("%q isn't NAME=SUBJECT or NAME=SUBJECT:VERSION", given)
+		return r, fmt.Errorf("%q must be NAME=SUBJECT or NAME=SUBJECT:VERSION", given)
 	}
 	if i := strings.LastIndex(r.Subject, ":"); i > 0 {
 		if r.Version, err = strconv.Atoi(r.Subject[i+1:]); err == nil {
@@ -276,8 +278,12 @@ func (s *Session) addSchema(ctx context.Context, registry *client.Client, subjec
 	if s.asJSON {
 		return s.printJSON(v)
 	}
-	s.say("It is version %d of %s: %s, with the id %d.", v.Version, subject, d.Type, v.ID)
+	s.say("Registered %s version %d (%s, ID %d).", subject, v.Version, typeName(d.Type), v.ID)
 	return nil
+}
+
+func typeName(t schema.Type) string {
+	return map[schema.Type]string{schema.Avro: "Avro", schema.Protobuf: "Protobuf", schema.JSON: "JSON Schema"}[t]
 }
 
 func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subject, path string, f schemaFile) error {
@@ -294,9 +300,10 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 	}
 	// Anything is compatible with a mistyped name.
 	if _, err := registry.Versions(ctx, subject); errors.Is(err, serde.ErrNotFound) {
-		s.remark("It would be the first version: %v", explainSubject(ctx, registry, subject, err))
+		s.remark("This would be the first version: %v", explainSubject(ctx, registry, subject, err))
 	}
-	if s.say("%s would take it.", subject); s.asJSON {
+	s.say("The schema is compatible with %s.", subject)
+	if s.asJSON {
 		return s.printJSON(map[string]any{"compatible": true, "reasons": []string{}})
 	}
 	return nil
@@ -318,7 +325,7 @@ func (s *Session) incompatible(ctx context.Context, registry *client.Client, sub
 		}
 	}
 	if level, err := registry.Level(ctx, subject); err == nil {
-		return fmt.Errorf("%s doesn't take it, by its level %s", subject, level)
+		return fmt.Errorf("the schema is incompatible with %s (compatibility level %s)", subject, level)
 	}
-	return fmt.Errorf("%s doesn't take it", subject)
+	return fmt.Errorf("the schema is incompatible with %s", subject)
 }

@@ -28,8 +28,8 @@ func TestSchema_is_added_checked_listed_and_shown(t *testing.T) {
 	s, _ := withRegistry(t)
 	s.want("", "schema", "There are no schemas")
 	marked := testkit.TempFile(t, "order.json", "\ufeff"+orderAvro)
-	s.want("", "schema add orders-value "+marked, "version 1 of orders-value: AVRO")
-	s.want(orderProto, "schema add a/b -", "PROTOBUF")
+	s.want("", "schema add orders-value "+marked, "Registered orders-value version 1 (Avro, ID 1).")
+	s.want(orderProto, "schema add a/b -", "Protobuf")
 	s.want(orderJSON, "schema add bills-value - --json", `"schemaType":"JSON"`)
 	withNote := func(field string) string { return strings.Replace(orderAvro, "]", `,{"name":"note",`+field+"}]", 1) }
 	needed := testkit.TempFile(t, "needed.avsc", withNote(`"type":"string"`))
@@ -39,7 +39,7 @@ func TestSchema_is_added_checked_listed_and_shown(t *testing.T) {
 			t.Errorf("%s of a field without a default: %q, %v", command, out, err)
 		}
 	}
-	s.want(withNote(`"type":"string","default":""`), "schema check orders-value -", "would take it")
+	s.want(withNote(`"type":"string","default":""`), "schema check orders-value -", "is compatible with")
 	s.want(withNote(`"type":"string","default":""`), "schema add orders-value -", "version 2")
 	s.want(`{"type":"record","name":"Bill","fields":[{"name":"of","type":"Order"}]}`,
 		"schema add bill - --reference Order=orders-value --json", `"subject":"orders-value","version":2`)
@@ -49,7 +49,7 @@ func TestSchema_is_added_checked_listed_and_shown(t *testing.T) {
 	first, _ := s.run("", "schema", "show", "orders-value", "--version", "1")
 	s.want(first, "schema add orders-value -", "version 1")
 	s.refused("schema show orders", "did you mean orders-value?")
-	s.refused("schema show", "which schema?")
+	s.refused("schema show", "specify one schema")
 	s.refused("schema add x "+needed+" --type xml", "must be avro")
 	s.want(`{"schema": "\"long\""}`, "schema add curl-value - --json", `"schemaType":"AVRO","schema":"\"long\""`)
 	s.want(`{"schemaType":"JSON","schema":"{\"type\":\"null\"}","metadata":{"properties":{"owner":"me"}}}`,
@@ -91,7 +91,7 @@ func TestConsume_shows_bytes_with_the_reason_where_a_schema_does_not_fit(t *test
 	s, b := withRegistry(t, kbrokertest.Topic("orders", 1))
 	s.want(orderAvro, "schema add orders-value -")
 	b.ProduceText(t, "orders", "\x00\x00\x00\x00\x01\x80", "\x00\x00\x00\x00\x09\x80", "plain", "\x00\x00\x00\x00\x01\x02")
-	s.want("", "consume orders", "base64:AAAAAAGA (it doesn't fit schema 1: ", "base64:AAAAAAmA (schema 9: ",
+	s.want("", "consume orders", "base64:AAAAAAGA (it does not match schema 1: ", "base64:AAAAAAmA (schema 9: ",
 		")\nplain\n{\"id\":1}\n")
 	s.want("", "consume orders --json", `"valueBase64":"AAAAAAGA","valueDecoded":{"schemaId":1,`, `"error":"it doesn't`)
 	s.prints("consume orders --bytes -n 1", "base64:AAAAAAGA\n")

@@ -19,9 +19,9 @@ export function show(page) {
     { title: "Access" },
     tabs(page, [
       ["", "Users"],
-      ["rights", "Rights"],
+      ["rights", "ACLs"],
     ]),
-    h("div", "filters", searchField(page, rights ? "Search rights" : "Search users")),
+    h("div", "filters", searchField(page, rights ? "Search ACLs" : "Search users")),
     list,
   );
   page.load(
@@ -42,10 +42,10 @@ const userTable = (page, found) =>
       label: "Users",
       key: (u) => u.name,
       open: (u) => href("access", undefined, { tab: "rights", q: `User:${u.name}` }),
-      empty: page.get("q") ? "No user matches." : "No user has a password of --user or SCRAM.",
+      empty: page.get("q") ? "No user matches." : "No users are defined with --user or SCRAM.",
       columns: [
         { head: "Name", look: "wrap", cell: (u) => u.name },
-        { head: "Password", cell: (u) => u.logins.map((kind) => badge(kind)) },
+        { head: "Credentials", cell: (u) => u.logins.map((kind) => badge(kind)) },
       ],
     },
     found,
@@ -53,29 +53,29 @@ const userTable = (page, found) =>
 
 /** @param {import("./page.js").Page} page @param {import("./api.js").List<Right> & {obeyed: boolean}} found */
 const rightTable = (page, found) => [
-  !found.obeyed && notice("This broker has no authorizer: everybody who can log in may do everything.", "warn"),
+  !found.obeyed && notice("No authorizer is enabled, so ACLs are not enforced.", "warn"),
   ...pagedTable(
     page,
     {
-      label: "Rights",
+      label: "ACLs",
       key: (r) => JSON.stringify(r),
-      empty: page.get("q") ? "No entry matches." : "The access control lists are empty.",
+      empty: page.get("q") ? "No ACL matches." : "There are no ACLs.",
       columns: [
-        { head: "Who", look: "wrap", cell: (r) => h("span", "name", r.principal) },
+        { head: "Principal", look: "wrap", cell: (r) => h("span", "name", r.principal) },
         {
-          head: "May",
+          head: "Permission",
           look: "wrap",
           cell: (r) => [r.allowed ? badge("Allow", "good") : badge("Deny", "bad"), words(r.operation)],
         },
         {
-          head: "On",
+          head: "Resource",
           look: "wrap",
           cell: (r) => [
-            muted(`${words(r.resource)} ${r.prefixed ? "beginning with " : ""}`),
+            muted(`${words(r.resource)} ${r.prefixed ? "with prefix " : ""}`),
             r.resource !== "CLUSTER" && r.name,
           ],
         },
-        { head: "From", look: "m minor", cell: (r) => (r.host === "*" ? muted("anywhere") : r.host) },
+        { head: "Host", look: "m minor", cell: (r) => (r.host === "*" ? muted("any") : r.host) },
       ],
     },
     found,

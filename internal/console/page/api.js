@@ -49,7 +49,7 @@ export async function call(method, path, body, { signal, parse = JSON.parse } = 
     });
     text = await answer.text();
   } catch {
-    throw new Failure("the broker doesn't answer", 0);
+    throw new Failure("the broker is not responding", 0);
   }
   if (answer.ok) return text ? parse(text) : {};
   let away = answer.status === 503;

@@ -99,7 +99,7 @@ function paintFrame() {
         h("div", "version", `Version ${about.version}`, !about.writes && badge("read only")),
       ],
     ),
-    button(icon("theme"), switchTheme, "plain", "Switch between light and dark"),
+    button(icon("theme"), switchTheme, "plain", "Toggle dark mode"),
   );
 }
 
@@ -112,7 +112,7 @@ async function askBroker() {
     patch(byId("offline"));
   } catch (problem) {
     away = true;
-    const text = "The broker doesn't answer. This is what it showed last; the page goes on when it is back.";
+    const text = "The broker is not responding. Showing the last known state until it is back.";
     if (++misses > 1) patch(byId("offline"), notice(isAway(problem) ? text : reason(problem), "warn"));
   }
   clearTimeout(beat);

@@ -32,7 +32,7 @@ export function show(page) {
   const cluster = h("div", "stack");
   const disks = h("div", "card");
   const actions =
-    about.follows && about.writes && h("a", { class: "button", href: href("links") }, "Follow another Kafka");
+    about.follows && about.writes && h("a", { class: "button", href: href("links") }, "New cluster link");
   page.show({ title: "Brokers", beside: summary, actions }, cluster, h("section", {}, h("h2", {}, "Disks"), disks));
   page.load([], async (signal) => {
     /** @type {Status} */
@@ -40,11 +40,11 @@ export function show(page) {
     const troubled = s.troubledPartitions.length + s.troubledPartitionsLeftOut;
     patch(
       summary,
-      s.healthy ? badge("Healthy", "good") : badge("In trouble", "bad"),
+      s.healthy ? badge("Healthy", "good") : badge("Unhealthy", "bad"),
       facts(
         [
           ["Partitions", number(s.partitions.total)],
-          ["Out of sync", number(s.partitions.underReplicated)],
+          ["Under-replicated", number(s.partitions.underReplicated)],
           ["Offline", number(s.partitions.offline)],
           ["Cluster", s.clusterId],
         ],
@@ -89,7 +89,7 @@ export function show(page) {
                 cell: (n) => (n.role === "controller" ? badge("Controller", "info") : muted(words(n.role))),
               },
               { head: "Version", look: "m minor", cell: (n) => muted(n.version) },
-              { head: "Leads", look: "num s", cell: (n) => number(n.leaders) },
+              { head: "Leaders", look: "num s", cell: (n) => number(n.leaders) },
               { head: "Replicas", look: "num s minor", cell: (n) => number(n.replicas) },
             ],
           },
@@ -100,14 +100,14 @@ export function show(page) {
         h(
           "section",
           {},
-          h("h2", {}, "Partitions in trouble"),
+          h("h2", {}, "Unhealthy partitions"),
           h(
             "div",
             "card",
             table(
               page,
               {
-                label: "Partitions in trouble",
+                label: "Unhealthy partitions",
                 key: (p) => `${p.topic} ${p.partition}`,
                 open: (p) => href("topics", p.topic, { tab: "partitions" }),
                 empty: "",
@@ -118,14 +118,14 @@ export function show(page) {
                     cell: (p) => [`${p.topic} `, h("span", "partition", `P${p.partition}`)],
                   },
                   {
-                    head: "What is wrong",
+                    head: "Problem",
                     look: "wrap",
                     cell: (p) =>
                       p.offline
                         ? badge("No leader", "bad")
                         : p.underMinIsr
-                          ? badge("Refuses acks=all", "bad")
-                          : badge("Out of sync", "warn"),
+                          ? badge("Below min ISR", "bad")
+                          : badge("Under-replicated", "warn"),
                   },
                   {
                     head: "Replicas",
@@ -157,7 +157,7 @@ export function show(page) {
           {
             label: "Disks",
             key: (d) => `${d.broker} ${d.path}`,
-            empty: "No broker has told of its disks.",
+            empty: "No broker has reported its log directories.",
             columns: [
               {
                 head: "Directory",
@@ -171,7 +171,7 @@ export function show(page) {
               { head: "Partitions", look: "num s minor", cell: (d) => number(d.partitions) },
               { head: "Logs", look: "num s", cell: (d) => bytes(d.bytes) },
               {
-                head: "Room",
+                head: "Disk usage",
                 look: "l wrap room",
                 cell: (d) =>
                   d.total > 0 && [
@@ -179,7 +179,7 @@ export function show(page) {
                       max: d.total,
                       value: d.total - d.free,
                       class: d.free < d.total / 10 && "low",
-                      "aria-label": "In use",
+                      "aria-label": "Used",
                     }),
                     h("small", {}, `${bytes(d.free)} free of ${bytes(d.total)}`),
                   ],

@@ -45,7 +45,7 @@ export function lagChart(samples = [], lag) {
     return h(
       "div",
       "chart empty",
-      muted("Lag is followed while the console is open. The first points come within seconds."),
+      muted("Lag is sampled while the console is open. The first samples appear within seconds."),
     );
   /** @type {Samples} */
   const all = lag < 0 ? samples : [...samples.slice(0, -1), [samples[samples.length - 1][0], lag]];

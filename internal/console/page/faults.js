@@ -49,12 +49,12 @@ export function addFault(given = {}) {
   };
   const kind = select(
     [
-      ["error", "Answer with an error"],
-      ["delay", "Answer late"],
-      ["throttle", "Tell the client to pause"],
-      ["noAnswer", "Never answer"],
-      ["before", "Disconnect before it is done"],
-      ["after", "Disconnect after it is done"],
+      ["error", "Return an error"],
+      ["delay", "Delay the response"],
+      ["throttle", "Throttle the client"],
+      ["noAnswer", "Never respond"],
+      ["before", "Disconnect before processing"],
+      ["after", "Disconnect after processing"],
     ],
     "error",
   );
@@ -62,7 +62,7 @@ export function addFault(given = {}) {
   const length = input("2s", durationField);
   const times = input(given.times ?? 1, { type: "number", min: 0, required: true });
   const meaning = h("small");
-  const [errorField, lengthField] = [field("Error", error), field("For how long", length)];
+  const [errorField, lengthField] = [field("Error", error), field("Duration", length)];
   /** @type {KafkaError[]} */
   let errors = [];
   const explain = () =>
@@ -74,14 +74,14 @@ export function addFault(given = {}) {
   });
   steer(
     {
-      title: "Make requests fail",
-      confirm: "Set fault",
+      title: "Inject a fault",
+      confirm: "Inject fault",
       content: [
-        h("div", "row", field("API", about.api), field("Client id", about.clientId)),
+        h("div", "row", field("API", about.api), field("Client ID", about.clientId)),
         h("div", "row", field("Topic", about.topic), field("Group", about.group)),
-        h("div", "row", field("What happens", kind), errorField, lengthField),
+        h("div", "row", field("Effect", kind), errorField, lengthField),
         meaning,
-        field("How many times", times, "0 hits all, until the fault is removed."),
+        field("Times", times, "0 affects every matching request until the fault is removed."),
         suggest(
           about.api,
           known.then((w) => w.apis),
@@ -108,6 +108,6 @@ export function addFault(given = {}) {
       const rule = { ...Object.fromEntries(named), ...(effect ?? { close: kind.value }), times: Number(times.value) };
       return { method: "POST", path: "faults", body: rule, go: inGo(rule) };
     },
-    (fault) => `Fault ${fault.id} is set.`,
+    (fault) => `Injected fault ${fault.id}.`,
   );
 }

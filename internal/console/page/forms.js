@@ -30,7 +30,7 @@ export async function copy(text) {
     const copied = document.execCommand("copy");
     area.remove();
     focused?.focus();
-    if (!copied) return toast("The browser doesn't let this page copy.");
+    if (!copied) return toast("The browser does not allow this page to use the clipboard.");
   }
   toast("Copied.");
 }

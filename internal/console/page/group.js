@@ -62,7 +62,7 @@ export function show(page) {
       facts(
         [
           ["Lag", number(g.lag)],
-          ["Kind", g.type],
+          ["Type", g.type],
           ["Assignor", g.assignor],
           ["Coordinator", `Broker ${g.coordinator}`],
         ],
@@ -74,7 +74,7 @@ export function show(page) {
       about.tests && h("a", { class: "button", href: href("requests", undefined, { group }) }, "Requests"),
       about.writes && [
         g.memberCount === 0 && button("Delete group", () => deleteGroup(g)),
-        button("Move offsets", () => moveOffsets(g), "primary"),
+        button("Reset offsets", () => moveOffsets(g), "primary"),
       ],
     );
     patch(
@@ -112,15 +112,15 @@ function standstill(g, p, r) {
       "p",
       {},
       r?.transaction === "pending"
-        ? "An open transaction holds back consumers with read_committed at this record:"
-        : `${count(p.lag, "record")} ${p.lag === 1 ? "waits" : "wait"} there, and the group commits no new offset. The next is offset ${next}${r ? ":" : "."}`,
+        ? "An open transaction blocks read_committed consumers at this record:"
+        : `${count(p.lag, "record")} behind, and the committed offset is not advancing. The next record is at offset ${next}${r ? ":" : "."}`,
     ),
     r && h("p", "mono line", brief(r.value)),
     h(
       "div",
       "actions",
       h("a", { class: "button small", href: nextRecord({ ...p, next }) }, "Open this record"),
-      about.writes && button("Skip it", () => skipRecord(g, p, next), "small"),
+      about.writes && button("Skip this record", () => skipRecord(g, p, next), "small"),
     ),
   );
 }
@@ -141,12 +141,12 @@ const partitionTable = (page, g) =>
           cell: (p) => [
             `${p.topic} `,
             h("span", "partition", `P${p.partition}`),
-            p.stillMillis ? badge("Stands still", "bad") : null,
+            p.stillMillis ? badge("Stalled", "bad") : null,
           ],
         },
         { head: "Member", look: "minor", cell: (p) => p.owner ?? muted("none") },
-        { head: "Committed", look: "num m", cell: (p) => (p.committed < 0 ? muted("nothing") : number(p.committed)) },
-        { head: "End", look: "num m minor", cell: (p) => number(p.end) },
+        { head: "Committed", look: "num m", cell: (p) => (p.committed < 0 ? muted("none") : number(p.committed)) },
+        { head: "End offset", look: "num m minor", cell: (p) => number(p.end) },
         { head: "Lag", look: "num s", cell: (p) => (p.lag ? h("b", {}, number(p.lag)) : muted("0")) },
       ],
     },
@@ -160,7 +160,7 @@ const memberTable = (page, g) =>
     {
       label: "Members",
       key: (m) => m.id,
-      empty: "No consumer is in the group now.",
+      empty: "The group has no active members.",
       columns: [
         {
           head: "Client",
@@ -202,9 +202,9 @@ const evict = (g, m) =>
     content: h(
       "p",
       {},
-      "The member is out as if its session had timed out, and the others get its partitions. If its client lives, it joins again with its next heartbeat.",
+      "The member is removed as if its session had timed out, and its partitions are reassigned. A running client rejoins on its next heartbeat.",
     ),
-    run: () => post("group/evict", { group: g.name }, { member: m.id }).then(() => `${m.clientId} is evicted.`),
+    run: () => post("group/evict", { group: g.name }, { member: m.id }).then(() => `Evicted ${m.clientId}.`),
   });
 
 /** @param {Group} g */
@@ -216,11 +216,11 @@ const deleteGroup = (g) =>
     content: h(
       "p",
       {},
-      "This deletes the group's offsets for good. Consumers that join it later begin as auto.offset.reset says.",
+      "This permanently deletes the group's committed offsets. Consumers that join later start according to auto.offset.reset.",
     ),
     async run() {
       await remove("group", { group: g.name });
       location.hash = href("groups");
-      return `Group ${g.name} is deleted.`;
+      return `Deleted group ${g.name}.`;
     },
   });

@@ -16,7 +16,7 @@ import { href } from "./page.js";
 /** @param {Group} g */
 export const stateBadge = (g) =>
   g.stillMillis
-    ? badge("Stands still", "bad")
+    ? badge("Stalled", "bad")
     : badge(
         g.state.endsWith("Rebalance") ? "Rebalancing" : words(g.state),
         g.state === "Stable" ? "good" : g.state === "Empty" ? "" : "warn",
@@ -34,7 +34,7 @@ export const groupTable = (page, list, empty) =>
       columns: [
         { head: "Name", sort: "", look: "xl wrap", cell: (g) => g.name || muted("(no name)") },
         { head: "State", look: "m", cell: stateBadge },
-        { head: "Kind", look: "s minor", cell: (g) => muted(g.type) },
+        { head: "Type", look: "s minor", cell: (g) => muted(g.type) },
         {
           head: "Topics",
           look: "minor",
@@ -58,7 +58,7 @@ export function show(page) {
   const still = h("div");
   page.show(
     { title: "Groups", beside: total },
-    h("div", "filters", searchField(page, "Search by name, topic, kind or state"), still),
+    h("div", "filters", searchField(page, "Search by name, topic, type or state"), still),
     list,
   );
   const params = ["q", "sort", "skip"];
@@ -71,8 +71,8 @@ export function show(page) {
       found.still > 0 &&
         h(
           "a",
-          { class: "button alarm", href: page.with({ q: "stands still", skip: "" }) },
-          `${count(found.still, "group")} ${found.still === 1 ? "stands" : "stand"} still`,
+          { class: "button alarm", href: page.with({ q: "stalled", skip: "" }) },
+          count(found.still, "stalled group"),
         ),
     );
     patch(

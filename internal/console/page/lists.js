@@ -162,7 +162,7 @@ export function filterBox(page, param, label) {
 export const tabs = (page, all) =>
   h(
     "nav",
-    { class: "tabs", "aria-label": "Parts" },
+    { class: "tabs", "aria-label": "Sections" },
     all.map(([tab, label]) =>
       h("a", { href: href(page.view, page.name, { tab }), "aria-current": tab === page.get("tab") && "page" }, label),
     ),

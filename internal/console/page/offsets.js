@@ -13,15 +13,15 @@ const shownMoves = 100;
 
 /** @param {number} skipped */
 const effect = (skipped) =>
-  skipped > 0 ? `skips ${number(skipped)}` : skipped < 0 ? `reads ${number(-skipped)} again` : muted("stays");
+  skipped > 0 ? `skips ${number(skipped)}` : skipped < 0 ? `replays ${number(-skipped)}` : muted("unchanged");
 
 /** @param {Plan} plan */
 const planView = ({ moves, members, cooperative, assignorUnknown }) => [
   moves.length === 0
-    ? notice("The group has no partitions yet: name a topic.", "warn")
+    ? notice("The group has no partitions yet. Enter a topic.", "warn")
     : h(
         "div",
-        { class: "card plan", tabindex: 0, role: "group", "aria-label": "What will change" },
+        { class: "card plan", tabindex: 0, role: "group", "aria-label": "Planned changes" },
         h(
           "table",
           {},
@@ -33,8 +33,8 @@ const planView = ({ moves, members, cooperative, assignorUnknown }) => [
               {},
               h("th", {}, "Partition"),
               h("th", "num", "Offset"),
-              h("th", "num", "The group"),
-              h("th", "num s minor", "Lag then"),
+              h("th", "num", "Effect"),
+              h("th", "num s minor", "New lag"),
             ),
           ),
           h(
@@ -58,12 +58,12 @@ const planView = ({ moves, members, cooperative, assignorUnknown }) => [
       ),
   members > 0 &&
     notice(
-      `The group has ${count(members, "member")}. Offsets move only without members, so all are evicted first. ` +
-        "Clients that run join again and go on at the new offsets. What they hadn't committed, they read again. " +
-        (cooperative ? "The move waits up to 10 seconds until they are back." : "") +
+      `The group has ${count(members, "member")}. Offsets can only be reset in an empty group, so all are evicted first. ` +
+        "Running clients rejoin and resume at the new offsets. Records they had not committed are read again. " +
+        (cooperative ? "The reset waits up to 10 seconds for them to rejoin." : "") +
         (assignorUnknown
-          ? "But the group is rebalancing, and cooperative members may then keep their own positions: " +
-            "wait until it is stable, or stop the clients first."
+          ? "The group is rebalancing, so cooperative members may keep their own positions. " +
+            "Wait until it is stable, or stop the clients first."
           : ""),
       "warn",
     ),
@@ -100,7 +100,7 @@ function planDialog(g, title, confirm, fields, query) {
     content: [h("div", "stack", fields), view],
     changed: look,
     async run() {
-      if (!plan) throw new Error("there is no plan to carry out");
+      if (!plan) throw new Error("there are no changes to apply");
       const { moves, members } = plan;
       try {
         const { absent } = await post(
@@ -109,8 +109,8 @@ function planDialog(g, title, confirm, fields, query) {
           { moves, evict: members > 0, relative: Boolean(query().relative) },
         );
         return [
-          `${g.name} is moved in ${count(moves.length, "partition")}.`,
-          absent > 0 && ` ${count(absent, "member")} didn't come back. Restart any that runs: it may undo the move.`,
+          `Reset the offsets of ${g.name} in ${count(moves.length, "partition")}.`,
+          absent > 0 && ` ${count(absent, "member")} did not rejoin. Restart any that still run, or they may undo it.`,
         ];
       } catch (problem) {
         await look();
@@ -126,25 +126,25 @@ export const skipRecord = (g, p, offset) =>
     g,
     `Skip offset ${offset}`,
     "Skip record",
-    h("p", {}, `The record stays in ${p.topic}, where you can send it again. ${g.name} goes on behind it.`),
+    h("p", {}, `The record stays in ${p.topic}, where you can resend it. ${g.name} resumes after it.`),
     () => ({ topic: p.topic, partition: p.partition, to: offset + 1, relative: 1 }),
   );
 
 /** @param {Group} g */
 export function moveOffsets(g) {
   const topic = select(
-    [["", "All its topics"], ...g.topics.map((t) => /** @type {[string, string]} */ ([t, t]))],
+    [["", "All topics"], ...g.topics.map((t) => /** @type {[string, string]} */ ([t, t]))],
     g.topics.length === 1 ? g.topics[0] : "",
   );
   const named = g.topics.length > 0 ? topic : input("", { required: true });
   const partition = input("", { type: "number", min: 0, placeholder: "All" });
   const to = select(
     [
-      ["start", "The start"],
-      ["end", "The end"],
-      ["time", "A time"],
-      ["offset", "An offset"],
-      ["shift", "Forward or back by"],
+      ["start", "Earliest"],
+      ["end", "Latest"],
+      ["time", "Timestamp"],
+      ["offset", "Specific offset"],
+      ["shift", "Shift by"],
     ],
     "start",
   );
@@ -159,15 +159,15 @@ export function moveOffsets(g) {
   const details = {
     time: field("Time", at),
     offset: field("Offset", offset),
-    shift: field("Records", shift, "Negative numbers go back."),
+    shift: field("Records", shift, "A negative number moves back."),
   };
   planDialog(
     g,
-    `Move the offsets of ${g.name}`,
-    "Move offsets",
+    `Reset the offsets of ${g.name}`,
+    "Reset offsets",
     [
       h("div", "row", field("Topic", named), field("Partition", partition)),
-      h("div", "row", field("Move to", to), Object.values(details)),
+      h("div", "row", field("Reset to", to), Object.values(details)),
     ],
     () => {
       for (const [kind, element] of Object.entries(details)) element.hidden = kind !== to.value;

@@ -17,8 +17,8 @@ import { sendRecord } from "./send.js";
 /** @type {Record<string, string>} */
 const transactions = {
   committed: "Committed",
-  aborted: "Aborted: consumers with read_committed never get it",
-  pending: "Consumers with read_committed don't get it yet: a transaction is open at or before it",
+  aborted: "Aborted: never visible to read_committed consumers",
+  pending: "Not visible to read_committed consumers yet: a transaction is open at or before this offset",
 };
 
 /** @param {string} topic @param {string} id PARTITION:OFFSET */
@@ -34,7 +34,7 @@ export async function recordPanel(topic, id) {
     h(
       "div",
       "actions",
-      about.writes && button("Send again", () => sendRecord(topic, r), "small"),
+      about.writes && button("Resend", () => sendRecord(topic, r), "small"),
       button("Copy link", () => copy(address(location.pathname + href("topics", topic, { record: id }))), "small"),
       h(
         "a",
@@ -95,7 +95,7 @@ function part(label, d, file) {
   /** @param {string} form */
   const copyAs = async (form) => {
     if (!(form === "Hex" ? hex.length / 2 < d.bytes : d.cut)) return copy(form === "Hex" ? hex : d.text);
-    toast("This is too large to copy: save it instead.");
+    toast("This is too large to copy. Use Save instead.");
   };
   /** @param {string} form @returns {void} */
   const paint = (form) =>
@@ -139,7 +139,7 @@ function part(label, d, file) {
       form === "Hex" ? hexBlock(label, hex) : form === "JSON" ? jsonBlock(label, d.text) : textBlock(label, d.text),
       d.note && h("small", {}, d.note),
       (form === "Hex" ? hex.length / 2 < d.bytes : d.cut) &&
-        h("small", {}, `This is the beginning. Save has all ${bytes(d.bytes)}.`),
+        h("small", {}, `Truncated. Save downloads all ${bytes(d.bytes)}.`),
     );
   paint(forms[0]);
   return box;

@@ -84,7 +84,7 @@ export function recordList(page, topic) {
         page.get("q") || page.get("key") || page.get("header")
           ? "No record matches."
           : page.get("from")
-            ? "There are no records from there on."
+            ? "There are no records at or after this position."
             : "There are no records yet. New ones appear here as they are written.",
       columns: [
         {

@@ -29,9 +29,9 @@ const filters = ["q", "api", "client", "topic", "group", "failed", "polls"];
 
 /** @type {Record<string, string>} */
 const unanswered = {
-  notWanted: "The client wanted no answer (acks=0).",
-  closed: "The broker closed the connection in place of an answer.",
-  disconnected: "The client went away before the answer.",
+  notWanted: "The client expected no response (acks=0).",
+  closed: "The broker closed the connection without responding.",
+  disconnected: "The client disconnected before the response.",
 };
 
 /** @param {Page} page */
@@ -88,21 +88,21 @@ function requestList(page) {
       open: (r) => page.with({ request: r.number }),
       current: (r) => String(r.number) === page.get("request"),
       empty: filters.some((name) => page.get(name))
-        ? "No request matches. New ones appear here as they come."
+        ? "No request matches. New ones appear here as they arrive."
         : "No requests yet. They appear here as clients send them.",
       columns: [
         { head: "API", look: "api", cell: (r) => r.api },
         { head: "Time", look: "m minor time", cell: (r) => time(Date.parse(r.time)) },
         { head: "Client", look: "l minor", cell: (r) => r.clientId },
         {
-          head: "About",
+          head: "Details",
           cell: (r) => [
             (r.errors ?? []).map((name) => badge(name, "bad")),
             r.unanswered === "closed" && badge("closed", "bad"),
             [...r.groups, ...r.topics].join(", "),
           ],
         },
-        { head: "Took", look: "num s minor", cell: (r) => muted(duration(r.took / 1e6)) },
+        { head: "Duration", look: "num s minor", cell: (r) => muted(duration(r.took / 1e6)) },
       ],
     }),
     () => source(page),
@@ -112,7 +112,7 @@ function requestList(page) {
     h(
       "div",
       "filters",
-      searchField(page, "Search requests and answers"),
+      searchField(page, "Search requests and responses"),
       chips,
       api,
       filterBox(page, "failed", "Failed only"),
@@ -215,11 +215,11 @@ async function requestPanel(number) {
         h(
           "a",
           { class: "button small", href: href("requests", undefined, { client: r.clientId, polls: 1 }) },
-          "All of this client",
+          "Requests from this client",
         ),
     ),
     ...r.explained.map((e) =>
-      notice([h("b", {}, e.name), h("p", {}, e.meaning, e.retriable && " Clients try again by themselves.")]),
+      notice([h("b", {}, e.name), h("p", {}, e.meaning, e.retriable && " Clients retry automatically.")]),
     ),
     r.unanswered && notice(unanswered[r.unanswered], r.unanswered === "closed" ? "bad" : ""),
     facts([
@@ -232,7 +232,7 @@ async function requestPanel(number) {
       ["Topic", links("topics", r.topics)],
     ]),
     part("Request", r.request),
-    part("Answer", r.response),
+    part("Response", r.response),
   ];
 }
 
@@ -252,10 +252,10 @@ function clientList(page) {
           open: (c) => href("requests", undefined, { client: c.clientId, polls: 1 }),
           empty: page.get("q") ? "No client matches." : "No client is connected.",
           columns: [
-            { head: "Client", look: "wrap", cell: (c) => [c.clientId || muted("(no id)"), c.user && badge(c.user)] },
+            { head: "Client", look: "wrap", cell: (c) => [c.clientId || muted("(no ID)"), c.user && badge(c.user)] },
             { head: "Software", cell: (c) => [c.software, " ", muted(c.version)] },
             { head: "Groups", look: "minor", cell: (c) => c.groups.join(", ") },
-            { head: "Last calls", look: "minor", cell: (c) => muted(c.apis.join(", ")) },
+            { head: "Recent APIs", look: "minor", cell: (c) => muted(c.apis.join(", ")) },
             {
               head: "Connections",
               look: "num m minor",

@@ -46,14 +46,14 @@ export function show(page) {
             key: (s) => s.subject,
             open: (s) => href("schemas", s.subject),
             empty: page.get("q")
-              ? "No subject has that in its name."
+              ? "No subject matches."
               : "There are no schemas yet. They appear here as producers register them.",
             columns: [
               { head: "Subject", look: "wrap", cell: (s) => s.subject },
               { head: "Type", look: "m", cell: (s) => s.version > 0 && badge(s.schemaType ?? "AVRO", "info") },
               { head: "Topic", look: "minor", cell: (s) => s.topic && link("topics", s.topic) },
               { head: "Version", look: "num s minor", cell: (s) => s.version || "" },
-              { head: "Id", look: "num s minor", cell: (s) => muted(s.id || "") },
+              { head: "ID", look: "num s minor", cell: (s) => muted(s.id || "") },
             ],
           },
           found,

@@ -23,8 +23,8 @@ function partFields(label, topic, was) {
     ["base64", "Base64"],
     ["null", "Null"],
   ];
-  if (about.schemas) forms.splice(2, 0, ["schema", "JSON by a schema"]);
-  if (was?.cut) forms.unshift(["before", "As it was"]);
+  if (about.schemas) forms.splice(2, 0, ["schema", "JSON with schema"]);
+  if (was?.cut) forms.unshift(["before", "Unchanged"]);
   const form = select(forms, was?.cut ? "before" : (was?.form ?? "text"), `${label} as`);
   const text = h("textarea", {
     rows: label === "Key" ? 1 : 8,
@@ -34,9 +34,9 @@ function partFields(label, topic, was) {
   });
   text.value = !was || was.cut ? "" : was.form === "schema" ? indented(was.text) : was.text;
   const subject = input(`${topic}-${label.toLowerCase()}`);
-  const message = input(was?.schema?.type === "PROTOBUF" ? was.schema.name : "", { placeholder: "The first" });
+  const message = input(was?.schema?.type === "PROTOBUF" ? was.schema.name : "", { placeholder: "First in the schema" });
   const messageField = field("Protobuf message", message);
-  const schema = h("div", "row", field(`${label}'s subject`, subject), messageField);
+  const schema = h("div", "row", field(`${label} subject`, subject), messageField);
   /** @type {import("./schemas.js").Subject[]} */
   let subjects = [];
   const state = () => JSON.stringify([form.value, text.value, subject.value, message.value]);
@@ -70,7 +70,7 @@ function partFields(label, topic, was) {
     schema.hidden = form.value !== "schema";
     text.placeholder =
       form.value === "before"
-        ? `The same ${bytes(was?.bytes ?? 0)}, which are too many to show`
+        ? `The original ${bytes(was?.bytes ?? 0)}, too large to show`
         : form.value === "null"
           ? "null"
           : label === "Key" && !was
@@ -148,7 +148,7 @@ export function sendRecord(topic, was) {
     type: "number",
     min: 0,
     max: 2 ** 31 - 1,
-    placeholder: "By its key",
+    placeholder: "By key",
   });
   to.oninput = () => {
     partition.value = "";
@@ -158,7 +158,7 @@ export function sendRecord(topic, was) {
   const headers = headerFields(was?.headers ?? []);
   value.text.autofocus = true;
   dialog({
-    title: was ? "Send again" : "Send a record",
+    title: was ? "Resend" : "Send a record",
     confirm: "Send",
     wide: true,
     content: [
@@ -166,7 +166,7 @@ export function sendRecord(topic, was) {
         h(
           "p",
           {},
-          `A new record is written, with the time of now. What you leave as it is keeps the bytes of offset ${was.offset}.`,
+          `This writes a new record with the current timestamp. Fields you do not edit keep the exact bytes of offset ${was.offset}.`,
         ),
       h("div", "row", field("Topic", to), field("Partition", partition)),
       key.element,

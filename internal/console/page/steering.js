@@ -36,7 +36,7 @@ const goUnits = { ms: "time.Millisecond", s: "time.Second", m: "time.Minute", h:
 /** What fields for a length of time take: 500ms, 45s, 1h30m, 7d. */
 export const durationField = {
   pattern: "(\\d+(ms|s|m|h|d))+",
-  title: "A length of time, such as 500ms, 45s, 1h30m or 7d",
+  title: "A duration, such as 500ms, 45s, 1h30m or 7d",
   required: true,
 };
 
@@ -70,7 +70,7 @@ export function steer({ content, ...look }, step, said) {
     content: [h("div", "stack", content), same],
     changed() {
       const s = step();
-      patch(same, line("The same with curl", curl(s)), line("The same in a Go test", s.go));
+      patch(same, line("Equivalent curl command", curl(s)), line("Equivalent Go test code", s.go));
     },
     run() {
       const { method, path, body } = step();

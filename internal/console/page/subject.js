@@ -47,7 +47,7 @@ export function show(page) {
         badge(v.schemaType ?? "AVRO", "info"),
         facts(
           [
-            ["Id", v.id],
+            ["ID", v.id],
             ["Compatibility", words(config.compatibilityLevel ?? "")],
           ],
           "inline",
@@ -142,7 +142,7 @@ export function registerSchema(last) {
     wide: true,
     content: [
       h("div", "row", field("Subject", subject), field("Type", type)),
-      field("Schema", text, "The registry refuses a schema that isn't compatible, and says why."),
+      field("Schema", text, "The registry rejects an incompatible schema and reports why."),
     ],
     async run() {
       const name = subject.value.trim();
@@ -152,7 +152,7 @@ export function registerSchema(last) {
         references: last?.references,
       });
       location.hash = href("schemas", name);
-      return `The schema has the id ${id}.`;
+      return `Registered the schema with ID ${id}.`;
     },
   });
 }

@@ -56,7 +56,7 @@ export function show(page) {
       beside: h(
         "p",
         "summary muted",
-        "Try by hand what a test can do. Each action shows its curl command and its line of Go first.",
+        "Run test controls manually. Each action first shows the equivalent curl command and Go code.",
       ),
     },
     body,
@@ -75,14 +75,14 @@ export function show(page) {
         snapshotSection(page, snapshots),
         section(
           "Reset",
-          "An empty broker, as after its first start. Clients stay connected.",
+          "Return the broker to its initial state. Clients stay connected.",
           button(
             "Reset broker",
             simple(
               "Reset broker",
-              "This deletes all topics, records, groups, schemas, users and settings for good. Faults end, and the clock shows the machine's time.",
+              "This permanently deletes all topics, records, groups, schemas, users and settings. Faults are removed, and the clock returns to system time.",
               { method: "POST", path: "reset", go: "b.Reset(t)" },
-              "The broker is reset.",
+              "Reset the broker.",
               true,
             ),
           ),
@@ -97,11 +97,11 @@ export function show(page) {
 function effects(f) {
   const all = [
     f.error,
-    f.delay && `${f.delay} late`,
-    f.throttle && `pause for ${f.throttle}`,
+    f.delay && `delay ${f.delay}`,
+    f.throttle && `throttle ${f.throttle}`,
     f.close && `disconnect ${f.close}`,
-    f.noAnswer && "no answer",
-    f.observe && "only counted",
+    f.noAnswer && "no response",
+    f.observe && "observe only",
   ];
   /** On a phone an error's name breaks between its words. @param {string} text */
   const breakable = (text) => text.split(/(?=_)/).flatMap((word) => [h("wbr"), word]);
@@ -112,16 +112,16 @@ function effects(f) {
 const faultSection = (page, faults) =>
   section(
     "Faults",
-    "Requests that fail on purpose.",
+    "Make matching requests fail, stall or disconnect.",
     [
       faults.length > 0 &&
         button(
           "Remove all",
           simple(
             "Remove all faults",
-            "Requests are answered as ever again.",
+            "Requests are handled normally again.",
             { method: "DELETE", path: "faults", go: "b.RemoveFaults()" },
-            "The faults are removed.",
+            "Removed all faults.",
           ),
         ),
       button("New fault", () => addFault(), "primary"),
@@ -131,7 +131,7 @@ const faultSection = (page, faults) =>
       {
         label: "Faults",
         key: (f) => String(f.id),
-        empty: "No fault is set.",
+        empty: "There are no faults.",
         columns: [
           {
             head: "Requests",
@@ -155,9 +155,9 @@ const faultSection = (page, faults) =>
               ),
             ],
           },
-          { head: "What happens", look: "wrap", cell: effects },
-          { head: "Hit", look: "num s minor", cell: (f) => number(f.hits) },
-          { head: "Left", look: "num s minor", cell: (f) => (f.left < 0 ? "all" : number(f.left)) },
+          { head: "Effect", look: "wrap", cell: effects },
+          { head: "Hits", look: "num s minor", cell: (f) => number(f.hits) },
+          { head: "Remaining", look: "num s minor", cell: (f) => (f.left < 0 ? "all" : number(f.left)) },
           {
             head: "Actions",
             look: "s do",
@@ -169,7 +169,7 @@ const faultSection = (page, faults) =>
                   "Remove fault",
                   `Fault ${f.id} has hit ${count(f.hits, "request")}.`,
                   { method: "DELETE", path: `faults/${f.id}`, go: "f.Remove() // f is what b.Fail returned" },
-                  "The fault is removed.",
+                  "Removed the fault.",
                 ),
                 "small",
                 `Remove fault ${f.id}`,
@@ -197,19 +197,19 @@ function clockSection(clock) {
         title,
         text,
         { method: "POST", path: "clock", body: { [verb.toLowerCase()]: true }, go: `b.Clock().${verb}(t)` },
-        "The clock is set.",
+        "Updated the clock.",
       ),
     );
   const ahead = millisOf(clock.ahead);
   const moved = Math.abs(ahead) >= 1000;
   return section(
     "Clock",
-    "The time for sessions, transactions, retention and timestamps.",
+    "The time used for sessions, transactions, retention and timestamps.",
     [
-      (moved || clock.frozen) && move("Set back", "Reset", "The clock shows the machine's time again, and runs."),
+      (moved || clock.frozen) && move("Reset clock", "Reset", "The clock returns to system time and runs."),
       clock.frozen
-        ? move("Resume", "Resume", "The time runs on from where it stands.")
-        : move("Freeze", "Freeze", "No session times out while you look into a debugger."),
+        ? move("Resume", "Resume", "The clock continues from its current time.")
+        : move("Freeze", "Freeze", "The clock stops, so no session times out while you are debugging."),
       button("Advance", advance),
     ],
     h(
@@ -232,7 +232,7 @@ function advance() {
       content: field(
         "By",
         by,
-        "Such as 45s, 1h30m or 7d. What becomes due happens: sessions end, and old records are deleted.",
+        "For example 45s, 1h30m or 7d. Timeouts that fall due take effect: sessions expire and retention deletes records.",
       ),
     },
     () => ({
@@ -241,7 +241,7 @@ function advance() {
       body: { advance: by.value },
       go: `b.Clock().Advance(t, ${goDuration(by.value)})`,
     }),
-    (clock) => `The clock is advanced: ${clock.due.summary}.`,
+    (clock) => `Advanced the clock: ${clock.due.summary}.`,
   );
 }
 
@@ -255,22 +255,22 @@ function snapshotSection(page, snapshots) {
       {
         title: "Take a snapshot",
         confirm: "Take snapshot",
-        content: field("Name", name, "It takes the place of one with the same name."),
+        content: field("Name", name, "Replaces an existing snapshot with the same name."),
       },
       () => ({ method: "PUT", path: path(name.value), go: "snapshot := b.Snapshot(t)" }),
-      () => "The snapshot is taken.",
+      () => "Took the snapshot.",
     );
   };
   return section(
     "Snapshots",
-    "Everything that the broker holds, to come back to.",
+    "Save the broker's complete state and restore it later.",
     button("Take snapshot", take),
     table(
       page,
       {
         label: "Snapshots",
         key: (s) => s.name,
-        empty: "There is no snapshot.",
+        empty: "There are no snapshots.",
         columns: [
           {
             head: "Name",
@@ -288,9 +288,9 @@ function snapshotSection(page, snapshots) {
                   "Restore",
                   simple(
                     "Restore snapshot",
-                    `The broker holds what it held at ${s.name}. All that came since is deleted for good.`,
+                    `This restores snapshot ${s.name}. All later changes are permanently lost.`,
                     { method: "POST", path: `${path(s.name)}/restore`, go: "b.Restore(t, snapshot)" },
-                    "The snapshot is restored.",
+                    "Restored the snapshot.",
                     true,
                   ),
                   "small",
@@ -300,9 +300,9 @@ function snapshotSection(page, snapshots) {
                   "Delete",
                   simple(
                     "Delete snapshot",
-                    `The broker forgets ${s.name}.`,
+                    `This permanently deletes snapshot ${s.name}.`,
                     { method: "DELETE", path: path(s.name), go: "snapshot = nil // in Go, a snapshot is a []byte" },
-                    "The snapshot is deleted.",
+                    "Deleted the snapshot.",
                     true,
                   ),
                   "small",

@@ -30,7 +30,7 @@ export function show(page) {
     { title: topic, parent: "Topics", beside: summary, actions },
     tabs(page, [
       ["", "Records"],
-      ["readers", "Readers"],
+      ["readers", "Consumers"],
       ["partitions", "Partitions"],
       ["settings", "Settings"],
     ]),
@@ -85,7 +85,7 @@ function readers(page, topic) {
       groupTable(
         page,
         await get("topic/readers", { topic, ...page.pick("skip", "sort") }, signal),
-        "No group reads this topic.",
+        "No consumer group reads this topic.",
       ),
     ),
   );
@@ -110,8 +110,8 @@ const partitionTable = (page, t) =>
           cell: (p) =>
             p.replicas.map((id) => (p.isr.includes(id) ? badge(String(id)) : badge(`${id} out of sync`, "bad"))),
         },
-        { head: "First offset", look: "num m minor", cell: (p) => number(p.start) },
-        { head: "Next offset", look: "num m", cell: (p) => number(p.end) },
+        { head: "Start offset", look: "num m minor", cell: (p) => number(p.start) },
+        { head: "End offset", look: "num m", cell: (p) => number(p.end) },
         { head: "Size", look: "num s minor", cell: (p) => bytes(p.bytes) },
       ],
     },
@@ -145,7 +145,7 @@ function settings(page, topic) {
           {
             label: "Settings",
             key: (s) => s.name,
-            empty: "No setting has that in its name or description.",
+            empty: "No setting matches.",
             columns: [
               {
                 head: "Setting",
@@ -185,7 +185,7 @@ function changeSetting(topic, s) {
     content: [
       h("p", {}, s.doc),
       field("Value", value, meaning),
-      s.own && h("label", "check", reset, "Use the broker's default again"),
+      s.own && h("label", "check", reset, "Revert to the broker's default"),
     ],
     changed() {
       value.disabled = reset.checked;
@@ -194,7 +194,7 @@ function changeSetting(topic, s) {
     async run() {
       await post("topic/settings", { topic }, { name: s.name, value: reset.checked ? null : value.value.trim() });
       scrollTo(0, 0); // changed settings come first
-      return `${s.name} is changed.`;
+      return `Updated ${s.name}.`;
     },
   });
 }
@@ -206,12 +206,12 @@ function addPartitions(t) {
     title: `Add partitions to ${t.name}`,
     confirm: "Add partitions",
     content: [
-      field("Partitions in all", total),
-      h("p", {}, "Keys then go to other partitions than before. Partitions can't be removed again."),
+      field("Total partitions", total),
+      h("p", {}, "This changes which partition a key is written to. Partitions cannot be removed later."),
     ],
     async run() {
       await post("topic/partitions", { topic: t.name }, { count: Number(total.value) });
-      return `${t.name} has ${count(Number(total.value), "partition")}.`;
+      return `${t.name} now has ${count(Number(total.value), "partition")}.`;
     },
   });
 }
@@ -222,8 +222,8 @@ const emptyTopic = (t) =>
     title: `Delete the records of ${t.name}?`,
     confirm: "Delete records",
     danger: true,
-    content: h("p", {}, `This deletes ${count(t.records, "record")} for good. The topic and its settings stay.`),
-    run: () => post("topic/empty", { topic: t.name }, {}).then(() => `${t.name} is empty.`),
+    content: h("p", {}, `This permanently deletes ${count(t.records, "record")}. The topic and its settings remain.`),
+    run: () => post("topic/empty", { topic: t.name }, {}).then(() => `Deleted the records of ${t.name}.`),
   });
 
 /** @param {Topic} t */
@@ -235,11 +235,11 @@ const deleteTopic = (t) =>
     content: h(
       "p",
       {},
-      `This deletes the topic with ${count(t.records, "record")} for good, and the offsets that groups have in it.`,
+      `This permanently deletes the topic, its ${count(t.records, "record")} and the committed offsets for it.`,
     ),
     async run() {
       await remove("topic", { topic: t.name });
       location.hash = href("topics");
-      return `Topic ${t.name} is deleted.`;
+      return `Deleted topic ${t.name}.`;
     },
   });

@@ -18,7 +18,7 @@ const rowPixels = 36;
 /** @param {Topic} t */
 export const topicBadges = (t) => [
   t.internal && badge("internal"),
-  t.troubled ? badge(`${count(t.troubled, "partition")} in trouble`, "bad") : null,
+  t.troubled ? badge(count(t.troubled, "unhealthy partition"), "bad") : null,
 ];
 
 /** @param {import("./page.js").Page} page */
@@ -42,8 +42,8 @@ export function show(page) {
           key: (t) => t.name,
           open: (t) => href("topics", t.name),
           empty: page.get("q")
-            ? "No topic has that in its name."
-            : `There are no topics yet. The broker listens at ${about.addresses.join(", ")}.`,
+            ? "No topic matches."
+            : `There are no topics yet. The broker is listening on ${about.addresses.join(", ")}.`,
           columns: [
             { head: "Name", sort: "", look: "wrap", cell: (t) => [t.name, ...topicBadges(t)] },
             { head: "Partitions", sort: "partitions", look: "num s minor", cell: (t) => number(t.partitions) },
@@ -59,9 +59,9 @@ export function show(page) {
               look: "num s minor",
               cell: (t) => (t.bytes ? bytes(t.bytes) : muted("0 B")),
             },
-            { head: "Read by", look: "num m minor", cell: (t) => t.readers > 0 && count(t.readers, "group") },
+            { head: "Consumers", look: "num m minor", cell: (t) => t.readers > 0 && count(t.readers, "group") },
             {
-              head: "Most lag",
+              head: "Max lag",
               sort: "lag",
               look: "num m minor",
               cell: (t) => t.readers > 0 && (t.lag ? number(t.lag) : muted("0")),
@@ -93,8 +93,8 @@ async function createTopic() {
   const replicas = input("", { type: "number", min: 1, max: 1000, placeholder: "Default" });
   const policy = select([
     ["", "Default"],
-    ["delete", "Delete them after a time"],
-    ["compact", "Keep the newest of each key"],
+    ["delete", "Delete: remove old records"],
+    ["compact", "Compact: keep the latest record per key"],
   ]);
   dialog({
     title: "New topic",
@@ -102,7 +102,7 @@ async function createTopic() {
     content: [
       field("Name", name),
       h("div", "row", field("Partitions", partitions), field("Replicas", replicas)),
-      field("Old records", policy),
+      field("Cleanup policy", policy),
     ],
     async run() {
       const topic = name.value.trim();
@@ -117,7 +117,7 @@ async function createTopic() {
         },
       );
       location.hash = href("topics", topic);
-      return `Topic ${topic} is created.`;
+      return `Created topic ${topic}.`;
     },
   });
 }

@@ -102,7 +102,7 @@ func (c *Catalog) context(name string) *context {
 func (c *Catalog) Apply(r Record) error {
 	k, ours, err := decodeKey(r.Key)
 	if err != nil {
-		return fmt.Errorf("its key: %w", err)
+		return fmt.Errorf("invalid key: %w", err)
 	}
 	if !ours {
 		if err := r.checkSequence(); err != nil {
@@ -145,16 +145,16 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 	}
 	value, foreign, err := decodeSchema(r.Value)
 	if err != nil {
-		return fmt.Errorf("its value: %w", err)
+		return fmt.Errorf("invalid value: %w", err)
 	}
 	x := c.context(contextOf(k.Subject))
 	x.highestID = max(x.highestID, value.ID)
 	e := x.ids[value.ID]
 	switch {
 	case k.Subject == "" || k.Version < 1 || value.ID < 0 || value.Text == "":
-		return errors.New("it lacks a subject, a version, an id or a schema")
+		return errors.New("the subject, version, ID or schema is missing")
 	case e != nil && e.Text != value.Text:
-		return fmt.Errorf("id %d stands for another schema", value.ID)
+		return fmt.Errorf("ID %d already belongs to another schema", value.ID)
 	}
 	if !ours || c.spellings[k] != nil {
 		c.spellings.note(k, r, old != nil)
@@ -251,7 +251,7 @@ func (c *Catalog) applyDeleteSubject(name string, r Record) error {
 	}
 	value := deleteSubjectValue{Version: math.MaxInt32} // without a version, all are deleted
 	if err := json.Unmarshal(r.Value, &value); err != nil {
-		return fmt.Errorf("its value: %w", err)
+		return fmt.Errorf("invalid value: %w", err)
 	}
 	if value.HighestID > 0 {
 		x := c.context(contextOf(name))

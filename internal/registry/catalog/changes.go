@@ -99,13 +99,13 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 	case DeleteContext:
 		return c.deleteContext(contextOf(name))
 	}
-	return Decision{}, Refuse(ForwardingFailed, "This broker doesn't know the change %q", change.Kind)
+	return Decision{}, Refuse(ForwardingFailed, "This broker does not support the operation %q", change.Kind)
 }
 
 func (c *Catalog) checkRoom() error {
 	if c.versions+len(c.settings)+len(c.modes) >= maxItems || c.storedBytes >= maxStoredBytes {
-		return Refuse(NotPermitted, "The registry is full (allowed: %d versions and settings, %d MiB of schemas); delete "+
-			"some permanently", maxItems, maxStoredBytes>>20)
+		return Refuse(NotPermitted, "The registry has reached its limit of %d versions and settings or %d MiB of "+
+			"schemas. Delete some permanently", maxItems, maxStoredBytes>>20)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (c *Catalog) incompatibilities(n *candidate, earlier []*version) (reasons [
 		if v.Type != n.Type {
 			reasons = []string{"Incompatible because of different schema type"}
 		} else if old, err := c.parser().stored(v.entry); err != nil {
-			reasons = []string{fmt.Sprintf("The earlier schema can't be parsed: %v", err)}
+			reasons = []string{fmt.Sprintf("The earlier schema cannot be parsed: %v", err)}
 		} else {
 			if level.backward() {
 				reasons = schema.Backward(n.parsed, old, policy)

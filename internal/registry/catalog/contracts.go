@@ -172,9 +172,9 @@ func checkRules(rules []Rule, modes []string) error {
 		case r.Type == "":
 			return Refuse(InvalidRules, "Missing type of rule '%s'", r.Name)
 		case r.Kind != "" && r.Kind != "TRANSFORM" && r.Kind != "CONDITION":
-			return Refuse(InvalidRules, "Rule '%s' has the kind '%s' (allowed: TRANSFORM, CONDITION)", r.Name, r.Kind)
+			return Refuse(InvalidRules, "Rule '%s' has the kind '%s', which must be TRANSFORM or CONDITION", r.Name, r.Kind)
 		case r.Mode != "" && !slices.Contains(modes, r.Mode):
-			return Refuse(InvalidRules, "Rule '%s' has the mode '%s' (allowed in its list: %v)", r.Name, r.Mode, modes)
+			return Refuse(InvalidRules, "Rule '%s' has the mode '%s', which must be one of %v", r.Name, r.Mode, modes)
 		}
 		names[r.Name] = true
 	}

@@ -12,7 +12,7 @@ import (
 // Nearly all of a large topic is the escaped text of schemas, which encoding/json reads less than half as fast as this.
 // So SCHEMA values are split into their fields here, and only what is nested or unusual is left to that package.
 
-var errNoObject = errors.New("it is no JSON object")
+var errNoObject = errors.New("not a JSON object")
 
 // decodeKey reads a key. ours says that it is known to have the bytes that we would write.
 func decodeKey(b []byte) (k key, ours bool, err error) {

@@ -41,10 +41,10 @@ func (c *Catalog) applyMode(k key, r Record) error {
 	}
 	var value modeValue
 	if err := json.Unmarshal(r.Value, &value); err != nil {
-		return fmt.Errorf("its value: %w", err)
+		return fmt.Errorf("invalid value: %w", err)
 	}
 	if !value.Mode.valid() {
-		return fmt.Errorf("there is no mode %q", value.Mode)
+		return fmt.Errorf("unknown mode %q", value.Mode)
 	}
 	c.modes[k.Subject] = value.Mode
 	return nil

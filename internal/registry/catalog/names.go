@@ -67,7 +67,7 @@ func checkScope(name string) error {
 	_, subject := Split(name)
 	switch {
 	case len(name) > maxSubjectBytes:
-		return Refuse(InvalidSubject, "The subject's name has %d bytes (allowed: %d).", len(name), maxSubjectBytes)
+		return Refuse(InvalidSubject, "The subject name has %d bytes; the limit is %d.", len(name), maxSubjectBytes)
 	case !utf8.ValidString(name), strings.ContainsFunc(name, unicode.IsControl), strings.HasPrefix(name, AllContexts),
 		subject == "__GLOBAL", subject == "__EMPTY", subject == highestIDSubject,
 		strings.HasPrefix(subject, archiveSubject):

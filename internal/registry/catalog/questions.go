@@ -264,7 +264,7 @@ func (c *Catalog) Parsed(v Version) (s *schema.Schema, err error) {
 		s, err = c.parser().stored(c.entry(contextOf(v.Subject), v.ID))
 	}
 	if err != nil {
-		return nil, Refuse(InvalidSchema, "The stored schema %d can't be parsed: %v", v.ID, err)
+		return nil, Refuse(InvalidSchema, "The stored schema %d cannot be parsed: %v", v.ID, err)
 	}
 	return s, nil
 }
@@ -313,7 +313,7 @@ func (c *Catalog) Formatted(v Version, format string) (string, error) {
 	}
 	text, err := s.Format(format)
 	if err != nil {
-		return "", Refuse(InvalidSchema, "Schema %d can't be given as %s: %v", v.ID, format, err)
+		return "", Refuse(InvalidSchema, "Schema %d cannot be converted to the format %s: %v", v.ID, format, err)
 	}
 	return text, nil
 }

@@ -40,7 +40,8 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 	}
 	switch n.tidy(); {
 	case n.Type != schema.Avro && n.Type != schema.Protobuf && n.Type != schema.JSON:
-		return nil, Refuse(InvalidSchema, "Invalid schema type %s (allowed: AVRO, PROTOBUF, JSON)", shortened(string(n.Type)))
+		return nil, Refuse(InvalidSchema, "Invalid schema type %s. It must be AVRO, PROTOBUF or JSON",
+			shortened(string(n.Type)))
 	case strings.TrimSpace(n.Text) == "":
 		return nil, Refuse(InvalidSchema, "Empty schema")
 	}
@@ -189,7 +190,7 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 		there := v.public()
 		return Decision{Outcome: Outcome{Version: &there}}, nil
 	case mode == Import && n.ID <= 0:
-		return Decision{}, Refuse(NotPermitted, "Subject %s is in import mode: a schema needs an id", name)
+		return Decision{}, Refuse(NotPermitted, "Subject %s is in import mode, so the request must have an id", name)
 	case mode == ReadWrite && n.ID > 0:
 		return Decision{}, Refuse(NotPermitted, "Subject %s is not in import mode", name)
 	}
@@ -289,7 +290,7 @@ func (c *Catalog) imported(n *candidate) (d Decision, err error) {
 		e = taken
 	}
 	if old := c.subjects[n.subject].version(number); old != nil && old.entry != e {
-		return d, Refuse(NotPermitted, "Subject %s has a version %d with another schema", n.subject, number)
+		return d, Refuse(NotPermitted, "Subject %s already has a version %d with a different schema", n.subject, number)
 	}
 	return c.addition(n.subject, number, e), nil
 }

@@ -71,10 +71,10 @@ func (c *Catalog) applySettings(k key, r Record) error {
 	}
 	s := &storedSettings{}
 	if err := cmp.Or(json.Unmarshal(r.Value, &s.Settings), json.Unmarshal(r.Value, &s.fields)); err != nil {
-		return fmt.Errorf("its value: %w", err)
+		return fmt.Errorf("invalid value: %w", err)
 	}
 	if s.Level != "" && !s.Level.valid() {
-		return fmt.Errorf("there is no level %q", s.Level)
+		return fmt.Errorf("unknown compatibility level %q", s.Level)
 	}
 	c.settings[k.Subject] = s
 	return nil
@@ -188,7 +188,7 @@ func checkSettings(f fields) error {
 	}
 	switch {
 	case err != nil:
-		return Refuse(400, "The settings can't be read: %v", err)
+		return Refuse(400, "Invalid config: %v", err)
 	case f["compatibilityLevel"] != nil && string(f["compatibilityLevel"]) != "null" && !s.Level.valid():
 		return Refuse(InvalidLevel, "Invalid compatibility level. Valid values are none, backward, forward, full, "+
 			"backward_transitive, forward_transitive, and full_transitive")

@@ -115,7 +115,7 @@ func TestClient_WorksWithARegistryThatAnswersLittle(t *testing.T) {
 		t.Error(v, err)
 	}
 	_, err := c.Check(t.Context(), "new", Definition{Text: "{"})
-	wantError(t, err, "isn't JSON")
+	wantError(t, err, "is not valid JSON")
 	if _, err := c.Newest(t.Context(), "new"); !errors.Is(err, serde.ErrNotFound) {
 		t.Error(err)
 	}
@@ -134,7 +134,7 @@ func TestClient_FollowsReferencesInTheirContext(t *testing.T) {
 }
 
 func TestClient_ReferencesWithoutEndAreRefused(t *testing.T) {
-	for step, part := range []string{"lead back to it", "more than 2000 schemas"} {
+	for step, part := range []string{"form a cycle", "more than 2000 schemas"} {
 		version := 1
 		_, err := connect(t, "registry.test", func(w http.ResponseWriter, _ *http.Request) {
 			version += step

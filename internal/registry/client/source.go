@@ -107,7 +107,7 @@ func (r *resolution) parse(ctx context.Context, subject string, d Definition, pa
 func (r *resolution) fetch(ctx context.Context, at place) (*schema.Schema, error) {
 	if s, met := r.parsed[at]; met {
 		if s == nil {
-			return nil, fmt.Errorf("the references of version %d of %.200q lead back to it", at.version, at.subject)
+			return nil, fmt.Errorf("the references of version %d of %.200q form a cycle", at.version, at.subject)
 		}
 		return s, nil
 	}

@@ -126,14 +126,14 @@ func (q *request) body(into any) error {
 		field := strings.TrimPrefix(strings.TrimPrefix(wrong.Field, "Draft."), "Content.")
 		switch field {
 		case "":
-			return catalog.Refuse(http.StatusBadRequest, "The request's body must be a JSON object, and its numbers whole ones")
+			return catalog.Refuse(http.StatusBadRequest, "The request body must be a JSON object, and its numbers must be integers")
 		case "schema":
 			return catalog.Refuse(http.StatusBadRequest, "The field schema must be a string that holds the schema's text")
 		}
-		return catalog.Refuse(http.StatusBadRequest, "The field %s can't be this %s", field, wrong.Value)
+		return catalog.Refuse(http.StatusBadRequest, "Invalid value for field %s: %s", field, wrong.Value)
 	}
 	if err != nil {
-		return catalog.Refuse(http.StatusBadRequest, "The request's body can't be read: %v", err)
+		return catalog.Refuse(http.StatusBadRequest, "Invalid request body: %v", err)
 	}
 	return nil
 }
@@ -147,8 +147,8 @@ func (q *request) draft() (catalog.Draft, error) {
 	}
 	err := q.body(&body)
 	if err == nil && len(body.TagsToAdd)+len(body.TagsToRemove) > 0 {
-		err = catalog.Refuse(catalog.InvalidSchema, "Tags can't be added to a schema here: write them into its text, or "+
-			"into metadata.tags")
+		err = catalog.Refuse(catalog.InvalidSchema, "schemaTagsToAdd and schemaTagsToRemove are not supported. Put the "+
+			"tags into the schema or into metadata.tags")
 	}
 	return body.Draft, err
 }

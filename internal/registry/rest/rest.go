@@ -142,14 +142,14 @@ func (h *Handler) admitBody(r *http.Request) (release func(), err error) {
 		ctx, cancel := context.WithTimeout(r.Context(), budgetTime)
 		defer cancel()
 		if h.bodies.Acquire(ctx, weight) != nil {
-			return nil, catalog.Refuse(http.StatusServiceUnavailable, "Too many requests at the same time; try again")
+			return nil, catalog.Refuse(http.StatusServiceUnavailable, "Too many concurrent requests. Try again later")
 		}
 	}
 	return func() { h.bodies.Release(weight) }, nil
 }
 
 func bodyTooLarge() error {
-	return catalog.Refuse(catalog.TooLarge, "The request is too large (allowed: %d MiB)", maxBodyBytes>>20)
+	return catalog.Refuse(catalog.TooLarge, "The request is larger than the limit of %d MiB", maxBodyBytes>>20)
 }
 
 func statusError(status int) error {

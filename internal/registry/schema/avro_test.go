@@ -44,7 +44,7 @@ func TestAvro_OwnAttributesInAnotherOrderAreTheSameSchema(t *testing.T) {
 func TestAvro_RefusesInvalidSchemas(t *testing.T) {
 	refused(t, schema.Avro, map[string]string{
 		"'int' 'int'":                            "line 1, column 7",
-		"5":                                      "is no type",
+		"5":                                      "is not a type",
 		"'Nobody'":                               "neither in the schema nor in a reference",
 		"{'type':{'type':'int'}}":                "needs \"type\"",
 		"{'type':'array'}":                       "needs \"items\"",
@@ -53,17 +53,17 @@ func TestAvro_RefusesInvalidSchemas(t *testing.T) {
 		"['int',{'type':'int','a':1}]":           "int twice",
 		"{'type':'fixed','name':'F','size':-1}":  "size",
 		"{'type':'fixed','name':'int','size':1}": "primitive",
-		"{'type':'fixed','name':'F','namespace':'a-b','size':1}":           "is no name",
+		"{'type':'fixed','name':'F','namespace':'a-b','size':1}":           "is not a valid name",
 		"{'type':'enum','name':'E','symbols':['A','A']}":                   "A twice",
-		"{'type':'enum','name':'E','symbols':['1']}":                       "is no name",
+		"{'type':'enum','name':'E','symbols':['1']}":                       "is not a valid name",
 		"{'type':'enum','name':'E','symbols':['A'],'default':'B'}":         "none of its symbols",
 		record("{'name':'a','type':'int'},{'name':'a','type':'int'}"):      "a twice",
-		record("{'name':'é','type':'int'}"):                                "is no name",
+		record("{'name':'é','type':'int'}"):                                "is not a valid name",
 		record("{'name':'a'}"):                                             "needs a \"type\"",
 		record("{'name':'a','type':'int','order':'up'}"):                   "is no order",
-		record("{'name':'a','type':'long','default':1.5}"):                 "doesn't fit",
-		record("{'name':'a','type':'int','default':2147483648}"):           "doesn't fit",
-		record("{'name':'a','type':['int','string'],'default':null}"):      "doesn't fit",
+		record("{'name':'a','type':'long','default':1.5}"):                 "does not match",
+		record("{'name':'a','type':'int','default':2147483648}"):           "does not match",
+		record("{'name':'a','type':['int','string'],'default':null}"):      "does not match",
 		record("{'name':'a','type':{'type':'fixed','name':'R','size':1}}"): "defined twice",
 	})
 }
@@ -201,15 +201,15 @@ func TestAvro_TakesJSONAsPeopleWriteIt(t *testing.T) {
 	for text, part := range map[string]string{
 		"{}":                       `the field "id" of the record R is missing`,
 		"{'id':1,'nite':''}":       `no field "nite"`,
-		"{'id':1.5}":               "at /id: 1.5 doesn't fit the type long",
-		"{'id':1e999999999999}":    "doesn't fit",
-		"{'id':1,'note':5}":        "at /note: 5 doesn't fit the type [string, null]",
+		"{'id':1.5}":               "at /id: 1.5 does not match the type long",
+		"{'id':1e999999999999}":    "does not match",
+		"{'id':1,'note':5}":        "at /note: 5 does not match the type [string, null]",
 		"{'id':1,'state':'LOST'}":  "[NEW PAID]",
-		"{'id':1,'sum':0.001}":     "of 4 digits, 2 of them after the point",
+		"{'id':1,'sum':0.001}":     "of 4 digits, 2 of them after the decimal point",
 		"{'id':1,'sum':100}":       "of 4 digits",
 		"{'id':1,'at':'tomorrow'}": "1970-01-01T00:00:00Z",
-		"{'id':1,'at':'2024-03-01T12:00:00.0001Z'}": "doesn't fit",
-		"{id:1}": "isn't JSON",
+		"{'id':1,'at':'2024-03-01T12:00:00.0001Z'}": "does not match",
+		"{id:1}": "is not valid JSON",
 	} {
 		_, err := s.FromJSON([]byte(js(text)), nil, schema.Readable)
 		wantError(t, err, part)
@@ -224,17 +224,17 @@ func TestAvro_ReadsBlocksThatTellTheirSize(t *testing.T) {
 
 func TestAvro_SaysWhereARecordDoesNotFit(t *testing.T) {
 	for _, c := range []struct{ typ, data, part string }{
-		{record("{'name':'a','type':{'type':'array','items':'string'}}"), "04000a78", "at /a/1: the data ends too early"},
+		{record("{'name':'a','type':{'type':'array','items':'string'}}"), "04000a78", "at /a/1: the data is truncated"},
 		{"'int'", "0000", "1 bytes are left"},
 		{"'int'", "8080808010", "too large for an int"},
 		{"'long'", "ffffffffffffffffffff01", "more than 64 bits"},
-		{"'string'", "01", "-1 is no length"},
-		{"'string'", "feffffffffffffffff01", "ends too early"},
-		{"'string'", "02ff", "isn't UTF-8"},
-		{"'boolean'", "02", "no boolean"},
+		{"'string'", "01", "-1 is not a valid length"},
+		{"'string'", "feffffffffffffffff01", "is truncated"},
+		{"'string'", "02ff", "is not valid UTF-8"},
+		{"'boolean'", "02", "not a boolean"},
 		{"['null']", "02", "no index 1"},
 		{"{'type':'array','items':'null'}", "feffffffffffffffff01", "the limit for a record of its size"},
-		{record("{'name':'a','type':'R'}"), "", "nests deeper"},
+		{record("{'name':'a','type':'R'}"), "", "nested deeper"},
 	} {
 		data, _ := hex.DecodeString(c.data)
 		_, err := parse(t, schema.Avro, c.typ).ToJSON(data, nil, schema.Readable)

@@ -22,9 +22,9 @@ func TestBounds_HostileSchemasAreRefused(t *testing.T) {
 		typ        schema.Type
 		text, part string
 	}{
-		{"deep Avro", schema.Avro, nested(1001, "{'type':'array','items':", "'int'", "}"), "nests deeper"},
+		{"deep Avro", schema.Avro, nested(1001, "{'type':'array','items':", "'int'", "}"), "nested deeper"},
 		{"Avro that is deep only in print", schema.Avro,
-			"[" + repeat(500, "{'type':'record','name':'R%d','fields':[{'name':'a','type':'R%d'}]}", ",") + ",{'type':'fixed','name':'R500','size':1}]", "nests deeper"},
+			"[" + repeat(500, "{'type':'record','name':'R%d','fields':[{'name':'a','type':'R%d'}]}", ",") + ",{'type':'fixed','name':'R500','size':1}]", "nested deeper"},
 		{"a long namespace", schema.Avro, "{'type':'fixed','name':'F','size':1,'namespace':'" + long + "'}", "longer than"},
 		{"a default that holds itself", schema.Avro, record("{'name':'a','type':'R','default':{}}"), "can't be checked"},
 		{"many long names", schema.Avro,
@@ -33,7 +33,7 @@ func TestBounds_HostileSchemasAreRefused(t *testing.T) {
 		{"many parts", schema.JSON, "{'anyOf':[" + strings.Repeat("true,", 200_000) + "{}]}", "parts"},
 		{"many long URIs", schema.JSON, "{'$id':'" + long[:2000] + "','anyOf':[" + strings.Repeat("{'$ref':'#'},",
 			9000) + "{}]}", "URIs together"},
-		{"many tokens", schema.Protobuf, "package a" + strings.Repeat(";", 500_000), "words and signs"},
+		{"many tokens", schema.Protobuf, "package a" + strings.Repeat(";", 500_000), "tokens"},
 		{"options for many ranges", schema.Protobuf, "message M { extensions " + repeat(4000, "%[2]d",
 			",") + " [(a) = 1]; }", "share their options"},
 		{"reserved names on one line", schema.Protobuf, "message M {" + repeat(4000, "reserved 'n%[1]d';", "") + "}",
@@ -43,7 +43,7 @@ func TestBounds_HostileSchemasAreRefused(t *testing.T) {
 		{"a wide print", schema.Protobuf, "option a = " + nested(95, "{a:", "["+strings.Repeat("1,", 90_000)+"1]",
 			"}") + ";", "print is longer"},
 		{"a long number", schema.JSON, "{'maximum':" + strings.Repeat("9", 1001) + "}", "more than 1000 characters"},
-		{"very deep JSON", schema.JSON, nested(20000, "{'not':", "{}", "}"), "nests deeper"},
+		{"very deep JSON", schema.JSON, nested(20000, "{'not':", "{}", "}"), "nested deeper"},
 		{"a growing $id", schema.JSON, nested(500, "{'$id':'abcdef/','not':", "{}", "}"), "URI is longer"},
 		{"patterns that unfold", schema.JSON, "{'anyOf':[" + repeat(300, "{'pattern':'%d(abc%d){1000}'}", ",") + "]}",
 			"patterns are too large"},
@@ -156,7 +156,7 @@ func TestBounds_HostileProtobufRecordsAreRefused(t *testing.T) {
 	_, err := events.ToJSON(deep, nil, schema.Readable)
 	wantError(t, err, "recursion")
 	_, err = events.ToJSON(anys, nil, schema.Readable)
-	wantError(t, err, "nests deeper")
+	wantError(t, err, "nested deeper")
 
 	wide := parse(t, schema.Protobuf, proto3+"message L { repeated M m = 1; } message M {"+repeat(1000,
 		"int32 f%d = %d;", "")+"}")

@@ -23,22 +23,22 @@ func TestJSON_PrintsWithoutSpacesAndSortsOnRequest(t *testing.T) {
 
 func TestJSON_RefusesInvalidSchemas(t *testing.T) {
 	refused(t, schema.JSON, map[string]string{
-		"{'type':'string'":                     "isn't JSON",
-		"[]":                                   "an array is no schema",
-		"{'properties':{'a':{'type':'text'}}}": `at #/properties/a/type: "text" is no type`,
-		"{'properties':{'a':'string'}}":        "is no schema",
-		"{'required':true}":                    "isn't of the type array",
-		"{'minLength':-1}":                     "no whole number",
-		"{'maximum':'5'}":                      "isn't of the type number",
+		"{'type':'string'":                     "is not valid JSON",
+		"[]":                                   "an array is not a schema",
+		"{'properties':{'a':{'type':'text'}}}": `at #/properties/a/type: "text" is not a type`,
+		"{'properties':{'a':'string'}}":        "is not a schema",
+		"{'required':true}":                    "is not of type array",
+		"{'minLength':-1}":                     "non-negative integer",
+		"{'maximum':'5'}":                      "is not of type number",
 		"{'multipleOf':0}":                     "greater than 0",
 		"{'pattern':'('}":                      "not a valid regular expression",
 		"{'pattern':'[z-a]'}":                  "not a valid regular expression",
-		"{'format':1}":                         "isn't of the type string",
+		"{'format':1}":                         "is not of type string",
 		"{'exclusiveMinimum':true}":            "a number in later drafts",
 		"{'$ref':'#/definitions/none'}":        "neither in the schema nor among its references",
 		"{'$ref':'file:///etc/passwd'}":        "neither in the schema nor among its references",
 		"{'$ref':'https://example.invalid/a'}": "neither in the schema nor among its references",
-		"{'not':{'$ref':'#/$defs/a'},'$defs':{'a':{'$ref':'#/not'}}}": "in a circle",
+		"{'not':{'$ref':'#/$defs/a'},'$defs':{'a':{'$ref':'#/not'}}}": "part of a cycle",
 	})
 }
 
@@ -63,7 +63,7 @@ func TestJSON_FindsReferencesByNameAndByID(t *testing.T) {
 	} {
 		s := parse(t, schema.JSON, user, ref(name, id))
 		_, err := s.FromJSON([]byte("[1,true]"), nil, schema.Readable)
-		wantError(t, err, "at /1: true isn't of the type integer")
+		wantError(t, err, "at /1: true is not of type integer")
 		other := parse(t, schema.JSON, user, ref(name, parse(t, schema.JSON, strings.ReplaceAll(text, "integer", "number"))))
 		wantText(t, reasonNames(schema.Forward(other, s, schema.Strict)), "TYPE_NARROWED")
 	}
@@ -71,38 +71,38 @@ func TestJSON_FindsReferencesByNameAndByID(t *testing.T) {
 
 func TestJSON_ChecksRecords(t *testing.T) {
 	for _, c := range []struct{ keywords, good, bad, part string }{
-		{"'type':['integer','null']", "1.0", "1.5", "isn't of the type integer or null"},
-		{"'enum':[{'a':1,'b':2}]", "{'b':2.0,'a':1}", "{'a':1}", "none of the values"},
-		{"'maximum':9007199254740992", "9007199254740992", "9007199254740993", "beyond maximum"},
-		{draft4 + "'minimum':0,'exclusiveMinimum':true", "1e-999999", "0", "beyond exclusiveMinimum 0"},
-		{"'multipleOf':0.01", "1e999999999", "0.075", "no multiple of 0.01"},
-		{"'maxLength':1", "'😀'", "'ab'", "beyond maxLength 1"},
-		{`'pattern':'^\\u00e9'`, "'é!'", "'e'", "doesn't match"},
-		{"'pattern':'^(?!a)'", "'b'", "'a'", "doesn't match"},
-		{"'pattern':'^[a-z]{1,2048}$'", "'abc'", "'123'", "doesn't match"},
+		{"'type':['integer','null']", "1.0", "1.5", "is not of type integer or null"},
+		{"'enum':[{'a':1,'b':2}]", "{'b':2.0,'a':1}", "{'a':1}", "not one of the values"},
+		{"'maximum':9007199254740992", "9007199254740992", "9007199254740993", "violates maximum"},
+		{draft4 + "'minimum':0,'exclusiveMinimum':true", "1e-999999", "0", "violates exclusiveMinimum 0"},
+		{"'multipleOf':0.01", "1e999999999", "0.075", "not a multiple of 0.01"},
+		{"'maxLength':1", "'😀'", "'ab'", "violates maxLength 1"},
+		{`'pattern':'^\\u00e9'`, "'é!'", "'e'", "does not match"},
+		{"'pattern':'^(?!a)'", "'b'", "'a'", "does not match"},
+		{"'pattern':'^[a-z]{1,2048}$'", "'abc'", "'123'", "does not match"},
 		{"'not':{'pattern':'^(?=a)'}", "'b'", "'a'", `"not"`},
 		{"'oneOf':[{'pattern':'^(?=a)'},{'pattern':'^(?!a)b'}]", "'a'", "'c'", "no branch"},
-		{`'pattern':'^(.)\\1$'`, "'aa'", "'ab'", "doesn't match"},
-		{`'pattern':'^\\s.$'`, "'\u00a0a'", `' \r'`, "doesn't match"},
-		{`'pattern':'^(?<!x)\\p{Lu}+$'`, "'ÄÖ'", "'p{Lu}'", "doesn't match"},
-		{"'pattern':'(?i)^é$'", "'É'", "'e'", "doesn't match"},
+		{`'pattern':'^(.)\\1$'`, "'aa'", "'ab'", "does not match"},
+		{`'pattern':'^\\s.$'`, "'\u00a0a'", `' \r'`, "does not match"},
+		{`'pattern':'^(?<!x)\\p{Lu}+$'`, "'ÄÖ'", "'p{Lu}'", "does not match"},
+		{"'pattern':'(?i)^é$'", "'É'", "'e'", "does not match"},
 		{"'patternProperties':{'^(?!x)':true},'additionalProperties':false", "{'y':1}", "{'x':1}", `has the property "x"`},
 		{`'not':{'pattern':'\\p{javaLowerCase}','type':'string'}`, "1", "'a'", "cannot be evaluated"},
 		{"'not':{'pattern':'^(?!x)(a|aa)+$'}", "'b'", "'" + strings.Repeat("a", 80) + "!'", "too much backtracking"},
 		{draft2020 + "'$id':'https://example.invalid/strict','$ref':'tree','$dynamicAnchor':'node','required':['id']," +
 			"'$defs':{'tree':{'$id':'tree','$dynamicAnchor':'node','properties':{'child':{'$dynamicRef':'#node'}}}}",
-			"{'id':1,'child':{'id':2}}", "{'id':1,'child':{}}", `at /child: an object lacks the required property "id"`},
+			"{'id':1,'child':{'id':2}}", "{'id':1,'child':{}}", `at /child: an object is missing the required property "id"`},
 		{"'uniqueItems':true", "[1,'1']", "[1,1.0]", "at /1: 1.0 is in the array twice"},
-		{"'items':[true],'additionalItems':false", "[1]", "[1,2]", "at /1: 2 isn't allowed"},
-		{"'required':['a']", "{'a':null}", "{}", `lacks the required property "a"`},
+		{"'items':[true],'additionalItems':false", "[1]", "[1,2]", "at /1: 2 is not allowed"},
+		{"'required':['a']", "{'a':null}", "{}", `is missing the required property "a"`},
 		{"'patternProperties':{'^x':true},'additionalProperties':false", "{'x1':1}", "{'y':1}", `has the property "y"`},
 		{"'dependencies':{'a':['b']}", "{'b':1}", "{'a':1}", `required property "b"`},
-		{"'oneOf':[{'type':'null'},{'type':'object','properties':{'a':{'type':'string'}}}]", "null", "{'a':1}", "at /a: 1 isn't"},
+		{"'oneOf':[{'type':'null'},{'type':'object','properties':{'a':{'type':'string'}}}]", "null", "{'a':1}", "at /a: 1 is not"},
 		{"'oneOf':[{'minimum':1},{'maximum':3}]", "4", "2", "more than one branch"},
 		{"'if':{'minimum':5},'then':{'const':7},'else':{'not':{'const':0}}", "7", "0", `"not"`},
 		{"'items':{'$ref':'#','maxItems':0},'type':'array'", "[[[]]]", "[[1]]", "at /0/0"},
-		{draft2020 + "'items':{'$ref':'#','maxItems':0}", "[[]]", "[[[]]]", "beyond maxItems"},
-		{draft2020 + "'contains':{'const':1},'maxContains':1", "[1,2]", "[1,1]", `fit "contains": 2`},
+		{draft2020 + "'items':{'$ref':'#','maxItems':0}", "[[]]", "[[[]]]", "violates maxItems"},
+		{draft2020 + "'contains':{'const':1},'maxContains':1", "[1,2]", "[1,1]", `match "contains": 2`},
 		{draft2020 + "'anyOf':[{'properties':{'a':true}}],'unevaluatedProperties':false", "{'a':1}", "{'b':1}", "at /b"},
 	} {
 		s := parse(t, schema.JSON, braces(c.keywords))

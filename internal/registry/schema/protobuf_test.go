@@ -195,15 +195,15 @@ func TestProtobuf_RefusesInvalidSchemas(t *testing.T) {
 		"syntax = 'proto4';":                                                               "syntax value",
 		"// nothing":                                                                       "declares nothing",
 		"nonsense":                                                                         "neither .proto text nor a FileDescriptorProto",
-		proto3 + "message M { M.E e = 1; int32 E = 2; }":                                   "is no message or enum",
-		proto3 + "message M { XEntry x = 1; message XEntry { option map_entry = true; } }": "isn't one that map<K, V> would make",
+		proto3 + "message M { M.E e = 1; int32 E = 2; }":                                   "is not a message or enum",
+		proto3 + "message M { XEntry x = 1; message XEntry { option map_entry = true; } }": "does not have the form that map<K, V> generates",
 
-		proto3 + "enum E { X = 0; } service S { rpc C(E) returns (E); }":      "is no message",
+		proto3 + "enum E { X = 0; } service S { rpc C(E) returns (E); }":      "is not a message",
 		proto2 + "message M { extensions 5; } extend M { optional M m = 6; }": "no extension range",
 
 		descriptor(t, `message_type { name: "A" field { name: "a" number: 1 type: TYPE_BOOL oneof_index: 3 } }`): "oneof",
-		descriptor(t, `message_type { name: "A {} message B" }`):                                                 "is no name",
-		descriptor(t, `syntax: "editions" edition: EDITION_99999_TEST_ONLY`):                                     "isn't supported",
+		descriptor(t, `message_type { name: "A {} message B" }`):                                                 "is not a valid name",
+		descriptor(t, `syntax: "editions" edition: EDITION_99999_TEST_ONLY`):                                     "is not supported",
 	})
 }
 
@@ -302,7 +302,7 @@ func TestProtobuf_RecordsInBothStyles(t *testing.T) {
 	_, err := s.FromJSON([]byte(js("{'id':1}")), nil, schema.Readable)
 	wantError(t, err, `unknown field "id"`)
 	_, err = s.ToJSON([]byte{0x0A, 0}, nil, schema.Readable)
-	wantError(t, err, "shop.Event.event_id isn't of the type int64")
+	wantError(t, err, "shop.Event.event_id is not of type int64")
 	_, err = s.ToJSON([]byte{0x1A, 3, 0x0A, 1, 'y'}, nil, schema.Readable)
 	wantError(t, err, `an Any holds "y"`)
 	_, err = s.ToJSON([]byte{0x08}, nil, schema.Readable)
@@ -317,7 +317,7 @@ func TestProtobuf_FindsMessagesByNameAndByIndexes(t *testing.T) {
 		wantText(t, fmt.Sprint(indexes), want)
 	}
 	_, err := s.Indexes("Third")
-	wantError(t, err, "at the top: Event, Second")
+	wantError(t, err, "top-level messages: Event, Second")
 	wantText(t, s.Name([]int{1, 0}), "shop.Second.Inner")
 	wantText(t, s.Name([]int{1, 1}), "shop.Second.Inner") // as protoc counts, after the map's entry
 	_, err = s.ToJSON(nil, []int{2}, schema.Readable)

@@ -82,7 +82,7 @@ func parse(t Type, text string, refs []Reference, strict bool) (*Schema, error) 
 		t = Avro
 	}
 	if len(text) > MaxBytes {
-		return nil, fmt.Errorf("%w: it has %d bytes (allowed: %d)", ErrTooLarge, len(text), MaxBytes)
+		return nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, len(text), MaxBytes)
 	}
 	text = strings.TrimPrefix(text, byteOrderMark)
 	if strings.TrimSpace(text) == "" {
@@ -104,13 +104,13 @@ func parse(t Type, text string, refs []Reference, strict bool) (*Schema, error) 
 	case JSON:
 		s.parsed, err = parseJSON(text, all, strict)
 	default:
-		err = fmt.Errorf("%q is no schema type (allowed: AVRO, PROTOBUF, JSON)", jsontree.Excerpt(string(t)))
+		err = fmt.Errorf("unknown schema type %q: it must be AVRO, PROTOBUF or JSON", jsontree.Excerpt(string(t)))
 	}
 	if err != nil {
 		return nil, err
 	}
 	if n := len(s.Canonical()); n > MaxBytes { // the print is what is stored, and must parse again
-		return nil, fmt.Errorf("%w: its canonical form has %d bytes (allowed: %d)", ErrTooLarge, n, MaxBytes)
+		return nil, fmt.Errorf("%w: its canonical form has %d bytes, and the limit is %d", ErrTooLarge, n, MaxBytes)
 	}
 	s.normalized = sync.OnceValue(s.parsed.Normalized)
 	return s, nil
@@ -132,7 +132,7 @@ func closure(t Type, refs []Reference, bytes int) ([]Reference, error) {
 				return nil, fmt.Errorf("the reference %q has no schema", jsontree.Excerpt(ref.Name))
 			}
 			if ref.Schema.typ != t {
-				return nil, fmt.Errorf("the reference %q is of the type %s, not %s", jsontree.Excerpt(ref.Name),
+				return nil, fmt.Errorf("the reference %q is of type %s, not %s", jsontree.Excerpt(ref.Name),
 					ref.Schema.typ, jsontree.Excerpt(string(t)))
 			}
 			k := key{ref.Name, ref.Schema.Canonical()}

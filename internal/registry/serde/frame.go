@@ -44,7 +44,7 @@ func readFrame(part Part, data []byte, headers []Header) (frame, error) {
 			f, ok = frame{guid: guid, rest: h.Value[1+guidBytes:]}, true
 		}
 		if !ok {
-			return frame{}, fmt.Errorf("its header %s holds neither a schema's GUID nor an id", h.Key)
+			return frame{}, fmt.Errorf("its header %s holds neither a schema GUID nor a schema ID", h.Key)
 		}
 		f.apart = data
 		return f, nil
@@ -87,7 +87,7 @@ func plainVarint(data []byte) (int64, int) {
 	return int64(n), size
 }
 
-var errIndexes = errors.New("the path to its Protobuf message is missing or broken")
+var errIndexes = errors.New("its Protobuf message indexes are missing or malformed")
 
 func readIndexes(data []byte, varint func([]byte) (int64, int)) (indexes []int, rest []byte, err error) {
 	count, size := varint(data)

@@ -18,7 +18,7 @@ import (
 var ErrNotFound = errors.New("not found in the registry")
 
 // ErrNoSchema is Decode's error for a key or value that names no schema: plain text or bytes, or nil.
-var ErrNoSchema = errors.New("it names no schema")
+var ErrNoSchema = errors.New("it has no schema ID")
 
 // Registered is a schema in a registry.
 type Registered struct {
@@ -125,7 +125,7 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 		d.JSON, err = s.ToJSON(payload, indexes, c.style)
 	}
 	if err != nil {
-		return d, fmt.Errorf("it doesn't fit %s: %w", key, err)
+		return d, fmt.Errorf("it does not match %s: %w", key, err)
 	}
 	return d, nil
 }
@@ -174,7 +174,7 @@ func newEncoder(r Registered, message string, style schema.Style) (*Encoder, err
 func (e *Encoder) Encode(json []byte) ([]byte, error) {
 	data, err := e.Schema.FromJSON(json, e.indexes, e.style)
 	if err != nil {
-		return nil, fmt.Errorf("it doesn't fit schema %d: %w", e.ID, err)
+		return nil, fmt.Errorf("it does not match schema %d: %w", e.ID, err)
 	}
 	return append(e.appendIndexes(appendID(make([]byte, 0, len(data)+8), e.ID)), data...), nil
 }

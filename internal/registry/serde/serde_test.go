@@ -125,11 +125,11 @@ func TestDecode_GivesAReason(t *testing.T) {
 	codec := New(newRegistry(t), schema.Readable)
 	for data, want := range map[string]string{
 		"0000000009 00":     "schema 9: not found in the registry",
-		"0000000001 0206":   "it doesn't fit schema 1: at /name: the data ends too early",
-		"0000000002":        "it doesn't fit schema 2: the path to its Protobuf message is missing or broken",
-		"0000000002 feff07": "it doesn't fit schema 2: the path to its Protobuf message is missing or broken",
-		"0000000002 020a":   "it doesn't fit schema 2: the schema has no message at the indexes [5]",
-		"0000000003 7b7d":   "it doesn't fit schema 3: an object isn't of the type integer",
+		"0000000001 0206":   "it does not match schema 1: at /name: the data is truncated",
+		"0000000002":        "it does not match schema 2: its Protobuf message indexes are missing or malformed",
+		"0000000002 feff07": "it does not match schema 2: its Protobuf message indexes are missing or malformed",
+		"0000000002 020a":   "it does not match schema 2: the schema has no message at the indexes [5]",
+		"0000000003 7b7d":   "it does not match schema 3: an object is not of type integer",
 	} {
 		d, err := codec.Decode(t.Context(), "t", Value, unhex(data), nil)
 		if err == nil || err.Error() != want || d.ID != int(unhex(data)[4]) || d.JSON != nil {

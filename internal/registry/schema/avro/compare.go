@@ -138,8 +138,8 @@ func (c *comparison) parts(r, w *node, at *verdict.Path, needs func(r, w *node, 
 				needs(f.typ, written[0].typ, here.To("type"))
 			case len(written) > 1:
 				fails(func() (string, string, string) {
-					return "NAME_MISMATCH", fmt.Sprintf("The field '%s' at path '%s' in the %s schema stands for several "+
-						"fields of the %s schema, by its aliases", f.name, here, reader, writer), f.name
+					return "NAME_MISMATCH", fmt.Sprintf("The field '%s' at path '%s' in the %s schema matches several "+
+						"fields of the %s schema through its aliases", f.name, here, reader, writer), f.name
 				})
 			case f.fallback == nil:
 				fails(func() (string, string, string) {

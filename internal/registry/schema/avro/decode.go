@@ -28,8 +28,8 @@ const (
 )
 
 var (
-	errShort   = errors.New("the data ends too early")
-	errNotUTF8 = errors.New("a string isn't UTF-8")
+	errShort   = errors.New("the data is truncated")
+	errNotUTF8 = errors.New("a string is not valid UTF-8")
 )
 
 // undecodable stands in the place of the first value that cannot be decoded. Nothing after it can be located.
@@ -117,7 +117,7 @@ func (d *decoder) decode(n *node, depth int) error {
 			return err
 		}
 		if b[0] > 1 {
-			return fmt.Errorf("%d is no boolean", b[0])
+			return fmt.Errorf("%d is not a boolean", b[0])
 		}
 		d.out = strconv.AppendBool(d.out, b[0] == 1)
 		return nil
@@ -175,7 +175,7 @@ func (d *decoder) decode(n *node, depth int) error {
 
 func (d *decoder) take(n int64) ([]byte, error) {
 	if n < 0 {
-		return nil, fmt.Errorf("%d is no length", n)
+		return nil, fmt.Errorf("%d is not a valid length", n)
 	}
 	if n > int64(len(d.data)) {
 		return nil, errShort

@@ -63,18 +63,18 @@ func (m misfit) Error() string {
 	wanted := m.typ.describe()
 	switch n := m.typ; {
 	case n.logical == logicalDecimal:
-		wanted += fmt.Sprintf(" of %d digits, %d of them after the point, written like 1234.5", n.precision, n.scale)
+		wanted += fmt.Sprintf(" of %d digits, %d of them after the decimal point, written like 1234.5", n.precision, n.scale)
 	case n.logical == logicalUUID:
 		wanted += ", written like " + formatUUID(make([]byte, uuidBytes))
 	case n.logical >= logicalDate:
 		example, _ := n.logical.formatTime(0)
-		wanted += fmt.Sprintf(", which takes a number or a text like %q", example)
+		wanted += fmt.Sprintf(", which takes a number or a string like %q", example)
 	case n.kind == kindFixed:
 		wanted += fmt.Sprintf(" of %d bytes", n.size)
 	case n.kind == kindEnum:
 		wanted += " " + jsontree.Excerpt(fmt.Sprint(n.symbols))
 	}
-	return fmt.Sprintf("%s doesn't fit the type %s", jsontree.Describe(m.value), wanted)
+	return fmt.Sprintf("%s does not match the type %s", jsontree.Describe(m.value), wanted)
 }
 
 // spend counts work, and returns an error once a limit has been met.
@@ -82,8 +82,8 @@ func (e *encoder) spend(steps, depth int) error {
 	switch e.steps -= int64(steps); {
 	case e.fatal != nil:
 	case e.steps < 0:
-		e.fatal = errors.New(`it takes too many steps for a record of its size; name the branches of unions, as in ` +
-			`{"string": "a"}, and give the fields that have large defaults`)
+		e.fatal = errors.New(`encoding takes too many steps for a record of its size; name union branches, as in ` +
+			`{"string": "a"}, and set the fields that have large defaults`)
 	case len(e.out) > e.limit:
 		e.fatal = fmt.Errorf("with its defaults it is longer than %d bytes, the limit for a record of its size", e.limit)
 	case depth > jsontree.MaxDepth:
@@ -213,7 +213,7 @@ func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
 	data := make([]byte, 0, len(v.Text))
 	for _, r := range v.Text {
 		if r > math.MaxUint8 {
-			return nil, fmt.Errorf(`%q is no byte (allowed: characters from \u0000 to \u00FF)`, r)
+			return nil, fmt.Errorf(`%q is not a byte: characters must be from \u0000 to \u00FF`, r)
 		}
 		data = append(data, byte(r))
 	}

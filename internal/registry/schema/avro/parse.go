@@ -117,7 +117,7 @@ func (p *parser) node(v *jsontree.Value, space string) (*node, error) {
 	case jsontree.Object:
 		return p.object(v, space)
 	}
-	return nil, fmt.Errorf("%s is no type (allowed: a name in quotes, an object, an array)", jsontree.Describe(v))
+	return nil, fmt.Errorf("%s is not a type: it must be a string, an object or an array", jsontree.Describe(v))
 }
 
 // use returns the type that a name stands for.
@@ -148,7 +148,7 @@ func (p *parser) count(n name) error {
 		return fmt.Errorf("the name %q is longer than %d bytes", jsontree.Excerpt(n.String()), maxNameBytes)
 	}
 	if p.namesBytes += length; p.namesBytes > maxAllNamesBytes {
-		return fmt.Errorf("its full names together are longer than %d bytes", maxAllNamesBytes)
+		return fmt.Errorf("its full names exceed %d bytes in total", maxAllNamesBytes)
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (p *parser) count(n name) error {
 func (p *parser) object(v *jsontree.Value, space string) (*node, error) {
 	typeName, ok := v.GetString("type")
 	if !ok {
-		return nil, errors.New(`an object that stands for a type needs "type" with a name in quotes`)
+		return nil, errors.New(`a type object needs a "type" whose value is a string`)
 	}
 	k, ok := kindOf(typeName)
 	if typeName == "error" {
@@ -197,7 +197,7 @@ func (p *parser) define(k kind, v *jsontree.Value, space string) (*node, error) 
 		return nil, err
 	}
 	if primitive, ok := kindOf(full.short); ok && primitive.primitive() && full.space == "" {
-		return nil, fmt.Errorf("a %s can't have the name of the primitive type %s", k, primitive)
+		return nil, fmt.Errorf("a %s cannot have the name of the primitive type %s", k, primitive)
 	}
 	first := p.types[full]
 	n := first
@@ -257,7 +257,7 @@ func (p *parser) checkIdentifier(s string) error {
 		valid = c == '_' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || i > 0 && c >= '0' && c <= '9'
 	}
 	if !valid {
-		return fmt.Errorf("%q is no name (allowed: up to %d of A-Z, a-z, _ and, after the first, 0-9)",
+		return fmt.Errorf("%q is not a valid name: it must match [A-Za-z_][A-Za-z0-9_]* and have at most %d bytes",
 			jsontree.Excerpt(s), maxNameBytes)
 	}
 	return nil
@@ -346,7 +346,7 @@ func (p *parser) attributes(f *field) (err error) {
 		case "descending", "ignore":
 			f.order = lower
 		default:
-			return fmt.Errorf("%s is no order (allowed: ascending, descending, ignore)", jsontree.Describe(order))
+			return fmt.Errorf("%s is not a sort order: it must be ascending, descending or ignore", jsontree.Describe(order))
 		}
 	}
 	f.aliases, err = aliasesOf(f.source)
@@ -370,7 +370,7 @@ func (p *parser) symbols(n *node) error {
 	}
 	if symbol, ok := n.defaultSymbol(); ok && p.strict {
 		if _, known := n.position[symbol]; !known {
-			return fmt.Errorf("the default %q of the enum %s is none of its symbols", jsontree.Excerpt(symbol), n.name)
+			return fmt.Errorf("the default %q of the enum %s is not one of its symbols", jsontree.Excerpt(symbol), n.name)
 		}
 	}
 	return nil
@@ -407,7 +407,7 @@ func (p *parser) finish() error {
 		union.position = make(map[string]int, len(union.branches))
 		for i, branch := range union.branches {
 			if branch.kind == kindUnion {
-				return errors.New("a union can't have a union as a branch")
+				return errors.New("a union cannot directly contain another union")
 			}
 			if _, twice := union.position[branch.label()]; twice {
 				return fmt.Errorf("a union has the branch %s twice", branch.label())
@@ -434,10 +434,10 @@ func (p *parser) finish() error {
 				continue
 			}
 			if p.defaultSteps > maxDefaultSteps {
-				return fmt.Errorf("the default of the field %s.%s can't be checked within %d steps and %d levels",
+				return fmt.Errorf("the default of the field %s.%s cannot be checked within %d steps and %d levels",
 					n.name, f.name, maxDefaultSteps, jsontree.MaxDepth)
 			}
-			return fmt.Errorf("the default of the field %s.%s, %s, doesn't fit its type %s",
+			return fmt.Errorf("the default of the field %s.%s, %s, does not match its type %s",
 				n.name, f.name, jsontree.Describe(f.fallback), f.typ.describe())
 		}
 	}

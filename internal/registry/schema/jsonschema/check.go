@@ -50,7 +50,7 @@ func (s *Schema) check(v *jsontree.Value, bytes int) error {
 	case c.undecided != nil:
 		return c.undecided
 	case c.steps < 0:
-		return fmt.Errorf("it can't be checked within %d levels and the steps allowed for a record of its size",
+		return fmt.Errorf("it cannot be checked within %d levels and the steps allowed for a record of its size",
 			maxCheckDepth)
 	case f != nil:
 		return f
@@ -66,7 +66,7 @@ type failure struct {
 	rule, detail string
 }
 
-const wrongType = "isn't of the type %s"
+const wrongType = "is not of type %s"
 
 func (f *failure) Error() string {
 	text := jsontree.Describe(f.value) + " " + strings.Replace(f.rule, "%s", jsontree.Excerpt(f.detail), 1)
@@ -110,7 +110,7 @@ func (c *checker) check(n *node, v *jsontree.Value, at *verdict.Path, seen evalu
 		c.steps = -1
 	}
 	if !c.spend(1+len(v.Text)/32) || n.never {
-		return &failure{at, v, "isn't allowed", ""}
+		return &failure{at, v, "is not allowed", ""}
 	}
 	var own evaluated
 	rest := n.unevaluatedOf(v)
@@ -186,7 +186,7 @@ func (c *checker) itself(n *node, v *jsontree.Value, at *verdict.Path) *failure 
 	}
 	for _, set := range n.enums {
 		if !set[c.key(v)] {
-			return &failure{at, v, "is none of the values that enum or const allows", ""}
+			return &failure{at, v, "is not one of the values that enum or const allows", ""}
 		}
 	}
 	for _, b := range n.bounds {
@@ -201,15 +201,15 @@ func (c *checker) itself(n *node, v *jsontree.Value, at *verdict.Path) *failure 
 			measure = decimalOf(utf8.RuneCountInString(v.Text))
 		}
 		if b.beyond(measure) || b.exclusive && measure == b.value {
-			return &failure{at, v, "is beyond " + b.keyword + " %s", b.literal}
+			return &failure{at, v, "violates " + b.keyword + " %s", b.literal}
 		}
 	}
 	if m := n.multipleOf; m != nil && v.Kind == jsontree.Number && c.spend(len(m.Digits)+len(v.Text)) &&
 		!jsontree.DecimalOf(v.Text).IsMultipleOf(*m) {
-		return &failure{at, v, "is no multiple of %s", n.source.Get("multipleOf").Text}
+		return &failure{at, v, "is not a multiple of %s", n.source.Get("multipleOf").Text}
 	}
 	if p := n.pattern; p != nil && v.Kind == jsontree.String && !c.matches(p, v.Text, at) {
-		return &failure{at, v, "doesn't match the pattern %s", p.text}
+		return &failure{at, v, "does not match the pattern %s", p.text}
 	}
 	return nil
 }
@@ -261,13 +261,13 @@ func (c *checker) items(a *arrayRules, v *jsontree.Value, at *verdict.Path, seen
 		}
 		if a.unique {
 			if keys[c.key(item)] = true; len(keys) <= i {
-				return &failure{below(at, v, i), item, "is in the array twice, against uniqueItems", ""}
+				return &failure{below(at, v, i), item, "is in the array twice, which violates uniqueItems", ""}
 			}
 		}
 	}
 	if count := decimalOf(contained); a.contains != nil &&
 		(count.Compare(a.minContains) < 0 || a.hasMaxContains && count.Compare(a.maxContains) > 0) {
-		return &failure{at, v, `has too few or too many items that fit "contains": %s`, strconv.Itoa(contained)}
+		return &failure{at, v, `has too few or too many items that match "contains": %s`, strconv.Itoa(contained)}
 	}
 	return nil
 }
@@ -275,7 +275,7 @@ func (c *checker) items(a *arrayRules, v *jsontree.Value, at *verdict.Path, seen
 func (c *checker) has(v *jsontree.Value, at *verdict.Path, required []string) *failure {
 	for _, name := range required {
 		if !c.spend(1+len(name)/32) || v.Get(name) == nil {
-			return &failure{at, v, `lacks the required property "%s"`, name}
+			return &failure{at, v, `is missing the required property "%s"`, name}
 		}
 	}
 	return nil
@@ -323,7 +323,7 @@ func (c *checker) property(o *objectRules, v *jsontree.Value, i int, at *verdict
 	}
 	if f == nil && !covered && o.additional != nil {
 		if o.additional.never {
-			return &failure{at, v, `has the property "%s", which the schema doesn't allow`, name}
+			return &failure{at, v, `has the property "%s", which the schema does not allow`, name}
 		}
 		f, covered = c.check(o.additional, v.Items[i], at.To(name), nil), true
 	}
@@ -349,18 +349,18 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 			enough = len(n.anyOf)
 		}
 		if fitting, meant := c.branches(n.anyOf, enough, v, at, seen); fitting == 0 {
-			return cmp.Or(meant, &failure{at, v, "fits no branch of anyOf", ""})
+			return cmp.Or(meant, &failure{at, v, "matches no branch of anyOf", ""})
 		}
 	}
 	if n.oneOf != nil {
 		if fitting, meant := c.branches(n.oneOf, 2, v, at, seen); fitting == 0 {
-			return cmp.Or(meant, &failure{at, v, "fits no branch of oneOf", ""})
+			return cmp.Or(meant, &failure{at, v, "matches no branch of oneOf", ""})
 		} else if fitting > 1 {
-			return &failure{at, v, "fits more than one branch of oneOf", ""}
+			return &failure{at, v, "matches more than one branch of oneOf", ""}
 		}
 	}
 	if n.not != nil && c.check(n.not, v, at, nil) == nil {
-		return &failure{at, v, `fits the schema of "not"`, ""}
+		return &failure{at, v, `matches the schema in "not"`, ""}
 	}
 	if n.condition == nil {
 		return nil

@@ -193,7 +193,7 @@ func (j *judgement) allOf(r, w *shape, at *verdict.Path) {
 		}
 		if len(r.parts) > 1 && (w.kind != shapeAllOf || len(r.parts) > len(w.parts)) {
 			j.fail("PRODUCT_TYPE_EXTENDED", path,
-				"The %[2]s schema has a condition at path '%[1]s' that the %[3]s schema lacks")
+				"The %[2]s schema has a condition at path '%[1]s' that is not in the %[3]s schema")
 		} else if inPlace && alike(p, j.shapes.ofPart(w.parts[i])) {
 			j.need(p, j.shapes.ofPart(w.parts[i]), path)
 		} else {
@@ -282,7 +282,7 @@ func (j *judgement) enums(r, w map[string]bool, at *verdict.Path) {
 		name = "ENUM_ARRAY_NARROWED"
 	}
 	if lost > 0 {
-		j.fail(name, at, "The %[2]s schema lacks values at path '%[1]s' that the %[3]s schema allows")
+		j.fail(name, at, "The %[2]s schema is missing values at path '%[1]s' that the %[3]s schema allows")
 	}
 }
 

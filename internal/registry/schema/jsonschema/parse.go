@@ -45,7 +45,7 @@ func parse(text string, references map[string]*Schema, strict bool) (*Schema, er
 		return nil, err
 	}
 	if tree.Kind != jsontree.Object && tree.Kind != jsontree.Bool {
-		return nil, fmt.Errorf("%s is no schema (allowed: an object, true, false)", jsontree.Describe(tree))
+		return nil, fmt.Errorf("%s is not a schema: it must be an object, true or false", jsontree.Describe(tree))
 	}
 	s := &Schema{tree: tree, canonical: jsontree.Form{}.Print(tree), references: references,
 		nodes: map[*jsontree.Value]*node{}, named: map[string]*node{}}
@@ -95,7 +95,7 @@ func (p *parser) node(v *jsontree.Value, in place, at *verdict.Path) *node {
 	p.schema.nodes[v] = n
 	if v.Kind != jsontree.Object {
 		if n.never = v.Kind == jsontree.Bool && !v.IsTrue(); v.Kind != jsontree.Bool {
-			p.mistake(at, "%s is no schema (allowed: an object, true, false)", jsontree.Describe(v))
+			p.mistake(at, "%s is not a schema: it must be an object, true or false", jsontree.Describe(v))
 		}
 		return n
 	}
@@ -134,7 +134,7 @@ type keywords struct {
 func (k keywords) get(keyword string, kind jsontree.Kind) *jsontree.Value {
 	v := k.n.source.Get(keyword)
 	if v != nil && v.Kind != kind {
-		k.mistake(k.at.To(keyword), "%s isn't of the type %s", jsontree.Describe(v), kind)
+		k.mistake(k.at.To(keyword), "%s is not of type %s", jsontree.Describe(v), kind)
 		return nil
 	}
 	return v
@@ -178,7 +178,7 @@ func (k keywords) schemaMap(keyword string, each func(key string, schema *node))
 func (k keywords) names(list *jsontree.Value, path ...string) (all []string) {
 	for _, item := range list.Items {
 		if item.Kind != jsontree.String {
-			k.mistake(k.at.To(path...), "%s is no name in quotes", jsontree.Describe(item))
+			k.mistake(k.at.To(path...), "%s is not a string", jsontree.Describe(item))
 			continue
 		}
 		all = append(all, item.Text)
@@ -229,8 +229,8 @@ func (k keywords) types() {
 			t++
 		}
 		if t > typeInteger || name.Kind != jsontree.String {
-			k.mistake(k.at.To("type"), "%s is no type (allowed, in quotes: null, boolean, integer, number, string, "+
-				"array, object)", jsontree.Describe(name))
+			k.mistake(k.at.To("type"), "%s is not a type: it must be one of the strings null, boolean, integer, "+
+				"number, string, array and object", jsontree.Describe(name))
 		} else if !slices.Contains(k.n.types, t) {
 			k.n.types = append(k.n.types, t)
 		}
@@ -245,7 +245,7 @@ func (k keywords) count(keyword string) (jsontree.Decimal, bool) {
 	}
 	d := jsontree.DecimalOf(v.Text)
 	if !d.IsWhole() || d.Negative {
-		k.mistake(k.at.To(keyword), "%s is no whole number from 0 on", jsontree.Describe(v))
+		k.mistake(k.at.To(keyword), "%s is not a non-negative integer", jsontree.Describe(v))
 		return d, false
 	}
 	return d, true
@@ -278,7 +278,7 @@ func (k keywords) numbers() {
 		if d := jsontree.DecimalOf(v.Text); d.Sign() > 0 {
 			k.n.multipleOf = &d
 		} else {
-			k.mistake(k.at.To("multipleOf"), "%s isn't greater than 0", jsontree.Describe(v))
+			k.mistake(k.at.To("multipleOf"), "%s is not greater than 0", jsontree.Describe(v))
 		}
 	}
 }

@@ -48,7 +48,7 @@ func resolve(base *url.URL, written string) (*url.URL, string) {
 // countURI applies the limit on all URIs to one more.
 func (p *parser) countURI(uri string, at *verdict.Path) string {
 	if p.uriBytes += len(uri); p.uriBytes > maxAllURIsBytes {
-		p.refuse(at, "its URIs together are longer than %d bytes", maxAllURIsBytes)
+		p.refuse(at, "its URIs exceed %d bytes in total", maxAllURIsBytes)
 	}
 	return uri
 }
@@ -141,7 +141,7 @@ func (p *parser) resolveAll() {
 		for n := u.n; n.ref != nil && state[n] != ends; n = n.ref {
 			state[n], way = onTheWay, append(way, n)
 			if state[n.ref] == onTheWay {
-				p.mistake(u.at, "%q leads in a circle, without a schema on the way", jsontree.Excerpt(u.ref))
+				p.mistake(u.at, "%q is part of a cycle that consists only of references", jsontree.Excerpt(u.ref))
 				n.ref = nil
 				break
 			}

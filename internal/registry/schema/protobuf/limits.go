@@ -31,7 +31,7 @@ func checkSize(file *descriptorpb.FileDescriptorProto) error {
 		return fmt.Errorf("the name of its package has more than %d parts", maxScopes)
 	}
 	if file.GetSyntax() == "editions" && file.GetEdition() != descriptorpb.Edition_EDITION_2023 {
-		return fmt.Errorf("the edition %v isn't supported (allowed: 2023)", file.GetEdition())
+		return fmt.Errorf("the edition %v is not supported; only edition 2023 is", file.GetEdition())
 	}
 	var c sizeCheck
 	scope := c.name(0, file.GetPackage())

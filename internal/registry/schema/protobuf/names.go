@@ -53,10 +53,10 @@ func resolveNames(file *descriptorpb.FileDescriptorProto,
 	}
 	scope := fullName(file.GetPackage())
 	if scope != "" && !scope.IsValid() {
-		n.fail("%q is no name for a package", scope)
+		n.fail("%q is not a valid package name", scope)
 	}
 	if !slices.Contains([]string{"", "proto2", "proto3", "editions"}, file.GetSyntax()) {
-		n.fail("%.200q is no syntax", file.GetSyntax())
+		n.fail("%.200q is not a valid syntax", file.GetSyntax())
 	}
 	n.declareAll(scope, file.MessageType, file.EnumType, file.Extension)
 	n.resolveAll(scope, file.MessageType, file.Extension)
@@ -95,7 +95,7 @@ func (n *names) reveal(file protoreflect.FileDescriptor) {
 func (n *names) declare(scope fullName, name string, t fieldType) fullName {
 	full := scope.Append(protoreflect.Name(name))
 	if !protoreflect.Name(name).IsValid() {
-		n.fail("%q is no name", name)
+		n.fail("%q is not a valid name", name)
 	} else if _, twice := n.own[full]; twice && (n.strict || t != noType || n.own[full] != noType) {
 		n.fail("%s is declared twice", full)
 	}
@@ -125,7 +125,7 @@ func (n *names) declareAll(scope fullName, messages []*messageProto, enums []*en
 		}
 		for _, f := range m.Field {
 			if f.OneofIndex != nil && (f.GetOneofIndex() < 0 || int(f.GetOneofIndex()) >= len(m.OneofDecl)) {
-				n.fail("the field %s.%s is in a oneof that doesn't exist", inner, f.GetName())
+				n.fail("the field %s.%s is in a oneof that does not exist", inner, f.GetName())
 			}
 		}
 		n.declareAll(inner, m.NestedType, m.EnumType, slices.Concat(m.Field, m.Extension))
@@ -155,7 +155,7 @@ func (n *names) resolveAll(scope fullName, messages []*messageProto, fields []*f
 func (n *names) message(scope, user fullName, written string) *string {
 	found, t := n.find(scope, user, written)
 	if t != messageType {
-		n.fail("%s: %q is no message", user, written)
+		n.fail("%s: %q is not a message", user, written)
 	}
 	return found
 }
@@ -183,7 +183,7 @@ func (n *names) find(scope, user fullName, written string) (*string, fieldType) 
 			return proto.String("." + string(full)), messageType
 		}
 		if scope == "" {
-			n.fail("%s: %q is no message or enum of the file or its imports", user, written)
+			n.fail("%s: %q is not a message or enum of the file or its imports", user, written)
 		}
 	}
 	return &written, noType
@@ -219,7 +219,7 @@ func checkUses(c container) error {
 			return fmt.Errorf("the number of the extension %s is in no extension range of its message", x.FullName())
 		}
 		if m := x.Message(); m != nil && m.IsMapEntry() {
-			return fmt.Errorf("the extension %s can't be a map", x.FullName())
+			return fmt.Errorf("the extension %s cannot be a map", x.FullName())
 		}
 	}
 	for i := range c.Messages().Len() {
@@ -230,7 +230,7 @@ func checkUses(c container) error {
 				continue
 			}
 			if entries[f.Message()] || !isProperMap(f) {
-				return fmt.Errorf("the map entry of the field %s isn't one that map<K, V> would make", f.FullName())
+				return fmt.Errorf("the map entry of the field %s does not have the form that map<K, V> generates", f.FullName())
 			}
 			entries[f.Message()] = true
 		}

@@ -98,7 +98,7 @@ func parse(text string, from importer) (s *Schema, err error) {
 // that is only called google.protobuf.Timestamp is enough.
 func contain(err *error) {
 	if cause := recover(); cause != nil {
-		*err = fmt.Errorf("the Protobuf library can't handle it: %v", cause)
+		*err = fmt.Errorf("the Protobuf library failed on it: %v", cause)
 	}
 }
 

@@ -80,7 +80,7 @@ func (s *Schema) Indexes(name string) ([]int, error) {
 	for i := range s.file.Messages().Len() {
 		names = append(names, string(s.file.Messages().Get(i).Name()))
 	}
-	return nil, fmt.Errorf("there is no message %.200q (at the top: %s)", name,
+	return nil, fmt.Errorf("the schema has no message %.200q (top-level messages: %s)", name,
 		jsontree.Excerpt(strings.Join(names, ", ")))
 }
 
@@ -178,7 +178,7 @@ func (in *inspection) add(bytes int) error {
 
 func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 	if depth > maxDepth {
-		return fmt.Errorf("it nests deeper than %d messages", maxDepth)
+		return fmt.Errorf("it is nested deeper than %d messages", maxDepth)
 	}
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -202,7 +202,7 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 			break
 		}
 		if f := fields.ByNumber(number); f != nil && in.flaw == nil {
-			in.flaw = fmt.Errorf("the data of the field %s isn't of the type %s", f.FullName(), typeName(f))
+			in.flaw = fmt.Errorf("the data of the field %s is not of type %s", f.FullName(), typeName(f))
 		}
 		unknown = unknown[size:]
 	}

@@ -34,7 +34,7 @@ type source struct {
 // parseSource parses text. Unless strict is set, it accepts what is well-formed but breaks protoc's rules.
 func parseSource(text string, strict bool) (*source, error) {
 	if countTokens(text) > maxTokens {
-		return nil, fmt.Errorf("it has more than %d words and signs", maxTokens)
+		return nil, fmt.Errorf("it has more than %d tokens", maxTokens)
 	}
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(ownPath, strings.NewReader(text), handler)
@@ -113,7 +113,7 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	var visit func(n, parent ast.Node, depth int) error
 	visit = func(n, parent ast.Node, depth int) error {
 		if depth > maxSyntaxDepth {
-			return fmt.Errorf("line %d: it nests too deep (allowed: %d levels)", tree.NodeInfo(n).Start().Line, maxDepth)
+			return fmt.Errorf("line %d: it is nested deeper than %d levels", tree.NodeInfo(n).Start().Line, maxDepth)
 		}
 		if f, ok := n.(*ast.FieldNode); ok {
 			_, inOneof := parent.(*ast.OneofNode)
@@ -128,7 +128,7 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 			}
 		}
 		if rescanned += int64(placesFound(n)) * int64(longestLine); rescanned > maxRescannedBytes {
-			return errors.New("it has too many reserved names, imports or map entries for lines as long as its own")
+			return errors.New("it has too many reserved names, imports or map entries on very long lines; break the lines")
 		}
 		if composite, ok := n.(ast.CompositeNode); ok {
 			for _, child := range composite.Children() {
@@ -164,7 +164,7 @@ func labelProblem(f *ast.FieldNode, needsLabel, editions bool) string {
 	case needsLabel && !f.Label.IsPresent():
 		return `needs optional, required or repeated, unless the file begins with syntax = "proto3";`
 	case editions && f.Label.IsPresent() && !f.Label.Repeated:
-		return "can't be " + f.Label.Val + " in an edition (allowed: the option features.field_presence)"
+		return "cannot be " + f.Label.Val + " in an edition; use the option features.field_presence"
 	}
 	return ""
 }
