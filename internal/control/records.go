@@ -1,7 +1,10 @@
 package control
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -43,6 +46,19 @@ type NewRecord struct {
 	Partition *int32    `json:"partition,omitempty" jsonschema:"default: chosen by the key, as in Kafka's Java client"`
 	Timestamp time.Time `json:"timestamp,omitzero" jsonschema:"default: the current time"`
 	Schemas
+	// keyIsString and valueIsString are set if a request had a JSON string there. Data alone cannot tell "1" from 1.
+	keyIsString, valueIsString bool
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (r *NewRecord) UnmarshalJSON(b []byte) error {
+	type fields NewRecord // without this method
+	var raw struct{ Key, Value json.RawMessage }
+	if err := cmp.Or(json.Unmarshal(b, (*fields)(r)), json.Unmarshal(b, &raw)); err != nil {
+		return err
+	}
+	r.keyIsString, r.valueIsString = bytes.HasPrefix(raw.Key, []byte(`"`)), bytes.HasPrefix(raw.Value, []byte(`"`))
+	return nil
 }
 
 func (r *NewRecord) check() error {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -113,10 +114,10 @@ func (p *Production) encoded(ctx context.Context, brokers []Broker) ([]NewRecord
 		key := serde.Target{Subject: cmp.Or(r.KeySchema, p.KeySchema), Message: cmp.Or(r.KeyMessage, p.KeyMessage)}
 		value := serde.Target{Subject: cmp.Or(r.ValueSchema, p.ValueSchema), Message: cmp.Or(r.ValueMessage, p.ValueMessage)}
 		var err error
-		if r.Key, err = e.encode(key, r.Key, "the key", i); err != nil {
+		if r.Key, err = e.encode(key, r.Key, r.keyIsString, "the key", i); err != nil {
 			return nil, err
 		}
-		if r.Value, err = e.encode(value, r.Value, "the value", i); err != nil {
+		if r.Value, err = e.encode(value, r.Value, r.valueIsString, "the value", i); err != nil {
 			return nil, err
 		}
 	}
@@ -124,7 +125,7 @@ func (p *Production) encoded(ctx context.Context, brokers []Broker) ([]NewRecord
 }
 
 // encode encodes a part of a record. null stays null, as in Confluent's serializers.
-func (e *encoders) encode(t serde.Target, given Data, part string, index int) (Data, error) {
+func (e *encoders) encode(t serde.Target, given Data, isString bool, part string, index int) (Data, error) {
 	if t == (serde.Target{}) {
 		return given, nil
 	}
@@ -132,17 +133,31 @@ func (e *encoders) encode(t serde.Target, given Data, part string, index int) (D
 	if err != nil || given == nil {
 		return nil, err
 	}
-	data, err := encoder.Encode(given)
-	if err != nil && utf8.Valid(given) { // text has lost its quotes on the way
-		quoted, _ := rest.Marshal(string(given))
-		if asText, e := encoder.Encode(quoted); e == nil || !json.Valid(given) {
-			data, err = asText, e
-		}
-	}
+	data, err := encodeJSONOrText(encoder, given, isString)
 	if err != nil {
 		return nil, rest.Refuse("%s of record %d cannot be encoded for subject %s: %v", part, index+1, t.Subject, err)
 	}
 	return data, nil
+}
+
+// encodeJSONOrText encodes data that may be JSON or plain text, in the first reading that the schema accepts. A string
+// from a request is read as text first, unless it holds an object or an array.
+func encodeJSONOrText(encoder *serde.Encoder, given Data, isString bool) ([]byte, error) {
+	if !utf8.Valid(given) {
+		return encoder.Encode(given)
+	}
+	quoted, _ := rest.Marshal(string(given)) // a string always has a JSON form
+	asText, textErr := encoder.Encode(quoted)
+	trimmed := bytes.TrimSpace(given)
+	isDocument := bytes.HasPrefix(trimmed, []byte("{")) || bytes.HasPrefix(trimmed, []byte("["))
+	if isString && !isDocument && textErr == nil {
+		return asText, nil
+	}
+	asJSON, err := encoder.Encode(given)
+	if err != nil && (textErr == nil || !json.Valid(given)) {
+		return asText, textErr
+	}
+	return asJSON, err
 }
 
 func (e *encoders) find(t serde.Target) (*serde.Encoder, error) {

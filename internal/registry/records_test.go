@@ -41,3 +41,14 @@ func TestCORS_only_for_the_configured_origins_and_methods(t *testing.T) {
 	}
 	send(t, "GET", urlOf(kbrokertest.Start(t, withHTTP()...))+"/config", "", "Origin", app).expect(t, 403, `{}`)
 }
+
+func TestRecords_a_string_stays_a_string(t *testing.T) {
+	t.Parallel()
+	b := kbrokertest.Start(t, withHTTP(kbrokertest.Schema("t-value", `["null","int","string"]`))...)
+	url := "http://" + b.HTTPAddr() + "/v1/topics/t/records"
+	const typed = `[{"value":"12"},{"value":12},{"value":"null"},{"value":"\"a\""}]`
+	send(t, "POST", url+"?valueSchema=t-value", typed).expect(t, 200, `[{},{},{},{}]`)
+	send(t, "GET", url, "").expect(t, 200, `[{"decodedValue":{"json":"12"}},{"decodedValue":{"json":12}},
+		{"decodedValue":{"json":"null"}},{"decodedValue":{"json":"\"a\""}}]`)
+	send(t, "POST", url, `{"valeu":"x"}`).expect(t, 400, `{"error":"...valeu..."}`)
+}
