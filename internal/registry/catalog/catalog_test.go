@@ -126,7 +126,7 @@ func TestFull_registry_takes_only_deletes(t *testing.T) {
 	c := replayed(t, []Record{{Key: versionKey("a", 1).bytes(), Value: []byte(`{"id":1,"schema":"\"int\""}`)}})
 	c.storedBytes = maxStoredBytes
 	_, err := c.Decide(Change{Kind: Register, Subject: "b", Draft: Draft{Content: Content{Text: `"long"`}}})
-	if err == nil || !strings.Contains(err.Error(), "full") {
+	if err == nil || !strings.Contains(err.Error(), "reached its limit") {
 		t.Errorf("a registration gets %v", err)
 	}
 	if _, err := c.Decide(Change{Kind: DeleteSubject, Subject: "a"}); err != nil {

@@ -26,29 +26,29 @@ func TestBounds_HostileSchemasAreRefused(t *testing.T) {
 		{"Avro that is deep only in print", schema.Avro,
 			"[" + repeat(500, "{'type':'record','name':'R%d','fields':[{'name':'a','type':'R%d'}]}", ",") + ",{'type':'fixed','name':'R500','size':1}]", "nested deeper"},
 		{"a long namespace", schema.Avro, "{'type':'fixed','name':'F','size':1,'namespace':'" + long + "'}", "longer than"},
-		{"a default that holds itself", schema.Avro, record("{'name':'a','type':'R','default':{}}"), "can't be checked"},
+		{"a default that holds itself", schema.Avro, record("{'name':'a','type':'R','default':{}}"), "cannot be checked"},
 		{"many long names", schema.Avro,
 			"{'type':'fixed','name':'" + long[:4000] + ".F','size':1,'aliases':[" + repeat(5000, "'a%[1]d'", ",") + "]}",
-			"together"},
+			"in total"},
 		{"many parts", schema.JSON, "{'anyOf':[" + strings.Repeat("true,", 200_000) + "{}]}", "parts"},
 		{"many long URIs", schema.JSON, "{'$id':'" + long[:2000] + "','anyOf':[" + strings.Repeat("{'$ref':'#'},",
-			9000) + "{}]}", "URIs together"},
+			9000) + "{}]}", "its URIs exceed"},
 		{"many tokens", schema.Protobuf, "package a" + strings.Repeat(";", 500_000), "tokens"},
 		{"options for many ranges", schema.Protobuf, "message M { extensions " + repeat(4000, "%[2]d",
 			",") + " [(a) = 1]; }", "share their options"},
 		{"reserved names on one line", schema.Protobuf, "message M {" + repeat(4000, "reserved 'n%[1]d';", "") + "}",
-			"lines as long"},
+			"very long lines"},
 		{"many types, used often", schema.Protobuf, proto3 + repeat(17_000, "message M%[1]d { M0 m = 1; }", "\n"),
 			"too many types"},
 		{"a wide print", schema.Protobuf, "option a = " + nested(95, "{a:", "["+strings.Repeat("1,", 90_000)+"1]",
-			"}") + ";", "print is longer"},
+			"}") + ";", "canonical form is longer"},
 		{"a long number", schema.JSON, "{'maximum':" + strings.Repeat("9", 1001) + "}", "more than 1000 characters"},
 		{"very deep JSON", schema.JSON, nested(20000, "{'not':", "{}", "}"), "nested deeper"},
 		{"a growing $id", schema.JSON, nested(500, "{'$id':'abcdef/','not':", "{}", "}"), "URI is longer"},
 		{"patterns that unfold", schema.JSON, "{'anyOf':[" + repeat(300, "{'pattern':'%d(abc%d){1000}'}", ",") + "]}",
 			"patterns are too large"},
 		{"deep messages", schema.Protobuf, nested(50, "message M {", "", "}"), "nesting"},
-		{"a deep option", schema.Protobuf, "option (a) = " + nested(5000, "{a:", "1", "}") + ";", "nests too deep"},
+		{"a deep option", schema.Protobuf, "option (a) = " + nested(5000, "{a:", "1", "}") + ";", "nested deeper"},
 		{"a long name", schema.Protobuf, "message " + long + " {}", "longer than"},
 		{"a package of many parts", schema.Protobuf, "package " + strings.Repeat("a.", 40) + "a;", "parts"},
 		{"many ranges", schema.Protobuf, "message M { reserved " + repeat(5001, "%[2]d", ",") + "; }", "ranges"},
@@ -132,9 +132,9 @@ func TestBounds_HostileJSONIsRefused(t *testing.T) {
 	}{
 		{"branches that look alike", schema.Avro, twins, nested(60, "{'a':", "1", "}"), "too many steps"},
 		{"defaults that unfold", schema.Avro, defaults, "{'R15':{}}", "the limit for a record of its size"},
-		{"exponential unions", schema.JSON, doubling("anyOf", "false"), "1", "can't be checked"},
-		{"a loop that consumes nothing", schema.JSON, "{'allOf':[{'$ref':'#'}]}", "1", "can't be checked"},
-		{"a limit inside not", schema.JSON, "{'not':{'allOf':[{'$ref':'#'}]}}", "1", "can't be checked"},
+		{"exponential unions", schema.JSON, doubling("anyOf", "false"), "1", "cannot be checked"},
+		{"a loop that consumes nothing", schema.JSON, "{'allOf':[{'$ref':'#'}]}", "1", "cannot be checked"},
+		{"a limit inside not", schema.JSON, "{'not':{'allOf':[{'$ref':'#'}]}}", "1", "cannot be checked"},
 		{"deep messages", schema.Protobuf, eventProto, nested(200, "{'parts':[", "{}", "]}"), "recursion"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -165,5 +165,5 @@ func TestBounds_HostileProtobufRecordsAreRefused(t *testing.T) {
 
 	impostor := parse(t, schema.Protobuf, "syntax = 'proto3'; package google.protobuf; message Timestamp { string s = 1; }")
 	_, err = impostor.ToJSON(nil, nil, schema.Readable)
-	wantError(t, err, "can't handle it")
+	wantError(t, err, "the Protobuf library failed on it")
 }

@@ -89,11 +89,11 @@ func repeat(n int, format, between string) string {
 
 func TestParse_RefusesWhatIsNoSchemaOfAnyLanguage(t *testing.T) {
 	_, err := schema.Parse("XML", "<a/>", nil)
-	wantError(t, err, "allowed: AVRO, PROTOBUF, JSON")
+	wantError(t, err, "must be AVRO, PROTOBUF or JSON")
 	_, err = schema.Parse(schema.JSON, " \n", nil)
 	wantError(t, err, "empty")
 	_, err = schema.Parse(schema.JSON, "{}", []schema.Reference{ref("a", parse(t, "", "'int'"))})
-	wantError(t, err, "of the type AVRO, not JSON")
+	wantError(t, err, "of type AVRO, not JSON")
 	_, err = schema.Parse(schema.JSON, "{}", []schema.Reference{ref("a", nil)})
 	wantError(t, err, "has no schema")
 }

@@ -123,6 +123,7 @@ func TestDecode_LeavesPlainRecordsAlone(t *testing.T) {
 
 func TestDecode_GivesAReason(t *testing.T) {
 	codec := New(newRegistry(t), schema.Readable)
+	partial := map[string]string{"0000000001 0206": `{"name":"<undecodable>"}`, "0000000003 7b7d": "{}"}
 	for data, want := range map[string]string{
 		"0000000009 00":     "schema 9: not found in the registry",
 		"0000000001 0206":   "it does not match schema 1: at /name: the data is truncated",
@@ -132,12 +133,12 @@ func TestDecode_GivesAReason(t *testing.T) {
 		"0000000003 7b7d":   "it does not match schema 3: an object is not of type integer",
 	} {
 		d, err := codec.Decode(t.Context(), "t", Value, unhex(data), nil)
-		if err == nil || err.Error() != want || d.ID != int(unhex(data)[4]) || d.JSON != nil {
+		if err == nil || err.Error() != want || d.ID != int(unhex(data)[4]) || string(d.JSON) != partial[data] {
 			t.Errorf("%s: %+v, %v", data, d, err)
 		}
 	}
 	_, err := codec.Decode(t.Context(), "t", Value, []byte("x"), []Header{{"__value_schema_id", []byte{1, 2}}})
-	if err == nil || !strings.Contains(err.Error(), "neither a schema's GUID nor an id") {
+	if err == nil || !strings.Contains(err.Error(), "neither a schema GUID nor a schema ID") {
 		t.Error(err)
 	}
 }

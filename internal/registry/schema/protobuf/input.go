@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
@@ -21,6 +23,12 @@ type input struct {
 }
 
 func (in *input) message(m protoreflect.MessageDescriptor, v *jsontree.Value, at *verdict.Path) error {
+	if m.ParentFile().Path() == "google/protobuf/wrappers.proto" && v.Kind != jsontree.Null {
+		// protojson's error names the wrapper's own field, which does not appear in the input.
+		if protojson.Unmarshal(jsontree.Form{}.Append(nil, v), dynamicpb.NewMessage(m)) != nil {
+			return fmt.Errorf("at %s: %s is not a valid %s", at, jsontree.Describe(v), m.FullName())
+		}
+	}
 	switch m.FullName() {
 	case "google.protobuf.FloatValue":
 		return checkFloat(v, 32, at)
