@@ -18,19 +18,19 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// schemaRegistry is the broker's schema registry. It outlives states: it finds out by itself that its topic is another
-// one.
+// schemaRegistry is the broker's schema registry. It survives resets, and detects by itself that its topic was
+// replaced.
 type schemaRegistry struct {
-	// service exists even if the registry is off: this broker may lead the topic for others that have it on.
+	// service exists even if the registry is disabled, because this broker may lead the topic for others.
 	service *registry.Registry
 	topic   string
 	cors    httpapi.CORS
-	routes  *rest.Handler // nil if it is off
-	handler http.Handler  // routes behind the login; nil if it is off
-	addr    net.Addr      // of its first own port; nil if it has none
+	routes  *rest.Handler // nil if disabled
+	handler http.Handler  // routes with authentication; nil if disabled
+	addr    net.Addr      // of its first dedicated port; nil if it has none
 }
 
-// newRegistry makes the schema registry. That reads and starts nothing.
+// newRegistry creates the schema registry without reading or starting anything.
 func (b *Broker) newRegistry(d *door.Door) {
 	r := &b.registry
 	r.topic = b.cfg.Registry.Topic
@@ -49,7 +49,7 @@ func (b *Broker) forRegistry() registry.Broker {
 		return registry.Broker{Topic: b.registry.topic}
 	}
 	found := registry.Broker{Node: s.node, Static: s.cfg.Static, Topic: b.registry.topic}
-	found.Resetting = len(b.turn) > 0 && b.ready.Load() // a broker that stops has the turn, too
+	found.Resetting = len(b.turn) > 0 && b.ready.Load() // a stopping broker also holds the lock
 	found.BeforeChange = s.links.BeforeSchemaChange
 	if s.membership != nil {
 		found.Call = s.membership.peers.Call
@@ -68,7 +68,7 @@ func topicsToWrite(r *http.Request) registry.Rights {
 	return func(topic string) bool { return caller.May(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, topic) }
 }
 
-// serveRegistry opens the registry's own ports, if it has any, until serving ends.
+// serveRegistry serves the registry's dedicated ports, if it has any, until the broker stops serving.
 func (b *Broker) serveRegistry(start, serving context.Context) error {
 	serve := func(address string) error {
 		listeners, err := listenAll(start, address)
@@ -122,7 +122,7 @@ func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {
 	return stats
 }
 
-// schemas returns the schemas by which records are shown and written; nil if the registry is off.
+// schemas returns the source of schemas for decoding and encoding records, or nil if the registry is disabled.
 func (b *Broker) schemas() serde.Source {
 	if r := b.Registry(); r != nil {
 		return r
@@ -130,7 +130,7 @@ func (b *Broker) schemas() serde.Source {
 	return nil
 }
 
-// Registry returns the schema registry; nil if it is off.
+// Registry returns the schema registry, or nil if it is disabled.
 func (b *Broker) Registry() *registry.Registry {
 	if b.registry.routes == nil {
 		return nil
@@ -138,10 +138,10 @@ func (b *Broker) Registry() *registry.Registry {
 	return b.registry.service
 }
 
-// RegistryHandler returns what answers the schema registry's paths, after the login; nil if the registry is off.
+// RegistryHandler returns the registry's HTTP handler for authenticated requests, or nil if the registry is disabled.
 func (b *Broker) RegistryHandler() http.Handler { return b.registry.handler }
 
-// RegistryURL returns where clients on this machine reach the schema registry; "" if it is off or has no port.
+// RegistryURL returns the registry's URL for local clients, or "" if it is disabled or has no port.
 func (b *Broker) RegistryURL() string {
 	switch {
 	case b.registry.addr != nil:
@@ -152,8 +152,8 @@ func (b *Broker) RegistryURL() string {
 	return ""
 }
 
-// urlOf returns the URL of one of the broker's HTTP ports. It keeps the host of the address as it was set, which is
-// what a certificate is for.
+// urlOf returns the URL of one of the broker's HTTP ports. It keeps the configured host name, which the certificate was
+// issued for.
 func (b *Broker) urlOf(bound net.Addr, set string) string {
 	host, port, _ := net.SplitHostPort(bound.String())
 	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
@@ -173,7 +173,7 @@ type registryCalls struct {
 	service *registry.Registry
 }
 
-// Call is part of peers.Handler.
+// Call implements peers.Handler.
 func (c registryCalls) Call(ctx context.Context, from int32, request []byte) []byte {
 	if registry.IsCall(request) && from >= 0 {
 		return c.service.Answer(ctx, request)

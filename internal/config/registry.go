@@ -36,19 +36,19 @@ var registrySettings = []ownSetting{
 
 // Registry configures the schema registry.
 type Registry struct {
-	// On serves it below /registry of the HTTP port.
+	// On serves the registry under /registry on the HTTP port.
 	On bool
-	// Address is HOST:PORT of a port of its own; empty for none.
+	// Address is the HOST:PORT of a dedicated port; empty for none.
 	Address string
-	// IfFree are the addresses of ports of its own that the broker can do without.
+	// IfFree lists optional dedicated ports. The broker starts even if they are in use.
 	IfFree []string
-	// Topic has the schemas. Level is the compatibility level that holds where clients have set none.
+	// Topic stores the schemas. Level is the default compatibility level.
 	Topic, Level string
 	// AllowOrigins are the origins whose pages may call the registry, with AllowMethods.
 	AllowOrigins, AllowMethods []string
 }
 
-// registry reads --registry and the settings that go with it.
+// registry reads --registry and the related settings.
 func (b *builder) registry(c *Config) (r Registry, err error) {
 	if r.On, r.Address, err = b.registryChoice(c); err != nil {
 		return r, err
@@ -57,7 +57,7 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 	encrypted, _ := tlsOf(b.own) // its errors are reported elsewhere
 	for _, given := range listen.values {
 		address := withoutScheme(given)
-		if name, rest, named := strings.Cut(address, "://"); named { // as other registries list their listeners
+		if name, rest, named := strings.Cut(address, "://"); named { // the syntax of other registries' listeners
 			if address = rest; strings.EqualFold(name, "https") && !encrypted.HTTP {
 				continue // it must not be served without encryption
 			}
@@ -118,7 +118,7 @@ func (b *builder) registryChoice(c *Config) (on bool, address string, err error)
 	v, given := b.own[ownRegistry]
 	choice := withoutScheme(v.joined())
 	switch {
-	case len(c.Listeners) == 0: // a controller alone
+	case len(c.Listeners) == 0: // a dedicated controller
 	case !given:
 		on = c.Profile == ProfileDev && !c.NoHTTPLogin
 		v.origin = Origin{Kind: FromProfile, Name: string(c.Profile)}

@@ -11,13 +11,13 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// callKind is the first byte of the registry's requests and answers between brokers; JSON follows. The controller's
-// kinds are below 64, those of formation below 128. A broker of a release without a registry answers with an error in
+// callKind is the first byte of the registry's inter-broker requests and responses; JSON follows. The controller's
+// kinds are below 64 and those of cluster formation below 128. A release without a registry responds with an error in
 // JSON.
 const callKind = 128
 
-// readTime is how long the leader may take to answer a read. Then it is asked again, or the next leader.
-const readTime = 2 * time.Second
+// readTimeout bounds one read from the leader. After it, the read is retried with the current leader.
+const readTimeout = 2 * time.Second
 
 // call is a request to the topic's leader. It has either Read or Change.
 type call struct {
@@ -26,11 +26,12 @@ type call struct {
 	Change *catalog.Change `json:"change,omitempty"`
 }
 
-// answer is the leader's answer to a call.
-type answer struct {
-	Piece   piece           `json:"piece,omitzero"`
+// response is the leader's response to a call.
+type response struct {
+	Piece   chunk           `json:"piece,omitzero"`
 	Outcome catalog.Outcome `json:"outcome,omitzero"`
-	// Refusal is for the client. Failure says why the call may be tried again, Uncertain that records may be written.
+	// Refusal is an error for the client. Failure is a retriable error. Uncertain means that records may have been
+	// written.
 	Refusal   *catalog.Error `json:"refusal,omitempty"`
 	Failure   string         `json:"failure,omitempty"`
 	Uncertain bool           `json:"uncertain,omitempty"`
@@ -46,29 +47,29 @@ func encode(message any) ([]byte, error) {
 // IsCall reports whether another broker's request is for Registry.Answer.
 func IsCall(request []byte) bool { return len(request) > 0 && request[0] == callKind }
 
-// Answer answers another broker's request.
+// Answer handles another broker's request.
 func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
 	var c call
-	var a answer
+	var a response
 	b, err := r.cfg.Broker(), json.Unmarshal(request[1:], &c)
 	switch {
 	case err != nil:
 	case b.Node == nil:
 		err = errNotUp
 	case c.Topic != b.Topic:
-		err = catalog.Refuse(catalog.ForwardingFailed, "The brokers disagree about --registry-topic: %s or %s", c.Topic,
+		err = catalog.Errorf(catalog.ForwardingFailed, "The brokers disagree about --registry-topic: %s or %s", c.Topic,
 			b.Topic)
 	case c.Read != nil:
-		a.Piece, err = b.readHere(*c.Read)
+		a.Piece, err = b.readAsLeader(*c.Read)
 	case c.Change != nil:
-		a.Outcome, err = r.changeHere(ctx, b, *c.Change, plan{})
+		a.Outcome, err = r.changeAsLeader(ctx, b, *c.Change, plan{})
 	default:
 		err = errors.New("its leader does not support the request")
 	}
 	if refusal, ok := errors.AsType[*catalog.Error](err); ok {
-		a = answer{Refusal: refusal}
+		a = response{Refusal: refusal}
 	} else if err != nil {
-		a = answer{Failure: err.Error(), Uncertain: errors.Is(err, errUncertain)}
+		a = response{Failure: err.Error(), Uncertain: errors.Is(err, errUncertain)}
 	}
 	encoded, err := encode(a)
 	if err != nil {
@@ -77,8 +78,8 @@ func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
 	return encoded
 }
 
-// call asks the topic's leader. It stops waiting for a change as soon as that broker is fenced and replaced.
-func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a answer, err error) {
+// call sends a request to the topic's leader. It stops waiting for a change once that broker is fenced and replaced.
+func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a response, err error) {
 	leader := t.Partitions[0].Leader
 	if leader < 0 || b.Call == nil {
 		return a, errNoLeader
@@ -88,16 +89,16 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a answ
 	if err != nil {
 		return a, err
 	}
-	limit := patience
+	limit := requestTimeout
 	if c.Read != nil {
-		limit = readTime
+		limit = readTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if c.Change != nil {
 		go func() {
 			defer cancel()
-			_ = b.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // ends with ctx otherwise
+			_ = b.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // otherwise it returns when ctx is done
 				p := img.Partition(b.Topic, 0)
 				return p == nil || p.Leader != leader && img.Broker(leader) != nil && img.Broker(leader).Fenced
 			})
@@ -126,13 +127,13 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a answ
 	return a, nil
 }
 
-// forward has the topic's leader make a change.
+// forward sends a change to the topic's leader.
 func (r *Registry) forward(ctx context.Context, b Broker, t *metadata.TopicInfo, change catalog.Change) (
 	catalog.Outcome, error) {
-	if err := r.toForward.take(ctx); err != nil {
+	if err := r.forwardLock.lock(ctx); err != nil {
 		return catalog.Outcome{}, err
 	}
-	defer r.toForward.leave()
+	defer r.forwardLock.unlock()
 	a, err := b.call(ctx, t, call{Change: &change})
 	return a.Outcome, err
 }

@@ -60,7 +60,7 @@ func mostAdvanced(ctx context.Context, all []*Registry) (latest *Registry) {
 			continue
 		}
 		if b.leads(b.Node.Image().Topic(b.Topic)) {
-			_ = r.retry(ctx, readTime, r.readAfterWrites) // on failure, what it has read so far must do
+			_ = r.retry(ctx, readTimeout, r.readAfterWrites) // on failure, what it has read so far must do
 		}
 		r.mu.RLock()
 		if r.known.isOf(b.Node) && r.known.at.Next > furthest {
@@ -73,9 +73,9 @@ func mostAdvanced(ctx context.Context, all []*Registry) (latest *Registry) {
 
 // readAfterWrites reads the topic to its end once a write that is in progress has finished.
 func (r *Registry) readAfterWrites(ctx context.Context, b Broker) error {
-	if err := r.toWrite.take(ctx); err != nil {
+	if err := r.writeLock.lock(ctx); err != nil {
 		return err
 	}
-	defer r.toWrite.leave()
-	return r.readOn(ctx, b)
+	defer r.writeLock.unlock()
+	return r.catchUp(ctx, b)
 }

@@ -8,24 +8,24 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// maxKeptBytes bounds the records that Keep carries. They have to fit into one call between brokers.
+// maxKeptBytes bounds the records that Keep carries. They must fit into one inter-broker request.
 const maxKeptBytes = 32 << 20
 
 var errHeld = errors.New("the broker is being reset")
 
 type clientKey struct{}
 
-// ForClient marks the context of a client's request. Such requests wait while a reset is under way, so that they take
-// no id of the schemas that it brings back.
+// ForClient marks the context of a client's request. Such requests wait during a reset, so that they cannot take the ID
+// of a schema that is being restored.
 func ForClient(ctx context.Context) context.Context { return context.WithValue(ctx, clientKey{}, true) }
 
-// holds reports whether a request has to wait.
+// holds reports whether a request must wait.
 func (r *Registry) holds(ctx context.Context, b Broker) bool {
 	return (b.Resetting || r.kept.Load() > 0) && ctx.Value(clientKey{}) != nil
 }
 
-// Keep calls reset, which empties the brokers of these registries, and then writes the records again that the topic
-// had. Clients remember ids, so those that outlive a reset need the registry to do so, too.
+// Keep calls reset, which empties the brokers of these registries, and then rewrites the topic's records. Clients cache
+// IDs, so those that outlive a reset need the registry to survive it too.
 func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) {
 	if len(all) == 0 {
 		return reset()
@@ -35,8 +35,8 @@ func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) 
 		defer r.kept.Add(-1)
 	}
 	var records []catalog.Record
-	for _, r := range all { // some may be cut off
-		if err = r.retry(ctx, readTime, func(ctx context.Context, b Broker) (err error) {
+	for _, r := range all { // some may be partitioned from the leader
+		if err = r.retry(ctx, readTimeout, func(ctx context.Context, b Broker) (err error) {
 			records, err = r.records(ctx, b)
 			return err
 		}); err == nil {
@@ -74,14 +74,14 @@ func (r *Registry) records(ctx context.Context, b Broker) (all []catalog.Record,
 						return
 					}
 					record.Key, record.Value = bytes.Clone(record.Key), bytes.Clone(record.Value)
-					all, size = append(all, record), size+len(record.Key)+len(record.Value)+recordRoom
+					all, size = append(all, record), size+len(record.Key)+len(record.Value)+recordOverhead
 				})
 			}
 			if err != nil {
 				return nil, err
 			}
 			if size > maxKeptBytes {
-				return nil, catalog.Refuse(catalog.TooLarge, "A reset cannot keep more than %d MiB of schemas", maxKeptBytes>>20)
+				return nil, catalog.Errorf(catalog.TooLarge, "A reset cannot keep more than %d MiB of schemas", maxKeptBytes>>20)
 			}
 			at.Next, at.Epoch, rest = h.NextOffset(), h.LeaderEpoch, rest[h.Size():]
 		}

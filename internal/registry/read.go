@@ -16,64 +16,64 @@ import (
 )
 
 const (
-	// pieceBytes is how much of the topic is read in one step.
-	pieceBytes = 512 << 10
+	// chunkBytes is how much of the topic is read in one step.
+	chunkBytes = 512 << 10
 	// maxDecompressedBytes bounds one compressed batch.
 	maxDecompressedBytes = 256 << 20
-	// maxWarnings is how many skipped records of one reading of the topic are logged.
+	// maxWarnings bounds how many skipped records are logged per scan of the topic.
 	maxWarnings = 10
 )
 
-// position is where a reader stands in the topic. The zero value is before any topic.
+// position is a reader's position in the topic. The zero value precedes any topic.
 type position struct {
 	Topic metadata.TopicID `json:"topic"`
-	// Start is where the log began when the reader did.
+	// Start is the log start offset at the time when the reader started.
 	Start int64 `json:"start"`
-	// Next is the offset to go on at, Epoch the leader epoch of the batch before it; -1 if there was none.
+	// Next is the next offset to read. Epoch is the leader epoch of the batch before it, or -1.
 	Next  int64 `json:"next"`
 	Epoch int32 `json:"epoch"`
 }
 
-// piece is a part of the topic.
-type piece struct {
-	// From is where it begins. If that isn't where the reader stood, what the reader has is of no use: the topic is
-	// another one, or has lost records.
+// chunk is a part of the topic.
+type chunk struct {
+	// From is where the chunk starts. If it differs from the reader's position, the topic was replaced or truncated and
+	// the reader's state is invalid.
 	From    position `json:"from"`
 	Batches []byte   `json:"batches,omitempty"`
-	// End is the offset up to which the topic is committed.
+	// End is the high watermark.
 	End int64 `json:"end"`
 }
 
-// reading is one pass through the topic, and what it has found.
-type reading struct {
-	// node tells this pass from one before a reset. It doesn't keep that node's data in memory.
+// scan is one pass through the topic, with the catalog that it has built.
+type scan struct {
+	// node distinguishes this scan from one before a reset, without keeping that node's data in memory.
 	node    weak.Pointer[cluster.Node]
 	at      position
 	catalog *catalog.Catalog
 	skipped int
 }
 
-func (g *reading) isOf(node *cluster.Node) bool {
+func (g *scan) isOf(node *cluster.Node) bool {
 	return g != nil && node != nil && g.node.Value() == node
 }
 
-// readOn reads the topic up to what is committed now.
-func (r *Registry) readOn(ctx context.Context, b Broker) error {
-	asked := r.readsBegun.Load()
-	if err := r.toRead.take(ctx); err != nil {
+// catchUp reads the topic up to the current high watermark.
+func (r *Registry) catchUp(ctx context.Context, b Broker) error {
+	asked := r.readsStarted.Load()
+	if err := r.readLock.lock(ctx); err != nil {
 		return err
 	}
-	defer r.toRead.leave()
-	if r.readDone > asked && r.known.isOf(b.Node) { // somebody else began later than this call, and got through
+	defer r.readLock.unlock()
+	if r.readDone > asked && r.known.isOf(b.Node) { // a read that started after this call has finished
 		return nil
 	}
-	number := r.readsBegun.Add(1)
+	number := r.readsStarted.Add(1)
 	t, err := b.topic(ctx)
 	if err != nil {
 		return err
 	}
 	if g := cmp.Or(r.loading, r.known); !g.isOf(b.Node) || t == nil && g.at != (position{}) {
-		r.beginAnew(b, position{})
+		r.restartScan(b, position{})
 	}
 	for end := int64(-1); t != nil; {
 		g := cmp.Or(r.loading, r.known)
@@ -82,16 +82,16 @@ func (r *Registry) readOn(ctx context.Context, b Broker) error {
 			return err
 		}
 		if p.From != g.at {
-			g, end = r.beginAnew(b, p.From), -1
+			g, end = r.restartScan(b, p.From), -1
 		}
 		if end < 0 {
 			end = p.End
 		}
 		if whole, err := r.apply(g, p); err != nil {
-			return catalog.Refuse(catalog.StoreFailed, "Failed to read topic %s at offset %d: %v", b.Topic, g.at.Next,
+			return catalog.Errorf(catalog.StoreFailed, "Failed to read topic %s at offset %d: %v", b.Topic, g.at.Next,
 				err)
 		} else if !whole {
-			r.beginAnew(b, position{Topic: g.at.Topic, Next: -1})
+			r.restartScan(b, position{Topic: g.at.Topic, Next: -1})
 		} else if g.at.Next >= end {
 			break
 		}
@@ -108,9 +108,9 @@ func (r *Registry) readOn(ctx context.Context, b Broker) error {
 	return nil
 }
 
-// beginAnew begins another reading. Questions go on with the known one until it is through.
-func (r *Registry) beginAnew(b Broker, at position) *reading {
-	g := &reading{node: weak.Make(b.Node), at: at, catalog: catalog.New(r.cfg.DefaultLevel)}
+// restartScan starts a new scan. Queries use the previous catalog until it is complete.
+func (r *Registry) restartScan(b Broker, at position) *scan {
+	g := &scan{node: weak.Make(b.Node), at: at, catalog: catalog.New(r.cfg.DefaultLevel)}
 	if last := cmp.Or(r.loading, r.known); last.isOf(b.Node) && last.at.Topic == at.Topic {
 		g.catalog = last.catalog.Successor()
 	}
@@ -119,9 +119,9 @@ func (r *Registry) beginAnew(b Broker, at position) *reading {
 	return g
 }
 
-// apply gives a piece's records to a reading. whole is false if compaction has been there before it: a tombstone may be
-// gone that it needs. That doesn't concern a reading that is still loading, which takes moments.
-func (r *Registry) apply(g *reading, p piece) (whole bool, err error) {
+// apply applies a chunk's records to a scan. whole is false if compaction has overtaken the scan and may have removed a
+// tombstone that it needs. That does not apply to the initial load, which is brief.
+func (r *Registry) apply(g *scan, p chunk) (whole bool, err error) {
 	if len(p.Batches) == 0 && g.at.Next >= p.End {
 		return true, nil
 	}
@@ -155,7 +155,7 @@ func (r *Registry) apply(g *reading, p piece) (whole bool, err error) {
 	return true, nil
 }
 
-// firstHeader returns the header of the first batch, if that is whole and undamaged.
+// firstHeader returns the header of the first batch, if it is complete and not corrupt.
 func firstHeader(batches []byte) (batch.Header, error) {
 	h, err := batch.ParseHeader(batches)
 	if err != nil || h.Size() > len(batches) || h.Size() < batch.HeaderSize || !batch.ValidCRC(batches[:h.Size()]) {
@@ -164,8 +164,8 @@ func firstHeader(batches []byte) (batch.Header, error) {
 	return h, nil
 }
 
-// eachRecord calls fn for a batch's records from an offset on. Like other registries, it doesn't ask whether they
-// belong to a transaction that was aborted.
+// eachRecord calls fn for a batch's records, starting at an offset. Like other registries, it includes the records of
+// aborted transactions.
 func eachRecord(h *batch.Header, b []byte, from int64, fn func(offset int64, r catalog.Record)) error {
 	if h.IsControl() {
 		return nil
@@ -179,25 +179,25 @@ func eachRecord(h *batch.Header, b []byte, from int64, fn func(offset int64, r c
 	})
 }
 
-func (r *Registry) readPiece(ctx context.Context, b Broker, t *metadata.TopicInfo, from position) (piece, error) {
+func (r *Registry) readPiece(ctx context.Context, b Broker, t *metadata.TopicInfo, from position) (chunk, error) {
 	if b.leads(t) {
-		return b.readHere(from)
+		return b.readAsLeader(from)
 	}
 	a, err := b.call(ctx, t, call{Read: &from})
 	return a.Piece, err
 }
 
-// readHere reads committed records as the topic's leader.
-func (b Broker) readHere(from position) (piece, error) {
+// readAsLeader reads committed records from the local replica.
+func (b Broker) readAsLeader(from position) (chunk, error) {
 	p, err := b.Node.Partition(b.Topic, 0)
 	if err != nil {
-		return piece{}, err
+		return chunk{}, err
 	}
 	if err := cmp.Or(p.Serving(), p.OffsetsKnown()); err != nil {
-		return piece{}, err
+		return chunk{}, err
 	}
 	read := func() (replica.ReadResult, error) {
-		return p.Read(replica.ReadRequest{Offset: from.Next, MaxBytes: pieceBytes, AtLeastOne: true, CurrentLeaderEpoch: -1,
+		return p.Read(replica.ReadRequest{Offset: from.Next, MaxBytes: chunkBytes, AtLeastOne: true, CurrentLeaderEpoch: -1,
 			LastFetchedEpoch: from.Epoch, Acknowledged: true})
 	}
 	found, err := replica.ReadResult{}, storage.ErrOffsetOutOfRange
@@ -210,11 +210,11 @@ func (b Broker) readHere(from position) (piece, error) {
 		found, err = read()
 	}
 	if err != nil {
-		return piece{}, err
+		return chunk{}, err
 	}
 	batches, err := metadata.AppendRecords(nil, found.Records)
 	if err != nil {
-		return piece{}, fmt.Errorf("reading the log: %w", err)
+		return chunk{}, fmt.Errorf("reading the log: %w", err)
 	}
-	return piece{From: from, Batches: batches, End: found.HighWatermark}, nil
+	return chunk{From: from, Batches: batches, End: found.HighWatermark}, nil
 }

@@ -1,31 +1,30 @@
-// Package registry is the schema registry in a broker: the shell around a catalog.Catalog.
+// Package registry is a broker's schema registry: the I/O shell around a catalog.Catalog.
 //
-//	catalog   the core: what the records of _schemas add up to, and which records a change needs
-//	rest      its HTTP routes
+//	catalog   the core: the state that the records of _schemas produce, and the records that a change needs
+//	rest      the HTTP routes
 //	schema    the schema languages
-//	serde     records by their schemas
-//	client    a client of any registry
+//	serde     encoding and decoding of records
+//	client    a client for any registry
 //
-// The topic may have another name than _schemas.
+// The topic's name is configurable; _schemas is the default.
 //
 // # Reading
 //
-// A Registry has no goroutine, and does nothing until it is asked. Each question first reads what was committed to
-// _schemas since the last one, from the partition's leader. So every broker answers with all that was acknowledged
-// before, by any broker or by another writer of the topic. Only a look-up by id or GUID is answered from what is known
-// when the leader can't be reached, since its answer never changes.
+// A Registry has no goroutine and does nothing until it is queried. Each query first reads the newly committed records
+// of _schemas from the partition's leader. Every broker therefore sees everything that was acknowledged earlier, by any
+// broker or by another writer of the topic. Only lookups by ID or GUID fall back to the cached catalog when the leader
+// is unreachable, because their results never change.
 //
 // # Writing
 //
-// Only the leader of the partition writes; other brokers send it the change (calls.go). It makes one change at a time:
-// it waits until its whole log is committed, decides on all of that, appends under the leader epoch in which it read,
-// and answers when the records are committed. The next leader has every committed record, so no id or version is given
-// twice. The first change that needs a record creates the topic.
+// Only the partition's leader writes; other brokers forward changes to it (calls.go). It applies one change at a time:
+// it waits until its whole log is committed, decides on that state, appends under the leader epoch in which it read,
+// and responds once the records are committed. The next leader has every committed record, so no ID or version is
+// assigned twice. The first change that needs a record creates the topic.
 //
-// # Owners
+// # Locks
 //
-// The holder of the turn to read changes what is known of the topic, with mu held. The holder of the turn to write may
-// take the turn to read, never the other way round.
+// The holder of readLock updates the cached catalog, with mu held. writeLock is acquired before readLock.
 package registry
 
 import (
@@ -43,25 +42,25 @@ import (
 )
 
 const (
-	// patience is how long a question or a change may take, with the wait for a new leader.
-	patience = 15 * time.Second
-	// shortPatience is how long a question waits for the leader if what is known will do.
-	shortPatience = 300 * time.Millisecond
-	// minPause and maxPause are the shortest and the longest pause between two attempts.
-	minPause, maxPause = time.Millisecond, 50 * time.Millisecond
+	// requestTimeout bounds a query or a change, including the wait for a new leader.
+	requestTimeout = 15 * time.Second
+	// cachedQueryTimeout is how long a query waits for the leader if the cached catalog is sufficient.
+	cachedQueryTimeout = 300 * time.Millisecond
+	// minBackoff and maxBackoff bound the delay between two attempts.
+	minBackoff, maxBackoff = time.Millisecond, 50 * time.Millisecond
 )
 
-// Broker is what a Registry needs of its broker.
+// Broker is what a Registry needs from its broker.
 type Broker struct {
 	// Node is nil until the broker is up. A reset replaces it.
 	Node *cluster.Node
-	// Call sends a request to another broker, whose Registry.Answer answers it; nil for a broker alone.
+	// Call sends a request to another broker's Registry.Answer. It is nil on a standalone broker.
 	Call func(ctx context.Context, to int32, request []byte) ([]byte, error)
 	// Static are the settings that the broker was started with.
 	Static *config.Static
-	// Topic is where schemas are stored. Only its partition 0 counts.
+	// Topic is where schemas are stored. Only partition 0 is used.
 	Topic string
-	// Resetting says that Node is being replaced, or is new and still being filled.
+	// Resetting is set while Node is being replaced or its initial data is being written.
 	Resetting bool
 	// BeforeChange, unless nil, is called before a change other than a replay is written. It can reject the change, or
 	// return the lowest ID that a new schema may get.
@@ -70,49 +69,49 @@ type Broker struct {
 
 // Config configures a Registry.
 type Config struct {
-	// Broker returns the broker as it is now.
+	// Broker returns the broker's current state.
 	Broker func() Broker
-	// DefaultLevel holds where no level is set; empty means catalog.Backward.
+	// DefaultLevel applies where no level is set; empty means catalog.Backward.
 	DefaultLevel catalog.Level
 	Logger       *slog.Logger
 	// History has the IDs from before resets; see KeepIDs. If it is nil, the Registry has its own.
 	History *IDHistory
 }
 
-// Registry answers questions about schemas and makes changes. It is safe for concurrent use.
+// Registry serves queries about schemas and applies changes. It is safe for concurrent use.
 type Registry struct {
 	cfg Config
-	// toRead, toWrite and toForward are held by one goroutine at a time. Changes are forwarded one by one, so that they
-	// never crowd out the controller's calls.
-	toRead, toWrite, toForward turn
-	// readsBegun counts the times that the topic was read on. readDone is the number of the last one that reached the end.
-	readsBegun atomic.Uint64
-	readDone   uint64
-	// loading is the reading that will replace known once it has reached the topic's end; nil if there is none.
-	loading *reading
-	// kept counts the calls of Keep that are under way.
+	// Changes are forwarded one at a time, so that they never crowd out the controller's requests.
+	readLock, writeLock, forwardLock ctxLock
+	// readsStarted counts the calls that started to read the topic. readDone is the number of the last one that reached
+	// the end.
+	readsStarted atomic.Uint64
+	readDone     uint64
+	// loading is the scan that replaces known once it reaches the end of the topic, or nil.
+	loading *scan
+	// kept counts the calls of Keep in progress.
 	kept atomic.Int32
 
 	mu    sync.RWMutex
-	known *reading // nil until the first question
+	known *scan // nil until the first query
 
 	created    time.Time
 	validation validationState
 }
 
-// New makes a Registry. It reads nothing yet.
+// New creates a Registry. It does not read the topic yet.
 func New(cfg Config) *Registry {
 	if cfg.History == nil {
 		cfg.History = new(IDHistory)
 	}
-	return &Registry{cfg: cfg, toRead: make(turn, 1), toWrite: make(turn, 1), toForward: make(turn, 1),
+	return &Registry{cfg: cfg, readLock: make(ctxLock, 1), writeLock: make(ctxLock, 1), forwardLock: make(ctxLock, 1),
 		created: time.Now()}
 }
 
-// turn is a lock for which one can stop waiting.
-type turn chan struct{}
+// ctxLock is a lock whose wait can be canceled.
+type ctxLock chan struct{}
 
-func (t turn) take(ctx context.Context) error {
+func (t ctxLock) lock(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -126,46 +125,45 @@ func (t turn) take(ctx context.Context) error {
 	}
 }
 
-func (t turn) leave() { <-t }
+func (t ctxLock) unlock() { <-t }
 
-// Ask calls question with a catalog that has everything that was committed before. question must not keep it. The
-// error is question's, or a *catalog.Error.
-func (r *Registry) Ask(ctx context.Context, question func(*catalog.Catalog) error) error {
-	if err := r.retry(ctx, patience, r.readOn); err != nil {
+// Ask calls query with a catalog that has everything committed before the call. query must not retain the catalog. The
+// error is query's or a *catalog.Error.
+func (r *Registry) Ask(ctx context.Context, query func(*catalog.Catalog) error) error {
+	if err := r.retry(ctx, requestTimeout, r.catchUp); err != nil {
 		return err
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return question(r.known.catalog)
+	return query(r.known.catalog)
 }
 
-// AskLasting is Ask for a question whose answer never changes. If the topic can't be read on, an answer from what is
-// known will do.
-func (r *Registry) AskLasting(ctx context.Context, question func(*catalog.Catalog) error) error {
-	stale := r.retry(ctx, shortPatience, r.readOn)
+// AskImmutable is Ask for a query whose result never changes. If the topic cannot be read, it uses the cached catalog.
+func (r *Registry) AskImmutable(ctx context.Context, query func(*catalog.Catalog) error) error {
+	stale := r.retry(ctx, cachedQueryTimeout, r.catchUp)
 	answered, err := func() (bool, error) {
 		r.mu.RLock()
 		defer r.mu.RUnlock()
 		if stale != nil && !r.known.isOf(r.cfg.Broker().Node) {
 			return false, nil
 		}
-		err := question(r.known.catalog)
+		err := query(r.known.catalog)
 		return err == nil || stale == nil, err
 	}()
 	if answered {
 		return err
 	}
-	return r.Ask(ctx, question)
+	return r.Ask(ctx, query)
 }
 
 var errNotUp = errors.New("the broker is not ready")
 
-// retry calls try until it succeeds, refuses with a *catalog.Error, or the time is over.
+// retry calls try until it succeeds, fails with a *catalog.Error, or times out.
 func (r *Registry) retry(ctx context.Context, limit time.Duration, try func(context.Context, Broker) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var reason error
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		err := errNotUp
 		if b := r.cfg.Broker(); r.holds(ctx, b) {
 			err = errHeld
@@ -175,17 +173,17 @@ func (r *Registry) retry(ctx context.Context, limit time.Duration, try func(cont
 		if _, refused := errors.AsType[*catalog.Error](err); err == nil || refused {
 			return err
 		}
-		if reason == nil || ctx.Err() == nil { // the end of the time says less than what came before
+		if reason == nil || ctx.Err() == nil { // the previous error is more informative than the timeout
 			reason = err
 		}
-		if !wake.Sleep(ctx, pause) {
-			return r.givenUp(reason)
+		if !wake.Sleep(ctx, backoff) {
+			return r.timeoutError(reason)
 		}
 	}
 }
 
-// givenUp says why a question or a change didn't succeed in time.
-func (r *Registry) givenUp(reason error) error {
+// timeoutError explains why a query or a change timed out.
+func (r *Registry) timeoutError(reason error) error {
 	code := catalog.NoLeader
 	switch {
 	case errors.Is(reason, errNoRegistry):
@@ -193,14 +191,14 @@ func (r *Registry) givenUp(reason error) error {
 	case errors.Is(reason, errUncertain), errors.Is(reason, context.DeadlineExceeded):
 		code = catalog.TimedOut
 	}
-	return catalog.Refuse(code, "Topic %s is unavailable: %v", r.cfg.Broker().Topic, reason)
+	return catalog.Errorf(code, "Topic %s is unavailable: %v", r.cfg.Broker().Topic, reason)
 }
 
-// Counts counts what the registry holds. ok is false unless this broker leads the topic, so that one broker of a
+// Counts returns the size of the registry. ok is false unless this broker leads the topic, so that only one broker of a
 // cluster reports it.
 func (r *Registry) Counts(ctx context.Context) (counts catalog.Counts, ok bool) {
 	b := r.cfg.Broker()
-	if b.Node == nil || !b.leads(b.Node.Image().Topic(b.Topic)) || r.retry(ctx, shortPatience, r.readOn) != nil {
+	if b.Node == nil || !b.leads(b.Node.Image().Topic(b.Topic)) || r.retry(ctx, cachedQueryTimeout, r.catchUp) != nil {
 		return counts, false
 	}
 	r.mu.RLock()
@@ -208,9 +206,9 @@ func (r *Registry) Counts(ctx context.Context) (counts catalog.Counts, ok bool) 
 	return r.known.catalog.Counts(), true
 }
 
-// ClusterID returns the id of the broker's cluster.
+// ClusterID returns the ID of the broker's cluster.
 func (r *Registry) ClusterID(ctx context.Context) (id string, err error) {
-	err = r.retry(ctx, patience, func(_ context.Context, b Broker) error {
+	err = r.retry(ctx, requestTimeout, func(_ context.Context, b Broker) error {
 		id = b.Node.Image().ClusterID
 		return nil
 	})

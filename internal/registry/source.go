@@ -9,23 +9,23 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// SchemaByID is part of serde.Source.
+// SchemaByID implements serde.Source.
 func (r *Registry) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
 	if id < 0 || id > math.MaxInt32 {
 		return serde.Registered{}, serde.ErrNotFound
 	}
-	return registered(ctx, r.AskLasting, func(c *catalog.Catalog) (catalog.Version, error) {
+	return registered(ctx, r.AskImmutable, func(c *catalog.Catalog) (catalog.Version, error) {
 		return c.ByID(int32(id), catalog.Qualify(catalog.DefaultContext, subject))
 	})
 }
 
-// SchemaByGUID is part of serde.Source.
+// SchemaByGUID implements serde.Source.
 func (r *Registry) SchemaByGUID(ctx context.Context, text string) (serde.Registered, error) {
 	var guid catalog.GUID
 	if guid.UnmarshalText([]byte(text)) != nil {
 		return serde.Registered{}, serde.ErrNotFound
 	}
-	return registered(ctx, r.AskLasting, func(c *catalog.Catalog) (catalog.Version, error) {
+	return registered(ctx, r.AskImmutable, func(c *catalog.Catalog) (catalog.Version, error) {
 		found, err := c.ByGUID(guid)
 		if err != nil {
 			return catalog.Version{}, err
@@ -34,7 +34,7 @@ func (r *Registry) SchemaByGUID(ctx context.Context, text string) (serde.Registe
 	})
 }
 
-// Newest is part of serde.Source.
+// Newest implements serde.Source.
 func (r *Registry) Newest(ctx context.Context, subject string) (serde.Registered, error) {
 	return registered(ctx, r.Ask, func(c *catalog.Catalog) (catalog.Version, error) {
 		return c.Version(c.Unalias(catalog.Qualify(catalog.DefaultContext, subject)), catalog.Latest, catalog.Live)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// replicas is how many replicas the topic gets, if there are as many brokers.
+	// replicas is the topic's replication factor, if there are enough brokers.
 	replicas      = 3
 	topicResource = int8(kmsg.ConfigResourceTypeTopic)
 	// A record with this header has catalog.Record.OurForm. If a canonical form ever changes, so must the header's name.
@@ -23,12 +23,12 @@ const (
 
 var errNoLeader = errors.New("it has no leader")
 
-// topic returns the topic; nil if there is none.
+// topic returns the topic, or nil if it does not exist.
 func (b Broker) topic(ctx context.Context) (*metadata.TopicInfo, error) {
 	if t := b.Node.Image().Topic(b.Topic); t != nil || b.Call == nil {
 		return t, nil
 	}
-	if err := b.Node.CatchUp(ctx); err != nil { // another broker may just have made it
+	if err := b.Node.CatchUp(ctx); err != nil { // another broker may just have created it
 		return nil, err
 	}
 	return b.Node.Image().Topic(b.Topic), nil
@@ -38,8 +38,8 @@ func (b Broker) leads(t *metadata.TopicInfo) bool {
 	return t != nil && t.Partitions[0].Leader == b.Node.NodeID()
 }
 
-// writableTopic returns the topic, and first makes it a compacted one that exists. A copy of a registry may have gone
-// into a topic that was created with the defaults, from which schemas would expire.
+// writableTopic returns the topic, after creating it or making it compacted if needed. A registry may have been copied
+// into a topic with default settings, from which schemas would expire.
 func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.TopicInfo, error) {
 	img, policy := b.Node.Image(), "compact"
 	if img.Topic(b.Topic) == nil {
@@ -53,7 +53,7 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 		case made.Refusal == nil:
 			r.cfg.Logger.Info("topic created", "how", "for the first schema", "topic", b.Topic, "replicas", made.Replicas)
 		case made.Refusal.Kafka != kerr.TopicAlreadyExists:
-			return nil, catalog.Refuse(catalog.StoreFailed, "Failed to create topic %s: %v", b.Topic, made.Refusal)
+			return nil, catalog.Errorf(catalog.StoreFailed, "Failed to create topic %s: %v", b.Topic, made.Refusal)
 		}
 		img = b.Node.Image()
 	}

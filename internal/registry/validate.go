@@ -286,7 +286,7 @@ func (v *validator) query(fn func(*catalog.Catalog) error) error {
 	r, state := v.registry, &v.registry.validation
 	now, last := int64(time.Since(r.created)), state.refreshedAt.Load()
 	if now-last > int64(validationRefresh) && state.refreshedAt.CompareAndSwap(last, now) {
-		v.fresh = r.retry(v.ctx, shortPatience, r.readOn) == nil // otherwise the cached catalog will do
+		v.fresh = r.retry(v.ctx, cachedQueryTimeout, r.catchUp) == nil // otherwise the cached catalog will do
 	}
 	if cached, err := r.queryCached(fn); cached && (err == nil || v.fresh) {
 		return err
@@ -294,7 +294,7 @@ func (v *validator) query(fn func(*catalog.Catalog) error) error {
 	if failed := state.failedAt.Load(); failed > 0 && now-failed < int64(validationBackoff) {
 		return ingest.ErrRegistryUnavailable
 	}
-	if err := r.retry(v.ctx, validationTimeout, r.readOn); err != nil {
+	if err := r.retry(v.ctx, validationTimeout, r.catchUp); err != nil {
 		state.failedAt.Store(int64(time.Since(r.created)))
 		return ingest.ErrRegistryUnavailable
 	}

@@ -14,17 +14,17 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// recordRoom is what a record may take in a batch beside its key and value.
-const recordRoom = 64
+// recordOverhead bounds the bytes that a record takes in a batch besides its key and value.
+const recordOverhead = 64
 
 var (
-	// errUncertain is in the error of an attempt that may have written its records.
+	// errUncertain is wrapped in the error of an attempt that may have written its records.
 	errUncertain = errors.New("the change may or may not have been applied")
 	errOvertaken = errors.New("another registry is writing to it concurrently")
 )
 
-// Rights says whether a caller may write to a topic. Who may write to _schemas may change anything. Who may write to
-// another topic may register schemas for it: under its name, also with -key or -value behind it.
+// Rights reports whether a caller may write to a topic. Write on _schemas allows every change. Write on another topic
+// allows registering schemas under its name, with or without the suffix -key or -value.
 type Rights func(topic string) bool
 
 // Unrestricted are the Rights of the broker itself.
@@ -39,22 +39,22 @@ func (may Rights) check(change catalog.Change, subject, schemas string) error {
 	case may(schemas):
 		return nil
 	case change.Kind != catalog.Register || change.Force || strings.HasPrefix(subject, ":."):
-		return catalog.Refuse(catalog.Forbidden, "This operation requires the Write permission on topic %s", schemas)
+		return catalog.Errorf(catalog.Forbidden, "This operation requires the Write permission on topic %s", schemas)
 	case !may(topic):
-		return catalog.Refuse(catalog.Forbidden, "A new schema for %s requires the Write permission on topic %s or %s",
+		return catalog.Errorf(catalog.Forbidden, "A new schema for %s requires the Write permission on topic %s or %s",
 			subject, topic, schemas)
 	}
 	return nil
 }
 
-// plan is a decision, and the reading that it rests on.
+// plan is a decision with the scan that it is based on.
 type plan struct {
 	catalog.Decision
 	on *catalog.Catalog
 	at position
 }
 
-// decide decides a change on what is known. It returns an earlier plan if nothing has happened since.
+// decide decides a change on the cached catalog. It reuses an earlier plan if the catalog has not changed since.
 func (r *Registry) decide(change catalog.Change, earlier plan) (p plan, err error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -65,8 +65,8 @@ func (r *Registry) decide(change catalog.Change, earlier plan) (p plan, err erro
 	return p, err
 }
 
-// Change makes a change, and returns when it is committed. Registering a schema that is there changes nothing, and
-// needs neither rights nor the leader's turn. The error is a *catalog.Error.
+// Change applies a change and returns once it is committed. Registering an existing schema changes nothing, and needs
+// neither permission nor the leader's write lock. The error is a *catalog.Error.
 func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights) (o catalog.Outcome, err error) {
 	schemas := r.cfg.Broker().Topic
 	if change.Kind != catalog.Register {
@@ -74,7 +74,7 @@ func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights
 			return o, err
 		}
 	}
-	if err := r.retry(ctx, patience, r.readOn); err != nil {
+	if err := r.retry(ctx, requestTimeout, r.catchUp); err != nil {
 		return o, err
 	}
 	first, err := r.decide(change, plan{})
@@ -91,37 +91,37 @@ func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights
 	if before := r.cfg.Broker().BeforeChange; before != nil && change.Kind != catalog.Replay {
 		minID, err := before(ctx, subject)
 		if err != nil {
-			return o, catalog.Refuse(catalog.NotPermitted, "%v", err)
+			return o, catalog.Errorf(catalog.NotPermitted, "%v", err)
 		}
 		if minID > 0 {
 			change.MinID, first = minID, plan{}
 		}
 	}
-	err = r.retry(ctx, patience, func(ctx context.Context, b Broker) error {
+	err = r.retry(ctx, requestTimeout, func(ctx context.Context, b Broker) error {
 		t, err := r.writableTopic(ctx, b)
 		switch {
 		case err != nil:
 			return err
 		case b.leads(t):
-			o, err = r.changeHere(ctx, b, change, first)
+			o, err = r.changeAsLeader(ctx, b, change, first)
 		default:
 			o, err = r.forward(ctx, b, t, change)
 		}
 		if errors.Is(err, errUncertain) && !change.Kind.Repeatable() {
-			return r.givenUp(err)
+			return r.timeoutError(err)
 		}
 		return err
 	})
 	return o, err
 }
 
-// changeHere makes a change as the topic's leader.
-func (r *Registry) changeHere(ctx context.Context, b Broker, change catalog.Change, earlier plan) (o catalog.Outcome,
+// changeAsLeader applies a change on the topic's leader.
+func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.Change, earlier plan) (o catalog.Outcome,
 	err error) {
-	if err := r.toWrite.take(ctx); err != nil {
+	if err := r.writeLock.lock(ctx); err != nil {
 		return o, err
 	}
-	defer r.toWrite.leave()
+	defer r.writeLock.unlock()
 	p, err := b.Node.Partition(b.Topic, 0)
 	if err != nil {
 		return o, err
@@ -131,11 +131,11 @@ func (r *Registry) changeHere(ctx context.Context, b Broker, change catalog.Chan
 		return o, err
 	}
 	start, end, err := p.LogRange()
-	if err == nil && end > start { // an earlier leader's last records, or those of a change that was given up, count too
+	if err == nil && end > start { // include the last records of an earlier leader or of a change that timed out
 		err = awaitCommitted(ctx, p, end-1, epoch)
 	}
 	if err == nil {
-		err = r.readOn(ctx, b)
+		err = r.catchUp(ctx, b)
 	}
 	if err != nil {
 		return o, err
@@ -150,7 +150,7 @@ func (r *Registry) changeHere(ctx context.Context, b Broker, change catalog.Chan
 	if err := r.write(ctx, b, p, epoch, next); err != nil {
 		return o, err
 	}
-	_ = r.readOn(ctx, b) // so a new id is known even if the records are deleted soon; the next question tries again
+	_ = r.catchUp(ctx, b) // learn the new ID even if the records are deleted soon; the next query retries on failure
 	return next.Outcome, nil
 }
 
@@ -169,7 +169,7 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 		info, err = ingest.Gate{Schemas: r}.Append(ctx, broker.Node.Image(), p, b, &epoch)
 		switch refusal, refused := errors.AsType[*metadata.Refusal](err); {
 		case refused: // for example, the topic is a copy of another cluster's
-			return catalog.Refuse(catalog.NotPermitted, "%v", refusal)
+			return catalog.Errorf(catalog.NotPermitted, "%v", refusal)
 		case err != nil && i > 0:
 			return fmt.Errorf("%w: %w", errUncertain, err)
 		case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrFencedLeaderEpoch),
@@ -177,12 +177,12 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 			errors.Is(err, replica.ErrShuttingDown), errors.Is(err, replica.ErrUnknownTopicOrPartition):
 			return err
 		case err != nil:
-			return catalog.Refuse(catalog.StoreFailed, "Failed to write to topic %s: %v", p.Name().Topic, err)
+			return catalog.Errorf(catalog.StoreFailed, "Failed to write to topic %s: %v", p.Name().Topic, err)
 		}
 	}
 	err = awaitCommitted(ctx, p, info.LastOffset, epoch)
 	if err == nil && next.Outcome.Version != nil && info.LastOffset != next.at.Next+int64(len(next.Records))-1 {
-		err = errOvertaken // it may have taken the id; deciding again shows that
+		err = errOvertaken // it may have taken the ID, which the next decision detects
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUncertain, err)
@@ -190,8 +190,8 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 	return nil
 }
 
-// batchesOf puts records into as few batches as the topic allows. All but the largest deletions fit into one, and so
-// take effect together.
+// batchesOf packs records into as few batches as the topic allows. All but the largest deletions fit into one and are
+// therefore atomic.
 func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches []batch.Batch, err error) {
 	left := make([]ingest.Record, len(records))
 	for i, r := range records {
@@ -206,7 +206,7 @@ func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches
 			return nil, err
 		}
 		if b.Size() > maxBytes {
-			return nil, catalog.Refuse(catalog.TooLarge, "The schema is too large: its record has %d bytes, and "+
+			return nil, catalog.Errorf(catalog.TooLarge, "The schema is too large: its record has %d bytes, and "+
 				"max.message.bytes of the schemas topic is %d", b.Size(), maxBytes)
 		}
 		batches, left = append(batches, b), left[n:]

@@ -10,26 +10,26 @@ import (
 	"slices"
 )
 
-// Catalog is what the records of the topic add up to.
+// Catalog is the state that results from applying the topic's records.
 type Catalog struct {
 	contexts map[string]*context
 	subjects map[string]*subject
-	// settings and modes are by subject, by context (":.name:"), and for the whole registry ("").
+	// settings and modes are keyed by subject, by context (":.name:"), or by "" for the whole registry.
 	settings  map[string]*storedSettings
 	modes     map[string]Mode
 	referrers map[key]map[*version]struct{}
 	byGUID    map[GUID][]*entry
 	spellings spellings
-	// defaultLevel holds where no level is set.
+	// defaultLevel applies where no level is set.
 	defaultLevel Level
-	// versions counts those of all subjects, storedBytes the size of their records.
+	// versions counts the versions of all subjects. storedBytes is the size of their records.
 	versions    int
 	storedBytes int64
 	parsed      parsedSchemas
 	archive     *Archive
 }
 
-// context is a space of ids.
+// context is a namespace of subjects and IDs.
 type context struct {
 	name      string
 	declared  bool // it has a CONTEXT record
@@ -40,18 +40,18 @@ type context struct {
 	purged map[int32]bool
 }
 
-// entry is an id with its content.
+// entry is an ID with its content.
 type entry struct {
 	context *context
 	id      int32
 	guid    GUID
 	digest  digest
 	Content
-	// uses are the versions that have this id, oldest first. An entry goes with its last one.
+	// uses are the versions that have this ID, oldest first. The entry is removed with the last one.
 	uses []*version
 	// ourForm is set if this version of kbroker has printed the text.
 	ourForm bool
-	// forms is nil until the text is first compared. It belongs to parsedSchemas.mu.
+	// forms is nil until the text is first compared. It is guarded by parsedSchemas.mu.
 	forms *forms
 }
 
@@ -67,18 +67,18 @@ type version struct {
 	deleted bool
 	size    int32 // of its record
 	millis  int64
-	// foreign is the value, without the text, of a record that says more than we know; otherwise nil.
+	// foreign is the record's value without the schema text, if it has unknown fields; otherwise nil.
 	foreign []byte
 }
 
-// New returns an empty catalog. defaultLevel holds where no level is set; empty means Backward.
+// New returns an empty catalog. defaultLevel applies where no level is set; empty means Backward.
 func New(defaultLevel Level) *Catalog {
 	return &Catalog{contexts: map[string]*context{}, subjects: map[string]*subject{},
 		settings: map[string]*storedSettings{}, modes: map[string]Mode{}, referrers: map[key]map[*version]struct{}{},
 		byGUID: map[GUID][]*entry{}, spellings: spellings{}, defaultLevel: cmp.Or(defaultLevel, Backward)}
 }
 
-// Successor returns an empty catalog that is to read the same topic anew. It gives no id that this one has seen.
+// Successor returns an empty catalog for rereading the same topic. It never assigns an ID that c has seen.
 func (c *Catalog) Successor() *Catalog {
 	next := New(c.defaultLevel)
 	for name, x := range c.contexts {
@@ -87,7 +87,7 @@ func (c *Catalog) Successor() *Catalog {
 	return next
 }
 
-// context returns a context, and makes it if it is new.
+// context returns a context, creating it if needed.
 func (c *Catalog) context(name string) *context {
 	x := c.contexts[name]
 	if x == nil {
@@ -98,7 +98,7 @@ func (c *Catalog) context(name string) *context {
 	return x
 }
 
-// Apply takes the topic's next record. It keeps none of its bytes. An error says why the record is skipped.
+// Apply applies the topic's next record without retaining its bytes. An error explains why the record was skipped.
 func (c *Catalog) Apply(r Record) error {
 	k, ours, err := decodeKey(r.Key)
 	if err != nil {
@@ -210,7 +210,7 @@ func (c *Catalog) add(k key, e *entry) *version {
 	return v
 }
 
-// remove forgets a version, and its id and its subject if it was their last one.
+// remove deletes a version, and also its ID and its subject if no other version uses them.
 func (c *Catalog) remove(v *version) {
 	s, e := v.subject, v.entry
 	at, _ := s.search(v.number)
@@ -223,7 +223,7 @@ func (c *Catalog) remove(v *version) {
 			delete(c.referrers, target)
 		}
 	}
-	if len(c.referrers[v.key()]) > 0 { // only others write that; the referrers mean something else now
+	if len(c.referrers[v.key()]) > 0 { // only other writers do this; it changes the meaning of the referrers
 		c.parsed.forgetSchemas()
 	}
 	if e.uses = slices.DeleteFunc(e.uses, func(use *version) bool { return use == v }); len(e.uses) == 0 {
@@ -285,7 +285,7 @@ func (c *Catalog) subjectsWith(prefix string) (found []*subject) {
 	return found
 }
 
-// all returns the subject's versions. Like the methods below, it takes nil for a subject that doesn't exist.
+// all returns the subject's versions. Like the methods below, it accepts a nil subject.
 func (s *subject) all() []*version {
 	if s == nil {
 		return nil
@@ -304,10 +304,10 @@ func (s *subject) version(number int32) *version {
 	return nil
 }
 
-// newest returns the newest version that a filter lets through; nil if there is none.
-func (s *subject) newest(f Filter) *version {
+// latest returns the latest version that matches a filter, or nil.
+func (s *subject) latest(f Filter) *version {
 	for _, v := range slices.Backward(s.all()) {
-		if f.takes(v) {
+		if f.matches(v) {
 			return v
 		}
 	}

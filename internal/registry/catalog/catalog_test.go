@@ -66,7 +66,7 @@ func (c *Catalog) dump() string {
 		compact(c.settings), c.modes, c.Contexts(""), c.HighestID(""), c.HighestID(":.x:"))
 }
 
-// Whatever is changed: an id never gets a second meaning, an answer is what the records say, no reference dangles, and
+// Whatever is changed: an ID never gets a second meaning, an answer is what the records say, no reference dangles, and
 // a compacted topic says the same as the whole one.
 func TestRandomChanges(t *testing.T) {
 	for seed := range uint64(100) {

@@ -2,9 +2,9 @@ package catalog
 
 import "encoding/json"
 
-// Limits of what clients may add. What others write into the topic is taken in any case.
+// Limits on what clients may add. Records that other writers put into the topic are always applied.
 const (
-	// maxItems bounds versions, settings and modes together.
+	// maxItems bounds the total number of versions, settings and modes.
 	maxItems = 2_000_000
 	// maxStoredBytes bounds the records of all versions.
 	maxStoredBytes = 1 << 30
@@ -23,16 +23,16 @@ const (
 	SetMode        Kind = "setMode"
 	DeleteMode     Kind = "deleteMode"
 	DeleteContext  Kind = "deleteContext"
-	// Replay writes records that the topic had earlier, whatever the mode.
+	// Replay rewrites records that the topic had earlier, regardless of the mode.
 	Replay Kind = "replay"
 )
 
-// Repeatable reports whether a change that may have been made can be tried again, with the same outcome.
+// Repeatable reports whether a change is idempotent, so that it can be retried after an uncertain result.
 func (k Kind) Repeatable() bool {
 	return k == Register || k == SetSettings || k == SetMode || k == Replay
 }
 
-// Change is what a client wants changed. It travels between brokers as JSON.
+// Change is a client's request to change the registry. Brokers exchange it as JSON.
 type Change struct {
 	Kind Kind `json:"kind"`
 	// Subject is a name that Qualify returned. For settings and modes it may be a context's, or "" for the registry.
@@ -55,13 +55,13 @@ type Change struct {
 	Records []Record `json:"records,omitempty"`
 }
 
-// Outcome is the answer to a Change. It travels between brokers as JSON.
+// Outcome is the result of a Change. Brokers exchange it as JSON.
 type Outcome struct {
-	// Version is the one that was registered, or was there.
+	// Version is the new or existing version.
 	Version *Version `json:"version,omitempty"`
 	// Deleted are the numbers of deleted versions.
 	Deleted []int32 `json:"deleted,omitempty"`
-	// Taken are the fields of a request that were set.
+	// Taken are the request's fields that were applied.
 	Taken map[string]json.RawMessage `json:"taken,omitempty"`
 	// Settings are those that were deleted.
 	Settings *Settings `json:"settings,omitempty"`
@@ -69,14 +69,13 @@ type Outcome struct {
 	Mode Mode `json:"mode,omitempty"`
 }
 
-// Decision says what a Change takes. The Outcome holds once the Records are the topic's next ones; there are none if
-// nothing has to change.
+// Decision holds the records that a Change needs, if any. The Outcome is valid once they are the topic's next records.
 type Decision struct {
 	Records []Record
 	Outcome Outcome
 }
 
-// Decide decides a change. Its error is an *Error, and then the Decision means nothing.
+// Decide computes the Decision for a change. Its error is an *Error.
 func (c *Catalog) Decide(change Change) (Decision, error) {
 	name := change.Subject
 	switch change.Kind {
@@ -99,12 +98,12 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 	case DeleteContext:
 		return c.deleteContext(contextOf(name))
 	}
-	return Decision{}, Refuse(ForwardingFailed, "This broker does not support the operation %q", change.Kind)
+	return Decision{}, Errorf(ForwardingFailed, "This broker does not support the operation %q", change.Kind)
 }
 
 func (c *Catalog) checkRoom() error {
 	if c.versions+len(c.settings)+len(c.modes) >= maxItems || c.storedBytes >= maxStoredBytes {
-		return Refuse(NotPermitted, "The registry has reached its limit of %d versions and settings or %d MiB of "+
+		return Errorf(NotPermitted, "The registry has reached its limit of %d versions and settings or %d MiB of "+
 			"schemas. Delete some permanently", maxItems, maxStoredBytes>>20)
 	}
 	return nil

@@ -7,11 +7,11 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// ByLevel stands in the place of a version's number for all versions that the subject's level looks at.
+// ByLevel is a version number that selects all versions that the subject's compatibility level checks.
 const ByLevel = 0
 
-// Incompatibilities says why a schema can't follow a version of a subject; nothing if it can. number may be Latest or
-// ByLevel.
+// Incompatibilities returns the reasons why a schema cannot follow a version of a subject, if any. number may be Latest
+// or ByLevel.
 func (c *Catalog) Incompatibilities(name string, number int32, d Draft, normalize bool) ([]string, error) {
 	var earlier []*version
 	if number != ByLevel {
@@ -45,7 +45,7 @@ func (n *candidate) inGroupOf(v *version) bool {
 	return group == "" || v.Metadata.property(group) == n.Metadata.property(group)
 }
 
-// predecessors returns the versions that a candidate has to be compatible with, newest first.
+// predecessors returns the versions that a candidate must be compatible with, latest first.
 func (c *Catalog) predecessors(n *candidate) (found []*version) {
 	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
 		if !v.deleted && n.inGroupOf(v) {
@@ -57,7 +57,7 @@ func (c *Catalog) predecessors(n *candidate) (found []*version) {
 	return found
 }
 
-// incompatibilities returns the reasons against the first of the versions that there are any against.
+// incompatibilities returns the reasons for the first version that the candidate is incompatible with.
 func (c *Catalog) incompatibilities(n *candidate, earlier []*version) (reasons []string) {
 	level, policy := n.settings.Level, schema.Strict
 	if level == None {

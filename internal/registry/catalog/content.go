@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// Content is what an id stands for.
+// Content is what an ID identifies.
 type Content struct {
 	Type       schema.Type `json:"schemaType,omitempty"`
 	References []Reference `json:"references,omitempty"`
@@ -25,36 +25,36 @@ type Content struct {
 	Text       string      `json:"schema,omitempty"`
 }
 
-// Reference names a version that a schema uses under a name of its own language.
+// Reference maps a name in a schema's own language to a version of a subject.
 type Reference struct {
 	Name    string `json:"name"`
 	Subject string `json:"subject"`
 	Version Number `json:"version"`
 }
 
-// Number is an id or a version in a request. Some clients send it as a string.
+// Number is an ID or a version in a request. Some clients send it as a string.
 type Number int32
 
-// UnmarshalJSON takes a number, with or without quotes.
+// UnmarshalJSON accepts a number with or without quotes.
 func (n *Number) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(bytes.Trim(b, `"`), (*int32)(n))
 }
 
-// Draft is a schema as a client sends it. ID and Version are 0 unless it asks for certain ones.
+// Draft is a schema as a client sends it. ID and Version are 0 unless the client requests specific ones.
 type Draft struct {
 	Content
 	ID      Number `json:"id,omitempty"`
 	Version Number `json:"version,omitempty"`
 }
 
-// Version is a version of a subject, as clients get it. Its slices and maps must not be changed.
+// Version is a version of a subject as returned to clients. Its slices and maps must not be modified.
 type Version struct {
 	Subject string `json:"subject"`
 	Version int32  `json:"version"`
 	ID      int32  `json:"id,omitempty"`
 	GUID    GUID   `json:"guid"`
 	Content
-	// Millis is when its newest record was written.
+	// Millis is the timestamp of its latest record.
 	Millis  int64    `json:"ts,omitempty"`
 	Deleted bool     `json:"deleted"`
 	Aliases []string `json:"aliases,omitempty"`
@@ -62,7 +62,7 @@ type Version struct {
 	archived *archived
 }
 
-// GUID names a content in every context and registry. Its text is that of a UUID.
+// GUID identifies a content across contexts and registries. It is formatted as a UUID.
 type GUID [16]byte
 
 func (g GUID) String() string {
@@ -77,13 +77,13 @@ func (g GUID) MarshalText() ([]byte, error) { return []byte(g.String()), nil }
 func (g *GUID) UnmarshalText(text []byte) error {
 	b, err := hex.DecodeString(strings.ReplaceAll(string(text), "-", ""))
 	if err != nil || len(b) != len(g) {
-		return Refuse(SchemaNotFound, "Schema %s not found", shortened(string(text)))
+		return Errorf(SchemaNotFound, "Schema %s not found", shortened(string(text)))
 	}
 	*g = GUID(b)
 	return nil
 }
 
-// guid computes the GUID as clients do: the MD5 of the parts, one after the other.
+// guid computes the GUID as clients do: the MD5 of the concatenated parts.
 func (c *Content) guid() GUID {
 	h := md5.New()
 	writeAll(h, c.Text)
@@ -117,7 +117,7 @@ func (c *Content) guid() GUID {
 
 func writeAll(hash io.Writer, parts ...string) {
 	for _, p := range parts {
-		_, _ = io.WriteString(hash, p) // a hash takes everything
+		_, _ = io.WriteString(hash, p) // writing to a hash never fails
 	}
 }
 
@@ -127,7 +127,7 @@ func writePairs(hash io.Writer, pairs Properties) {
 	}
 }
 
-// digest stands for a text or a content in comparisons. Unlike a GUID, it can't be made to collide.
+// digest represents a text or a content in comparisons. Unlike a GUID, it is collision-resistant.
 type digest [16]byte
 
 func digestOf(parts ...string) digest {
@@ -147,19 +147,19 @@ func (c *Content) digestWith(text string) digest {
 	return digestOf(string(c.Type), string(rest), text)
 }
 
-// tidy gives equal contents the same fields.
+// tidy normalizes empty fields, so that equal contents compare equal.
 func (c *Content) tidy() {
 	c.Type = cmp.Or(c.Type, schema.Avro)
 	c.Metadata, c.RuleSet = mergeMetadata(c.Metadata), mergeRules(c.RuleSet)
 }
 
-// compact returns the JSON of a value that has one, without spaces and without escapes for HTML.
+// compact returns a value's JSON without white space or HTML escapes.
 func compact(v any) []byte {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(v); err != nil {
-		panic(err) // only the package's own types come here
+		panic(err) // only this package's types are passed
 	}
 	return b.Bytes()[:b.Len()-1]
 }

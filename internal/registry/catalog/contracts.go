@@ -7,22 +7,22 @@ import (
 	"slices"
 )
 
-// versionProperty is the property in which a version's metadata may have its number.
+// versionProperty is the metadata property that may hold a version's number.
 const versionProperty = "confluent:version"
 
-// Metadata describe a schema. The registry only keeps them.
+// Metadata describes a schema. The registry only stores it.
 type Metadata struct {
-	// Tags has the tags of fields, by their paths.
+	// Tags maps field paths to their tags.
 	Tags       map[string][]string `json:"tags,omitempty"`
 	Properties Properties          `json:"properties,omitempty"`
-	// Sensitive names properties.
+	// Sensitive lists the names of sensitive properties.
 	Sensitive []string `json:"sensitive,omitempty"`
 }
 
-// Properties are texts by their names.
+// Properties maps names to text values.
 type Properties map[string]string
 
-// UnmarshalJSON also takes numbers and booleans, as their text.
+// UnmarshalJSON also accepts numbers and booleans, and stores them as text.
 func (p *Properties) UnmarshalJSON(b []byte) error {
 	var raw map[string]json.RawMessage
 	if err := json.Unmarshal(b, &raw); err != nil {
@@ -53,7 +53,7 @@ func (m *Metadata) property(name string) string {
 	return m.Properties[name]
 }
 
-// mergeMetadata lays metadata over one another; later ones win. It returns nil if they say nothing.
+// mergeMetadata merges metadata; later values win. It returns nil if the result is empty.
 func mergeMetadata(layers ...*Metadata) *Metadata {
 	var merged *Metadata
 	for _, m := range layers {
@@ -88,7 +88,7 @@ func sortedSet(names []string) []string {
 	return slices.Compact(set)
 }
 
-// RuleSet has the rules that clients run on records. The registry only keeps them.
+// RuleSet has the rules that clients run on records. The registry only stores them.
 type RuleSet struct {
 	Migration []Rule `json:"migrationRules,omitempty"`
 	Domain    []Rule `json:"domainRules,omitempty"`
@@ -118,8 +118,7 @@ func (s *RuleSet) all() []Rule {
 	return slices.Concat(s.Migration, s.Domain, s.Encoding)
 }
 
-// mergeRules lays rule sets over one another: a later rule replaces an earlier one of its name. It returns nil if there
-// are no rules.
+// mergeRules merges rule sets: a later rule replaces an earlier one of its name. It returns nil if there are no rules.
 func mergeRules(layers ...*RuleSet) *RuleSet {
 	var merged *RuleSet
 	for _, s := range layers {
@@ -166,15 +165,15 @@ func checkRules(rules []Rule, modes []string) error {
 	for _, r := range rules {
 		switch {
 		case r.Name == "":
-			return Refuse(InvalidRules, "Missing rule name")
+			return Errorf(InvalidRules, "Missing rule name")
 		case names[r.Name]:
-			return Refuse(InvalidRules, "Found rule with duplicate name '%s'", r.Name)
+			return Errorf(InvalidRules, "Found rule with duplicate name '%s'", r.Name)
 		case r.Type == "":
-			return Refuse(InvalidRules, "Missing type of rule '%s'", r.Name)
+			return Errorf(InvalidRules, "Missing type of rule '%s'", r.Name)
 		case r.Kind != "" && r.Kind != "TRANSFORM" && r.Kind != "CONDITION":
-			return Refuse(InvalidRules, "Rule '%s' has the kind '%s', which must be TRANSFORM or CONDITION", r.Name, r.Kind)
+			return Errorf(InvalidRules, "Rule '%s' has the kind '%s', which must be TRANSFORM or CONDITION", r.Name, r.Kind)
 		case r.Mode != "" && !slices.Contains(modes, r.Mode):
-			return Refuse(InvalidRules, "Rule '%s' has the mode '%s', which must be one of %v", r.Name, r.Mode, modes)
+			return Errorf(InvalidRules, "Rule '%s' has the mode '%s', which must be one of %v", r.Name, r.Mode, modes)
 		}
 		names[r.Name] = true
 	}

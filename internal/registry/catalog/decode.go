@@ -9,12 +9,12 @@ import (
 	"unicode/utf8"
 )
 
-// Nearly all of a large topic is the escaped text of schemas, which encoding/json reads less than half as fast as this.
-// So SCHEMA values are split into their fields here, and only what is nested or unusual is left to that package.
+// Most of a large topic is escaped schema text, which encoding/json reads at less than half the speed of this code.
+// SCHEMA values are therefore split into fields here, and only nested or unusual values are left to that package.
 
 var errNoObject = errors.New("not a JSON object")
 
-// decodeKey reads a key. ours says that it is known to have the bytes that we would write.
+// decodeKey parses a key. ours reports whether it is known to have the bytes that kbroker would write.
 func decodeKey(b []byte) (k key, ours bool, err error) {
 	rest, begins := bytes.CutPrefix(b, []byte(`{"keytype":"SCHEMA","subject":"`))
 	rest, ends := bytes.CutSuffix(rest, []byte(`,"magic":1}`))
@@ -29,8 +29,8 @@ func decodeKey(b []byte) (k key, ours bool, err error) {
 	return k, false, err
 }
 
-// decodeSchema reads the value of a SCHEMA record. If it has fields that schemaValue lacks, at any depth, it also
-// returns a copy of the value without the schema's text.
+// decodeSchema reads the value of a SCHEMA record. If it has fields that are missing from schemaValue, at any depth, it
+// also returns a copy of the value without the schema's text.
 func decodeSchema(b []byte) (v schemaValue, foreign []byte, err error) {
 	known, textAt, textEnd := true, 0, 0
 	err = eachField(b, func(name string, at, end int) (err error) {
@@ -42,7 +42,7 @@ func decodeSchema(b []byte) (v schemaValue, foreign []byte, err error) {
 			return json.Unmarshal(raw, into)
 		}
 		switch name {
-		case "subject": // the key's counts
+		case "subject": // the key's value takes precedence
 			_, err = unquote(raw)
 		case "version":
 			_, err = integer(raw)
@@ -81,11 +81,10 @@ func decodeSchema(b []byte) (v schemaValue, foreign []byte, err error) {
 	return v, foreign, err
 }
 
-// eachField calls fn with the name of each field of a JSON object, and with where its value is. fn has to check the
-// value.
+// eachField calls fn with the name and the position of each field of a JSON object. fn must validate the value.
 func eachField(b []byte, fn func(name string, at, end int) error) error {
 	at := 0
-	// next skips spaces, and then one of these bytes. It returns that byte, or 0 if there is another one.
+	// next skips white space and then one of these bytes. It returns that byte, or 0 if a different one follows.
 	next := func(wanted string) byte {
 		for at < len(b) && isSpace(b[at]) {
 			at++
@@ -126,7 +125,7 @@ func eachField(b []byte, fn func(name string, at, end int) error) error {
 
 func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\r' || c == '\t' }
 
-// valueLength returns the length of the JSON value that b begins with, if it is a valid one.
+// valueLength returns the length of the JSON value at the start of b, assuming that it is valid.
 func valueLength(b []byte) int {
 	depth := 0
 	for i := 0; i < len(b); i++ {
@@ -164,7 +163,7 @@ func unquote(raw []byte) (string, error) {
 	inner := raw[1 : len(raw)-1]
 	var s strings.Builder
 	s.Grow(len(inner) - bytes.Count(inner, []byte{'\\'}))
-	plain := 0 // where the bytes begin that are still to be copied
+	plain := 0 // start of the bytes that are not copied yet
 	for i := 0; i < len(inner); i++ {
 		switch c := inner[i]; {
 		case c < ' ' || c == '"' || c == '\\' && i+1 == len(inner):

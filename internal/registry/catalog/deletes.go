@@ -4,13 +4,13 @@ import "encoding/json"
 
 func (c *Catalog) deleteSubject(name string, permanent bool) (d Decision, err error) {
 	s := c.subjects[name]
-	switch live := s.newest(Live) != nil; {
+	switch live := s.latest(Live) != nil; {
 	case s == nil:
 		return d, subjectNotFound(name)
 	case permanent && live:
-		return d, Refuse(SubjectNotSoftDeleted, "Subject '%s' was not deleted first before being permanently deleted", name)
+		return d, Errorf(SubjectNotSoftDeleted, "Subject '%s' was not deleted first before being permanently deleted", name)
 	case !permanent && !live:
-		return d, Refuse(SubjectSoftDeleted, "Subject '%s' was soft deleted. Set permanent=true to delete permanently", name)
+		return d, Errorf(SubjectSoftDeleted, "Subject '%s' was soft deleted. Set permanent=true to delete permanently", name)
 	}
 	var doomed []*version
 	for _, v := range s.versions {
@@ -20,7 +20,7 @@ func (c *Catalog) deleteSubject(name string, permanent bool) (d Decision, err er
 	}
 	if d, err = c.deletion(s, doomed, permanent); err == nil && !permanent {
 		d.Records = []Record{c.spellings.put(key{Type: deleteSubjectKey, Subject: name},
-			deleteSubjectValue{Subject: name, Version: s.newest(All).number})}
+			deleteSubjectValue{Subject: name, Version: s.latest(All).number})}
 	}
 	return d, err
 }
@@ -35,10 +35,10 @@ func (c *Catalog) deleteVersion(name string, number int32, permanent bool) (d De
 	case err != nil:
 		return d, err
 	case permanent && !v.deleted:
-		return d, Refuse(VersionNotSoftDeleted,
+		return d, Errorf(VersionNotSoftDeleted,
 			"Subject '%s' Version %d was not deleted first before being permanently deleted", name, v.number)
 	case !permanent && v.deleted:
-		return d, Refuse(VersionSoftDeleted,
+		return d, Errorf(VersionSoftDeleted,
 			"Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", name, v.number)
 	}
 	if d, err = c.deletion(v.subject, []*version{v}, permanent); err == nil && !permanent {
@@ -51,7 +51,7 @@ func (c *Catalog) deleteVersion(name string, number int32, permanent bool) (d De
 	return d, err
 }
 
-// deletion checks that versions of a subject may be deleted. It has records only if they go for good.
+// deletion checks that versions of a subject may be deleted. It returns records only for a permanent deletion.
 func (c *Catalog) deletion(s *subject, doomed []*version, permanent bool) (d Decision, err error) {
 	blocking := Live
 	if permanent {
@@ -81,7 +81,7 @@ func (c *Catalog) deletion(s *subject, doomed []*version, permanent bool) (d Dec
 	return d, nil
 }
 
-// checkUnreferenced refuses if a version that blocking takes, and that stays, refers to one of those that go.
+// checkUnreferenced fails if a remaining version that matches blocking references one of the versions to delete.
 func (c *Catalog) checkUnreferenced(doomed []*version, blocking Filter) error {
 	goes := make(map[*version]bool, len(doomed))
 	for _, v := range doomed {
@@ -89,8 +89,8 @@ func (c *Catalog) checkUnreferenced(doomed []*version, blocking Filter) error {
 	}
 	for _, v := range doomed {
 		for referrer := range c.referrers[v.key()] {
-			if blocking.takes(referrer) && !goes[referrer] {
-				return Refuse(Referenced, "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,"+
+			if blocking.matches(referrer) && !goes[referrer] {
+				return Errorf(Referenced, "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,"+
 					"version=%d}.", v.subject.name, v.number)
 			}
 		}
@@ -98,7 +98,7 @@ func (c *Catalog) checkUnreferenced(doomed []*version, blocking Filter) error {
 	return nil
 }
 
-// removals returns the records that remove versions of one context for good.
+// removals returns the records that permanently delete versions of one context.
 func (c *Catalog) removals(doomed []*version) []Record {
 	var keeper, tombstones []Record
 	for _, v := range doomed {
@@ -115,7 +115,7 @@ func (c *Catalog) removals(doomed []*version) []Record {
 func (c *Catalog) deleteContext(name string) (d Decision, err error) {
 	switch x := c.contexts[name]; {
 	case x != nil && len(x.ids) > 0:
-		return d, Refuse(ContextNotEmpty, "The specified context '%s' is not empty.", name)
+		return d, Errorf(ContextNotEmpty, "The specified context '%s' is not empty.", name)
 	case x != nil && x.declared:
 		d.Records = c.spellings.remove(keyOfContext(name))
 	}

@@ -8,7 +8,7 @@ import (
 // Code is an error_code of the registry's API. Its first three digits are the HTTP status.
 type Code int
 
-// The codes that clients know.
+// The error codes that clients know.
 const (
 	SubjectNotFound       Code = 40401
 	VersionNotFound       Code = 40402
@@ -20,7 +20,7 @@ const (
 	NoOwnLevel            Code = 40408
 	NoOwnMode             Code = 40409
 	Forbidden             Code = 40301
-	// Incompatible is 40901 in Confluent's newest releases, but some clients know only 409.
+	// Incompatible is 40901 in Confluent's latest releases, but some clients know only 409.
 	Incompatible     Code = 409
 	InvalidSchema    Code = 42201
 	InvalidVersion   Code = 42202
@@ -39,7 +39,7 @@ const (
 	NoLeader         Code = 50004
 )
 
-// Status returns the HTTP status that goes with the code.
+// Status returns the HTTP status for the code.
 func (c Code) Status() int {
 	if c >= 1000 {
 		return int(c) / 100
@@ -47,7 +47,7 @@ func (c Code) Status() int {
 	return int(c)
 }
 
-// Error is a refusal, in the form in which clients get it.
+// Error is an error in the form that clients receive.
 type Error struct {
 	Code    Code   `json:"error_code"`
 	Message string `json:"message"`
@@ -55,20 +55,20 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// Refuse returns an *Error.
-func Refuse(code Code, format string, args ...any) error {
+// Errorf returns an *Error.
+func Errorf(code Code, format string, args ...any) error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 func subjectNotFound(name string) error {
-	return Refuse(SubjectNotFound, "Subject '%s' not found.", name)
+	return Errorf(SubjectNotFound, "Subject '%s' not found.", name)
 }
 
 func versionNotFound(number int32) error {
-	return Refuse(VersionNotFound, "Version %d not found.", number)
+	return Errorf(VersionNotFound, "Version %d not found.", number)
 }
 
-// maxQuotedBytes is how much of a schema a message repeats.
+// maxQuotedBytes bounds how much of a schema an error message quotes.
 const maxQuotedBytes = 2000
 
 func shortened(text string) string {

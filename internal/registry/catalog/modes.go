@@ -8,18 +8,18 @@ import (
 	"strings"
 )
 
-// Mode says which changes are allowed.
+// Mode determines which changes are allowed.
 type Mode string
 
 // The modes.
 const (
 	ReadWrite Mode = "READWRITE"
 	ReadOnly  Mode = "READONLY"
-	// ReadOnlyOverride is ReadOnly, whatever the scopes within say.
+	// ReadOnlyOverride is ReadOnly and overrides the modes of narrower scopes.
 	ReadOnlyOverride Mode = "READONLY_OVERRIDE"
-	// Import takes ids and versions from requests, and checks no compatibility.
+	// Import takes IDs and versions from requests and skips compatibility checks.
 	Import Mode = "IMPORT"
-	// Forwarding says that another registry takes the changes. Here it is like ReadOnly.
+	// Forwarding means that another registry handles changes. Here it behaves like ReadOnly.
 	Forwarding Mode = "FORWARD"
 )
 
@@ -50,7 +50,7 @@ func (c *Catalog) applyMode(k key, r Record) error {
 	return nil
 }
 
-// EffectiveMode returns the mode that holds for a subject, a context, or with "" for the registry.
+// EffectiveMode returns the mode that applies to a subject, a context, or with "" the whole registry.
 func (c *Catalog) EffectiveMode(name string) Mode {
 	var nearest Mode
 	for _, scope := range scopes(name) {
@@ -65,7 +65,7 @@ func (c *Catalog) EffectiveMode(name string) Mode {
 // OwnMode returns the mode that is set for a subject or a context. The registry itself always has one.
 func (c *Catalog) OwnMode(name string) (Mode, error) {
 	if name != "" && c.modes[name] == "" {
-		return "", Refuse(NoOwnMode, "Subject '%s' does not have subject-level mode configured", name)
+		return "", Errorf(NoOwnMode, "Subject '%s' does not have subject-level mode configured", name)
 	}
 	return cmp.Or(c.modes[name], c.EffectiveMode(name)), nil
 }
@@ -75,9 +75,9 @@ func (c *Catalog) checkWritable(name string) error {
 	case mode == ReadWrite || mode == Import:
 		return nil
 	case name == "":
-		return Refuse(NotPermitted, "The registry is in read-only mode")
+		return Errorf(NotPermitted, "The registry is in read-only mode")
 	}
-	return Refuse(NotPermitted, "Subject %s is in read-only mode", name)
+	return Errorf(NotPermitted, "Subject %s is in read-only mode", name)
 }
 
 func (c *Catalog) setMode(name string, mode Mode, force bool) (Decision, error) {
@@ -87,15 +87,15 @@ func (c *Catalog) setMode(name string, mode Mode, force bool) (Decision, error) 
 	d := Decision{Outcome: Outcome{Mode: mode}}
 	switch mode = Mode(strings.ToUpper(string(mode))); {
 	case !mode.valid():
-		return d, Refuse(InvalidMode, "Invalid mode. Valid values are READWRITE, READONLY, READONLY_OVERRIDE, IMPORT and "+
+		return d, Errorf(InvalidMode, "Invalid mode. Valid values are READWRITE, READONLY, READONLY_OVERRIDE, IMPORT and "+
 			"FORWARD.")
 	case mode == Forwarding && name != "" && name != aboveContexts:
-		return d, Refuse(InvalidMode, "Forward mode is only supported for the whole registry")
+		return d, Errorf(InvalidMode, "Forward mode is only supported for the whole registry")
 	case mode == Import && !force && c.EffectiveMode(name) != Import:
-		// Deleted versions make way, since what is imported may have their numbers and ids.
+		// Soft-deleted versions are removed, because imported ones may reuse their numbers and IDs.
 		old := c.versionsIn(name)
-		if slices.ContainsFunc(old, Live.takes) {
-			return d, Refuse(NotPermitted, "Cannot import since found existing subjects")
+		if slices.ContainsFunc(old, Live.matches) {
+			return d, Errorf(NotPermitted, "Cannot import since found existing subjects")
 		}
 		if err := c.checkUnreferenced(old, All); err != nil {
 			return d, err

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// DefaultContext is the context of subjects whose names don't name one.
+	// DefaultContext is the context of unqualified subjects.
 	DefaultContext = "."
-	// AllContexts begins a prefix of subjects that is looked for in every context.
+	// AllContexts starts a subject prefix that is searched in every context.
 	AllContexts = ":*:"
-	// aboveContexts has the level and mode that hold where nothing else is set.
+	// aboveContexts holds the level and mode that apply where nothing else is set.
 	aboveContexts = ":.__GLOBAL:"
-	// highestIDSubject is the subject of the record that keeps a context's highest id.
+	// highestIDSubject is the subject of the record that keeps a context's highest ID.
 	highestIDSubject = "__highest_id"
 	// maxSubjectBytes bounds a subject's name, with its context.
 	maxSubjectBytes = 4096
@@ -36,8 +36,8 @@ func join(context, subject string) string {
 	return ":" + context + ":" + subject
 }
 
-// Qualify returns the name of a subject that is given within a context. A name that has a context keeps it. Each
-// subject has one such name: in the default context it is the bare one.
+// Qualify returns the canonical name of a subject within a context. A name that has a context keeps it. Names in the
+// default context are unqualified.
 func Qualify(context, name string) string {
 	for strings.HasPrefix(name, ":.") {
 		if context, name = Split(name); context != DefaultContext {
@@ -52,7 +52,7 @@ func contextOf(name string) string {
 	return context
 }
 
-// hasPrefix reports whether a subject is in the prefix's context and begins with the rest of it.
+// hasPrefix reports whether a subject is in the prefix's context and starts with the rest of it.
 func hasPrefix(name, prefix string) bool {
 	context, subject := Split(name)
 	if rest, all := strings.CutPrefix(prefix, AllContexts); all {
@@ -62,12 +62,12 @@ func hasPrefix(name, prefix string) bool {
 	return context == wanted && strings.HasPrefix(subject, rest)
 }
 
-// checkScope checks the name of a subject or context that something is to be stored for.
+// checkScope validates the name of a subject or context before something is stored for it.
 func checkScope(name string) error {
 	_, subject := Split(name)
 	switch {
 	case len(name) > maxSubjectBytes:
-		return Refuse(InvalidSubject, "The subject name has %d bytes; the limit is %d.", len(name), maxSubjectBytes)
+		return Errorf(InvalidSubject, "The subject name has %d bytes; the limit is %d.", len(name), maxSubjectBytes)
 	case !utf8.ValidString(name), strings.ContainsFunc(name, unicode.IsControl), strings.HasPrefix(name, AllContexts),
 		subject == "__GLOBAL", subject == "__EMPTY", subject == highestIDSubject,
 		strings.HasPrefix(subject, archiveSubject):
@@ -76,7 +76,7 @@ func checkScope(name string) error {
 	return nil
 }
 
-// checkSubject checks the name of a subject that is to get a version.
+// checkSubject validates the name of a subject before a version is added.
 func checkSubject(name string) error {
 	if _, subject := Split(name); subject == "" || strings.HasPrefix(name, aboveContexts) {
 		return invalidSubject(name)
@@ -85,5 +85,5 @@ func checkSubject(name string) error {
 }
 
 func invalidSubject(name string) error {
-	return Refuse(InvalidSubject, "The specified subject %q is not a valid subject.", name)
+	return Errorf(InvalidSubject, "The specified subject %q is not a valid subject.", name)
 }

@@ -9,34 +9,34 @@ import (
 )
 
 const (
-	// parsedBytes is how much text the schemas of one generation in parsedSchemas have. Each counts as at least
+	// parsedBytes bounds the schema text in one generation of parsedSchemas. Each schema counts as at least
 	// minParsedBytes, since even a short one takes some memory.
 	parsedBytes, minParsedBytes = 1 << 20, 1 << 10
-	// surveyBytes is how much stored text one registration parses in search of a schema that another subject has in
-	// another form.
-	surveyBytes = 256 << 10
+	// scanBytes bounds how much stored text one registration parses while searching for the same schema in a
+	// non-canonical form.
+	scanBytes = 256 << 10
 )
 
-// forms stand for a stored text as we would print it. They are zero if it can't be parsed.
+// forms are the digests of a stored text in canonical form. They are zero if it cannot be parsed.
 type forms struct {
 	canonical digest
-	// identity is what counts within a subject.
+	// identity decides equality within a subject.
 	identity digest
 	// normalized is set only for Protobuf that another registry or an older release has printed. Their normal form may
 	// differ from ours.
 	normalized digest
 }
 
-// parsedSchemas has what is known from parsing stored texts. Questions fill it, so it has a lock of its own.
+// parsedSchemas caches the results of parsing stored texts. Queries fill it, so it has its own lock.
 type parsedSchemas struct {
 	mu sync.Mutex
-	// young and old are the schemas that were used last. When young is full, it becomes old.
+	// young and old are the most recently used schemas. When young is full, it becomes old.
 	young, old map[*entry]*schema.Schema
 	youngBytes int
-	// unsurveyed lists the entries that may be in another form, oldest first; places finds them there.
-	unsurveyed list.List
-	places     map[*entry]*list.Element
-	// reprinted has the entries whose text isn't in our form, by the digest that they would have in it.
+	// unscanned lists the entries that may be in a non-canonical form, oldest first; places indexes the list.
+	unscanned list.List
+	places    map[*entry]*list.Element
+	// reprinted has the entries whose text is not canonical, keyed by the digest of their canonical form.
 	reprinted map[digest][]*entry
 }
 
@@ -45,7 +45,7 @@ func (p *parsedSchemas) added(e *entry) {
 		p.places, p.reprinted = map[*entry]*list.Element{}, map[digest][]*entry{}
 	}
 	if !e.ourForm {
-		p.places[e] = p.unsurveyed.PushBack(e)
+		p.places[e] = p.unscanned.PushBack(e)
 	}
 }
 
@@ -60,7 +60,7 @@ func (p *parsedSchemas) removed(e *entry) {
 
 func (p *parsedSchemas) surveyed(e *entry) {
 	if place := p.places[e]; place != nil {
-		p.unsurveyed.Remove(place)
+		p.unscanned.Remove(place)
 		delete(p.places, e)
 	}
 }
@@ -90,7 +90,7 @@ func (p *parsedSchemas) put(e *entry, s *schema.Schema) {
 	p.youngBytes += max(s.TotalBytes(), minParsedBytes)
 }
 
-// parser parses one schema with all that it refers to, each of them once.
+// parser parses a schema and its references, each of them once.
 type parser struct {
 	catalog *Catalog
 	// seen has nil for the entries that are being parsed.
@@ -124,7 +124,7 @@ func (p parser) stored(e *entry) (*schema.Schema, error) {
 	return s, nil
 }
 
-// references parses what a schema of a context refers to.
+// references parses the references of a schema in a context.
 func (p parser) references(context string, named []Reference) (refs []schema.Reference, err error) {
 	for _, r := range named {
 		v := p.catalog.versionAt(r.target(context))
@@ -146,7 +146,7 @@ func missingReference(r Reference) error {
 
 func (c *Catalog) versionAt(k key) *version { return c.subjects[k.Subject].version(k.Version) }
 
-// formsOf returns the forms of an entry, and parses it if they aren't known.
+// formsOf returns the forms of an entry, parsing it if needed.
 func (c *Catalog) formsOf(e *entry) *forms {
 	p := &c.parsed
 	p.mu.Lock()
@@ -166,7 +166,7 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.surveyed(e)
-	if e.forms == nil && (err == nil || len(e.References) == 0) { // what it refers to may still come
+	if e.forms == nil && (err == nil || len(e.References) == 0) { // its references may still arrive
 		if e.forms = f; err == nil && f.canonical != e.digest {
 			p.reprinted[f.canonical] = append(p.reprinted[f.canonical], e)
 		}
@@ -174,11 +174,11 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	return f
 }
 
-// entryWith returns the entry of a context that has a content, whose text is in our form; nil if there is none.
+// entryWith returns the entry of a context that has a content in canonical form, or nil.
 //
-// A text that another registry stored may be in another form, which only parsing shows. Each call parses the newest
-// surveyBytes of those that aren't known yet. So in a large registry that was just read, such a schema may get a second
-// id under another subject, which does no harm.
+// A text that another registry stored may be in a different form, which only parsing reveals. Each call parses the
+// latest scanBytes of the unscanned texts. In a large registry that was just loaded, such a schema may therefore get a
+// second ID under another subject, which is harmless.
 func (c *Catalog) entryWith(context string, content *Content) *entry {
 	x, wanted, p := c.contexts[context], content.digestWith(content.Text), &c.parsed
 	if x == nil {
@@ -189,7 +189,7 @@ func (c *Catalog) entryWith(context string, content *Content) *entry {
 	}
 	var next []*entry
 	p.mu.Lock()
-	for at, bytes := p.unsurveyed.Back(), 0; at != nil && bytes < surveyBytes; at = at.Prev() {
+	for at, bytes := p.unscanned.Back(), 0; at != nil && bytes < scanBytes; at = at.Prev() {
 		e := at.Value.(*entry)
 		next, bytes = append(next, e), bytes+len(e.Text)
 	}

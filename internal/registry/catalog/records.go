@@ -11,11 +11,11 @@ import (
 type Record struct {
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
-	// Millis is its timestamp; 0 in records that are still to be written.
+	// Millis is its timestamp; 0 in records that are not written yet.
 	Millis int64 `json:"-"`
 	// Offset is its offset in the topic; 0 in records that are still to be written.
 	Offset int64 `json:"-"`
-	// OurForm says that its schema is printed as we print it, so that it needn't be parsed to be compared.
+	// OurForm means that the schema is in kbroker's canonical form, so it can be compared without parsing.
 	OurForm bool `json:"ourForm,omitempty"`
 }
 
@@ -31,10 +31,10 @@ const (
 	contextKey       keyType = "CONTEXT"
 )
 
-// tenant is the only tenant that there is.
+// tenant is the only tenant.
 const tenant = "default"
 
-// key is the meaning of a record's key. Its fields are in the order in which they are written.
+// key is a parsed record key. Its fields are in serialization order.
 type key struct {
 	Type    keyType `json:"keytype"`
 	Tenant  string  `json:"tenant,omitempty"`
@@ -44,7 +44,7 @@ type key struct {
 	Magic   int     `json:"magic"`
 }
 
-// bytes returns the key as we write it.
+// bytes serializes the key.
 func (k key) bytes() []byte {
 	if k.Type == schemaKey {
 		k.Magic = 1
@@ -65,7 +65,7 @@ type schemaValue struct {
 	ID      int32  `json:"id"`
 	Content
 	Deleted bool `json:"deleted"`
-	// guid is the one that another registry has written; zero if there is none.
+	// guid is the GUID that another registry wrote, or zero.
 	guid GUID
 }
 
@@ -76,7 +76,7 @@ type deleteSubjectValue struct {
 	HighestID int32  `json:"highestId,omitempty"`
 }
 
-// fields are the fields of a JSON object, unread.
+// fields are the unparsed fields of a JSON object.
 type fields map[string]json.RawMessage
 
 // with returns a copy of the fields in which one is set.
@@ -87,14 +87,14 @@ func (f fields) with(name string, value any) fields {
 	return changed
 }
 
-// spellings remembers the keys that others wrote with other bytes than we would, while they have a value. The newest
-// spelling is the last.
+// spellings remembers the keys that other writers serialized differently, for as long as they have a value. The latest
+// spelling comes last.
 type spellings map[key][]string
 
 // maxSpellings is how many spellings of one key are remembered. Redpanda uses a new one for each write.
 const maxSpellings = 256
 
-// note is told of each record, before it is applied. had says whether the key has a value so far.
+// note is called before each record is applied. had reports whether the key currently has a value.
 func (s spellings) note(k key, r Record, had bool) {
 	if r.Value == nil {
 		delete(s, k)

@@ -12,22 +12,22 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// candidate is a draft on its way into a subject.
+// candidate is a draft that is being registered in a subject.
 type candidate struct {
 	Draft
 	subject   string
 	settings  Settings
 	normalize bool
-	// ownMetadata and ownRules say that the request brought some, even empty ones.
+	// ownMetadata and ownRules are set if the request has metadata or rules, even empty ones.
 	ownMetadata, ownRules bool
-	// parsed is nil until parse has put Text into our form. identity is as in forms.
+	// parsed is nil until parse has put Text into canonical form. identity is as in forms.
 	parsed   *schema.Schema
 	identity digest
 	// legacy is set if only the lenient rules for stored schemas accept it. It is the error for registering it.
 	legacy error
 }
 
-// newCandidate checks what can be checked without parsing, and gives references their numbers.
+// newCandidate runs the checks that need no parsing, and resolves the versions of references.
 func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate, error) {
 	n := &candidate{Draft: d, subject: name, settings: c.EffectiveSettings(name), ownMetadata: d.Metadata != nil,
 		ownRules: d.RuleSet != nil}
@@ -35,20 +35,20 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 	if err := d.RuleSet.check(); err != nil {
 		return nil, err
 	}
-	if newest := c.subjects[name].newest(Live); d.Text == "" && newest != nil && (n.ownMetadata || n.ownRules) {
-		n.Type, n.Text, n.References = newest.Type, newest.Text, newest.References // only the contract changes
+	if latest := c.subjects[name].latest(Live); d.Text == "" && latest != nil && (n.ownMetadata || n.ownRules) {
+		n.Type, n.Text, n.References = latest.Type, latest.Text, latest.References // only the contract changes
 	}
 	switch n.tidy(); {
 	case n.Type != schema.Avro && n.Type != schema.Protobuf && n.Type != schema.JSON:
-		return nil, Refuse(InvalidSchema, "Invalid schema type %s. It must be AVRO, PROTOBUF or JSON",
+		return nil, Errorf(InvalidSchema, "Invalid schema type %s. It must be AVRO, PROTOBUF or JSON",
 			shortened(string(n.Type)))
 	case strings.TrimSpace(n.Text) == "":
-		return nil, Refuse(InvalidSchema, "Empty schema")
+		return nil, Errorf(InvalidSchema, "Empty schema")
 	}
 	n.References = slices.Clone(n.References)
 	for i, r := range n.References {
-		if newest := c.subjects[Qualify(contextOf(name), r.Subject)].newest(Live); newest != nil && r.Version == Latest {
-			n.References[i].Version = Number(newest.number)
+		if latest := c.subjects[Qualify(contextOf(name), r.Subject)].latest(Live); latest != nil && r.Version == Latest {
+			n.References[i].Version = Number(latest.number)
 		}
 	}
 	if n.normalize {
@@ -60,7 +60,7 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 	return n, nil
 }
 
-// parse parses a candidate, once. It may refer to the versions that a filter lets through.
+// parse parses a candidate once. It may reference the versions that match a filter.
 func (c *Catalog) parse(n *candidate, usable Filter) error {
 	if n.parsed != nil {
 		return nil
@@ -68,10 +68,10 @@ func (c *Catalog) parse(n *candidate, usable Filter) error {
 	context := contextOf(n.subject)
 	for _, r := range n.References {
 		if r.Name == "" {
-			return Refuse(InvalidSchema, "Invalid schema: the reference to subject %q has no name", r.Subject)
+			return Errorf(InvalidSchema, "Invalid schema: the reference to subject %q has no name", r.Subject)
 		}
-		if v := c.versionAt(r.target(context)); v == nil || !usable.takes(v) {
-			return Refuse(InvalidSchema, "Invalid schema: %v", missingReference(r))
+		if v := c.versionAt(r.target(context)); v == nil || !usable.matches(v) {
+			return Errorf(InvalidSchema, "Invalid schema: %v", missingReference(r))
 		}
 	}
 	refs, err := c.parser().references(context, n.References)
@@ -80,9 +80,9 @@ func (c *Catalog) parse(n *candidate, usable Filter) error {
 	}
 	switch {
 	case errors.Is(err, schema.ErrTooLarge):
-		return Refuse(TooLarge, "Invalid schema: %v", err)
+		return Errorf(TooLarge, "Invalid schema: %v", err)
 	case err != nil:
-		return Refuse(InvalidSchema, "Invalid schema: %v", err)
+		return Errorf(InvalidSchema, "Invalid schema: %v", err)
 	}
 	n.Text, n.identity = n.parsed.Canonical(), digestOf(n.parsed.Identity())
 	if n.normalize {
@@ -106,14 +106,14 @@ func (n *candidate) parseText(refs []schema.Reference) (err error) {
 	}
 	n.parsed = lenient
 	if validate := n.settings.ValidateNewSchemas; validate == nil || *validate {
-		n.legacy = Refuse(InvalidSchema, "Invalid schema: %v. To accept it anyway, set validateNewSchemas to false in "+
+		n.legacy = Errorf(InvalidSchema, "Invalid schema: %v. To accept it anyway, set validateNewSchemas to false in "+
 			"the subject's config", err)
 	}
 	return nil
 }
 
-// existing returns the newest version of the subject that is the candidate; nil if there is none. Serializers ask for
-// the same text again and again, so it is first looked for as it is.
+// existing returns the subject's latest version that equals the candidate, or nil. Serializers send the same text
+// repeatedly, so it first looks for an exact match.
 func (c *Catalog) existing(n *candidate, among Filter) (*version, error) {
 	if n.parsed == nil && !n.normalize {
 		if v := c.matching(n, among, func(v *version) bool {
@@ -130,16 +130,15 @@ func (c *Catalog) existing(n *candidate, among Filter) (*version, error) {
 			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity ||
 				n.normalize && c.formsOf(v.entry).normalized == n.identity
 		}
-		// The types that the version refers to may be put in.
+		// The referenced types may be inlined.
 		return n.Type == schema.Avro && len(n.References) == 0 && c.formsOf(v.entry).identity == n.identity
 	}), nil
 }
 
-// matching returns the newest version that has the candidate's schema, as sameSchema says, and all else that it asks
-// for.
+// matching returns the latest version whose schema satisfies sameSchema and that matches the rest of the request.
 func (c *Catalog) matching(n *candidate, among Filter, sameSchema func(*version) bool) *version {
 	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
-		if !among.takes(v) || v.Type != n.Type || n.Version > 0 && v.number != int32(n.Version) || !sameSchema(v) {
+		if !among.matches(v) || v.Type != n.Type || n.Version > 0 && v.number != int32(n.Version) || !sameSchema(v) {
 			continue
 		}
 		metadata := v.Metadata
@@ -156,12 +155,12 @@ func (c *Catalog) matching(n *candidate, among Filter, sameSchema func(*version)
 // inherit gives a candidate the metadata and rules of the newest version unless it has its own, and those of the
 // settings.
 func (c *Catalog) inherit(n *candidate) {
-	if newest := c.subjects[n.subject].newest(Live); newest != nil {
+	if latest := c.subjects[n.subject].latest(Live); latest != nil {
 		if !n.ownMetadata {
-			n.Metadata = newest.Metadata.unnumbered()
+			n.Metadata = latest.Metadata.unnumbered()
 		}
 		if !n.ownRules {
-			n.RuleSet = newest.RuleSet
+			n.RuleSet = latest.RuleSet
 		}
 	}
 	n.Metadata = mergeMetadata(n.settings.DefaultMetadata, n.Metadata, n.settings.OverrideMetadata)
@@ -190,15 +189,15 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 		there := v.public()
 		return Decision{Outcome: Outcome{Version: &there}}, nil
 	case mode == Import && n.ID <= 0:
-		return Decision{}, Refuse(NotPermitted, "Subject %s is in import mode, so the request must have an id", name)
+		return Decision{}, Errorf(NotPermitted, "Subject %s is in import mode, so the request must have an id", name)
 	case mode == ReadWrite && n.ID > 0:
-		return Decision{}, Refuse(NotPermitted, "Subject %s is not in import mode", name)
+		return Decision{}, Errorf(NotPermitted, "Subject %s is not in import mode", name)
 	}
 	if err := cmp.Or(c.checkWritable(name), invalid, c.checkRoom()); err != nil {
 		return Decision{}, err
 	}
 	if v != nil {
-		return Decision{}, Refuse(IDDiffers, "Schema already registered with id %d instead of input id %d", v.id, n.ID)
+		return Decision{}, Errorf(IDDiffers, "Schema already registered with id %d instead of input id %d", v.id, n.ID)
 	}
 	if mode == Import {
 		return c.imported(n)
@@ -211,30 +210,30 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 
 // nextNumber returns the number of a subject's next version.
 func (c *Catalog) nextNumber(name string) (int32, error) {
-	newest := c.subjects[name].newest(All)
+	latest := c.subjects[name].latest(All)
 	switch {
-	case newest == nil:
+	case latest == nil:
 		return 1, nil
-	case newest.number == math.MaxInt32:
-		return 0, Refuse(NotPermitted, "Subject %s has no version numbers left", name)
+	case latest.number == math.MaxInt32:
+		return 0, Errorf(NotPermitted, "Subject %s has no version numbers left", name)
 	}
-	return newest.number + 1, nil
+	return latest.number + 1, nil
 }
 
-// nextVersion decides a registration outside an import. sent is the text as the request had it.
+// nextVersion decides a registration outside an import. sent is the text in the request.
 func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision, error) {
 	number, err := c.nextNumber(n.subject)
 	if err != nil {
 		return Decision{}, err
 	}
 	if n.Version > 0 && int32(n.Version) != number {
-		return Decision{}, Refuse(InvalidSchema, "Version is not one more than previous version: the next one is %d", number)
+		return Decision{}, Errorf(InvalidSchema, "Version is not one more than previous version: the next one is %d", number)
 	}
 	if n.Version != 0 || n.Metadata.property(versionProperty) != "" {
 		n.Metadata = mergeMetadata(n.Metadata, &Metadata{Properties: Properties{versionProperty: strconv.Itoa(int(number))}})
 	}
 	if reasons := c.incompatibilities(n, c.predecessors(n)); len(reasons) > 0 {
-		return Decision{}, Refuse(Incompatible,
+		return Decision{}, Errorf(Incompatible,
 			"Schema being registered is incompatible with an earlier schema for subject \"%s\", details: [%s]", n.subject,
 			strings.Join(reasons, ", "))
 	}
@@ -244,7 +243,7 @@ func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision,
 	}
 	d := c.addition(n.subject, number, e)
 	for _, v := range c.subjects[n.subject].all() {
-		if v.entry == e && v.deleted && len(c.referrers[v.key()]) == 0 { // the new version takes its place
+		if v.entry == e && v.deleted && len(c.referrers[v.key()]) == 0 { // the new version replaces it
 			d.Records = append(d.Records, c.spellings.remove(v.key())...)
 		}
 	}
@@ -268,13 +267,13 @@ func (c *Catalog) entryFor(n *candidate, sent string, minID int32) (*entry, erro
 	}
 	highest := c.highestID(context)
 	if highest == math.MaxInt32 {
-		return nil, Refuse(NotPermitted, "Context %s has no IDs left", context)
+		return nil, Errorf(NotPermitted, "Context %s has no IDs left", context)
 	}
 	e.id = max(highest+1, minID)
 	return e, nil
 }
 
-// imported decides a registration that brings its id, and maybe its version.
+// imported decides a registration that specifies its ID, and optionally its version.
 func (c *Catalog) imported(n *candidate) (d Decision, err error) {
 	number := int32(n.Version)
 	if number <= 0 {
@@ -285,12 +284,12 @@ func (c *Catalog) imported(n *candidate) (d Decision, err error) {
 	e := &entry{id: int32(n.ID), guid: n.guid(), Content: n.Content}
 	if taken := c.entry(contextOf(n.subject), e.id); taken != nil {
 		if wanted := n.digestWith(n.Text); taken.digest != wanted && c.formsOf(taken).canonical != wanted {
-			return d, Refuse(NotPermitted, "Overwrite new schema with id %d is not permitted.", e.id)
+			return d, Errorf(NotPermitted, "Overwrite new schema with id %d is not permitted.", e.id)
 		}
 		e = taken
 	}
 	if old := c.subjects[n.subject].version(number); old != nil && old.entry != e {
-		return d, Refuse(NotPermitted, "Subject %s already has a version %d with a different schema", n.subject, number)
+		return d, Errorf(NotPermitted, "Subject %s already has a version %d with a different schema", n.subject, number)
 	}
 	return c.addition(n.subject, number, e), nil
 }
@@ -311,7 +310,7 @@ func (c *Catalog) addition(name string, number int32, e *entry) Decision {
 
 // LookUp returns the version of a subject that has a schema.
 func (c *Catalog) LookUp(name string, d Draft, normalize bool, among Filter) (Version, error) {
-	if c.subjects[name].newest(among) == nil {
+	if c.subjects[name].latest(among) == nil {
 		return Version{}, subjectNotFound(name)
 	}
 	d.Version = 0
@@ -321,7 +320,7 @@ func (c *Catalog) LookUp(name string, d Draft, normalize bool, among Filter) (Ve
 	}
 	v, err := c.existing(n, among)
 	if v == nil {
-		return Version{}, cmp.Or(err, Refuse(SchemaNotFound, "Schema not found"))
+		return Version{}, cmp.Or(err, Errorf(SchemaNotFound, "Schema not found"))
 	}
 	return v.public(), nil
 }

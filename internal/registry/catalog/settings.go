@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Level says which versions a new one has to be compatible with, and in which direction.
+// Level selects the versions that a new one must be compatible with, and the direction.
 type Level string
 
 // The levels. Backward: the new schema reads old data. Forward: old schemas read new data.
@@ -32,9 +32,9 @@ func (l Level) transitive() bool { return strings.HasSuffix(string(l), "_TRANSIT
 func (l Level) backward() bool   { return l != None && l != Forward && l != ForwardTransitive }
 func (l Level) forward() bool    { return l != None && l != Backward && l != BackwardTransitive }
 
-// Settings are those of a subject, a context or the whole registry. What is empty isn't set.
+// Settings is the configuration of a subject, a context or the whole registry. Empty fields are unset.
 type Settings struct {
-	// Alias is the subject that requests for this one go to.
+	// Alias is the subject to which requests for this one are redirected.
 	Alias              string `json:"alias,omitempty"`
 	Normalize          *bool  `json:"normalize,omitempty"`
 	ValidateFields     *bool  `json:"validateFields,omitempty"`
@@ -43,7 +43,7 @@ type Settings struct {
 	Level              Level  `json:"compatibilityLevel,omitempty"`
 	// Policy is STRICT or LENIENT, for JSON Schema.
 	Policy string `json:"compatibilityPolicy,omitempty"`
-	// Group names a property of metadata: versions are compared only with those that have the same value.
+	// Group names a metadata property. Only versions with the same value are compared.
 	Group            string    `json:"compatibilityGroup,omitempty"`
 	DefaultMetadata  *Metadata `json:"defaultMetadata,omitempty"`
 	OverrideMetadata *Metadata `json:"overrideMetadata,omitempty"`
@@ -51,7 +51,7 @@ type Settings struct {
 	OverrideRuleSet  *RuleSet  `json:"overrideRuleSet,omitempty"`
 }
 
-// settable names the fields of Settings as a request has them.
+// settable lists the fields of Settings by their names in a request.
 func settable() []string {
 	return []string{"alias", "normalize", "validateFields", "validateNewSchemas", "validateRules", "compatibility",
 		"compatibilityPolicy", "compatibilityGroup", "defaultMetadata", "overrideMetadata", "defaultRuleSet",
@@ -60,7 +60,7 @@ func settable() []string {
 
 type storedSettings struct {
 	Settings
-	fields fields // all of the record's
+	fields fields // all fields of the record
 }
 
 func (c *Catalog) applySettings(k key, r Record) error {
@@ -80,7 +80,7 @@ func (c *Catalog) applySettings(k key, r Record) error {
 	return nil
 }
 
-// scopes lists where settings and modes are looked for, the nearest first.
+// scopes lists the scopes in which settings and modes are looked up, narrowest first.
 func scopes(name string) [4]string {
 	if name == aboveContexts {
 		return [4]string{name, name, name, name}
@@ -88,8 +88,8 @@ func scopes(name string) [4]string {
 	return [4]string{name, join(contextOf(name), ""), "", aboveContexts}
 }
 
-// EffectiveSettings returns what holds for a subject, a context, or with "" for the registry: each setting from the
-// nearest scope that has it.
+// EffectiveSettings returns the settings that apply to a subject, a context, or with "" the whole registry. Each comes
+// from the narrowest scope that sets it.
 func (c *Catalog) EffectiveSettings(name string) Settings {
 	var e Settings
 	if own := c.settings[name]; own != nil {
@@ -114,22 +114,22 @@ func (c *Catalog) EffectiveSettings(name string) Settings {
 	return e
 }
 
-// OwnSettings returns what is set for a subject or a context, with the level that holds. The registry itself always
-// has settings.
+// OwnSettings returns what is set for a subject or a context, with the effective level. The registry itself always has
+// settings.
 func (c *Catalog) OwnSettings(name string) (Settings, error) {
 	own, effective := c.settings[name], c.EffectiveSettings(name)
 	switch {
 	case name == "":
 		return effective, nil
 	case own == nil:
-		return Settings{}, Refuse(NoOwnLevel, "Subject '%s' does not have subject-level compatibility configured", name)
+		return Settings{}, Errorf(NoOwnLevel, "Subject '%s' does not have subject-level compatibility configured", name)
 	}
 	s := own.Settings
 	s.Level = effective.Level
 	return s, nil
 }
 
-// Unalias returns the subject that requests for a name go to. An alias of an alias isn't followed.
+// Unalias resolves an alias. It does not follow an alias of an alias.
 func (c *Catalog) Unalias(name string) string {
 	if s := c.settings[name]; s != nil && s.Alias != "" && name != "" {
 		return Qualify(contextOf(name), s.Alias)
@@ -137,7 +137,7 @@ func (c *Catalog) Unalias(name string) string {
 	return name
 }
 
-// setSettings changes the settings that a request names. null takes one back.
+// setSettings changes the settings in a request. null unsets one.
 func (c *Catalog) setSettings(name string, request fields) (Decision, error) {
 	if err := cmp.Or(checkScope(name), c.checkWritable(name), c.checkRoom()); err != nil {
 		return Decision{}, err
@@ -188,12 +188,12 @@ func checkSettings(f fields) error {
 	}
 	switch {
 	case err != nil:
-		return Refuse(400, "Invalid config: %v", err)
+		return Errorf(400, "Invalid config: %v", err)
 	case f["compatibilityLevel"] != nil && string(f["compatibilityLevel"]) != "null" && !s.Level.valid():
-		return Refuse(InvalidLevel, "Invalid compatibility level. Valid values are none, backward, forward, full, "+
+		return Errorf(InvalidLevel, "Invalid compatibility level. Valid values are none, backward, forward, full, "+
 			"backward_transitive, forward_transitive, and full_transitive")
 	case s.Policy != "" && s.Policy != "STRICT" && s.Policy != "LENIENT":
-		return Refuse(InvalidLevel, "Invalid compatibility policy. Valid values are strict and lenient")
+		return Errorf(InvalidLevel, "Invalid compatibility policy. Valid values are strict and lenient")
 	}
 	return cmp.Or(checkScope(s.Alias), s.DefaultRuleSet.check(), s.OverrideRuleSet.check())
 }

@@ -11,8 +11,8 @@ func mediaType(value string) string {
 	return strings.ToLower(strings.TrimSpace(name))
 }
 
-// negotiate chooses the type of the answer by the request's Accept headers. If they take none of ours, it returns the
-// type for the error.
+// negotiate chooses the response's media type from the Accept headers. If none is acceptable, it returns the type for
+// the error response.
 func negotiate(accept []string) (chosen string, ok bool) {
 	list := strings.Join(accept, ",")
 	if strings.TrimSpace(list) == "" {
@@ -30,8 +30,8 @@ func negotiate(accept []string) (chosen string, ok bool) {
 	return chosen, true
 }
 
-// quality returns how much a list of accepted types wants one. A type that is named counts a little more than a
-// wildcard of the same weight.
+// quality returns the weight of a media type in an Accept list. An exact match ranks slightly above a wildcard of the
+// same weight.
 func quality(list, offer string) (found float64) {
 	for item := range strings.SplitSeq(list, ",") {
 		q := 1.0

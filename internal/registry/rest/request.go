@@ -13,18 +13,18 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// request is a request that has found its route.
+// request is a routed request.
 type request struct {
 	*Handler
 	http  *http.Request
 	query url.Values
-	// context is the one that the path names.
+	// context is the context in the path.
 	context string
-	// arguments are the segments of the path that its route leaves open, decoded.
+	// arguments are the decoded path segments that match the route's wildcards.
 	arguments []string
 }
 
-// subject returns the subject that the path names. If it names none, that is the context, or "" for the registry.
+// subject returns the subject in the path. Without one it returns the context, or "" for the whole registry.
 func (q *request) subject() string {
 	if len(q.arguments) == 0 {
 		return catalog.Qualify(q.context, "")
@@ -32,7 +32,7 @@ func (q *request) subject() string {
 	return catalog.Qualify(q.context, q.arguments[0])
 }
 
-// number returns the version that the path names after the subject.
+// number returns the version that follows the subject in the path.
 func (q *request) number() (int32, error) {
 	given := strings.TrimSpace(q.arguments[1])
 	n, err := strconv.ParseInt(given, 10, 32)
@@ -40,16 +40,16 @@ func (q *request) number() (int32, error) {
 	case strings.EqualFold(given, "latest"):
 		return catalog.Latest, nil
 	case err != nil || n < 1 && n != catalog.Latest:
-		return 0, catalog.Refuse(catalog.InvalidVersion, "The specified version '%s' is not a valid version id. Allowed "+
+		return 0, catalog.Errorf(catalog.InvalidVersion, "The specified version '%s' is not a valid version id. Allowed "+
 			"values are between [1, 2^31-1] and the string \"latest\"", given)
 	}
 	return int32(n), nil
 }
 
-// flag reads a boolean of the query.
+// flag reads a boolean query parameter.
 func (q *request) flag(name string) bool { return strings.EqualFold(q.query.Get(name), "true") }
 
-// filter returns the versions that the query asks for.
+// filter returns the version filter that the query parameters select.
 func (q *request) filter() catalog.Filter {
 	if q.flag("deleted") {
 		return catalog.All
@@ -57,7 +57,7 @@ func (q *request) filter() catalog.Filter {
 	return catalog.Live
 }
 
-// listFilter is filter for the routes that can also list only what is deleted.
+// listFilter is filter for the routes that support deletedOnly.
 func (q *request) listFilter() catalog.Filter {
 	if q.flag("deletedOnly") {
 		return catalog.OnlyDeleted
@@ -65,7 +65,7 @@ func (q *request) listFilter() catalog.Filter {
 	return q.filter()
 }
 
-// prefix returns the prefix of the subjects that the query asks for.
+// prefix returns the requested subject prefix.
 func (q *request) prefix() string {
 	given := q.query.Get("subjectPrefix")
 	switch {
@@ -77,20 +77,20 @@ func (q *request) prefix() string {
 	return catalog.AllContexts
 }
 
-// window returns the part of a list that the query asks for. limit is negative for all.
+// window returns the requested offset and limit. A negative limit means no limit.
 func (q *request) window() (offset, limit int, err error) {
 	values := []int{0, -1}
 	for i, name := range []string{"offset", "limit"} {
 		if given := q.query.Get(name); given != "" {
 			if values[i], err = strconv.Atoi(given); err != nil {
-				return 0, 0, catalog.Refuse(http.StatusBadRequest, "The parameter %s is not a number", name)
+				return 0, 0, catalog.Errorf(http.StatusBadRequest, "The parameter %s is not a number", name)
 			}
 		}
 	}
 	return max(values[0], 0), values[1], nil
 }
 
-// page returns the part of a list that the query asks for, or err if there is one.
+// page returns the requested page of a list, or err if it is not nil.
 func page[T any](q *request, list []T, err error) (any, error) {
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (q *request) body(into any) error {
 		err = text.CheckUTF8(document)
 	}
 	if document = strings.TrimSpace(document); err == nil && (document == "" || document == "null") {
-		return catalog.Refuse(http.StatusUnprocessableEntity, "The request needs a body")
+		return catalog.Errorf(http.StatusUnprocessableEntity, "The request needs a body")
 	}
 	if err == nil {
 		err = json.Unmarshal([]byte(document), into)
@@ -126,14 +126,14 @@ func (q *request) body(into any) error {
 		field := strings.TrimPrefix(strings.TrimPrefix(wrong.Field, "Draft."), "Content.")
 		switch field {
 		case "":
-			return catalog.Refuse(http.StatusBadRequest, "The request body must be a JSON object, and its numbers must be integers")
+			return catalog.Errorf(http.StatusBadRequest, "The request body must be a JSON object, and its numbers must be integers")
 		case "schema":
-			return catalog.Refuse(http.StatusBadRequest, "The field schema must be a string that holds the schema's text")
+			return catalog.Errorf(http.StatusBadRequest, "The field schema must be a string that holds the schema's text")
 		}
-		return catalog.Refuse(http.StatusBadRequest, "Invalid value for field %s: %s", field, wrong.Value)
+		return catalog.Errorf(http.StatusBadRequest, "Invalid value for field %s: %s", field, wrong.Value)
 	}
 	if err != nil {
-		return catalog.Refuse(http.StatusBadRequest, "Invalid request body: %v", err)
+		return catalog.Errorf(http.StatusBadRequest, "Invalid request body: %v", err)
 	}
 	return nil
 }
@@ -147,16 +147,16 @@ func (q *request) draft() (catalog.Draft, error) {
 	}
 	err := q.body(&body)
 	if err == nil && len(body.TagsToAdd)+len(body.TagsToRemove) > 0 {
-		err = catalog.Refuse(catalog.InvalidSchema, "schemaTagsToAdd and schemaTagsToRemove are not supported. Put the "+
+		err = catalog.Errorf(catalog.InvalidSchema, "schemaTagsToAdd and schemaTagsToRemove are not supported. Put the "+
 			"tags into the schema or into metadata.tags")
 	}
 	return body.Draft, err
 }
 
-// ask answers a question by the newest catalog.
-func ask[T any](q *request, question func(*catalog.Catalog) (T, error)) (found T, err error) {
+// ask runs a query on the up-to-date catalog.
+func ask[T any](q *request, query func(*catalog.Catalog) (T, error)) (found T, err error) {
 	err = q.cfg.Registry.Ask(q.http.Context(), func(c *catalog.Catalog) (err error) {
-		found, err = question(c)
+		found, err = query(c)
 		return err
 	})
 	return found, err
@@ -166,7 +166,7 @@ func (q *request) change(change catalog.Change) (catalog.Outcome, error) {
 	return q.cfg.Registry.Change(q.http.Context(), change, q.cfg.Rights(q.http))
 }
 
-// shown returns a version in the form that the query asks for, or err if there is one.
+// shown returns a version in the requested format, or err if it is not nil.
 func (q *request) shown(c *catalog.Catalog, v catalog.Version, err error) (catalog.Version, error) {
 	if err != nil {
 		return v, err

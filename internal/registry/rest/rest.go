@@ -1,7 +1,8 @@
-// Package rest serves the schema registry by HTTP, with the routes, objects and codes of Confluent's registry.
+// Package rest serves the schema registry over HTTP, with the routes, objects and codes of Confluent's registry.
 //
 // routes.go lists the routes. A subject may contain any character, so paths are split before they are decoded, and
-// never cleaned: don't put a Handler behind an http.ServeMux. Every error is a JSON object with error_code and message.
+// never cleaned: do not put a Handler behind an http.ServeMux. Every error is a JSON object with error_code and
+// message.
 package rest
 
 import (
@@ -23,18 +24,18 @@ import (
 )
 
 const (
-	// maxBodyBytes bounds a request's body. It has room for the largest schema.
+	// maxBodyBytes bounds a request's body. The largest schema fits.
 	maxBodyBytes = 10 << 20
-	// bodyBudget bounds the bodies of all requests that are being answered. Each counts as minBodyBytes at least, which
-	// bounds how many schemas are parsed at once.
+	// bodyBudget bounds the total body size of all requests in progress. Each counts as at least minBodyBytes, which
+	// bounds how many schemas are parsed concurrently.
 	bodyBudget, minBodyBytes = 128 << 20, 256 << 10
-	// budgetTime is how long a request waits for its part of the budget.
+	// budgetTime is how long a request waits for its share of the budget.
 	budgetTime = 5 * time.Second
-	// maxRequestID is the longest X-Request-ID that is given back.
+	// maxRequestID is the longest X-Request-ID that is echoed.
 	maxRequestID = 256
 )
 
-// The types that bodies and answers may have.
+// The media types of requests and responses.
 const (
 	versionedType   = "application/vnd.schemaregistry.v1+json"
 	unversionedType = "application/vnd.schemaregistry+json"
@@ -45,13 +46,13 @@ const (
 // Config configures a Handler.
 type Config struct {
 	Registry *registry.Registry
-	// Rights returns the rights of a request's caller.
+	// Rights returns the permissions of a request's caller.
 	Rights func(*http.Request) registry.Rights
-	// Version is the broker's.
+	// Version is the broker's version.
 	Version string
 }
 
-// Handler answers the registry's routes.
+// Handler serves the registry's routes.
 type Handler struct {
 	cfg    Config
 	routes func() []route
@@ -61,28 +62,28 @@ type Handler struct {
 	refusals map[catalog.Code]uint64
 }
 
-// New makes a Handler.
+// New creates a Handler.
 func New(cfg Config) *Handler {
 	return &Handler{cfg: cfg, routes: sync.OnceValue(routes), bodies: semaphore.NewWeighted(bodyBudget),
 		refusals: map[catalog.Code]uint64{}}
 }
 
-// Refusals counts the errors that were answered, by their codes.
+// Refusals counts error responses by error code.
 func (h *Handler) Refusals() map[catalog.Code]uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return maps.Clone(h.refusals)
 }
 
-// Refuse answers a request that isn't let in. It is a door.Refusal.
+// Refuse writes the response to a request that fails authentication or authorization.
 func (h *Handler) Refuse(w http.ResponseWriter, status int, reason string) {
 	h.answer(w, versionedType, nil, &catalog.Error{Code: catalog.Code(status), Message: reason})
 }
 
-// bare is an answer that is sent as it is.
+// bare is a response body that is sent unchanged.
 type bare string
 
-// noContent is an answer without a body.
+// noContent is a response without a body.
 type noContent struct{}
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -129,7 +130,7 @@ func (h *Handler) admitBody(r *http.Request) (release func(), err error) {
 	switch mediaType(r.Header.Get("Content-Type")) {
 	case "", versionedType, unversionedType, jsonType, bytesType:
 	default:
-		return nil, catalog.Refuse(http.StatusUnsupportedMediaType, "HTTP 415 Unsupported Media Type: send the header "+
+		return nil, catalog.Errorf(http.StatusUnsupportedMediaType, "HTTP 415 Unsupported Media Type: send the header "+
 			"Content-Type: %s", jsonType)
 	}
 	weight := max(r.ContentLength, minBodyBytes)
@@ -142,18 +143,18 @@ func (h *Handler) admitBody(r *http.Request) (release func(), err error) {
 		ctx, cancel := context.WithTimeout(r.Context(), budgetTime)
 		defer cancel()
 		if h.bodies.Acquire(ctx, weight) != nil {
-			return nil, catalog.Refuse(http.StatusServiceUnavailable, "Too many concurrent requests. Try again later")
+			return nil, catalog.Errorf(http.StatusServiceUnavailable, "Too many concurrent requests. Try again later")
 		}
 	}
 	return func() { h.bodies.Release(weight) }, nil
 }
 
 func bodyTooLarge() error {
-	return catalog.Refuse(catalog.TooLarge, "The request is larger than the limit of %d MiB", maxBodyBytes>>20)
+	return catalog.Errorf(catalog.TooLarge, "The request is larger than the limit of %d MiB", maxBodyBytes>>20)
 }
 
 func statusError(status int) error {
-	return catalog.Refuse(catalog.Code(status), "HTTP %d %s", status, http.StatusText(status))
+	return catalog.Errorf(catalog.Code(status), "HTTP %d %s", status, http.StatusText(status))
 }
 
 func (h *Handler) answer(w http.ResponseWriter, answerType string, result any, err error) {
@@ -177,15 +178,15 @@ func (h *Handler) answer(w http.ResponseWriter, answerType string, result any, e
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
 	if text, ok := result.(bare); ok {
-		_, _ = io.WriteString(w, string(text)) // fails if the client has gone
+		_, _ = io.WriteString(w, string(text)) // fails if the client has disconnected
 		return
 	}
 	e := json.NewEncoder(withoutNewline{w})
 	e.SetEscapeHTML(false)
-	_ = e.Encode(result) // fails if the client has gone
+	_ = e.Encode(result) // fails if the client has disconnected
 }
 
-// withoutNewline drops the end of the line that a json.Encoder adds: clients read the answer to a delete as a number.
+// withoutNewline drops the newline that json.Encoder adds, because clients parse the response to a delete as a number.
 type withoutNewline struct{ io.Writer }
 
 func (w withoutNewline) Write(line []byte) (int, error) {

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// route is a method and a path, and what answers them.
+// route is a method and a path with their handler.
 type route struct {
 	method string
-	// path has the segments; * stands for any.
+	// path has the segments; * matches any.
 	path   []string
 	answer func(*request) (any, error)
 }
@@ -67,13 +67,13 @@ func routes() []route {
 		at("GET /v1/metadata/id", (*request).clusterID),
 		at("GET /v1/metadata/version", (*request).serverVersion),
 		at("GET /v1/metadata/deployment", always(`{"attributes":[]}`)),
-		// There are no associations, so serializers go on to the usual subject.
+		// There are no associations, so serializers fall back to the default subject.
 		at("GET /associations/resources/*/*", always(`[]`)),
 	}
 }
 
-// match finds the request's route, and notes its context and the segments that stand in the place of a *. If there is
-// no route for the method, allowed lists the methods of the path; it is nil if there is no such path.
+// match finds the request's route, and records its context and wildcard segments. If no route has the method, allowed
+// lists the path's methods; it is nil for an unknown path.
 func (q *request) match(all []route) (found *route, allowed []string) {
 	var segments []string
 	for raw := range strings.FieldsFuncSeq(q.http.URL.EscapedPath(), func(r rune) bool { return r == '/' }) {

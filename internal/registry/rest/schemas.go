@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// maxSearched is how many versions GET /schemas returns at most.
+// maxSearched is the maximum number of versions that GET /schemas returns.
 const maxSearched = 1000
 
 func (q *request) search() (any, error) {
@@ -26,7 +26,7 @@ func (q *request) search() (any, error) {
 	})
 }
 
-// id returns the id that the path names, and the subject or context in which it is to be sought.
+// id returns the ID in the path, and the subject or context in which to look for it.
 func (q *request) id() (id int32, hint string, err error) {
 	n, err := strconv.ParseInt(q.arguments[0], 10, 32)
 	if err != nil {
@@ -35,15 +35,15 @@ func (q *request) id() (id int32, hint string, err error) {
 	return int32(n), catalog.Qualify(q.context, q.query.Get("subject")), nil
 }
 
-// schemaObject is the answer to a question by id or GUID. Its ID is left out.
+// schemaObject is the response to a lookup by ID or GUID. Its ID is omitted.
 type schemaObject struct {
 	catalog.Version
 	MaxID int32 `json:"maxId,omitempty"`
 }
 
-// lasting finds a schema whose text never changes.
-func (q *request) lasting(find func(*catalog.Catalog) (catalog.Version, error)) (s schemaObject, err error) {
-	err = q.cfg.Registry.AskLasting(q.http.Context(), func(c *catalog.Catalog) error {
+// findImmutable finds a schema whose text never changes.
+func (q *request) findImmutable(find func(*catalog.Catalog) (catalog.Version, error)) (s schemaObject, err error) {
+	err = q.cfg.Registry.AskImmutable(q.http.Context(), func(c *catalog.Catalog) error {
 		v, err := find(c)
 		if s.Version, err = q.shown(c, v, err); q.flag("fetchMaxId") {
 			s.MaxID = c.HighestID(v.Subject)
@@ -59,7 +59,7 @@ func (q *request) namedSchema() (schemaObject, error) {
 	if err != nil {
 		return schemaObject{}, err
 	}
-	return q.lasting(func(c *catalog.Catalog) (catalog.Version, error) { return c.ByID(id, c.Unalias(hint)) })
+	return q.findImmutable(func(c *catalog.Catalog) (catalog.Version, error) { return c.ByID(id, c.Unalias(hint)) })
 }
 
 func (q *request) schemaByID() (any, error) { return q.namedSchema() }
@@ -99,7 +99,7 @@ func (q *request) versionsOfID() (any, error) {
 	return page(q, uses, err)
 }
 
-// withGUID returns a version for each id of the GUID that the path names.
+// withGUID returns a version for each ID of the GUID that the path names.
 func (q *request) withGUID(c *catalog.Catalog) ([]catalog.Version, error) {
 	var guid catalog.GUID
 	if err := guid.UnmarshalText([]byte(q.arguments[0])); err != nil {
@@ -109,7 +109,7 @@ func (q *request) withGUID(c *catalog.Catalog) ([]catalog.Version, error) {
 }
 
 func (q *request) schemaByGUID() (any, error) {
-	return q.lasting(func(c *catalog.Catalog) (catalog.Version, error) {
+	return q.findImmutable(func(c *catalog.Catalog) (catalog.Version, error) {
 		found, err := q.withGUID(c)
 		if err != nil {
 			return catalog.Version{}, err

@@ -28,7 +28,7 @@ func (q *request) deleteSettings() (any, error) {
 	return o.Settings, err
 }
 
-// modeObject is a mode in requests and answers.
+// modeObject is a mode in requests and responses.
 type modeObject struct {
 	Mode catalog.Mode `json:"mode"`
 }

@@ -84,7 +84,7 @@ func (q *request) lookUp() (any, error) {
 	})
 }
 
-// registered is the answer to a registration.
+// registered is the response to a registration.
 type registered struct {
 	ID      int32        `json:"id"`
 	Version int32        `json:"version"`
@@ -109,7 +109,7 @@ func (q *request) register() (any, error) {
 			return q.shown(c, stored, err)
 		})
 	} else if v.Type == schema.Protobuf {
-		v.Text = "" // Python's client would keep this text, and its deserializer would take it for base64
+		v.Text = "" // Python's client would cache this text, and its deserializer would treat it as base64
 	}
 	return registered{ID: v.ID, Version: v.Version, GUID: v.GUID, Content: v.Content}, err
 }
@@ -132,7 +132,7 @@ func (q *request) deleteVersion() (any, error) {
 	return o.Deleted[0], nil
 }
 
-// verdict is the answer to a question of compatibility. Messages is nil unless they are asked for.
+// verdict is the response to a compatibility check. Messages is nil unless they are requested.
 type verdict struct {
 	Compatible bool     `json:"is_compatible"`
 	Messages   []string `json:"messages,omitzero"`

@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// maxCached is how many answers of the registry a Codec keeps, maxCachedBytes how much text their schemas may have.
+	// maxCached bounds the lookups that a Codec caches, and maxCachedBytes the text of their schemas.
 	maxCached      = 4096
 	maxCachedBytes = 32 << 20
-	// failureLifetime is how long a failed look-up is answered from the cache, so that a run of records with an unknown
-	// id doesn't ask for each.
+	// failureLifetime is how long a failed lookup is cached, so that a series of records with an unknown ID does not
+	// cause a request each.
 	failureLifetime = 5 * time.Second
 )
 
-// lookup is a question to the registry: by id, in the context of a subject, or by GUID.
+// lookup is a query to the registry: by ID within a subject's context, or by GUID.
 type lookup struct {
 	id            int
 	subject, guid string
@@ -35,12 +35,12 @@ type answer struct {
 	key   lookup
 	found Registered
 	bytes int
-	// err holds until expires.
+	// err is valid until expires.
 	err     error
 	expires time.Time
 }
 
-// cache drops the answer that was used longest ago.
+// cache evicts the least recently used entry.
 type cache struct {
 	mu      sync.Mutex
 	answers map[lookup]*list.Element
@@ -63,7 +63,7 @@ func (c *Codec) find(ctx context.Context, key lookup) (Registered, error) {
 	} else {
 		a.err, a.expires = fmt.Errorf("%s: %w", key, a.err), time.Now().Add(failureLifetime)
 	}
-	if a.err == nil || ctx.Err() == nil || errors.Is(a.err, ErrNotFound) { // one caller's haste is no answer for others
+	if a.err == nil || ctx.Err() == nil || errors.Is(a.err, ErrNotFound) { // one caller's cancellation must not fail other callers
 		c.cache.put(a)
 	}
 	return a.found, a.err

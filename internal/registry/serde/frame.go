@@ -14,18 +14,18 @@ import (
 const (
 	magicID, idBytes     = 0, 4
 	magicGUID, guidBytes = 1, 16
-	// maxIndexes is the length of the path to a Protobuf message. Messages can't nest that deep.
+	// maxIndexes bounds the path to a Protobuf message. Messages cannot nest that deeply.
 	maxIndexes = 100
 )
 
-// frame is a key or value, taken apart as far as that can be done without its schema.
+// frame is a key or value, parsed as far as possible without its schema.
 type frame struct {
-	// One of id and guid is set.
+	// One of ID and guid is set.
 	id   int
 	guid string
-	// rest is what follows the id or GUID: a Protobuf message's indexes, and the data unless that is apart.
+	// rest follows the ID or GUID: a Protobuf message's indexes, then the payload unless apart has it.
 	rest []byte
-	// apart is the data if a header names the schema, and else nil.
+	// apart is the payload if a header identifies the schema; otherwise nil.
 	apart []byte
 }
 
@@ -55,7 +55,8 @@ func readFrame(part Part, data []byte, headers []Header) (frame, error) {
 	return frame{}, ErrNoSchema
 }
 
-// readID takes only ids from 1 on, so that most numbers of 8 bytes, which begin with zeros too, aren't taken for one.
+// readID accepts only positive IDs, so that most 8-byte integers, which also start with zeros, are not mistaken for
+// one.
 func readID(data []byte) (frame, bool) {
 	if len(data) <= idBytes || data[0] != magicID {
 		return frame{}, false

@@ -1,9 +1,9 @@
 // Package serde turns keys and values that Confluent's serializers wrote into JSON, and JSON into such keys and values.
 //
-// A key or value is the byte 0, the schema's id in 4 bytes, big-endian, and the data. For Protobuf the path to the
-// message in its file stands before the data: a count and as many indexes, as zigzag varints, or the single byte 0 for
-// the first message. Or the value is the data alone, and the header __value_schema_id (for a key, __key_schema_id) has
-// the byte 1, the schema's GUID in 16 bytes, and the path.
+// A key or value is the byte 0, the schema's ID in 4 bytes, big-endian, and the data. For Protobuf the path to the
+// message in its file precedes the data: a count and as many indexes, as zigzag varints, or the single byte 0 for the
+// first message. Alternatively, the value is only the data, and the header __value_schema_id (for a key,
+// __key_schema_id) has the byte 1, the schema's GUID in 16 bytes, and the path.
 package serde
 
 import (
@@ -14,15 +14,15 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// ErrNotFound is in a Source's error if the registry has no such schema or subject.
+// ErrNotFound is wrapped in a Source's error if the registry has no such schema or subject.
 var ErrNotFound = errors.New("not found in the registry")
 
-// ErrNoSchema is Decode's error for a key or value that names no schema: plain text or bytes, or nil.
+// ErrNoSchema is Decode's error for a key or value without a schema ID: plain text or bytes, or nil.
 var ErrNoSchema = errors.New("it has no schema ID")
 
 // Registered is a schema in a registry.
 type Registered struct {
-	// ID is 0 if the schema was found by its GUID and the registry didn't say.
+	// ID is 0 if the schema was found by its GUID and the registry did not return an ID.
 	ID int
 	// GUID is a UUID in its usual form, or empty if the registry has none.
 	GUID   string
@@ -31,10 +31,10 @@ type Registered struct {
 
 // Source is a registry. Its methods may be called concurrently.
 type Source interface {
-	// SchemaByID returns a schema even if it was soft-deleted. subject, which may be empty, only says in which
-	// context to look first.
+	// SchemaByID returns a schema even if it was soft-deleted. subject, which may be empty, only selects the context to
+	// search first.
 	SchemaByID(ctx context.Context, id int, subject string) (Registered, error)
-	// SchemaByGUID takes a UUID in lower case, with hyphens.
+	// SchemaByGUID expects a lowercase UUID with hyphens.
 	SchemaByGUID(ctx context.Context, guid string) (Registered, error)
 	// Newest returns the latest version of a subject.
 	Newest(ctx context.Context, subject string) (Registered, error)
@@ -73,9 +73,8 @@ type Header struct {
 	Value []byte
 }
 
-// Codec decodes and encodes by the schemas of one registry, and is safe for concurrent use. It remembers which schema
-// an id stands for, and a reset of the broker gives ids out again: inside a broker, make a Codec for each request.
-// That is cheap.
+// Codec decodes and encodes with the schemas of one registry, and is safe for concurrent use. It caches schemas by ID,
+// and restoring a broker's state can change them. Inside a broker, create a Codec for each request, which is cheap.
 type Codec struct {
 	source Source
 	style  schema.Style
@@ -85,7 +84,7 @@ type Codec struct {
 // New returns a Codec that writes JSON in this style. It reads both.
 func New(source Source, style schema.Style) *Codec { return &Codec{source: source, style: style} }
 
-// Decoded is a key or value as JSON, and the schema that it names.
+// Decoded is a key or value as JSON, with its schema.
 type Decoded struct {
 	// JSON is one line.
 	JSON []byte
@@ -97,8 +96,8 @@ type Decoded struct {
 }
 
 // Decode converts the key or value of a record of the topic, which may be empty. The error is ErrNoSchema if the data
-// doesn't claim to have a schema. Any other error is a reason to show beside the bytes, and comes with as much of
-// Decoded as is known, which includes the JSON of the parts that could be read.
+// has no schema ID. Any other error is a reason to show beside the bytes, and comes with as much of Decoded as is
+// known, which includes the JSON of the parts that could be read.
 func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte, headers []Header) (Decoded, error) {
 	f, err := readFrame(part, data, headers)
 	if err != nil {
@@ -130,7 +129,7 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 	return d, nil
 }
 
-// Target says by which schema to encode: the one with the ID if that isn't 0, else the newest of the Subject.
+// Target selects the schema to encode with: by ID if that is not 0, otherwise the Subject's latest version.
 type Target struct {
 	Subject string
 	ID      int
@@ -138,15 +137,15 @@ type Target struct {
 	Message string
 }
 
-// Encoder encodes by one schema, and is safe for concurrent use.
+// Encoder encodes with one schema, and is safe for concurrent use.
 type Encoder struct {
 	Registered
 	indexes []int
 	style   schema.Style
 }
 
-// Encoder finds the target's schema. The newest of a subject is asked for each time, so keep the Encoder for a run of
-// records.
+// Encoder finds the target's schema. A subject's latest version is requested on every call, so reuse the Encoder for a
+// series of records.
 func (c *Codec) Encoder(ctx context.Context, t Target) (*Encoder, error) {
 	var found Registered
 	var err error
@@ -170,7 +169,7 @@ func newEncoder(r Registered, message string, style schema.Style) (*Encoder, err
 	return &Encoder{Registered: r, indexes: indexes, style: style}, nil
 }
 
-// Encode converts JSON of either style to a key or value that begins with the schema's id.
+// Encode converts JSON of either style to a key or value that starts with the schema's ID.
 func (e *Encoder) Encode(json []byte) ([]byte, error) {
 	data, err := e.Schema.FromJSON(json, e.indexes, e.style)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 const guidPrefix = "00112233-4455-6677-8899-aabbccddee0"
 
-// registry has an Avro, a Protobuf and a JSON Schema with the ids 1 to 3, and takes all ids from 1000 on for the first.
+// registry has an Avro, a Protobuf and a JSON Schema with the IDs 1 to 3, and takes all ids from 1000 on for the first.
 type registry struct {
 	schemas []*schema.Schema
 	asked   int

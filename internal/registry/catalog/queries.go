@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// Latest stands in the place of a number for a subject's newest version.
+// Latest is a version number that selects a subject's latest version.
 const Latest = -1
 
 // Filter selects versions by whether they are soft-deleted.
@@ -22,12 +22,12 @@ const (
 	OnlyDeleted
 )
 
-func (f Filter) takes(v *version) bool { return f == All || v.deleted == (f == OnlyDeleted) }
+func (f Filter) matches(v *version) bool { return f == All || v.deleted == (f == OnlyDeleted) }
 
 // Subjects returns the sorted names of the subjects with a prefix. A subject is deleted if all of its versions are.
 func (c *Catalog) Subjects(prefix string, f Filter) (names []string) {
 	for _, s := range c.subjectsWith(prefix) {
-		if deleted := s.newest(Live) == nil; f == All || deleted == (f == OnlyDeleted) {
+		if deleted := s.latest(Live) == nil; f == All || deleted == (f == OnlyDeleted) {
 			names = append(names, s.name)
 		}
 	}
@@ -37,7 +37,7 @@ func (c *Catalog) Subjects(prefix string, f Filter) (names []string) {
 // Versions returns the versions of a subject, oldest first.
 func (c *Catalog) Versions(name string, f Filter) (found []Version, err error) {
 	for _, v := range c.subjects[name].all() {
-		if f.takes(v) {
+		if f.matches(v) {
 			found = append(found, v.public())
 		}
 	}
@@ -49,12 +49,12 @@ func (c *Catalog) Versions(name string, f Filter) (found []Version, err error) {
 
 func (c *Catalog) find(name string, number int32, f Filter) (*version, error) {
 	s := c.subjects[name]
-	v := s.newest(f)
+	v := s.latest(f)
 	if v == nil {
 		return nil, subjectNotFound(name)
 	}
 	if number != Latest {
-		if v = s.version(number); v == nil || !f.takes(v) {
+		if v = s.version(number); v == nil || !f.matches(v) {
 			return nil, versionNotFound(number)
 		}
 	}
@@ -73,14 +73,14 @@ func (c *Catalog) Version(name string, number int32, f Filter) (Version, error) 
 	return Version{}, err
 }
 
-// Referrers returns the sorted ids of the schemas that refer to a version.
+// Referrers returns the sorted IDs of the schemas that refer to a version.
 func (c *Catalog) Referrers(name string, number int32, f Filter) (ids []int32, err error) {
 	v, err := c.find(name, number, All)
 	if err != nil {
 		return nil, err
 	}
 	for referrer := range c.referrers[v.key()] {
-		if f.takes(referrer) {
+		if f.matches(referrer) {
 			ids = append(ids, referrer.id)
 		}
 	}
@@ -88,13 +88,13 @@ func (c *Catalog) Referrers(name string, number int32, f Filter) (ids []int32, e
 	return slices.Compact(ids), nil
 }
 
-// WithProperties returns the newest version of a subject whose metadata have all of these properties.
+// WithProperties returns the latest version of a subject whose metadata has all of these properties.
 func (c *Catalog) WithProperties(name string, wanted Properties, f Filter) (Version, error) {
-	if c.subjects[name].newest(f) == nil {
+	if c.subjects[name].latest(f) == nil {
 		return Version{}, subjectNotFound(name)
 	}
 	for _, v := range slices.Backward(c.subjects[name].versions) {
-		fits := f.takes(v) && v.Metadata != nil
+		fits := f.matches(v) && v.Metadata != nil
 		for property, value := range wanted {
 			fits = fits && v.Metadata.property(property) == value
 		}
@@ -102,7 +102,7 @@ func (c *Catalog) WithProperties(name string, wanted Properties, f Filter) (Vers
 			return v.public(), nil
 		}
 	}
-	return Version{}, Refuse(SchemaNotFound, "Schema not found")
+	return Version{}, Errorf(SchemaNotFound, "Schema not found")
 }
 
 // Search selects versions of many subjects.
@@ -110,11 +110,11 @@ type Search struct {
 	Prefix     string
 	Filter     Filter
 	LatestOnly bool
-	// Aliases also finds subjects by the names that lead to them, and lists those.
+	// Aliases also matches subjects by their aliases, and lists those.
 	Aliases bool
 	// RuleType, if set, selects versions that have a rule of this type.
 	RuleType string
-	// Offset is how many of those found are left out, Limit how many are returned at most.
+	// Offset is the number of results to skip. Limit is the maximum number to return.
 	Offset, Limit int
 }
 
@@ -131,9 +131,9 @@ func (c *Catalog) Search(q Search) (found []Version) {
 			continue
 		}
 		slices.Sort(aliases[s.name])
-		newest := s.newest(q.Filter)
+		latest := s.latest(q.Filter)
 		for _, v := range s.versions {
-			if !q.Filter.takes(v) || q.LatestOnly && v != newest ||
+			if !q.Filter.matches(v) || q.LatestOnly && v != latest ||
 				q.RuleType != "" && !slices.ContainsFunc(v.RuleSet.all(), func(r Rule) bool { return r.Type == q.RuleType }) {
 				continue
 			}
@@ -156,8 +156,8 @@ func (c *Catalog) entry(context string, id int32) *entry {
 	return nil
 }
 
-// useOf returns a version that has an id, if possible one of the subject that a hint names. The hint also says in which
-// context the id is; a subject without a context is sought in all of them.
+// useOf returns a version that has an ID, preferably of the subject in the hint. The hint also selects the ID's
+// context; an unqualified subject is searched in all contexts.
 func (c *Catalog) useOf(id int32, hint string) (*version, error) {
 	context, bare := Split(hint)
 	e := c.entry(context, id)
@@ -172,12 +172,12 @@ func (c *Catalog) useOf(id int32, hint string) (*version, error) {
 		}
 	}
 	if e == nil {
-		return nil, Refuse(SchemaNotFound, "Schema %d not found", id)
+		return nil, Errorf(SchemaNotFound, "Schema %d not found", id)
 	}
 	return e.anyUse(), nil
 }
 
-// useIn returns the newest version of a subject that has an entry; nil if there is none.
+// useIn returns the latest version of a subject that uses an entry, or nil.
 func (c *Catalog) useIn(e *entry, name string) *version {
 	if e == nil {
 		return nil
@@ -194,10 +194,10 @@ func (c *Catalog) useIn(e *entry, name string) *version {
 	return nil
 }
 
-// anyUse returns the entry's first version that isn't deleted, or else its first one.
-func (e *entry) anyUse() *version { return e.uses[max(0, slices.IndexFunc(e.uses, Live.takes))] }
+// anyUse returns the entry's first version that is not deleted, or else its first one.
+func (e *entry) anyUse() *version { return e.uses[max(0, slices.IndexFunc(e.uses, Live.matches))] }
 
-// ByID returns a version that has an id, deleted or not. hint is a subject or a context, or empty.
+// ByID returns a version that has an ID, deleted or not. hint is a subject or a context, or empty.
 func (c *Catalog) ByID(id int32, hint string) (Version, error) {
 	v, err := c.useOf(id, hint)
 	if err == nil {
@@ -209,14 +209,14 @@ func (c *Catalog) ByID(id int32, hint string) (Version, error) {
 	return Version{}, err
 }
 
-// Uses returns all versions that have an id, sorted by subject and number. hint is as for ByID.
+// Uses returns all versions that have an ID, sorted by subject and number. hint is as for ByID.
 func (c *Catalog) Uses(id int32, hint string, f Filter) (found []Version, err error) {
 	one, err := c.useOf(id, hint)
 	if err != nil {
 		return nil, err
 	}
 	for _, v := range one.uses {
-		if f.takes(v) {
+		if f.matches(v) {
 			found = append(found, v.public())
 		}
 	}
@@ -226,7 +226,7 @@ func (c *Catalog) Uses(id int32, hint string, f Filter) (found []Version, err er
 	return found, nil
 }
 
-// ByGUID returns a version for each id that has a GUID, at least one.
+// ByGUID returns a version for each ID that has a GUID, at least one.
 func (c *Catalog) ByGUID(guid GUID) (found []Version, err error) {
 	for _, e := range c.byGUID[guid] {
 		found = append(found, e.anyUse().public())
@@ -237,10 +237,10 @@ func (c *Catalog) ByGUID(guid GUID) (found []Version, err error) {
 	if old := c.findArchived(func(_ string, s *archived) bool { return s.GUID == guid }); old != nil {
 		return []Version{old.served()}, nil
 	}
-	return nil, Refuse(SchemaNotFound, "Schema %s not found", guid)
+	return nil, Errorf(SchemaNotFound, "Schema %s not found", guid)
 }
 
-// HighestID returns the highest id that the context of a subject has seen.
+// HighestID returns the highest ID that the context of a subject has seen.
 func (c *Catalog) HighestID(name string) int32 {
 	return c.highestID(contextOf(name))
 }
@@ -264,20 +264,20 @@ func (c *Catalog) Parsed(v Version) (s *schema.Schema, err error) {
 		s, err = c.parser().stored(c.entry(contextOf(v.Subject), v.ID))
 	}
 	if err != nil {
-		return nil, Refuse(InvalidSchema, "The stored schema %d cannot be parsed: %v", v.ID, err)
+		return nil, Errorf(InvalidSchema, "The stored schema %d cannot be parsed: %v", v.ID, err)
 	}
 	return s, nil
 }
 
-// Counts say how much a catalog holds.
+// Counts describes the size of a catalog.
 type Counts struct {
-	// Subjects and Versions leave out what is deleted.
+	// Subjects and Versions exclude deleted ones.
 	Subjects, Versions int
-	// Schemas counts ids by type.
+	// Schemas counts IDs by type.
 	Schemas map[schema.Type]int
 }
 
-// Counts counts what the catalog holds.
+// Counts returns the size of the catalog.
 func (c *Catalog) Counts() Counts {
 	n := Counts{Schemas: map[schema.Type]int{schema.Avro: 0, schema.Protobuf: 0, schema.JSON: 0}}
 	for _, s := range c.subjects {
@@ -299,8 +299,8 @@ func (c *Catalog) Counts() Counts {
 	return n
 }
 
-// Formatted returns the text of a version that this catalog has just returned, in a format of its language. Any other
-// format means the text as it is stored.
+// Formatted returns the text of a version that this catalog has just returned, in a format of its language. An unknown
+// format returns the stored text.
 func (c *Catalog) Formatted(v Version, format string) (string, error) {
 	format = strings.ToLower(format)
 	if !(v.Type == schema.Avro && format == "resolved" ||
@@ -313,7 +313,7 @@ func (c *Catalog) Formatted(v Version, format string) (string, error) {
 	}
 	text, err := s.Format(format)
 	if err != nil {
-		return "", Refuse(InvalidSchema, "Schema %d cannot be converted to the format %s: %v", v.ID, format, err)
+		return "", Errorf(InvalidSchema, "Schema %d cannot be converted to the format %s: %v", v.ID, format, err)
 	}
 	return text, nil
 }
