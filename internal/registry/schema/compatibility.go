@@ -9,30 +9,30 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/protobuf"
 )
 
-// Policy says how JSON Schemas are compared. It means nothing to the other languages.
+// Policy selects how JSON Schemas are compared. The other languages ignore it.
 type Policy uint8
 
 const (
-	// Strict assumes that an open object may have had any further property.
+	// Strict assumes that an open object may have had any additional property.
 	Strict Policy = iota
 	// Lenient assumes that records have only the properties that their schema names, so that optional ones can be
 	// added and removed.
 	Lenient
 )
 
-// Incompatibilities returns why reader can't read all records of writer, or nothing if it can. Each reason has the form
-// {errorType:'NAME', description:'...'}, with the name that Confluent's registry gives it. Schemas that are too complex
-// to compare are incompatible, with the name TOO_COMPLEX.
+// Incompatibilities returns why reader cannot read all records of writer, or nothing if it can. Each reason has the
+// form {errorType:'NAME', description:'...'}, with the name that Confluent's registry gives it. Schemas that are too
+// complex to compare are incompatible, with the name TOO_COMPLEX.
 func Incompatibilities(reader, writer *Schema, p Policy) []string {
 	return compare(reader, writer, p, &verdict.Report{Reader: "reader", Writer: "writer"})
 }
 
-// Backward is Incompatibilities(newer, older, p), with descriptions that speak of the new and the old schema.
+// Backward is Incompatibilities(newer, older, p), with descriptions that refer to the new and the old schema.
 func Backward(newer, older *Schema, p Policy) []string {
 	return compare(newer, older, p, &verdict.Report{Reader: "new", Writer: "old"})
 }
 
-// Forward is Incompatibilities(older, newer, p), with descriptions that speak of the new and the old schema.
+// Forward is Incompatibilities(older, newer, p), with descriptions that refer to the new and the old schema.
 func Forward(newer, older *Schema, p Policy) []string {
 	return compare(older, newer, p, &verdict.Report{Reader: "old", Writer: "new"})
 }

@@ -12,9 +12,9 @@ import (
 type Style uint8
 
 const (
-	// Readable is for people. Avro: times are text, decimals are numbers, and a union's value stands bare unless
-	// another branch could be meant. Protobuf: the JSON mapping, with the names of the .proto file, and with the fields
-	// that have their zero value.
+	// Readable is for people. Avro: times are text, decimals are numbers, and a union's value is unwrapped unless that
+	// is ambiguous. Protobuf: the JSON mapping, with the names of the .proto file, and with the fields that have their
+	// zero value.
 	Readable Style = iota
 	// Confluent is what Confluent's console tools print: the JSON encodings of Avro's and Protobuf's specifications.
 	Confluent
@@ -27,10 +27,11 @@ func (s Style) avro() avro.Style {
 	return avro.Readable
 }
 
-// ToJSON converts a record's data, without the id before it, to JSON on one line. indexes are the path to a Protobuf
-// message in its file; none mean the first. The other languages ignore them.
+// ToJSON converts a record's data, without the schema ID prefix, to JSON on one line. indexes are the path to a
+// Protobuf message in its file; an empty path means the first. The other languages ignore them.
 //
-// If a part of the record cannot be decoded or breaks the schema, ToJSON returns both an error and what it could read.
+// If a part of the record cannot be decoded or violates the schema, ToJSON returns both an error and what it could
+// read.
 func (s *Schema) ToJSON(data []byte, indexes []int, style Style) ([]byte, error) {
 	switch parsed := s.parsed.(type) {
 	case *avro.Schema:
@@ -57,7 +58,7 @@ func (s *Schema) FromJSON(text []byte, indexes []int, style Style) ([]byte, erro
 	return s.parsed.(*jsonschema.Schema).FromJSON(text)
 }
 
-// Name returns what records of the schema are called: the full name of the Avro type or of the Protobuf message at the
+// Name returns the name of the schema's records: the full name of the Avro type or of the Protobuf message at the
 // indexes, or the title of the JSON Schema. It may be empty.
 func (s *Schema) Name(indexes []int) string {
 	switch parsed := s.parsed.(type) {

@@ -1,9 +1,9 @@
 // Package schema is the registry's view of the three schema languages: Avro, Protobuf and JSON Schema. It parses a
-// schema with its references, prints it as Confluent's registry does, says why one schema can't read the records of
-// another, and converts records to JSON and back.
+// schema with its references, prints it as Confluent's registry does, explains why one schema cannot read the records
+// of another, and converts records to JSON and back.
 //
-// Nothing here does I/O: an import or a $ref is found among the references that the caller hands in, or nowhere. A
-// Schema never changes and is safe for concurrent use. Every function ends within a named bound, whatever it is given.
+// Nothing here does I/O: an import or a $ref is resolved only among the references that the caller passes. A Schema is
+// immutable and is safe for concurrent use. The work of every function is bounded for any input.
 package schema
 
 import (
@@ -30,18 +30,18 @@ const (
 )
 
 const (
-	// MaxBytes is the length of one schema's text.
+	// MaxBytes bounds the text of one schema.
 	MaxBytes = 4 << 20
-	// MaxReferences is how many schemas one may refer to, directly or through others.
+	// MaxReferences bounds a schema's direct and indirect references.
 	MaxReferences = 2000
-	// MaxTotalBytes is the length of a schema together with all that it refers to.
+	// MaxTotalBytes bounds the total length of a schema and its references.
 	MaxTotalBytes = 32 << 20
 )
 
-// byteOrderMark is what some editors begin a file with.
+// byteOrderMark is what some editors write at the start of a file.
 const byteOrderMark = "\uFEFF"
 
-// ErrTooLarge is in the errors for schemas beyond MaxBytes, MaxReferences or MaxTotalBytes.
+// ErrTooLarge is wrapped in the errors for schemas beyond MaxBytes, MaxReferences or MaxTotalBytes.
 var ErrTooLarge = errors.New("the schema is too large")
 
 // Reference is a schema that another one uses.
@@ -51,28 +51,28 @@ type Reference struct {
 	Schema *Schema
 }
 
-// language is what all three kinds of parsed schemas can do.
+// language is the interface that all three kinds of parsed schemas implement.
 type language interface {
 	Canonical() string
 	Normalized() string
 }
 
-// Schema is a valid schema with all that it refers to.
+// Schema is a valid schema with its references.
 type Schema struct {
 	typ        Type
 	refs       []Reference
 	parsed     language
 	normalized func() string
-	// referredBytes is the length of all that it refers to.
+	// referredBytes is the total length of its references.
 	referredBytes int
 }
 
-// Parse reads a schema that somebody wants to register. An empty type means Avro. A Protobuf schema is the text of a
-// .proto file, or a FileDescriptorProto in base64. refs are its direct references; theirs are followed.
+// Parse parses a schema that is being registered. An empty type means Avro. A Protobuf schema is the text of a .proto
+// file, or a FileDescriptorProto in base64. refs are its direct references; theirs are followed.
 func Parse(t Type, text string, refs []Reference) (*Schema, error) { return parse(t, text, refs, true) }
 
-// ParseStored reads a schema that a registry has accepted. It leaves out the checks that older registries didn't make,
-// such as whether an Avro default fits its field, so that their records can still be read.
+// ParseStored parses a schema that a registry has accepted. It skips the checks that older registries did not perform,
+// such as whether an Avro default matches its field, so that their records remain readable.
 func ParseStored(t Type, text string, refs []Reference) (*Schema, error) {
 	return parse(t, text, refs, false)
 }
@@ -109,15 +109,15 @@ func parse(t Type, text string, refs []Reference, strict bool) (*Schema, error) 
 	if err != nil {
 		return nil, err
 	}
-	if n := len(s.Canonical()); n > MaxBytes { // the print is what is stored, and must parse again
+	if n := len(s.Canonical()); n > MaxBytes { // the canonical form is what is stored, and must parse again
 		return nil, fmt.Errorf("%w: its canonical form has %d bytes, and the limit is %d", ErrTooLarge, n, MaxBytes)
 	}
 	s.normalized = sync.OnceValue(s.parsed.Normalized)
 	return s, nil
 }
 
-// closure returns refs and all that they refer to, the nearest first. A schema that several refer to comes once, even
-// if it was parsed for each of them.
+// closure returns refs and their transitive references, nearest first. A shared reference appears once, even if it was
+// parsed separately for each referrer.
 func closure(t Type, refs []Reference, bytes int) ([]Reference, error) {
 	type key struct{ name, text string }
 	var all []Reference
@@ -165,7 +165,7 @@ func parseAvro(text string, refs []Reference, strict bool) (language, error) {
 	return avro.ParseStored(text, others)
 }
 
-// byName returns the references by their names. Of two with one name, the nearer one counts.
+// byName returns the references by their names. Of two with the same name, the nearer one wins.
 func byName[T language](refs []Reference) map[string]T {
 	all := make(map[string]T, len(refs))
 	for _, ref := range slices.Backward(refs) {
@@ -191,17 +191,17 @@ func parseJSON(text string, refs []Reference, strict bool) (language, error) {
 // Type returns the schema's language.
 func (s *Schema) Type() Type { return s.typ }
 
-// TotalBytes returns the length of the schema and of all that it refers to: a measure of the memory that it holds.
+// TotalBytes returns the total length of the schema and its references, as a measure of its memory use.
 func (s *Schema) TotalBytes() int { return len(s.Canonical()) + s.referredBytes }
 
-// Canonical returns the print that a registry stores and serves. Parsing it gives the same print again.
+// Canonical returns the form that a registry stores and serves. Parsing it gives the same form again.
 func (s *Schema) Canonical() string { return s.parsed.Canonical() }
 
-// Normalized returns the print for normalize=true. Parsing it gives a schema with this as both its prints.
+// Normalized returns the form for normalize=true. Parsing it gives a schema with this as both of its forms.
 func (s *Schema) Normalized() string { return s.normalized() }
 
-// Identity returns a text that is equal for schemas that count as one within a subject. For Avro the order of own
-// attributes doesn't matter, nor whether a type is referred to or put in. For the others it is the canonical print.
+// Identity returns a text that is equal for schemas that count as the same within a subject. For Avro it ignores the
+// order of custom attributes and whether a type is referenced or inlined. For the others it is the canonical form.
 func (s *Schema) Identity() string {
 	if a, ok := s.parsed.(*avro.Schema); ok {
 		return a.Identity()
@@ -209,8 +209,8 @@ func (s *Schema) Identity() string {
 	return s.Canonical()
 }
 
-// Format returns the print that the API's parameter "format" names, in any case: "resolved" for Avro, "serialized" and
-// "ignore_extensions" for Protobuf. Any other name gives the canonical print.
+// Format returns the form that the API's parameter "format" names, ignoring case: "resolved" for Avro, "serialized" and
+// "ignore_extensions" for Protobuf. Any other name gives the canonical form.
 func (s *Schema) Format(name string) (string, error) {
 	switch parsed := s.parsed.(type) {
 	case *avro.Schema:

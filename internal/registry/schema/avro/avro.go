@@ -1,5 +1,5 @@
-// Package avro reads Avro schemas, prints and compares them as Apache Avro's Java library does, and converts records
-// between Avro's binary encoding and JSON. It does no I/O, and a Schema never changes.
+// Package avro parses Avro schemas, prints and compares them as Apache Avro's Java library does, and converts records
+// between Avro's binary encoding and JSON. It does no I/O, and a Schema is immutable.
 package avro
 
 import (
@@ -11,12 +11,12 @@ import (
 // Schema is a parsed schema.
 type Schema struct {
 	root *node
-	// defined are the named types that this schema brings, without those of its references.
+	// defined are the named types that this schema defines, excluding those of its references.
 	defined   []*node
 	canonical string
 }
 
-// Canonical returns Java's print, in which the types of references appear by name.
+// Canonical returns the text as Java prints it, with the types of references by name.
 func (s *Schema) Canonical() string { return s.canonical }
 
 // Name returns the full name of a record, enum or fixed, and otherwise the type, such as "string".
@@ -39,7 +39,7 @@ const (
 	kindArray
 	kindMap
 	kindUnion
-	// kindUndefined is a name that was used, and whose definition may still follow.
+	// kindUndefined is a name that was used before its definition.
 	kindUndefined
 )
 
@@ -62,7 +62,7 @@ func kindOf(name string) (kind, bool) {
 // name is the name of a record, enum or fixed.
 type name struct{ space, short string }
 
-// nameIn returns what a name means inside a namespace.
+// nameIn resolves a name within a namespace.
 func nameIn(space, written string) name {
 	if i := strings.LastIndexByte(written, '.'); i >= 0 {
 		return name{written[:i], written[i+1:]}
@@ -77,10 +77,10 @@ func (n name) String() string {
 	return n.space + "." + n.short
 }
 
-// node is a type. All uses of a named type share one node, so nodes form loops.
+// node is a type. All uses of a named type share one node, so nodes form cycles.
 type node struct {
 	kind kind
-	// source is the object that defined the type, with its doc and own attributes; nil for a bare name or a union.
+	// source is the object that defined the type, with its doc and custom attributes; nil for a bare name or a union.
 	source *jsontree.Value
 
 	name     name
@@ -90,21 +90,21 @@ type node struct {
 	fields   []*field
 	symbols  []string
 	branches []*node
-	// position finds a field, a symbol or, by its label, a branch.
+	// position indexes fields, symbols or, by label, branches.
 	position map[string]int
 	// element is the type of an array's items or a map's values.
 	element *node
 	// size is the length of a fixed.
 	size int
 
-	// logical is the logical type, if it is known and fits; precision and scale belong to a decimal.
+	// logical is the logical type, if it is known and valid. precision and scale belong to a decimal.
 	logical          logicalType
 	precision, scale int
-	// looks counts a union's branches by what their values look like in JSON.
+	// looks counts a union's branches by the JSON kind of their values.
 	looks [jsontree.Object + 1]int
 }
 
-// label is what Avro's JSON encoding calls the type in a union.
+// label is the type's name in a union in Avro's JSON encoding.
 func (n *node) label() string {
 	if n.kind.named() {
 		return n.fullName
@@ -112,7 +112,7 @@ func (n *node) label() string {
 	return n.kind.String()
 }
 
-// defaultSymbol returns what an enum reads in the place of a symbol that it lacks.
+// defaultSymbol returns the symbol that an enum uses for unknown symbols.
 func (n *node) defaultSymbol() (string, bool) { return n.source.GetString("default") }
 
 type field struct {

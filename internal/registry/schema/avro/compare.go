@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// Compare reports why reader can't read what writer wrote, by the schema resolution of Avro's specification. Names are
-// compared without their namespace, only the reader's aliases count, and logical types don't matter.
+// Compare reports why reader cannot read what writer wrote, following the schema resolution in Avro's specification.
+// Names are compared without their namespace, only the reader's aliases apply, and logical types are ignored.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	c := comparison{report: report, told: map[pair]bool{}, unions: map[*node]*branchIndex{}}
 	c.tell(reader.root, writer.root, nil)
@@ -19,7 +19,7 @@ func Compare(reader, writer *Schema, report *verdict.Report) {
 
 type pair struct{ reader, writer *node }
 
-// comparison looks at a pair of types for the verdict, and if that is no, once more for the reasons.
+// comparison visits a pair of types once for the verdict and, if they are incompatible, again for the reasons.
 type comparison struct {
 	report *verdict.Report
 	known  verdict.Memo[pair]
@@ -40,7 +40,7 @@ func (c *comparison) reads(r, w *node) bool {
 	})
 }
 
-// tell adds the reasons why r can't read w to the report.
+// tell adds the reasons why r cannot read w to the report.
 func (c *comparison) tell(r, w *node, at *verdict.Path) {
 	if c.reads(r, w) || c.told[pair{r, w}] || c.report.Full() || !c.report.Enter() {
 		return
@@ -64,8 +64,8 @@ func promotes(reader, writer kind) bool {
 	return reader == writer
 }
 
-// parts holds the rules. It calls needs for each pair of types below r and w that must fit, and fails for each rule
-// that r and w break themselves. A reason's texts are only made when it is told.
+// parts applies the rules. It calls needs for each pair of nested types that must be compatible, and fails for each
+// rule that r and w themselves violate. A reason's text is built only when it is reported.
 func (c *comparison) parts(r, w *node, at *verdict.Path, needs func(r, w *node, at *verdict.Path),
 	fails func(reason func() (name, description, info string))) {
 	reader, writer := c.report.Reader, c.report.Writer
@@ -184,7 +184,7 @@ func (c *comparison) writtenAs(f *field, w *node) (found []*field) {
 	return found
 }
 
-// branchIndex finds the branches of a union that may read a type, so that large unions aren't compared each with each.
+// branchIndex finds the branches of a union that may read a type, which avoids comparing large unions pairwise.
 type branchIndex struct {
 	unnamed []*node
 	byShort map[string][]*node

@@ -19,11 +19,10 @@ import (
 type Style uint8
 
 const (
-	// Readable has times as text and decimals as numbers. A union's value stands bare, unless another branch could
-	// be meant.
+	// Readable has times as text and decimals as numbers. A union's value is unwrapped unless that is ambiguous.
 	Readable Style = iota
-	// Standard is the JSON encoding of Avro's specification: logical types are ignored, and a union's value stands in an
-	// object that names its branch.
+	// Standard is the JSON encoding in Avro's specification: logical types are ignored, and a union's value is wrapped
+	// in an object that names its branch.
 	Standard
 )
 
@@ -39,7 +38,7 @@ const undecodable = `"<undecodable>"`
 var errOutputLimit = errors.New("the limit for a record of its size")
 
 // ToJSON converts a record in Avro's binary encoding. As with Confluent's serializers, a record of the schema "bytes"
-// has no length before it. If only a part can be decoded, it returns that part and an error.
+// has no length prefix. If only a part can be decoded, it returns that part and an error.
 func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	d := decoder{data: data, style: style, limit: jsontree.OutputLimit(len(data))}
 	if s.root.kind == kindBytes {
@@ -57,9 +56,9 @@ func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	return d.out, cmp.Or(err, d.flaw)
 }
 
-// placedError is an error with the place in the record where it was met.
+// placedError is an error with its path in the record.
 type placedError struct {
-	// path has the names from the inside out.
+	// path lists the names from innermost to outermost.
 	path []string
 	err  error
 }
@@ -74,7 +73,7 @@ func (e *placedError) Error() string {
 	return fmt.Sprintf("at %s: %v", jsontree.Excerpt(string(path)), e.err)
 }
 
-// inside adds the name of a field, a key or an index to the place of an error.
+// inside prepends a field name, key or index to an error's path.
 func inside(name string, err error) error {
 	var placed *placedError
 	if !errors.As(err, &placed) {
@@ -84,7 +83,7 @@ func inside(name string, err error) error {
 	return placed
 }
 
-// decoder writes at least a byte for each value, so the limit of the output bounds its time too.
+// decoder writes at least one byte per value, so the output limit also bounds its running time.
 type decoder struct {
 	data, out []byte
 	style     Style
@@ -197,7 +196,7 @@ func (d *decoder) long() (int64, error) {
 	return n, nil
 }
 
-// counted reads a length and as many bytes.
+// counted reads length-prefixed bytes.
 func (d *decoder) counted() ([]byte, error) {
 	n, err := d.long()
 	if err != nil {
@@ -311,7 +310,7 @@ func (d *decoder) union(n *node, depth int) error {
 	return err
 }
 
-// isAmbiguous reports whether the JSON of a union's branch could be taken for another branch.
+// isAmbiguous reports whether the JSON of a union's branch could be mistaken for another branch.
 func (n *node) isAmbiguous(branch *node, value []byte) bool {
 	switch value[0] {
 	case '{':

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
-// Finding the branches of unions for bare values means trying them, which must end.
+// Finding a union's branch for an unwrapped value means trying the branches, so the work must be bounded.
 const (
 	baseEncodeSteps    = 1 << 20
 	encodeStepsPerByte = 32
@@ -44,16 +44,16 @@ func (s *Schema) FromJSON(text []byte, style Style) ([]byte, error) {
 type encoder struct {
 	out   []byte
 	style Style
-	// inDefault is set inside a default, where unions are always bare.
+	// inDefault is set inside a default, where unions are never wrapped.
 	inDefault bool
 	limit     int
-	// steps is what is left of the work allowed.
+	// steps is the remaining work budget.
 	steps int64
-	// fatal is a limit that was met: no other branch is tried then.
+	// fatal is set once a limit is exceeded. No other branch is tried after that.
 	fatal error
 }
 
-// misfit is the error for a value that isn't of its type. Most are dropped, so its text is made late.
+// misfit is the error for a value that does not match its type. Most are discarded, so the text is built lazily.
 type misfit struct {
 	typ   *node
 	value *jsontree.Value
@@ -77,7 +77,7 @@ func (m misfit) Error() string {
 	return fmt.Sprintf("%s does not match the type %s", jsontree.Describe(m.value), wanted)
 }
 
-// spend counts work, and returns an error once a limit has been met.
+// spend counts work, and returns an error once a limit is exceeded.
 func (e *encoder) spend(steps, depth int) error {
 	switch e.steps -= int64(steps); {
 	case e.fatal != nil:
@@ -157,7 +157,7 @@ func integerOf(n *node, v *jsontree.Value) (int64, bool) {
 	if i, err := strconv.ParseInt(v.Text, 10, 64); err == nil {
 		return i, true
 	}
-	i, ok := jsontree.DecimalOf(v.Text).Scaled(0, longDigits) // 1.0 and 1e3 are whole too
+	i, ok := jsontree.DecimalOf(v.Text).Scaled(0, longDigits) // 1.0 and 1e3 are integers too
 	if !ok {
 		return 0, false
 	}
@@ -182,7 +182,7 @@ func (e *encoder) float(n *node, v *jsontree.Value) error {
 	case n.kind == kindFloat:
 		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(f)))
 	case math.IsNaN(f):
-		e.out = binary.LittleEndian.AppendUint64(e.out, 0x7FF8<<48) // the NaN that Java writes; Go's has a further bit
+		e.out = binary.LittleEndian.AppendUint64(e.out, 0x7FF8<<48) // the NaN that Java writes; Go's has an extra bit set
 	default:
 		e.out = binary.LittleEndian.AppendUint64(e.out, math.Float64bits(f))
 	}
@@ -280,7 +280,7 @@ func (e *encoder) block(n *node, v *jsontree.Value, depth int) error {
 	return nil
 }
 
-// union takes the branch that the value names, or else the first that it fits.
+// union uses the branch that the value names, or else the first one that it matches.
 func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 	start := len(e.out)
 	try := func(i int, v *jsontree.Value) error {
@@ -288,7 +288,7 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		e.count(i)
 		return e.value(n.branches[i], v, depth)
 	}
-	// told is the error of the branch that was meant, if it is clear which one that is.
+	// told is the error of the intended branch, if that is unambiguous.
 	var told error
 	if len(v.Keys) == 1 && !e.inDefault {
 		if i, ok := n.branchNamed(v.Keys[0], &e.steps); ok {
@@ -333,7 +333,7 @@ func (n *node) prefersDouble(v *jsontree.Value) bool {
 	return hasDouble && (err != nil || float64(float32(f)) != f)
 }
 
-// branchNamed finds a union's branch by its label, or by its name without the namespace if only one has that.
+// branchNamed finds a union's branch by its label, or by its name without the namespace if that is unique.
 func (n *node) branchNamed(label string, steps *int64) (int, bool) {
 	if i, ok := n.position[label]; ok {
 		return i, true
@@ -341,7 +341,7 @@ func (n *node) branchNamed(label string, steps *int64) (int, bool) {
 	*steps -= int64(len(n.branches) / 8)
 	found, count := 0, 0
 	for i, branch := range n.branches {
-		// A record with a field of that name is more likely meant as it stands.
+		// A record with a field of that name is more likely an unwrapped value.
 		if _, isField := branch.position[label]; branch.kind == kindMap || branch.kind == kindRecord && isField {
 			return 0, false
 		}

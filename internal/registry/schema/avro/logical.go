@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
-// logicalType is a logical type that has a form for people.
+// logicalType is a logical type that has a human-readable form.
 type logicalType uint8
 
 const (
@@ -36,11 +36,11 @@ const (
 	maxDecimalDigits = jsontree.MaxNumberLength - len("-0.")
 	uuidBytes        = 16
 	secondsPerDay    = 24 * 60 * 60
-	// The seconds of the years 1 to 9999, which RFC 3339 can write.
+	// The range of seconds in the years 1 to 9999, which RFC 3339 can represent.
 	firstSecond, lastSecond = -62135596800, 253402300799
 )
 
-// findLogicalType sets the logical type, unless it is unknown or doesn't fit: then Avro says to ignore it.
+// findLogicalType sets the logical type unless it is unknown or invalid, in which case Avro requires ignoring it.
 func (n *node) findLogicalType() {
 	written, _ := n.source.GetString("logicalType")
 	var found logicalType
@@ -70,7 +70,7 @@ func (n *node) findLogicalType() {
 	}
 }
 
-// perSecond returns how many of a time's units make a second.
+// perSecond returns the number of a time type's units in a second.
 func (l logicalType) perSecond() int64 {
 	switch l {
 	case logicalTimeMillis, logicalTimestampMillis, logicalLocalMillis:
@@ -106,7 +106,7 @@ func (l logicalType) formatTime(n int64) (string, bool) {
 	return time.Unix(seconds, nanos).UTC().Format(l.layout()), true
 }
 
-// parseTime is the reverse of formatTime. It refuses digits that the type would lose.
+// parseTime is the inverse of formatTime. It rejects digits that the type would lose.
 func (l logicalType) parseTime(text string) (int64, bool) {
 	text = jsontree.NormalizeTime(text)
 	if l >= logicalLocalMillis && len(text) == len(time.DateOnly) {
@@ -146,7 +146,7 @@ func (n *node) formatDecimal(data []byte) (string, bool) {
 	return sign + digits[:len(digits)-n.scale] + "." + digits[len(digits)-n.scale:], true
 }
 
-// parseDecimal is the reverse of formatDecimal. It doesn't round.
+// parseDecimal is the inverse of formatDecimal. It never rounds.
 func (n *node) parseDecimal(literal string) ([]byte, bool) {
 	unscaled, ok := jsontree.DecimalOf(literal).Scaled(n.scale, n.precision)
 	if !ok {
@@ -183,7 +183,7 @@ func parseUUID(text string) ([]byte, bool) {
 	return data, err == nil && len(data) == uuidBytes && strings.EqualFold(formatUUID(data), text)
 }
 
-// specialFloat returns the value of the strings that stand for floats without a literal.
+// specialFloat returns the value of the strings that represent NaN and infinity.
 func specialFloat(v *jsontree.Value) (float64, bool) {
 	if v.Kind == jsontree.String {
 		switch v.Text {
@@ -198,7 +198,7 @@ func specialFloat(v *jsontree.Value) (float64, bool) {
 	return 0, false
 }
 
-// countLooks notes in a union which kinds of JSON values a branch takes.
+// countLooks records in a union which JSON kinds a branch accepts.
 func (n *node) countLooks(branch *node) {
 	for k := range n.looks {
 		if branch.takes(jsontree.Kind(k)) {
@@ -207,7 +207,7 @@ func (n *node) countLooks(branch *node) {
 	}
 }
 
-// takes reports whether a value of the type may be of this kind in JSON. The strings for NaN and infinity don't count.
+// takes reports whether a value of the type can have this JSON kind, ignoring the strings for NaN and infinity.
 func (n *node) takes(k jsontree.Kind) bool {
 	switch n.kind {
 	case kindNull:

@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	// maxNameBytes is the length of a full name. A namespace is written once and is part of every name inside it.
+	// maxNameBytes bounds a full name. A namespace is written once but is part of every name inside it.
 	maxNameBytes = 4096
-	// maxAllNamesBytes is the length of all full names of a schema together.
+	// maxAllNamesBytes bounds the total length of a schema's full names.
 	maxAllNamesBytes = 16 << 20
 	// maxDefaultSteps bounds the check of all defaults, which tries each branch of each union.
 	maxDefaultSteps = 10_000_000
 )
 
-// Parse reads a schema that may use the named types of others. Those are all that it refers to, directly or not.
+// Parse parses a schema that may use the named types of others, which are its direct and indirect references.
 func Parse(text string, others []*Schema) (*Schema, error) { return parse(text, others, true) }
 
-// ParseStored is Parse without the checks of names and defaults, which older registries didn't make.
+// ParseStored is Parse without the checks of names and defaults, which older registries did not perform.
 func ParseStored(text string, others []*Schema) (*Schema, error) { return parse(text, others, false) }
 
 type parser struct {
 	strict bool
 	types  map[name]*node
-	// defined are the types that the text brings, again those that it defines once more.
+	// defined are the types that the text defines. again are those that it redefines.
 	defined, again []*node
 	// used are the names that were used before their definition.
 	used []*node
@@ -66,7 +66,7 @@ func parse(text string, others []*Schema, strict bool) (*Schema, error) {
 	return s, err
 }
 
-// withoutComments blanks out // and /* */ comments, which Java takes and .avsc files often begin with.
+// withoutComments blanks out // and /* */ comments, which Java accepts and .avsc files often start with.
 func withoutComments(text string) string {
 	if !strings.Contains(text, "/*") && !strings.Contains(text, "//") {
 		return text
@@ -120,7 +120,7 @@ func (p *parser) node(v *jsontree.Value, space string) (*node, error) {
 	return nil, fmt.Errorf("%s is not a type: it must be a string, an object or an array", jsontree.Describe(v))
 }
 
-// use returns the type that a name stands for.
+// use returns the type with a name.
 func (p *parser) use(written, space string) (*node, error) {
 	if k, ok := kindOf(written); ok && k.primitive() {
 		return &node{kind: k}, nil
@@ -141,7 +141,7 @@ func (p *parser) use(written, space string) (*node, error) {
 	return n, nil
 }
 
-// count applies the limits on names to a new one.
+// count applies the name limits to a new name.
 func (p *parser) count(n name) error {
 	length := len(n.space) + len(n.short)
 	if length > maxNameBytes {
@@ -288,7 +288,7 @@ func stringsOf(v *jsontree.Value) ([]string, bool) {
 	return all, true
 }
 
-// unique drops repetitions and keeps the order.
+// unique removes duplicates and keeps the order.
 func unique[T comparable](all []T) []T {
 	seen := map[T]bool{}
 	return slices.DeleteFunc(all, func(item T) bool {
@@ -320,7 +320,7 @@ func (p *parser) fields(n *node) error {
 		if f.typ, err = p.node(v.Get("type"), n.name.space); err != nil {
 			return err
 		}
-		// Java takes a float's default in quotes, since NaN can't be written without.
+		// Java accepts a float's default in quotes, because NaN cannot be written otherwise.
 		if (f.typ.kind == kindFloat || f.typ.kind == kindDouble) && f.fallback.Is(jsontree.String) {
 			if x, err := strconv.ParseFloat(f.fallback.Text, 64); err == nil {
 				f.fallback, _ = jsontree.Parse(jsontree.JavaFloat(x, 64))
@@ -332,7 +332,7 @@ func (p *parser) fields(n *node) error {
 	return nil
 }
 
-// attributes checks and reads what a field has beside its type and default.
+// attributes validates and reads a field's attributes other than its type and default.
 func (p *parser) attributes(f *field) (err error) {
 	if err := p.checkIdentifier(f.name); err != nil {
 		return err
@@ -386,7 +386,7 @@ func (n *node) readSize() error {
 	return nil
 }
 
-// smallNumber returns v if it is a whole number from 0 to the largest int of Avro.
+// smallNumber returns v if it is an integer from 0 to Avro's largest int.
 func smallNumber(v *jsontree.Value) (int, bool) {
 	if !v.IsInteger() {
 		return 0, false
@@ -395,7 +395,7 @@ func smallNumber(v *jsontree.Value) (int, bool) {
 	return int(n), err == nil && n >= 0
 }
 
-// finish makes the checks that need all definitions.
+// finish runs the checks that need all definitions.
 func (p *parser) finish() error {
 	for _, n := range p.used {
 		if n.kind == kindUndefined {
@@ -444,7 +444,7 @@ func (p *parser) finish() error {
 	return nil
 }
 
-// fits reports whether Java takes v as a default for the type. It doesn't look into strings.
+// fits reports whether Java accepts v as a default for the type. It does not check the content of strings.
 func (p *parser) fits(n *node, v *jsontree.Value, depth int) bool {
 	if p.defaultSteps++; depth > jsontree.MaxDepth {
 		p.defaultSteps += maxDefaultSteps

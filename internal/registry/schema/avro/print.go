@@ -9,20 +9,20 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
-// maxPrintBytes bounds a print, which spells out full names that the text left to a namespace.
+// maxPrintBytes bounds the output, which spells out full names that the input left to a namespace.
 const maxPrintBytes = 64 << 20
 
-// Normalized returns the canonical print with own attributes and aliases sorted, and 1.0 for a float's default 1.
+// Normalized returns the canonical form with custom attributes and aliases sorted, and 1.0 for a float's default 1.
 func (s *Schema) Normalized() string {
-	text, _ := s.print(printer{sorted: true}) // about as long, and as deep as the canonical print, which has succeeded
+	text, _ := s.print(printer{sorted: true}) // about as long and as deep as the canonical form, which succeeded
 	return text
 }
 
-// Resolved returns the canonical print with the types of references put in.
+// Resolved returns the canonical form with the types of references inlined.
 func (s *Schema) Resolved() (string, error) { return s.print(printer{resolve: true}) }
 
-// Identity returns a text that is the same for schemas that differ only in the order of own attributes and aliases, or
-// in which of their types come from references.
+// Identity returns a text that is the same for schemas that differ only in the order of custom attributes and aliases,
+// or in which of their types come from references.
 func (s *Schema) Identity() string {
 	text, err := s.print(printer{resolve: true, sorted: true})
 	if err != nil {
@@ -32,9 +32,9 @@ func (s *Schema) Identity() string {
 }
 
 type printer struct {
-	// resolve defines the types of references too; sorted sorts own attributes and aliases.
+	// resolve also defines the types of references. sorted sorts custom attributes and aliases.
 	resolve, sorted bool
-	// pending are the types that are still to be defined, if not all are; done are those that have been.
+	// pending are the types that remain to be defined, unless all are. done are those that are defined.
 	pending, done map[name]bool
 	out           []byte
 	err           error
@@ -49,7 +49,7 @@ func (s *Schema) print(p printer) (string, error) {
 	return string(p.out), p.err
 }
 
-// definition prints one named type, with all others in it by name.
+// definition prints one named type, referring to all others by name.
 func definition(n *node) string {
 	p := printer{sorted: true, pending: map[name]bool{n.name: true}, done: map[name]bool{}}
 	p.node(n, "", 0)
@@ -182,7 +182,7 @@ func (p *printer) ownAttributes(source *jsontree.Value, reserved func(string) bo
 	}
 	keys := slices.DeleteFunc(slices.Clone(source.Keys), reserved)
 	if p.sorted {
-		// Confluent's normalized form begins with the attributes of the logical type.
+		// Confluent's normalized form starts with the attributes of the logical type.
 		var first []string
 		if logical, _ := source.GetString("logicalType"); logical == "decimal" {
 			first = []string{"scale", "precision", "logicalType"}
@@ -220,7 +220,7 @@ func (p *printer) strings(key string, all []string) {
 	p.out = append(p.out, ']')
 }
 
-// javaNumber returns a number as it comes back from Java, which keeps whole numbers and makes doubles of the rest.
+// javaNumber returns a number as Java prints it: integers are kept, and other numbers become doubles.
 func javaNumber(literal string) string {
 	if literal == "-0" {
 		return "0"

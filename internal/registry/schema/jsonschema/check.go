@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// A check tries each branch of each anyOf and oneOf, which must end.
+// A check tries each branch of each anyOf and oneOf, so the work must be bounded.
 const (
 	baseCheckSteps    = 1 << 21
 	checkStepsPerByte = 64
@@ -58,11 +58,11 @@ func (s *Schema) check(v *jsontree.Value, bytes int) error {
 	return nil
 }
 
-// failure is a broken rule. Most are dropped, so the text is made late.
+// failure is a violated rule. Most are discarded, so the text is built lazily.
 type failure struct {
 	at    *verdict.Path
 	value *jsontree.Value
-	// rule follows the value in a sentence; detail stands for its %s.
+	// rule follows the value in a sentence. detail replaces its %s.
 	rule, detail string
 }
 
@@ -77,7 +77,7 @@ func (f *failure) Error() string {
 }
 
 type checker struct {
-	// steps is what is left of the work allowed. Below 0, outcomes mean nothing.
+	// steps is the remaining work budget. Once it is negative, results are meaningless.
 	steps int64
 	depth int
 	// undecided is set if a pattern could not be evaluated. That ends the check, whatever keyword the pattern is under.
@@ -87,7 +87,7 @@ type checker struct {
 	scope []*resource
 }
 
-// evaluated has the indexes of the items or properties that keywords have looked at. It is nil where nobody asks.
+// evaluated has the indexes of the items or properties that keywords have evaluated. It is nil if no keyword needs it.
 type evaluated map[int]bool
 
 func (e evaluated) add(i int) {
@@ -101,7 +101,7 @@ func (c *checker) spend(steps int) bool {
 	return c.steps >= 0
 }
 
-// check returns nil if v fits n, and then adds to seen.
+// check returns nil if v matches n, and then adds to seen.
 func (c *checker) check(n *node, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
 	if n == nil {
 		return nil
@@ -345,7 +345,7 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 	}
 	if n.anyOf != nil {
 		enough := 1
-		if seen != nil { // each branch that fits has a say in what is evaluated
+		if seen != nil { // every matching branch contributes to what is evaluated
 			enough = len(n.anyOf)
 		}
 		if fitting, meant := c.branches(n.anyOf, enough, v, at, seen); fitting == 0 {
@@ -371,7 +371,7 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 	return c.check(n.otherwise, v, at, seen)
 }
 
-// branches counts those that v fits, up to enough. If v has the type of only one, that one's failure is returned too.
+// branches counts the branches that v matches, up to enough. If only one has v's type, its failure is also returned.
 func (c *checker) branches(all []*node, enough int, v *jsontree.Value, at *verdict.Path,
 	seen evaluated) (fitting int, meant *failure) {
 	candidates := 0

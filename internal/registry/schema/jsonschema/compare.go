@@ -9,21 +9,21 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// Compare reports why reader may refuse a record that writer allows. Like Confluent's registry, it compares keyword
-// with keyword, and ignores format, propertyNames and the schema in contains. Of if/then/else it only
-// considers whether they are present.
+// Compare reports why reader may reject a record that writer allows. Like Confluent's registry, it compares keyword by
+// keyword, and ignores format, propertyNames and the schema in contains. Of if/then/else it only considers whether they
+// are present.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	(&comparison{report: report}).run(reader, writer)
 }
 
-// CompareLeniently is Compare for records that have no properties but those that their schema names.
+// CompareLeniently is Compare for records that have only the properties that their schema names.
 func CompareLeniently(reader, writer *Schema, report *verdict.Report) {
 	(&comparison{report: report, lenient: true}).run(reader, writer)
 }
 
 type pair struct{ reader, writer *shape }
 
-// comparison looks at a pair of shapes for the verdict, and if that is no, once more for the reasons.
+// comparison visits a pair of shapes once for the verdict and, if they are incompatible, again for the reasons.
 type comparison struct {
 	report  *verdict.Report
 	lenient bool
@@ -53,7 +53,7 @@ func (c *comparison) accepts(r, w *shape) bool {
 
 func (c *comparison) acceptsNode(r, w *node) bool { return c.accepts(c.shapes.of(r), c.shapes.of(w)) }
 
-// tell adds the reasons why r doesn't accept w to the report.
+// tell adds the reasons why r does not accept w to the report.
 func (c *comparison) tell(r, w *shape, at *verdict.Path) {
 	if c.accepts(r, w) || c.told[pair{r, w}] || c.report.Full() || !c.report.Enter() {
 		return
@@ -67,22 +67,22 @@ func (c *comparison) tell(r, w *shape, at *verdict.Path) {
 // judgement is one pass through the rules for one pair.
 type judgement struct {
 	*comparison
-	// telling is set in the pass for the reasons.
+	// telling is set in the pass that collects reasons.
 	telling bool
 	failed  bool
 }
 
-// done reports whether the rest of the rules can't add anything.
+// done reports whether the remaining rules cannot change the result.
 func (j *judgement) done() bool { return j.failed && !j.telling || j.telling && j.report.Full() }
 
-// fail notes a broken rule. In its description, %[1]s is the place, %[2]s the reader and %[3]s the writer.
+// fail records a violated rule. In its description, %[1]s is the path, %[2]s the reader and %[3]s the writer.
 func (j *judgement) fail(name string, at *verdict.Path, description string) {
 	if j.failed = true; j.telling && !j.report.Full() {
 		j.report.Add(name, fmt.Sprintf(description, "#"+at.String(), j.report.Reader, j.report.Writer), "")
 	}
 }
 
-// need notes that r must accept w.
+// need records that r must accept w.
 func (j *judgement) need(r, w *shape, at *verdict.Path) {
 	if !j.done() && !j.accepts(r, w) {
 		if j.failed = true; j.telling {
@@ -132,7 +132,7 @@ func (j *judgement) rules(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// alike reports whether two shapes are of the same kind and type, with integers as numbers.
+// alike reports whether two shapes are of the same kind and type, treating integers as numbers.
 func alike(a, b *shape) bool {
 	isNumber := func(s *shape) bool { return s.typ == typeNumber || s.typ == typeInteger }
 	return a.kind == b.kind && (a.typ == b.typ || isNumber(a) && isNumber(b))
@@ -151,7 +151,7 @@ func (j *judgement) typeChanged(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// subschemasChanged fails because none of the reader's parts accepts w, and tells why the most likely one doesn't.
+// subschemasChanged fails because none of the reader's parts accepts w, and reports the reasons for the closest one.
 func (j *judgement) subschemasChanged(parts []part, w *shape, at *verdict.Path) {
 	j.fail("COMBINED_TYPE_SUBSCHEMAS_CHANGED", at,
 		"A type that the %[3]s schema allows at path '%[1]s' has no counterpart in the %[2]s schema")
@@ -183,7 +183,7 @@ func (j *judgement) productToUnion(r, w *shape, at *verdict.Path) {
 	j.unions(r, w, at)
 }
 
-// allOf needs each of the reader's parts to accept the writer, or one of the writer's parts.
+// allOf requires each of the reader's parts to accept the writer, or one of the writer's parts.
 func (j *judgement) allOf(r, w *shape, at *verdict.Path) {
 	for i := 0; i < len(r.parts) && !j.done(); i++ {
 		p, path := j.shapes.ofPart(r.parts[i]), at.To(r.parts[i].path...)
@@ -202,7 +202,7 @@ func (j *judgement) allOf(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// unions needs a branch of the reader for each of the writer's, and another for each.
+// unions requires a distinct branch of the reader for each branch of the writer.
 func (j *judgement) unions(r, w *shape, at *verdict.Path) {
 	if r.kind == shapeOneOf && w.kind != shapeOneOf {
 		j.fail("COMBINED_TYPE_CHANGED", at, "The %[2]s schema has oneOf at path '%[1]s', where the %[3]s schema has "+
@@ -238,13 +238,15 @@ func (j *judgement) unions(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// matching pairs branches by augmenting paths, in polynomial time. Branches that kept their order are found at once.
+// matching pairs branches by augmenting paths, in polynomial time. Branches that kept their order are found
+// immediately.
 type matching struct {
 	*comparison
 	readers, writers []part
-	// partner has for each reader the index of its writer plus one, and visited the last round that tried to move it.
+	// partner holds, for each reader, the index of its writer plus one. visited holds the last round that tried to move
+	// it.
 	partner, visited []int
-	// next is where the search begins: behind the last match.
+	// next is where the search starts: after the last match.
 	next int
 }
 

@@ -6,10 +6,10 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// The rules for what objects and arrays hold. What a schema says about the properties or items that it doesn't name
-// is its content model: open if they may be anything, closed if there may be none, and else partly open.
+// Rules for the content of objects and arrays. A schema's content model describes the properties or items that it does
+// not name: open if they may be anything, closed if there may be none, and otherwise partially open.
 
-// member is a property or an item, as the names of reasons have it.
+// member is "property" or "item", as used in the names of reasons.
 type member string
 
 const (
@@ -17,7 +17,7 @@ const (
 	item     member = "ITEM"
 )
 
-// added judges a member that only the reader names. others is what the writer allowed in its place.
+// added checks a member that only the reader names. others is what the writer allowed in its place.
 func (j *judgement) added(m member, r, others *node, at *verdict.Path) {
 	switch {
 	case m == property && j.lenient || j.acceptsNode(r, others):
@@ -30,7 +30,7 @@ func (j *judgement) added(m member, r, others *node, at *verdict.Path) {
 	}
 }
 
-// removed judges a member that only the writer names. others is what the reader allows in its place.
+// removed checks a member that only the writer names. others is what the reader allows in its place.
 func (j *judgement) removed(m member, others, w *node, at *verdict.Path) {
 	switch {
 	case j.acceptsNode(others, w):
@@ -43,7 +43,7 @@ func (j *judgement) removed(m member, others, w *node, at *verdict.Path) {
 	}
 }
 
-// others judges what the two allow for members that neither names. reason begins the reasons' names.
+// others checks what the two allow for members that neither names. reason is the prefix of the reasons' names.
 func (j *judgement) others(reason string, r, w *node, at *verdict.Path) {
 	switch {
 	case j.acceptsNode(r, w):
@@ -116,7 +116,7 @@ func (j *judgement) arrays(r, w *arrayRules, at *verdict.Path) {
 	j.others("ADDITIONAL_ITEMS", r.rest, w.rest, at.To("additionalItems"))
 }
 
-// unnamed returns the schema for a property that the rules don't name.
+// unnamed returns the schema for a property that the rules do not name.
 func (j *judgement) unnamed(o *objectRules, name string) *node {
 	for _, p := range o.patterns {
 		if !j.report.Spend(p.pattern.cost(name)) {
@@ -153,7 +153,7 @@ func (j *judgement) objects(r, w *objectRules, at *verdict.Path) {
 	j.required(r, w, at)
 	j.patternProperties(r, w, at)
 	j.dependencies(r, w, at)
-	// Under the lenient policy too, an object without named properties is a map, whose values count.
+	// Even under the lenient policy, an object without named properties is a map, and its values are compared.
 	isMap := len(w.names) == 0 && j.shapes.of(w.additional).kind != shapeAnything
 	if !j.lenient || isMap {
 		j.others("ADDITIONAL_PROPERTIES", r.additional, w.additional, at.To("additionalProperties"))
@@ -214,7 +214,7 @@ func (j *judgement) dependencies(r, w *objectRules, at *verdict.Path) {
 		property string
 		isSchema bool
 	}
-	// A property may have several: 2019-09 has new keywords beside the old one.
+	// A property may have several: 2019-09 has new keywords in addition to the old one.
 	written := make(map[key][]dependency, len(w.dependencies))
 	for _, d := range w.dependencies {
 		j.report.Spend(1 + len(d.property)/64)

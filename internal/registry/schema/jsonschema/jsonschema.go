@@ -1,11 +1,11 @@
-// Package jsonschema reads JSON Schemas of the drafts 4, 6, 7, 2019-09 and 2020-12, prints and compares them as
+// Package jsonschema parses JSON Schemas of the drafts 4, 6, 7, 2019-09 and 2020-12, prints and compares them as
 // Confluent's registry does, and checks records against them. It does no I/O: a $ref is found in the schema or its
-// references, never at its URL. A Schema never changes.
+// references, never at its URL. A Schema is immutable.
 //
 // A schema that names no draft is of draft 7. "format" is an annotation, not a rule. Comparisons read $dynamicRef and
 // $recursiveRef as $ref. A record is rejected if a pattern cannot be evaluated within its time limit.
 //
-// No library does this work: those that know all drafts compile their meta-schemas at each start of the program, and
+// It uses no library because those that support all drafts compile their meta-schemas at each start of the program, and
 // none bounds the time that a check takes.
 package jsonschema
 
@@ -20,18 +20,18 @@ type Schema struct {
 	tree      *jsontree.Value
 	root      *node
 	canonical string
-	// nodes has what was made of each part of the tree that is a schema.
+	// nodes has the parsed form of each subschema in the tree.
 	nodes map[*jsontree.Value]*node
-	// named has the parts that have a URI: the whole, those with an $id, and anchors.
+	// named has the parts that have a URI: the root, those with an $id, and anchors.
 	named map[string]*node
-	// references are all that it refers to, by their names.
+	// references are its direct and indirect references, by name.
 	references map[string]*Schema
 }
 
 // Canonical returns the JSON without spaces.
 func (s *Schema) Canonical() string { return s.canonical }
 
-// Normalized returns the canonical print with the keys of all objects sorted.
+// Normalized returns the canonical form with the keys of all objects sorted.
 func (s *Schema) Normalized() string { return jsontree.Form{Sorted: true}.Print(s.tree) }
 
 // Title returns the title, or "".
@@ -71,7 +71,7 @@ func (t jsonType) String() string {
 // limit is a keyword that bounds a number, or the size of a string, an array or an object.
 type limit struct {
 	keyword string
-	// reason begins the names of the reasons for a limit that is added or narrowed.
+	// reason is the prefix of the reasons' names for a limit that is added or narrowed.
 	reason           string
 	of               jsonType
 	upper, exclusive bool
@@ -97,13 +97,13 @@ type bound struct {
 	literal string
 }
 
-// beyond reports whether x is further out than the bound's value.
+// beyond reports whether x is outside the bound.
 func (b bound) beyond(x jsontree.Decimal) bool {
 	order := x.Compare(b.value)
 	return b.upper && order > 0 || !b.upper && order < 0
 }
 
-// place is what the surroundings of a part say about how to read it.
+// place is the lexical context in which a subschema is parsed.
 type place struct {
 	document *Schema
 	draft    draft
@@ -122,7 +122,7 @@ type resource struct {
 // recursiveAnchor is not a valid name for a $dynamicAnchor.
 const recursiveAnchor = "#"
 
-// node is a schema or a part of one, in the terms of the newest draft. Through ref, nodes form loops.
+// node is a schema or subschema, in the terms of the latest draft. Nodes form cycles through ref.
 type node struct {
 	source *jsontree.Value
 	place
@@ -171,14 +171,14 @@ type patternProperty struct {
 	schema  *node
 }
 
-// dependency is what an object must have or be if it has the property.
+// dependency is a requirement on an object that has the property.
 type dependency struct {
 	property string
 	required []string
 	schema   *node
 }
 
-// keyOf returns a text that is the same for values that JSON Schema counts as equal.
+// keyOf returns a text that is the same for values that JSON Schema treats as equal.
 func keyOf(v *jsontree.Value) string {
 	return jsontree.Form{Sorted: true, Number: func(s string) string { return jsontree.DecimalOf(s).String() }}.Print(v)
 }

@@ -11,31 +11,31 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// Parse reads a schema. references has all that it refers to, directly or not, by their names.
+// Parse parses a schema. references has its direct and indirect references, by name.
 func Parse(text string, references map[string]*Schema) (*Schema, error) {
 	return parse(text, references, true)
 }
 
-// ParseStored is Parse, but ignores keywords whose values make no sense, and takes anything for a $ref that leads
-// nowhere: Confluent's registry would have fetched it.
+// ParseStored is Parse, but ignores keywords with invalid values. An unresolvable $ref allows anything, because
+// Confluent's registry would have fetched it.
 func ParseStored(text string, references map[string]*Schema) (*Schema, error) {
 	return parse(text, references, false)
 }
 
-// maxParts is how many schemas a schema may hold.
+// maxParts bounds the number of subschemas.
 const maxParts = 200_000
 
 type parser struct {
 	schema *Schema
 	strict bool
-	// unresolved are the nodes whose $ref is still to be followed.
+	// unresolved are the nodes whose $ref is not resolved yet.
 	unresolved []unresolved
-	// byID has the parts of references by their URIs; it is made when a $ref is no reference's name.
+	// byID indexes the parts of references by URI. It is built when a $ref does not match a reference's name.
 	byID     map[string]*node
 	patterns patternSet
-	// uriBytes is the length of the URIs that were resolved.
+	// uriBytes is the total length of the resolved URIs.
 	uriBytes int
-	// err is the first mistake. Nodes that are made after it stay empty.
+	// err is the first error. Nodes created after it stay empty.
 	err error
 }
 
@@ -60,14 +60,14 @@ func parse(text string, references map[string]*Schema, strict bool) (*Schema, er
 	return s, nil
 }
 
-// mistake notes what makes the schema invalid.
+// mistake records an error that makes a new schema invalid.
 func (p *parser) mistake(at *verdict.Path, format string, args ...any) {
 	if p.strict {
 		p.refuse(at, format, args...)
 	}
 }
 
-// refuse notes what makes even a stored schema unusable.
+// refuse records an error that makes even a stored schema unusable.
 func (p *parser) refuse(at *verdict.Path, format string, args ...any) {
 	if p.err == nil {
 		p.err = fmt.Errorf("at #%s: %w", at, fmt.Errorf(format, args...))
@@ -105,7 +105,7 @@ func (p *parser) node(v *jsontree.Value, in place, at *verdict.Path) *node {
 			n.draft = d
 		}
 	}
-	// Up to draft 7, what stands beside a $ref doesn't count. Definitions there are used all the same.
+	// Up to draft 7, the siblings of a $ref are ignored. Definitions among them can still be referenced.
 	onlyRef := n.draft <= draft7 && v.Get("$ref") != nil
 	if !onlyRef || at == nil {
 		k.identifiers()
@@ -140,7 +140,7 @@ func (k keywords) get(keyword string, kind jsontree.Kind) *jsontree.Value {
 	return v
 }
 
-// since reports whether the keyword is there, and the node's draft knows it.
+// since reports whether the keyword is present and exists in the node's draft.
 func (k keywords) since(d draft, keyword string) bool {
 	return k.n.draft >= d && k.n.source.Get(keyword) != nil
 }
@@ -149,7 +149,7 @@ func (k keywords) child(v *jsontree.Value, path ...string) *node {
 	return k.node(v, k.n.place, k.at.To(path...))
 }
 
-// schemaSince returns the schema of a keyword that came with the draft, or nil.
+// schemaSince returns the schema of a keyword that was introduced in the draft, or nil.
 func (k keywords) schemaSince(d draft, keyword string) *node {
 	if !k.since(d, keyword) {
 		return nil
@@ -237,7 +237,7 @@ func (k keywords) types() {
 	}
 }
 
-// count returns the value of a keyword that must be a whole number from 0 on.
+// count returns the value of a keyword that must be a non-negative integer.
 func (k keywords) count(keyword string) (jsontree.Decimal, bool) {
 	v := k.get(keyword, jsontree.Number)
 	if v == nil {
@@ -263,7 +263,7 @@ func (k keywords) numbers() {
 		switch {
 		case l.of != typeNumber:
 			_, ok = k.count(keyword)
-		case l.exclusive && source.Get(keyword).Is(jsontree.Bool): // as in draft 4, where it changes the plain limit
+		case l.exclusive && source.Get(keyword).Is(jsontree.Bool): // as in draft 4, where it modifies the inclusive limit
 			keyword = limits[i-2].keyword
 			ok = source.Get(l.keyword).IsTrue() && source.Get(keyword).Is(jsontree.Number)
 		default:

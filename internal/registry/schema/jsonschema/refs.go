@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// ownScheme is that of the URI of a schema without an $id.
+	// ownScheme is the URI scheme of a schema without an $id.
 	ownScheme = "schema"
-	// maxURIBytes is the length of an $id after it was resolved. Each $ref below it is resolved against it.
+	// maxURIBytes bounds a resolved $id. Each $ref below it is resolved against it.
 	maxURIBytes = 2048
-	// maxAllURIsBytes is the length of all resolved URIs of a schema together.
+	// maxAllURIsBytes bounds the total length of a schema's resolved URIs.
 	maxAllURIsBytes = 16 << 20
 )
 
@@ -29,7 +29,7 @@ type unresolved struct {
 	dynamicAnchor string
 }
 
-// resolve returns the URI that a $ref or $id means, and its fragment apart.
+// resolve returns the URI of a $ref or $id and, separately, its fragment.
 func resolve(base *url.URL, written string) (*url.URL, string) {
 	written, fragment, _ := strings.Cut(written, "#")
 	if plain, err := url.PathUnescape(fragment); err == nil {
@@ -45,7 +45,7 @@ func resolve(base *url.URL, written string) (*url.URL, string) {
 	return base.ResolveReference(u), fragment
 }
 
-// countURI applies the limit on all URIs to one more.
+// countURI adds a URI to the total and applies the limit.
 func (p *parser) countURI(uri string, at *verdict.Path) string {
 	if p.uriBytes += len(uri); p.uriBytes > maxAllURIsBytes {
 		p.refuse(at, "its URIs exceed %d bytes in total", maxAllURIsBytes)
@@ -53,10 +53,10 @@ func (p *parser) countURI(uri string, at *verdict.Path) string {
 	return uri
 }
 
-// identifiers notes the URIs that a node gives itself.
+// identifiers records the URIs that a node declares.
 func (k keywords) identifiers() {
 	n, named := k.n, k.schema.named
-	if n.document != k.schema { // a part of a reference that only this schema takes for a schema
+	if n.document != k.schema { // a part of a reference that only this schema treats as a schema
 		named = map[string]*node{}
 	}
 	keyword := "$id"
@@ -121,7 +121,7 @@ func (k keywords) references() {
 }
 
 func (p *parser) resolveAll() {
-	for i := 0; i < len(p.unresolved) && p.err == nil; i++ { // following one may bring more
+	for i := 0; i < len(p.unresolved) && p.err == nil; i++ { // resolving one may add more
 		u := p.unresolved[i]
 		if _, isMetaSchema := draftOf(u.ref); isMetaSchema {
 			continue
@@ -133,7 +133,7 @@ func (p *parser) resolveAll() {
 			u.n.dynamicAnchor = u.dynamicAnchor
 		}
 	}
-	// A loop of nothing but $ref says nothing, and a check would never end.
+	// A cycle of only $refs has no meaning, and a check would never terminate.
 	const onTheWay, ends = 1, 2
 	state := map[*node]int{}
 	for _, u := range p.unresolved {
@@ -187,7 +187,7 @@ func (p *parser) follow(u unresolved) *node {
 	if n := start.document.nodes[v]; n != nil {
 		return n
 	}
-	return p.node(v, in, u.at) // under a keyword that isn't known, such as OpenAPI's "components"
+	return p.node(v, in, u.at) // under an unknown keyword, such as OpenAPI's "components"
 }
 
 // findByID finds a reference by its name as a URI, or a part of one by its $id.

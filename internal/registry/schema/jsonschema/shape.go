@@ -21,8 +21,8 @@ const (
 	shapeConditional
 )
 
-// shape is a schema as it is compared: one thing at a time. A node that says several things is an allOf of them, a
-// list of types is an anyOf, and a $ref is what it points at.
+// shape is a schema in the form used for comparison, with one constraint at a time. A node with several constraints is
+// an allOf of them, a list of types is an anyOf, and a $ref is its target.
 type shape struct {
 	kind shapeKind
 	n    *node
@@ -32,11 +32,11 @@ type shape struct {
 	parts []part
 }
 
-// part is a node or a shape. A node gets its shape when it is compared, so that loops need no care here.
+// part is a node or a shape. A node gets its shape when it is compared, so cycles need no handling here.
 type part struct {
 	n     *node
 	shape *shape
-	// path leads to it from the whole.
+	// path leads to it from the root.
 	path []string
 }
 
@@ -49,7 +49,7 @@ func (s *shape) String() string {
 	return [...]string{"anything", "nothing", "", "enum", "not", "allOf", "anyOf", "oneOf", "if"}[s.kind]
 }
 
-// shapes makes each node's shape once. A missing schema, nil, allows anything.
+// shapes builds each node's shape once. A missing schema, nil, allows anything.
 type shapes map[*node]*shape
 
 func (all shapes) ofPart(p part) *shape {
@@ -62,7 +62,7 @@ func (all shapes) ofPart(p part) *shape {
 func (all shapes) of(n *node) *shape {
 	var aliases []*node
 	s := all[n]
-	for s == nil { // the parser has cut loops of $ref
+	for s == nil { // the parser has broken cycles of $refs
 		aliases = append(aliases, n)
 		switch said := statementsOf(n); {
 		case len(said) == 0:
@@ -136,7 +136,7 @@ func partsOf(keyword string, nodes []*node) []part {
 	return parts
 }
 
-// typesMeant returns the node's type, or if it names none, those whose keywords it has.
+// typesMeant returns the node's type or, if it has none, the types whose keywords it uses.
 func (n *node) typesMeant() (types []jsonType) {
 	if len(n.types) > 0 {
 		return n.types

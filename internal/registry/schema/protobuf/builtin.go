@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// builtInFiles has the built-in files that have been needed so far, by path. They never change.
+// builtInFiles caches the built-in files by path. They are immutable.
 var builtInFiles sync.Map
 
 // builtIn returns a file that can be imported without a reference, or nil.
@@ -58,7 +58,7 @@ func builtInText(path string) string {
 	return `syntax = "proto3"; package ` + strings.ReplaceAll(folder, "/", ".") + ";\n" + body
 }
 
-// enumText declares an enum whose values count from 0.
+// enumText declares an enum whose values start at 0.
 func enumText(name, values string) string {
 	text := "enum " + name + " {"
 	for i, value := range strings.Fields(values) {
@@ -207,7 +207,7 @@ func confluentText(name string) string {
 		return `message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`
 	case "confluent/type/variant":
 		return `message Variant { bytes metadata = 1; bytes value = 2; }`
-	case "confluent/types/decimal": // the path that Python's and Go's clients have had for it
+	case "confluent/types/decimal": // the path that the Python and Go clients have used for it
 		return `import public "confluent/type/decimal.proto";`
 	}
 	return ""

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// Compare reports why reader can't read what writer wrote. Messages are matched by name, and fields by number.
+// Compare reports why reader cannot read what writer wrote. Messages are matched by name, and fields by number.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	c := comparison{report: report, reader: reader.file, writer: writer.file,
 		seen: map[[2]protoreflect.FullName]bool{}}
@@ -27,7 +27,8 @@ func Compare(reader, writer *Schema, report *verdict.Report) {
 type comparison struct {
 	report         *verdict.Report
 	reader, writer protoreflect.FileDescriptor
-	// imported are the reader's and the writer's form of messages from other files that fields use, still to compare.
+	// imported are the pairs of imported messages, used by fields of the reader and the writer, that remain to be
+	// compared.
 	imported [][2]protoreflect.MessageDescriptor
 	seen     map[[2]protoreflect.FullName]bool
 }
@@ -49,7 +50,7 @@ func nameInPackage(m protoreflect.MessageDescriptor) string {
 	return string(m.Name()) // a placeholder
 }
 
-// fail adds a reason. In its description, %[1]s is the place, %[2]s the reader and %[3]s the writer.
+// fail adds a reason. In its description, %[1]s is the path, %[2]s the reader and %[3]s the writer.
 func (c *comparison) fail(name string, at protoreflect.Descriptor, description, info string) {
 	if c.report.Full() {
 		return
@@ -106,7 +107,7 @@ func (c *comparison) message(r, w protoreflect.MessageDescriptor) {
 	}
 }
 
-// realOneof leaves out the oneofs that proto3's "optional" makes.
+// realOneof ignores the synthetic oneofs of proto3's "optional".
 func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 	if oneof := f.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
 		return oneof
@@ -114,9 +115,9 @@ func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 	return nil
 }
 
-// oneof fails if the writer could set two of the oneof's fields at once, since the reader would lose one.
+// oneof fails if the writer could set two of the oneof's fields at the same time, since the reader would lose one.
 func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.MessageDescriptor) {
-	// Each field that stood alone counts, and each oneof that fields come from.
+	// Count each field that was outside a oneof, and each oneof that fields come from.
 	origins, fromOneof := map[protoreflect.Descriptor]bool{}, false
 	for i := range r.Fields().Len() {
 		switch written := w.Fields().ByNumber(r.Fields().Get(i).Number()); {
@@ -138,7 +139,7 @@ func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.Messag
 	}
 }
 
-// family returns one kind for all that can read each other's values.
+// family returns the same kind for all kinds that can read each other's values.
 func family(k protoreflect.Kind) protoreflect.Kind {
 	switch k {
 	case protoreflect.Int32Kind, protoreflect.Uint32Kind, protoreflect.Uint64Kind, protoreflect.BoolKind,
@@ -189,7 +190,7 @@ func (c *comparison) field(r, w protoreflect.FieldDescriptor) {
 	}
 }
 
-// typeChange returns the name of the reason why r's type can't read w's, or "". It doesn't look into maps.
+// typeChange returns the name of the reason why r's type cannot read w's, or "". It does not look into maps.
 func (c *comparison) typeChange(r, w protoreflect.FieldDescriptor) string {
 	rm, wm := r.Message(), w.Message()
 	var names [2]protoreflect.FullName

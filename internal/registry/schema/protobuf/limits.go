@@ -8,19 +8,19 @@ import (
 )
 
 const (
-	// maxNameBytes is the length of a full name. A package is written once and is part of every name in the file.
+	// maxNameBytes bounds a full name. A package is written once but is part of every name in the file.
 	maxNameBytes = 1024
-	// maxScopes is the number of parts of a package's name. A type is sought in each.
+	// maxScopes bounds the parts of a package name. A type is looked up in each.
 	maxScopes = 32
-	// maxDeclarations is the number of messages, fields, enum values and so on in a file.
+	// maxDeclarations bounds the number of messages, fields, enum values and so on in a file.
 	maxDeclarations = 200_000
-	// maxRanges is the number of ranges and reserved names in a message or enum.
+	// maxRanges bounds the number of ranges and reserved names in a message or enum.
 	maxRanges = 5000
-	// maxTypeSearches bounds a file's types times the uses of types: the runtime goes through all types for each use.
+	// maxTypeSearches bounds a file's types times the uses of types: the runtime scans all types for each use.
 	maxTypeSearches = 1 << 28
 )
 
-// sizeCheck applies the limits that keep the runtime's work in proportion to the text.
+// sizeCheck applies the limits that keep the runtime's work proportional to the text.
 type sizeCheck struct {
 	declarations int
 	err          error

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// maxNamesKept is under how many paths a schema keeps its file.
+// maxNamesKept bounds the number of paths under which a schema caches its file.
 const maxNamesKept = 4
 
 // importer finds the files that a schema imports.
@@ -23,7 +23,7 @@ type importer struct {
 	strict bool
 }
 
-// link writes a descriptor's types in full, and makes the runtime's descriptors of it. It becomes part of the Schema.
+// link qualifies a descriptor's type names and builds the runtime's descriptors. The Schema retains the descriptor.
 func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error) {
 	if err := checkSize(file); err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 		return nil, err
 	}
 	s.types = sync.OnceValue(func() *dynamicpb.Types {
-		files, _ := register(append([]protoreflect.FileDescriptor{s.file}, imports...)) // a clash only hides a file
+		files, _ := register(append([]protoreflect.FileDescriptor{s.file}, imports...)) // a name conflict only hides a file
 		return dynamicpb.NewTypes(files)
 	})
 	return s, nil
@@ -109,7 +109,7 @@ func (from importer) find(path string) (protoreflect.FileDescriptor, error) {
 	return builtIn(path)
 }
 
-// fileNamed returns the file as others see it, who choose its path.
+// fileNamed returns the file under the path that an importer chose.
 func (s *Schema) fileNamed(path string) (protoreflect.FileDescriptor, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +126,7 @@ func (s *Schema) fileNamed(path string) (protoreflect.FileDescriptor, error) {
 	return file, err
 }
 
-// outside has what a file uses of others, in the form in which the runtime asks for it.
+// outside has the declarations that a file uses from others, in the form that the runtime requests.
 type outside struct {
 	files map[string]protoreflect.FileDescriptor
 	types map[protoreflect.FullName]protoreflect.Descriptor
@@ -142,7 +142,7 @@ func (o outside) FindDescriptorByName(name protoreflect.FullName) (protoreflect.
 
 func (outside) RegisterFile(protoreflect.FileDescriptor) error { return nil }
 
-// build makes descriptors as generated code does. That checks nothing, and panics at a value that it can't read.
+// build creates descriptors as generated code does. That validates nothing, and panics on a value that it cannot read.
 func (s *Schema) build(path string) (_ protoreflect.FileDescriptor, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -158,12 +158,12 @@ func (s *Schema) build(path string) (_ protoreflect.FileDescriptor, err error) {
 		return nil, plain(err)
 	}
 	file := protoimpl.DescBuilder{RawDescriptor: raw, FileRegistry: s.outside}.Build().File
-	file.Imports() // most of the work waits for the first use
+	file.Imports() // most of the work is deferred to the first use
 	return file, nil
 }
 
-// register returns the files with all that they import, and the first clash of names among them. Of two files with one
-// path, the nearer one counts.
+// register returns the files with all their imports, and the first name conflict among them. Of two files with the same
+// path, the nearer one wins.
 func register(roots []protoreflect.FileDescriptor) (files *protoregistry.Files, clash error) {
 	files = new(protoregistry.Files)
 	queue, seen := slices.Clone(roots), map[string]bool{}

@@ -19,14 +19,14 @@ type (
 const (
 	messageType = descriptorpb.FieldDescriptorProto_TYPE_MESSAGE
 	enumType    = descriptorpb.FieldDescriptorProto_TYPE_ENUM
-	// noType is for names of what is neither.
+	// noType is for names that are neither.
 	noType fieldType = 0
 )
 
-// names finds what the names in a file stand for.
+// names resolves the names in a file.
 type names struct {
 	own map[fullName]fieldType
-	// files has all that is imported, directly or not, and visible the paths of those whose types the file may use.
+	// files has all direct and indirect imports. visible has the paths of those whose types the file may use.
 	files   *protoregistry.Files
 	visible map[string]bool
 	// used are the types of other files that the file uses.
@@ -35,12 +35,12 @@ type names struct {
 	// Unless strict is set, a name that nothing declares stands for a message without known fields.
 	strict bool
 	pkg    fullName
-	// err is the first mistake.
+	// err is the first error.
 	err error
 }
 
-// resolveNames checks the names that a file declares, and writes those that it uses in full. It returns the types that
-// come from other files.
+// resolveNames checks the names that a file declares, and qualifies those that it uses. It returns the types that come
+// from other files.
 func resolveNames(file *descriptorpb.FileDescriptorProto,
 	imports []protoreflect.FileDescriptor, strict bool) (map[fullName]protoreflect.Descriptor, error) {
 	n := names{own: map[fullName]fieldType{}, visible: map[string]bool{}, used: map[fullName]protoreflect.Descriptor{},
@@ -114,7 +114,7 @@ func (n *names) declareAll(scope fullName, messages []*messageProto, enums []*en
 		if len(e.Value) == 0 {
 			n.fail("the enum %s has no value", full)
 		}
-		for _, v := range e.Value { // two enums may have the same, as in Java's runtime and unlike in protoc
+		for _, v := range e.Value { // two enums may share a value name, as in Java's runtime and unlike in protoc
 			n.declare(full, v.GetName(), noType)
 		}
 	}
@@ -160,7 +160,7 @@ func (n *names) message(scope, user fullName, written string) *string {
 	return found
 }
 
-// find returns the type that a name means in a scope, with a dot before it. The innermost scope that has one counts.
+// find resolves a type name in a scope to its full name with a leading dot. The innermost match wins.
 func (n *names) find(scope, user fullName, written string) (*string, fieldType) {
 	n.uses++
 	name, absolute := strings.CutPrefix(written, ".")
@@ -211,7 +211,7 @@ type container interface {
 	Extensions() protoreflect.ExtensionDescriptors
 }
 
-// checkUses makes the checks that need to know the types that fields use.
+// checkUses runs the checks that need the types of fields.
 func checkUses(c container) error {
 	for i := range c.Extensions().Len() {
 		x := c.Extensions().Get(i)
@@ -257,7 +257,7 @@ func isProperMap(f protoreflect.FieldDescriptor) bool {
 		protoreflect.EnumKind, protoreflect.MessageKind, protoreflect.GroupKind}, key.Kind())
 }
 
-// entryName returns the name of the message that map<K, V> makes for a field.
+// entryName returns the name of the message that map<K, V> generates for a field.
 func entryName(field string) string {
 	var name strings.Builder
 	for word := range strings.SplitSeq(field, "_") {

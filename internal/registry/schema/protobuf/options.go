@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// An option that is unknown, or whose value doesn't fit, is no error, as in Confluent's registry: it stays
-// uninterpreted, and is printed as it was written.
+// As in Confluent's registry, an unknown option or one with an invalid value is not an error. It stays uninterpreted
+// and is printed as written.
 
 // setBuiltInOptions interprets the options that descriptor.proto defines, some of which change what a field means.
 func setBuiltInOptions(file *descriptorpb.FileDescriptorProto) {
@@ -64,7 +64,7 @@ func setCustomOptions(file *descriptorpb.FileDescriptorProto, types func() *dyna
 	})
 }
 
-// findExtension returns the full name of the extension that a name means in a scope, or "".
+// findExtension resolves an extension's name in a scope to its full name, or "".
 func findExtension(types *dynamicpb.Types, scope, name string) string {
 	if full, absolute := strings.CutPrefix(name, "."); absolute {
 		scope, name = "", full
@@ -138,7 +138,7 @@ func readCustomOptions(file *descriptorpb.FileDescriptorProto, types func() *dyn
 	return err
 }
 
-// checkNesting decodes by reflection alone, which keeps count of the depth in extensions; generated code starts anew.
+// checkNesting decodes with reflection only, which tracks the depth across extensions. Generated code resets it.
 func checkNesting(data []byte, message protoreflect.MessageDescriptor, types resolver) error {
 	format := proto.UnmarshalOptions{Resolver: types, AllowPartial: true, RecursionLimit: maxDepth}
 	return format.Unmarshal(data, dynamicpb.NewMessage(message))

@@ -18,10 +18,10 @@ type (
 	enumProto    = descriptorpb.EnumDescriptorProto
 )
 
-// printer writes a descriptor in Confluent's layout: a blank line between kinds of declarations, none between two of a
-// kind, messages before enums, and oneofs after the other fields.
+// printer writes a descriptor in Confluent's layout: a blank line between kinds of declarations, none between two of
+// the same kind, messages before enums, and oneofs after the other fields.
 type printer struct {
-	// source is set if the descriptor is that of a text and isn't resolved.
+	// source is set if the descriptor was parsed from text and is unresolved.
 	source    *source
 	normalize bool
 	// written is for normalize.
@@ -32,15 +32,16 @@ type printer struct {
 	out    *lines
 }
 
-// maxPrintBytes bounds a print, which may be far longer than the text: deep values are indented, and names are written
-// in full.
+// maxPrintBytes bounds the output, which may be far longer than the input because deep values are indented and names
+// are qualified.
 const maxPrintBytes = 16 << 20
 
 // lines is a text with blocks in braces. It stops growing beyond maxPrintBytes.
 type lines struct {
 	text   []byte
 	indent int
-	// blank is set if a blank line is due before the next one; fresh, if nothing has followed the last opening brace.
+	// blank is set if a blank line is due before the next line. fresh is set if nothing follows the last opening brace
+	// yet.
 	blank, fresh bool
 }
 
@@ -49,7 +50,7 @@ func (l *lines) add(parts ...string) {
 		return
 	}
 	indent := strings.Repeat("  ", l.indent)
-	if l.blank && !l.fresh { // Confluent's blank lines are indented as the block's first line is
+	if l.blank && !l.fresh { // Confluent indents blank lines like the block's first line
 		l.text = append(append(l.text, indent[min(2, len(indent)):]...), '\n')
 	}
 	l.blank, l.fresh = false, false
@@ -60,7 +61,7 @@ func (l *lines) add(parts ...string) {
 	l.text = append(l.text, '\n')
 }
 
-// paragraph asks for a blank line, if a line follows in the same block.
+// paragraph requests a blank line, if a line follows in the same block.
 func (l *lines) paragraph() { l.blank = true }
 
 // extend continues the last line.
@@ -107,7 +108,7 @@ func (p printer) file(file *descriptorpb.FileDescriptorProto) (string, error) {
 	return string(p.out.text), nil
 }
 
-// sorted returns items in order if the print is normalized.
+// sorted sorts items if the output is normalized.
 func sorted[T any](p printer, items []T, compare func(a, b T) int) []T {
 	if p.normalize {
 		return slices.SortedStableFunc(slices.Values(items), compare)
@@ -275,7 +276,7 @@ func (p printer) fieldOptions(f *fieldProto) []option {
 		case descriptorpb.FieldDescriptorProto_TYPE_STRING:
 			text = quote(text)
 		case descriptorpb.FieldDescriptorProto_TYPE_BYTES:
-			text = `"` + text + `"` // a descriptor has bytes escaped
+			text = `"` + text + `"` // a descriptor stores bytes escaped
 		}
 		all = append(all, option{"default", value{text: text}})
 	}
@@ -367,7 +368,7 @@ func (p printer) enum(e *enumProto) {
 			p.reserved(ranges, math.MaxInt32, e.ReservedName)
 		}
 		p.statements(e.Options)
-		// An enum that is open or in a map must begin with 0, also if it has negative values.
+		// An enum that is open or used in a map must start with 0, even if it has negative values.
 		rank := func(v *descriptorpb.EnumValueDescriptorProto) int64 {
 			if v.GetNumber() == 0 {
 				return math.MinInt64

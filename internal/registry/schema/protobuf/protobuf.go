@@ -1,9 +1,8 @@
-// Package protobuf reads Protobuf schemas, as .proto text or as a FileDescriptorProto in base64, prints and compares
-// them as Confluent's registry does, and converts messages to JSON and back. It does no I/O, and a Schema never
-// changes.
+// Package protobuf parses Protobuf schemas, as .proto text or as a FileDescriptorProto in base64, prints and compares
+// them as Confluent's registry does, and converts messages to JSON and back. It does no I/O, and a Schema is immutable.
 //
 // protocompile parses and validates the text, and Go's Protobuf runtime reads and writes messages. Names are resolved
-// here. protocompile's linker refuses what Confluent's serializers send (map entries written out, options that no
+// here. protocompile's linker rejects what Confluent's serializers send (map entries written out, options that no
 // import defines), and it and the runtime's package protodesc would each add more than half a millisecond to every
 // start of the program.
 package protobuf
@@ -22,16 +21,16 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// ownPath is the file name of a schema that nobody imports, as in Confluent's registry.
+// ownPath is the file name of a schema that is not imported, as in Confluent's registry.
 const ownPath = "default"
 
-// maxDepth is how deep messages may nest in a record or in an option's value. Java's runtime has the same limit.
+// maxDepth is how deeply messages may nest in a record or in an option's value. Java's runtime has the same limit.
 const maxDepth = 100
 
 // Schema is a parsed .proto file.
 type Schema struct {
 	canonical string
-	// resolved has types by their full names, and options in their fields as far as they are known.
+	// resolved has qualified type names, and known options in their fields.
 	resolved *descriptorpb.FileDescriptorProto
 	file     protoreflect.FileDescriptor
 	outside  outside
@@ -47,7 +46,7 @@ type Schema struct {
 	named map[string]protoreflect.FileDescriptor
 }
 
-// Parse reads .proto text, or a FileDescriptorProto in base64. imports has the files that it may import beside the
+// Parse parses .proto text, or a FileDescriptorProto in base64. imports has the files that it may import besides the
 // built-in ones, by their paths. Any other import is ignored, which is enough if only options need it.
 func Parse(text string, imports map[string]*Schema) (*Schema, error) {
 	return parse(text, importer{given: imports, strict: true})
@@ -70,7 +69,7 @@ func parse(text string, from importer) (s *Schema, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// The canonical print is what a registry keeps, so all else is made from that.
+	// The registry stores the canonical form, so everything else is derived from it.
 	canonical, err := printer{source: src}.file(src.file)
 	if err != nil {
 		return nil, err
@@ -94,15 +93,15 @@ func parse(text string, from importer) (s *Schema, err error) {
 	return s, nil
 }
 
-// contain turns a panic into an error. The libraries trust a descriptor further than a stranger's deserves: a message
-// that is only called google.protobuf.Timestamp is enough.
+// contain turns a panic into an error. The libraries assume trusted descriptors: a message that merely has the name
+// google.protobuf.Timestamp can make them panic.
 func contain(err *error) {
 	if cause := recover(); cause != nil {
 		*err = fmt.Errorf("the Protobuf library failed on it: %v", cause)
 	}
 }
 
-// decodeBase64 tells the two forms apart: a .proto file that declares anything has a character that base64 lacks.
+// decodeBase64 distinguishes the two forms: a .proto file that declares anything has a character that is not base64.
 func decodeBase64(text string) ([]byte, bool) {
 	data, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimSpace(text), "="))
 	return data, err == nil
@@ -131,7 +130,7 @@ type libraryError struct{ error }
 
 func (e libraryError) Unwrap() error { return e.error }
 
-// maxErrorBytes bounds a message of the libraries, which repeat their input.
+// maxErrorBytes bounds the libraries' error messages, which quote their input.
 const maxErrorBytes = 1000
 
 func (e libraryError) Error() string {
@@ -147,8 +146,8 @@ func plain(err error) error { return libraryError{err} }
 // Canonical returns the text without comments, in Confluent's layout.
 func (s *Schema) Canonical() string { return s.canonical }
 
-// Normalized returns a print that is the same for a file and its descriptor, whatever the order of its fields, enum
-// values, imports and options. Messages keep their order, since records name them by it.
+// Normalized returns a text that is the same for a file and its descriptor, regardless of the order of its fields, enum
+// values, imports and options. Messages keep their order, since records identify them by index.
 func (s *Schema) Normalized() string {
 	if text, err := (printer{normalize: true, written: s.written}).file(s.withAllImports()); err == nil && text != "" {
 		return text
@@ -156,7 +155,7 @@ func (s *Schema) Normalized() string {
 	return s.canonical
 }
 
-// WithoutExtensions returns the canonical print without extensions, and without custom options other than Confluent's.
+// WithoutExtensions returns the canonical form without extensions, and without custom options other than Confluent's.
 func (s *Schema) WithoutExtensions() (text string, err error) {
 	defer contain(&err)
 	src, err := parseSource(s.canonical, false)

@@ -18,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
-// Names says what fields are called in JSON.
+// Names selects the field names in JSON.
 type Names uint8
 
 const (
@@ -37,7 +37,7 @@ func (s *Schema) message(indexes []int) (protoreflect.MessageDescriptor, error) 
 	}
 	found, all := s.file.Messages().Get(0), s.file.Messages()
 	for _, i := range indexes {
-		// Clients that go by protoc's descriptors count the entries of maps, which mostly come first there, and last here.
+		// Clients that use protoc's descriptors count map entries, which usually come first there but last here.
 		if i >= 0 && i < all.Len() && all.Get(i).IsMapEntry() {
 			for last := all.Len() - 1; last >= 0 && all.Get(last).IsMapEntry(); last-- {
 				i--
@@ -182,7 +182,7 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 	}
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
-		size := 1 // an unset field costs time, even if it isn't printed
+		size := 1 // an unset field costs time, even if it is not printed
 		if f := fields.Get(i); !f.HasPresence() {
 			size = nameBytes(f)
 			if f.Enum() != nil {
@@ -323,7 +323,7 @@ func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) (_ []byte, err
 	if err := format.Unmarshal(text, m); err != nil {
 		return nil, plain(err)
 	}
-	// Writing checks all fields of each message, which must be in proportion, and what is written must be readable.
+	// Marshaling visits all fields of each message, so that work must be bounded, and the result must be readable.
 	in := inspection{types: s.types(), limit: jsontree.OutputLimit(len(text))}
 	if err := in.message(m, 0); err != nil {
 		return nil, err

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// maxTokens is how many words and signs a text may have. The parser needs some 200 bytes for each.
+	// maxTokens bounds the number of tokens in a text. The parser needs about 200 bytes for each.
 	maxTokens = 500_000
-	// maxSyntaxDepth is how deep the syntax tree may be. A level of an option's value takes two of its levels.
+	// maxSyntaxDepth bounds the depth of the syntax tree. A level of an option's value takes two of its levels.
 	maxSyntaxDepth = 3 * maxDepth
 	// maxCopiedTokens bounds the options of statements with several extension ranges: each range gets a copy.
 	maxCopiedTokens = 10_000
@@ -25,7 +25,7 @@ const (
 )
 
 // source is a parsed text: a descriptor whose names are as they were written and whose options are uninterpreted, and
-// the syntax tree for what a descriptor doesn't keep.
+// the syntax tree for what a descriptor does not keep.
 type source struct {
 	file   *descriptorpb.FileDescriptorProto
 	result parser.Result
@@ -45,7 +45,7 @@ func parseSource(text string, strict bool) (*source, error) {
 		return nil, err
 	}
 	result, err := parser.ResultFromAST(tree, strict, reporter.NewHandler(reporter.NewReporter(unlessTolerated, nil)))
-	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // which stands for errors that were all tolerated
+	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // which means that all errors were tolerated
 		return nil, placed(err)
 	}
 	file := result.FileDescriptorProto()
@@ -56,7 +56,7 @@ func parseSource(text string, strict bool) (*source, error) {
 	return &source{file, result}, nil
 }
 
-// unlessTolerated drops the errors for what Confluent's registry takes.
+// unlessTolerated drops the errors for what Confluent's registry accepts.
 func unlessTolerated(err reporter.ErrorWithPos) error {
 	text := err.Unwrap().Error()
 	if strings.Contains(text, "map_entry option should not be set") || strings.Contains(text, "was already imported") {
@@ -65,7 +65,7 @@ func unlessTolerated(err reporter.ErrorWithPos) error {
 	return err
 }
 
-// countTokens counts a text's words, signs, strings and comments, or somewhat more.
+// countTokens returns an upper bound for the number of tokens and comments in a text.
 func countTokens(text string) (count int) {
 	inWord := false
 	for i := 0; i < len(text); i++ {
@@ -93,7 +93,7 @@ func countTokens(text string) (count int) {
 	return count
 }
 
-// placed begins an error of the parser with its line and column.
+// placed prefixes a parser error with its line and column.
 func placed(err error) error {
 	var at reporter.ErrorWithPos
 	if errors.As(err, &at) {
@@ -102,8 +102,8 @@ func placed(err error) error {
 	return plain(err)
 }
 
-// checkTree refuses a tree that is too deep for functions that call themselves or too costly to make a descriptor of,
-// and labels that a descriptor would hide.
+// checkTree rejects a tree that is too deep for recursion or too costly to convert to a descriptor, and labels that a
+// descriptor would hide.
 func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	proto2 := tree.Edition == nil && (tree.Syntax == nil || tree.Syntax.Syntax.AsString() == "proto2")
 	copied, longestLine, rescanned := 0, 0, int64(0)
@@ -142,7 +142,7 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	return visit(tree, nil, 0)
 }
 
-// placesFound returns how often the parser works out a column for the node, also if nothing is wrong with it.
+// placesFound returns how often the parser computes a column for the node, even if the node is valid.
 func placesFound(n ast.Node) int {
 	switch n := n.(type) {
 	case *ast.ReservedNode:
@@ -169,13 +169,14 @@ func labelProblem(f *ast.FieldNode, needsLabel, editions bool) string {
 	return ""
 }
 
-// isMapShorthand reports whether the parser made the message, for a field that is written as map<K, V>.
+// isMapShorthand reports whether the parser generated the message for a field that is written as map<K, V>.
 func (s *source) isMapShorthand(m *descriptorpb.DescriptorProto) bool {
 	_, made := s.result.MessageNode(m).(*ast.SyntheticMapEntryNode)
 	return made
 }
 
-// putMapEntriesLast gives each nested message the index that it has in the text, by which Java's serializer names it.
+// putMapEntriesLast gives each nested message the index that it has in the text, by which Java's serializer identifies
+// it.
 func (s *source) putMapEntriesLast() {
 	eachMessage(s.file.MessageType, func(m *descriptorpb.DescriptorProto) {
 		var written, made []*descriptorpb.DescriptorProto

@@ -46,7 +46,7 @@ func setUninterpreted(options optionsMessage, all []*descriptorpb.UninterpretedO
 	}
 }
 
-// eachOptions visits the options of everything that has some, with the package or message in which it stands.
+// eachOptions visits the options of every declaration that has any, with its enclosing package or message.
 func eachOptions(file *descriptorpb.FileDescriptorProto, visit func(scope string, options optionsMessage)) {
 	one := func(scope string, options optionsMessage) {
 		if options.ProtoReflect().IsValid() {

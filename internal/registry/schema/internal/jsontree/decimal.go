@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// maxExponent stands for all larger exponents, so that sums of exponents can't overflow.
+// maxExponent replaces all larger exponents, so that sums of exponents cannot overflow.
 const maxExponent = 1 << 40
 
-// Decimal is a number's exact value: Digits times ten to the power of Exponent. Equal numbers are equal structs, and
-// nothing that is done with one takes longer for a huge exponent.
+// Decimal is a number's exact value: Digits times ten to the power of Exponent. Equal numbers are equal structs, and no
+// operation takes longer for a huge exponent.
 type Decimal struct {
 	Negative bool
-	// Digits has no zeros at either end, and is empty for 0.
+	// Digits has no leading or trailing zeros, and is empty for 0.
 	Digits   string
 	Exponent int64
 }
@@ -24,7 +24,7 @@ func DecimalOf(literal string) Decimal {
 	var d Decimal
 	literal, d.Negative = strings.CutPrefix(literal, "-")
 	if i := strings.IndexAny(literal, "eE"); i >= 0 {
-		exponent, _ := strconv.ParseInt(literal[i+1:], 10, 64) // out of range gives the nearest
+		exponent, _ := strconv.ParseInt(literal[i+1:], 10, 64) // out of range gives the nearest value
 		literal, d.Exponent = literal[:i], max(-maxExponent, min(exponent, maxExponent))
 	}
 	whole, fraction, _ := strings.Cut(literal, ".")
@@ -64,7 +64,7 @@ func (d Decimal) Compare(e Decimal) int {
 	return d.Sign() * cmp.Or(cmp.Compare(d.magnitude(), e.magnitude()), strings.Compare(d.Digits, e.Digits))
 }
 
-// magnitude is the number of digits before the point.
+// magnitude is the number of digits before the decimal point.
 func (d Decimal) magnitude() int64 { return int64(len(d.Digits)) + d.Exponent }
 
 // IsWhole reports whether d has no fraction.
@@ -86,15 +86,15 @@ func (d Decimal) Scaled(scale, maxDigits int) (*big.Int, bool) {
 	return n, ok
 }
 
-// IsMultipleOf reports whether d is a whole multiple of e, which isn't 0.
+// IsMultipleOf reports whether d is an integer multiple of e, which must not be 0.
 func (d Decimal) IsMultipleOf(e Decimal) bool {
 	if d.Digits == "" {
 		return true
 	}
-	if d.Exponent < e.Exponent { // d's digits end in no zero, so ten doesn't divide them
+	if d.Exponent < e.Exponent { // d's digits do not end in zero, so they are not divisible by ten
 		return false
 	}
-	// Each zero brings a factor 2 and a factor 5, and a number has fewer than four of either for each digit.
+	// Each zero adds a factor 2 and a factor 5, and a number has fewer than four of either per digit.
 	zeros := min(d.Exponent-e.Exponent, 4*int64(len(e.Digits)))
 	a, _ := new(big.Int).SetString(d.Digits+strings.Repeat("0", int(zeros)), 10)
 	b, _ := new(big.Int).SetString(e.Digits, 10)

@@ -1,5 +1,5 @@
-// Package jsontree holds JSON as it was written: keys keep their order and numbers their digits. The prints of schemas
-// depend on both, and encoding/json's maps and floats keep neither.
+// Package jsontree holds JSON as it was written: keys keep their order and numbers their digits. Canonical forms of
+// schemas depend on both, and encoding/json's maps and floats keep neither.
 package jsontree
 
 import (
@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// MaxDepth is how deep arrays and objects may nest, in schemas and in records. Java's parser has the same limit.
+	// MaxDepth is how deeply arrays and objects may nest, in schemas and in records. Java's parser has the same limit.
 	MaxDepth = 1000
-	// MaxNumberLength is the most characters of a number. Arithmetic on longer ones would be slow.
+	// MaxNumberLength bounds the length of a number's literal. Arithmetic on longer ones would be slow.
 	MaxNumberLength = 1000
-	// indexedKeys is the number of keys from which an object finds them by a map.
+	// indexedKeys is the number of keys from which an object uses a map for lookups.
 	indexedKeys = 12
 )
 
-// ErrTooDeep is the error for what nests deeper than MaxDepth.
+// ErrTooDeep is the error for nesting deeper than MaxDepth.
 var ErrTooDeep = fmt.Errorf("it is nested deeper than %d levels", MaxDepth)
 
 // Kind is one of JSON's six types.
@@ -35,17 +35,17 @@ const (
 	Object
 )
 
-// String returns the name that JSON Schema has for the kind.
+// String returns JSON Schema's name for the kind.
 func (k Kind) String() string {
 	return [...]string{"null", "boolean", "number", "string", "array", "object"}[k]
 }
 
-// Value is a JSON value. Nobody changes it after it was built.
+// Value is a JSON value. It is not modified after it is built.
 type Value struct {
 	Kind Kind
 	// Text is a string's content, or the literal of a number, a boolean or null.
 	Text string
-	// Keys are an object's keys, each once.
+	// Keys are an object's unique keys.
 	Keys []string
 	// Items are an array's items, or the values of Keys.
 	Items []*Value
@@ -53,16 +53,16 @@ type Value struct {
 	index map[string]int
 }
 
-// Is reports whether v is there and of this kind.
+// Is reports whether v is non-nil and of this kind.
 func (v *Value) Is(k Kind) bool { return v != nil && v.Kind == k }
 
-// IsTrue reports whether v is there and true.
+// IsTrue reports whether v is non-nil and true.
 func (v *Value) IsTrue() bool { return v.Is(Bool) && v.Text == "true" }
 
 // IsInteger reports whether v is a number that is written without a fraction or an exponent.
 func (v *Value) IsInteger() bool { return v.Is(Number) && !strings.ContainsAny(v.Text, ".eE") }
 
-// Get returns the value of a key, or nil if there is none or v is no object.
+// Get returns the value of a key, or nil if there is none or v is not an object.
 func (v *Value) Get(key string) *Value {
 	if i := v.find(key); i >= 0 {
 		return v.Items[i]
@@ -93,7 +93,7 @@ func (v *Value) find(key string) int {
 	return -1
 }
 
-// Set gives a key of an object that is being built its value. A key that is there keeps its place.
+// Set sets a key of an object under construction. An existing key keeps its position.
 func (v *Value) Set(key string, item *Value) {
 	if i := v.find(key); i >= 0 {
 		v.Items[i] = item
@@ -110,7 +110,7 @@ func (v *Value) Set(key string, item *Value) {
 	}
 }
 
-// Parse reads one JSON value. Of a key that comes twice, the last value counts.
+// Parse parses one JSON value. For a duplicate key, the last value wins.
 func Parse(text string) (*Value, error) { return parse(text, false) }
 
 // ParseExact is Parse for a record that is to be written. It rejects what Parse would silently change: duplicate keys,
@@ -160,7 +160,7 @@ type reader struct {
 	key   string
 }
 
-// next skips what stands between values, and returns the byte that follows.
+// next skips white space and separators, and returns the following byte.
 func (r *reader) next() byte {
 	for {
 		switch c := r.text[r.at]; c {

@@ -8,9 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// Form says how a value is printed. There are never spaces.
+// Form configures how a value is printed. The output never has white space.
 type Form struct {
-	// Sorted puts the keys of each object in order.
+	// Sorted sorts the keys of each object.
 	Sorted bool
 	// Number rewrites a number's literal; nil leaves it as it is.
 	Number func(literal string) string
@@ -56,10 +56,10 @@ func Comma(out []byte) []byte {
 	return append(out, ',')
 }
 
-// AppendKey appends the next key of the object that out ends in, with the comma before it and the colon.
+// AppendKey appends the next key of the open object at the end of out, with its comma and colon.
 func AppendKey(out []byte, key string) []byte { return append(AppendString(Comma(out), key), ':') }
 
-// AppendString appends s in quotes, and escapes only what JSON needs escaped, as Java's Jackson does.
+// AppendString appends s in quotes, and escapes only what JSON requires, as Java's Jackson does.
 func AppendString(out []byte, s string) []byte {
 	out = append(out, '"')
 	for i := range len(s) {
@@ -108,7 +108,7 @@ func withPoint(digits string) string {
 	return digits + ".0"
 }
 
-// maxExcerpt is how many bytes of a user's text an error message repeats.
+// maxExcerpt is how many bytes of a user's text an error message quotes.
 const maxExcerpt = 200
 
 // Excerpt shortens a text for an error message.
@@ -123,7 +123,7 @@ func Excerpt(s string) string {
 	return s[:end] + "..."
 }
 
-// Describe names a value for an error message, in a time that doesn't depend on its size.
+// Describe describes a value for an error message, in constant time.
 func Describe(v *Value) string {
 	switch v.Kind {
 	case Array, Object:
@@ -134,17 +134,17 @@ func Describe(v *Value) string {
 	return Excerpt(v.Text)
 }
 
-// A record may grow when it is converted, by names of fields or by defaults, but a few bytes must not make gigabytes.
+// Field names and defaults can make a record grow during conversion, but a few bytes must not become gigabytes.
 const (
-	// baseOutputBytes is what any record may grow to.
+	// baseOutputBytes is the output size allowed for any record.
 	baseOutputBytes = 1 << 20
-	// maxGrowth is how many bytes each of its bytes may add to that.
+	// maxGrowth is the additional output allowed per input byte.
 	maxGrowth = 256
-	// maxOutputBytes is what no record may exceed.
+	// maxOutputBytes is the absolute limit.
 	maxOutputBytes = 256 << 20
 )
 
-// OutputLimit returns the most bytes that a record of this size may be converted to.
+// OutputLimit returns the maximum output size for a record of this size.
 func OutputLimit(inputBytes int) int {
 	return int(min(baseOutputBytes+maxGrowth*int64(inputBytes), maxOutputBytes))
 }

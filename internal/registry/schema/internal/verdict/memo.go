@@ -1,27 +1,27 @@
 package verdict
 
-// stepsPerPair is what remembering a pair counts for, so that MaxSteps bounds memory too.
+// stepsPerPair is the cost of remembering a pair, so that MaxSteps also bounds memory.
 const stepsPerPair = 4
 
 type outcome uint8
 
 const (
-	// pending pairs are being compared; relied ones too, and a loop has led back to them.
+	// pending pairs are being compared. relied pairs are pending pairs to which a cycle has led back.
 	pending outcome = iota + 1
 	relied
 	yes
 	no
 )
 
-// Memo remembers the verdicts on pairs of types, which may form loops. The zero value is ready.
+// Memo caches the verdicts on pairs of types, which may form cycles. The zero value is ready to use.
 type Memo[Pair comparable] struct {
 	known map[Pair]outcome
-	// accepted are the pairs with the verdict yes, in the order in which they got it.
+	// accepted are the compatible pairs, in the order in which they were decided.
 	accepted []Pair
 }
 
-// Decide returns the verdict on a pair, by compare unless it is known. A pair that is met again while it is being
-// compared counts as compatible; if that turns out wrong, what was concluded from it is forgotten.
+// Decide returns the verdict on a pair, calling compare unless it is cached. A pair that is reached again while it is
+// being compared is assumed to be compatible. If that proves wrong, the conclusions drawn from it are discarded.
 func (m *Memo[Pair]) Decide(r *Report, pair Pair, compare func() bool) bool {
 	if known := m.known[pair]; known != 0 {
 		if known == pending {

@@ -1,4 +1,4 @@
-// Package verdict collects why one schema can't read what another wrote, and bounds the work of finding out.
+// Package verdict collects the reasons why one schema cannot read what another wrote, and bounds the comparison's work.
 package verdict
 
 import (
@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// MaxSteps is the most comparisons of parts of two schemas: about a second of CPU.
+	// MaxSteps bounds the comparisons of parts of two schemas, to about a second of CPU time.
 	MaxSteps = 5_000_000
-	// MaxDepth is how deep a comparison follows types into types.
+	// MaxDepth bounds how deeply a comparison follows nested types.
 	MaxDepth = 10_000
-	// MaxReasons is how many reasons are told.
+	// MaxReasons bounds the number of reported reasons.
 	MaxReasons = 100
-	// maxPathBytes is how much of the end of a path is told.
+	// maxPathBytes is how much of the end of a path is reported.
 	maxPathBytes = 1000
 )
 
@@ -28,7 +28,7 @@ type Report struct {
 	exhausted bool
 }
 
-// Add notes a reason. Its name is the one that Confluent's registry has for it; info may be empty.
+// Add adds a reason under the name that Confluent's registry uses for it. info may be empty.
 func (r *Report) Add(name, description, info string) {
 	if r.Full() {
 		return
@@ -42,7 +42,7 @@ func (r *Report) Add(name, description, info string) {
 // Full reports whether further reasons are dropped.
 func (r *Report) Full() bool { return len(r.reasons) >= MaxReasons || r.exhausted }
 
-// Spend counts steps, and reports whether the comparison may go on.
+// Spend counts steps, and reports whether the comparison may continue.
 func (r *Report) Spend(steps int) bool {
 	if !r.exhausted {
 		r.steps += steps
@@ -51,7 +51,7 @@ func (r *Report) Spend(steps int) bool {
 	return !r.exhausted
 }
 
-// Enter counts a step one level down, and reports whether the comparison may go on. If so, Leave must follow.
+// Enter counts a step one level down, and reports whether the comparison may continue. If so, Leave must follow.
 func (r *Report) Enter() bool {
 	if r.depth >= MaxDepth {
 		r.exhausted = true
@@ -63,10 +63,10 @@ func (r *Report) Enter() bool {
 	return true
 }
 
-// Leave ends what Enter began.
+// Leave undoes Enter.
 func (r *Report) Leave() { r.depth-- }
 
-// Reasons returns nothing if the schemas are compatible. A comparison that met a limit counts as incompatible.
+// Reasons returns nothing if the schemas are compatible. A comparison that exceeded a limit counts as incompatible.
 func (r *Report) Reasons() []string {
 	if !r.exhausted {
 		return r.reasons
@@ -75,13 +75,13 @@ func (r *Report) Reasons() []string {
 		"within %d steps and %d levels; the compatibility level NONE skips the comparison'}", MaxSteps, MaxDepth))
 }
 
-// Path is a place in a schema or a record. Going down costs the same at any depth; nil is the top.
+// Path is a position in a schema or a record. Descending costs the same at any depth. nil is the root.
 type Path struct {
 	parent *Path
 	name   string
 }
 
-// To returns the place below p that the names lead to.
+// To returns the path below p with these names appended.
 func (p *Path) To(names ...string) *Path {
 	for _, name := range names {
 		p = &Path{p, name}
@@ -89,7 +89,7 @@ func (p *Path) To(names ...string) *Path {
 	return p
 }
 
-// String returns the names, each behind a slash.
+// String returns the names, each preceded by a slash.
 func (p *Path) String() string {
 	s := ""
 	for ; p != nil; p = p.parent {
