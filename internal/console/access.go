@@ -12,7 +12,7 @@ import (
 
 type userRow struct {
 	Name string `json:"name"`
-	// Logins says where the user's password is kept.
+	// Logins describes where the user's password is stored.
 	Logins []string `json:"logins"`
 }
 

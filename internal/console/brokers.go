@@ -12,7 +12,7 @@ import (
 type diskRow struct {
 	Broker int32  `json:"broker"`
 	Path   string `json:"path"`
-	// Bytes is what the logs take. Total and Free are of the disk, and may be unknown.
+	// Bytes is the size of the logs. Total and Free describe the disk, and may be unknown.
 	Bytes      int64  `json:"bytes"`
 	Total      int64  `json:"total"`
 	Free       int64  `json:"free"`
@@ -20,7 +20,7 @@ type diskRow struct {
 	Problem    string `json:"problem,omitempty"`
 }
 
-// listDisks lists the data directories of all brokers. The page has the rest about brokers from /cluster.
+// listDisks lists the data directories of all brokers. The page gets the other broker details from /cluster.
 func (c *call) listDisks() (any, error) {
 	if err := c.needOnCluster(kmsg.ACLOperationDescribe); err != nil {
 		return nil, err

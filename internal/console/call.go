@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// callTime bounds a call, but for downloads.
+	// callTime bounds every call except downloads.
 	callTime = 30 * time.Second
 	// maxBodyBytes bounds what the page sends.
 	maxBodyBytes = 16 << 20
 	// pageRows is how many rows a page of a list has.
 	pageRows = 50
-	// maxReaders is how many calls may read records at a time. Others wait for readerWait.
+	// maxReaders bounds the calls that read records concurrently. Others wait up to readerWait.
 	maxReaders = 8
 	readerWait = 5 * time.Second
 )
@@ -46,7 +46,7 @@ type call struct {
 	codec *serde.Codec
 }
 
-// problem is an error with the status that tells the page about it.
+// problem is an error with its HTTP status.
 type problem struct {
 	status int
 	text   string
@@ -60,17 +60,17 @@ func refuse(status int, format string, args ...any) error {
 
 func invalid(format string, args ...any) error { return refuse(http.StatusBadRequest, format, args...) }
 
-// errNotReady makes the page wait, and ask again.
+// errNotReady makes the page wait and retry.
 var errNotReady = errors.New("the broker is not ready")
 
-// written is the result of a call that has answered by itself.
+// written is the result of a call that has written its own response.
 type written struct{}
 
-// done is the result of a call that has nothing to tell.
+// done is the result of a call without a response body.
 type done struct{}
 
-// answer serves the result of f as JSON, and its error as {"error": "..."}.
-func (c *Console) answer(f func(*call) (any, error)) http.Handler {
+// serveJSON serves the result of f as JSON, and its error as {"error": "..."}.
+func (c *Console) serveJSON(f func(*call) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), callTime)
 		defer cancel()
@@ -79,7 +79,7 @@ func (c *Console) answer(f func(*call) (any, error)) http.Handler {
 		if s := c.currentSession(); s != nil {
 			result, err = f(&call{session: s, cfg: &c.cfg, readers: c.readers, ctx: ctx, caller: door.CallerOf(ctx),
 				query: r.URL.Query(), w: w, r: r, codec: c.newCodec()})
-			if err != nil && statusOf(err) == http.StatusBadGateway && s.Context().Err() != nil { // a reset, or a stop
+			if err != nil && statusOf(err) == http.StatusBadGateway && s.Context().Err() != nil { // the broker was reset or stopped
 				err = fmt.Errorf("%w: %w", errNotReady, err)
 			}
 		}
@@ -91,7 +91,7 @@ func (c *Console) answer(f func(*call) (any, error)) http.Handler {
 			w.WriteHeader(statusOf(err))
 			result = map[string]string{"error": err.Error()}
 		}
-		_ = json.NewEncoder(w).Encode(result) // fails only if the page has gone
+		_ = json.NewEncoder(w).Encode(result) // fails only if the browser has disconnected
 	})
 }
 
@@ -105,16 +105,16 @@ func statusOf(err error) int {
 	if p, ok := errors.AsType[*rest.Problem](err); ok {
 		return p.Status
 	}
-	return http.StatusBadGateway // a broker didn't answer
+	return http.StatusBadGateway // a broker did not respond
 }
 
-// changing stands before the calls that change something.
+// changing wraps the calls that change something.
 func (c *Console) changing(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(call *call) (any, error) {
 		if !c.cfg.Writes {
 			return nil, refuse(http.StatusForbidden, "the console is read-only; start the broker with --ui write to allow changes")
 		}
-		// Another site's form can't send this type, and its scripts must ask first.
+		// A cross-site form cannot send this type, and a cross-site script needs a CORS preflight.
 		if kind, _, _ := mime.ParseMediaType(call.r.Header.Get("Content-Type")); kind != "application/json" {
 			return nil, refuse(http.StatusUnsupportedMediaType, "changes require Content-Type: application/json")
 		}
@@ -123,7 +123,7 @@ func (c *Console) changing(f func(*call) (any, error)) func(*call) (any, error) 
 	}
 }
 
-// reading stands before the calls that hold batches of records in memory.
+// reading wraps the calls that hold record batches in memory.
 func reading(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(c *call) (any, error) {
 		wait, cancel := context.WithTimeout(c.ctx, readerWait)
@@ -152,7 +152,7 @@ func (c *call) body(into any) error {
 	return nil
 }
 
-// number reads a parameter that must be a whole number, 0 or more.
+// number reads a parameter that must be a non-negative integer.
 func (c *call) number(name string, bits int) (int64, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(c.query.Get(name)), 10, bits)
 	if err != nil || n < 0 {
@@ -167,18 +167,18 @@ type list[T any] struct {
 	// Total is how many rows match, Skip how many of them come before Rows.
 	Total int `json:"total"`
 	Skip  int `json:"skip"`
-	// Problems say what is missing, because a broker didn't answer.
+	// Problems describe what is missing because a broker did not respond.
 	Problems []string `json:"problems,omitempty"`
 }
 
-// pageOf cuts out the page that the parameter skip names; the last one if the list has become shorter.
+// pageOf returns the page that the parameter skip selects, or the last one if the list has become shorter.
 func pageOf[T any](c *call, all []T) list[T] {
 	skip, _ := strconv.Atoi(c.query.Get("skip"))
 	skip = max(0, min(skip, (len(all)-1)/pageRows*pageRows))
 	return list[T]{Rows: append([]T{}, all[skip:min(len(all), skip+pageRows)]...), Total: len(all), Skip: skip}
 }
 
-// search is the words of a search field, in lower case.
+// search holds the lowercase words of a search field.
 type search []string
 
 func (c *call) search() search { return strings.Fields(strings.ToLower(c.query.Get("q"))) }
@@ -218,7 +218,7 @@ func (c *call) needOnCluster(op kmsg.ACLOperation) error {
 	return refuse(http.StatusForbidden, "%s does not have the %s permission on the cluster", c.caller.Session.Principal, op)
 }
 
-// sees reports whether the caller may know of a topic or group.
+// sees reports whether the caller may describe a topic or group.
 func (c *call) sees(kind kmsg.ACLResourceType, name string) bool {
 	return c.caller.May(kmsg.ACLOperationDescribe, kind, name)
 }
@@ -228,7 +228,7 @@ func (c *call) topic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 	return c.topicNamed(op, c.query.Get("topic"))
 }
 
-// topicNamed asks for the right first, so that nobody learns of a topic that they may not see.
+// topicNamed checks the permission first, so that callers cannot detect topics that they may not see.
 func (c *call) topicNamed(op kmsg.ACLOperation, name string) (*metadata.TopicInfo, error) {
 	if err := c.need(op, onTopic, name); err != nil {
 		return nil, err

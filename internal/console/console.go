@@ -1,13 +1,14 @@
-// Package console is the page at /ui, and the calls below /ui/api that it lives on. The page is plain ES modules in
-// page/, which need no build; index.html is sent with the style sheet and the first view's modules and answers in it.
-// The calls are the page's own, and change with it.
+// Package console serves the web console at /ui and its API under /ui/api. The page consists of plain ES modules in
+// page/, which need no build step. index.html is sent with the style sheet and the first view's modules and responses
+// inlined. The API is private to the page and changes with it.
 //
-// The console reads the metadata of its broker, and asks for everything else in Kafka's protocol, as brokers ask each
-// other. So it sees the whole cluster from any broker, and its requests meet no fault, quota or journal. Brokers don't
-// check the rights of such requests: each call here checks those of its caller first, as Kafka would.
+// The console reads its broker's metadata, and requests everything else through the Kafka protocol, as brokers do among
+// themselves. It therefore sees the whole cluster from any broker, and its requests bypass faults, quotas and the
+// request journal. Brokers do not authorize such requests, so each call here first checks its caller's ACLs, as Kafka
+// would.
 //
-// Lists are searched, sorted and cut into pages here. Nothing runs until the first call, and the lag of groups is only
-// followed while somebody has the page open.
+// Lists are searched, sorted and paginated here. Nothing runs until the first call, and consumer lag is sampled only
+// while the page is open.
 package console
 
 import (
@@ -24,16 +25,16 @@ import (
 	"github.com/kbroker/kbroker/internal/registry"
 )
 
-// Cluster is the cluster as one broker reaches it, until that broker stops or is reset. Values that stand for the same
-// are equal.
+// Cluster is one broker's view of the cluster, valid until that broker stops or is reset. Values for the same view are
+// equal.
 type Cluster interface {
 	Image() *metadata.Image
-	// Connect returns what dials a broker, this one included, in Kafka's protocol. It is called once. The connections
-	// may do everything.
+	// Connect returns a dialer for Kafka connections to any broker, including this one. It is called once. The
+	// connections have all permissions.
 	Connect() func(ctx context.Context, node int32) (net.Conn, error)
-	// Context ends when this Cluster is of no use any more.
+	// Context is canceled when this Cluster is no longer valid.
 	Context() context.Context
-	// NowMillis is the time that records get.
+	// NowMillis is the timestamp for new records.
 	NowMillis() int64
 }
 
@@ -41,27 +42,27 @@ type Cluster interface {
 type Config struct {
 	Version string
 	NodeID  int32
-	// Writes lets the console change something.
+	// Writes allows the console to make changes.
 	Writes bool
-	// Cluster returns the cluster; nil while the broker isn't up.
+	// Cluster returns the cluster, or nil while the broker is not running.
 	Cluster func() Cluster
 	// Addresses returns where the broker listens for clients.
 	Addresses func() []string
-	// Journal has the requests of clients; nil where the control API is off.
+	// Journal has the requests of clients; nil if the control API is disabled.
 	Journal *journal.Journal
-	// Registry is the schema registry; nil if it is off. SchemaTopic is where it keeps its schemas.
+	// Registry is the schema registry; nil if it is disabled. SchemaTopic is where it stores schemas.
 	Registry    *registry.Registry
 	SchemaTopic string
-	// Follows says that links can be steered at /follow.
+	// Follows is set if cluster links can be managed at /follow.
 	Follows bool
-	// Users are the names of --user. Authorizer says that access control lists are obeyed.
+	// Users are the names from --user. Authorizer is set if ACLs are enforced.
 	Users      []string
 	Authorizer bool
 	// Go runs f in a goroutine that the broker waits for when it stops.
 	Go func(f func())
 }
 
-// Console serves the page and its calls. It stands behind the login of package door.
+// Console serves the page and its API. Requests must already be authenticated.
 type Console struct {
 	cfg     Config
 	page    func() *page
@@ -72,14 +73,14 @@ type Console struct {
 	session *session
 }
 
-// New makes a Console, and starts nothing.
+// New creates a Console without starting anything.
 func New(cfg Config) *Console {
 	c := &Console{cfg: cfg, page: sync.OnceValue(newPage), readers: make(chan struct{}, maxReaders)}
 	c.handler = sync.OnceValue(c.routes)
 	return c
 }
 
-// ServeHTTP answers the paths below /ui.
+// ServeHTTP serves the paths under /ui.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", c.page().policy)
@@ -92,8 +93,8 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (c *Console) routes() http.Handler {
 	mux := http.NewServeMux()
 	c.servePage(mux, c.page())
-	shows := func(pattern string, f func(*call) (any, error)) { mux.Handle(pattern, c.answer(f)) }
-	changes := func(pattern string, f func(*call) (any, error)) { mux.Handle(pattern, c.answer(c.changing(f))) }
+	shows := func(pattern string, f func(*call) (any, error)) { mux.Handle(pattern, c.serveJSON(f)) }
+	changes := func(pattern string, f func(*call) (any, error)) { mux.Handle(pattern, c.serveJSON(c.changing(f))) }
 
 	shows("GET /ui/api/about", (*call).about)
 	shows("GET /ui/api/topics", (*call).listTopics)
@@ -106,7 +107,7 @@ func (c *Console) routes() http.Handler {
 	changes("POST /ui/api/topic/partitions", (*call).addPartitions)
 	changes("POST /ui/api/topic/empty", (*call).emptyTopic)
 
-	shows("POST /ui/api/records/search", reading((*call).searchRecords)) // its positions don't fit into an address
+	shows("POST /ui/api/records/search", reading((*call).searchRecords)) // its positions do not fit into a URL
 	shows("GET /ui/api/records/download", reading((*call).downloadRecords))
 	shows("GET /ui/api/record", reading((*call).showRecord))
 	shows("GET /ui/api/record/bytes", reading((*call).downloadBytes))
@@ -130,12 +131,12 @@ func (c *Console) routes() http.Handler {
 	return mux
 }
 
-// session is what the console keeps about one Cluster.
+// session is the console's state for one Cluster.
 type session struct {
 	*kafka
-	// id tells the page that the broker was restarted or reset.
+	// id lets the page detect that the broker was restarted or reset.
 	id     string
-	groups *surveyor
+	groups *groupSampler
 }
 
 // currentSession returns the session of the current Cluster; nil if there is none.
@@ -148,9 +149,9 @@ func (c *Console) currentSession() *session {
 	}
 	if c.session == nil || c.session.Cluster != cluster {
 		k := newKafka(cluster, c.cfg.NodeID)
-		s := &session{kafka: k, id: rand.Text(), groups: newSurveyor(k)}
+		s := &session{kafka: k, id: rand.Text(), groups: newGroupSampler(k)}
 		c.cfg.Go(func() {
-			defer context.AfterFunc(cluster.Context(), k.client.Close)() // ends what the surveyor waits for
+			defer context.AfterFunc(cluster.Context(), k.client.Close)() // interrupts the sampler's requests
 			s.groups.run(cluster.Context())
 			k.client.Close()
 		})
@@ -159,13 +160,13 @@ func (c *Console) currentSession() *session {
 	return c.session
 }
 
-// about is asked again and again, which shows that somebody has the page open.
+// about is polled, which shows that the page is open.
 func (c *call) about() (any, error) {
 	c.groups.keepWatching()
 	return c.offers(), nil
 }
 
-// offers says what the page may offer.
+// offers lists the features that the page may offer.
 func (c *call) offers() any {
 	img := c.Image()
 	about := struct {
@@ -180,7 +181,7 @@ func (c *call) offers() any {
 		Security  bool     `json:"security"`
 		Follows   bool     `json:"follows"`
 		Links     bool     `json:"links"`
-	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes, Tests: c.maySteer() == nil,
+	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes, Tests: c.mayInspect() == nil,
 		Addresses: append([]string{}, c.cfg.Addresses()...), Schemas: c.cfg.Registry != nil,
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
 	about.Follows = c.cfg.Follows && (!c.caller.LoggedIn || c.needOnCluster(kmsg.ACLOperationAlter) == nil)

@@ -19,31 +19,31 @@ const (
 	asBefore = "before"
 )
 
-// datum is a key, a value or a header's value, for people.
+// datum is a key, value or header value, prepared for display.
 type datum struct {
-	// Form says what Text is: null, text, json, hex, or JSON that was decoded by a schema.
+	// Form is the format of Text: null, text, json, hex, or JSON decoded with a schema.
 	Form string `json:"form"`
 	Text string `json:"text"`
-	// Cut says that Text is only the beginning.
+	// Cut is set if Text is truncated.
 	Cut   bool `json:"cut,omitempty"`
 	Bytes int  `json:"bytes"`
-	// Hex is the first bytes, in an opened record.
+	// Hex has the first bytes, in the detail view of a record.
 	Hex    string     `json:"hex,omitempty"`
 	Schema *schemaRef `json:"schema,omitempty"`
-	// Problem says why something that looks like JSON, or names a schema, can't be read so.
+	// Problem explains why data that looks like JSON or has a schema ID cannot be decoded.
 	Problem string `json:"problem,omitempty"`
-	// Note says that bytes name a schema that there isn't. Many numbers do.
+	// Note explains that the bytes start with an unknown schema ID, as many plain numbers do.
 	Note string `json:"note,omitempty"`
 }
 
-// schemaRef names the schema that bytes were decoded by.
+// schemaRef identifies the schema that decoded the bytes.
 type schemaRef struct {
 	ID   int    `json:"id"`
 	Type string `json:"type"`
 	Name string `json:"name,omitempty"`
 }
 
-// content is bytes, and what a schema makes of them.
+// content is bytes with their decoded form.
 type content struct {
 	raw []byte
 	// decoded is nil without a schema. The others are as in datum.
@@ -91,7 +91,7 @@ func (c content) show(limit int) datum {
 	return d
 }
 
-// isText reports whether b is UTF-8 without control characters other than those of lines and tabs.
+// isText reports whether b is UTF-8 without control characters other than line breaks and tabs.
 func isText(b []byte) bool {
 	for _, c := range b {
 		if c < ' ' && c != '\n' && c != '\r' && c != '\t' || c == 0x7f {
@@ -101,7 +101,7 @@ func isText(b []byte) bool {
 	return utf8.Valid(b)
 }
 
-// looksLikeJSON reports whether b begins as an object or a list does. "[INFO] ready" doesn't.
+// looksLikeJSON reports whether b starts like a JSON object or array. "[INFO] ready" does not.
 func looksLikeJSON(b []byte) bool {
 	b = bytes.TrimSpace(bytes.TrimPrefix(b, []byte("\ufeff")))
 	if len(b) < 2 || b[0] != '[' {

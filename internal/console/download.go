@@ -16,19 +16,19 @@ import (
 )
 
 const (
-	// A download goes on as long as the browser takes downloadChunk bytes in each downloadPause.
+	// A download continues as long as the browser accepts downloadChunk bytes in each downloadPause.
 	downloadChunk = 64 << 10
 	downloadPause = time.Minute
 )
 
-// attach makes the answer a file that browsers save, and never show.
+// attach makes the response an attachment, which browsers save and never display.
 func (c *call) attach(mediaType, name string) {
 	h := c.w.Header()
 	h.Set("Content-Type", mediaType)
 	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 }
 
-// downloadBytes sends the value of a record as it is, or its key.
+// downloadBytes sends a record's raw value or key.
 func (c *call) downloadBytes() (any, error) {
 	r, err := c.namedRecord()
 	if err != nil {
@@ -40,12 +40,12 @@ func (c *call) downloadBytes() (any, error) {
 	}
 	c.attach("application/octet-stream", fmt.Sprintf("%s-%d-%d-%s.bin", r.Topic, r.Partition, r.offset, part))
 	c.w.Header().Set("Content-Length", strconv.Itoa(len(b)))
-	_, _ = patientWriter{c.w}.Write(b) // fails only if the browser has gone
+	_, _ = patientWriter{c.w}.Write(b) // fails only if the browser has disconnected
 	return written{}, nil
 }
 
 // downloadRecords sends all records that match as JSON lines, one partition after the other. With the parameter offset
-// it sends that record alone.
+// it sends only that record.
 func (c *call) downloadRecords() (any, error) {
 	if c.query.Has("offset") {
 		r, err := c.namedRecord()
@@ -65,7 +65,7 @@ func (c *call) downloadRecords() (any, error) {
 			return nil, unreachable(id)
 		}
 	}
-	c.ctx = c.r.Context() // it takes as long as it takes
+	c.ctx = c.r.Context() // downloads have no overall timeout
 	c.attach("application/jsonl", s.ids[0].Topic+".jsonl")
 	out, filter := bufio.NewWriterSize(patientWriter{c.w}, downloadChunk), c.recordFilter()
 	var line []byte
@@ -78,19 +78,19 @@ func (c *call) downloadRecords() (any, error) {
 			return err
 		})
 		if err != nil {
-			panic(http.ErrAbortHandler) // the browser must not take half a file for a whole one
+			panic(http.ErrAbortHandler) // the browser must not mistake a partial file for a complete one
 		}
 	}
 	_ = out.Flush()
 	return written{}, nil
 }
 
-// patientWriter moves the server's deadline on as long as the browser takes bytes.
+// patientWriter extends the write deadline as long as the browser accepts bytes.
 type patientWriter struct{ w http.ResponseWriter }
 
 func (p patientWriter) Write(b []byte) (sent int, err error) {
 	for sent < len(b) && err == nil {
-		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadPause)) // not every server has one
+		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadPause)) // not every server supports deadlines
 		var n int
 		n, err = p.w.Write(b[sent:min(len(b), sent+downloadChunk)])
 		sent += n
@@ -121,7 +121,7 @@ func appendLine(dst []byte, r *record, key, value content) []byte {
 	return append(appendWithoutFormulas(dst, text.PrintableJSON(append(b, "]}"...))), '\n')
 }
 
-// appendContent appends null, JSON objects and lists as they are, a string, or {"base64": "..."}.
+// appendContent appends null, JSON objects and arrays unchanged, a string, or {"base64": "..."}.
 func appendContent(b []byte, c content) []byte {
 	document := c.decoded
 	switch {
@@ -149,8 +149,8 @@ func appendString(b, s []byte) []byte {
 	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
 }
 
-// appendWithoutFormulas appends JSON with the same meaning, in which no cell begins a formula when a spreadsheet cuts
-// it at commas, semicolons or quotes.
+// appendWithoutFormulas appends equivalent JSON in which no cell starts a formula when a spreadsheet splits it at
+// commas, semicolons or quotes.
 func appendWithoutFormulas(dst, document []byte) []byte {
 	inString, escaped, cellBegins := false, false, false
 	for _, c := range document {

@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// A scan asks for firstFetchBytes, then for twice as many each time, up to maxFetchBytes. A larger batch comes whole.
+	// A scan fetches firstFetchBytes, then doubles that up to maxFetchBytes. A larger batch is returned whole.
 	firstFetchBytes = 16 << 10
 	maxFetchBytes   = 1 << 20
 	// maxBatchBytes bounds a batch once it is decompressed.
 	maxBatchBytes = 128 << 20
 )
 
-// What became of a record's transaction.
+// The states of a record's transaction.
 const (
 	committed = "committed"
 	aborted   = "aborted"
-	// pending records lie behind the start of an open transaction, so read_committed doesn't get them yet.
+	// pending records follow the start of an open transaction, so read_committed consumers do not receive them yet.
 	pending = "pending"
 )
 
-// record is a record as it was fetched. Its bytes are part of a whole answer, so it must not be kept long.
+// record is a fetched record. Its bytes point into the fetch response, so it must not be retained for long.
 type record struct {
 	partitionID
 	offset, millis int64
@@ -43,11 +43,11 @@ type record struct {
 // errEnough ends a scan early, without an error.
 var errEnough = errors.New("enough records")
 
-// scan calls each with the records that a partition has in s, in order, without the markers of transactions.
+// scan calls each with the records that a partition has in s, in order, without transaction markers.
 func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*record) error) error {
 	for size := int32(firstFetchBytes); s.start < s.end; size = min(2*size, maxFetchBytes) {
 		p, err := k.fetch(ctx, id, s.start, size, readCommitted)
-		if err == nil && p.ErrorCode == kerr.OffsetOutOfRange.Code { // retention was faster
+		if err == nil && p.ErrorCode == kerr.OffsetOutOfRange.Code { // retention deleted the records first
 			if start := k.offsetsAt(ctx, []partitionID{id}, earliest)[id]; start > s.start {
 				s.start = start
 				continue
@@ -106,8 +106,8 @@ func (k *kafka) fetch(ctx context.Context, id partitionID, offset int64, size in
 	return &resp.Topics[0].Partitions[0], nil
 }
 
-// eachRecord calls each with the records of an answer that lie in s, and returns the offset after its last batch.
-// stable says that the answer tells which transactions were aborted.
+// eachRecord calls each with the records of a response that are in s, and returns the offset after its last batch.
+// stable means that the response lists the aborted transactions.
 func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, stable bool,
 	each func(*record) error) (next int64, err error) {
 	coming := p.AbortedTransactions

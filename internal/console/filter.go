@@ -9,14 +9,14 @@ import (
 	"github.com/kbroker/kbroker/internal/base/jsontext"
 )
 
-// needle is a text that is looked for, in any case. "0x00ff" also finds those bytes.
+// needle is a case-insensitive search text. "0x00ff" also matches those bytes.
 type needle struct {
 	// forms are the text in lower case, with and without a space after the colons of JSON.
 	forms  [][]byte
 	binary []byte
 }
 
-// newNeedle returns nil for an empty text, which finds everything.
+// newNeedle returns nil for an empty text, which matches everything.
 func newNeedle(text string) *needle {
 	if text = strings.TrimSpace(text); text == "" {
 		return nil
@@ -54,7 +54,7 @@ func (n *needle) inContent(c content) bool {
 	return n.in(c.raw) || c.readable() != nil && n.in(c.readable())
 }
 
-// recordFilter says which records are wanted. All that is given has to hold.
+// recordFilter selects records. All conditions that are set must match.
 type recordFilter struct {
 	key, value *needle
 	// header is a part of a header's name or value. With NAME=VALUE, headerName is the whole name.
@@ -86,7 +86,7 @@ func (f *recordFilter) wantsHeaders(r *record) bool {
 	return false
 }
 
-// wanted returns the key and value of a record, and whether f wants it.
+// wanted returns the key and value of a record, and whether it matches f.
 func (c *call) wanted(f *recordFilter, r *record) (key, value content, ok bool) {
 	if !f.wantsHeaders(r) {
 		return key, value, false

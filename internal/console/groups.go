@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// trendSamples is how many samples of its lag a group has in a list, and rowTopics how many of its topics.
+	// trendSamples is the number of lag samples per group in a list, and rowTopics the number of its topics.
 	trendSamples = 36
 	rowTopics    = 3
 	// maxMembers is how many members of a group are shown.
@@ -26,11 +26,11 @@ type groupRow struct {
 	Lag         int64    `json:"lag"`
 	StillMillis int64    `json:"stillMillis,omitempty"`
 	Samples     []sample `json:"samples,omitempty"`
-	// whole says that no topic was left out.
+	// whole is set if no topic was omitted.
 	whole bool
 }
 
-// row sums up a group's progress in the topics that count.
+// row summarizes a group's progress in the selected topics.
 func (g *group) row(counts func(topic string) bool) groupRow {
 	row := groupRow{group: g, MemberCount: len(g.Members), Topics: []string{}, whole: true}
 	counted := false
@@ -57,11 +57,11 @@ func (c *call) listGroups() (any, error) {
 
 type groupPage struct {
 	list[groupRow]
-	// Still counts the groups that stand still, whether they match the search or not.
+	// Still counts the stalled groups, whether or not they match the search.
 	Still int `json:"still"`
 }
 
-func (c *call) groupList(s *survey, groups []*group, counts func(topic string) bool) groupPage {
+func (c *call) groupList(s *groupSnapshot, groups []*group, counts func(topic string) bool) groupPage {
 	words, still := c.search(), 0
 	var rows []groupRow
 	for _, g := range groups {
@@ -91,7 +91,7 @@ func (c *call) groupList(s *survey, groups []*group, counts func(topic string) b
 	for i := range page.Rows {
 		row := &page.Rows[i]
 		row.Topics = row.Topics[:min(len(row.Topics), rowTopics)]
-		if samples := s.samples[row.Name]; row.whole { // the samples are of all topics
+		if samples := s.samples[row.Name]; row.whole { // the samples cover all topics
 			row.Samples = samples[max(0, len(samples)-trendSamples):]
 		}
 	}
@@ -108,7 +108,7 @@ func (c *call) group(op kmsg.ACLOperation) (*group, error) {
 	return c.oneGroup(c.ctx, name)
 }
 
-// showGroup shows a group as it is now. The partitions in which it stands still come first.
+// showGroup returns a group's current state, with its stalled partitions first.
 func (c *call) showGroup() (any, error) {
 	g, err := c.group(kmsg.ACLOperationDescribe)
 	if err != nil {

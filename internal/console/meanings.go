@@ -6,11 +6,11 @@ import (
 	"github.com/kbroker/kbroker/internal/control/message"
 )
 
-// errorWords is one of Kafka's errors, for people.
+// errorWords describes a Kafka error for display.
 type errorWords struct {
 	Name    string `json:"name"`
 	Meaning string `json:"meaning"`
-	// Retriable says that clients try again by themselves.
+	// Retriable is set if clients retry automatically.
 	Retriable bool `json:"retriable"`
 }
 
@@ -19,7 +19,7 @@ func explain(name string) errorWords {
 	return errorWords{name, meaning(code), code != 0 && kerr.TypedErrorForCode(code).Retriable}
 }
 
-// meaning says what an error means: in our words for those that people meet often, else in Kafka's.
+// meaning explains an error: with a custom text for common errors, and otherwise with Kafka's.
 func meaning(code int16) string {
 	switch e := kerr.TypedErrorForCode(code); e {
 	case nil:

@@ -9,22 +9,22 @@ import (
 )
 
 const (
-	// A lane reads firstWindow offsets, then twice as many each time, while they have less than windowBytes.
+	// A lane reads firstWindow offsets, then doubles that while a window has less than windowBytes.
 	firstWindow = 4
 	windowBytes = 4 << 20
-	// recordOverhead is what a record counts in a window beside its key and value.
+	// recordOverhead is what a record counts in a window besides its key and value.
 	recordOverhead = 16
-	// laneReaders is how many partitions are read at a time when a merge begins.
+	// laneReaders is how many partitions are read concurrently when a merge starts.
 	laneReaders = 4
 )
 
 // scanner is kafka.scan.
 type scanner func(ctx context.Context, id partitionID, s span, each func(*record) error) error
 
-// merge puts the records of several partitions into the order of their times. Each partition keeps its own order.
+// merge orders the records of several partitions by timestamp. Each partition keeps its own order.
 type merge struct {
 	scan scanner
-	// pick returns the row of a record; nil if it isn't wanted.
+	// pick returns the row for a record, or nil if it does not match.
 	pick     func(*record) *recordRow
 	backward bool
 	limit    int
@@ -34,16 +34,16 @@ type merge struct {
 // lane is one partition of a merge.
 type lane struct {
 	id partitionID
-	// left is what the merge hasn't passed yet, and unread what isn't in steps either.
+	// left is the range that the merge has not passed yet. unread is the part of it that is not in steps.
 	left, unread span
 	steps        []step
 	window       int64
 }
 
-// step is a record that is wanted, or the end of a window. That one keeps the other lanes from running ahead.
+// step is a matching record or the end of a window. The latter keeps the other lanes from running ahead.
 type step struct {
 	millis int64
-	// edge is where the rest of the lane begins after this step.
+	// edge is where the rest of the lane starts after this step.
 	edge int64
 	row  *recordRow
 }
@@ -52,7 +52,7 @@ func newLane(id partitionID, s span) *lane {
 	return &lane{id: id, left: s, unread: s, window: firstWindow}
 }
 
-// run returns the next rows. Once it has made progress, it ends at the deadline; the lanes say what is left.
+// run returns the next rows. Once it has made progress, it stops at the deadline; the lanes record what remains.
 func (m *merge) run(ctx context.Context, deadline time.Time) ([]*recordRow, error) {
 	var first errgroup.Group
 	first.SetLimit(laneReaders)
@@ -95,7 +95,7 @@ func (m *merge) run(ctx context.Context, deadline time.Time) ([]*recordRow, erro
 	return rows, nil
 }
 
-// pass takes from s what the merge has behind it at edge.
+// pass removes from s the offsets that the merge has passed at edge.
 func (m *merge) pass(s *span, edge int64) {
 	if m.backward {
 		s.end = edge
@@ -145,7 +145,7 @@ func (m *merge) readForward(ctx context.Context, l *lane) error {
 	return err
 }
 
-// readBackward reads the last offsets of a lane. Logs can only be read forward, so it has to guess how many.
+// readBackward reads the last offsets of a lane. Logs can only be read forward, so it must estimate how many.
 func (m *merge) readBackward(ctx context.Context, l *lane) error {
 	window := span{max(l.unread.start, l.unread.end-l.window), l.unread.end}
 	var found []step

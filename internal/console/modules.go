@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// joinedModules are a module and all that it imports, as one script that stands in the page. That saves a first visit
-// a request for each module of the first view.
+// joinedModules is a module and all its imports, bundled into one inline script. That saves a first visit one request
+// for each module of the first view.
 //
-// Each becomes a function that returns its exports. That works for the forms of import and export below, without
-// renaming ("a as b"), and for modules that don't import each other in a circle.
+// Each module becomes a function that returns its exports. That works for the forms of import and export below, without
+// renaming ("a as b") and without import cycles.
 type joinedModules struct {
 	script string
-	// standIns are served in the place of the joined files, so that other modules get the page's instance of each.
+	// standIns are served in place of the bundled files, so that other modules get the page's instance of each.
 	standIns map[string]string
 }
 

@@ -19,18 +19,19 @@ import (
 //go:embed page
 var files embed.FS
 
-// firstAnswersTime is how long the page waits for the answers that it comes with. Else it asks for them.
+// firstAnswersTime is how long the server waits for the responses that it inlines. The page requests any that are
+// missing.
 const firstAnswersTime = 200 * time.Millisecond
 
-// page is index.html as it is served.
+// page is index.html as served.
 type page struct {
-	// html has the style sheet and the first view's modules in it, and names the other files below ui/<tag>/.
+	// html inlines the style sheet and the first view's modules, and references the other files under ui/<tag>/.
 	html    string
 	modules joinedModules
-	// tag changes with any file, so that browsers may keep the files for good.
+	// tag changes with any file, so that browsers may cache the files indefinitely.
 	tag string
 	// policy lets the page load its own files and call this server, and nothing else. With Trusted Types, browsers
-	// refuse every way of making HTML from a string.
+	// reject every way of creating HTML from a string.
 	policy string
 }
 
@@ -64,14 +65,14 @@ func hashSource(text string) string {
 	return "'sha256-" + base64.StdEncoding.EncodeToString(hash[:]) + "'"
 }
 
-// servePage serves the page. Its addresses are relative, so that it works at / and /ui, and below a proxy's path.
+// servePage serves the page. Its URLs are relative, so that it works at / and /ui, and below a proxy's path.
 func (c *Console) servePage(mux *http.ServeMux, p *page) {
 	mux.HandleFunc("GET /ui", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		// Writing fails only if the browser has gone. It reads the page while the answers are made.
+		// Writing fails only if the browser has disconnected. It parses the page while the responses are computed.
 		fmt.Fprint(w, p.html)
 		_ = http.NewResponseController(w).Flush()
-		answers, _ := json.Marshal(c.firstAnswers(r)) // it escapes <, so no text can end the element
+		answers, _ := json.Marshal(c.firstAnswers(r)) // it escapes <, so no text can close the element
 		fmt.Fprintf(w, "<script type=\"application/json\" id=\"answers\">%s</script>\n", answers)
 	})
 	mux.HandleFunc("GET /ui/{$}", func(w http.ResponseWriter, _ *http.Request) {
@@ -81,8 +82,8 @@ func (c *Console) servePage(mux *http.ServeMux, p *page) {
 	mux.HandleFunc("GET /ui/{tag}/{file}", p.serveFile)
 }
 
-// firstAnswers makes the calls of the first view, which saves the page two round trips. They start no survey of the
-// groups: on a small machine it would take the processor from the browser.
+// firstAnswers runs the calls of the first view, which saves two round trips. They do not sample the groups, because on
+// a small machine that would take CPU from the browser.
 func (c *Console) firstAnswers(r *http.Request) map[string]any {
 	answers := map[string]any{}
 	s := c.currentSession()
@@ -100,7 +101,7 @@ func (c *Console) firstAnswers(r *http.Request) map[string]any {
 	return answers
 }
 
-// serveFile also answers for the tag of another version, whose page may be open during an upgrade.
+// serveFile also accepts the tag of another version, whose page may be open during an upgrade.
 func (p *page) serveFile(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	content, err := files.ReadFile("page/" + name)
@@ -118,7 +119,7 @@ func (p *page) serveFile(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
 }
 
-// mediaType doesn't ask the system: some Windows machines call scripts text/plain, and browsers then refuse them.
+// mediaType does not use the system's table: some Windows machines map scripts to text/plain, which browsers reject.
 func mediaType(name string) string {
 	switch path.Ext(name) {
 	case ".js":

@@ -16,12 +16,13 @@ import (
 const (
 	// shownRecords is how many records an opened request shows.
 	shownRecords = 10
-	// rowNames is how many topics and groups are named of a request.
+	// rowNames is how many topics and groups a request's row lists.
 	rowNames = 5
 )
 
-// maySteer returns an error unless the control API is on and lets the caller in. Requests show what all clients do.
-func (c *call) maySteer() error {
+// mayInspect returns an error unless the control API is enabled and the caller may use it. Requests reveal what all
+// clients do.
+func (c *call) mayInspect() error {
 	if c.cfg.Journal == nil {
 		return refuse(http.StatusNotFound, "requests are only recorded if the control API is enabled (--control=on)")
 	}
@@ -32,7 +33,7 @@ func (c *call) maySteer() error {
 }
 
 func (c *call) requests(f journal.Filter) (iter.Seq[journal.Entry], error) {
-	if err := c.maySteer(); err != nil {
+	if err := c.mayInspect(); err != nil {
 		return nil, err
 	}
 	img := c.Image()
@@ -64,13 +65,13 @@ func describeRequest(e journal.Entry, records int) requestRow {
 	return row
 }
 
-// polls reports whether clients send a request all the time, also while nothing happens.
+// polls reports whether clients send a request continuously, even when idle.
 func polls(e journal.Entry) bool {
 	return e.Frequent && e.Key != int16(kmsg.Produce) && e.Key != int16(kmsg.ShareAcknowledge)
 }
 
-// listRequests returns the newest requests with numbers between the parameters after and before, without their bodies.
-// Fetches and heartbeats that went well are left out, unless they are asked for.
+// listRequests returns the latest requests with numbers between the parameters after and before, without their bodies.
+// Successful fetches and heartbeats are omitted unless they are requested.
 func (c *call) listRequests() (any, error) {
 	f := journal.Filter{API: c.query.Get("api"), ClientID: c.query.Get("client"), Topic: c.query.Get("topic"),
 		Group: c.query.Get("group")}
@@ -83,7 +84,7 @@ func (c *call) listRequests() (any, error) {
 	words, failedOnly, withPolls := c.search(), c.query.Get("failed") != "", c.query.Get("polls") != "" || f.API != ""
 	found := struct {
 		Rows []requestRow `json:"rows"`
-		// More says that there are older ones. Newest is the number of the journal's newest request.
+		// More is set if there are older requests. Newest is the number of the journal's latest request.
 		More    bool   `json:"more"`
 		Newest  uint64 `json:"newest"`
 		Session string `json:"session"`
@@ -130,7 +131,7 @@ func (c *call) showRequest() (any, error) {
 		return struct {
 			requestRow
 			Explained []errorWords `json:"explained"`
-			// About says what a fault for this API can name.
+			// About lists what a fault for this API can select by.
 			About []string `json:"about"`
 		}{row, explained, append([]string{}, message.About(kmsg.RequestForKey(e.Key))...)}, nil
 	}
@@ -138,7 +139,7 @@ func (c *call) showRequest() (any, error) {
 }
 
 func (c *call) listClients() (any, error) {
-	if err := c.maySteer(); err != nil {
+	if err := c.mayInspect(); err != nil {
 		return nil, err
 	}
 	words := c.search()

@@ -30,14 +30,14 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 	var headers []serde.Header
 	for name, value := range r.headers.All() {
 		if string(name) == part.HeaderKey() {
-			headers = append(headers[:0], serde.Header{Key: part.HeaderKey(), Value: value}) // the last one counts
+			headers = append(headers[:0], serde.Header{Key: part.HeaderKey(), Value: value}) // the last one wins
 		}
 	}
 	d, err := c.codec.Decode(c.ctx, r.Topic, part, raw, headers)
 	switch {
 	case err == nil:
 		return content{raw: raw, decoded: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name}}
-	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil: // small numbers begin with zeros, too
+	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil: // small numbers also start with zeros
 		return content{raw: raw}
 	case errors.Is(err, serde.ErrNotFound):
 		return content{raw: raw, note: "It appears to start with a schema ID, but cannot be decoded: " + err.Error()}
@@ -78,8 +78,8 @@ type subjectRow struct {
 	Topic string `json:"topic,omitempty"`
 }
 
-// listSubjects lists subjects with their newest versions, which the registry shows to everybody who may come in. The
-// page asks the registry itself for the rest.
+// listSubjects lists subjects with their latest versions, which every authenticated caller may see. The page requests
+// the rest from the registry itself.
 func (c *call) listSubjects() (any, error) {
 	if c.cfg.Registry == nil {
 		return nil, refuse(http.StatusNotFound, "%v", errNoRegistry)
@@ -106,7 +106,7 @@ func (c *call) listSubjects() (any, error) {
 	return page, err
 }
 
-// allContexts is the prefix that all subjects have.
+// allContexts is the prefix that matches all subjects.
 const allContexts = ":*:"
 
 func (c *call) topicOf(subject string) string {

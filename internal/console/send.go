@@ -14,14 +14,14 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// entered is a key, a value or a header's value as it was typed.
+// entered is a key, value or header value as typed.
 type entered struct {
 	Form, Text string
 	// Subject has the schema, for the form schema. Message is a Protobuf message; the first by default.
 	Subject, Message string
 }
 
-// bytes returns what was meant. before is what the record had that is sent again.
+// bytes returns the bytes to produce. before has the bytes of the record that is being sent again.
 func (e entered) bytes(before []byte) ([]byte, error) {
 	switch e.Form {
 	case asNull, "":
@@ -53,16 +53,17 @@ func (e entered) bytes(before []byte) ([]byte, error) {
 
 // newRecord is a record that the page sends.
 type newRecord struct {
-	// Partition is nil if the key decides.
+	// Partition is nil if the key determines it.
 	Partition  *int32
 	Key, Value entered
 	Headers    []struct {
 		Name  string
 		Value entered
-		// Before is the number of the header, in the record that is sent again, that this one is a copy of.
+		// Before is the index of the original header in the record that is being sent again.
 		Before *int
 	}
-	// Again names the record that is sent again. Its bytes don't pass through the page, so they stay as they are.
+	// Again identifies the record that is being sent again. Its bytes do not pass through the page, so they are
+	// unchanged.
 	Again *struct {
 		partitionID
 		Offset int64
@@ -102,7 +103,7 @@ func (c *call) sendRecord() (any, error) {
 		n = *in.Partition
 	case key == nil:
 		n = int32(c.keyless.Add(1) % uint32(len(t.Partitions)))
-	default: // as Java's clients choose
+	default: // the same partitioning as the Java client
 		n = int32(kgo.StickyKeyPartitioner(nil).ForTopic(t.Name).Partition(&kgo.Record{Key: key}, len(t.Partitions)))
 	}
 	id, err := partitionOf(t, n)
@@ -132,7 +133,7 @@ func (in *newRecord) headers(before *record) (headers []batch.RecordHeader, err 
 		}
 		headers = append(headers, batch.RecordHeader{Key: h.Name, Value: value})
 	}
-	return append(headers, had[min(len(had), maxHeaders):]...), nil // the page doesn't know of these
+	return append(headers, had[min(len(had), maxHeaders):]...), nil // the page does not show these
 }
 
 // produce appends a batch, and returns its offset once it is committed.

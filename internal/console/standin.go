@@ -11,27 +11,28 @@ import (
 )
 
 const (
-	// returnTime is how long evicted members are waited for. Clients send a heartbeat each 3 seconds by default.
+	// returnTime is how long to wait for evicted members. By default, clients send a heartbeat every 3 seconds.
 	returnTime = 10 * time.Second
-	// standInBeat is the time between the stand-in's heartbeats, by which it learns that a member is back.
+	// standInBeat is the stand-in's heartbeat interval, which determines how soon it notices that a member has
+	// rejoined.
 	standInBeat = 50 * time.Millisecond
 )
 
-// cooperative reports whether the members of a group keep their partitions while they join again.
+// cooperative reports whether the members of a group keep their partitions while they rejoin.
 func (g *group) cooperative() bool {
 	return g.Type == classicGroup && len(g.Members) > 0 && strings.Contains(g.Assignor, "cooperative")
 }
 
 // standIn is the console as a member of a cooperative group whose members it has evicted.
 //
-// Such a member may come back as if it still had its partitions. If it gets them again, it never asks for the offsets,
-// and commits its own position over them; franz-go does that when a commit learns of the eviction before a heartbeat.
-// So the stand-in leads the group and assigns nothing, until all have given their partitions up.
+// Such a member may rejoin as if it still had its partitions. If it gets them again, it never fetches the offsets, and
+// commits its own position over them; franz-go does that when a commit learns of the eviction before a heartbeat. So
+// the stand-in leads the group and assigns nothing, until all have released their partitions.
 type standIn struct {
 	*call
 	group *group
 	id    string
-	// generation is the last that it has led; noGeneration before the first.
+	// generation is the last one that it led; noGeneration before the first.
 	generation int32
 }
 
@@ -39,7 +40,7 @@ type standIn struct {
 func (c *call) commitAsStandIn(g *group, moves []move) (code int16, absent int, err error) {
 	s := &standIn{call: c, group: g, generation: noGeneration}
 	absent = s.takePartitions()
-	if s.generation == noGeneration { // the group's settings don't let it in
+	if s.generation == noGeneration { // the group's settings reject the stand-in
 		s.resign()
 		code, err = c.commitOffsets(g, "", noGeneration, moves)
 		return code, absent, err
@@ -49,8 +50,8 @@ func (c *call) commitAsStandIn(g *group, moves []move) (code int16, absent int, 
 	return code, absent, err
 }
 
-// takePartitions leads the group until all members are back without partitions, or for returnTime. It returns how many
-// aren't.
+// takePartitions leads the group until all members have rejoined without partitions, or for returnTime. It returns how
+// many have not.
 func (s *standIn) takePartitions() (absent int) {
 	wait, cancel := context.WithTimeout(s.ctx, returnTime)
 	defer cancel()
@@ -81,7 +82,7 @@ func ownsPartitions(m kmsg.ConsumerMemberMetadata) bool {
 	return false
 }
 
-// lead makes a generation in which nobody has a partition, and returns its members.
+// lead creates a generation in which no member has a partition, and returns its members.
 func (s *standIn) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, error) {
 	subscription, nothing := kmsg.ConsumerMemberMetadata{Version: 1}, kmsg.ConsumerMemberAssignment{Version: 1}
 	millis := int32(returnTime.Milliseconds())
@@ -99,7 +100,7 @@ func (s *standIn) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, er
 			continue
 		case joined.ErrorCode != 0:
 			return nil, refusal(joined.ErrorCode, nil)
-		case joined.LeaderID != s.id: // a member was back first
+		case joined.LeaderID != s.id: // a member rejoined first
 			if err := s.evict(s.group, []*member{{ID: joined.LeaderID}}); err != nil {
 				return nil, err
 			}
@@ -121,7 +122,7 @@ func (s *standIn) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, er
 	return nil, wait.Err()
 }
 
-// awaitRebalance returns when a heartbeat fails, or wait ends.
+// awaitRebalance returns when a heartbeat fails or wait is done.
 func (s *standIn) awaitRebalance(wait context.Context) {
 	for {
 		select {
@@ -137,7 +138,7 @@ func (s *standIn) awaitRebalance(wait context.Context) {
 	}
 }
 
-// resign leaves the group, also if the page has gone. If that fails, the stand-in's session ends by itself.
+// resign leaves the group, even if the browser has disconnected. If that fails, the stand-in's session times out.
 func (s *standIn) resign() {
 	_, _ = s.leave(s.Context(), s.group, &member{ID: s.id})
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// readersTime is how long the list of topics waits for the first survey of groups. Else its next look has them.
+// readersTime is how long the topic list waits for the first snapshot of groups. Otherwise its next refresh shows them.
 const readersTime = 10 * time.Millisecond
 
 // maxNameBytes is Kafka's limit for the name of a topic.
 const maxNameBytes = 249
 
-// unknown stands for a figure that a broker didn't tell.
+// unknown represents a figure that a broker did not report.
 const unknown = -1
 
-// add adds figures, of which any may be unknown.
+// add adds figures, any of which may be unknown.
 func add(a, b int64) int64 {
 	if a == unknown || b == unknown {
 		return unknown
@@ -38,7 +38,7 @@ type topicRow struct {
 	Replicas   int    `json:"replicas"`
 	// Troubled counts the partitions without a leader, or with a replica out of sync.
 	Troubled int `json:"troubled,omitempty"`
-	// Records counts offsets, so also those of markers and of records that compaction has removed.
+	// Records counts offsets, including those of markers and of records that compaction has removed.
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`
 	// Readers counts the groups that read the topic, and Lag is that of the slowest.
@@ -100,7 +100,7 @@ func (c *call) sumUp(t *metadata.TopicInfo, f figures) topicRow {
 	return row
 }
 
-// internal reports whether the brokers keep a topic for themselves.
+// internal reports whether a topic is internal.
 func (c *call) internal(topic string) bool {
 	return metadata.IsInternalTopic(topic) || c.cfg.Registry != nil && topic == c.cfg.SchemaTopic
 }
@@ -130,7 +130,7 @@ func (c *call) listTopics() (any, error) {
 	return pageOf(c, rows), nil
 }
 
-// findTopics returns the names of the topics that the caller searches and may see.
+// findTopics returns the names of the topics that match the search and that the caller may see.
 func (c *call) findTopics(img *metadata.Image) []string {
 	words, withInternal := c.search(), c.query.Get("internal") != ""
 	return slices.DeleteFunc(slices.Clone(img.TopicNames()), func(name string) bool {
@@ -154,13 +154,13 @@ func topicsNamed(img *metadata.Image, names []string) []*metadata.TopicInfo {
 	return topics
 }
 
-func (c *call) topicPage(img *metadata.Image, names []string, s *survey) list[topicRow] {
+func (c *call) topicPage(img *metadata.Image, names []string, s *groupSnapshot) list[topicRow] {
 	page := pageOf(c, names)
 	return list[topicRow]{Rows: c.topicRows(img, page.Rows, s), Total: page.Total, Skip: page.Skip}
 }
 
-// topicRows describes topics, with the readers that s knows.
-func (c *call) topicRows(img *metadata.Image, names []string, s *survey) []topicRow {
+// topicRows describes topics, with their consumer groups from s.
+func (c *call) topicRows(img *metadata.Image, names []string, s *groupSnapshot) []topicRow {
 	topics := topicsNamed(img, names)
 	f := c.measure(topics...)
 	rows := make([]topicRow, len(topics))
@@ -232,7 +232,7 @@ func (c *call) createTopic() (any, error) {
 	return done{}, refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
-// ownTopic is topic for changes that would damage what the brokers keep for themselves.
+// ownTopic is topic for changes that must not be applied to internal topics.
 func (c *call) ownTopic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 	t, err := c.topic(op)
 	if err == nil && c.internal(t.Name) {
@@ -309,12 +309,12 @@ func (c *call) emptyTopic() (any, error) {
 type settingRow struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
-	// Own says that the topic has this value of its own.
+	// Own is set if the topic overrides the default.
 	Own bool   `json:"own"`
 	Doc string `json:"doc"`
 }
 
-// rank puts a topic's own settings first, then those that people look for most.
+// rank puts a topic's overrides first, then the most commonly used settings.
 func (s settingRow) rank() int {
 	if s.Own {
 		return 0
@@ -356,7 +356,7 @@ func orEmpty(s *string) string {
 	return *s
 }
 
-// changeSetting gives a topic a setting. Without a value, the topic has the default again.
+// changeSetting sets a topic setting. Without a value, it restores the default.
 func (c *call) changeSetting() (any, error) {
 	t, err := c.topic(kmsg.ACLOperationAlterConfigs)
 	if err != nil {

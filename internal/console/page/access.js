@@ -1,4 +1,4 @@
-// Users, and what they may do.
+// Users and ACLs.
 
 import { get } from "./api.js";
 import { badge, h, muted, notice, patch } from "./dom.js";

@@ -3,10 +3,10 @@
 /** @typedef {Record<string, string | number | null | undefined>} Query */
 /** @template T @typedef {{rows: T[], total: number, skip: number, problems?: string[]}} List */
 
-/** How long a call may take. The broker gives up after 30 seconds. */
+/** The timeout of a call. The broker's own is 30 seconds. */
 const callMillis = 40_000;
 
-/** A call that failed. Its status is 0 if the broker is away, or not ready. */
+/** A call that failed. Its status is 0 if the broker is unreachable or not ready. */
 export class Failure extends Error {
   /** @param {string} message @param {number} status */
   constructor(message, status) {
@@ -57,7 +57,7 @@ export async function call(method, path, body, { signal, parse = JSON.parse } = 
     const said = JSON.parse(text);
     text = said.error ?? said.message ?? text;
   } catch {
-    away ||= answer.status === 502 || answer.status === 504; // a proxy says so; any other text is the reason
+    away ||= answer.status === 502 || answer.status === 504; // this text comes from a proxy; any other text is the reason
   }
   throw new Failure(text.trim().slice(0, 2000) || answer.statusText, away ? 0 : answer.status);
 }

@@ -1,4 +1,4 @@
-// The frame of the console: which view is shown, what the broker offers, whether it answers, and the keys.
+// The frame of the console: routing, the broker's features, its connection state, and keyboard shortcuts.
 
 import { get, isAway, reason } from "./api.js";
 import { badge, button, byId, find, h, icon, notice, patch } from "./dom.js";
@@ -24,13 +24,13 @@ const views = [
   { id: "tests", label: "Tests", all: () => import("./tests.js"), needs: "tests" },
 ];
 
-/** How often the broker is asked whether it is there: while it is, while it isn't, and in a hidden tab. */
+/** Polling intervals: while the broker is up, while it is down, and in a hidden tab. */
 const beatMillis = { here: 3000, away: 500, hidden: 30_000 };
 
 /** @type {Page | undefined} */
 let page;
 let away = false;
-/** How often in a row the broker hasn't answered. Once may be a reset, which takes a moment. */
+/** The number of consecutive failed polls. A single one may be caused by a reset. */
 let misses = 0;
 let beat = 0;
 
@@ -70,7 +70,7 @@ async function route() {
     find(`tbody .open[href="${CSS.escape(row)}"]`)?.focus({ preventScroll: true });
 }
 
-/** Notes the place in the history's entry, for Back and for a reload. */
+/** Saves the position in the history entry, for Back and for a reload. */
 function keepPlace() {
   history.replaceState({ scrolled: scrollY, row: document.activeElement?.getAttribute("href") }, "");
 }
@@ -130,7 +130,7 @@ async function askBroker() {
 }
 
 /**
- * The keys that work everywhere: / searches, the arrows move through a list, Escape goes back a step.
+ * Global shortcuts: / searches, the arrows move through a list, Escape goes back a step.
  * @param {KeyboardEvent} event
  */
 function pressKey(event) {
@@ -176,14 +176,14 @@ function switchTheme() {
   try {
     localStorage.setItem("kbroker.theme", style.colorScheme);
   } catch {
-    /* then it lasts until the next reload */
+    /* the choice then lasts until the next reload */
   }
 }
 
 try {
   document.documentElement.style.colorScheme = localStorage.getItem("kbroker.theme") ?? "";
 } catch {
-  /* the browser keeps nothing for this site */
+  /* storage is disabled for this site */
 }
 history.scrollRestoration = "manual";
 addEventListener("hashchange", route);
@@ -196,5 +196,5 @@ if (about.session) {
   await painted();
 }
 await askBroker();
-// The other views are fetched now, so that they open at once, also while the broker is away.
+// The other views are fetched now, so that they open immediately, even while the broker is down.
 setTimeout(() => Promise.allSettled(views.flatMap((v) => [v.all(), v.one?.()])), 200);

@@ -1,4 +1,4 @@
-// The cluster: its brokers, their disks, and what is in trouble.
+// The cluster: its brokers, their disks, and unhealthy partitions.
 
 import { call, get, reason } from "./api.js";
 import { badge, facts, h, muted, notice, patch } from "./dom.js";

@@ -5,7 +5,7 @@ import { duration, number } from "./format.js";
 
 /** @typedef {[millis: number, lag: number][]} Samples */
 
-/** A line in a list reaches the top only from this lag on, so that the usual few records don't look like trouble. */
+/** The minimum scale of a chart in a list, so that a normal small lag does not look like a problem. */
 const smallLag = 50;
 
 /** @param {Samples} samples @param {number} top */

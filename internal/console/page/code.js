@@ -1,11 +1,11 @@
-// Longer texts: JSON with colours, plain text, and hex. JSON is laid out as text, so no number loses a digit.
+// Longer texts: highlighted JSON, plain text, and hex. JSON is laid out as text, so no number loses a digit.
 
 import { h } from "./dom.js";
 
 const tokens = /"(?:[^"\\]|\\.)*"?|[{[]\s*[}\]]|[{}[\],:]|[^\s"{}[\],:]+/g;
-/** Characters that don't show, or that turn the text around them. */
+/** Invisible characters, and those that change the text direction. */
 const unseen = /([\u0080-\u00a0\u00ad\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff])/;
-/** Deeper levels are indented no further, and longer texts have no colours. */
+/** Deeper levels are indented no further, and longer texts are not highlighted. */
 const maxDepth = 24;
 const maxColoured = 40_000;
 

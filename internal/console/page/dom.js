@@ -1,4 +1,4 @@
-// Elements are made here and nowhere else. Strings become text, never HTML.
+// All elements are created here. Strings become text, never HTML.
 
 /** @typedef {Node | string | number | false | null | undefined} Leaf */
 /** @typedef {Leaf | Leaf[] | (Leaf | Leaf[])[]} Child */
@@ -45,8 +45,8 @@ export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(
 const keyOf = (node) => (node instanceof Element ? node.getAttribute("data-key") : null);
 
 /**
- * Gives parent these children, and keeps the nodes that it has where it can. So focus, selected text and a screen
- * reader's place outlast a refresh. Children with data-key are recognized wherever they stand.
+ * Sets the children of parent, reusing existing nodes where possible, so that focus, selection and a screen
+ * reader's position survive a refresh. Children with data-key are matched at any position.
  * @param {Element} parent @param {Child[]} children
  */
 export function patch(parent, ...children) {

@@ -6,7 +6,7 @@ import { table } from "./lists.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /**
- * What came since. take makes the source go on behind it.
+ * The new rows. take advances the source past them.
  * @template T
  * @typedef {{rows: T[], take: () => void, gap?: boolean, outdated?: boolean}} News
  */
@@ -23,7 +23,7 @@ import { table } from "./lists.js";
  */
 
 const pageRows = 50;
-/** How many rows stay while new ones come, and how many one can load. */
+/** How many rows are kept while new ones arrive, and how many the user can load. */
 const liveRows = 100;
 const maxRows = 500;
 
@@ -50,9 +50,9 @@ export function feed(page, filters, noun, shape, newSource, opened) {
   let rows = [];
   let query = "";
   let wanted = pageRows;
-  let loaded = false; // the source has answered
-  let waiting = false; // there are news, which aren't shown yet
-  let headless = false; // the first rows have made room for later ones
+  let loaded = false; // the source has responded
+  let waiting = false; // there are new rows that are not shown yet
+  let headless = false; // the first rows were dropped for later ones
 
   const searching = () => !loaded || (rows.length < wanted && source.hasMore());
   const reading = () =>

@@ -1,4 +1,4 @@
-// Numbers and times for people. A figure of -1 is one that no broker told.
+// Formatting of numbers and times. A figure of -1 is unknown.
 
 /** @param {number} n */
 export const number = (n) => (n < 0 ? "–" : String(n).replace(/\B(?=(\d{3})+$)/g, ","));

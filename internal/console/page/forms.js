@@ -1,4 +1,4 @@
-// Dialogs and their fields. A dialog says what will happen before it does.
+// Dialogs and their fields. A dialog describes an action before it runs.
 
 import { reason } from "./api.js";
 import { button, byId, find, h, notice, patch } from "./dom.js";
@@ -22,7 +22,7 @@ export async function copy(text) {
   try {
     await navigator.clipboard.writeText(text);
   } catch {
-    // browsers have that only for https and localhost
+    // browsers support it only for https and localhost
     const focused = /** @type {HTMLElement | null} */ (document.activeElement);
     const area = h("textarea", "unseen", text);
     (find("dialog[open]") ?? document.body).append(area);
@@ -65,7 +65,7 @@ export const select = (options, chosen = "", name) =>
   );
 
 /**
- * Gives a field suggestions, and returns the element that has to stand beside it.
+ * Adds suggestions to a field, and returns the element to insert next to it.
  * @param {HTMLElement} control
  * @param {Promise<string[]>} all
  */
@@ -79,7 +79,7 @@ export function suggest(control, all) {
         values.map((value) => h("option", { value })),
       ),
     () => {
-      /* one can type without them */
+      /* the field works without suggestions */
     },
   );
   return list;
@@ -114,7 +114,7 @@ export function dialog({ title, content, confirm, run, changed, danger, wide }) 
   };
   form.onsubmit = async (event) => {
     event.preventDefault();
-    if (submit.ariaDisabled) return; // a second click mustn't do it twice
+    if (submit.ariaDisabled) return; // a double click must not run it twice
     submit.ariaDisabled = "true";
     patch(problem);
     try {

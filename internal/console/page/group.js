@@ -1,4 +1,4 @@
-// One group: where it is, who is in it, and why it may stand still.
+// One group: its offsets, its members, and why it may be stalled.
 
 import { get, post, remove } from "./api.js";
 import { lagChart } from "./chart.js";

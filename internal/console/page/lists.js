@@ -1,4 +1,4 @@
-// Tables, and what stands around them: filters, tabs, pages, and the panel of an opened row.
+// Tables and their controls: filters, tabs, pages, and the panel of an opened row.
 
 import { isAway, reason } from "./api.js";
 import { button, find, h, icon, notice, patch } from "./dom.js";
@@ -75,7 +75,7 @@ function openRow(event) {
 }
 
 /**
- * A page of a list, with the way to the others.
+ * A page of a list, with links to the other pages.
  * @template T @param {Page} page @param {Table<T>} of @param {import("./api.js").List<T>} list
  */
 export function pagedTable(page, of, { rows, total, skip, problems = [] }, param = "skip") {
@@ -107,7 +107,7 @@ export function pagedTable(page, of, { rows, total, skip, problems = [] }, param
 }
 
 /**
- * A field that filters as one types. Enter opens the first row.
+ * A field that filters while the user types. Enter opens the first row.
  * @param {Page} page
  * @param {string} param
  * @param {string} label

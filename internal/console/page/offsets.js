@@ -1,4 +1,4 @@
-// The dialogs that move a group's offsets. They show the plan, and send exactly that.
+// The dialogs that reset a group's offsets. They show a preview and send exactly that.
 
 import { get, post, reason } from "./api.js";
 import { h, muted, notice, patch } from "./dom.js";

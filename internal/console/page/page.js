@@ -1,4 +1,4 @@
-// A Page is one view while it is shown. All that says where the person is stands in the address, behind the #.
+// A Page is one view while it is shown. All navigation state is in the URL fragment.
 
 import { isAway, reason, withQuery } from "./api.js";
 import { byId, h, notice, patch } from "./dom.js";
@@ -6,17 +6,17 @@ import { byId, h, notice, patch } from "./dom.js";
 /** @typedef {import("./api.js").Query} Query */
 /** @typedef {import("./dom.js").Child} Child */
 
-/** The answers that the page came with, by call. The broker leaves out what it can't say at once. */
+/** The responses that were inlined in the page, by call. The broker omits those that are slow. */
 export const firstAnswers = JSON.parse(byId("answers")?.textContent || "{}");
 
-/** A frame takes about this long from the page to the screen, on a machine that has no core to spare. */
+/** A frame takes about this long from the page to the screen, on a busy machine. */
 const frameMillis = 50;
 
-/** Resolves when the browser has shown what there is so far. A hidden tab shows nothing. */
+/** Resolves when the browser has painted the current content. A hidden tab does not paint. */
 export const painted = async () =>
   document.hidden || new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve, frameMillis)));
 
-/** What the broker says of itself and of the caller. */
+/** The broker's description of itself and of the caller. */
 export const about = {
   version: "",
   node: 0,
@@ -39,7 +39,7 @@ export const href = (view, name, query = {}) =>
 /** @param {string} view @param {string} name @param {Query} query @param {Child} label */
 export const link = (view, name, query = {}, label = name) => h("a", { href: href(view, name, query) }, label);
 
-/** Makes the view look again, because something was changed. */
+/** Refreshes the view after a change. */
 export const refresh = () => dispatchEvent(new Event("refresh"));
 
 export class Page {
@@ -50,7 +50,7 @@ export class Page {
   #alert = h("div", { role: "alert" });
   /** Where Escape leads. */
   up = "";
-  /** How many times longer than usual the page waits between two looks, because they cost the broker more. */
+  /** Multiplies the refresh interval for views that are expensive for the broker. */
   patience = 1;
   signal = this.#end.signal;
 
@@ -160,8 +160,8 @@ export class Page {
   }
 
   /**
-   * Calls work now, when one of the parameters changes, after a change, and again and again while the page is seen.
-   * The signal tells work that a later call has taken its place.
+   * Calls work now, when one of the parameters changes, after a change, and periodically while the page is visible.
+   * The signal tells work that a later call has replaced it.
    * @param {string[]} names @param {(signal: AbortSignal) => Promise<unknown>} work
    */
   load(names, work, everyMillis = 2000) {

@@ -76,7 +76,7 @@ export async function recordPanel(topic, id) {
 }
 
 /**
- * A key or value, in the forms that it has.
+ * A key or value, in its available formats.
  * @param {string} label
  * @param {Datum} d
  * @param {string} file Its bytes' address.

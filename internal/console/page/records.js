@@ -23,7 +23,7 @@ import { recordPanel } from "./record.js";
 
 const filters = ["from", "partition", "q", "key", "header"];
 
-/** How many partitions the menu has. The list of partitions leads to the others. */
+/** The number of partitions in the menu. The partition list links to the others. */
 const offeredPartitions = 2000;
 
 /** @param {Row} r */
@@ -209,7 +209,7 @@ function source(page, topic, problems) {
     async news(signal) {
       const found = await search({ after: ranges }, signal);
       const gap = newestFirst && found.left > 0;
-      const returned = Object.keys(found.ranges).some((p) => !ranges[p]); // its older records were never looked at
+      const returned = Object.keys(found.ranges).some((p) => !ranges[p]); // its older records were never searched
       return {
         rows: found.rows,
         gap,

@@ -1,4 +1,4 @@
-// What clients ask and what they are answered, and who they are.
+// Client requests with their responses, and the list of clients.
 
 import { call, get, withQuery } from "./api.js";
 import { jsonBlock } from "./code.js";
@@ -58,7 +58,7 @@ function requestList(page) {
       });
     },
     () => {
-      /* the list says what is wrong */
+      /* the list shows the error */
     },
   );
   const chips = h("div", "chips");

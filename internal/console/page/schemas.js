@@ -26,7 +26,7 @@ export function show(page) {
     ["q", "skip", "id"],
     async (signal) => {
       if (page.get("id")) {
-        // records know only the id
+        // records have only the ID
         /** @type {Subject[]} */
         const [used] = await call("GET", `registry/schemas/ids/${Number(page.get("id"))}/versions`, undefined, {
           signal,

@@ -1,4 +1,4 @@
-// The dialog that sends a record: a new one, or one that was opened, again.
+// The dialog that sends a record: a new one, or a copy of an opened one.
 
 import { get, post } from "./api.js";
 import { indented } from "./code.js";
@@ -11,7 +11,7 @@ import { about, link } from "./page.js";
 /** @typedef {import("./record.js").Opened} Opened */
 
 /**
- * The fields of a key or value. What isn't touched of a record that is sent again keeps its bytes.
+ * The fields of a key or value. When a record is sent again, unedited parts keep their bytes.
  * @param {"Key" | "Value"} label @param {string} topic @param {Datum} [was]
  */
 function partFields(label, topic, was) {
@@ -60,7 +60,7 @@ function partFields(label, topic, was) {
         changed();
       },
       () => {
-        /* then it is chosen by hand */
+        /* the user then selects it manually */
       },
     );
   }

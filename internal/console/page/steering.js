@@ -1,4 +1,4 @@
-// Calls of the control API, with the curl command and the line of Go that do the same.
+// Calls of the control API, with the equivalent curl command and Go code.
 
 import { address, call } from "./api.js";
 import { textBlock } from "./code.js";
@@ -33,7 +33,7 @@ const curl = ({ method, path, body }) =>
 /** @type {Record<string, string>} */
 const goUnits = { ms: "time.Millisecond", s: "time.Second", m: "time.Minute", h: "time.Hour", d: "24*time.Hour" };
 
-/** What fields for a length of time take: 500ms, 45s, 1h30m, 7d. */
+/** The syntax of duration fields: 500ms, 45s, 1h30m, 7d. */
 export const durationField = {
   pattern: "(\\d+(ms|s|m|h|d))+",
   title: "A duration, such as 500ms, 45s, 1h30m or 7d",

@@ -1,4 +1,4 @@
-// One subject: its versions, what each has changed, and a new one.
+// One subject: its versions, their differences, and a form to add one.
 
 import { call } from "./api.js";
 import { indented, jsonBlock, textBlock } from "./code.js";
@@ -12,7 +12,7 @@ import { about, href, link } from "./page.js";
  *   string, subject: string, version: number}[]}} Version
  */
 
-/** Versions with more lines than this aren't compared, and only so many versions are offered. */
+/** Versions with more lines than this are not compared, and only this many versions are offered. */
 const maxComparedLines = 2000;
 const shownVersions = 30;
 

@@ -1,4 +1,4 @@
-// What tests do to a broker, by hand: faults, the clock, snapshots and reset.
+// Manual access to the test controls: faults, the clock, snapshots and reset.
 
 import { call } from "./api.js";
 import { badge, button, h, muted, patch } from "./dom.js";

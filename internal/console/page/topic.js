@@ -1,4 +1,4 @@
-// One topic: its records, who reads it, its partitions and its settings.
+// One topic: its records, its consumer groups, its partitions and its settings.
 
 import { get, post, remove } from "./api.js";
 import { badge, button, facts, h, muted, patch } from "./dom.js";
@@ -119,7 +119,7 @@ const partitionTable = (page, t) =>
   );
 
 /**
- * What a number of milliseconds or bytes comes to; "" for other settings.
+ * A number of milliseconds or bytes in readable units; "" for other settings.
  * @param {string} name
  * @param {string} value
  */

@@ -12,7 +12,7 @@ import { about, firstAnswers, href, painted } from "./page.js";
  */
 
 const manyTopics = 1000;
-/** The first frame has only the rows that fit on the screen; asking for the window's height would cost a layout. */
+/** The first frame has only the rows that fit on the screen; reading the window's height would force a layout. */
 const rowPixels = 36;
 
 /** @param {Topic} t */
@@ -87,7 +87,7 @@ export function show(page) {
 }
 
 async function createTopic() {
-  const { dialog, field, input, select } = await import("./forms.js"); // the first view does without it
+  const { dialog, field, input, select } = await import("./forms.js"); // the first view does not need it
   const name = input("", { required: true, maxlength: 249 });
   const partitions = input("", { type: "number", min: 1, max: 10_000, placeholder: "Default" });
   const replicas = input("", { type: "number", min: 1, max: 1000, placeholder: "Default" });

@@ -50,7 +50,7 @@ func (p *parsedSchemas) added(e *entry) {
 }
 
 func (p *parsedSchemas) removed(e *entry) {
-	p.surveyed(e)
+	p.markScanned(e)
 	delete(p.young, e)
 	delete(p.old, e)
 	if e.forms != nil {
@@ -58,7 +58,7 @@ func (p *parsedSchemas) removed(e *entry) {
 	}
 }
 
-func (p *parsedSchemas) surveyed(e *entry) {
+func (p *parsedSchemas) markScanned(e *entry) {
 	if place := p.places[e]; place != nil {
 		p.unscanned.Remove(place)
 		delete(p.places, e)
@@ -165,7 +165,7 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.surveyed(e)
+	p.markScanned(e)
 	if e.forms == nil && (err == nil || len(e.References) == 0) { // its references may still arrive
 		if e.forms = f; err == nil && f.canonical != e.digest {
 			p.reprinted[f.canonical] = append(p.reprinted[f.canonical], e)

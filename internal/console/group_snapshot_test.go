@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-func TestSurvey_says_who_stands_still(t *testing.T) {
-	// at gives the committed offset and the end of a partition at each survey. They are 5 seconds apart.
+func TestGroupSnapshot_DetectsStalledGroups(t *testing.T) {
+	// at gives the committed offset and the end of a partition at each snapshot. They are 5 seconds apart.
 	for _, c := range []struct {
 		name             string
 		members, markers bool
@@ -22,7 +22,7 @@ func TestSurvey_says_who_stands_still(t *testing.T) {
 		{"began at the end of a quiet topic", true, false, func(int64) (int64, int64) { return unknown, 50 }, false, 50},
 		{"at the very first record", true, false, func(n int64) (int64, int64) { return unknown, 50 + n }, true, 59},
 	} {
-		s, now := &survey{}, time.Unix(1e9, 0)
+		s, now := &groupSnapshot{}, time.Unix(1e9, 0)
 		for n := range int64(10) {
 			committed, end := c.at(n)
 			next := max(committed, 0)
@@ -39,8 +39,8 @@ func TestSurvey_says_who_stands_still(t *testing.T) {
 	}
 }
 
-func TestSurvey_keeps_a_bounded_history_of_groups_that_exist(t *testing.T) {
-	s, now := &survey{}, time.Unix(1e9, 0)
+func TestGroupSnapshot_KeepsABoundedHistoryOfExistingGroups(t *testing.T) {
+	s, now := &groupSnapshot{}, time.Unix(1e9, 0)
 	look := func(after time.Duration, name string) {
 		now = now.Add(after)
 		s = s.followedBy(now, []*group{{Name: name}}, nil)

@@ -9,31 +9,32 @@ import (
 )
 
 const (
-	// freshTime is for how long lists are made from the same survey.
+	// freshTime is how long lists reuse the same snapshot.
 	freshTime = 1500 * time.Millisecond
-	// Lag is sampled each sampleTime, until watchTime after the page was last heard of. maxSamples are kept of a group.
+	// Lag is sampled every sampleTime, until watchTime after the page's last request. Each group keeps maxSamples.
 	sampleTime = 5 * time.Second
 	watchTime  = 5 * time.Minute
 	maxSamples = 120
-	// stillAfter is how long a group has to stay at a record until it is said to stand still. Clients commit each 5
-	// seconds by default.
-	stillAfter = 12 * time.Second
-	// A lag of up to maxMarkers may be only the markers of transactions. A survey looks into maxPeeks such partitions.
+	// stalledAfter is how long a group must stay at one offset to count as stalled. By default, clients commit every 5
+	// seconds.
+	stalledAfter = 12 * time.Second
+	// A lag of up to maxMarkers may consist only of transaction markers. A snapshot inspects up to maxPeeks such
+	// partitions.
 	maxMarkers = 8
 	maxPeeks   = 50
 )
 
-// survey is all groups at one moment, with what earlier surveys found. It doesn't change.
-type survey struct {
+// groupSnapshot is the state of all groups at one moment, with the history from earlier snapshots. It is immutable.
+type groupSnapshot struct {
 	began    time.Time
 	groups   []*group
 	readers  map[string][]*group // by topic
 	problems []string
-	samples  map[string][]sample // by group, the oldest first
+	samples  map[string][]sample // by group, oldest first
 	waits    map[place]wait
 }
 
-// sample is a time in ms, and a group's lag then.
+// sample is a time in milliseconds and a group's lag at that time.
 type sample [2]int64
 
 // place is a partition of a group.
@@ -42,34 +43,35 @@ type place struct {
 	partitionID
 }
 
-// wait is a group's stay before records that it hasn't read.
+// wait is a period during which a group has unread records and does not advance.
 type wait struct {
 	next, end int64
-	// firstEnd is the end of the partition when the wait began.
+	// firstEnd is the partition's end offset when the wait started.
 	firstEnd int64
 	since    time.Time
-	// peeked says that the offsets from next to end were looked at, and nothing that none of them is for consumers.
+	// peeked is set once the offsets from next to end were inspected. nothing is set if none of them is visible to
+	// consumers.
 	peeked, nothing bool
 }
 
-// surveyor looks at all groups: for lists, and again and again for the history of their lag.
-type surveyor struct {
+// groupSampler takes snapshots of all groups: on demand for lists, and periodically for the lag history.
+type groupSampler struct {
 	kafka *kafka
 	woken chan struct{}
 
 	mu       sync.Mutex
-	last     *survey
+	last     *groupSnapshot
 	next     chan struct{} // closed when last is replaced
-	outdated time.Time     // surveys that began before don't have the console's last change
+	outdated time.Time     // snapshots that started earlier miss the console's last change
 	watched  time.Time
 }
 
-func newSurveyor(k *kafka) *surveyor {
-	return &surveyor{kafka: k, woken: make(chan struct{}, 1), last: &survey{}, next: make(chan struct{})}
+func newGroupSampler(k *kafka) *groupSampler {
+	return &groupSampler{kafka: k, woken: make(chan struct{}, 1), last: &groupSnapshot{}, next: make(chan struct{})}
 }
 
-// run makes surveys until ctx ends.
-func (s *surveyor) run(ctx context.Context) {
+// run takes snapshots until ctx is done.
+func (s *groupSampler) run(ctx context.Context) {
 	var again <-chan time.Time
 	for {
 		select {
@@ -95,14 +97,14 @@ func (s *surveyor) run(ctx context.Context) {
 	}
 }
 
-func (s *surveyor) latest() *survey {
+func (s *groupSampler) latest() *groupSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last
 }
 
-// keepWatching says that somebody has the page open.
-func (s *surveyor) keepWatching() {
+// keepWatching records that the page is open.
+func (s *groupSampler) keepWatching() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.watched) >= watchTime {
@@ -111,15 +113,15 @@ func (s *surveyor) keepWatching() {
 	s.watched = time.Now()
 }
 
-// outdate says that the console has changed something.
-func (s *surveyor) outdate() {
+// outdate records that the console has changed something.
+func (s *groupSampler) outdate() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.outdated = time.Now()
 }
 
-// recent returns a fresh survey, or the last one if ctx ends first.
-func (s *surveyor) recent(ctx context.Context) *survey {
+// recent returns a fresh snapshot, or the last one if ctx is done first.
+func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 	s.mu.Lock()
 	oldest := time.Now().Add(-freshTime)
 	if s.outdated.After(oldest) {
@@ -144,12 +146,14 @@ func (s *surveyor) recent(ctx context.Context) *survey {
 	}
 }
 
-// followedBy returns the survey after s. nothingIn reports whether offsets have no record that consumers get.
-func (s *survey) followedBy(now time.Time, groups []*group, nothingIn func(partitionID, span) bool) *survey {
-	if now.Sub(s.began) > watchTime { // nobody knows what happened meanwhile
-		s = &survey{}
+// followedBy returns the snapshot after s. nothingIn reports whether an offset range has no records visible to
+// consumers.
+func (s *groupSnapshot) followedBy(now time.Time, groups []*group,
+	nothingIn func(partitionID, span) bool) *groupSnapshot {
+	if now.Sub(s.began) > watchTime { // the state in between is unknown
+		s = &groupSnapshot{}
 	}
-	made := &survey{began: now, groups: groups, readers: map[string][]*group{},
+	made := &groupSnapshot{began: now, groups: groups, readers: map[string][]*group{},
 		samples: make(map[string][]sample, len(groups)), waits: map[place]wait{}}
 	peeks := 0
 	for _, g := range groups {
@@ -165,7 +169,7 @@ func (s *survey) followedBy(now time.Time, groups []*group, nothingIn func(parti
 			if !known || w.next != p.Next || w.nothing && w.end != p.End {
 				w = wait{next: p.Next, firstEnd: p.End, since: now}
 			}
-			// A consumer that has never committed may have begun at the end. Only new records tell.
+			// A consumer that has never committed may have started at the end. Only new records reveal a stall.
 			if len(g.Members) == 0 || p.Committed == unknown && p.End == w.firstEnd {
 				w.since = now
 			}
@@ -176,7 +180,7 @@ func (s *survey) followedBy(now time.Time, groups []*group, nothingIn func(parti
 			made.waits[at] = w
 		}
 		made.judge(g, now)
-		// Only the surveyor appends, and only to the newest survey's samples, so they can share their memory.
+		// Only the sampler appends, and only to the latest snapshot's samples, so snapshots can share their memory.
 		samples := s.samples[g.Name]
 		lag := g.row(func(string) bool { return true }).Lag
 		if n := len(samples); lag != unknown && (n == 0 || now.UnixMilli()-samples[n-1][0] >= sampleTime.Milliseconds()) {
@@ -187,8 +191,8 @@ func (s *survey) followedBy(now time.Time, groups []*group, nothingIn func(parti
 	return made
 }
 
-// judge marks where a group stands still, and takes away lag that is no records.
-func (s *survey) judge(g *group, now time.Time) {
+// judge marks the stalled partitions of a group, and removes lag that contains no records.
+func (s *groupSnapshot) judge(g *group, now time.Time) {
 	for i := range g.Progress {
 		p := &g.Progress[i]
 		w, known := s.waits[place{g.Name, p.partitionID}]
@@ -198,7 +202,7 @@ func (s *survey) judge(g *group, now time.Time) {
 			if w.end == p.End {
 				p.Lag = 0
 			}
-		case len(g.Members) > 0 && now.Sub(w.since) >= stillAfter:
+		case len(g.Members) > 0 && now.Sub(w.since) >= stalledAfter:
 			p.StillMillis = now.Sub(w.since).Milliseconds()
 		}
 	}
