@@ -1,4 +1,4 @@
-// A broker follows another one and takes over, all from the page.
+// A broker mirrors another one and is promoted, all from the console.
 
 import { confirm, env, follow, inspect, post, press, sees } from "./browser.js";
 
@@ -14,11 +14,20 @@ export async function aMoveByALink(open) {
   await page.getByLabel("Source", { exact: true }).fill(env("SOURCE_ADDRESS"));
   await page.getByLabel("Forward writes").check();
   await press(page, "Follow");
-  await sees(page, "can't be a link's name", "dialog");
+  await sees(page, "is not a valid link name", "dialog");
   await inspect(page, "new-link");
   await page.getByLabel("Name").fill("move");
   await confirm(page, "Follow");
   await sees(page, "Following", "tbody");
+
+  await press(page, "Edit");
+  await page.getByLabel("Rate").fill("fast");
+  await press(page, "Save");
+  await sees(page, "must be a size", "dialog");
+  await page.getByLabel("Rate").fill("10MiB");
+  await confirm(page, "Save");
+  const { settings } = await (await fetch(`${here}/follow/move`)).json();
+  if (settings.bytesPerSecond !== 10 << 20) throw new Error(`the link has ${JSON.stringify(settings)}`);
 
   await press(page, "Pause");
   await confirm(page, "Pause");

@@ -1,5 +1,5 @@
-// A list that grows at both ends: by itself with what is new, and on request with more of what there is.
-// It stands still while somebody reads it.
+// A list that grows at both ends: automatically with new rows, and on request with older ones.
+// It pauses while the user reads it.
 
 import { button, find, h, patch } from "./dom.js";
 import { table } from "./lists.js";

@@ -46,7 +46,7 @@ func TestAvro_RefusesInvalidSchemas(t *testing.T) {
 		"'int' 'int'":                            "line 1, column 7",
 		"5":                                      "is not a type",
 		"'Nobody'":                               "neither in the schema nor in a reference",
-		"{'type':{'type':'int'}}":                "needs \"type\"",
+		"{'type':{'type':'int'}}":                "needs a \"type\"",
 		"{'type':'array'}":                       "needs \"items\"",
 		"{'type':'record','name':'R'}":           "fields",
 		"['int',['null']]":                       "another union",
