@@ -68,7 +68,8 @@ func TestRecords_are_encoded_and_decoded_by_schemas(t *testing.T) {
 	} {
 		s.want(test.schema, "schema add "+topic+" -")
 		s.want("{\"id\":7}\n\n", "produce "+topic+" --schema "+topic+test.flags)
-		s.refused("produce "+topic+` {"id":8} {"id":"x"} --schema `+topic+test.flags, "value 2", "doesn't fit "+topic)
+		s.refused("produce "+topic+` {"id":8} {"id":"x"} --schema `+topic+test.flags, "value 2",
+			"cannot be encoded for subject "+topic)
 		if written := b.Records(t, topic, 1); len(written) != 1 || string(written[0].Value[5:]) != test.payload {
 			t.Errorf("%s has %+v", topic, written)
 		}
@@ -91,15 +92,15 @@ func TestConsume_shows_bytes_with_the_reason_where_a_schema_does_not_fit(t *test
 	s, b := withRegistry(t, kbrokertest.Topic("orders", 1))
 	s.want(orderAvro, "schema add orders-value -")
 	b.ProduceText(t, "orders", "\x00\x00\x00\x00\x01\x80", "\x00\x00\x00\x00\x09\x80", "plain", "\x00\x00\x00\x00\x01\x02")
-	s.want("", "consume orders", "base64:AAAAAAGA (it does not match schema 1: ", "base64:AAAAAAmA (schema 9: ",
+	s.want("", "consume orders", `{"id":"<undecodable>"} (it does not match schema 1: `, "base64:AAAAAAmA (schema 9: ",
 		")\nplain\n{\"id\":1}\n")
-	s.want("", "consume orders --json", `"valueBase64":"AAAAAAGA","valueDecoded":{"schemaId":1,`, `"error":"it doesn't`)
+	s.want("", "consume orders --json", `"valueBase64":"AAAAAAGA","valueDecoded":{"schemaId":1,`, `"error":"it does not`)
 	s.prints("consume orders --bytes -n 1", "base64:AAAAAAGA\n")
 }
 
 func TestConsume_does_not_take_the_schemas_of_another_cluster(t *testing.T) {
 	local, b := withRegistry(t, kbrokertest.Flag("user", "alice:secret"))
-	local.refused("schema", "needs a login")
+	local.refused("schema", "requires credentials")
 	local.want(orderAvro, "schema add orders-value - --user alice:secret")
 	local.want("", `produce orders {"id":64} --schema orders-value --user alice:secret`)
 	local.prints("consume orders --user alice:secret", `{"id":64}`+"\n")
