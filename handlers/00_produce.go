@@ -13,22 +13,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Produce, v3 to v13 (v0 to v2 are advertised but refused: AV-03).
+// Produce, v3 to v13. Versions 0 to 2 are advertised, but accepted only under --kafka-version before 4.0 (AV-03).
 //
-// Each partition has one batch. Batches are appended at once, in the order of arrival. With acks -1, the answer waits
-// until the high watermark has passed all of them. With acks 0 there is no answer, and an error ends the connection.
+// Each partition has one batch. Batches are appended immediately, in arrival order. With acks=-1, the response waits
+// until the high watermark has passed all of them. With acks=0 there is no response, and an error closes the
+// connection.
 //
-//	v5   the log start offset          v8   the refused records, and a message
+//	v5   the log start offset          v8   the rejected records, and a message
 //	v9   flexible                      v10  the leader, if it is another broker (KIP-951)
 //	v13  topic ids instead of names
 
 // zstdSince is the first version whose clients know zstd (KIP-110).
 const zstdSince = 7
 
-// fewBatches is the number of batches in a request up to which no memory is allocated for their headers.
+// fewBatches is the number of batches per request up to which their headers stay on the stack.
 const fewBatches = 4
 
-// produceRow is one partition of the answer.
+// produceRow is one partition of the response.
 type produceRow struct {
 	partition int32
 	code      int16
@@ -37,20 +38,20 @@ type produceRow struct {
 	message   *string
 }
 
-// produceTopic is one topic of the answer.
+// produceTopic is one topic of the response.
 type produceTopic struct {
 	name string
 	id   metadata.TopicID
 	rows []produceRow
 }
 
-// failed makes the row an error. Its offsets and times are -1 (PROD-16).
+// failed sets the row's error. Its offsets and times become -1 (PROD-16).
 func (row *produceRow) failed(code int16) {
 	row.code = code
 	row.info = storage.AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1, LogStartOffset: -1}
 }
 
-// produceCall is a produce request that isn't answered yet.
+// produceCall is a produce request that has no response yet.
 type produceCall struct {
 	h       *Handlers
 	r       *wire.Request
@@ -71,21 +72,21 @@ type pendingAppend struct {
 	epoch      int32 // the leader epoch under which it was appended
 }
 
-// produce handles a request, and with it those that have arrived behind it.
+// produce handles a request and those that are pipelined behind it.
 func (h *Handlers) produce(r *wire.Request) {
 	for r != nil {
-		r = h.produceTogether(r)
+		r = h.producePipelined(r)
 	}
 }
 
-// prepare makes the rows of the answer, and adds the batches that may be appended to appends.
+// prepare creates the rows of the response, and adds the batches that may be appended to appends.
 func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, r, req := p.h, p.r, p.r.Body.(*kmsg.ProduceRequest)
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
 	img := h.produceImage(r)
 	var few [fewBatches]sentBatch // on the stack
 	batches := h.appendBatches(few[:0], req)
-	refused := h.refusesTransaction(r, req, batches)
+	rejected := h.rejectsTransaction(r, req, batches)
 	if oneRowEach(req) {
 		batches = h.appendBatches(batches[:0], req)
 	}
@@ -100,10 +101,10 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 		}
 		return ""
 	}
-	if h.Authorizer != nil && !refused {
-		p.refuseTopics(req, nameOf)
+	if h.Authorizer != nil && !rejected {
+		p.rejectUnauthorizedTopics(req, nameOf)
 	}
-	if req.TransactionID != nil && !refused {
+	if req.TransactionID != nil && !rejected {
 		p.admitted = p.admissions(req, batches, nameOf)
 	}
 	at, before := 0, len(appends)
@@ -127,7 +128,7 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 			}
 			at++
 			switch {
-			case refused:
+			case rejected:
 				row.failed(kerr.TransactionalIDAuthorizationFailed.Code)
 			case r.Version >= 13 && name == "":
 				row.failed(kerr.UnknownTopicID.Code)
@@ -148,7 +149,7 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	return appends
 }
 
-// finish answers the request, or has it wait for the commits.
+// finish sends the response, or parks the request until its batches are committed.
 func (p *produceCall) finish() {
 	req := p.r.Body.(*kmsg.ProduceRequest)
 	if req.Acks == 0 {
@@ -182,9 +183,9 @@ func (p *produceCall) firstError() error {
 	return nil
 }
 
-// refusesTransaction reports whether batches belong to a transaction without an id, or with one that the client may not
-// use (TXN-18).
-func (h *Handlers) refusesTransaction(r *wire.Request, req *kmsg.ProduceRequest, batches []sentBatch) bool {
+// rejectsTransaction reports whether there are transactional batches without a transactional ID, or with one that the
+// client isn't authorized to use (TXN-18).
+func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest, batches []sentBatch) bool {
 	if req.TransactionID == nil {
 		return transactional(batches)
 	}
@@ -192,9 +193,9 @@ func (h *Handlers) refusesTransaction(r *wire.Request, req *kmsg.ProduceRequest,
 		!h.mayTransaction(r, kmsg.ACLOperationWrite, *req.TransactionID)
 }
 
-// refuseTopics makes the rows of those topics to which the client may not write. The rows of the others are made with
-// their appends.
-func (p *produceCall) refuseTopics(req *kmsg.ProduceRequest, nameOf func(i int) string) {
+// rejectUnauthorizedTopics creates the rows of the topics that the client isn't authorized to write. The other rows are
+// created with their appends.
+func (p *produceCall) rejectUnauthorizedTopics(req *kmsg.ProduceRequest, nameOf func(i int) string) {
 	for i := range req.Topics {
 		name := nameOf(i)
 		if p.r.Version >= 13 && name == "" || p.h.mayTopic(p.r, kmsg.ACLOperationWrite, name) {
@@ -209,14 +210,14 @@ func (p *produceCall) refuseTopics(req *kmsg.ProduceRequest, nameOf func(i int) 
 	}
 }
 
-// check returns the partition to which a batch is to be appended, or the reason why it may not be.
+// check returns the partition to append a batch to, or the reason for rejecting the batch.
 func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, sent *sentBatch,
 	admitted *admission) (Partition, *storage.TxnPoint, error) {
 	part, err := p.h.Partitions.Partition(topic, req.Topics[i].Partitions[j].Partition)
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case p.r.Version >= 13 && part.TopicID() != req.Topics[i].TopicID: // a new topic has the name now
+	case p.r.Version >= 13 && part.TopicID() != req.Topics[i].TopicID: // the topic was re-created
 		return nil, nil, kerr.UnknownTopicID
 	case sent.err != nil:
 		return nil, nil, sent.err
@@ -246,17 +247,17 @@ func (e *rowError) Unwrap() error { return e.err }
 
 func (p *produceCall) fail(row *produceRow, err error) {
 	row.failed(p.h.code(err))
-	var refused *storage.AppendError
-	if errors.As(err, &refused) {
-		row.info.LogStartOffset = refused.LogStartOffset
-		row.records = refused.RecordErrors
-		if refused.Message != "" && (len(refused.RecordErrors) > 0 || errors.Is(err, storage.ErrTooManyProducers)) {
-			row.message = &refused.Message
+	var rejected *storage.AppendError
+	if errors.As(err, &rejected) {
+		row.info.LogStartOffset = rejected.LogStartOffset
+		row.records = rejected.RecordErrors
+		if rejected.Message != "" && (len(rejected.RecordErrors) > 0 || errors.Is(err, storage.ErrTooManyProducers)) {
+			row.message = &rejected.Message
 		}
 	}
-	var told *rowError
-	if errors.As(err, &told) {
-		row.message = &told.message
+	var withMessage *rowError
+	if errors.As(err, &withMessage) {
+		row.message = &withMessage.message
 	}
 	var refusal *metadata.Refusal
 	if errors.As(err, &refusal) && refusal.Message != "" {
@@ -265,7 +266,7 @@ func (p *produceCall) fail(row *produceRow, err error) {
 	p.plain = false
 }
 
-// wait parks the request until every append is committed, or the timeout is over. It returns false if there is nothing
+// wait parks the request until every append is committed or the timeout expires. It returns false if there is nothing
 // to wait for.
 func (p *produceCall) wait(timeout time.Duration) bool {
 	open := 0
@@ -287,7 +288,7 @@ func (p *produceCall) wait(timeout time.Duration) bool {
 	return true
 }
 
-// answer sends the rows.
+// answer sends the response.
 func (p *produceCall) answer() {
 	for i := range p.topics {
 		for j := range p.topics[i].rows {

@@ -11,12 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Fetch, v4 to v18.
+// Fetch, v4 to v18, and v0 to v3 under --kafka-version before 4.0 (fetch_legacy.go).
 //
-// The partitions are read at once, in order, within the request's limits. The first one with data yields at least one
-// batch, whatever its size. If there are fewer than min_bytes, no errors, and max_wait isn't over, the fetch is parked
-// (fetch_parked.go): it costs only memory until one of its partitions wakes it. Records are sent as the log has them
-// (fetch_response.go).
+// The partitions are read immediately, in order, within the request's limits. The first one with data yields at least
+// one batch, whatever its size. If there are fewer than min_bytes and no errors, the fetch is parked for up to max_wait
+// (fetch_parked.go). It then costs only memory until one of its partitions wakes it. Records are sent as they are
+// stored (fetch_response.go).
 //
 //	v7   sessions (KIP-227, fetch_session.go)   v11  the consumer's rack
 //	v12  flexible; diverging epochs             v13  topic ids
@@ -35,7 +35,7 @@ type fetchPartition struct {
 	lastFetchedEpoch   int32
 }
 
-// fetchRow is one partition of the answer.
+// fetchRow is one partition of the response.
 type fetchRow struct {
 	ask  *fetchPartition
 	part Partition
@@ -45,14 +45,14 @@ type fetchRow struct {
 	preferred int32 // the replica from which the consumer should read instead
 	elsewhere bool  // preferred is set
 
-	looked     bool  // it was read once without an error
+	looked     bool  // it has been read without an error
 	endSegment int64 // the segment of the readable end at that time
 }
 
 // hasRecords reports whether the row has records.
 func (row *fetchRow) hasRecords() bool { return row.code == 0 && row.read.Records.Bytes > 0 }
 
-// fetchCall is a fetch that isn't answered yet.
+// fetchCall is a fetch that has no response yet.
 type fetchCall struct {
 	h   *Handlers
 	r   *wire.Request
@@ -60,13 +60,13 @@ type fetchCall struct {
 
 	minBytes, maxBytes int64
 	maxWait            time.Duration
-	last               bool // what is read now is the answer, however little it is
+	last               bool // the next read is the response, however small
 	isolation          replica.Isolation
 	replicaID          int32
 	rack               string // of the consumer
 
-	// all has the rows in the order of the answer: first those in rows, then partitions that don't exist or that the
-	// client may not read. The latter don't end a long poll (FETCH-07).
+	// all has the rows in response order: first those in rows, then the partitions that don't exist or that the client
+	// isn't authorized to read. The latter don't end a long poll (FETCH-07).
 	all  []fetchRow
 	rows []fetchRow // partitions that exist and may be read, in the order of the request
 }
@@ -92,14 +92,14 @@ func (h *Handlers) fetch(r *wire.Request) {
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
 	img := h.Metadata.Image()
 	asked, code := f.open(req, img)
-	r.Body = nil // the answer may wait for long, and needs no more of it
+	r.Body = nil // the request may be parked for a long time, and the body is no longer needed
 	if code != 0 {
 		f.refuse(code, nil)
 		return
 	}
 	f.resolve(asked, img)
 	if len(f.rows) > 0 && f.isolation != replica.ReadUncommitted && f.isolation != replica.ReadCommitted {
-		f.refuse(kerr.InvalidRequest.Code, refusedRows(req, kerr.InvalidRequest.Code))
+		f.refuse(kerr.InvalidRequest.Code, errorRows(req, kerr.InvalidRequest.Code))
 		return
 	}
 	f.last = f.maxWait <= 0
@@ -118,15 +118,15 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 		at   int32
 		code int16
 	}
-	var unknownIDs, unknown []missing // unknown has the refused ones, too
+	var unknownIDs, unknown []missing // unknown includes the unauthorized ones
 	rights := topicRights{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
-	follows := f.replicaID >= 0
-	stranger := follows && !f.h.mayCluster(f.r, kmsg.ACLOperationClusterAction)
+	isReplica := f.replicaID >= 0
+	unauthorizedReplica := isReplica && !f.h.mayCluster(f.r, kmsg.ACLOperationClusterAction)
 	found := 0
 	for i := range asked {
 		a := &asked[i]
 		row := &f.all[found]
-		if stranger {
+		if unauthorizedReplica {
 			unknown = append(unknown, missing{int32(i), kerr.TopicAuthorizationFailed.Code})
 			continue
 		}
@@ -140,7 +140,7 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 			}
 			name = a.resolved
 		}
-		if !follows && !rights.may(name) {
+		if !isReplica && !rights.may(name) {
 			unknown = append(unknown, missing{int32(i), kerr.TopicAuthorizationFailed.Code})
 			continue
 		}
@@ -151,7 +151,7 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 				row.code = 0
 				continue
 			}
-		} else if f.r.Version >= 13 && part.TopicID() != a.id { // a new topic has the name now
+		} else if f.r.Version >= 13 && part.TopicID() != a.id { // the topic was re-created
 			row.code = kerr.InconsistentTopicID.Code
 		} else {
 			row.part = part
@@ -177,10 +177,10 @@ func (f *fetchCall) read() {
 	for i := range f.rows {
 		row := &f.rows[i]
 		switch {
-		case row.part == nil: // its error stands
+		case row.part == nil: // it keeps its error
 			continue
 		case f.replicaID >= 0:
-			row.code = kerr.NotLeaderForPartition.Code // only brokers may follow, on their own listener (FETCH-31)
+			row.code = kerr.NotLeaderForPartition.Code // only brokers may replicate, on their own listener (FETCH-31)
 			continue
 		}
 		var err error
@@ -219,18 +219,17 @@ func (f *fetchCall) read() {
 	}
 }
 
-// storageErrorSince is the first version whose clients know KAFKA_STORAGE_ERROR (KIP-112). Older clients are told to
-// look for another leader.
+// storageErrorSince is the first version whose clients know KAFKA_STORAGE_ERROR (KIP-112). Older clients get
+// NOT_LEADER_OR_FOLLOWER.
 const storageErrorSince = 6
 
-// replicaFetchSince is the first version in which other brokers fetch: since then the request has their epoch
-// (KIP-903).
+// replicaFetchSince is the first version that followers use, because it has their broker epoch (KIP-903).
 const replicaFetchSince = 15
 
 // debugReplica is the replica id of a debugging consumer, which reads up to the log's end.
 const debugReplica = -2
 
-// satisfied reports whether the answer can be sent before max_wait is over (FETCH-07, FETCH-10).
+// satisfied reports whether the response can be sent before max_wait expires (FETCH-07, FETCH-10).
 func (f *fetchCall) satisfied() bool {
 	bytes := int64(0)
 	for i := range f.rows {
@@ -253,7 +252,7 @@ func (row *fetchRow) full(iso replica.Isolation) bool {
 	return row.read.Records.Bytes > 0 && row.read.Records.Next < readable
 }
 
-// obey refuses partitions that the client may not read any more, though it was allowed to when the fetch arrived.
+// obey rejects the partitions that the client was authorized to read when the fetch arrived, but no longer is.
 func (f *fetchCall) obey() {
 	if f.h.Authorizer == nil || f.replicaID >= 0 {
 		return
@@ -286,7 +285,7 @@ func (row *fetchRow) release() {
 	row.read = replica.ReadResult{}
 }
 
-// refuse answers with an error for the whole request.
+// refuse responds with a top-level error.
 func (f *fetchCall) refuse(code int16, rows []kmsg.FetchResponseTopic) {
 	f.r.SetResult(code)
 	resp := kmsg.NewPtrFetchResponse()
@@ -294,8 +293,8 @@ func (f *fetchCall) refuse(code int16, rows []kmsg.FetchResponseTopic) {
 	f.r.Reply(resp)
 }
 
-// refusedRows repeats a request's error in each partition, because clients below version 13 look there.
-func refusedRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
+// errorRows repeats a request's error in each partition, because clients below version 13 look there.
+func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 	if req.Version >= 13 {
 		return nil
 	}
@@ -315,8 +314,8 @@ func refusedRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 	return topics
 }
 
-// answer sends what was read. The session decides which partitions the answer has, and whether the request is still
-// valid.
+// answer responds with what was read. The session decides which partitions the response includes, and whether the
+// request is still valid.
 func (f *fetchCall) answer() {
 	if f.throttled() {
 		return

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ListOffsets, v1 to v11. v2 added the isolation level, v4 leader epochs, v6 is flexible; each special timestamp came
-// with a version of its own. v10 added a time limit, which Kafka applies only to lookups in remote storage. Here all
-// logs are local, so each lookup is answered at once (LOFF-12).
+// ListOffsets, v1 to v11, and v0 under --kafka-version before 4.0. v2 added the isolation level, v4 leader epochs, and
+// v6 is flexible. Each special timestamp came with its own version. v10 added a timeout, which Kafka applies only to
+// lookups in remote storage. All logs are local here, so lookups never wait (LOFF-12).
 
 // The special timestamps.
 const (
@@ -63,13 +63,13 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 			times[name{req.Topics[i].Topic, req.Topics[i].Partitions[j].Partition}]++
 		}
 	}
-	rowsOf := map[string]int{} // as in Kafka, the answer has one entry for each topic that has partitions
+	rowsOf := map[string]int{} // as in Kafka, the response has one entry for each topic that has partitions
 	rights := topicRights{h: h, r: r, op: kmsg.ACLOperationDescribe}
-	var refused []kmsg.ListOffsetsResponseTopic
+	var rejected []kmsg.ListOffsetsResponseTopic
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if !rights.may(t.Topic) {
-			refused = append(refused, refusedListOffsets(t))
+			rejected = append(rejected, unauthorizedListOffsets(t))
 			r.SetResult(kerr.TopicAuthorizationFailed.Code)
 			continue
 		}
@@ -80,7 +80,7 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 			switch n := times[name{t.Topic, p.Partition}]; {
 			case n == 0:
 				continue
-			case n > 1: // one row for all mentions of the partition (LOFF-08)
+			case n > 1: // one row for all occurrences of the partition (LOFF-08)
 				rp.ErrorCode = kerr.InvalidRequest.Code
 				times[name{t.Topic, p.Partition}] = 0
 			case r.Version >= 2 && req.IsolationLevel != int8(replica.ReadUncommitted) &&
@@ -103,13 +103,13 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 			resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, rp)
 		}
 	}
-	resp.Topics = append(resp.Topics, refused...)
+	resp.Topics = append(resp.Topics, rejected...)
 	r.Reply(resp)
 }
 
-// refusedListOffsets answers for a topic that the client may not describe. As in Kafka, these have an entry for each
-// mention.
-func refusedListOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsResponseTopic {
+// unauthorizedListOffsets returns the entry of a topic that the client isn't authorized to describe. As in Kafka, it
+// has a row for each occurrence of a partition.
+func unauthorizedListOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsResponseTopic {
 	topic := kmsg.NewListOffsetsResponseTopic()
 	topic.Topic = t.Topic
 	for i := range t.Partitions {
@@ -180,7 +180,7 @@ func (h *Handlers) listOffset(r *wire.Request, topic string, p *kmsg.ListOffsets
 	rp.Offset, rp.Timestamp, rp.LeaderEpoch = found.Offset, found.TimestampMillis, found.LeaderEpoch
 }
 
-// checkEpoch checks the leader epoch that a client names. Only -1 means none; in a fetch, any negative one does.
+// checkEpoch checks the client's leader epoch. Only -1 means none here, whereas in a fetch any negative value does.
 func checkEpoch(part Partition, currentLeaderEpoch int32) error {
 	if currentLeaderEpoch < -1 {
 		return replica.ErrFencedLeaderEpoch

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ApiVersions, v0 to v5. It may come first, and more than once. An unknown version is answered in version 0, with the
-// versions that are served (AV-01). v3 added the client's software and the features, v5 the cluster and node that the
-// client expects (KIP-1242).
+// ApiVersions, v0 to v5. It may be the first request, and may be repeated. An unknown version gets a response of
+// version 0 with the supported versions (AV-01). v3 added the client's software and the features, and v5 the cluster
+// and node that the client expects (KIP-1242).
 
 // featuresWithMinZero is the first version whose clients can read a feature with minimum 0 (KAFKA-17492).
 const featuresWithMinZero = 4
@@ -78,7 +78,7 @@ func (h *Handlers) advertisedIn(release config.KafkaVersion) []kmsg.ApiVersionsR
 	return keys
 }
 
-// checkApiVersions returns an error code if the request is wrong, else 0.
+// checkApiVersions returns an error code if the request is invalid, and otherwise 0.
 func (h *Handlers) checkApiVersions(r *wire.Request, req *kmsg.ApiVersionsRequest) int16 {
 	if r.Version >= 3 && !(validSoftware(req.ClientSoftwareName) && validSoftware(req.ClientSoftwareVersion)) {
 		return kerr.InvalidRequest.Code // AV-07

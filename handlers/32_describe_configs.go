@@ -13,13 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxDescribedConfigs is the most settings in one answer. Otherwise, a small request could ask for the same ones over
-// and over.
+// maxDescribedConfigs is the most settings in one response. Without it, a small request could repeat one resource
+// indefinitely.
 const maxDescribedConfigs = 400_000
 
-// DescribeConfigs (key 32) returns effective settings and where they come from: of topics, this broker, the cluster's
-// defaults, groups, client metrics subscriptions and this broker's loggers. Without keys it returns all settings;
-// unknown keys are left out.
+// DescribeConfigs (key 32) returns the effective settings, with their sources, of topics, this broker, the cluster's
+// defaults, groups, client metrics subscriptions and this broker's loggers. Without keys it returns all settings.
+// Unknown keys are omitted.
 //
 //	v1  sources and synonyms   v3  types and documentation
 func (h *Handlers) describeConfigs(r *wire.Request) {
@@ -44,7 +44,7 @@ func (h *Handlers) describeConfigs(r *wire.Request) {
 			err = refused
 		case described > maxDescribedConfigs:
 			err = &metadata.Refusal{Kafka: kerr.PolicyViolation,
-				Message: "The answer would be too large; ask for fewer resources at a time."}
+				Message: "The response would be too large. Request fewer resources at a time."}
 		default:
 			row.Configs, err = d.resource(int8(res.ResourceType), res.ResourceName, res.ConfigNames)
 			described += len(row.Configs)
@@ -100,7 +100,7 @@ func (d *configDescription) resource(kind int8, name string, wanted []string) ([
 	}
 }
 
-// wanted has the keys that were asked for; nil means all.
+// wanted has the requested keys; nil means all.
 type wanted map[string]bool
 
 func newWanted(names []string) wanted {
@@ -290,7 +290,7 @@ func (d *configDescription) loggers(name string, want wanted) ([]configRow, erro
 	return rows, nil
 }
 
-// onlyCompacted reports whether a cleanup.policy keeps the last record of every key for ever. DeleteRecords would break
+// onlyCompacted reports whether a cleanup.policy keeps the last record of every key forever. DeleteRecords would break
 // that.
 func onlyCompacted(policy string) bool {
 	policies := config.SplitList(policy)

@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// UpdateFeatures (key 57) changes the levels of features: all of them, or none.
+// UpdateFeatures (key 57) changes feature levels atomically.
 //
-//	v0  a flag allows downgrades; Kafka's controllers ignore it by now
+//	v0  a flag allows downgrades; Kafka's controllers now ignore it
 //	v1  a type of upgrade instead of the flag; a dry run
-//	v2  the answer has no rows any more
+//	v2  the response has no per-feature results
 func (h *Handlers) updateFeatures(r *wire.Request) {
 	req := r.Body.(*kmsg.UpdateFeaturesRequest)
 	resp := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)

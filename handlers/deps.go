@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Metadata returns the newest image, reports changes, and carries operations to the controller.
+// Metadata provides the latest image, reports changes, and sends operations to the controller.
 type Metadata interface {
 	Image() *metadata.Image
-	// Subscribe calls fn with every change, in order and before Do returns. The first call has everything there is.
+	// Subscribe calls fn with every change, in order and before Do returns. The first call has the complete state.
 	Subscribe(fn func(metadata.Delta, *metadata.Image))
 	// Do has the controller decide and commit an operation. It returns the result once this node has applied it, so
 	// that partitions that the operation created are open.
@@ -32,37 +32,36 @@ type Partitions interface {
 type Partition interface {
 	TopicID() metadata.TopicID
 	LeaderEpoch() int32
-	// AppendTogether appends up to storage.MaxTogether batches in order, as if each came alone. With Acks -1, a batch is
-	// committed only once Committed returns true for its last offset.
+	// AppendTogether appends up to storage.MaxTogether batches in order, with the same results as one at a time. With
+	// Acks -1, a batch is committed only when Committed returns true for its last offset.
 	AppendTogether(rs []replica.AppendRequest, done []storage.Appended)
-	// AwaitCommitted calls done once the high watermark is beyond offset, or with an error once it can't get there any
-	// more, for example because the leadership under leaderEpoch has ended. leaderEpoch is the append's
-	// info.LeaderEpoch. If the record is committed already, AwaitCommitted returns true and doesn't call done. withdraw
-	// cancels the wait.
+	// AwaitCommitted calls done when the high watermark has passed offset, or with an error when it no longer can, for
+	// example because the leadership of leaderEpoch has ended. leaderEpoch is the append's info.LeaderEpoch. If the
+	// record is already committed, AwaitCommitted returns true and doesn't call done. withdraw cancels the wait.
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())
 	Committed(offset int64, leaderEpoch int32) bool
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
-	// SyncFollowers lists the followers from which a consumer may read, beginning at offset.
+	// SyncFollowers lists the followers from which a consumer may read, starting at offset.
 	SyncFollowers(offset int64) []replica.SyncFollower
-	// ReadAsReplica notes how far another replica is, and reads what it lacks. In its result, EndSegment is the log end
+	// ReadAsReplica records a follower's position and reads what it is missing. In its result, EndSegment is the log end
 	// offset.
 	ReadAsReplica(r replica.ReplicaRead) (replica.ReadResult, error)
-	// Serving returns nil if this broker can answer for the partition as its leader. Else it returns ErrNotLeader, or
-	// what is wrong with the partition or its log.
+	// Serving returns nil if this broker can serve the partition as its leader. Otherwise it returns ErrNotLeader, or the
+	// error of the partition or its log.
 	Serving() error
 	// CountSent counts bytes of records that were sent to a reader.
 	CountSent(bytes int64)
 	// Watch wakes w, until Unwatch, when there may be more to read.
 	Watch(w replica.Watcher)
 	Unwatch(w replica.Watcher)
-	// WatchEnd wakes w, until UnwatchEnd, when there may be something new for another replica.
+	// WatchEnd wakes w, until UnwatchEnd, when there may be something new for a follower.
 	WatchEnd(w replica.Watcher)
 	UnwatchEnd(w replica.Watcher)
-	// Offsets returns all three as of the same moment. What was acknowledged before lies below the high watermark, or
-	// still waits for other replicas.
+	// Offsets returns a consistent view of all three. Records that were acknowledged earlier are below the high
+	// watermark, or are still being replicated.
 	Offsets() (logStart, highWatermark, lastStable int64)
 	LogEndOffset() int64
-	// OffsetsKnown returns ErrOffsetNotAvailable while a new leader doesn't know yet how far the log is committed.
+	// OffsetsKnown returns ErrOffsetNotAvailable until a new leader knows how much of the log is committed.
 	OffsetsKnown() error
 	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if this isn't the current leader epoch. Negative
 	// epochs pass.
@@ -75,19 +74,19 @@ type Partition interface {
 	// epoch.
 	EpochOf(offset int64) int32
 	EndOffsetForEpoch(epoch int32) storage.EpochEnd
-	// DeleteRecords moves the log start to before; -1 means the high watermark. Other replicas follow: LowWatermark
-	// tells how far they are.
+	// DeleteRecords moves the log start offset to before; -1 means the high watermark. LowWatermark reports the progress
+	// of the followers.
 	DeleteRecords(before int64) (replica.DeletedRecords, error)
 	// LowWatermark returns the smallest log start of the replicas that are alive, -1 if one of them hasn't reported it
 	// yet. Its errors are those of Serving.
 	LowWatermark() (int64, error)
-	// WatchStarts wakes w, until UnwatchStarts, when the low watermark may have moved, or this broker can't know it any
-	// more.
+	// WatchStarts wakes w, until UnwatchStarts, when the low watermark may have moved or this broker can no longer know
+	// it.
 	WatchStarts(w replica.Watcher)
 	UnwatchStarts(w replica.Watcher)
 	Producers() []storage.ProducerInfo
-	// TxnPoint reports whether a producer has an open transaction with that epoch in the partition, and where the
-	// producer stands. Appending a record of a transaction needs point.
+	// TxnPoint reports whether a producer has an open transaction with that epoch in the partition, and returns the
+	// producer's state. Appending a transactional record requires point.
 	TxnPoint(producerID int64, epoch int16, sequence int32) (point storage.TxnPoint, ongoing bool)
 	// Size is the log's size in bytes.
 	Size() int64
@@ -103,20 +102,20 @@ type Loggers interface {
 	Unset(name string)
 }
 
-// Replicas moves this broker's replicas, and is told which brokers follow its partitions (*cluster.Node).
+// Replicas moves this broker's replicas, and is notified of the brokers that replicate its partitions (*cluster.Node).
 type Replicas interface {
-	// MoveReplica begins to move a replica to another log directory.
+	// MoveReplica starts moving a replica to another log directory.
 	MoveReplica(topic string, partition int32, dir string) error
-	// ReplicaHeard notes that another registered broker has asked for records of partitions that this one leads.
+	// ReplicaHeard records that another registered broker has fetched from partitions that this one leads.
 	ReplicaHeard(broker int32)
 }
 
-// ProducerIDs gives out producer ids. No broker ever gives out the same id again, even after restarts.
+// ProducerIDs allocates producer IDs. They are unique across brokers and restarts.
 type ProducerIDs interface {
 	NextProducerID(ctx context.Context) (int64, error)
 }
 
-// GroupCaller identifies the client that asks the group coordinator.
+// GroupCaller identifies the client of a request to the group coordinator.
 type GroupCaller = groupcoord.Caller
 
 // Groups is the group coordinator. done is called exactly once, from any goroutine, possibly before the method returns.

@@ -9,12 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Roughly how many bytes the parts of an answer take: a partition, a topic without its name, and the leader that an
-// error may name.
+// Approximate encoded sizes of a partition, of a topic without its name, and of the leader that an error may name.
 const encodedFetchRow, encodedFetchTopic, encodedLeader = 48, 24, 16
 
-// body encodes the answer of a fetch. Records aren't copied: they stay ranges of the log's files or memory, and are
-// released once the answer was sent.
+// body encodes the response to a fetch. Records aren't copied: they remain ranges of the log's files or memory, and are
+// released after the response is sent.
 func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	v := f.r.Version
 	size, chunks := 64, 1
@@ -63,7 +62,7 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 			var leader *metadata.PartitionInfo
 			if v >= 16 { // FETCH-25
 				if ask := rows[j].ask; f.replicaID >= 0 && rows[j].code == kerr.NotLeaderForPartition.Code {
-					// A client that fetches as a broker's replica is told the leader in any case, as in Kafka.
+					// As in Kafka, a client that fetches with a replica ID always gets the leader.
 					leader = partitionOf(img, ask.topic, ask.id, ask.partition)
 				} else {
 					leader = f.h.hint(img, rows[j].code, ask.topic, ask.id, ask.partition)
@@ -96,11 +95,11 @@ func sameTopic(a, b *fetchPartition) bool { return a.topic == b.topic && a.id ==
 type fetchEncoder struct {
 	encoder
 	chunks []vfs.Chunk
-	start  int // where the bytes begin that aren't in chunks yet
+	start  int // the start of the bytes that aren't in chunks yet
 }
 
-// cut makes a chunk of the bytes so far, and puts n bytes of records behind it.
-func (e *fetchEncoder) cut(records []vfs.Chunk, n int64) {
+// appendRecords turns the bytes so far into a chunk, and appends n bytes of records after it.
+func (e *fetchEncoder) appendRecords(records []vfs.Chunk, n int64) {
 	if e.start < len(e.buf) {
 		e.chunks = append(e.chunks, vfs.Chunk{Bytes: e.buf[e.start:len(e.buf):len(e.buf)], N: n})
 		e.start = len(e.buf)
@@ -133,7 +132,7 @@ func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInf
 	}
 	if row.hasRecords() {
 		e.bytesLen(int(row.read.Records.Bytes))
-		e.cut(row.read.Records.Chunks, row.read.Records.Bytes)
+		e.appendRecords(row.read.Records.Chunks, row.read.Records.Bytes)
 	} else {
 		e.bytesLen(0)
 	}
@@ -183,7 +182,7 @@ func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 	}
 }
 
-// nodeEndpoints encodes the tagged fields of the whole answer: the addresses of the leaders that its partitions name.
+// nodeEndpoints encodes the top-level tagged fields: the addresses of the leaders that the partitions name.
 func (f *fetchCall) nodeEndpoints(out *fetchEncoder, img *metadata.Image, leaders []int32) {
 	if f.r.Version < 12 {
 		return
@@ -219,10 +218,10 @@ func (f *fetchCall) nodeEndpoints(out *fetchEncoder, img *metadata.Image, leader
 	out.buf = append(out.buf, list.buf...)
 }
 
-// finish returns the body. The rows' records are released with it. It keeps nothing else of the rows, because the
-// answer may wait for long.
+// finish returns the body, which releases the rows' records. It retains nothing else of the rows, because the response
+// may be queued for a long time.
 func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
-	e.cut(nil, 0)
+	e.appendRecords(nil, 0)
 	var held []func()
 	for i := range rows {
 		row := &rows[i]

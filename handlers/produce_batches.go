@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sentBatch is the batch of one partition of a produce request. err is set if the request may not carry it; what is in
-// the batch is for the log to check.
+// sentBatch is the batch of one partition of a produce request. err is set if the request may not carry it. The log
+// validates its contents.
 type sentBatch struct {
 	batch.Batch
 	err error

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// plainProduceBody encodes an answer whose rows have only codes, offsets and times, as nearly every answer to a
-// produce. The bytes are the same as kmsg's, but no structs have to be made for them.
+// plainProduceBody encodes a response whose rows have only error codes, offsets and times, which is nearly every
+// response. It produces the same bytes as kmsg without allocating its structs.
 func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 	size := 16
 	for i := range topics {
@@ -63,7 +63,7 @@ func (e *encoder) int32(v int32) { e.buf = binary.BigEndian.AppendUint32(e.buf, 
 func (e *encoder) int64(v int64) { e.buf = binary.BigEndian.AppendUint64(e.buf, uint64(v)) }
 func (e *encoder) uvarint(v int) { e.buf = binary.AppendUvarint(e.buf, uint64(v)) }
 
-// arrayLen begins an array of n elements; -1 means null.
+// arrayLen starts an array of n elements; -1 means null.
 func (e *encoder) arrayLen(n int) {
 	if e.flexible {
 		e.uvarint(n + 1)
@@ -89,7 +89,7 @@ func (e *encoder) nullString() {
 	}
 }
 
-// bytesLen begins a byte field. The n bytes follow.
+// bytesLen starts a byte field. The n bytes follow.
 func (e *encoder) bytesLen(n int) { e.arrayLen(n) }
 
 // noTags ends a struct that has no tagged fields. It writes nothing in older encodings.

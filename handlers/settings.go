@@ -12,12 +12,12 @@ import (
 type settings struct {
 	autoCreateTopics bool
 	deleteTopics     bool
-	// maxDescribedPartitions is how many partitions one DescribeTopicPartitions answer has.
+	// maxDescribedPartitions is the most partitions in a DescribeTopicPartitions response.
 	maxDescribedPartitions int
 
 	fetchMaxBytes    int64
 	maxFetchSessions int
-	// rackAware says that consumers are sent to replicas in their rack.
+	// rackAware directs consumers to replicas in their rack.
 	rackAware     bool
 	replicaLagMax time.Duration
 
@@ -29,7 +29,7 @@ type settings struct {
 	throttledReplicas *metadata.TopicSetting[[]string]
 }
 
-// startSettings reads the settings that the broker was started with, and then follows those that can change.
+// startSettings reads the broker's static settings, and subscribes to the dynamic ones.
 func (h *Handlers) startSettings() {
 	node := metadata.NodeSettings{NodeID: h.NodeID, Static: h.Static, Subscribe: h.Metadata.Subscribe}
 	h.settings = settings{

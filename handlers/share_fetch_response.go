@@ -65,7 +65,7 @@ func (f *shareFetching) answer() {
 	}
 	f.shareEndpoints(&out, &leaders)
 	out.noTags()
-	out.cut(nil, 0)
+	out.appendRecords(nil, 0)
 	f.r.ReplyBody(wire.Body{Chunks: out.chunks, Made: len(out.buf), ThrottleMillis: out.chunks[0].Bytes[:4],
 		Release: releaseShares(rows)})
 }
@@ -119,7 +119,7 @@ func (e *fetchEncoder) shareRow(row *shareRow, leader, epoch int32) {
 	e.noTags()
 	e.bytesLen(int(row.got.Records.Bytes))
 	if row.got.Records.Bytes > 0 {
-		e.cut(row.got.Records.Chunks, row.got.Records.Bytes)
+		e.appendRecords(row.got.Records.Chunks, row.got.Records.Bytes)
 	}
 	e.arrayLen(len(row.got.Deliveries))
 	for _, d := range row.got.Deliveries {

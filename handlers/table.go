@@ -9,23 +9,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// API is one API that this broker serves. wire's check of versions, the ApiVersions answer and the compatibility table
-// are made from the list of them.
+// API is one API that this broker serves. wire's version check, the ApiVersions response and the compatibility table
+// are derived from the list of them.
 type API struct {
 	Key kmsg.Key
-	// Min and Max are the first and last version that is answered.
+	// Min and Max are the lowest and highest accepted versions.
 	Min, Max int16
 	// AdvertisedMin is lower than Min only for Produce (checklist AV-03).
 	AdvertisedMin int16
-	// Unadvertised APIs are answered but not listed in the ApiVersions answer. Kafka does this with client metrics
-	// while nothing receives them (checklist TELE-06).
+	// Unadvertised APIs are served but not listed in the ApiVersions response. Kafka does this for client metrics unless
+	// a plugin receives them (checklist TELE-06).
 	Unadvertised bool
 
-	// rowBytes is the most memory that the handler and its answer take for each element of the request's arrays, in
+	// rowBytes is the most memory that the handler and its response need for each element of the request's arrays, in
 	// addition to the decoded body.
 	rowBytes int
 
-	hot    bool // the handler keeps nothing of the request, so its frame and struct are used again
+	hot    bool // the handler retains nothing of the request, so its frame and struct are reused
 	blocks bool // the handler may wait for the controller before it returns
 	handle func(*Handlers, *wire.Request)
 }
@@ -39,7 +39,7 @@ func api(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers, *wir
 		handle: handle}
 }
 
-// takes returns the API with another rowBytes.
+// takes returns the API with a different rowBytes.
 func (a API) takes(rowBytes int) API {
 	a.rowBytes = rowBytes
 	return a
@@ -52,7 +52,7 @@ func blocking(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers,
 	return a
 }
 
-// APIs lists all APIs that are served. The versions are those of Kafka 4.4's broker listener.
+// APIs lists all APIs that are served, with the versions of Kafka 4.4's broker listener. APIsOf has older releases.
 func APIs() []API {
 	produce := api(kmsg.Produce, 3, 13, (*Handlers).produce)
 	produce.AdvertisedMin, produce.hot = 0, true

@@ -19,12 +19,12 @@ import (
 
 var errConnectionRate = errors.New("the address exceeds its connection_creation_rate quota")
 
-// accept accepts the connections of a listener until the server stops. If descriptors or memory run out, it tries again
-// after a pause.
+// accept accepts the connections of a listener until the server stops. If file descriptors or memory run out, it
+// retries with backoff.
 func (s *Server) accept(l Listener) error {
-	const longestPause = time.Second
+	const maxBackoff = time.Second
 	pause := time.Duration(0)
-	own := creationRate{} // of this listener alone
+	own := creationRate{} // of this listener
 	for s.awaitSlot(l) {
 		nc, err := l.Net.Accept()
 		if err != nil {
@@ -37,7 +37,7 @@ func (s *Server) accept(l Listener) error {
 			if pause == 0 {
 				s.log.Warn("can't accept connections", "listener", l.Name, "error", err)
 			}
-			pause = min(max(2*pause, 5*time.Millisecond), longestPause)
+			pause = min(max(2*pause, 5*time.Millisecond), maxBackoff)
 			if !s.sleep(pause) {
 				return nil
 			}
@@ -71,7 +71,7 @@ func (s *Server) isStopping() bool {
 	return s.stopping
 }
 
-// takeRate counts a new connection, and returns how long it has to wait. own is the rate of the listener alone.
+// takeRate counts a new connection and returns how long it must wait. own is the listener's rate.
 func (s *Server) takeRate(l Listener, own *creationRate) time.Duration {
 	if l.Internal {
 		return 0
@@ -87,16 +87,16 @@ func (s *Server) takeRate(l Listener, own *creationRate) time.Duration {
 func (s *Server) awaitSlot(l Listener) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for !s.stopping && !s.room(l) {
+	for !s.stopping && !s.hasCapacity(l) {
 		s.changed.Wait()
 	}
 	return !s.stopping
 }
 
-// room reports whether a listener may have one more connection. s.mu is held.
-func (s *Server) room(l Listener) bool {
+// hasCapacity reports whether a listener may accept another connection. s.mu must be held.
+func (s *Server) hasCapacity(l Listener) bool {
 	held.Check(&s.mu)
-	return l.Internal || s.limits.Load().room(l.Name, s.perName[l.Name], len(s.conns)-s.internal)
+	return l.Internal || s.limits.Load().hasCapacity(l.Name, s.perName[l.Name], len(s.conns)-s.internal)
 }
 
 func (s *Server) sleep(d time.Duration) bool {
@@ -110,8 +110,8 @@ func (s *Server) sleep(d time.Duration) bool {
 	}
 }
 
-// register makes a connection one of the server's, or closes it and returns nil if its address has too many. If there
-// are too many in total, it waits: while this listener accepted, the limit was lowered, or another listener was faster.
+// register adds a connection to the server, or closes it and returns nil if its address has too many. It waits if there
+// are too many in total, which happens if the limit was lowered or another listener took the last slot.
 func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	c := &Conn{srv: s, nc: nc, listener: l.Name, internal: l.Internal}
 	if !l.Internal {
@@ -120,15 +120,15 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	if s.admit != nil && !l.Internal {
 		if wait := s.admit(c.ip); wait > 0 {
 			c.reportClose(errConnectionRate)
-			s.turnAway(nc, wait)
+			s.rejectAfter(nc, wait)
 			return nil
 		}
 	}
 	c.session.Store(&auth.Session{Principal: auth.Anonymous, Host: c.ip})
-	c.room.L = &c.mu
+	c.changed.L = &c.mu
 	c.attach()
 	s.mu.Lock()
-	for !s.stopping && !s.room(l) {
+	for !s.stopping && !s.hasCapacity(l) {
 		s.changed.Wait()
 	}
 	limits := s.limits.Load()
@@ -164,7 +164,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	s.accepted.Add(1)
 	c.lastRead.Store(s.nanos())
 	if l.SASL != nil {
-		c.requireLogin(l.SASL)
+		c.requireAuthentication(l.SASL)
 	}
 	return c
 }
@@ -176,28 +176,27 @@ func addressOf(nc net.Conn) netip.Addr {
 	return netip.Addr{}
 }
 
-// maxTurnedAway is how many connections may wait for their end because their address has made too many. Further ones
-// end at once.
-const maxTurnedAway = 1000
+// maxDelayedRejections is how many connections may be waiting to be closed because their address exceeds its connection
+// rate. Further ones are closed immediately.
+const maxDelayedRejections = 1000
 
-// turnAway ends a connection after a time. Until then it gets no answer, so that a client that connects again and again
-// slows down.
-func (s *Server) turnAway(nc net.Conn, after time.Duration) {
+// rejectAfter closes a connection after a delay, without responding, to slow down a client that keeps reconnecting.
+func (s *Server) rejectAfter(nc net.Conn, after time.Duration) {
 	s.refused.Add(1) // counted before the peer can notice
-	if s.turnedAway.Add(1) > maxTurnedAway {
-		s.turnedAway.Add(-1)
+	if s.delayedRejections.Add(1) > maxDelayedRejections {
+		s.delayedRejections.Add(-1)
 		abort(nc)
 		return
 	}
 	s.goroutines.Go(func() {
 		s.sleep(after)
 		abort(nc)
-		s.turnedAway.Add(-1)
+		s.delayedRejections.Add(-1)
 	})
 }
 
-// shed ends the connections that have been silent for the longest time, if there are more than the limit, because it
-// was lowered. s.mu is held.
+// shed closes the connections that have been idle the longest if the limit was lowered below their number. s.mu must be
+// held.
 func (s *Server) shed(limits *Limits) {
 	held.Check(&s.mu)
 	surplus := len(s.conns) - s.internal - limits.MaxConnections
@@ -216,15 +215,15 @@ func (s *Server) shed(limits *Limits) {
 	}
 	slices.SortFunc(clients, func(a, b *Conn) int { return cmp.Compare(a.lastRead.Load(), b.lastRead.Load()) })
 	for i := range max(0, min(surplus, len(clients))) {
-		clients[i].kill(errSurplus)
+		clients[i].kill(errTooManyConnections)
 	}
 }
 
-// creationRate slows down new connections.
+// creationRate throttles new connections.
 type creationRate struct{ used rate.Usage }
 
-// take counts a new connection, and returns how long it has to wait: a window at most, as in Kafka. If perSecond <= 0
-// there is no limit.
+// take counts a new connection and returns how long it must wait: at most one window, as in Kafka. There is no limit if
+// perSecond <= 0.
 func (r *creationRate) take(now time.Time, w rate.Windows, perSecond int) time.Duration {
 	if perSecond <= 0 || perSecond == math.MaxInt32 { // Kafka's default
 		return 0

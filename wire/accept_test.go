@@ -62,7 +62,7 @@ func TestAccept_CFGB_18_listeners_have_limits_of_their_own(t *testing.T) {
 		{"A", 1, 9, true}, {"A", 2, 2, false}, {"A", 0, 10, false}, {"B", 9, 9, true}, {"B", 0, 10, false},
 		{"C", 0, 0, false}, {"other", 9, 9, true},
 	} {
-		if got := l.room(c.listener, c.ofListener, c.all); got != c.room {
+		if got := l.hasCapacity(c.listener, c.ofListener, c.all); got != c.room {
 			t.Errorf("%s with %d of %d connections has room: %t", c.listener, c.ofListener, c.all, got)
 		}
 	}

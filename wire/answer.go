@@ -11,22 +11,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Outcome is how a request ended.
+// Outcome is how a request was completed.
 type Outcome int
 
 const (
-	// Replied says that there is an answer.
+	// Replied means that there is a response.
 	Replied Outcome = iota
-	// Silent says that the client expects no answer (Produce with acks 0).
+	// Silent means that the client expects no response (Produce with acks=0).
 	Silent
-	// Closed says that the connection ends in place of an answer; Answer.Err may have the reason.
+	// Closed means that the connection is closed instead of responding. Answer.Err may have the reason.
 	Closed
-	// Gone says that the connection ended before the request was answered. Nothing can be changed any more.
+	// Gone means that the connection closed before there was a response. It can no longer be changed.
 	Gone
 )
 
-// Answer is the answer to an intercepted request, on its way to the client. It is only valid during the call that it is
-// given to.
+// Answer is the outcome of an intercepted request, before it is sent to the client. It is valid only during the call
+// that receives it.
 type Answer struct {
 	Outcome Outcome
 	Err     error
@@ -39,9 +39,9 @@ type Answer struct {
 	until    context.Context
 }
 
-// Response returns the answer, or nil if there is none. What is changed in it is what the client gets. Answers to
-// Produce, Fetch and ShareFetch are mostly encoded already: they are decoded, which reads all records into memory. Who
-// only looks should call Outline.
+// Response returns the response, or nil if there is none. Changes to it are sent to the client. Responses to Produce,
+// Fetch and ShareFetch are usually already encoded, and decoding them reads all records into memory. Callers that only
+// read should use Outline.
 func (a *Answer) Response() (kmsg.Response, error) {
 	if a.resp != nil || a.body.Chunks == nil {
 		return a.resp, nil
@@ -54,8 +54,8 @@ func (a *Answer) Response() (kmsg.Response, error) {
 	return resp, nil
 }
 
-// Outline returns the answer, or nil if there is none. A field with more than keep bytes of records may have their size
-// in their place, see RecordBytes: they aren't read. The answer must not be changed, and nothing of it may be kept.
+// Outline returns the response, or nil if there is none. In a field with more than keep bytes of records, the records
+// may be replaced by their size (see RecordBytes). The response must not be modified or retained.
 func (a *Answer) Outline(keep int64) (kmsg.Response, error) {
 	if a.resp != nil || a.body.Chunks == nil {
 		return a.resp, nil
@@ -63,7 +63,7 @@ func (a *Answer) Outline(keep int64) (kmsg.Response, error) {
 	return a.decode(keep)
 }
 
-// setResponse makes resp the answer. A client that expects none gets none.
+// setResponse replaces the response, unless the client expects none.
 func (a *Answer) setResponse(resp kmsg.Response) {
 	if a.Outcome == Silent {
 		return
@@ -73,24 +73,24 @@ func (a *Answer) setResponse(resp kmsg.Response) {
 	a.Outcome, a.resp = Replied, resp
 }
 
-// Close ends the connection in place of an answer, after the answers to earlier requests.
+// Close closes the connection instead of responding, after the responses to earlier requests.
 func (a *Answer) Close(err error) {
 	a.drop()
 	a.Outcome, a.Err = Closed, err
 }
 
-// Withhold leaves the client without an answer. The connection stays open until the client or the server ends it. Its
-// later requests are handled, but their answers wait behind this one.
+// Withhold never sends the response. The connection stays open until the client or the server closes it. Its later
+// requests are handled, but their responses are queued behind this one.
 func (a *Answer) Withhold() { a.withheld = true }
 
-// Delay holds the answer back for d, and with it the answers to later requests of the connection. It is sent earlier if
-// the server ends.
+// Delay delays the response by d, and with it the connection's later responses. It is sent earlier if the server shuts
+// down.
 func (a *Answer) Delay(d time.Duration) { a.delay += d }
 
-// LetGoWith ends a delay when ctx ends. If the answer is withheld, the connection ends then.
+// LetGoWith cancels a delay when ctx is done. If the response is withheld, the connection is closed then.
 func (a *Answer) LetGoWith(ctx context.Context) { a.until = ctx }
 
-// Size returns how many bytes the answer's body has.
+// Size returns the size of the response body in bytes.
 func (a *Answer) Size() (n int64) {
 	if a.resp != nil {
 		return int64(len(a.resp.AppendTo(nil)))
@@ -108,8 +108,8 @@ func (a *Answer) version() int16 {
 	return a.r.Version
 }
 
-// outlineMark begins a field that has the size of records in their place. No record batch begins like this: it would
-// have a negative base offset.
+// outlineMark starts a field in which the records are replaced by their size. No record batch starts like this, because
+// its base offset would be negative.
 const outlineMark = -0x6f75746c696e6500
 
 // RecordBytes returns how many bytes of records a field has, in a request, a response or an outline.
@@ -120,12 +120,12 @@ func RecordBytes(field []byte) int64 {
 	return int64(len(field))
 }
 
-// decode decodes a body. Of fields with more than keep bytes of records, it only has the sizes.
+// decode decodes a body. Fields with more than keep bytes of records get only their size.
 func (a *Answer) decode(keep int64) (kmsg.Response, error) {
 	resp := kmsg.ResponseForKey(a.r.Key)
 	resp.SetVersion(a.version())
 	var buf []byte
-	skip := int64(0) // bytes of records that are left out
+	skip := int64(0) // bytes of records to omit
 	for _, chunk := range a.body.Chunks {
 		n, follow := recordsFollow(chunk)
 		switch {
@@ -138,7 +138,7 @@ func (a *Answer) decode(keep int64) (kmsg.Response, error) {
 				if err == nil {
 					err = io.ErrUnexpectedEOF
 				}
-				return nil, fmt.Errorf("reading the records of an answer: %w", err)
+				return nil, fmt.Errorf("reading the records of a response: %w", err)
 			}
 		case !follow || n <= keep:
 			buf = append(buf, chunk.Bytes...)
@@ -158,7 +158,7 @@ func (a *Answer) decode(keep int64) (kmsg.Response, error) {
 		}
 	}
 	if err := resp.ReadFrom(buf); err != nil {
-		return nil, fmt.Errorf("%s version %d: decoding an answer: %w", kmsg.NameForKey(a.r.Key), a.version(), err)
+		return nil, fmt.Errorf("%s version %d: decoding a response: %w", kmsg.NameForKey(a.r.Key), a.version(), err)
 	}
 	return resp, nil
 }

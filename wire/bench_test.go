@@ -38,7 +38,7 @@ func produceAnswer(r *Request) {
 
 // floorServer does the least that any server has to, as kperf's floor does: it reads frames through a buffer, and
 // answers with ready bytes.
-func floorServer(b *testing.B, answerBytes int) string {
+func floorServer(b *testing.B, responseBytes int) string {
 	l := testkit.Listen(b)
 	b.Cleanup(func() { _ = l.Close() })
 	go func() {
@@ -50,8 +50,8 @@ func floorServer(b *testing.B, answerBytes int) string {
 			go func() {
 				defer c.Close()
 				r := bufio.NewReaderSize(c, 64<<10)
-				answer := make([]byte, answerBytes)
-				binary.BigEndian.PutUint32(answer, uint32(answerBytes-4))
+				answer := make([]byte, responseBytes)
+				binary.BigEndian.PutUint32(answer, uint32(responseBytes-4))
 				var head [4]byte
 				var frame []byte
 				for {

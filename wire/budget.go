@@ -5,11 +5,10 @@ import (
 	"sync"
 )
 
-// budget is a limited amount of memory that all connections share. If it is used up, requests for more wait in line, so
-// that small frames can't starve a large one. Those that hold some memory already come before those that hold none:
-// frames that have begun get finished, or time out, before others begin, and needn't queue behind those for each
-// further part. One holder at a time may overdraw. Without that, frames that each hold a part and wait for the rest
-// would wait for each other for ever.
+// budget is a limited amount of memory that all connections share. When it is exhausted, requests for more are queued,
+// so that small frames can't starve a large one. Holders of some memory have priority over those without any: started
+// frames complete or time out before others start, and don't queue again for each part. One holder at a time may
+// overdraw the budget. Otherwise, frames that each hold a part and wait for the rest would deadlock.
 type budget struct {
 	mu   sync.Mutex
 	max  int64
@@ -23,13 +22,13 @@ type budget struct {
 	queues longQueues
 }
 
-// budgetWaiter is a request for memory that waits in line.
+// budgetWaiter is a queued request for memory.
 type budgetWaiter struct {
 	of    *budget
 	share *share
 	n     int64
-	since int64     // when it joined the line, in Server.nanos
-	ready chan bool // receives true if granted, false if given up
+	since int64     // when it was queued, in Server.nanos
+	ready chan bool // receives true if granted, false if canceled
 }
 
 // share is the part of a budget that one holder has, such as a buffer.
@@ -40,7 +39,7 @@ type share struct {
 
 func newBudget(maxBytes int64) *budget { return &budget{max: maxBytes} }
 
-// try adds n bytes to s if they fit and nobody waits.
+// try adds n bytes to s if they fit and there are no waiters.
 func (b *budget) try(s *share, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -86,8 +85,8 @@ func (b *budget) wait(s *share, n, now int64) *budgetWaiter {
 	return w
 }
 
-// giveUp takes w out of the line. It does nothing if w has been served.
-func (w *budgetWaiter) giveUp() {
+// cancel removes w from the queue. It does nothing if w has been served.
+func (w *budgetWaiter) cancel() {
 	b := w.of
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -101,8 +100,8 @@ func (w *budgetWaiter) giveUp() {
 	}
 }
 
-// charge adds n bytes to s that are in use already, even if they don't fit. Others then wait until there is room again.
-// now is in Server.nanos.
+// charge adds n bytes that are already in use to s, even if they don't fit. Others then wait until memory is free
+// again. now is in Server.nanos.
 func (b *budget) charge(s *share, n, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -116,7 +115,7 @@ func (b *budget) charge(s *share, n, now int64) {
 	}
 }
 
-// release gives back all of s.
+// release returns all of s to the budget.
 func (b *budget) release(s *share) {
 	if s.n == 0 {
 		return
@@ -132,7 +131,7 @@ func (b *budget) release(s *share) {
 	b.serve()
 }
 
-// releasePart gives back n bytes of s.
+// releasePart returns n bytes of s to the budget.
 func (b *budget) releasePart(s *share, n int64) {
 	if n >= s.n {
 		b.release(s)
@@ -180,8 +179,8 @@ func (b *budget) setMax(n int64) {
 	b.serve()
 }
 
-// longestWait returns how long the first in line has waited, or the budget has been exceeded, whichever is longer. ok
-// is false if nobody waits and it isn't exceeded.
+// longestWait returns how long the first waiter has waited or the budget has been exceeded, whichever is longer. ok is
+// false if there are no waiters and it isn't exceeded.
 func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -137,7 +137,7 @@ func (c *Conn) reportClose(cause error) {
 	s.log.Log(s.ctx, level, "closing connection", attrs...)
 }
 
-// ErrInjected is the reason for closing a connection because a test has asked for it.
+// ErrInjected is the reason for closing a connection as a fault that a test has injected.
 var ErrInjected = errors.New("a test injected this fault")
 
 // closedByPeer reports whether an error means that the peer or the network has closed the connection.

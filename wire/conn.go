@@ -15,8 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// Conn is one connection. Its reader, the only goroutine it always has, owns the input, calls the handler, and closes
-// the connection.
+// Conn is a connection. Its reader, its only permanent goroutine, owns the input, calls the handler, and closes the
+// connection.
 type Conn struct {
 	id       uint64
 	srv      *Server
@@ -24,7 +24,7 @@ type Conn struct {
 	raw      syscall.RawConn // nil: bytes can only be read and written through nc
 	listener string
 	internal bool
-	// socketless says that no goroutine may be started for it (socketless.go).
+	// socketless forbids starting goroutines for the connection (socketless.go).
 	socketless bool
 	ip         netip.Addr
 	session    atomic.Pointer[auth.Session] // only the reader replaces it
@@ -33,52 +33,52 @@ type Conn struct {
 	clientID string // of the last request; an equal one needs no new string
 	readFn   func(fd uintptr) bool
 	writeFn  func(fd uintptr) bool
-	turn     share   // the memory of turnOf that a large request holds while it is handled
+	turn     share   // the part of turnOf that a large request holds while it is handled
 	turnOf   *budget // the server's work or slowWork
-	readErr  error   // why readFn ended reading
-	pausing  bool    // the next goroutine of the reader begins with a pause
+	readErr  error   // why readFn stopped reading
+	pausing  bool    // the reader's next goroutine starts by waiting for the throttle time
 
 	// The sweeper reads these. Times are Server.nanos, 0 for none.
-	lastRead   atomic.Int64
-	frameSince atomic.Int64 // when the unfinished frame in the buffer began to arrive
-	frameMoved atomic.Int64 // when that frame began, or last grew by steadyBytes
-	writeSince atomic.Int64 // since when a write has waited for the peer
-	quiet      atomic.Bool  // the sweeper has woken the reader, since no bytes came
-	holding    atomic.Bool  // the reader waits for room in the queue or the output
-	holdsShare atomic.Bool  // the unfinished frame holds memory of the budget
+	lastRead      atomic.Int64
+	frameSince    atomic.Int64 // when the incomplete frame in the buffer started to arrive
+	frameMoved    atomic.Int64 // when that frame started, or last grew by steadyBytes
+	writeSince    atomic.Int64 // when the current write started waiting for the peer
+	quiet         atomic.Bool  // the sweeper has woken the reader because there was no input
+	readerBlocked atomic.Bool  // the reader is waiting for capacity in the queue or the output
+	holdsShare    atomic.Bool  // the incomplete frame holds memory of the budget
 
-	answersHeld atomic.Int64 // bytes of the budget held by answers that wait for the peer
-	answerSince atomic.Int64 // when such answers began to be written
+	responseBytesHeld atomic.Int64 // bytes of the budget held by responses that are waiting for the peer
+	responseSince     atomic.Int64 // when writing those responses started
 
 	mutedUntil atomic.Int64 // until when requests aren't handled
 
-	// much is set when more than flushBytes of answers are ready.
-	much atomic.Bool
-	// deaf is set when all further input is to be thrown away.
-	deaf atomic.Bool
+	// outputLarge is set when more than flushBytes of responses are ready.
+	outputLarge atomic.Bool
+	// discardInput is set when all further input is to be discarded.
+	discardInput atomic.Bool
 
-	mu   sync.Mutex
-	room sync.Cond // on mu; signals that the queue or output is shorter, a handler has ended, or the connection is dead
+	mu      sync.Mutex
+	changed sync.Cond // on mu; signals a shorter queue or output, a returned handler, or a dead connection
 	// The queue of requests, in the order of arrival.
-	head, tail  *Request
-	current     *Request // the last request that the reader handles, until the next flush
-	call        uint32   // counts the calls of handlers, of which each may handle several requests
-	queued      int      // requests in the queue
-	queuedBytes int64    // bytes of these requests and of their ready answers
-	kept        int64    // of queuedBytes, those of frames and decoded bodies
-	out         *batch   // answers to be sent next
-	writing     bool     // a goroutine is sending answers
-	soon        bool     // sendSoon is about to run
-	served      bool     // an answer was added to out, not counting ApiVersions
-	sent        bool     // such an answer has begun to be sent
-	draining    bool     // the connection ends once all requests are answered
-	last        bool     // nothing more is answered: the connection ends once out is sent
-	dead        bool
-	watchers    int // how many wait for handlers and answers of the connection
-	cause       error
-	waiter      *budgetWaiter // the reader's wait for memory, which killLocked ends
-	onClose     map[uint64]func()
-	onCloseNext uint64
+	head, tail       *Request
+	current          *Request // the last request that the reader handles, until the next flush
+	call             uint32   // counts handler calls, each of which may handle several requests
+	queued           int      // requests in the queue
+	queuedBytes      int64    // bytes of these requests and of their ready responses
+	kept             int64    // of queuedBytes, those of frames and decoded bodies
+	out              *batch   // responses to be sent next
+	writing          bool     // a goroutine is sending responses
+	sendScheduled    bool     // sendSoon is about to run
+	served           bool     // a response other than ApiVersions was added to out
+	sent             bool     // sending such a response has started
+	draining         bool     // the connection closes after the responses to all requests
+	closeAfterOutput bool     // no more responses are added, and the connection closes when out is sent
+	dead             bool
+	watchers         int // goroutines waiting for the connection's handlers and responses
+	cause            error
+	waiter           *budgetWaiter // the reader's wait for memory, which killLocked cancels
+	onClose          map[uint64]func()
+	onCloseNext      uint64
 
 	// Owned by the goroutine that has set writing.
 	writeBatch *batch
@@ -88,16 +88,16 @@ type Conn struct {
 
 // Reasons for closing a connection.
 var (
-	errIdle         = errors.New("idle for longer than connections.max.idle.ms")
-	errSlowFrame    = errors.New("timed out reading a request")
-	errStalledFrame = errors.New("an incomplete request stalled while others were waiting for its memory")
-	errSlowPeer     = errors.New("timed out writing a response: the client isn't reading")
-	errShutdown     = errors.New("the server is shutting down")
-	errDone         = errors.New("the connection is closed")
-	errPeerGone     = errors.New("the peer has disconnected")
-	errNoReason     = errors.New("closed by the request handler")
-	errWithheld     = fmt.Errorf("a response was withheld: %w", ErrInjected)
-	errSurplus      = errors.New("max.connections was lowered, and this connection has been idle the longest")
+	errIdle               = errors.New("idle for longer than connections.max.idle.ms")
+	errSlowFrame          = errors.New("timed out reading a request")
+	errStalledFrame       = errors.New("an incomplete request stalled while others were waiting for its memory")
+	errSlowPeer           = errors.New("timed out writing a response: the client isn't reading")
+	errShutdown           = errors.New("the server is shutting down")
+	errDone               = errors.New("the connection is closed")
+	errPeerGone           = errors.New("the peer has disconnected")
+	errNoReason           = errors.New("closed by the request handler")
+	errWithheld           = fmt.Errorf("a response was withheld: %w", ErrInjected)
+	errTooManyConnections = errors.New("max.connections was lowered, and this connection has been idle the longest")
 )
 
 // ID is unique among the server's connections.
@@ -106,17 +106,17 @@ func (c *Conn) ID() uint64 { return c.id }
 // Listener is the name of the listener that accepted the connection.
 func (c *Conn) Listener() string { return c.listener }
 
-// Session is who the client is.
+// Session returns the client's identity.
 func (c *Conn) Session() *auth.Session { return c.session.Load() }
 
-// LocalAddr is the address at which the peer reached us.
+// LocalAddr returns the address that the peer connected to.
 func (c *Conn) LocalAddr() net.Addr { return c.nc.LocalAddr() }
 
 // RemoteAddr is the peer's address.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 
-// OnClose calls f once when the connection has ended, or now if it has ended already. The returned function withdraws
-// f.
+// OnClose calls f once when the connection is closed, or immediately if it already is. The returned function
+// unregisters f.
 func (c *Conn) OnClose(f func()) (cancel func()) {
 	c.mu.Lock()
 	if c.dead {
@@ -138,7 +138,7 @@ func (c *Conn) OnClose(f func()) (cancel func()) {
 	}
 }
 
-// run reads until the connection ends. After a quiet time it goes on in a new goroutine, whose stack is small again.
+// run reads until the connection closes. After an idle period it continues in a new goroutine, to shrink its stack.
 func (c *Conn) run() {
 	err := c.resume()
 	switch {
@@ -168,13 +168,13 @@ func (c *Conn) run() {
 	c.teardown()
 }
 
-// resume handles what was left unhandled, once its client may go on.
+// resume handles the buffered requests of a throttled client when the throttle time is over.
 func (c *Conn) resume() error {
 	if !c.pausing {
 		return nil
 	}
 	c.pausing = false
-	c.pause()
+	c.awaitUnmuted()
 	if !c.received(0, false) {
 		return c.readErr
 	}
@@ -200,8 +200,8 @@ func (c *Conn) readPlain() error {
 	}
 }
 
-// received handles the frames that n more bytes completed, and sends the ready answers. full says that the read filled
-// its space. It returns false if reading is to end; readErr has the reason.
+// received handles the frames that n more bytes have completed, and sends the ready responses. full indicates that the
+// read filled its buffer. It returns false if reading must stop, with the reason in readErr.
 func (c *Conn) received(n int, full bool) bool {
 	in := &c.in
 	in.w += n
@@ -215,7 +215,7 @@ func (c *Conn) received(n int, full bool) bool {
 	}
 	handled, flushed := false, now
 	pausing := false
-	for !c.deaf.Load() {
+	for !c.discardInput.Load() {
 		if pausing = in.r < in.w && c.muted(); pausing {
 			break
 		}
@@ -223,29 +223,29 @@ func (c *Conn) received(n int, full bool) bool {
 		if err == nil && frame == nil {
 			break
 		}
-		if handled { // another frame: ready answers don't wait for slow handlers
+		if handled { // there is another frame, and ready responses must not wait for slow handlers
 			if t := c.srv.clock(); t.Sub(flushed) > flushAfter {
 				c.flush()
 				flushed = t
 			}
 		}
 		handled = true
-		c.frameEnds()
+		c.frameCompleted()
 		if err == nil {
 			err = c.handle(frame, now)
 		}
 		if err != nil {
-			c.refuse(err)
+			c.reject(err)
 		}
 	}
-	if c.deaf.Load() {
+	if c.discardInput.Load() {
 		in.r, in.w, in.need = 0, 0, 0
 	}
 	switch partial := in.r < in.w; {
 	case !partial:
-		c.frameEnds()
+		c.frameCompleted()
 	case handled || c.frameSince.Load() == 0:
-		c.frameBegins(c.srv.nanos()) // not now, which was before the handlers
+		c.frameStarted(c.srv.nanos()) // now is too early: the handlers have run since
 	default:
 		if in.w-in.r-in.steady >= steadyBytes {
 			in.steady = in.w - in.r
@@ -265,25 +265,25 @@ func (c *Conn) received(n int, full bool) bool {
 	return false
 }
 
-// frameBegins restarts the timeouts of the frame that is arriving.
-func (c *Conn) frameBegins(now int64) {
+// frameStarted restarts the timeouts of the frame that is arriving.
+func (c *Conn) frameStarted(now int64) {
 	c.in.steady = c.in.w - c.in.r
 	c.frameMoved.Store(now)
 	c.frameSince.Store(now)
 	c.holdsShare.Store(c.in.share.n > 0)
 }
 
-// frameEnds ends these timeouts: the frame is whole, however long its handler takes.
-func (c *Conn) frameEnds() {
+// frameCompleted stops those timeouts, which don't apply to the handler.
+func (c *Conn) frameCompleted() {
 	if c.frameSince.Load() != 0 {
 		c.frameSince.Store(0)
 		c.holdsShare.Store(false)
 	}
 }
 
-// refuse ends the connection because of a peer's error, after earlier requests are answered. Further input is read and
-// thrown away: if bytes were left unread, closing would make the kernel drop answers that are still on their way.
-func (c *Conn) refuse(err error) {
+// reject closes the connection because of a protocol error, after the responses to earlier requests. Further input is
+// read and discarded: closing with unread input would make the kernel drop responses that are still in flight.
+func (c *Conn) reject(err error) {
 	r := &Request{Conn: c}
 	c.enqueue(r)
 	r.Close(err)
@@ -295,7 +295,7 @@ func (c *Conn) isDead() bool {
 	return c.dead
 }
 
-// kill ends the connection now, without waiting. The reader notices and tears it down.
+// kill marks the connection dead without waiting. The reader notices and tears it down.
 func (c *Conn) kill(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -310,50 +310,50 @@ func (c *Conn) killLocked(cause error) {
 	if c.cause == nil {
 		c.cause = cause
 	}
-	c.deaf.Store(true)
+	c.discardInput.Store(true)
 	if c.waiter != nil {
-		c.waiter.giveUp()
+		c.waiter.cancel()
 	}
-	c.room.Broadcast()
-	// Wakes the reader, and a writer that waits for the peer. Only the reader may close: here, Close would wait for the
-	// reader.
-	_ = c.nc.SetDeadline(past)
+	c.changed.Broadcast()
+	// This wakes the reader, and a writer that is waiting for the peer. Close would block on the reader here, so only the
+	// reader closes.
+	_ = c.nc.SetDeadline(expiredDeadline)
 }
 
-var past = time.Unix(1, 0)
+var expiredDeadline = time.Unix(1, 0)
 
-// drain stops reading, and ends the connection once all requests that were read are answered and the answers sent.
+// drain stops reading, and closes the connection after the responses to all requests that were read.
 func (c *Conn) drain() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.draining = true
-	c.deaf.Store(true)
-	c.room.Broadcast() // for Request.hold
-	c.letGo()
-	c.endIfDone()
+	c.discardInput.Store(true)
+	c.changed.Broadcast() // for Request.hold
+	c.releaseHeld()
+	c.closeIfDone()
 }
 
-// awaitHandled waits until no handler of the connection runs, except one that may block, or until stop returns true.
-// Whoever makes stop return true signals c.room.
+// awaitHandled waits until the connection has no running handler, except one that may block, or until stop returns
+// true. The caller must signal c.changed when the result of stop changes.
 func (c *Conn) awaitHandled(stop func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.current != nil && !c.dead && !stop() {
-		c.room.Wait()
+		c.changed.Wait()
 	}
 }
 
-// endIfDone ends a connection that is to end after its answers, if all of them are sent. c.mu is held.
-func (c *Conn) endIfDone() {
+// closeIfDone closes a draining connection if all its responses are sent. c.mu must be held.
+func (c *Conn) closeIfDone() {
 	held.Check(&c.mu)
-	if (c.last || c.draining && c.head == nil) && c.current == nil && !c.writing && c.out == nil {
+	if (c.closeAfterOutput || c.draining && c.head == nil) && c.current == nil && !c.writing && c.out == nil {
 		c.killLocked(errShutdown)
 	}
 }
 
-// abort closes a connection with a reset, as if nobody had accepted it. If a connection closes in an orderly way before
-// its first answer (not counting ApiVersions), clients take it for a refusal, such as missing credentials or a listener
-// that wants TLS, and some give up their requests. A server that shuts down must not look like that.
+// abort closes a connection with a TCP reset, as if it had never been accepted. Clients interpret an orderly close
+// before the first response (other than ApiVersions) as a rejection, such as missing credentials or TLS, and some fail
+// their requests. A shutdown must not look like that.
 func abort(nc net.Conn) {
 	tcp := nc
 	if t, ok := nc.(interface{ NetConn() net.Conn }); ok {
@@ -361,24 +361,24 @@ func abort(nc net.Conn) {
 	}
 	if t, ok := tcp.(interface{ SetLinger(seconds int) error }); ok {
 		_ = t.SetLinger(0)
-		_ = tcp.Close() // first, because TLS would tell the peer of an orderly end
+		_ = tcp.Close() // first, because TLS would send an orderly close
 	}
 	_ = nc.Close()
 }
 
-// teardown closes the connection and releases all that it holds. Only the reader calls it, at its end.
+// teardown closes the connection and releases its resources. Only the reader calls it, before it exits.
 func (c *Conn) teardown() {
 	c.mu.Lock()
 	head, out, callbacks, cause, sent := c.head, c.out, c.onClose, c.cause, c.sent
 	c.head, c.tail, c.out, c.onClose = nil, nil, nil, nil
 	var gone []func()
 	for r := head; r != nil; r = r.state.next {
-		if !r.state.answered && r.state.onGone != nil {
+		if !r.state.completed && r.state.onGone != nil {
 			gone = append(gone, r.state.onGone)
 		}
 		if tap := r.state.tap; tap != nil && !tap.seen {
 			tap.seen = true
-			gone = append(gone, func() { (&Answer{Outcome: Gone, Err: cause, r: r}).show(tap) })
+			gone = append(gone, func() { (&Answer{Outcome: Gone, Err: cause, r: r}).runHooks(tap) })
 		}
 		r.state.onGone = nil
 	}
@@ -390,9 +390,9 @@ func (c *Conn) teardown() {
 		_ = c.nc.Close()
 	}
 	c.mu.Lock()
-	c.holding.Store(true)
+	c.readerBlocked.Store(true)
 	for c.writing { // the deadline has woken the writer
-		c.room.Wait()
+		c.changed.Wait()
 	}
 	c.mu.Unlock()
 	for r := head; r != nil; {

@@ -13,13 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// apiVersionsKey is ApiVersions, the one API whose unknown versions are answered, and whose response header never has
+// apiVersionsKey is ApiVersions, the only API that responds to unknown versions, and whose response header never has
 // tags.
 const apiVersionsKey = 18
 
 var (
 	errHeader      = errors.New("malformed request header")
-	errNotServed   = errors.New("unsupported request")
+	errUnsupported = errors.New("unsupported request")
 	errTooMuchWork = errors.New("the response would need too much memory")
 	errPanic       = errors.New("the request handler panicked")
 )
@@ -30,7 +30,7 @@ type servedAPI struct {
 	requestFlexibleFrom, responseFlexibleFrom int16
 	bodies                                    sync.Pool    // of kmsg.Request, if ReusesBody is set
 	hasBytes                                  bool         // a decoded body has views into its frame, which may be kept
-	answerBytes                               atomic.Int64 // of the last answers that had to wait
+	responseBytes                             atomic.Int64 // of recent responses that were queued
 }
 
 const neverFlexible = 1<<15 - 1
@@ -62,7 +62,7 @@ func newServedAPI(a API) (*servedAPI, error) {
 	return s, nil
 }
 
-// hasBytes reports whether a type contains byte slices. Unknown tags don't count, because nobody reads them.
+// hasBytes reports whether a type contains byte slices. Unknown tags don't count, because they are never read.
 func hasBytes(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -89,8 +89,8 @@ type header struct {
 	clientID      []byte // nil for null
 }
 
-// parseHeader reads a request header, and returns the body behind it. The header is of version 2 if flexible returns
-// true for the request's key and version, else of version 1.
+// parseHeader parses a request header and returns the body after it. The header has version 2 if flexible returns true
+// for the request's key and version, and otherwise version 1.
 func parseHeader(frame []byte, flexible func(key, version int16) bool) (h header, body []byte, err error) {
 	if len(frame) < 10 {
 		return h, nil, errHeader
@@ -147,7 +147,7 @@ func (s *Server) api(key int16) *servedAPI {
 
 // unsupported returns the reason for rejecting a request whose API key or version isn't served.
 func (s *Server) unsupported(key, version int16) error {
-	err := fmt.Errorf("%w: %s version %d", errNotServed, apiName(key), version)
+	err := fmt.Errorf("%w: %s version %d", errUnsupported, apiName(key), version)
 	if a := s.api(key); a != nil {
 		err = fmt.Errorf("%w, this broker supports versions %d to %d", err, a.MinVersion, a.MaxVersion)
 	}
@@ -173,16 +173,16 @@ func (s *Server) flexibleRequest(key, version int16) bool {
 	return a != nil && version >= a.requestFlexibleFrom
 }
 
-// handle handles a frame. An error is the peer's fault, and ends the connection.
+// handle handles a frame. An error is a protocol error, and closes the connection.
 func (c *Conn) handle(frame []byte, now time.Time) error {
-	if c.in.login != nil {
-		return c.in.login.handle(frame, now)
+	if c.in.sasl != nil {
+		return c.in.sasl.handle(frame, now)
 	}
 	return c.request(frame, now, c.srv.handler)
 }
 
-// begin reads the header of a frame. It returns the request without its body, the API, and the body's bytes.
-func (c *Conn) begin(frame []byte, now time.Time) (*Request, *servedAPI, []byte, error) {
+// parseRequest parses the header of a frame. It returns the request without its body, the API, and the encoded body.
+func (c *Conn) parseRequest(frame []byte, now time.Time) (*Request, *servedAPI, []byte, error) {
 	h, body, err := parseHeader(frame, c.srv.flexible)
 	if err != nil {
 		return nil, nil, nil, err
@@ -205,7 +205,7 @@ func (c *Conn) begin(frame []byte, now time.Time) (*Request, *servedAPI, []byte,
 // request decodes a request and calls its handler.
 func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) error {
 	s := c.srv
-	r, a, body, err := c.begin(frame, now)
+	r, a, body, err := c.parseRequest(frame, now)
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) erro
 		return s.unsupported(r.Key, r.Version)
 	}
 	work := int64(size.Bytes) + int64(size.Elements)*int64(a.RowBytes)
-	light := work <= freeWorkBytes || c.internal // what clients do must not keep brokers from hearing of each other
+	light := work <= freeWorkBytes || c.internal // client load must not delay requests between brokers
 	if !light {
 		if work > max(maxRequestWork, workFactor*int64(len(frame))) {
 			s.budget.release(&r.state.share)
@@ -262,7 +262,7 @@ func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) erro
 	}
 	c.endTurn()
 	if !ok {
-		for ; r != nil; r = r.follower {
+		for ; r != nil; r = r.pipelined {
 			r.Close(errPanic)
 		}
 		return nil
@@ -270,10 +270,10 @@ func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) erro
 	if a.ReusesBody && light {
 		r.Body = nil
 		a.bodies.Put(decoded)
-		r.reuseFollowers(a)
+		r.reusePipelined(a)
 	}
-	if c.much.Load() {
-		c.much.Store(false)
+	if c.outputLarge.Load() {
+		c.outputLarge.Store(false)
 		c.flush()
 	}
 	return nil
@@ -289,7 +289,7 @@ func (c *Conn) keepRequest(r *Request, a *servedAPI, frame, body []byte, size gu
 			return nil, err
 		}
 		r.state.share, r.state.kept = s, int64(len(kept))
-		if &body[len(body)-1] == &frame[len(frame)-1] { // else guard.Check made a new one
+		if &body[len(body)-1] == &frame[len(frame)-1] { // otherwise guard.Check has copied it
 			body = kept[len(frame)-len(body):]
 		}
 	}
@@ -306,12 +306,12 @@ func (c *Conn) keepRequest(r *Request, a *servedAPI, frame, body []byte, size gu
 	return body, nil
 }
 
-// awaitTurn waits until there is memory for handling a large request. From then until endTurn, nothing may wait for a
+// awaitTurn waits for the memory to handle a large request. From then until endTurn, the reader must not wait for a
 // peer.
 func (c *Conn) awaitTurn(a *servedAPI, bytes int64) error {
 	c.flush()
 	c.mu.Lock()
-	c.awaitRoom()
+	c.awaitCapacity()
 	c.mu.Unlock()
 	c.turnOf = &c.srv.work
 	if a.MayBlock {

@@ -136,7 +136,7 @@ func TestBudget_CONN_22_the_longer_one_waits_the_shorter_others_may_stand_still(
 	for waited, want := range map[time.Duration]time.Duration{
 		0: 2 * time.Second, 700 * time.Millisecond: 1300 * time.Millisecond, time.Second: time.Second, time.Hour: time.Second,
 	} {
-		if got := standstillFor(waited); got != want {
+		if got := stallLimitFor(waited); got != want {
 			t.Errorf("after %v: %v, want %v", waited, got, want)
 		}
 	}
@@ -200,7 +200,7 @@ func TestBudget_serves_in_order_and_overdraws_for_one(t *testing.T) {
 		t.Error("not served", e)
 	}
 	w = b.wait(&a, 90, 10)
-	w.giveUp()
+	w.cancel()
 	if ok := <-w.ready; ok || a.n != 0 {
 		t.Error("given up")
 	}
@@ -294,8 +294,8 @@ func TestTimeout_peers_that_take_no_answers_are_closed_and_block_no_one(t *testi
 	large := make([]byte, 32<<20)
 	park := newParking(3)
 	s := start(t, limits, park.handle)
-	deaf := s.dial()
-	deaf.send(1, metadata())
+	discardInput := s.dial()
+	discardInput.send(1, metadata())
 	r := park.next(t)
 	var gone calls
 	r.Conn.OnClose(gone.call)

@@ -64,31 +64,31 @@ type input struct {
 	// need is the size of the frame at r, including its size prefix, if that size is known and the frame isn't
 	// complete; else 0.
 	need int
-	// class is the size of buffer to begin with. It follows from the frames that came lately, never from a size that a
-	// peer only declared.
+	// class is the initial buffer size. It is derived from recent frames, never from a size that a peer has only
+	// declared.
 	class int
 	// share is the memory of the budget that buf holds.
 	share share
 	// steady is how much of the frame at r had arrived at the time of Conn.frameMoved.
 	steady int
-	// reads counts the reads since the connection was last quiet.
+	// reads counts the reads since the connection was last idle.
 	reads int
-	// login handles the frames while the client isn't logged in, or if it has to log in again some time; else nil.
-	login *login
+	// sasl handles the frames until the client has authenticated, and afterwards if its session expires. Otherwise it is
+	// nil.
+	sasl *saslSession
 }
 
 var (
-	errFrameSize  = errors.New("invalid request size")
-	errGaveUp     = errors.New("the connection ended while it waited for memory")
-	errNoProgress = errors.New("no progress")
+	errFrameSize    = errors.New("invalid request size")
+	errWaitCanceled = errors.New("the connection closed while it was waiting for memory")
+	errNoProgress   = errors.New("no progress")
 
 	errUnexpectedTLS  = errors.New("the client started a TLS handshake, but the listener doesn't use TLS")
 	errUnexpectedHTTP = errors.New("the client sent an HTTP request to a Kafka listener")
 )
 
-// space returns the free end of the buffer, for bytes to come. If the buffer is full of a frame that is still arriving,
-// it grows. For a large frame, space returns no more than the frame needs: the next frame then begins in a new buffer
-// and needn't be moved there.
+// space returns the free end of the buffer. The buffer grows if an incomplete frame fills it. For a large frame, space
+// returns no more than the frame needs, so that the next frame starts in a new buffer and doesn't have to be moved.
 func (c *Conn) space() ([]byte, error) {
 	in := &c.in
 	if in.buf == nil {
@@ -135,7 +135,7 @@ func (c *Conn) grow() error {
 		class, size = -1, min(in.need, 2*len(old.b))
 	}
 	if size <= len(old.b) {
-		return errNoProgress // can't be: a full buffer holds less than the frame
+		return errNoProgress // unreachable: a full buffer holds less than the frame
 	}
 	had := in.share.n
 	if size > freeBufferBytes {
@@ -159,7 +159,7 @@ func (c *Conn) grow() error {
 	return nil
 }
 
-// await adds n bytes of a budget to s. If it has to wait, it first sends the ready answers.
+// await adds n bytes of a budget to s. If it has to wait, it first sends the ready responses.
 func (c *Conn) await(b *budget, s *share, n int64) error {
 	w := b.wait(s, n, c.srv.nanos())
 	if w != nil {
@@ -169,20 +169,20 @@ func (c *Conn) await(b *budget, s *share, n int64) error {
 		c.waiter = w
 		c.mu.Unlock()
 		if dead {
-			w.giveUp()
+			w.cancel()
 		}
-		c.frameSince.Store(0) // the peer isn't slow: it is the server that doesn't read
+		c.frameSince.Store(0) // the peer isn't slow: the server has stopped reading
 		granted := <-w.ready
 		c.mu.Lock()
 		c.waiter = nil
 		c.mu.Unlock()
 		if !granted {
-			return errGaveUp
+			return errWaitCanceled
 		}
 		now := c.srv.nanos()
 		c.lastRead.Store(now)
-		if s == &c.in.share { // else the frame is whole
-			c.frameBegins(now)
+		if s == &c.in.share { // otherwise the frame is complete
+			c.frameStarted(now)
 		}
 	}
 	if s == &c.in.share {
@@ -191,8 +191,8 @@ func (c *Conn) await(b *budget, s *share, n int64) error {
 	return nil
 }
 
-// rest gives the buffer back if it is empty.
-func (c *Conn) rest() {
+// releaseEmptyBuffer returns the buffer to its pool if it is empty.
+func (c *Conn) releaseEmptyBuffer() {
 	in := &c.in
 	if in.buf == nil || in.r < in.w {
 		return
@@ -207,7 +207,7 @@ func (c *Conn) dropBuffer() {
 	c.srv.budget.release(&in.share)
 }
 
-// shrink moves an unfinished frame into a buffer that is just large enough, because its peer has gone quiet.
+// shrink moves an incomplete frame into a buffer that is just large enough, because its peer is idle.
 func (c *Conn) shrink() {
 	in := &c.in
 	in.class, in.reads = 0, 0
@@ -263,10 +263,10 @@ func (c *Conn) next() ([]byte, error) {
 		return nil, invalidFrame(b, fmt.Errorf("%w: %d bytes, socket.request.max.bytes is %d", errFrameSize, size, limit))
 	}
 	if have < 4+size {
-		if in.login != nil && in.login.tooLong(size) {
-			return nil, invalidFrame(b, in.login.frameTooLarge(size))
+		if in.sasl != nil && in.sasl.tooLong(size) {
+			return nil, invalidFrame(b, in.sasl.frameTooLarge(size))
 		}
-		if in.login == nil && c.srv.strange(b) {
+		if in.sasl == nil && c.srv.cannotBeRequest(b) {
 			return nil, invalidFrame(b, c.srv.unsupported(keyOf(b[4:]), versionOf(b[4:])))
 		}
 		in.need = 4 + size
@@ -280,10 +280,10 @@ func (c *Conn) next() ([]byte, error) {
 	return b[4 : 4+size : 4+size], nil
 }
 
-// strange reports whether an unfinished frame can't become a request, so that nobody waits for its end: no API has its
-// key, or it is the greeting of TLS (type 22, version 3.x, a length, then 1). Read as a frame, that is a request of
-// 352 MiB, which may be allowed, and perhaps a Fetch. No Fetch is as large.
-func (s *Server) strange(b []byte) bool {
+// cannotBeRequest reports whether an incomplete frame can't become a request, so that the reader doesn't wait for the
+// rest: its API key isn't served, or it is a TLS ClientHello (type 22, version 3.x, a length, then 1). Read as a frame,
+// that is a Fetch of 352 MiB, which the size limit may allow. No real Fetch is that large.
+func (s *Server) cannotBeRequest(b []byte) bool {
 	return len(b) >= 6 && (s.api(int16(binary.BigEndian.Uint16(b[4:]))) == nil || b[0] == 22 && b[1] == 3 && b[5] == 1)
 }
 

@@ -12,23 +12,23 @@ import (
 // Interceptor is called in place of the handler, on the connection's reader, with each decoded request. It can
 //
 //   - change the request, then call handle;
-//   - look at the answer and change it (Request.OnAnswer, before it calls handle);
-//   - answer the request itself, or end the connection, without calling handle;
+//   - inspect and change the response (Request.OnAnswer, before it calls handle);
+//   - respond itself, or close the connection, without calling handle;
 //   - hold the request back (Request.hold).
 //
 // SASL tokens that have no request around them aren't intercepted.
 //
-// An interceptor must not keep anything of Request.Body after it returns: APIs with ReusesBody get the same struct for
-// a later request, those with ReusesFrame the same memory behind its byte slices, those with UnsafeStrings also behind
-// its strings. What is needed later, also in OnAnswer, has to be copied before handle is called: handlers change Body,
-// and set it to nil. Request.ClientID and the numbers in Request may be kept. Body is nil if UnsupportedVersion is set.
+// An interceptor must not retain any part of Request.Body: APIs with ReusesBody reuse the struct for a later request,
+// those with ReusesFrame the memory of its byte slices, and those with UnsafeStrings that of its strings. Anything
+// needed later, including in OnAnswer, must be copied before handle is called, because handlers modify Body and set it
+// to nil. Request.ClientID and the numbers in Request may be retained. Body is nil if UnsupportedVersion is set.
 type Interceptor func(r *Request, handle func(*Request))
 
-// Place is where an interceptor stands.
+// Place is the position of an interceptor.
 type Place int
 
 const (
-	// ClientSide is where requests are as the client has sent them, and answers as the client gets them.
+	// ClientSide sees requests as the client sent them, and responses as the client receives them.
 	ClientSide Place = iota
 	// HandlerSide is between ClientSide and the handler.
 	HandlerSide
@@ -41,12 +41,12 @@ type placedInterceptor struct {
 	wants func(key int16) bool // nil: all
 }
 
-// SetInterceptor replaces the interceptor at a place; nil removes it. Requests that arrive from now on go through i.
-// While there is no interceptor, a request costs one atomic load more.
+// SetInterceptor replaces the interceptor at a place; nil removes it. It applies to requests that arrive afterwards.
+// Without interceptors, the cost is one atomic load per request.
 func (s *Server) SetInterceptor(at Place, i Interceptor) { s.Intercept(at, i, nil) }
 
-// Intercept is SetInterceptor for an interceptor that sees only the requests of APIs for which wants returns true. What
-// it doesn't want costs next to nothing. wants may change its mind at any time.
+// Intercept is SetInterceptor for an interceptor that sees only the APIs for which wants returns true. Other requests
+// cost almost nothing. The result of wants may change at any time.
 func (s *Server) Intercept(at Place, i Interceptor, wants func(key int16) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,7 +62,7 @@ func (s *Server) Intercept(at Place, i Interceptor, wants func(key int16) bool) 
 	s.interceptors.Store(&placed)
 }
 
-// interceptor returns what is to be called in place of the handler with requests of an API, or nil.
+// interceptor returns the function to call in place of the handler for an API, or nil.
 func (c *Conn) interceptor(key int16) Interceptor {
 	placed := c.srv.interceptors.Load()
 	if placed == nil {
@@ -87,20 +87,20 @@ func (p *placedInterceptor) of(key int16) Interceptor {
 	return p.call
 }
 
-// interception is what interceptors want of a request's answer. Conn.mu guards all but hooks.
+// interception is the interceptors' state for a response. Conn.mu guards everything except hooks.
 type interception struct {
 	hooks []func(*Answer)
 	seen  bool // hooks were called, or are about to be
-	held  bool // the answer is ready, and isn't sent yet
+	held  bool // the response is ready but held back
 	timer *time.Timer
-	// withdraw, unless nil, ends the wait for Answer.LetGoWith's context.
+	// withdraw, if set, cancels the wait for the context of Answer.LetGoWith.
 	withdraw func() bool
-	free     bool // the answer isn't to be held back, whatever interceptors say
+	free     bool // the response must not be held back, even if interceptors request it
 }
 
-// OnAnswer calls f once, when the request is answered and before the answer is encoded, from whichever goroutine
-// answers. It is called as well if the connection ends first (Gone). The function that was given last is called first.
-// f must not wait. Only interceptors may call OnAnswer, before they call handle.
+// OnAnswer calls f once, on the responding goroutine, before the response is encoded. It is also called if the
+// connection closes first (Gone). Functions are called in reverse order of registration. f must not block. Only
+// interceptors may call OnAnswer, before they call handle.
 func (r *Request) OnAnswer(f func(*Answer)) {
 	if r.state.tap == nil {
 		r.Conn.mu.Lock() // the request is queued already
@@ -110,24 +110,23 @@ func (r *Request) OnAnswer(f func(*Answer)) {
 	r.state.tap.hooks = append(r.state.tap.hooks, f)
 }
 
-// hold keeps the request from its handler until ctx ends. Meanwhile, nothing else is read from the connection. It
-// returns false if the connection ends first: then the request is over. It is called before anything else is
-// done with the request.
+// hold delays the request until ctx is done. Meanwhile the connection isn't read. It returns false, and completes the
+// request, if the connection closes first. It must be called before anything else is done with the request.
 func (r *Request) hold(ctx context.Context) bool {
 	c := r.Conn
 	c.flush()
 	stop := context.AfterFunc(ctx, func() {
 		c.mu.Lock()
-		c.room.Broadcast()
+		c.changed.Broadcast()
 		c.mu.Unlock()
 	})
 	defer stop()
 	c.mu.Lock()
-	c.holding.Store(true)
+	c.readerBlocked.Store(true)
 	for !c.dead && !c.draining && ctx.Err() == nil {
-		c.room.Wait()
+		c.changed.Wait()
 	}
-	c.holding.Store(false)
+	c.readerBlocked.Store(false)
 	c.lastRead.Store(c.srv.nanos())
 	ends := c.dead || c.draining
 	if !ends {
@@ -140,11 +139,11 @@ func (r *Request) hold(ctx context.Context) bool {
 	return !ends
 }
 
-// intercepted shows an answer to the interceptors, and gives the client what they make of it.
+// intercepted passes a response through the interceptors and sends the result.
 func (r *Request) intercepted(a *Answer) {
 	c, tap := r.Conn, r.state.tap
 	c.mu.Lock()
-	if tap.seen || r.state.answered {
+	if tap.seen || r.state.completed {
 		c.mu.Unlock()
 		a.drop()
 		return
@@ -152,7 +151,7 @@ func (r *Request) intercepted(a *Answer) {
 	tap.seen = true
 	r.state.onGone = nil
 	c.mu.Unlock()
-	if !c.guarded(func() { a.show(tap) }) {
+	if !c.guarded(func() { a.runHooks(tap) }) {
 		a.Close(errPanic)
 	}
 	c.mu.Lock()
@@ -161,27 +160,27 @@ func (r *Request) intercepted(a *Answer) {
 	switch {
 	case a.withheld:
 		a.drop()
-		r.end(errWithheld, false)
+		r.closeConn(errWithheld, false)
 	case a.Outcome == Closed:
-		r.end(a.Err, true)
+		r.closeConn(a.Err, true)
 	case a.Outcome == Silent:
 		r.noReply()
 	default:
-		r.answer(a.resp, a.body)
+		r.respond(a.resp, a.body)
 	}
 	c.mu.Lock()
 	if tap.held && !c.dead {
 		if !a.withheld {
-			tap.timer = time.AfterFunc(a.delay, r.letGo)
+			tap.timer = time.AfterFunc(a.delay, r.releaseHeld)
 		}
 		if a.until != nil {
-			tap.withdraw = context.AfterFunc(a.until, r.letGo)
+			tap.withdraw = context.AfterFunc(a.until, r.releaseHeld)
 		}
 	}
 	c.mu.Unlock()
 }
 
-// stopWaiting forgets what would let the answer go. Conn.mu is held.
+// stopWaiting cancels the timer and the context that would release the response. Conn.mu must be held.
 func (tap *interception) stopWaiting() {
 	if tap.timer != nil {
 		tap.timer.Stop()
@@ -191,9 +190,9 @@ func (tap *interception) stopWaiting() {
 	}
 }
 
-// show calls the functions given to OnAnswer, and forgets them with all that they hold: the answer may have to wait for
+// runHooks calls the functions registered with OnAnswer and drops them, because the response may stay queued behind
 // earlier ones.
-func (a *Answer) show(tap *interception) {
+func (a *Answer) runHooks(tap *interception) {
 	hooks := tap.hooks
 	tap.hooks = nil
 	for _, f := range slices.Backward(hooks) {
@@ -201,8 +200,8 @@ func (a *Answer) show(tap *interception) {
 	}
 }
 
-// letGo sends an answer that was held back. It may be called more than once.
-func (r *Request) letGo() {
+// releaseHeld sends a response that was held back. It may be called more than once.
+func (r *Request) releaseHeld() {
 	c := r.Conn
 	c.mu.Lock()
 	r.state.tap.held = false
@@ -211,23 +210,23 @@ func (r *Request) letGo() {
 		c.mu.Unlock()
 		return
 	}
-	c.answered(r)
+	c.advanceQueue(r)
 }
 
-// LetGo sends the answers that interceptors have delayed, and ends the connections with an answer that is withheld. Nor
-// are answers held back that requests of before still get.
+// LetGo sends the responses that interceptors have delayed, and closes the connections with a withheld response.
+// Responses to requests that are still pending won't be held back either.
 func (s *Server) LetGo() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
 		c.mu.Lock()
-		c.letGo()
+		c.releaseHeld()
 		c.mu.Unlock()
 	}
 }
 
-// letGo lets the answers to all requests go, now or once they are given. c.mu is held.
-func (c *Conn) letGo() {
+// releaseHeld releases the responses to all queued requests, now or when they are ready. c.mu must be held.
+func (c *Conn) releaseHeld() {
 	held.Check(&c.mu)
 	for r := c.head; r != nil; r = r.state.next {
 		if r.state.tap == nil {
@@ -235,17 +234,17 @@ func (c *Conn) letGo() {
 		}
 		r.state.tap.free = true
 		if r.isHeld() {
-			go r.letGo()
+			go r.releaseHeld()
 		}
 	}
 }
 
-// isHeld reports whether the answer is held back. Conn.mu is held.
+// isHeld reports whether the response is held back. Conn.mu must be held.
 func (r *Request) isHeld() bool {
 	return r.state.tap != nil && r.state.tap.held || r.Conn.srv.suspended.Load()
 }
 
-// drop releases an answer that isn't sent.
+// drop releases a response that won't be sent.
 func (a *Answer) drop() {
 	if a.body.Release != nil {
 		a.body.Release()

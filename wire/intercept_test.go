@@ -184,7 +184,7 @@ func (s *running) answersHeldBack() int {
 	for c := range s.conns {
 		c.mu.Lock()
 		for r := c.head; r != nil; r = r.state.next {
-			if r.isHeld() && r.state.answered {
+			if r.isHeld() && r.state.completed {
 				n++
 			}
 		}

@@ -15,7 +15,7 @@ func (c *Conn) attach() {
 		return
 	}
 	s.conn = c
-	c.quiet.Store(true) // else the sweeper would wake the reader in the middle of the handshake
+	c.quiet.Store(true) // otherwise the sweeper would interrupt the handshake
 }
 
 // writePlain sends a batch through net.Conn. Files are read into a buffer first.
@@ -37,7 +37,7 @@ func (c *Conn) writePlain(b *batch) error {
 		for run.N > 0 {
 			p := b.scratch[:min(run.N, maxKeptBatch)]
 			if n, err := run.File.ReadAt(p, run.Off); n < len(p) {
-				return fmt.Errorf("reading %d bytes of an answer: %w", len(p), err)
+				return fmt.Errorf("reading %d bytes of a response: %w", len(p), err)
 			}
 			if err := c.writeAll(p); err != nil {
 				return err
@@ -50,7 +50,7 @@ func (c *Conn) writePlain(b *batch) error {
 	return nil
 }
 
-// writeAll writes in pieces, and WriteTimeout applies to each: net.Conn doesn't tell how far a write has come.
+// writeAll writes in chunks, and WriteTimeout applies to each, because net.Conn doesn't report a write's progress.
 func (c *Conn) writeAll(p []byte) error {
 	defer c.writeSince.Store(0)
 	for len(p) > 0 {
@@ -76,14 +76,14 @@ func (b *batch) load(run *vfs.Chunk) error {
 	at := len(b.scratch)
 	p := b.scratch[at : at+n : at+n]
 	if got, err := run.File.ReadAt(p, run.Off); got < n {
-		return fmt.Errorf("reading %d bytes of an answer: %w", n, err)
+		return fmt.Errorf("reading %d bytes of a response: %w", n, err)
 	}
 	b.scratch = b.scratch[:at+n]
 	run.Bytes = p
 	return nil
 }
 
-// advance notes that n bytes were sent.
+// advance records that n bytes were sent.
 func (b *batch) advance(n int) {
 	for n > 0 {
 		run := &b.runs[b.sent]

@@ -23,11 +23,11 @@ func (c *Conn) attachSocket() {
 	c.raw, c.readFn, c.writeFn = raw, c.readable, c.writable
 }
 
-// readable reads and handles what has arrived, and reports whether reading has ended. RawConn.Read calls it, and calls
-// it again when there is more. Within one RawConn.Read no event is lost. So if a read didn't fill its space, there is
-// no need to try another one that would find nothing, which saves a tenth of the cost of a small request. But the end
-// of the connection may have arrived together with those last bytes, and is then only noticed when the sweeper wakes
-// the reader. So this is done only on connections that have been busy for a while.
+// readable reads and handles the available input, and reports whether reading has stopped. RawConn.Read calls it
+// whenever there is input, and loses no event within one call. So after a read that didn't fill its buffer, another
+// read that would return EAGAIN is unnecessary, and omitting it saves a tenth of the cost of a small request. But if
+// the peer closed right after those bytes, that is noticed only when the sweeper wakes the reader. The read is
+// therefore omitted only on busy connections.
 func (c *Conn) readable(fd uintptr) bool {
 	for {
 		space, err := c.space()
@@ -43,14 +43,14 @@ func (c *Conn) readable(fd uintptr) bool {
 				return true
 			}
 			if c.in.reads++; c.in.reads > steadyReads && !full && c.in.r == c.in.w {
-				c.rest()
+				c.releaseEmptyBuffer()
 				return false
 			}
 		case n == 0 && err == nil:
 			c.readErr = io.EOF
 			return true
 		case errors.Is(err, syscall.EAGAIN):
-			c.rest()
+			c.releaseEmptyBuffer()
 			return false
 		case errors.Is(err, syscall.EINTR):
 		default:
@@ -60,7 +60,7 @@ func (c *Conn) readable(fd uintptr) bool {
 	}
 }
 
-// write sends a batch. It returns false and no error if wait is false and the peer takes no more for now.
+// write sends a batch. If wait is false and the socket's buffer is full, it returns false and no error.
 func (c *Conn) write(b *batch, wait bool) (done bool, err error) {
 	if c.raw == nil {
 		return true, c.writePlain(b)
@@ -108,7 +108,7 @@ func (c *Conn) writable(fd uintptr) bool {
 	return true
 }
 
-// maxVectors is how many pieces of memory one system call sends at most.
+// maxVectors is the most memory chunks that one system call sends.
 const maxVectors = 64
 
 // sendSome makes one system call for the batch's next runs, and returns how many bytes it sent.
@@ -117,7 +117,7 @@ func (b *batch) sendSome(fd int) (int, error) {
 		off := run.Off
 		n, err := unix.Sendfile(fd, int(run.File.Fd()), &off, int(min(run.N, 1<<30)))
 		if n == 0 && err == nil {
-			err = unix.EIO // the file is shorter than it was
+			err = unix.EIO // the file was truncated
 		}
 		return n, err
 	}
@@ -150,7 +150,7 @@ func (b *batch) sendSome(fd int) (int, error) {
 	}
 }
 
-// socket returns the connection's file descriptor, to ask about its state; nil if it has none.
+// socket returns the connection's file descriptor for querying its state, or nil if it has none.
 func (c *Conn) socket() syscall.RawConn {
 	if c.raw != nil {
 		return c.raw
@@ -180,8 +180,8 @@ func (c *Conn) peerGone() bool {
 	return gone
 }
 
-// unread reports whether bytes of the peer wait to be read. If so, it isn't the peer that stands still.
-func (c *Conn) unread() bool {
+// hasUnreadInput reports whether input is waiting to be read. If so, the peer isn't the one that has stalled.
+func (c *Conn) hasUnreadInput() bool {
 	socket := c.socket()
 	if socket == nil {
 		return false

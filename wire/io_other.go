@@ -9,4 +9,4 @@ func (c *Conn) write(b *batch, _ bool) (done bool, err error) { return true, c.w
 
 func (c *Conn) peerGone() bool { return false }
 
-func (c *Conn) unread() bool { return false }
+func (c *Conn) hasUnreadInput() bool { return false }

@@ -8,12 +8,12 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// None, as a limit of connections, lets in none at all.
+// None, as a connection limit, allows no connections.
 const None = -1
 
-// Limits bounds what peers can make the server do. SetLimits changes them while it runs. Zero or less means no bound,
-// but MaxRequestBytes, FrameMemory, MaxParked and MaxQueuedBytes then have their defaults. Limits of connections may be
-// None.
+// Limits bounds the resources that peers can use. SetLimits changes them at run time. Zero or less means unlimited,
+// except that MaxRequestBytes, FrameMemory, MaxParked and MaxQueuedBytes then have their defaults. Connection limits
+// may be None.
 type Limits struct {
 	// MaxRequestBytes is the largest frame (socket.request.max.bytes).
 	MaxRequestBytes int
@@ -24,30 +24,30 @@ type Limits struct {
 	// FrameTimeout is how long a frame may take for its next steadyBytes. If others wait for the memory that it holds,
 	// the whole frame has to arrive within this time. Time spent waiting for memory doesn't count.
 	FrameTimeout time.Duration
-	// IdleTimeout ends connections that send no requests (connections.max.idle.ms).
+	// IdleTimeout closes connections that send no requests (connections.max.idle.ms).
 	IdleTimeout time.Duration
-	// WriteTimeout is how long a peer may take no bytes while answers wait for it.
+	// WriteTimeout is how long a peer may read nothing while responses are waiting for it.
 	WriteTimeout time.Duration
-	// MaxConnections is max.connections. Once it is reached, accepting waits. If it is lowered, the connections that have
-	// been silent for the longest time end.
+	// MaxConnections is max.connections. When it is reached, accepting waits. If it is lowered, the connections that have
+	// been idle the longest are closed.
 	MaxConnections int
 	// MaxConnectionsPerIP is max.connections.per.ip. Further connections are closed.
 	MaxConnectionsPerIP int
-	// MaxConnectionsOfIP has other limits for single addresses (max.connections.per.ip.overrides). Here 0 means none.
+	// MaxConnectionsOfIP overrides that limit for single addresses (max.connections.per.ip.overrides). Here 0 allows no
+	// connections.
 	MaxConnectionsOfIP map[netip.Addr]int
-	// ConnectionsPerSecond is max.connection.creation.rate, for all listeners together. Beyond it, accepting slows
-	// down.
+	// ConnectionsPerSecond is max.connection.creation.rate, across all listeners. Above it, accepting is throttled.
 	ConnectionsPerSecond int
-	// RateWindows says over which time rates of new connections are measured (quota.window.num and
+	// RateWindows are the windows over which connection rates are measured (quota.window.num and
 	// quota.window.size.seconds).
 	RateWindows rate.Windows
 	// Listeners has additional limits for single listeners, by name.
 	Listeners map[string]ListenerLimits
-	// MaxParked is how many requests of a connection may wait for their answer, or for the answer to an earlier
-	// request. Once it is reached, the connection isn't read.
+	// MaxParked is how many requests of a connection may be waiting for their response, or for that of an earlier
+	// request. When it is reached, the connection isn't read.
 	MaxParked int
-	// MaxQueuedBytes is how many bytes of requests and ready answers a connection may have queued, file ranges not
-	// counted. Once it is reached, the connection isn't read.
+	// MaxQueuedBytes is how many bytes of requests and ready responses a connection may have queued, excluding file
+	// ranges. When it is reached, the connection isn't read.
 	MaxQueuedBytes int64
 }
 
@@ -95,13 +95,12 @@ func (l Limits) normal() *Limits {
 	return &l
 }
 
-// queueMemory is how much the long queues of all connections may take before connections go on with short ones.
+// queueMemory returns how much memory all long queues may use before connections are limited to short ones.
 func (l *Limits) queueMemory() int64 { return min(max(l.FrameMemory/queueShare, minQueues), maxQueues) }
 
 func (l *Limits) workMemory() int64 { return min(max(l.FrameMemory/workShare, minWork), maxWork) }
 
-// connections turns a limit of connections into a number that can be compared with: None into 0, no bound into the
-// largest.
+// connections makes a connection limit comparable: None becomes 0, and unlimited becomes the largest int.
 func connections(n *int) {
 	if *n == None {
 		*n = 0
@@ -110,8 +109,9 @@ func connections(n *int) {
 	}
 }
 
-// room reports whether one more connection may come to a listener that has ofListener, while all listeners have all.
-func (l *Limits) room(listener string, ofListener, all int) bool {
+// hasCapacity reports whether a listener with ofListener connections may accept another, given the total of all
+// listeners.
+func (l *Limits) hasCapacity(listener string, ofListener, all int) bool {
 	if own, ok := l.Listeners[listener]; ok && ofListener >= own.MaxConnections {
 		return false
 	}
@@ -131,15 +131,14 @@ func (l *Limits) sweepEvery() time.Duration {
 }
 
 const (
-	// quietAfter is how long a connection has to be silent before it gives back its stack and the unused part of its
-	// buffer. If a connection ends right after its last bytes, this is also how late that may be noticed (see
-	// readable).
+	// quietAfter is how long a connection must be idle before it releases its stack and the unused part of its buffer. It
+	// is also the longest delay in noticing that a peer closed right after its last bytes (see readable).
 	quietAfter = time.Second
-	// steadyReads is the number of reads without a quiet time after which a connection counts as busy.
+	// steadyReads is the number of reads without an idle period after which a connection counts as busy.
 	steadyReads = 8
-	// stalledAfter is how long a frame that holds memory may stand still once others wait for memory. The time that
-	// they have waited already is subtracted, but stalledAtLeast is always granted: a lost packet may take that long to
-	// be sent again, and so may the next packet of an overloaded machine.
+	// stalledAfter is how long a frame that holds memory may stall while others wait for memory. Their waiting time is
+	// subtracted, but stalledAtLeast is always granted: retransmitting a lost packet, or an overloaded machine, can take
+	// that long.
 	stalledAfter   = 2 * time.Second
 	stalledAtLeast = time.Second
 	// steadyBytes is how much of a frame has to arrive within each FrameTimeout. No usable link is slower than that.
@@ -158,19 +157,19 @@ const (
 	// maxQueues bytes. This is in addition to FrameMemory.
 	queueShare           = 8
 	minQueues, maxQueues = 4 << 20, 32 << 20
-	// queuedRequestBytes is about what a queued request takes besides its frame, its decoded body and its answer.
+	// queuedRequestBytes is the approximate overhead of a queued request, excluding its frame, decoded body and response.
 	queuedRequestBytes = 1 << 10
 	// shortQueueBytes is how much memory a connection's queue may always take: that of at least five small requests.
 	shortQueueBytes = 6 << 10
-	// freeAnswerBytes is how many bytes of a connection's answers may wait without counting towards the budget.
-	freeAnswerBytes = 32 << 10
-	// flushBytes is the size from which on ready answers are sent although further requests are in the read buffer.
+	// freeResponseBytes is how many bytes of a connection's responses may wait without counting towards the budget.
+	freeResponseBytes = 32 << 10
+	// flushBytes is the size at which ready responses are sent even though more requests are in the read buffer.
 	flushBytes = 64 << 10
-	// flushAfter is how long ready answers wait for further requests in the read buffer to be handled. It is checked
-	// between two requests.
+	// flushAfter is how long ready responses wait for further requests in the read buffer to be handled. It is checked
+	// between requests.
 	flushAfter = 500 * time.Microsecond
-	// keepFrameBytes is the size from which on a frame that its handler keeps is handed over with its buffer, not
-	// copied.
+	// keepFrameBytes is the size at which a frame that its handler retains is handed over with its buffer instead of
+	// being copied.
 	keepFrameBytes = 32 << 10
 	// smallFileBytes is the size up to which a file range is read into memory, to be sent together with its neighbours.
 	smallFileBytes = 16 << 10

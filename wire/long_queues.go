@@ -9,18 +9,17 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// longQueues knows how much memory the queues of all connections take together, leaving out short ones. Small requests
-// behind one that waits can take many times their size: their answers are ready, but can't leave yet. Beyond
-// Limits.queueMemory, a connection whose queue is long, or would be with the next answer, isn't read until it is short
-// or empty. Its further requests would have to wait for the earlier answers anyway, so clients notice little. Kafka
-// reads one request at a time.
+// longQueues tracks the total memory of all connections' queues, excluding short ones. Small requests behind a parked
+// one can use many times their size, because their responses are ready but can't be sent yet. Above Limits.queueMemory,
+// a connection whose queue is long, or would be with the next response, isn't read until it is short or empty. Clients
+// barely notice, since further requests would wait for the earlier responses anyway. Kafka reads one request at a time.
 type longQueues struct {
 	mu    sync.Mutex
 	total int64
 	of    map[*Conn]int64
 }
 
-// set notes what a connection's queue takes, and returns the total.
+// set records the memory of a connection's queue, and returns the total.
 func (q *longQueues) set(c *Conn, bytes int64) int64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -36,23 +35,23 @@ func (q *longQueues) set(c *Conn, bytes int64) int64 {
 	return q.total
 }
 
-// weigh finds out which queues have become shorter, and lets waiting readers look again.
-func (q *longQueues) weigh() {
+// refresh measures the queues again, and wakes waiting readers.
+func (q *longQueues) refresh() {
 	q.mu.Lock()
 	conns := slices.Collect(maps.Keys(q.of))
 	q.mu.Unlock()
 	for _, c := range conns {
 		c.mu.Lock()
 		q.set(c, c.longQueue(0))
-		if c.holding.Load() {
-			c.room.Broadcast()
+		if c.readerBlocked.Load() {
+			c.changed.Broadcast()
 		}
 		c.mu.Unlock()
 	}
 }
 
-// longQueue returns how much memory the connection's queue takes, with an answer of more bytes, or 0 if that is little.
-// c.mu is held.
+// longQueue returns the memory of the connection's queue plus a response of more bytes, or 0 if the queue is short.
+// c.mu must be held.
 func (c *Conn) longQueue(more int64) int64 {
 	held.Check(&c.mu)
 	bytes := int64(c.queued)*queuedRequestBytes + c.queuedBytes + more
@@ -62,20 +61,20 @@ func (c *Conn) longQueue(more int64) int64 {
 	return bytes
 }
 
-// awaitQueueMemory waits, if the long queues take too much memory together, until this connection's is short or empty.
-// It is called before the request in frame is handled.
+// awaitQueueMemory waits until this connection's queue is short or empty, if the long queues exceed their limit. It is
+// called before the request in frame is handled.
 func (c *Conn) awaitQueueMemory(frame []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.queued == 0 || c.internal {
 		return
 	}
-	more := c.srv.expectedAnswer(frame)
+	more := c.srv.expectedResponseBytes(frame)
 	if c.longQueue(more) == 0 || c.mayQueue(more) {
 		return
 	}
-	c.frameEnds() // the peer isn't slow: its frame is whole
-	c.holding.Store(true)
+	c.frameCompleted() // the peer isn't slow: its frame is complete
+	c.readerBlocked.Store(true)
 	for !c.mayQueue(more) {
 		c.mu.Unlock()
 		c.flush()
@@ -83,21 +82,21 @@ func (c *Conn) awaitQueueMemory(frame []byte) {
 		if c.mayQueue(more) {
 			break
 		}
-		c.room.Wait()
+		c.changed.Wait()
 	}
-	c.holding.Store(false)
+	c.readerBlocked.Store(false)
 	c.lastRead.Store(c.srv.nanos())
 }
 
-// mayQueue reports whether the queue is short with the next answer, or all long ones fit into the memory for them. c.mu
-// is held.
+// mayQueue reports whether the queue stays short with the next response, or all long queues fit their limit. c.mu must
+// be held.
 func (c *Conn) mayQueue(more int64) bool {
 	bytes := c.longQueue(more)
 	return c.srv.budget.queues.set(c, bytes) <= c.srv.limits.Load().queueMemory() || bytes == 0
 }
 
-// expectedAnswer returns how many bytes the answer to a request may have, going by the API's last ones.
-func (s *Server) expectedAnswer(frame []byte) int64 {
+// expectedResponseBytes estimates the size of a request's response from the API's recent ones.
+func (s *Server) expectedResponseBytes(frame []byte) int64 {
 	if len(frame) < 2 {
 		return 0
 	}
@@ -105,13 +104,13 @@ func (s *Server) expectedAnswer(frame []byte) int64 {
 	if a == nil {
 		return 0
 	}
-	return a.answerBytes.Load()
+	return a.responseBytes.Load()
 }
 
-// noteAnswer remembers the size of an answer. A large one is forgotten after some small ones.
-func (a *servedAPI) noteAnswer(bytes int64) {
-	old := a.answerBytes.Load()
+// recordResponseSize updates that estimate. It rises immediately and decays slowly.
+func (a *servedAPI) recordResponseSize(bytes int64) {
+	old := a.responseBytes.Load()
 	if bytes = max(bytes, old-old/8); bytes != old {
-		a.answerBytes.Store(bytes)
+		a.responseBytes.Store(bytes)
 	}
 }

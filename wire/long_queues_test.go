@@ -84,7 +84,7 @@ func TestQueue_CONN_22_connections_that_have_ended_take_no_memory(t *testing.T) 
 // One small request can have a large answer. Once that is known, connections don't make one each.
 func TestQueue_CONN_22_large_answers_to_small_requests_have_the_same_bound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const conns, answerBytes = 100, 100 << 10
+		const conns, responseBytes = 100, 100 << 10
 		limits := DefaultLimits()
 		limits.FrameMemory = 1 << 20
 		park := newParking(3)
@@ -95,7 +95,7 @@ func TestQueue_CONN_22_large_answers_to_small_requests_have_the_same_bound(t *te
 				return
 			}
 			resp := r.Body.ResponseKind().(*kmsg.FindCoordinatorResponse)
-			message := strings.Repeat("x", answerBytes)
+			message := strings.Repeat("x", responseBytes)
 			resp.ErrorMessage = &message
 			answered.Add(1)
 			r.Reply(resp)
@@ -110,7 +110,7 @@ func TestQueue_CONN_22_large_answers_to_small_requests_have_the_same_bound(t *te
 			go func() { _, _ = c.nc.Write(frames) }()
 			synctest.Wait()
 		}
-		most := limits.normal().queueMemory() / answerBytes
+		most := limits.normal().queueMemory() / responseBytes
 		if n := answered.Load(); n > most+1 || n < most/2 {
 			t.Errorf("%d answers wait, the bound is %d", n, most)
 		}

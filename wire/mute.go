@@ -11,30 +11,28 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// A client that exceeds a quota is answered at once. The answer says for how long the client has to pause (KIP-219),
-// and for that time the connection is muted: its requests aren't handled. Clients that pause cost nothing. If a client
-// sends something nevertheless, its reader waits with what it has read, on a fresh stack. The sweeper looks whether
-// the peer is still there, and ends the pause if others wait for the memory that the unhandled bytes hold: what
-// follows is charged to the client as well.
+// A client that exceeds a quota gets its response immediately. The response has the throttle time (KIP-219), during
+// which the connection is muted: its requests aren't handled. A client that waits costs nothing. If it sends anyway,
+// its reader waits with the buffered input, on a fresh stack. The sweeper checks that the peer is still connected, and
+// unmutes the connection early if others are waiting for its memory. Those requests are charged to the client, too.
 
-var errMuted = errors.New("the client has to pause")
+var errMuted = errors.New("the client is throttled")
 
-// Quota says for how long the client of a request has to pause when it gets its answer, or needs none. bytes is the
-// size of an answer that is given with ReplyBody, 0 for one that isn't encoded yet, and NoAnswer. It must not wait,
-// nor call other methods of the connection than Session.
+// Quota returns the throttle time for a request when it is completed. bytes is the size of a response passed to
+// ReplyBody, 0 for one that isn't encoded yet, or NoAnswer. It must not block, or call methods of the connection other
+// than Session.
 type Quota func(r *Request, bytes int64) time.Duration
 
-// NoAnswer is the size of the answer to a request that needs none.
+// NoAnswer is the response size of a request that gets no response.
 const NoAnswer = -1
 
-// Throttle makes the client pause for d after the answer to this request, or longer if there is another reason, such as
-// its Quota. It must be called before the answer is given.
+// Throttle throttles the client for at least d after the response to this request. It must be called before responding.
 func (r *Request) Throttle(d time.Duration) { r.state.throttle = max(r.state.throttle, d) }
 
-// Charged says that the handler has counted all that the request has used, so its Quota isn't asked.
+// Charged indicates that the handler has recorded all usage of the request, so its Quota isn't called.
 func (r *Request) Charged() { r.state.quota = nil }
 
-// Charge calls handle, which handles the request, and measures how long it takes. The request's answer is subject to q.
+// Charge calls handle, which handles the request, and measures its duration. The response is subject to q.
 func (r *Request) Charge(q Quota, handle func()) {
 	s := r.Conn.srv
 	r.state.quota = q
@@ -44,7 +42,7 @@ func (r *Request) Charge(q Quota, handle func()) {
 	r.state.handling.Store(-max(1, s.nanos()-began))
 }
 
-// HandlerTime returns for how long the handler has run, or ran, for a request that is charged.
+// HandlerTime returns how long the handler of a charged request has run.
 func (r *Request) HandlerTime() time.Duration {
 	n := r.state.handling.Load()
 	if n > 0 {
@@ -53,9 +51,9 @@ func (r *Request) HandlerTime() time.Duration {
 	return time.Duration(-n)
 }
 
-// pauses mutes the connection if the client has to pause, and makes the answer say so: either resp, or a body that is
-// encoded already. Both are nil if the client gets no answer. c.mu is held.
-func (r *Request) pauses(resp kmsg.Response, b *Body) {
+// applyThrottle mutes the connection if the client is throttled, and sets the throttle time in resp or in the encoded
+// body. Both are nil if there is no response. c.mu must be held.
+func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 	held.Check(&r.Conn.mu)
 	c, wait := r.Conn, r.state.throttle
 	if ask := r.state.quota; ask != nil {
@@ -91,31 +89,31 @@ func (c *Conn) muted() bool {
 	return until != 0 && c.srv.nanos() < until
 }
 
-// unmute ends a pause early.
+// unmute ends the throttle time early.
 func (c *Conn) unmute() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mutedUntil.Store(0)
-	c.room.Broadcast()
+	c.changed.Broadcast()
 }
 
-// pause waits until the connection isn't muted any more, has ended, or is to end. Only the reader calls it.
-func (c *Conn) pause() {
-	c.frameSince.Store(0) // the peer isn't slow: it is the server that doesn't read
+// awaitUnmuted waits until the connection is unmuted, dead or draining. Only the reader calls it.
+func (c *Conn) awaitUnmuted() {
+	c.frameSince.Store(0) // the peer isn't slow: the server has stopped reading
 	c.holdsShare.Store(c.in.share.n > 0)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.holding.Store(true)
+	c.readerBlocked.Store(true)
 	for !c.dead && !c.draining && c.muted() {
 		wake := time.AfterFunc(time.Duration(c.mutedUntil.Load()-c.srv.nanos()), func() {
 			c.mu.Lock()
-			c.room.Broadcast()
+			c.changed.Broadcast()
 			c.mu.Unlock()
 		})
-		c.room.Wait()
+		c.changed.Wait()
 		wake.Stop()
 	}
-	c.holding.Store(false)
+	c.readerBlocked.Store(false)
 	c.holdsShare.Store(false)
 	c.lastRead.Store(c.srv.nanos())
 }

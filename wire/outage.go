@@ -2,11 +2,11 @@ package wire
 
 import "fmt"
 
-// errCutOff ends the connections of a server that is cut off. They end as broken ones do.
+// errCutOff is the reason for resetting the connections of an isolated server.
 var errCutOff = fmt.Errorf("the broker is isolated from its clients: %w", ErrInjected)
 
-// SetSuspended makes the server act as if its process were stopped, or ends that. While it is suspended, no request is
-// handled and no answer is sent. Connections stay open.
+// SetSuspended suspends or resumes the server, like stopping its process. While it is suspended, no request is handled
+// and no response is sent. Connections stay open.
 func (s *Server) SetSuspended(suspended bool) {
 	if !s.suspended.CompareAndSwap(!suspended, suspended) || suspended {
 		return
@@ -16,17 +16,17 @@ func (s *Server) SetSuspended(suspended bool) {
 	for c := range s.conns {
 		s.goroutines.Go(func() { // sending may wait for the peer
 			c.mu.Lock()
-			c.room.Broadcast()
+			c.changed.Broadcast()
 			if c.head == nil || c.dead {
 				c.mu.Unlock()
 				return
 			}
-			c.answered(c.head)
+			c.advanceQueue(c.head)
 		})
 	}
 }
 
-// SetCutOff breaks all connections, and each new one as soon as it is accepted, or ends that.
+// SetCutOff starts or ends an isolation, during which all existing and new connections are reset.
 func (s *Server) SetCutOff(cut bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

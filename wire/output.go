@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// output returns the batch that answers are added to. c.mu is held.
+// output returns the batch that responses are added to. c.mu must be held.
 func (c *Conn) output() *batch {
 	held.Check(&c.mu)
 	if c.out == nil {
@@ -24,8 +24,8 @@ type batch struct {
 	runs     []vfs.Chunk
 	sent     int // how many runs are sent completely
 	releases []func()
-	made     int      // bytes of memory that was allocated for these answers alone
-	share    share    // of the budget, for these answers
+	made     int      // bytes that were allocated for these responses only
+	share    share    // of the budget, for these responses
 	vectors  [][]byte // reused for each system call
 	scratch  []byte   // file ranges that were read into memory
 }
@@ -65,7 +65,7 @@ func (b *batch) addBytes(p []byte) {
 	b.made += len(p)
 }
 
-// mark makes a run of the bytes that were added to buf since the last one.
+// mark turns the bytes that were added to buf since the last run into a run.
 func (b *batch) mark() {
 	if len(b.buf) > b.marked {
 		b.runs = append(b.runs, vfs.Chunk{Bytes: b.buf[b.marked:len(b.buf):len(b.buf)]})
@@ -76,7 +76,7 @@ func (b *batch) mark() {
 // release frees what a batch holds, whether it was sent or not.
 func (b *batch) release(c *Conn) {
 	if b.share.n > 0 {
-		c.answersHeld.Add(-b.share.n)
+		c.responseBytesHeld.Add(-b.share.n)
 		c.srv.budget.release(&b.share)
 	}
 	for i, f := range b.releases {

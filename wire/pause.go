@@ -8,13 +8,13 @@ import (
 	"sync"
 )
 
-// Pause is a time in which a server's handler is replaced, while its connections stay open. It keeps new requests back,
-// and tells when all earlier ones are answered. In this order:
+// Pause lets a server's handler be replaced while its connections stay open. It holds new requests back, and reports
+// when all earlier ones are completed. Use it in this order:
 //
 //	p := server.Pause()
 //	// from here on, the handler calls p.Hold with each request before anything else
 //	p.AwaitHandlers(ctx)  // what was being handled has been appended or is parked
-//	p.AwaitAnswers(ctx)   // whatever the earlier requests waited for has to end first
+//	p.AwaitAnswers(ctx)   // whatever the earlier requests waited for must complete first
 //	p.End()               // Hold returns
 type Pause struct {
 	server *Server
@@ -27,14 +27,14 @@ type Pause struct {
 
 var errReplaced = errors.New("a request was still pending when the broker was reset")
 
-// Pause begins a pause. Nothing changes until the handler calls Hold.
+// Pause starts a pause. It has no effect until the handler calls Hold.
 func (s *Server) Pause() *Pause {
 	p := &Pause{server: s, held: map[*Request]struct{}{}}
 	p.over, p.end = context.WithCancel(context.Background())
 	return p
 }
 
-// Hold waits for the end of the pause. It returns false if the connection ends first: then the request is over.
+// Hold waits for the end of the pause. It returns false, and completes the request, if the connection closes first.
 func (p *Pause) Hold(r *Request) bool {
 	p.mu.Lock()
 	p.held[r] = struct{}{}
@@ -42,18 +42,18 @@ func (p *Pause) Hold(r *Request) bool {
 	return r.hold(p.over)
 }
 
-// End lets the held requests go on.
+// End resumes the held requests.
 func (p *Pause) End() { p.end() }
 
-// AwaitHandlers waits until no handler runs, except for those that wait for something, or until ctx ends.
+// AwaitHandlers waits until no handler is running, except blocked ones, or until ctx is done.
 func (p *Pause) AwaitHandlers(ctx context.Context) {
 	p.await(ctx, func(c *Conn) bool { return c.current == nil })
 }
 
-// AwaitAnswers waits until all requests but the held ones are answered, and the kernel has the answers. If ctx ends
-// first, it closes the connections on which that isn't so. No request of before is answered later.
+// AwaitAnswers waits until the responses to all requests except the held ones are passed to the kernel. If ctx is done
+// first, it closes the remaining connections, so that no earlier request gets a response later.
 func (p *Pause) AwaitAnswers(ctx context.Context) {
-	answered := func(c *Conn) bool {
+	completed := func(c *Conn) bool {
 		if c.writing || c.out != nil {
 			return false
 		}
@@ -65,13 +65,13 @@ func (p *Pause) AwaitAnswers(ctx context.Context) {
 		_, held := p.held[c.head] // then it is the only one
 		return held
 	}
-	for _, c := range p.await(ctx, answered) {
+	for _, c := range p.await(ctx, completed) {
 		c.kill(errReplaced)
 	}
 }
 
-// await waits until done is true for each connection, and returns those for which it isn't when ctx ends. Conn.mu is
-// held while done runs.
+// await waits until done returns true for each connection. If ctx is done first, it returns the remaining ones. Conn.mu
+// is held while done runs.
 func (p *Pause) await(ctx context.Context, done func(*Conn) bool) (late []*Conn) {
 	s := p.server
 	s.mu.Lock()
@@ -80,7 +80,7 @@ func (p *Pause) await(ctx context.Context, done func(*Conn) bool) (late []*Conn)
 	stop := context.AfterFunc(ctx, func() {
 		for _, c := range conns {
 			c.mu.Lock()
-			c.room.Broadcast()
+			c.changed.Broadcast()
 			c.mu.Unlock()
 		}
 	})
@@ -89,7 +89,7 @@ func (p *Pause) await(ctx context.Context, done func(*Conn) bool) (late []*Conn)
 		c.mu.Lock()
 		c.watchers++
 		for !c.dead && !done(c) && ctx.Err() == nil {
-			c.room.Wait()
+			c.changed.Wait()
 		}
 		c.watchers--
 		if !c.dead && !done(c) {

@@ -13,35 +13,35 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// replyState is a request's place in its connection's queue, and its answer. Conn.mu guards it.
+// replyState is a request's place in its connection's queue, and its response. Conn.mu guards it.
 type replyState struct {
-	next     *Request
-	call     uint32 // Conn.call when it was queued
-	answered bool
-	flexible bool // the response's header has tags
-	closes   bool // instead of an answer, the connection ends
-	silent   bool // the answer has no bytes
-	err      error
-	result   int16  // the error code, for the metrics
-	head     []byte // an encoded answer that waits for earlier ones: size, header and body
-	body     Body
-	hasBody  bool
-	onGone   func()
-	// share is the memory of the budget for what the handler keeps of the request, and for the answer while it waits.
+	next      *Request
+	call      uint32 // Conn.call when it was queued
+	completed bool
+	flexible  bool // the response's header has tags
+	closes    bool // the connection closes instead of responding
+	silent    bool // no response is sent
+	err       error
+	result    int16  // the error code, for the metrics
+	head      []byte // an encoded response that is waiting for earlier ones: size, header and body
+	body      Body
+	hasBody   bool
+	onGone    func()
+	// share is the budget's memory for what the handler retains of the request, and for the waiting response.
 	share share
 	kept  int64 // bytes that the handler may keep of the request
-	ready int64 // bytes of the ready answer
+	ready int64 // bytes of the ready response
 	quota Quota // nil: none
-	// tap is what interceptors want of the answer, nil: nothing.
+	// tap is the interceptors' state for the response, or nil.
 	tap *interception
-	// throttle is how long the handler wants the client to pause.
+	// throttle is the throttle time that the handler has requested.
 	throttle time.Duration
-	// handling is when the handler was called, in Server.nanos. Once it has returned, handling is minus the time that it
-	// took. 0: not measured.
+	// handling is when the handler was called, in Server.nanos. After it has returned, handling is its negated duration.
+	// It is 0 if the request isn't measured.
 	handling atomic.Int64
 }
 
-// Reply answers with resp. It sets resp's version, and encodes it before it returns.
+// Reply responds with resp. It sets resp's version, and encodes it before it returns.
 func (r *Request) Reply(resp kmsg.Response) {
 	if r.UnsupportedVersion {
 		resp.SetVersion(0)
@@ -52,24 +52,24 @@ func (r *Request) Reply(resp kmsg.Response) {
 		r.intercepted(&Answer{r: r, resp: resp})
 		return
 	}
-	r.answer(resp, Body{})
+	r.respond(resp, Body{})
 }
 
-// ReplyBody answers with an encoded body. b.Release is called once the last byte was handed to the kernel, or the
-// connection has ended. Until then b.Chunks must not change.
+// ReplyBody responds with an encoded body. b.Release is called after the last byte was passed to the kernel, or the
+// connection was closed. Until then b.Chunks must not change.
 func (r *Request) ReplyBody(b Body) {
 	if r.state.tap != nil {
 		r.intercepted(&Answer{r: r, body: b})
 		return
 	}
-	r.answer(nil, b)
+	r.respond(nil, b)
 }
 
-// FlushAnswers sends the ready answers to earlier requests. A handler calls it before it waits for something, on its
-// connection's goroutine.
+// FlushAnswers sends the ready responses to earlier requests. A handler calls it on its connection's goroutine before
+// it blocks.
 func (r *Request) FlushAnswers() { r.Conn.flush() }
 
-// NoReply completes the request without sending an answer (a Produce with acks 0).
+// NoReply completes the request without a response (Produce with acks=0).
 func (r *Request) NoReply() {
 	if r.state.tap != nil {
 		r.intercepted(&Answer{r: r, Outcome: Silent})
@@ -86,65 +86,66 @@ func (r *Request) noReply() {
 		return
 	}
 	r.state.silent = true
-	r.pauses(nil, nil)
-	c.answered(r)
+	r.applyThrottle(nil, nil)
+	c.advanceQueue(r)
 }
 
-// Close ends the connection once the answers to earlier requests are sent. Later requests are dropped.
+// Close closes the connection after the responses to earlier requests are sent, and logs err as the reason. Later
+// requests are dropped.
 func (r *Request) Close(err error) {
 	if r.state.tap != nil {
 		r.intercepted(&Answer{r: r, Outcome: Closed, Err: err})
 		return
 	}
-	r.end(err, true)
+	r.closeConn(err, true)
 }
 
-// end makes the end of the connection the answer. With deaf, nothing that the client sends from now on is read.
-func (r *Request) end(err error, deaf bool) {
+// closeConn closes the connection in place of a response. With discardInput, further input is discarded.
+func (r *Request) closeConn(err error, discardInput bool) {
 	c := r.Conn
 	c.mu.Lock()
 	if !r.claim() {
 		c.mu.Unlock()
 		return
 	}
-	if deaf {
-		c.deaf.Store(true)
+	if discardInput {
+		c.discardInput.Store(true)
 	}
 	r.state.closes, r.state.err = true, err
-	c.answered(r)
+	c.advanceQueue(r)
 }
 
-// SetResult sets the error code that the metrics show for the request. It must be called before the answer is given.
+// SetResult sets the error code that the metrics show for the request. It must be called before responding.
 func (r *Request) SetResult(code int16) { r.state.result = code }
 
-// OnGone calls f once if the connection ends before the request is answered, or now if it has ended already. Answering
-// withdraws f, so that nothing piles up on a connection that lives long.
+// OnGone calls f once if the connection closes before the request has a response, or immediately if it is already
+// closed. Responding unregisters f, so callbacks don't accumulate on a long-lived connection.
 func (r *Request) OnGone(f func()) {
 	c := r.Conn
 	c.mu.Lock()
-	if c.dead && !r.state.answered {
+	if c.dead && !r.state.completed {
 		c.mu.Unlock()
 		f()
 		return
 	}
-	if !r.state.answered {
+	if !r.state.completed {
 		r.state.onGone = f
 	}
 	c.mu.Unlock()
 }
 
-// claim marks the request as answered. It returns false if it was answered before. Conn.mu is held.
+// claim marks the request as completed. It returns false if it already was. Conn.mu must be held.
 func (r *Request) claim() bool {
 	held.Check(&r.Conn.mu)
-	if r.state.answered {
+	if r.state.completed {
 		return false
 	}
-	r.state.answered = true
+	r.state.completed = true
 	r.state.onGone = nil
 	return true
 }
 
-func (r *Request) answer(resp kmsg.Response, b Body) {
+func (r *Request) respond(resp kmsg.Response, b Body) {
 	c := r.Conn
 	c.mu.Lock()
 	if !r.claim() || c.dead {
@@ -155,13 +156,13 @@ func (r *Request) answer(resp kmsg.Response, b Body) {
 		return
 	}
 	if resp == nil {
-		r.pauses(nil, &b)
+		r.applyThrottle(nil, &b)
 		r.state.body, r.state.hasBody = b, true
-		r.waits(b.Made)
-		c.answered(r)
+		r.trackResponse(b.Made)
+		c.advanceQueue(r)
 		return
 	}
-	r.pauses(resp, nil)
+	r.applyThrottle(resp, nil)
 	if c.head == r && !r.isHeld() {
 		out := c.output()
 		start := len(out.buf)
@@ -170,53 +171,53 @@ func (r *Request) answer(resp kmsg.Response, b Body) {
 		if err := checkStrings(resp, len(out.buf)-start); err != nil {
 			out.buf = out.buf[:start]
 			r.state.closes, r.state.err = true, err
-			c.deaf.Store(true)
+			c.discardInput.Store(true)
 		} else {
 			binary.BigEndian.PutUint32(out.buf[start:], uint32(len(out.buf)-start-4))
 			r.observe(len(out.buf) - start - 4)
 			c.pop()
 		}
-		c.answered(r)
+		c.advanceQueue(r)
 		return
 	}
 	head := resp.AppendTo(r.appendHead(nil, 0))
 	if err := checkStrings(resp, len(head)); err != nil {
 		r.state.closes, r.state.err = true, err
-		c.deaf.Store(true)
+		c.discardInput.Store(true)
 	} else {
 		binary.BigEndian.PutUint32(head, uint32(len(head)-4))
-		if cap(head) > len(head)+len(head)/8 { // it may wait for long
+		if cap(head) > len(head)+len(head)/8 { // it may be queued for a long time
 			head = bytes.Clone(head)
 		}
 		r.state.head = head
-		r.waits(len(head))
+		r.trackResponse(len(head))
 	}
-	c.answered(r)
+	c.advanceQueue(r)
 }
 
-// waits counts a ready answer of this size, which may have to wait for earlier ones. Conn.mu is held.
-func (r *Request) waits(bytes int) {
+// trackResponse accounts for a ready response that may have to wait for earlier ones. Conn.mu must be held.
+func (r *Request) trackResponse(bytes int) {
 	held.Check(&r.Conn.mu)
 	c := r.Conn
 	r.state.ready = int64(bytes)
 	c.queuedBytes += r.state.ready
 	if a := c.srv.api(r.Key); a != nil && c.head != r {
-		a.noteAnswer(r.state.ready)
+		a.recordResponseSize(r.state.ready)
 	}
-	if bytes > freeAnswerBytes && c.head != r {
+	if bytes > freeResponseBytes && c.head != r {
 		c.srv.budget.charge(&r.state.share, r.state.ready, c.srv.nanos())
 	}
 }
 
-// chargeOutput counts the answers that wait for the peer towards the budget, if they are large. c.mu is held.
+// chargeOutput charges the responses that are waiting for the peer to the budget, if they are large. c.mu must be held.
 func (c *Conn) chargeOutput() {
 	held.Check(&c.mu)
 	if c.out == nil {
 		return
 	}
-	if n := int64(len(c.out.buf)+c.out.made) - c.out.share.n; n > freeAnswerBytes {
+	if n := int64(len(c.out.buf)+c.out.made) - c.out.share.n; n > freeResponseBytes {
 		c.srv.budget.charge(&c.out.share, n, c.srv.nanos())
-		c.answersHeld.Add(n)
+		c.responseBytesHeld.Add(n)
 	}
 }
 
@@ -245,12 +246,12 @@ func (r *Request) observe(bytesOut int) {
 	})
 }
 
-// enqueue puts a request at the end of the queue, once there is room. It returns false if the connection has ended or
-// is to end: then the request counts as not read.
+// enqueue appends a request to the queue, waiting for capacity. It returns false if the connection is closed or
+// draining; the request then counts as not read.
 func (c *Conn) enqueue(r *Request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.awaitRoom()
+	c.awaitCapacity()
 	if c.dead || c.draining {
 		return false
 	}
@@ -259,8 +260,8 @@ func (c *Conn) enqueue(r *Request) bool {
 	return true
 }
 
-// enqueueNow puts a request that is handled together with the last one at the end of the queue. It returns false if
-// there is no room, or the connection ends.
+// enqueueNow appends a request that is handled in one batch with the previous one. It returns false if the queue is
+// full or the connection is closing.
 func (c *Conn) enqueueNow(r *Request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -286,20 +287,20 @@ func (c *Conn) append(r *Request) {
 	c.current = r
 }
 
-// full reports whether the queue has no room. That of a suspended server never has. c.mu is held.
+// full reports whether the queue is full. A suspended server's queues always are. c.mu must be held.
 func (c *Conn) full() bool {
 	limits := c.srv.limits.Load()
 	return c.queued >= limits.MaxParked || c.queuedBytes >= limits.MaxQueuedBytes || c.srv.suspended.Load()
 }
 
-// awaitRoom waits until one more request may be queued, or the connection has ended. c.mu is held, but released while
-// it waits.
-func (c *Conn) awaitRoom() {
+// awaitCapacity waits until another request may be queued or the connection is dead. c.mu must be held, and is released
+// while it waits.
+func (c *Conn) awaitCapacity() {
 	held.Check(&c.mu)
 	if !c.full() {
 		return
 	}
-	c.holding.Store(true)
+	c.readerBlocked.Store(true)
 	for !c.dead && c.full() {
 		c.mu.Unlock()
 		c.flush()
@@ -307,13 +308,13 @@ func (c *Conn) awaitRoom() {
 		if c.dead || !c.full() {
 			break
 		}
-		c.room.Wait()
+		c.changed.Wait()
 	}
-	c.holding.Store(false)
+	c.readerBlocked.Store(false)
 	c.lastRead.Store(c.srv.nanos())
 }
 
-// pop removes the head of the queue. c.mu is held.
+// pop removes the head of the queue. c.mu must be held.
 func (c *Conn) pop() {
 	held.Check(&c.mu)
 	r := c.head
@@ -327,20 +328,20 @@ func (c *Conn) pop() {
 	c.kept -= r.state.kept
 	c.queuedBytes -= r.state.kept + r.state.ready
 	c.srv.budget.release(&r.state.share)
-	if c.holding.Load() || c.watchers > 0 {
-		c.room.Broadcast()
+	if c.readerBlocked.Load() || c.watchers > 0 {
+		c.changed.Broadcast()
 	}
 }
 
-// answered moves the answers at the head of the queue to the output, and sends them unless the reader is about to. c.mu
-// is held; answered unlocks it.
-func (c *Conn) answered(r *Request) {
+// advanceQueue moves the responses at the head of the queue to the output, and sends them unless the reader is about
+// to. c.mu must be held; advanceQueue unlocks it.
+func (c *Conn) advanceQueue(r *Request) {
 	held.Check(&c.mu)
-	for c.head != nil && c.head.state.answered && !c.head.isHeld() && !c.last {
+	for c.head != nil && c.head.state.completed && !c.head.isHeld() && !c.closeAfterOutput {
 		h := c.head
 		switch {
 		case h.state.closes:
-			c.last, c.cause = true, h.state.err
+			c.closeAfterOutput, c.cause = true, h.state.err
 			if c.cause == nil {
 				c.cause = errNoReason
 			}
@@ -373,16 +374,16 @@ func (c *Conn) answered(r *Request) {
 	soon := c.current != nil && r.state.call == c.call
 	if soon || c.writing || c.dead || c.out == nil {
 		if !soon {
-			c.endIfDone()
-		} else if c.out.pending() > flushBytes && !c.much.Load() {
-			c.much.Store(true)
+			c.closeIfDone()
+		} else if c.out.pending() > flushBytes && !c.outputLarge.Load() {
+			c.outputLarge.Store(true)
 		}
 		c.mu.Unlock()
 		return
 	}
-	if c.head != nil && !c.socketless { // records are committed together, so the next answers may be ready in a moment
-		if !c.soon {
-			c.soon = true
+	if c.head != nil && !c.socketless { // commits are batched, so more responses may be ready in a moment
+		if !c.sendScheduled {
+			c.sendScheduled = true
 			go c.sendSoon()
 		}
 		c.mu.Unlock()
@@ -394,33 +395,33 @@ func (c *Conn) answered(r *Request) {
 // sendSoon sends what is ready by the time it runs.
 func (c *Conn) sendSoon() {
 	c.mu.Lock()
-	c.soon = false
+	c.sendScheduled = false
 	if c.writing || c.dead || c.out == nil {
-		c.endIfDone()
+		c.closeIfDone()
 		c.mu.Unlock()
 		return
 	}
 	c.send(true)
 }
 
-// flush sends the ready answers, and waits for the peer if necessary. Only the reader calls it.
+// flush sends the ready responses, and waits for the peer if necessary. Only the reader calls it.
 func (c *Conn) flush() {
 	c.endTurn() // while waiting for the peer, hold no memory that other requests need
 	c.mu.Lock()
 	c.current = nil
 	if c.draining || c.watchers > 0 {
-		c.room.Broadcast()
+		c.changed.Broadcast()
 	}
 	if c.writing && c.out != nil && !c.dead {
-		// The peer takes answers more slowly than they are made: let it catch up before reading on.
-		held := c.holding.Swap(true) // awaitRoom may have set it, and still needs it
+		// The peer reads responses more slowly than they are produced, so let it catch up before reading more.
+		held := c.readerBlocked.Swap(true) // awaitCapacity may have set it, and still needs it
 		for c.writing && c.out != nil && !c.dead {
-			c.room.Wait()
+			c.changed.Wait()
 		}
-		c.holding.Store(held)
+		c.readerBlocked.Store(held)
 	}
 	if c.writing || c.out == nil || c.dead {
-		c.endIfDone()
+		c.closeIfDone()
 		c.mu.Unlock()
 		return
 	}
@@ -436,10 +437,10 @@ func (c *Conn) send(wait bool) {
 		b := c.out
 		c.out, c.sent = nil, c.served
 		if b.share.n > 0 {
-			c.answerSince.Store(c.srv.nanos())
+			c.responseSince.Store(c.srv.nanos())
 		}
-		if c.holding.Load() || c.watchers > 0 {
-			c.room.Broadcast()
+		if c.readerBlocked.Load() || c.watchers > 0 {
+			c.changed.Broadcast()
 		}
 		c.mu.Unlock()
 		var done bool
@@ -460,10 +461,10 @@ func (c *Conn) send(wait bool) {
 		}
 	}
 	c.writing = false
-	if c.holding.Load() || c.watchers > 0 {
-		c.room.Broadcast()
+	if c.readerBlocked.Load() || c.watchers > 0 {
+		c.changed.Broadcast()
 	}
-	c.endIfDone()
+	c.closeIfDone()
 	c.mu.Unlock()
 }
 
@@ -478,7 +479,7 @@ func (c *Conn) sendRest(b *batch) {
 	c.send(true)
 }
 
-// drop releases what a request and its answer hold, if the answer won't be sent.
+// drop releases the resources of a request whose response won't be sent.
 func (r *Request) drop() {
 	c := r.Conn
 	c.mu.Lock()
@@ -498,7 +499,7 @@ func (r *Request) drop() {
 func (c *Conn) guarded(f func()) (ok bool) {
 	defer func() {
 		if p := recover(); p != nil {
-			c.srv.log.Error("a request made the broker panic; its connection is closed", "panic", fmt.Sprint(p), "remote",
+			c.srv.log.Error("request handler panicked, closing the connection", "panic", fmt.Sprint(p), "remote",
 				c.nc.RemoteAddr(), "stack", string(debug.Stack()))
 			ok = false
 		}
@@ -514,7 +515,7 @@ func checkStrings(resp kmsg.Response, size int) error {
 		return nil
 	}
 	if n := longestString(reflect.ValueOf(resp)); n > maxNonCompactString {
-		return fmt.Errorf("the answer has a string of %d bytes, which version %d can't carry", n, resp.GetVersion())
+		return fmt.Errorf("the response has a string of %d bytes, which is too long for version %d", n, resp.GetVersion())
 	}
 	return nil
 }

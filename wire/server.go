@@ -1,40 +1,41 @@
-// Package wire speaks Kafka's framing. It accepts connections, reads frames, decodes requests with kmsg, gives them to
-// its one handler, and sends the answers in the order of the requests. Apart from the header it knows nothing of what
-// requests mean, with one exception: it lets ApiVersions requests of unknown versions through.
+// Package wire implements Kafka's framing. It accepts connections, reads frames, decodes requests with kmsg, passes
+// them to a single handler, and sends the responses in request order. It interprets only the request header, with one
+// exception: it passes on ApiVersions requests of unknown versions.
 //
 // # Reading
 //
-// Each connection has one goroutine, its reader. It takes a buffer from a pool and calls the handler for each whole
-// frame in it, in order. Frames are views into that buffer. Where the reader has the file descriptor (TCP on Linux), it
-// holds no buffer while it waits for bytes. When no whole frame is left, the ready answers leave in one write. The
-// buffer of a large frame grows as its bytes arrive, never by the size that was declared, and counts towards a budget
-// that all connections share; small frames don't. After a second of silence the reader goes on in a new goroutine,
-// because a new one has a small stack.
+// Each connection has one goroutine, its reader. The reader takes a buffer from a pool and calls the handler for each
+// complete frame in it, in order. Frames are views into that buffer. If the reader has the file descriptor (TCP on
+// Linux), it holds no buffer while it waits for input. When no complete frame is left, all ready responses are sent in
+// one write. The buffer of a large frame grows as its bytes arrive, never by the declared size, and counts towards a
+// budget that all connections share; small frames don't count. After a second without input, the reader continues in a
+// new goroutine, which has a small stack.
 //
-// # Answering
+// # Responding
 //
-// Any goroutine may answer, at any time, without waiting for the peer: what can't be written at once is left to a
-// goroutine started for this. A connection's queue of requests is bounded in number and bytes. While it is full, the
-// connection isn't read.
+// Any goroutine may respond at any time without waiting for the peer: what can't be written immediately is left to a
+// new goroutine. A connection's request queue is bounded in length and bytes. While it is full, the connection isn't
+// read.
 //
-// # Pausing
+// # Throttling
 //
-// A client that exceeds a quota is answered at once, and its next requests are handled later (mute.go).
+// A client that exceeds a quota gets its response immediately, and its next requests are delayed (mute.go).
 //
 // # Intercepting
 //
-// SetInterceptor puts a function between the server and its handler, at any time. It sees each decoded request
-// and each answer, and can change, delay, drop or give them itself (intercept.go). Tests can also suspend a
-// server, or cut it off (outage.go).
+// SetInterceptor installs a function between the server and its handler, at any time. It sees each decoded request and
+// each response, and can change, delay, drop or replace them (intercept.go). Tests can also suspend or isolate a server
+// (outage.go).
 //
-// # Ending
+// # Closing
 //
-// Only its reader closes a connection. Others mark the connection dead and wake the reader with a deadline in the past.
-// After a peer's error, Request.Close or Shutdown, the answers to earlier requests are still sent. One goroutine
-// (sweep) checks all timeouts, so that requests need no timers.
+// Only the reader closes a connection. Other goroutines mark it dead and wake the reader with an expired deadline.
+// After a protocol error, Request.Close or Shutdown, the responses to earlier requests are still sent. One goroutine
+// (sweep) checks all timeouts, so requests need no timers. Whenever the server closes a connection, it logs the reason
+// (closures.go).
 //
-// Nothing that a peer sends ends the process: wire/guard checks bodies before they are decoded, and a handler's panic
-// ends only its connection.
+// No input from a peer can crash the process: wire/guard checks bodies before they are decoded, and a panic in a
+// handler closes only its connection.
 package wire
 
 import (
@@ -53,21 +54,21 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// Config is what a Server needs.
+// Config configures a Server.
 type Config struct {
 	APIs []API
-	// Handle is called on the connection's reader, in the order of the requests. It must not wait for other requests of
-	// the same connection, nor for its answers to be sent.
+	// Handle is called on the connection's reader, in request order. It must not wait for other requests of the same
+	// connection, or for its responses to be sent.
 	Handle  func(*Request)
 	Limits  Limits
 	Logger  *slog.Logger // nil: none
 	Observe func(Observation)
-	// Now is the time; nil: the machine's.
+	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
-	// Admit, unless nil, is asked about each new connection of a client. If its address has made too many, Admit returns
-	// for how long the connection waits before it is closed, else 0.
+	// Admit, if set, is called for each new client connection. If the address has exceeded its connection rate, Admit
+	// returns how long to wait before closing the connection, and otherwise 0.
 	Admit func(address netip.Addr) time.Duration
-	// VersionHint, unless nil, returns advice for the log when a request is rejected for its API key or version, or "".
+	// VersionHint, if set, returns advice for the log when a request is rejected for its API key or version, or "".
 	VersionHint func(key, version int16) string
 }
 
@@ -81,7 +82,7 @@ type Server struct {
 	limits   atomic.Pointer[Limits]
 	budget   *budget
 	work     budget // memory for decoding and handling large requests
-	slowWork budget // the same, for handlers that may wait for others (API.MayBlock)
+	slowWork budget // the same, for handlers that may block (API.MayBlock)
 	buffers  buffers
 	closures closureHistory
 	hint     func(key, version int16) string
@@ -89,12 +90,12 @@ type Server struct {
 	clock    func() time.Time
 	start    time.Time
 	flexible func(key, version int16) bool
-	// interceptors stand before the handler; nil: there are none. Replaced with mu held.
+	// interceptors is nil if there are none. It is replaced with mu held.
 	interceptors atomic.Pointer[[places]placedInterceptor]
 	ctx          context.Context // for the logger
 
 	mu        sync.Mutex
-	changed   sync.Cond // on mu; signals a closed connection, new limits, or the end
+	changed   sync.Cond // on mu; signals a closed connection, new limits, or shutdown
 	conns     map[*Conn]struct{}
 	perIP     map[netip.Addr]int
 	perName   map[string]int // open connections by listener
@@ -104,21 +105,21 @@ type Server struct {
 	nextID    uint64
 	stopping  bool
 	served    bool
-	cut       bool // no connection is kept
+	cut       bool // all connections are reset (SetCutOff)
 
 	suspended         atomic.Bool
 	accepted, refused atomic.Uint64
-	turnedAway        atomic.Int32  // connections that wait for their end (turnAway)
+	delayedRejections atomic.Int32  // connections that are waiting to be closed (rejectAfter)
 	stop              chan struct{} // closed when stopping is set
-	inUse             chan struct{} // gets a message with the first connection after a time without; capacity 1
+	inUse             chan struct{} // signals the first connection after an idle period; capacity 1
 	goroutines        sync.WaitGroup
 }
 
-// ErrServed is returned by Serve if it was called before, or the server was stopped already.
-var ErrServed = errors.New("the server was started before")
+// ErrServed is returned by Serve if it was already called, or the server was already stopped.
+var ErrServed = errors.New("the server was already started")
 
-// New makes a server and starts nothing. It panics if kmsg has no types for an API or version in the table, which is a
-// mistake in the program.
+// New creates a server without starting it. It panics if kmsg has no types for an API or version in the table, which is
+// a programming error.
 func New(cfg Config) *Server {
 	s := &Server{
 		handler: cfg.Handle, observe: cfg.Observe, admit: cfg.Admit, hint: cfg.VersionHint, log: cfg.Logger,
@@ -153,7 +154,7 @@ func New(cfg Config) *Server {
 	return s
 }
 
-// SetLimits changes the limits. Connections that are open stay open, except for those beyond MaxConnections.
+// SetLimits changes the limits. Open connections stay open, except for those beyond MaxConnections.
 func (s *Server) SetLimits(l Limits) {
 	limits := l.normal()
 	s.limits.Store(limits)
@@ -172,9 +173,9 @@ type Stats struct {
 	ConnectionsRefused uint64
 	// FrameMemoryInUse is how many bytes of the frame budget are in use, FrameMemory the size of the budget.
 	FrameMemoryInUse, FrameMemory int64
-	// FramesWaiting is how many frames wait for memory.
+	// FramesWaiting is the number of frames waiting for memory.
 	FramesWaiting int
-	// Parked counts the requests that wait for their answer, or for the answer to an earlier request.
+	// Parked counts the requests that are waiting for their response, or for that of an earlier request.
 	Parked int
 }
 
@@ -200,8 +201,8 @@ func (s *Server) ConnectionsOf(listener string) int {
 	return s.perName[listener]
 }
 
-// Serve accepts and serves connections until ctx ends, which closes all of them at once, or Shutdown is called. It
-// closes the listeners. It returns nil or a listener's error, once all of its goroutines have ended.
+// Serve accepts and serves connections until Shutdown is called, or until ctx is done, which closes all connections
+// immediately. It closes the listeners. It returns nil or a listener's error after all its goroutines have exited.
 func (s *Server) Serve(ctx context.Context, listeners []Listener) error {
 	s.mu.Lock()
 	if s.served || s.stopping {
@@ -268,9 +269,9 @@ func (s *Server) killAll() {
 	}
 }
 
-// Drain stops accepting and reading for good. It returns once no handler runs any more, so that all they append is in
-// the log, or when ctx ends. It doesn't wait for handlers that may block (API.MayBlock), nor for answers; Shutdown
-// waits for both.
+// Drain permanently stops accepting and reading. It returns when no handler is running, so that everything they
+// appended is in the log, or when ctx is done. It doesn't wait for handlers that may block (API.MayBlock) or for
+// responses; Shutdown waits for both.
 func (s *Server) Drain(ctx context.Context) {
 	s.stopAccepting()
 	s.mu.Lock()
@@ -282,7 +283,7 @@ func (s *Server) Drain(ctx context.Context) {
 	end := context.AfterFunc(ctx, func() {
 		for _, c := range conns {
 			c.mu.Lock()
-			c.room.Broadcast()
+			c.changed.Broadcast()
 			c.mu.Unlock()
 		}
 	})
@@ -292,8 +293,8 @@ func (s *Server) Drain(ctx context.Context) {
 	}
 }
 
-// Shutdown stops accepting and reading. It closes each connection once all requests that were read are answered and the
-// answers sent. If ctx ends first, it closes the other connections at once and returns ctx's error.
+// Shutdown stops accepting and reading. It closes each connection after the responses to all its requests are sent. If
+// ctx is done first, it closes the remaining connections immediately and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopAccepting()
 	s.mu.Lock()
@@ -323,12 +324,12 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// nanos returns the nanoseconds since Serve began, plus one: in the times of a Conn, 0 means none.
+// nanos returns the nanoseconds since Serve started, plus one, because 0 means "not set" in the times of a Conn.
 func (s *Server) nanos() int64 { return s.nanosOf(s.clock()) }
 
 func (s *Server) nanosOf(t time.Time) int64 { return int64(t.Sub(s.start)) + 1 }
 
-// remove forgets a closed connection.
+// remove unregisters a closed connection.
 func (s *Server) remove(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
@@ -338,7 +339,7 @@ func (s *Server) remove(c *Conn) {
 	s.goroutines.Done()
 }
 
-// count adds n, which is 1 or -1, to the numbers of connections that include c. s.mu is held.
+// count adds n, which is 1 or -1, to the connection counts that include c. s.mu must be held.
 func (s *Server) count(c *Conn, n int) {
 	held.Check(&s.mu)
 	s.perName[c.listener] += n

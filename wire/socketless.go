@@ -2,13 +2,14 @@ package wire
 
 import "net"
 
-// Socketless is a connection that has no goroutine: its owner is the reader, and answers are written by whoever gives
-// them. Simulations use it. It has no timeouts, and Receive would wait for good on a full queue or a spent budget.
+// Socketless is a connection without a goroutine, for simulations: its owner acts as the reader, and responses are
+// written by the goroutine that responds. It has no timeouts, and Receive would block forever on a full queue or an
+// exhausted budget.
 type Socketless struct{ c *Conn }
 
-// Attach adds a connection to a server that doesn't Serve. Nothing is read from nc, and its Write must not wait. The
-// server ends the connection by giving nc a deadline in the past; the owner then calls Close. Attach returns nil if the
-// connection is refused.
+// Attach adds a connection to a server that doesn't Serve. Nothing is read from nc, and its Write must not block. The
+// server closes the connection by giving nc an expired deadline; the owner then calls Close. Attach returns nil if the
+// connection is rejected.
 func (s *Server) Attach(l Listener, nc net.Conn) *Socketless {
 	c := s.register(l, nc)
 	if c == nil {
@@ -18,7 +19,7 @@ func (s *Server) Attach(l Listener, nc net.Conn) *Socketless {
 	return &Socketless{c}
 }
 
-// Receive handles the requests that these bytes complete, and sends the ready answers.
+// Receive handles the requests that these bytes complete, and sends the ready responses.
 func (s *Socketless) Receive(bytes []byte) {
 	for c := s.c; len(bytes) > 0 && !c.isDead(); {
 		space, err := c.space()
@@ -29,11 +30,11 @@ func (s *Socketless) Receive(bytes []byte) {
 		n := copy(space, bytes)
 		bytes = bytes[n:]
 		c.received(n, n == len(space))
-		c.rest()
+		c.releaseEmptyBuffer()
 	}
 }
 
-// Close ends the connection. It is called once, and not during Receive.
+// Close closes the connection. It is called once, and not during Receive.
 func (s *Socketless) Close() {
 	s.c.kill(errPeerGone)
 	s.c.teardown()

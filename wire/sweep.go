@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// sweep checks the timeouts of all connections, again and again, until done is closed. While there is no connection, it
-// sleeps.
+// sweep periodically checks the timeouts of all connections until done is closed. It sleeps while there are no
+// connections.
 func (s *Server) sweep(done <-chan struct{}) {
 	every := s.limits.Load().sweepEvery()
 	ticker := time.NewTicker(every)
@@ -38,65 +38,65 @@ func (s *Server) sweep(done <-chan struct{}) {
 func (s *Server) sweepOnce() bool {
 	limits := s.limits.Load()
 	now := s.nanos()
-	patience := patience{math.MaxInt64, math.MaxInt64} // while nobody waits for memory, holding some is no fault
+	allowed := stallLimits{math.MaxInt64, math.MaxInt64} // memory may be held indefinitely while nothing waits for it
 	if waited, pressed := s.budget.longestWait(now); pressed {
-		patience = patienceAfter(time.Duration(waited), limits)
+		allowed = stallLimitsAfter(time.Duration(waited), limits)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		c.sweep(now, limits, patience)
+		c.sweep(now, limits, allowed)
 	}
-	s.budget.queues.weigh()
+	s.budget.queues.refresh()
 	s.shed(limits)
 	return len(s.conns) > 0
 }
 
-// patience is how long a frame or an answer that holds memory may stand still, and how long it may take as a whole.
-type patience struct{ standstill, whole time.Duration }
+// stallLimits are how long a frame or response that holds memory may stall, and how long it may take in total.
+type stallLimits struct{ stall, whole time.Duration }
 
-// patienceAfter returns the patience with all frames and answers once somebody has waited for memory for this long.
-func patienceAfter(waited time.Duration, limits *Limits) patience {
-	p := patience{standstillFor(waited), math.MaxInt64}
-	if waited >= stalledAtLeast { // a short wait is no reason to cut off a slow peer
+// stallLimitsAfter returns the limits that apply when a connection has waited this long for memory.
+func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
+	p := stallLimits{stallLimitFor(waited), math.MaxInt64}
+	if waited >= stalledAtLeast { // a short wait is no reason to disconnect a slow peer
 		p.whole = limits.FrameTimeout
 	}
 	return p
 }
 
-// standstillFor is how long a frame that holds memory may stand still, if somebody has waited for memory for this long.
-// The longer the wait, the shorter this is. If it were always stalledAfter, that time would pass between one group of
-// stalled frames and the next, and the last in a long line would wait for all groups.
-func standstillFor(waited time.Duration) time.Duration {
+// stallLimitFor returns how long a frame that holds memory may stall when another has waited this long for memory. The
+// limit shrinks as the wait grows. With a fixed limit, each group of stalled frames would get the full time, and the
+// last waiter would wait for all groups in turn.
+func stallLimitFor(waited time.Duration) time.Duration {
 	return max(stalledAfter-waited, stalledAtLeast)
 }
 
-// sweep ends a connection whose time is up, and wakes the reader of a connection that has become quiet.
-func (c *Conn) sweep(now int64, limits *Limits, patience patience) {
+// sweep closes a connection that has timed out, and wakes the reader of one that has become idle.
+func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 	silent := time.Duration(now - c.lastRead.Load())
 	if since := c.writeSince.Load(); since != 0 {
 		still := time.Duration(now - since)
-		if still > limits.WriteTimeout || c.answersHeld.Load() > 0 &&
-			(still > patience.standstill || time.Duration(now-c.answerSince.Load()) > patience.whole) {
+		if still > limits.WriteTimeout || c.responseBytesHeld.Load() > 0 &&
+			(still > allowed.stall || time.Duration(now-c.responseSince.Load()) > allowed.whole) {
 			c.kill(errSlowPeer)
 			return
 		}
 	}
 	if since := c.frameSince.Load(); since != 0 {
-		if time.Duration(now-c.frameMoved.Load()) > limits.FrameTimeout || time.Duration(now-since) > patience.whole &&
+		if time.Duration(now-c.frameMoved.Load()) > limits.FrameTimeout || time.Duration(now-since) > allowed.whole &&
 			c.holdsShare.Load() {
 			c.kill(errSlowFrame)
 			return
 		}
-		if silent > patience.standstill && c.holdsShare.Load() && (c.holding.Load() || !c.unread()) {
+		if silent > allowed.stall && c.holdsShare.Load() && (c.readerBlocked.Load() || !c.hasUnreadInput()) {
 			c.kill(errStalledFrame)
 			return
 		}
 	}
-	if c.holding.Load() {
+	if c.readerBlocked.Load() {
 		if c.peerGone() {
 			c.kill(errPeerGone)
-		} else if patience.standstill != math.MaxInt64 && c.holdsShare.Load() && c.muted() {
+		} else if allowed.stall != math.MaxInt64 && c.holdsShare.Load() && c.muted() {
 			c.unmute() // others wait for its memory
 		}
 		return
@@ -111,12 +111,12 @@ func (c *Conn) sweep(now int64, limits *Limits, patience patience) {
 	}
 }
 
-// isIdle reports whether no request waits for its answer, and no answer waits to be sent.
+// isIdle reports whether no request is waiting for its response, and no response is waiting to be sent.
 func (c *Conn) isIdle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.head == nil && c.out == nil && !c.writing
 }
 
-// wakeReader ends the reader's wait. It must not remove the deadline of a dead connection.
-func (c *Conn) wakeReader() { _ = c.nc.SetReadDeadline(past) }
+// wakeReader interrupts the reader's wait. It must not clear the deadline of a dead connection.
+func (c *Conn) wakeReader() { _ = c.nc.SetReadDeadline(expiredDeadline) }

@@ -19,29 +19,30 @@ import (
 const (
 	// handshakeTime is how long a client may take for its TLS handshake.
 	handshakeTime = 10 * time.Second
-	// alertTime is how long a connection stays half open after a failed handshake. If it were closed at once with input
-	// left unread, the kernel would take back the alert that tells the client why.
+	// alertTime is how long a connection stays half open after a failed handshake. Closing it immediately with unread
+	// input would make the kernel discard the alert that gives the client the reason.
 	alertTime = time.Second
-	// alertInput is how many bytes of input are thrown away in that time.
+	// alertInput is how many bytes of input are discarded during that time.
 	alertInput = 64 << 10
-	// farewellTime is how long the end of a TLS connection may wait for a peer that takes no bytes.
-	farewellTime = 100 * time.Millisecond
+	// closeNotifyTimeout is how long closing a TLS connection may wait for a peer that isn't reading.
+	closeNotifyTimeout = 100 * time.Millisecond
 	// recordBytes is the most that one TLS record carries.
 	recordBytes = 16 << 10
 )
 
-// TLS is how the connections of a listener are encrypted.
+// TLS configures the encryption of a listener.
 type TLS struct {
 	// Config returns the configuration for the next connection.
 	Config func() *tls.Config
-	// Principal returns who a client with this certificate is. If it is nil, clients are anonymous until they log in.
+	// Principal maps a client certificate to a principal. If it is nil, clients are anonymous until they authenticate
+	// with SASL.
 	Principal func(*x509.Certificate) (auth.Principal, error)
 	// HandshakeTime is how long a client may take for its handshake; 0 is handshakeTime.
 	HandshakeTime time.Duration
 }
 
-// Encrypted returns a listener whose connections are encrypted. The handshake is made by each connection's reader, so
-// that slow clients hold up nobody else.
+// Encrypted returns a listener whose connections are encrypted. Each connection's reader performs the handshake, so
+// slow clients don't delay others.
 func Encrypted(l net.Listener, t *TLS) net.Listener { return &encryptedListener{l, t} }
 
 type encryptedListener struct {
@@ -58,12 +59,12 @@ func (l *encryptedListener) Accept() (net.Conn, error) {
 	return &secureConn{Conn: nc, tls: l.tls, records: records{Conn: nc}}, nil
 }
 
-// secureConn is a connection with TLS. Deadlines are those of the connection below it.
+// secureConn is a TLS connection. Deadlines are those of the underlying connection.
 type secureConn struct {
-	net.Conn // the connection below
+	net.Conn // the underlying connection
 	tls      *TLS
 	records  records
-	// session is nil until the handshake is done. Only the reader makes one.
+	// session is nil until the handshake is complete. Only the reader sets it.
 	session atomic.Pointer[tls.Conn]
 	conn    *Conn
 }
@@ -73,7 +74,7 @@ var (
 	errNotTLS        = errors.New("the listener requires TLS, but the client sent plaintext")
 )
 
-// Read reads decrypted bytes. The first call makes the handshake.
+// Read reads decrypted bytes. The first call performs the handshake.
 func (s *secureConn) Read(p []byte) (int, error) {
 	session := s.session.Load()
 	if session == nil {
@@ -85,7 +86,7 @@ func (s *secureConn) Read(p []byte) (int, error) {
 	return session.Read(p)
 }
 
-// handshake makes the session, and tells the connection who its client is.
+// handshake establishes the TLS session and sets the connection's principal.
 func (s *secureConn) handshake() (*tls.Conn, error) {
 	limit := s.tls.HandshakeTime
 	if limit <= 0 {
@@ -140,12 +141,12 @@ func (s *secureConn) awaitAlert(err error) {
 func (s *secureConn) Write(p []byte) (int, error) {
 	session := s.session.Load()
 	if session == nil {
-		return 0, errNotTLS // can't be: answers follow requests
+		return 0, errNotTLS // unreachable: responses follow requests
 	}
 	return session.Write(p)
 }
 
-// Close tells the peer that the connection ends, unless that would have to wait, and closes it.
+// Close sends close_notify, unless that would block, and closes the connection.
 func (s *secureConn) Close() error {
 	if session := s.session.Load(); session != nil {
 		return session.Close()
@@ -153,13 +154,13 @@ func (s *secureConn) Close() error {
 	return s.Conn.Close()
 }
 
-// NetConn returns the connection below.
+// NetConn returns the underlying connection.
 func (s *secureConn) NetConn() net.Conn { return s.Conn }
 
 // writeBatch sends a batch in full records, and several of them with one system call.
 func (s *secureConn) writeBatch(b *batch) error {
-	out := answerBuffers.Get().(*[answerBuffer]byte)
-	defer answerBuffers.Put(out)
+	out := responseBuffers.Get().(*[responseBuffer]byte)
+	defer responseBuffers.Put(out)
 	n := 0 // bytes in out
 	write := func(p []byte) error {
 		s.conn.writeSince.Store(s.conn.srv.nanos())
@@ -175,7 +176,7 @@ func (s *secureConn) writeBatch(b *batch) error {
 	for _, run := range b.runs[b.sent:] {
 		for run.N > 0 || len(run.Bytes) > 0 {
 			if n == 0 && len(run.Bytes) >= recordBytes { // no need to copy whole records
-				direct := min(len(run.Bytes)/recordBytes*recordBytes, answerBuffer)
+				direct := min(len(run.Bytes)/recordBytes*recordBytes, responseBuffer)
 				if err := write(run.Bytes[:direct]); err != nil {
 					return err
 				}
@@ -184,23 +185,23 @@ func (s *secureConn) writeBatch(b *batch) error {
 			}
 			free := out[n:]
 			if run.Bytes != nil {
-				if len(run.Bytes) >= recordBytes { // fill the record that has begun, the next ones go out directly
+				if len(run.Bytes) >= recordBytes { // fill the current record; the next ones are written directly
 					free = out[n : (n/recordBytes+1)*recordBytes]
 				}
 				copied := copy(free, run.Bytes)
 				run.Bytes = run.Bytes[copied:]
 				n += copied
-				if len(run.Bytes) < recordBytes && n < answerBuffer {
+				if len(run.Bytes) < recordBytes && n < responseBuffer {
 					continue
 				}
 			} else {
 				free = free[:min(int64(len(free)), run.N)]
 				if got, err := run.File.ReadAt(free, run.Off); got < len(free) {
-					return fmt.Errorf("reading %d bytes of an answer: %w", len(free), err)
+					return fmt.Errorf("reading %d bytes of a response: %w", len(free), err)
 				}
 				run.Off += int64(len(free))
 				run.N -= int64(len(free))
-				if n += len(free); n < answerBuffer {
+				if n += len(free); n < responseBuffer {
 					continue
 				}
 			}
@@ -217,14 +218,14 @@ func (s *secureConn) writeBatch(b *batch) error {
 	return write(out[:n])
 }
 
-// answerBuffer is how much of an answer is encrypted and sent at a time.
-const answerBuffer = 4 * recordBytes
+// responseBuffer is how many bytes of a response are encrypted and sent at a time.
+const responseBuffer = 4 * recordBytes
 
-// answerBuffers has the buffers in which answers are put together: one for each write, none for a connection at rest.
-var answerBuffers = sync.Pool{New: func() any { return new([answerBuffer]byte) }}
+// responseBuffers pools the buffers in which responses are assembled. An idle connection holds none.
+var responseBuffers = sync.Pool{New: func() any { return new([responseBuffer]byte) }}
 
-// records is what a tls.Conn writes to. It joins the records of an answer, each of which would otherwise be a system
-// call.
+// records is what a tls.Conn writes to. It coalesces the records of a response, each of which would otherwise need a
+// system call.
 type records struct {
 	net.Conn
 	mu       sync.Mutex
@@ -232,8 +233,8 @@ type records struct {
 	n        int                  // bytes in gathered
 }
 
-// gatheredBytes has room for the records of an answerBuffer.
-const gatheredBytes = answerBuffer + answerBuffer/recordBytes*128
+// gatheredBytes is enough for the records of one responseBuffer.
+const gatheredBytes = responseBuffer + responseBuffer/recordBytes*128
 
 var gatheredBuffers = sync.Pool{New: func() any { return new([gatheredBytes]byte) }}
 
@@ -284,10 +285,10 @@ func (r *records) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// SetWriteDeadline is called by a tls.Conn that closes, before its last message. Its own limit of five seconds would
-// hold up the end of the server.
+// SetWriteDeadline is called by tls.Conn before it sends close_notify. Its own timeout of five seconds would delay the
+// server's shutdown.
 func (r *records) SetWriteDeadline(t time.Time) error {
-	if soon := time.Now().Add(farewellTime); t.After(soon) {
+	if soon := time.Now().Add(closeNotifyTimeout); t.After(soon) {
 		t = soon
 	}
 	return r.Conn.SetWriteDeadline(t)

@@ -1,18 +1,18 @@
 // Package guard checks an encoded request body before it is decoded. kmsg trusts the counts in a body: seven bytes that
 // declare 2^32-1 tags cost a minute of CPU time, and arrays of small structs take sixty times their size in memory. The
 // guard walks through the body along kmsg's own schema (schema_gen.go, which gen writes from kmsg's decoders) and
-// refuses
+// rejects
 //
-//   - a body that ends too early, and null where the protocol doesn't allow it (Kafka refuses both);
+//   - a body that ends too early, and null where the protocol doesn't allow it (Kafka rejects both);
 //   - an array of more than maxElements elements, a tag section of more than maxTags tags, a string of more than
-//     maxTextBytes (Kafka refuses it, and its records couldn't hold it);
+//     maxTextBytes (Kafka rejects it, and its records couldn't hold it);
 //   - a body that would take more memory, once decoded, than Factor times its size plus FreeBytes.
 //
-// The time it takes is linear in the size of the body. It keeps no state, and allocates nothing unless the body has
-// unknown tags. Nobody reads those, and kmsg would make a map for each section that has one. So they are removed where
-// possible, which makes a new body.
+// Its time is linear in the size of the body. It keeps no state, and allocates only if the body has unknown tags. Those
+// are never read, and kmsg would allocate a map for each section that has one, so they are removed where possible,
+// which copies the body.
 //
-// The guard doesn't look into byte fields (records, group metadata): whoever decodes them has to set bounds for that.
+// The guard doesn't inspect byte fields (records, group metadata). Code that decodes them must apply its own limits.
 package guard
 
 import (
@@ -41,15 +41,15 @@ const (
 	firstTagCost, nextTagCost = 400, 80
 )
 
-// Reasons for which Check refuses a body. Its errors wrap one of them.
+// Reasons for rejecting a body. The errors of Check wrap one of them.
 var (
-	errShort    = errors.New("the body ends too early")
-	errNull     = errors.New("null where none may be")
-	errTooMany  = errors.New("too many elements or tags")
-	errTooLong  = errors.New("a string of more than 32767 bytes")
-	errTooDear  = errors.New("the body would take too much memory once decoded")
-	errTagSize  = errors.New("a tag's size is not that of its field")
-	errNoSchema = errors.New("no schema for this request")
+	errShort     = errors.New("the body is truncated")
+	errNull      = errors.New("null in a field that is not nullable")
+	errTooMany   = errors.New("too many elements or tags")
+	errTooLong   = errors.New("a string of more than 32767 bytes")
+	errTooCostly = errors.New("the decoded body would need too much memory")
+	errTagSize   = errors.New("a tag's size does not match its field")
+	errNoSchema  = errors.New("no schema for this request")
 )
 
 type kind uint8
@@ -111,7 +111,7 @@ type Size struct {
 }
 
 // Check checks the body of a request, and returns the body to decode: body itself, or a new one without unknown tags.
-// Bytes behind the end of the body are allowed, as in Kafka.
+// Trailing bytes are allowed, as in Kafka.
 func Check(key, version int16, body []byte) ([]byte, Size, error) {
 	if key < 0 || int(key) >= len(requests) || requests[key] == nil {
 		return nil, Size{}, errNoSchema
@@ -182,7 +182,7 @@ func (w *walker) field(f *field) error {
 		if f.pointer {
 			cost += 16
 		}
-		return w.pay(cost)
+		return w.charge(cost)
 	case data:
 		n, err := w.length(4)
 		if err != nil {
@@ -211,7 +211,7 @@ func (w *walker) field(f *field) error {
 		if present < 0 {
 			return errNull
 		}
-		if err := w.pay(int(f.object.size)); err != nil {
+		if err := w.charge(int(f.object.size)); err != nil {
 			return err
 		}
 		return w.object(f.object)
@@ -234,12 +234,12 @@ func (w *walker) array(f *field) error {
 	if n > maxElements {
 		return errTooMany
 	}
-	if n > len(w.src)-w.at { // kmsg wants a byte for each; without this, the walk wouldn't be linear
+	if n > len(w.src)-w.at { // kmsg needs a byte for each; without this check, the walk wouldn't be linear
 		return errShort
 	}
 	w.elements += n
 	o := f.object
-	if err := w.pay(n * int(o.size)); err != nil {
+	if err := w.charge(n * int(o.size)); err != nil {
 		return err
 	}
 	if o.bare && o.fields[0].kind == fixed {
@@ -288,7 +288,7 @@ func (w *walker) tags(o *object) error {
 				if unknown == 1 {
 					cost = firstTagCost
 				}
-				if err := w.pay(cost); err != nil {
+				if err := w.charge(cost); err != nil {
 					return err
 				}
 			}
@@ -325,8 +325,8 @@ func (w *walker) tags(o *object) error {
 	return nil
 }
 
-// length reads the length of a string, byte field or array, -1 for null: a compact one in flexible versions, else a
-// number of 2 or 4 bytes, as bytes says.
+// length reads the length of a string, byte field or array, or -1 for null. It is compact in flexible versions, and
+// otherwise has the given size of 2 or 4 bytes.
 func (w *walker) length(bytes int) (int, error) {
 	if w.flexible {
 		n, err := w.uvarint()
@@ -380,9 +380,9 @@ func (w *walker) skip(n int) error {
 	return nil
 }
 
-func (w *walker) pay(cost int) error {
+func (w *walker) charge(cost int) error {
 	if w.cost += cost; w.cost > w.limit {
-		return errTooDear
+		return errTooCostly
 	}
 	return nil
 }

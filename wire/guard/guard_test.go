@@ -294,7 +294,7 @@ func TestCheck_CONN_13_counts_have_bounds(t *testing.T) {
 		{"2^32-1 tags", 16, 3, []byte{0xff, 0xff, 0xff, 0xff, 0x0f}, errTooMany},
 		{"an endless varint", 16, 3, []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, errShort},
 		{"empty strings that cost more than they are", 20, 4,
-			append(binary.AppendUvarint(nil, 200_001), bytes.Repeat([]byte{1}, 200_005)...), errTooDear},
+			append(binary.AppendUvarint(nil, 200_001), bytes.Repeat([]byte{1}, 200_005)...), errTooCostly},
 		{"null where none may be", 20, 1, []byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0}, errNull},
 		{"an unknown key", 4000, 0, nil, errNoSchema},
 		{"a negative key", -1, 0, nil, errNoSchema},

@@ -62,7 +62,7 @@ func withLogin(t *testing.T, name string, f func(t *testing.T, s *loginTest)) {
 			server := New(Config{APIs: apis, Limits: DefaultLimits(), Handle: func(r *Request) {
 				s.handled <- kmsg.NameForKey(r.Key) + " " + r.Conn.Session().Principal.String()
 				if r.Key == saslHandshakeKey {
-					r.Reply(refusal(r.Body, kerr.IllegalSaslState))
+					r.Reply(errorResponse(r.Body, kerr.IllegalSaslState))
 					return
 				}
 				answerEmpty(r)
@@ -184,13 +184,13 @@ func TestLogin_before_it(t *testing.T) {
 		s.handshake(1, "NAME")
 		began := time.Now()
 		s.wantClosed()
-		if took := time.Since(began); took != loginTime {
+		if took := time.Since(began); took != authenticationTimeout {
 			t.Errorf("closed after %v", took)
 		}
 	})
 	withLogin(t, "after it nobody is in a hurry", func(t *testing.T, s *loginTest) {
 		s.login("alice")
-		time.Sleep(2 * loginTime)
+		time.Sleep(2 * authenticationTimeout)
 		s.want(s.send(1, metadata()))
 		s.wantHandled("Metadata User:alice")
 	})

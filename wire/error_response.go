@@ -7,12 +7,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// refusal returns the answer to a request that has an error code wherever the answer can have one. Its rows are those
-// of the request.
-func refusal(req kmsg.Request, e *kerr.Error) kmsg.Response {
+// errorResponse returns a response that has the error code in every field that can have one, with an entry for each
+// entry of the request.
+func errorResponse(req kmsg.Request, e *kerr.Error) kmsg.Response {
 	resp := req.ResponseKind()
-	refuse(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), e.Code)
-	if find, ok := req.(*kmsg.FindCoordinatorRequest); ok { // whose rows have another name
+	fillError(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), e.Code)
+	if find, ok := req.(*kmsg.FindCoordinatorRequest); ok { // its entries have another name
 		resp := resp.(*kmsg.FindCoordinatorResponse)
 		resp.NodeID, resp.Port = -1, -1
 		for _, key := range find.CoordinatorKeys {
@@ -24,9 +24,9 @@ func refusal(req kmsg.Request, e *kerr.Error) kmsg.Response {
 	return resp
 }
 
-// refuse fills in an answer, or one of its rows, from the part of the request that has the same fields. A row for a
-// text has it as its first field.
-func refuse(req, resp reflect.Value, code int16) {
+// fillError fills a response, or one of its entries, from the part of the request that has the same fields. If the
+// request's entry is a string, it becomes the first field.
+func fillError(req, resp reflect.Value, code int16) {
 	if d, ok := resp.Addr().Interface().(interface{ Default() }); ok {
 		d.Default()
 	}
@@ -50,7 +50,7 @@ func refuse(req, resp reflect.Value, code int16) {
 		case from.Kind() == reflect.Slice && to.Kind() == reflect.Slice && to.Type().Elem().Kind() == reflect.Struct:
 			rows := reflect.MakeSlice(to.Type(), from.Len(), from.Len())
 			for n := range from.Len() {
-				refuse(from.Index(n), rows.Index(n), code)
+				fillError(from.Index(n), rows.Index(n), code)
 			}
 			to.Set(rows)
 		}

@@ -11,20 +11,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Clients send several produce requests without waiting for answers. Those that have arrived together are handled
-// together: the log writes their batches for one partition with one system call.
+// Clients pipeline produce requests. Those that have arrived together are handled as a group, so that the log writes
+// their batches for one partition with one system call.
 
-// rowAppend is a batch that is to be appended, and its row in the answer.
+// rowAppend is a batch to append, and its row in the response.
 type rowAppend struct {
 	call       *produceCall
 	topic, row int
-	part       Partition // nil: it is dealt with
+	part       Partition // nil after the append
 	verified   *storage.TxnPoint
 	batch      batch.Batch
 }
 
-// produceRound holds what requests that are handled together need until they are answered or wait. Rounds are used
-// again, since a round is larger than everything else that a small request takes.
+// produceRound holds the state of a group of requests until they are completed or parked. Rounds are pooled, because
+// one is larger than everything else that a small request allocates.
 type produceRound struct {
 	calls    [storage.MaxTogether]produceCall
 	appends  [storage.MaxTogether]rowAppend
@@ -35,14 +35,14 @@ type produceRound struct {
 
 var produceRounds = sync.Pool{New: func() any { return new(produceRound) }}
 
-// produceTogether handles r and the produce requests that have arrived behind it. It returns a request that has to be
+// producePipelined handles r and the produce requests that are pipelined behind it. It returns a request that must be
 // handled after them, or nil.
-func (h *Handlers) produceTogether(r *wire.Request) (later *wire.Request) {
+func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 	round := produceRounds.Get().(*produceRound)
 	calls, appends, n := &round.calls, round.appends[:0], 0
 	for r != nil {
-		// What a transaction's coordinator is asked depends on the earlier batches. With acks 0, an error ends the
-		// connection, and later requests count as not read.
+		// Verifying a transaction depends on the earlier batches. With acks=0, an error closes the connection, and later
+		// requests count as not read.
 		req := r.Body.(*kmsg.ProduceRequest)
 		alone := req.TransactionID != nil || req.Acks == 0
 		if alone && n > 0 {
@@ -54,7 +54,7 @@ func (h *Handlers) produceTogether(r *wire.Request) (later *wire.Request) {
 		if n++; alone || n == len(calls) {
 			break
 		}
-		r = r.Following()
+		r = r.NextPipelined()
 	}
 	round.append(appends)
 	for i := range calls[:n] {
@@ -74,16 +74,16 @@ func (round *produceRound) append(appends []rowAppend) {
 	}
 	for i := range appends {
 		if appends[i].part != nil {
-			round.appendTogether(appends[i:], lone)
+			round.appendGroup(appends[i:], lone)
 		}
 	}
 }
 
-// searchedAhead is how many batches are looked at for more that are for the same partition.
+// searchedAhead is how many batches are searched for more of the same partition.
 const searchedAhead = 32
 
-// appendTogether appends the first batch, and with it the next ones that are for the same partition.
-func (round *produceRound) appendTogether(appends []rowAppend, lone bool) {
+// appendGroup appends the first batch and the following ones for the same partition.
+func (round *produceRound) appendGroup(appends []rowAppend, lone bool) {
 	rows, requests, done := &round.rows, &round.requests, &round.done
 	part, acks, n := appends[0].part, appends[0].acks(), 0
 	for i := range appends[:min(len(appends), searchedAhead)] {
@@ -117,7 +117,7 @@ func (p *produceCall) appended(a *rowAppend, part Partition, done storage.Append
 		p.fail(row, done.Err)
 		p.errs = true
 		if errors.Is(done.Err, replica.ErrNotEnoughReplicas) {
-			// The log itself is fine, so the client learns its start, as when the log refuses records (PROD-16).
+			// The log is healthy, so the client gets its start offset, as when the log rejects records (PROD-16).
 			row.info.LogStartOffset, _, _ = part.Offsets()
 		}
 		return

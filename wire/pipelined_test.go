@@ -13,7 +13,7 @@ func TestFollowing(t *testing.T) {
 	handle := func(r *Request) {
 		all := []*Request{r}
 		if r.Key == 0 {
-			for next := r.Following(); next != nil; next = next.Following() {
+			for next := r.NextPipelined(); next != nil; next = next.NextPipelined() {
 				if all = append(all, next); len(all) == 3 {
 					break
 				}

@@ -1,0 +1,256 @@
+package wire
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/storage/vfs"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// authenticationTimeout is how long a client has to authenticate after it connects.
+const authenticationTimeout = 30 * time.Second
+
+// minReauthenticationInterval is the least time between the starts of two re-authentications, as in Kafka.
+const minReauthenticationInterval = time.Second
+
+const (
+	saslHandshakeKey    = 17
+	saslAuthenticateKey = 36
+)
+
+var (
+	errUnauthenticated       = errors.New("the listener requires SASL, but the client sent a request before it authenticated")
+	errAuthenticationTimeout = errors.New("SASL authentication timed out")
+	errSessionExpired        = errors.New("the SASL session expired, and the client did not re-authenticate")
+	errMechanism             = errors.New("unsupported SASL mechanism")
+	errMechanismChanged      = errors.New("the client changed its SASL mechanism when it re-authenticated")
+)
+
+// saslSession handles the frames of a connection whose client must authenticate, now or later. The connection's reader
+// owns it. A connection has none if it needs no authentication, or its session doesn't expire.
+//
+//	greeting ── SaslHandshake ─► exchanging ── the last token ─► inSession ── SaslHandshake ─► exchanging ...
+type saslSession struct {
+	conn  *Conn
+	sasl  *sasl.Server
+	state saslState
+	// hasVersions is set after a successful ApiVersions request, of which only one is allowed (SASL-01).
+	hasVersions bool
+	// rawTokens is set if tokens are sent without a request around them, as after SaslHandshake version 0.
+	rawTokens bool
+	mechanism string
+	exchange  sasl.Exchange // nil if the mechanism differs from that of the first authentication
+	// reauthenticatedAt is when the last re-authentication started.
+	reauthenticatedAt time.Time
+	// stopTimeout cancels the timeout of the first authentication.
+	stopTimeout func()
+}
+
+type saslState uint8
+
+const (
+	greeting   saslState = iota // the client may send ApiVersions, and must select a mechanism
+	exchanging                  // the client must send the next token
+	inSession                   // requests are handled until the session expires
+)
+
+// requireAuthentication makes the client authenticate first. It is called before the reader starts.
+func (c *Conn) requireAuthentication(s *sasl.Server) {
+	limit := time.AfterFunc(authenticationTimeout, func() { c.kill(errAuthenticationTimeout) })
+	withdraw := c.OnClose(func() { limit.Stop() })
+	c.in.sasl = &saslSession{conn: c, sasl: s, stopTimeout: func() { limit.Stop(); withdraw() }}
+}
+
+// tooLong reports whether a frame is larger than an unauthenticated client may send.
+func (l *saslSession) tooLong(bytes int) bool {
+	return l.state != inSession && bytes > l.sasl.MaxFrameBytes
+}
+
+func (l *saslSession) frameTooLarge(bytes int) error {
+	return fmt.Errorf("%w: %d bytes before SASL authentication, sasl.server.max.receive.size is %d", errFrameSize, bytes,
+		l.sasl.MaxFrameBytes)
+}
+
+// handle handles a frame. An error closes the connection immediately.
+func (l *saslSession) handle(frame []byte, now time.Time) error {
+	if l.state == inSession {
+		return l.request(frame, now)
+	}
+	if err := l.step(frame, now); err != nil {
+		l.fail(nil, nil, err)
+	}
+	return nil
+}
+
+// request handles a frame of an authenticated client.
+func (l *saslSession) request(frame []byte, now time.Time) error {
+	c := l.conn
+	if keyOf(frame) == saslHandshakeKey && (l.reauthenticatedAt.IsZero() || now.Sub(l.reauthenticatedAt) >= minReauthenticationInterval) {
+		l.reauthenticatedAt = now
+		return c.request(frame, now, l.handshake)
+	}
+	if now.After(c.Session().Ends) {
+		l.sasl.Expired.Add(1)
+		return errSessionExpired
+	}
+	return c.request(frame, now, c.srv.handler)
+}
+
+// step handles a frame during authentication.
+func (l *saslSession) step(frame []byte, now time.Time) error {
+	c, key := l.conn, keyOf(frame)
+	switch {
+	case len(frame) > l.sasl.MaxFrameBytes:
+		return l.frameTooLarge(len(frame))
+	case l.state == exchanging && l.exchange == nil:
+		return errMechanismChanged
+	case l.state == exchanging && l.rawTokens:
+		return l.rawToken(frame, now)
+	case l.state == exchanging && key == saslAuthenticateKey:
+		return c.request(frame, now, l.authenticate)
+	case l.state == exchanging:
+		return c.request(frame, now, func(r *Request) {
+			l.fail(r, errorResponse(r.Body, kerr.IllegalSaslState), fmt.Errorf("%w (%s)", errUnauthenticated, apiName(key)))
+		})
+	case key == saslHandshakeKey:
+		return c.request(frame, now, l.handshake)
+	case key == apiVersionsKey && !l.hasVersions:
+		return c.request(frame, now, func(r *Request) {
+			c.srv.handler(r)
+			l.hasVersions = !r.UnsupportedVersion && r.state.result == 0
+		})
+	}
+	return fmt.Errorf("%w (%s)", errUnauthenticated, apiName(key))
+}
+
+// keyOf returns the key of a request's API, or -1.
+func keyOf(frame []byte) int16 {
+	if len(frame) < 2 {
+		return -1
+	}
+	return int16(binary.BigEndian.Uint16(frame))
+}
+
+// versionOf returns the version of a request, or -1.
+func versionOf(frame []byte) int16 { return keyOf(frame[min(2, len(frame)):]) }
+
+// handshake starts authentication with the mechanism that the client has selected.
+func (l *saslSession) handshake(r *Request) {
+	req := r.Body.(*kmsg.SASLHandshakeRequest)
+	resp := kmsg.NewPtrSASLHandshakeResponse()
+	resp.SupportedMechanisms = l.sasl.Names()
+	m := l.sasl.Mechanism(req.Mechanism)
+	if m == nil {
+		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
+		l.fail(r, resp, fmt.Errorf("%w %.64q, the listener has %s", errMechanism, req.Mechanism,
+			strings.Join(l.sasl.Names(), ", ")))
+		return
+	}
+	before := l.conn.Session()
+	l.state, l.rawTokens, l.mechanism, l.exchange = exchanging, r.Version == 0, m.Name(), nil
+	if before.Mechanism == "" || before.Mechanism == l.mechanism {
+		l.exchange = m.Begin()
+	}
+	r.Reply(resp)
+}
+
+// authenticate handles a token in a SaslAuthenticate request.
+func (l *saslSession) authenticate(r *Request) {
+	resp := kmsg.NewPtrSASLAuthenticateResponse()
+	challenge, lifetime, err := l.token(r.Body.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes, r.Received)
+	if err != nil {
+		told := sasl.ClientText(err, l.mechanism, l.conn.Session().Mechanism != "")
+		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, &told
+		l.fail(r, resp, l.authenticationFailed(err))
+		return
+	}
+	resp.SASLAuthBytes, resp.SessionLifetimeMillis, resp.ErrorMessage = challenge, lifetime.Milliseconds(), new("")
+	if resp.SASLAuthBytes == nil {
+		resp.SASLAuthBytes = []byte{}
+	}
+	r.Reply(resp)
+}
+
+// rawToken handles a frame that contains only a token.
+func (l *saslSession) rawToken(token []byte, now time.Time) error {
+	challenge, _, err := l.token(token, now)
+	if err != nil {
+		return l.authenticationFailed(err)
+	}
+	c := l.conn
+	r := &Request{Conn: c}
+	if !c.enqueue(r) {
+		return nil
+	}
+	c.mu.Lock()
+	r.claim()
+	r.state.head = append(binary.BigEndian.AppendUint32(nil, uint32(len(challenge))), challenge...)
+	c.advanceQueue(r)
+	return nil
+}
+
+// token passes the next token to the exchange. If that completes authentication, lifetime is the session's lifetime, or
+// 0 if it doesn't expire.
+func (l *saslSession) token(token []byte, now time.Time) (challenge []byte, lifetime time.Duration, err error) {
+	c := l.conn
+	challenge, done, err := l.exchange.Next(token, now)
+	if err != nil || done == nil {
+		return challenge, 0, err
+	}
+	before := c.Session()
+	if before.Mechanism != "" && before.Principal != done.Principal {
+		return nil, 0, sasl.Refuse("Cannot change principals during re-authentication from %s: %s", dotted(before.Principal),
+			dotted(done.Principal))
+	}
+	session := *before
+	session.Principal, session.Mechanism, session.Token = done.Principal, l.mechanism, done.Token
+	session.Ends = time.Time{}
+	lifetime, limited := l.sasl.Lifetime(l.mechanism, done, now)
+	if limited {
+		session.Ends = now.Add(lifetime)
+	}
+	c.session.Store(&session)
+	l.sasl.Succeeded.Add(1)
+	l.state, l.exchange = inSession, nil
+	l.stopTimeout()
+	if !limited {
+		c.in.sasl = nil
+	}
+	return challenge, lifetime, nil
+}
+
+func (l *saslSession) authenticationFailed(err error) error {
+	return fmt.Errorf("SASL %s authentication failed: %w", l.mechanism, err)
+}
+
+// dotted formats a principal as Kafka does in this one error message.
+func dotted(p auth.Principal) string { return p.Type + "." + p.Name }
+
+// fail closes the connection after connection.failed.authentication.delay.ms. If resp is set, it is first sent as the
+// response to r. Further input is discarded.
+func (l *saslSession) fail(r *Request, resp kmsg.Response, cause error) {
+	c := l.conn
+	l.sasl.Failed.Add(1)
+	l.stopTimeout()
+	respond := func() { r.Close(cause) }
+	if resp != nil {
+		resp.SetVersion(r.Version)
+		body := Body{Chunks: []vfs.Chunk{{Bytes: resp.AppendTo(nil)}}} // now, because r.Body may be reused
+		respond = func() { r.ReplyBody(body) }
+		c.reject(cause) // after the response
+	} else {
+		c.discardInput.Store(true)
+		if r = (&Request{Conn: c}); !c.enqueue(r) {
+			return
+		}
+	}
+	delay := time.AfterFunc(l.sasl.FailureDelay, respond)
+	r.OnGone(func() { delay.Stop() })
+}
