@@ -1,5 +1,5 @@
-# Two images: `docker build .` makes the small one, with the broker alone; `docker build --target kafka .` makes one that takes
-# the place of apache/kafka, confluentinc/cp-kafka and bitnami/kafka.
+# Two images: `docker build .` builds the small one, with only the broker. `docker build --target kafka .` builds the
+# drop-in replacement for apache/kafka, confluentinc/cp-kafka and bitnami/kafka.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -8,7 +8,8 @@ COPY . .
 ARG VERSION=dev
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/kbroker/kbroker/cmd/kbroker/version.Linked=$VERSION" -o /kbroker ./cmd/kbroker && mkdir /data
 
-# With a shell, Kafka's tools, and the start scripts, users and folders of those images; packaging/image/install says which.
+# Has a shell, curl, Kafka's tools, and the start scripts, users and directories of those images
+# (packaging/image/install).
 FROM alpine:3.22 AS kafka
 COPY packaging/image /usr/libexec/kbroker
 RUN apk add --no-cache bash curl && /usr/libexec/kbroker/install
@@ -20,8 +21,8 @@ EXPOSE 9092 8081 9644
 ENTRYPOINT ["/entrypoint.sh"]
 CMD ["/etc/kafka/docker/run"]
 
-# A static binary on an empty base, run by a user that is not root. Listens on all interfaces, since the container's own
-# network decides who reaches it; --advertise auto sends clients back to where they came in.
+# A static binary on an empty base, run by a non-root user. It listens on all interfaces, because the container's
+# network controls access. --advertise auto advertises the address that a client connected to.
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /kbroker /kbroker

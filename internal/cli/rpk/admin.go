@@ -121,7 +121,7 @@ func (c *call) healthCommand() *cobra.Command {
 				case health.Healthy && (untilHealthy || !watch):
 					return nil
 				case !watch && !untilHealthy:
-					return errSaid
+					return errReported
 				}
 				select {
 				case <-c.ctx.Done():

@@ -12,7 +12,7 @@ import (
 func (c *call) infoCommand() *cobra.Command {
 	var cluster, brokers, topics, internal bool
 	cmd := &cobra.Command{Use: "info [TOPIC]...", Aliases: []string{"metadata", "status"},
-		Short: "Show the cluster's id, its brokers and its topics", RunE: c.connected(func(names []string) error {
+		Short: "Show the cluster ID, brokers and topics", RunE: c.connected(func(names []string) error {
 			m, err := c.admin.Metadata(c.ctx, names...)
 			if err != nil {
 				return err
@@ -32,10 +32,10 @@ func (c *call) infoCommand() *cobra.Command {
 			c.printSections(sections)
 			return nil
 		})}
-	cmd.Flags().BoolVarP(&cluster, "print-cluster", "c", false, "Show the cluster's id.")
+	cmd.Flags().BoolVarP(&cluster, "print-cluster", "c", false, "Show the cluster ID.")
 	cmd.Flags().BoolVarP(&brokers, "print-brokers", "b", false, "Show the brokers.")
 	cmd.Flags().BoolVarP(&topics, "print-topics", "t", false, "Show the topics.")
-	cmd.Flags().BoolVarP(&internal, "print-internal-topics", "i", false, "Show the topics, also the internal ones.")
+	cmd.Flags().BoolVarP(&internal, "print-internal-topics", "i", false, "Show the topics, including internal ones.")
 	return cmd
 }
 
@@ -59,7 +59,7 @@ func brokerRows(m kadm.Metadata) table {
 }
 
 func (c *call) groupCommands() []*cobra.Command {
-	list := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the groups", Args: cobra.NoArgs,
+	list := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List consumer groups", Args: cobra.NoArgs,
 		RunE: c.connected(func([]string) error {
 			groups, err := c.admin.ListGroups(c.ctx)
 			if err != nil {
@@ -72,16 +72,16 @@ func (c *call) groupCommands() []*cobra.Command {
 			c.print(rows)
 			return nil
 		})}
-	describe := &cobra.Command{Use: "describe GROUP...", Short: "Show how far groups are", Args: cobra.MinimumNArgs(1),
-		RunE: c.connected(c.describeGroups)}
-	remove := &cobra.Command{Use: "delete GROUP...", Short: "Delete groups without members", Args: cobra.MinimumNArgs(1),
+	describe := &cobra.Command{Use: "describe GROUP...", Short: "Show the members, offsets and lag of groups",
+		Args: cobra.MinimumNArgs(1), RunE: c.connected(c.describeGroups)}
+	remove := &cobra.Command{Use: "delete GROUP...", Short: "Delete inactive groups", Args: cobra.MinimumNArgs(1),
 		RunE: c.connected(func(names []string) error {
-			answers, err := c.admin.DeleteGroups(c.ctx, names...)
+			responses, err := c.admin.DeleteGroups(c.ctx, names...)
 			if err != nil {
 				return err
 			}
 			var s statuses
-			for _, a := range answers.Sorted() {
+			for _, a := range responses.Sorted() {
 				s.note(a.Group, a.Err, "")
 			}
 			return c.report(s, "GROUP", "STATUS")

@@ -23,44 +23,45 @@ type consuming struct {
 	*call
 	offset, format, group                    string
 	only                                     []int32
-	most                                     int
+	maxRecords                               int
 	expressions, committed, pretty, metaOnly bool
 
 	formatter *kgo.RecordFormatter // nil for JSON
-	// left has the partitions whose end isn't reached; it is nil if there is no end.
-	left  map[place]*span
+	// left has the partitions whose end hasn't been reached. It is nil if there is no end.
+	left  map[topicPartition]*span
 	count int
 }
 
 func (c *call) consumeCommand() *cobra.Command {
 	r := &consuming{call: c}
-	cmd := &cobra.Command{Use: "consume TOPIC...", Short: "Read records", Args: cobra.MinimumNArgs(1),
+	cmd := &cobra.Command{Use: "consume TOPIC...", Short: "Consume records", Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, topics []string) error { return r.run(topics) }}
 	f := cmd.Flags()
-	f.StringVarP(&r.offset, "offset", "o", "start", "Where to begin, and to end: start, end, 47, +2, -3, :end, 2:5, @-1h.")
-	f.IntVarP(&r.most, "num", "n", 0, "End after so many records.")
-	f.StringVarP(&r.format, "format", "f", "json", `json, or text such as '%k %v\n'.`)
-	f.StringVarP(&r.group, "group", "g", "", "Read as a member of this group, and commit.")
-	f.Int32SliceVarP(&r.only, "partitions", "p", nil, "Only these partitions.")
-	f.BoolVarP(&r.expressions, "regex", "r", false, "The arguments are regular expressions.")
-	f.BoolVar(&r.committed, "read-committed", false, "Leave out the records of open and aborted transactions.")
-	f.BoolVar(&r.pretty, "pretty-print", true, "JSON has a line for each field.")
-	f.BoolVar(&r.metaOnly, "meta-only", false, "JSON has the size of the value in its place.")
+	f.StringVarP(&r.offset, "offset", "o", "start", "Offset or range to consume: start, end, 47, +2, -3, :end, 2:5, @-1h.")
+	f.IntVarP(&r.maxRecords, "num", "n", 0, "Exit after this many records.")
+	f.StringVarP(&r.format, "format", "f", "json", `Output format: json, or a template such as '%k %v\n'.`)
+	f.StringVarP(&r.group, "group", "g", "", "Consume as a member of this group, and commit offsets.")
+	f.Int32SliceVarP(&r.only, "partitions", "p", nil, "Consume only these partitions.")
+	f.BoolVarP(&r.expressions, "regex", "r", false, "Treat the arguments as regular expressions.")
+	f.BoolVar(&r.committed, "read-committed", false, "Omit the records of open and aborted transactions.")
+	f.BoolVar(&r.pretty, "pretty-print", true, "Indent the JSON output.")
+	f.BoolVar(&r.metaOnly, "meta-only", false, "Print each value's size instead of the value.")
 	return cmd
 }
 
-// options returns those of the consumer.
+// options returns the consumer's options.
 func (r *consuming) options(topics []string) ([]kgo.Opt, error) {
 	from, to, err := parseRange(r.offset, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	opts := []kgo.Opt{kgo.KeepControlRecords(), kgo.FetchMaxWait(quietTime), kgo.ConsumeResetOffset(from.offset())}
+	opts := []kgo.Opt{kgo.KeepControlRecords(), kgo.FetchMaxWait(idleTime), kgo.ConsumeResetOffset(from.offset())}
 	if r.committed {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	if to.kind == never && len(r.only) == 0 {
-		if opts = append(opts, kgo.ConsumeTopics(topics...)); r.expressions {
+		opts = append(opts, kgo.ConsumeTopics(topics...))
+		if r.expressions {
 			opts = append(opts, kgo.ConsumeRegex())
 		}
 		if r.group != "" {
@@ -92,11 +93,11 @@ func (r *consuming) options(topics []string) ([]kgo.Opt, error) {
 	return append(opts, kgo.ConsumePartitions(wanted)), err
 }
 
-// quietTime is how long no record comes until the command looks whether there are any left before the end.
-const quietTime = 500 * time.Millisecond
+// idleTime is how long the command waits for a record before it checks whether any are left before the end.
+const idleTime = 500 * time.Millisecond
 
 func (r *consuming) done() bool {
-	return r.most > 0 && r.count == r.most || r.left != nil && len(r.left) == 0
+	return r.maxRecords > 0 && r.count == r.maxRecords || r.left != nil && len(r.left) == 0
 }
 
 func (r *consuming) run(topics []string) (err error) {
@@ -112,17 +113,18 @@ func (r *consuming) run(topics []string) (err error) {
 	if err := r.connect(opts...); err != nil {
 		return err
 	}
-	signal.Ignore(syscall.SIGPIPE) // a member that dies keeps its group waiting
+	signal.Ignore(syscall.SIGPIPE) // a member that is killed would block its group's next rebalance
 	for err == nil && !r.done() && r.ctx.Err() == nil {
-		wait, cancel := context.WithTimeout(r.ctx, quietTime)
+		wait, cancel := context.WithTimeout(r.ctx, idleTime)
 		fetches := r.client.PollFetches(wait)
 		cancel()
-		if err = cmp.Or(r.write(fetches), r.check(fetches)); fetches.NumRecords() == 0 {
-			r.passGaps(topics)
+		err = cmp.Or(r.write(fetches), r.check(fetches))
+		if fetches.NumRecords() == 0 {
+			r.skipGaps(topics)
 		}
 	}
 	if errors.Is(err, syscall.EPIPE) {
-		err = nil // nobody reads any more, as with head
+		err = nil // the reader has exited, as head does
 	}
 	if r.group != "" {
 		ctx, cancel := kafkaclient.Finishing(r.ctx)
@@ -132,10 +134,10 @@ func (r *consuming) run(topics []string) (err error) {
 	return err
 }
 
-// check returns an error of a poll that won't pass by itself, and prints the others.
+// check returns a poll's first error that isn't retriable, and prints the others.
 func (r *consuming) check(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
-		if refusal, ok := errors.AsType[*kerr.Error](e.Err); ok && !refusal.Retriable {
+		if kafkaErr, ok := errors.AsType[*kerr.Error](e.Err); ok && !kafkaErr.Retriable {
 			return fmt.Errorf("%s: %w", cmp.Or(e.Topic, r.group), e.Err)
 		}
 		if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) {
@@ -145,18 +147,19 @@ func (r *consuming) check(fetches kgo.Fetches) error {
 	return nil
 }
 
-// reach notes that a partition has no more records before an offset.
-func (r *consuming) reach(at place, offset int64) {
+// reach records that a partition has no more records before an offset.
+func (r *consuming) reach(at topicPartition, offset int64) {
 	if s := r.left[at]; s != nil {
-		if s.at = offset; s.at >= s.end {
+		s.at = offset
+		if s.at >= s.end {
 			delete(r.left, at)
 			r.client.PauseFetchPartitions(map[string][]int32{at.topic: {at.partition}})
 		}
 	}
 }
 
-// passGaps moves on in partitions whose next offsets have no records. What fails is tried again the next time.
-func (r *consuming) passGaps(topics []string) {
+// skipGaps advances partitions whose next offsets have no records. Failures are retried on the next call.
+func (r *consuming) skipGaps(topics []string) {
 	if len(r.left) == 0 {
 		return
 	}
@@ -174,7 +177,7 @@ func (r *consuming) write(fetches kgo.Fetches) error {
 	var out []byte
 	var read []*kgo.Record
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		at := place{p.Topic, p.Partition}
+		at := topicPartition{p.Topic, p.Partition}
 		for _, record := range p.Records {
 			s := r.left[at]
 			if r.done() || r.left != nil && s == nil {
@@ -195,19 +198,19 @@ func (r *consuming) write(fetches kgo.Fetches) error {
 	return nil
 }
 
-// shown is a record as JSON.
-type shown struct {
-	Topic     string        `json:"topic"`
-	Key       string        `json:"key,omitempty"`
-	Value     string        `json:"value,omitempty"`
-	ValueSize *int          `json:"value_size,omitempty"`
-	Headers   []shownHeader `json:"headers,omitempty"`
-	Timestamp int64         `json:"timestamp"`
-	Partition int32         `json:"partition"`
-	Offset    int64         `json:"offset"`
+// jsonRecord is a record as JSON.
+type jsonRecord struct {
+	Topic     string       `json:"topic"`
+	Key       string       `json:"key,omitempty"`
+	Value     string       `json:"value,omitempty"`
+	ValueSize *int         `json:"value_size,omitempty"`
+	Headers   []jsonHeader `json:"headers,omitempty"`
+	Timestamp int64        `json:"timestamp"`
+	Partition int32        `json:"partition"`
+	Offset    int64        `json:"offset"`
 }
 
-type shownHeader struct {
+type jsonHeader struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
 }
@@ -216,7 +219,7 @@ func (r *consuming) appendRecord(out []byte, p *kgo.FetchPartition, record *kgo.
 	if r.formatter != nil {
 		return r.formatter.AppendPartitionRecord(out, p, record)
 	}
-	s := shown{Topic: record.Topic, Key: string(record.Key), Timestamp: record.Timestamp.UnixMilli(),
+	s := jsonRecord{Topic: record.Topic, Key: string(record.Key), Timestamp: record.Timestamp.UnixMilli(),
 		Partition: record.Partition, Offset: record.Offset}
 	if r.metaOnly {
 		s.ValueSize = new(len(record.Value))
@@ -224,13 +227,13 @@ func (r *consuming) appendRecord(out []byte, p *kgo.FetchPartition, record *kgo.
 		s.Value = string(record.Value)
 	}
 	for _, h := range record.Headers {
-		s.Headers = append(s.Headers, shownHeader{h.Key, string(h.Value)})
+		s.Headers = append(s.Headers, jsonHeader{h.Key, string(h.Value)})
 	}
 	b := bytes.NewBuffer(out)
 	encoder := json.NewEncoder(b)
 	if r.pretty {
 		encoder.SetIndent("", "  ")
 	}
-	_ = encoder.Encode(s) // texts and numbers can't fail
+	_ = encoder.Encode(s) // strings and numbers always encode
 	return b.Bytes()
 }

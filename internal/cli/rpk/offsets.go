@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// bound is where reading begins or ends in each partition.
+// bound is where reading starts or ends in each partition.
 type bound struct {
 	kind boundKind
 	// n is a number of records, an offset, or a time in ms since 1970.
@@ -31,7 +31,7 @@ const (
 	never
 )
 
-// parseRange reads --offset: FROM or FROM:TO. Behind an @ both are times.
+// parseRange parses --offset: FROM or FROM:TO. After an @, both are times.
 func parseRange(s string, now time.Time) (from, to bound, err error) {
 	half := `(start|oldest|end|newest|[+-]?\d+)?`
 	rest, times := strings.CutPrefix(s, "@")
@@ -40,7 +40,8 @@ func parseRange(s string, now time.Time) (from, to bound, err error) {
 	}
 	m := regexp.MustCompile(`^` + half + `(?::` + half + `)?$`).FindStringSubmatch(rest)
 	if m == nil {
-		return from, to, fmt.Errorf("invalid --offset %q (allowed: start, end, 47, +2, -3, :end, 2:5, @-1h, @2026-01-02:end)", s)
+		return from, to, fmt.Errorf("invalid --offset %q. Examples: start, end, 47, +2, -3, :end, 2:5, @-1h, "+
+			"@2026-01-02:end", s)
 	}
 	to.kind = never
 	for i, b := range []*bound{&from, &to} {
@@ -55,8 +56,9 @@ func parseRange(s string, now time.Time) (from, to bound, err error) {
 			if err != nil {
 				return from, to, fmt.Errorf("invalid --offset %q: %w", s, err)
 			}
-			if *b = (bound{atTime, at.UnixMilli()}); absolute {
-				now = at // a duration behind a time counts from there
+			*b = bound{atTime, at.UnixMilli()}
+			if absolute {
+				now = at // a duration after a time is relative to that time
 			}
 		default:
 			b.kind = map[byte]boundKind{'+': afterStart, '-': afterEnd}[word[0]]
@@ -71,7 +73,7 @@ func parseRange(s string, now time.Time) (from, to bound, err error) {
 	return from, to, nil
 }
 
-// parseTime reads seconds or ms since 1970, a day, a time in UTC, or a duration from now.
+// parseTime parses seconds or ms since 1970, a date, a time in UTC, or a duration from now.
 func parseTime(s string, now time.Time) (at time.Time, absolute bool, err error) {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil && len(s) == 13 {
 		return time.UnixMilli(n), true, nil
@@ -101,8 +103,8 @@ func (b bound) offset() kgo.Offset {
 	}
 }
 
-// place is a partition of a topic.
-type place struct {
+// topicPartition is a partition of a topic.
+type topicPartition struct {
 	topic     string
 	partition int32
 }
@@ -110,8 +112,8 @@ type place struct {
 // span is what is left to read of a partition.
 type span struct{ at, end int64 }
 
-// spans returns the offsets between two bounds in some partitions of topics, in all if only is empty.
-func (c *call) spans(topics []string, only []int32, from, to bound, committed bool) (map[place]*span, error) {
+// spans returns the offsets between two bounds in the given partitions of topics, or in all if only is empty.
+func (c *call) spans(topics []string, only []int32, from, to bound, committed bool) (map[topicPartition]*span, error) {
 	listEnds := c.admin.ListEndOffsets
 	if committed {
 		listEnds = c.admin.ListCommittedOffsets
@@ -137,14 +139,14 @@ func (c *call) spans(topics []string, only []int32, from, to bound, committed bo
 		}
 	}
 	first, last := finder(from), finder(to)
-	all := map[place]*span{}
+	all := map[topicPartition]*span{}
 	starts.Each(func(start kadm.ListedOffset) {
 		if end := ends[start.Topic][start.Partition]; len(only) == 0 || slices.Contains(only, start.Partition) {
-			all[place{start.Topic, start.Partition}] = &span{first(start, end), last(start, end)}
+			all[topicPartition{start.Topic, start.Partition}] = &span{first(start, end), last(start, end)}
 		}
 	})
 	if problem == nil && len(all) == 0 {
-		problem = fmt.Errorf("there are no partitions %v", only)
+		problem = fmt.Errorf("the partitions %v do not exist", only)
 	}
 	return all, problem
 }

@@ -28,19 +28,20 @@ type producing struct {
 
 func (c *call) produceCommand() *cobra.Command {
 	var p producing
-	cmd := &cobra.Command{Use: "produce [TOPIC]", Short: "Write the records of the input", Args: cobra.MaximumNArgs(1),
+	cmd := &cobra.Command{Use: "produce [TOPIC]", Short: "Produce records from standard input",
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error { return c.produce(append(args, "")[0], p) }}
 	f := cmd.Flags()
-	f.StringVarP(&p.key, "key", "k", "", "The key of records that have none.")
-	f.StringArrayVarP(&p.headers, "header", "H", nil, "A header, as NAME:VALUE. Repeatable.")
-	f.Int32VarP(&p.partition, "partition", "p", -1, "The partition (default: the key decides).")
-	f.StringVarP(&p.format, "format", "f", `%v\n`, "What a record looks like: %k is its key, %v its value, %t its topic.")
+	f.StringVarP(&p.key, "key", "k", "", "Key for records that have none.")
+	f.StringArrayVarP(&p.headers, "header", "H", nil, "Record header as NAME:VALUE. Repeatable.")
+	f.Int32VarP(&p.partition, "partition", "p", -1, "Partition to produce to; -1 selects it by key.")
+	f.StringVarP(&p.format, "format", "f", `%v\n`, "Input format: %k is the key, %v the value, %t the topic.")
 	f.StringVarP(&p.report, "output-format", "o", `Produced to partition %p at offset %o with timestamp %d.\n`,
-		"What is printed for each record that is written.")
-	f.StringVarP(&p.compression, "compression", "z", "snappy", "none, gzip, snappy, lz4 or zstd.")
-	f.IntVar(&p.acks, "acks", -1, "Which acknowledgement to wait for: -1, 0 or 1.")
-	f.BoolVarP(&p.tombstones, "tombstone", "Z", false, "Empty values are null.")
-	f.BoolVar(&p.create, "allow-auto-topic-creation", false, "Let the broker make a topic that doesn't exist.")
+		"Format of the line printed for each produced record.")
+	f.StringVarP(&p.compression, "compression", "z", "snappy", "Compression: none, gzip, snappy, lz4 or zstd.")
+	f.IntVar(&p.acks, "acks", -1, "Required acknowledgements: -1, 0 or 1.")
+	f.BoolVarP(&p.tombstones, "tombstone", "Z", false, "Produce empty values as null.")
+	f.BoolVar(&p.create, "allow-auto-topic-creation", false, "Let the broker create a missing topic.")
 	return cmd
 }
 
@@ -55,7 +56,7 @@ func (p producing) options() ([]kgo.Opt, error) {
 	return opts, err
 }
 
-// template returns what all records begin as.
+// template returns the initial value of each record.
 func (p producing) template(topic string) (kgo.Record, error) {
 	r := kgo.Record{Topic: topic, Partition: p.partition}
 	if p.key != "" {
@@ -88,11 +89,11 @@ func (c *call) produce(topic string, p producing) error {
 	ctx, cancel := kafkaclient.Finishing(c.ctx)
 	defer cancel()
 	var failed atomic.Pointer[error]
-	done := func(r *kgo.Record, err error) { // the client calls it for one record after the other
+	done := func(r *kgo.Record, err error) { // the client never calls it concurrently
 		if err != nil {
 			failed.CompareAndSwap(nil, &err)
 		} else {
-			_, _ = c.out.Write(report.AppendRecord(nil, r)) // a reader that has gone is no failure
+			_, _ = c.out.Write(report.AppendRecord(nil, r)) // a closed pipe is not an error
 		}
 	}
 	var unread error
@@ -122,10 +123,10 @@ func (c *call) produce(topic string, p producing) error {
 	return fmt.Errorf("record read error: %w", unread)
 }
 
-// wholeLines ends a last line that has no end, as printf and editors leave it.
+// wholeLines adds the final newline that printf and some editors omit.
 type wholeLines struct {
 	io.Reader
-	open bool // a line has begun
+	open bool // the last line is incomplete
 }
 
 func (w *wholeLines) Read(b []byte) (int, error) {

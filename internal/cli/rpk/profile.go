@@ -17,27 +17,27 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// option is one of rpk's settings for Kafka's clients. It is given as -X NAME=VALUE, as RPK_NAME in the environment, or
-// as older versions have it.
+// option is one of rpk's client settings. It is given as -X NAME=VALUE, as the variable RPK_NAME, or as the flag or
+// variable of older versions.
 type option struct{ name, flag, variable, doc string }
 
 var options = []option{
 	{"brokers", "brokers", "REDPANDA_BROKERS", "The brokers, as HOST:PORT,... (default localhost:9092)."},
-	{"user", "user", "REDPANDA_SASL_USERNAME", "Who logs in."},
-	{"pass", "password", "REDPANDA_SASL_PASSWORD", "The password."},
+	{"user", "user", "REDPANDA_SASL_USERNAME", "SASL user name."},
+	{"pass", "password", "REDPANDA_SASL_PASSWORD", "SASL password."},
 	{"sasl.mechanism", "sasl-mechanism", "REDPANDA_SASL_MECHANISM", "SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN."},
-	{"tls.enabled", "tls-enabled", "REDPANDA_TLS_ENABLED", "Encrypt."},
-	{"tls.ca", "tls-truststore", "REDPANDA_TLS_TRUSTSTORE", "The authorities to trust, in PEM."},
-	{"tls.cert", "tls-cert", "REDPANDA_TLS_CERT", "This client's certificate, in PEM."},
-	{"tls.key", "tls-key", "REDPANDA_TLS_KEY", "Its key, in PEM."},
+	{"tls.enabled", "tls-enabled", "REDPANDA_TLS_ENABLED", "Connect with TLS."},
+	{"tls.ca", "tls-truststore", "REDPANDA_TLS_TRUSTSTORE", "PEM file with the CA certificates to trust."},
+	{"tls.cert", "tls-cert", "REDPANDA_TLS_CERT", "PEM file with the client certificate."},
+	{"tls.key", "tls-key", "REDPANDA_TLS_KEY", "PEM file with the client key."},
 	{"admin.hosts", "api-urls", "REDPANDA_API_ADMIN_ADDRS", "Admin API addresses (default: port 9644 of the brokers)."},
 	{name: "tls.insecure_skip_verify"},
 }
 
-// otherServices begin the names of settings for what these commands don't ask.
+// otherServices are the prefixes of settings that these commands accept and ignore.
 var otherServices = []string{"admin.", "registry.", "cloud.", "globals."}
 
-// profile has the flags that say how the brokers are reached.
+// profile has the connection flags.
 type profile struct {
 	flags    *pflag.FlagSet
 	assigned []string // of -X
@@ -53,16 +53,16 @@ func (p *profile) addFlags(f *pflag.FlagSet) {
 		}
 	}
 	f.Lookup("tls-enabled").NoOptDefVal = "true"
-	f.BoolP("verbose", "v", false, "Has no effect here.")
+	f.BoolP("verbose", "v", false, "Has no effect.")
 }
 
-// otherNames gives flags the other names that scripts have for them.
-func otherNames(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+// flagAliases maps the other names that scripts use for flags.
+func flagAliases(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 	return pflag.NormalizedName(cmp.Or(map[string]string{"broker": "brokers", "config": "topic-config",
 		"hosts": "api-urls"}[name], name))
 }
 
-// values returns the settings. -X wins over flags, and those over the environment.
+// values returns the settings. -X overrides flags, which override the environment.
 func (p *profile) values() (map[string]string, error) {
 	all := map[string]string{}
 	for _, o := range options {
@@ -74,10 +74,10 @@ func (p *profile) values() (map[string]string, error) {
 		name, value, assigned := strings.Cut(pair, "=")
 		_, known := all[name]
 		if !assigned {
-			return nil, errors.New("-X takes NAME=VALUE")
+			return nil, errors.New("-X must have the form NAME=VALUE")
 		}
 		if !known && !slices.ContainsFunc(otherServices, func(s string) bool { return strings.HasPrefix(name, s) }) {
-			return nil, fmt.Errorf("-X: there is no setting %s; --help lists them", name)
+			return nil, fmt.Errorf("-X: unknown setting %s. See --help for the list", name)
 		}
 		all[name] = value
 	}
@@ -96,7 +96,7 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 	if v["user"] != "" {
 		mechanism := strings.ToUpper(cmp.Or(v["sasl.mechanism"], sasl.ScramSHA256))
 		if !slices.Contains([]string{sasl.ScramSHA256, sasl.ScramSHA512, sasl.PLAIN}, mechanism) {
-			return s, fmt.Errorf("sasl.mechanism: %q isn't known (allowed: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN)", mechanism)
+			return s, fmt.Errorf("sasl.mechanism must be SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN, not %q", mechanism)
 		}
 		s.Login = &sasl.Password{User: v["user"], Password: v["pass"], Mechanisms: []string{mechanism}}
 	}
@@ -107,24 +107,25 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 	return s, err
 }
 
-// maxAuthorities is the size of the largest file with certificates.
-const maxAuthorities = 1 << 20
+// maxCAFile is the size of the largest file with CA certificates.
+const maxCAFile = 1 << 20
 
-// encryption returns how connections are encrypted; nil if they aren't.
+// encryption returns the TLS configuration, or nil if TLS is disabled.
 func encryption(v map[string]string) (*tls.Config, error) {
 	on, err := strconv.ParseBool(cmp.Or(v["tls.enabled"], "false"))
 	unchecked, err2 := strconv.ParseBool(cmp.Or(v["tls.insecure_skip_verify"], "false"))
 	if err != nil || err2 != nil {
-		return nil, errors.New("tls.enabled and tls.insecure_skip_verify are true or false")
+		return nil, errors.New("tls.enabled and tls.insecure_skip_verify must be true or false")
 	}
 	if !on && !unchecked && v["tls.ca"]+v["tls.cert"]+v["tls.key"] == "" {
 		return nil, nil
 	}
 	cfg := &tls.Config{InsecureSkipVerify: unchecked}
 	if v["tls.ca"] != "" {
-		content, err := kafkaclient.ReadText(v["tls.ca"], maxAuthorities)
-		if cfg.RootCAs = x509.NewCertPool(); err == nil && !cfg.RootCAs.AppendCertsFromPEM([]byte(content)) {
-			err = errors.New("the file has no certificate in PEM")
+		content, err := kafkaclient.ReadText(v["tls.ca"], maxCAFile)
+		cfg.RootCAs = x509.NewCertPool()
+		if err == nil && !cfg.RootCAs.AppendCertsFromPEM([]byte(content)) {
+			err = errors.New("the file contains no PEM certificate")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("tls.ca: %w", err)

@@ -1,5 +1,5 @@
-// Package rpk has the commands of Redpanda's rpk that scripts and compose files call, with its flags, output and exit
-// codes: topic, group and cluster info. They work with any Kafka. Call runs one.
+// Package rpk implements the commands of Redpanda's rpk that scripts and compose files use, with its flags, output and
+// exit codes. The topic and group commands and cluster info work with any Kafka. Call runs a command.
 package rpk
 
 import (
@@ -29,21 +29,22 @@ type call struct {
 	admin  *kadm.Client // uses client
 }
 
-// errSaid is a failure that the output has shown.
-var errSaid = errors.New("said")
+// errReported is a failure that has already been printed.
+var errReported = errors.New("already reported")
 
 // Call runs a command line without the program's name, and returns the exit code.
 func Call(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
 	c := &call{in: in, out: out, errs: errs, ctx: ctx}
-	root := group("rpk", "Redpanda's commands for topics and groups, as scripts call them",
-		group("topic", "Make, show and change topics, and write and read records", c.createCommand(), c.listCommand(),
-			c.describeCommand(), c.deleteCommand(), c.alterCommand(), c.growCommand(), c.produceCommand(), c.consumeCommand()),
-		group("group", "List, show and delete consumer groups", c.groupCommands()...),
-		group("cluster", "Show the cluster", c.infoCommand(), c.healthCommand(), c.configCommand()),
+	root := group("rpk", "Run Redpanda's rpk commands for topics, groups and the cluster",
+		group("topic", "Manage topics, and produce and consume records", c.createCommand(), c.listCommand(),
+			c.describeCommand(), c.deleteCommand(), c.alterCommand(), c.addPartitionsCommand(), c.produceCommand(),
+			c.consumeCommand()),
+		group("group", "List, describe and delete consumer groups", c.groupCommands()...),
+		group("cluster", "Describe and configure the cluster", c.infoCommand(), c.healthCommand(), c.configCommand()),
 		c.bootstrapCommand())
 	root.SilenceErrors, root.SilenceUsage, root.CompletionOptions.DisableDefaultCmd = true, true, true
 	c.addFlags(root.PersistentFlags())
-	root.SetGlobalNormalizationFunc(otherNames)
+	root.SetGlobalNormalizationFunc(flagAliases)
 	root.SetArgs(append([]string{}, args...))
 	root.SetOut(out)
 	root.SetErr(errs)
@@ -54,13 +55,13 @@ func Call(ctx context.Context, args []string, in io.Reader, out, errs io.Writer)
 	if err == nil {
 		return 0
 	}
-	if !errors.Is(err, errSaid) {
+	if !errors.Is(err, errReported) {
 		fmt.Fprintln(errs, "rpk:", text.Printable(err.Error()))
 	}
 	return 1
 }
 
-// group returns a command that only has others below it. It refuses those of rpk's that aren't there.
+// group returns a command that only has subcommands. It rejects those of rpk that aren't implemented.
 func group(name, about string, commands ...*cobra.Command) *cobra.Command {
 	var names []string
 	for _, c := range commands {
@@ -74,7 +75,8 @@ func group(name, about string, commands ...*cobra.Command) *cobra.Command {
 			if len(args) == 0 {
 				return cmd.Help()
 			}
-			return fmt.Errorf("kbroker doesn't have %s %s (allowed: %s)", cmd.CommandPath(), args[0], strings.Join(names, ", "))
+			return fmt.Errorf("kbroker doesn't support %s %s. Use one of: %s", cmd.CommandPath(), args[0],
+				strings.Join(names, ", "))
 		}}
 	cmd.AddCommand(commands...)
 	return cmd
@@ -97,7 +99,7 @@ func (c *call) connect(opts ...kgo.Opt) error {
 	return nil
 }
 
-// connected connects, and then does something with the arguments.
+// connected returns a command function that connects and then calls do.
 func (c *call) connected(do func(args []string) error) func(*cobra.Command, []string) error {
 	return func(_ *cobra.Command, args []string) error {
 		if err := c.connect(); err != nil {
@@ -112,7 +114,7 @@ type table [][]any
 
 func (t *table) add(cells ...any) { *t = append(*t, cells) }
 
-// columnWidth is the least width of a column, with the space behind it.
+// columnWidth is the minimum width of a column, including its padding.
 const columnWidth = 6
 
 func (c *call) print(t table) {
@@ -124,7 +126,7 @@ func (c *call) print(t table) {
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
-	_ = w.Flush() // a reader that has gone is no failure
+	_ = w.Flush() // a closed pipe is not an error
 }
 
 // section is a part of an output.
@@ -139,23 +141,24 @@ func (c *call) printSections(sections []section) {
 		if len(sections) > 1 {
 			fmt.Fprintf(c.out, "%s\n%s\n", s.title, strings.Repeat("=", len(s.title)))
 		}
-		if c.print(s.rows); len(sections) > 1 {
+		c.print(s.rows)
+		if len(sections) > 1 {
 			fmt.Fprintln(c.out)
 		}
 	}
 }
 
-// statuses is a table that says how something went for each name.
+// statuses is a table with the result for each name.
 type statuses struct {
 	rows   table
 	failed bool
 }
 
-// note adds a row: OK, or the name of the error, which scripts look for, with the broker's words.
+// note adds a row: OK, or the error's name, which scripts search for, and the broker's message.
 func (s *statuses) note(name string, err error, message string) {
 	status := "OK"
-	if refusal, ok := errors.AsType[*kerr.Error](err); ok && message != "" {
-		status = refusal.Message + ": " + message
+	if kafkaErr, ok := errors.AsType[*kerr.Error](err); ok && message != "" {
+		status = kafkaErr.Message + ": " + message
 	} else if err != nil {
 		status = err.Error()
 	}
@@ -163,20 +166,21 @@ func (s *statuses) note(name string, err error, message string) {
 	s.failed = s.failed || err != nil
 }
 
-// report prints statuses below the names of their two columns.
+// report prints statuses under two column headings.
 func (c *call) report(s statuses, columns ...any) error {
-	if c.print(append(table{columns}, s.rows...)); s.failed {
-		return errSaid
+	c.print(append(table{columns}, s.rows...))
+	if s.failed {
+		return errReported
 	}
 	return nil
 }
 
-// pairs reads NAME=VALUE or NAME:VALUE, in their order.
+// pairs parses NAME=VALUE or NAME:VALUE, keeping the order.
 func pairs(given []string) (all [][2]string, err error) {
 	for _, pair := range given {
 		i := strings.IndexAny(pair, "=:")
 		if i < 1 {
-			return nil, fmt.Errorf("%q isn't NAME=VALUE", pair)
+			return nil, fmt.Errorf("%q must have the form NAME=VALUE", pair)
 		}
 		all = append(all, [2]string{strings.TrimSpace(pair[:i]), pair[i+1:]})
 	}

@@ -53,7 +53,7 @@ func TestTopics_as_scripts_make_and_change_them(t *testing.T) {
 		step{line: "topic delete -r o.*", want: "TOPIC   STATUS\norders  OK\n"},
 		step{line: "topic delete -r o.*", want: "TOPIC  STATUS\n"},
 		step{line: "topic delete orders", want: "~orders  UNKNOWN_TOPIC_OR_PARTITION~"},
-		step{line: "topic trim-prefix a --offset 1", want: "rpk: kbroker doesn't have rpk topic trim-prefix~", code: 1})
+		step{line: "topic trim-prefix a --offset 1", want: "rpk: kbroker doesn't support rpk topic trim-prefix~", code: 1})
 }
 
 func TestRecords_are_written_and_read_between_offsets(t *testing.T) {

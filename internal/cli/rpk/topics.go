@@ -18,8 +18,8 @@ func (c *call) createCommand() *cobra.Command {
 	var partitions int32
 	var replicas int16
 	var settings []string
-	var dry, unlessThere bool
-	cmd := &cobra.Command{Use: "create TOPIC...", Short: "Make topics", Args: cobra.MinimumNArgs(1),
+	var dry, ifNotExists bool
+	cmd := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
 		RunE: c.connected(func(names []string) error {
 			given, err := pairs(settings)
 			if err != nil {
@@ -33,14 +33,14 @@ func (c *call) createCommand() *cobra.Command {
 			if dry {
 				create = c.admin.ValidateCreateTopics
 			}
-			answers, err := create(c.ctx, partitions, replicas, values, names...)
+			responses, err := create(c.ctx, partitions, replicas, values, names...)
 			if err != nil {
 				return err
 			}
 			var s statuses
-			for _, name := range slices.Sorted(maps.Keys(answers)) {
-				a := answers[name]
-				if unlessThere && errors.Is(a.Err, kerr.TopicAlreadyExists) {
+			for _, name := range slices.Sorted(maps.Keys(responses)) {
+				a := responses[name]
+				if ifNotExists && errors.Is(a.Err, kerr.TopicAlreadyExists) {
 					s.rows.add(a.Topic, "OK (topic already exists)")
 				} else {
 					s.note(a.Topic, a.Err, a.ErrMessage)
@@ -49,16 +49,17 @@ func (c *call) createCommand() *cobra.Command {
 			return c.report(s, "TOPIC", "STATUS")
 		})}
 	f := cmd.Flags()
-	f.Int32VarP(&partitions, "partitions", "p", -1, "How many partitions (default: the cluster's).")
-	f.Int16VarP(&replicas, "replicas", "r", -1, "How many replicas (default: the cluster's).")
-	f.StringArrayVarP(&settings, "topic-config", "c", nil, "A setting, as NAME=VALUE. Repeatable.")
-	f.VarP(f.Lookup("topic-config").Value, "set", "s", "The same.")
-	f.BoolVarP(&dry, "dry", "d", false, "Only ask whether they could be made.")
-	f.BoolVar(&unlessThere, "if-not-exists", false, "A topic that exists is no error.")
+	f.Int32VarP(&partitions, "partitions", "p", -1, "Number of partitions; -1 uses the cluster's default.")
+	f.Int16VarP(&replicas, "replicas", "r", -1, "Replication factor; -1 uses the cluster's default.")
+	f.StringArrayVarP(&settings, "topic-config", "c", nil, "Topic config as NAME=VALUE. Repeatable.")
+	f.VarP(f.Lookup("topic-config").Value, "set", "s", "Alias of --topic-config.")
+	f.BoolVarP(&dry, "dry", "d", false, "Validate the request without creating the topics.")
+	f.BoolVar(&ifNotExists, "if-not-exists", false, "Succeed if a topic already exists.")
 	return cmd
 }
 
-// named returns the topics that arguments name, or match if they are expressions. Those that don't exist have an error.
+// named returns the topics that the arguments name, or match if they are regular expressions. Topics that don't exist
+// have an error.
 func (c *call) named(args []string, expressions bool) ([]kadm.TopicDetail, error) {
 	if !expressions {
 		found, err := c.admin.ListTopicsWithInternal(c.ctx, args...)
@@ -93,8 +94,8 @@ func (c *call) listCommand() *cobra.Command {
 			}
 			return err
 		})}
-	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "Also internal topics.")
-	cmd.Flags().BoolVarP(&expressions, "regex", "r", false, "The arguments are regular expressions.")
+	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "Include internal topics.")
+	cmd.Flags().BoolVarP(&expressions, "regex", "r", false, "Treat the arguments as regular expressions.")
 	return cmd
 }
 
@@ -104,35 +105,36 @@ func (c *call) deleteCommand() *cobra.Command {
 		RunE: c.connected(func(names []string) error {
 			if expressions {
 				topics, err := c.named(names, true)
-				if names = nil; err != nil {
+				if err != nil {
 					return err
 				}
+				names = nil
 				for _, t := range topics {
 					names = append(names, t.Topic)
 				}
 			}
-			answers, err := c.admin.DeleteTopics(c.ctx, names...)
+			responses, err := c.admin.DeleteTopics(c.ctx, names...)
 			if err != nil {
 				return err
 			}
 			var s statuses
-			for _, name := range slices.Sorted(maps.Keys(answers)) {
-				a := answers[name]
+			for _, name := range slices.Sorted(maps.Keys(responses)) {
+				a := responses[name]
 				if errors.Is(a.Err, kerr.UnknownTopicOrPartition) {
-					s.rows.add(a.Topic, a.Err) // no failure: scripts delete a topic to be sure that it is gone
+					s.rows.add(a.Topic, a.Err) // not a failure: scripts delete a topic to make sure that it is gone
 				} else {
 					s.note(a.Topic, a.Err, a.ErrMessage)
 				}
 			}
 			return c.report(s, "TOPIC", "STATUS")
 		})}
-	cmd.Flags().BoolVarP(&expressions, "regex", "r", false, "The arguments are regular expressions.")
+	cmd.Flags().BoolVarP(&expressions, "regex", "r", false, "Treat the arguments as regular expressions.")
 	return cmd
 }
 
 func (c *call) describeCommand() *cobra.Command {
 	var summary, settings, partitions, all bool
-	cmd := &cobra.Command{Use: "describe TOPIC...", Aliases: []string{"info", "show"}, Short: "Show topics",
+	cmd := &cobra.Command{Use: "describe TOPIC...", Aliases: []string{"info", "show"}, Short: "Describe topics",
 		Args: cobra.MinimumNArgs(1), RunE: c.connected(func(names []string) error {
 			usual := all || !summary && !settings && !partitions
 			topics, err := c.named(names, false)
@@ -164,9 +166,9 @@ func (c *call) describeCommand() *cobra.Command {
 			return nil
 		})}
 	cmd.Flags().BoolVarP(&summary, "print-summary", "s", false, "Show the summary.")
-	cmd.Flags().BoolVarP(&settings, "print-configs", "c", false, "Show the settings.")
+	cmd.Flags().BoolVarP(&settings, "print-configs", "c", false, "Show the configs.")
 	cmd.Flags().BoolVarP(&partitions, "print-partitions", "p", false, "Show the partitions.")
-	cmd.Flags().BoolVarP(&all, "print-all", "a", false, "Show all three.")
+	cmd.Flags().BoolVarP(&all, "print-all", "a", false, "Show the summary, configs and partitions.")
 	return cmd
 }
 
@@ -189,7 +191,7 @@ func (c *call) settingRows(t kadm.TopicDetail) (table, error) {
 }
 
 func (c *call) partitionRows(t kadm.TopicDetail) (table, error) {
-	// A partition that doesn't say its offsets shows that in its row.
+	// A partition whose offsets can't be listed shows a dash.
 	starts, _ := c.admin.ListStartOffsets(c.ctx, t.Topic)
 	ends, _ := c.admin.ListEndOffsets(c.ctx, t.Topic)
 	offset := func(listed kadm.ListedOffsets, p int32) any {
@@ -209,7 +211,7 @@ func (c *call) partitionRows(t kadm.TopicDetail) (table, error) {
 func (c *call) alterCommand() *cobra.Command {
 	var set, remove, add, subtract []string
 	var dry bool
-	cmd := &cobra.Command{Use: "alter-config TOPIC...", Short: "Change the settings of topics",
+	cmd := &cobra.Command{Use: "alter-config TOPIC...", Short: "Change the configs of topics",
 		Args: cobra.MinimumNArgs(1), RunE: c.connected(func(names []string) error {
 			var changes []kadm.AlterConfig
 			for op, given := range map[kadm.IncrementalOp][]string{kadm.SetConfig: set, kadm.AppendConfig: add,
@@ -226,51 +228,51 @@ func (c *call) alterCommand() *cobra.Command {
 				changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
 			}
 			if len(changes) == 0 {
-				return errors.New("no setting is named (allowed: --set, --delete, --append, --subtract)")
+				return errors.New("nothing to change. Pass --set, --delete, --append or --subtract")
 			}
 			alter := c.admin.AlterTopicConfigs
 			if dry {
 				alter = c.admin.ValidateAlterTopicConfigs
 			}
-			answers, err := alter(c.ctx, changes, names...)
+			responses, err := alter(c.ctx, changes, names...)
 			if err != nil {
 				return err
 			}
-			slices.SortFunc(answers, func(a, b kadm.AlterConfigsResponse) int { return strings.Compare(a.Name, b.Name) })
+			slices.SortFunc(responses, func(a, b kadm.AlterConfigsResponse) int { return strings.Compare(a.Name, b.Name) })
 			var s statuses
-			for _, a := range answers {
+			for _, a := range responses {
 				s.note(a.Name, a.Err, a.ErrMessage)
 			}
 			return c.report(s, "TOPIC", "STATUS")
 		})}
 	f := cmd.Flags()
-	f.StringArrayVarP(&set, "set", "s", nil, "A setting, as NAME=VALUE. Repeatable.")
-	f.StringArrayVarP(&remove, "delete", "d", nil, "A setting to remove. Repeatable.")
-	f.StringArrayVar(&add, "append", nil, "What to add to a list, as NAME=VALUE. Repeatable.")
-	f.StringArrayVar(&subtract, "subtract", nil, "What to take from a list, as NAME=VALUE. Repeatable.")
-	f.BoolVar(&dry, "dry", false, "Only ask whether they could be changed.")
-	f.Bool("no-confirm", false, "Has no effect here: nothing is asked.")
+	f.StringArrayVarP(&set, "set", "s", nil, "Topic config as NAME=VALUE. Repeatable.")
+	f.StringArrayVarP(&remove, "delete", "d", nil, "Config to delete. Repeatable.")
+	f.StringArrayVar(&add, "append", nil, "Value to append to a list, as NAME=VALUE. Repeatable.")
+	f.StringArrayVar(&subtract, "subtract", nil, "Value to remove from a list, as NAME=VALUE. Repeatable.")
+	f.BoolVar(&dry, "dry", false, "Validate the request without changing anything.")
+	f.Bool("no-confirm", false, "Has no effect: there is no prompt.")
 	return cmd
 }
 
-func (c *call) growCommand() *cobra.Command {
+func (c *call) addPartitionsCommand() *cobra.Command {
 	var more int
 	cmd := &cobra.Command{Use: "add-partitions TOPIC...", Short: "Add partitions", Args: cobra.MinimumNArgs(1),
 		RunE: c.connected(func(names []string) error {
 			if more < 1 {
-				return errors.New("--num says how many partitions are added (allowed: 1 or more)")
+				return errors.New("--num, the number of partitions to add, must be at least 1")
 			}
-			answers, err := c.admin.CreatePartitions(c.ctx, more, names...)
+			responses, err := c.admin.CreatePartitions(c.ctx, more, names...)
 			if err != nil {
 				return err
 			}
 			var s statuses
-			for _, name := range slices.Sorted(maps.Keys(answers)) {
-				a := answers[name]
+			for _, name := range slices.Sorted(maps.Keys(responses)) {
+				a := responses[name]
 				s.note(a.Topic, a.Err, a.ErrMessage)
 			}
 			return c.report(s, "TOPIC", "ERROR")
 		})}
-	cmd.Flags().IntVarP(&more, "num", "n", 0, "How many.")
+	cmd.Flags().IntVarP(&more, "num", "n", 0, "Number of partitions to add.")
 	return cmd
 }

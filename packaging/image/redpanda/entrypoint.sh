@@ -1,5 +1,6 @@
 #!/usr/libexec/kbroker/bash
-# The image's entry point, where redpandadata/redpanda has its own: commands of rpk go to rpk, all others are run.
+# The image's entry point, at the path of redpandadata/redpanda's. It passes rpk's subcommands to rpk, and runs all
+# other commands.
 case ${1%%[[:space:]]*} in
   redpanda | start | topic | group | cluster) exec rpk "$@" ;;
 esac
