@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -20,7 +21,7 @@ const (
 	// Clients that reconnect in a loop must not flood the log. In each closureLogWindow, at most maxLinesPerClosure
 	// lines are logged for the same client ID and reason, and maxClosureLines in total.
 	closureLogWindow   = 10 * time.Second
-	maxLinesPerClosure = 5
+	maxLinesPerClosure = 3
 	maxClosureLines    = 100
 )
 
@@ -30,7 +31,8 @@ type Closure struct {
 	Listener string
 	// ClientID is that of the connection's last request, or empty.
 	ClientID string
-	Reason   string
+	// Reason is that of the latest connection. Those of earlier ones may differ in their numbers.
+	Reason string
 	// Count is the number of connections.
 	Count int
 	// Time and Remote are the closing time and the peer's address of the latest one.
@@ -67,7 +69,8 @@ type closureHistory struct {
 
 type closureEntry struct {
 	Closure
-	lines int // logged in this window
+	kind  string // the reason without its numbers
+	lines int    // logged in this window
 }
 
 // add records one closed connection. It reports whether to log it, and how many weren't logged before it.
@@ -80,9 +83,9 @@ func (h *closureHistory) add(c Closure) (log bool, suppressed int) {
 			h.entries[i].lines = 0
 		}
 	}
-	entry := closureEntry{Closure: c}
+	entry := closureEntry{Closure: c, kind: strings.Map(dropNumbers, c.Reason)}
 	i := slices.IndexFunc(h.entries, func(e closureEntry) bool {
-		return e.Listener == c.Listener && e.ClientID == c.ClientID && e.Reason == c.Reason
+		return e.Listener == c.Listener && e.ClientID == c.ClientID && e.kind == entry.kind
 	})
 	if i >= 0 {
 		entry.Count, entry.lines = h.entries[i].Count, h.entries[i].lines
@@ -101,6 +104,13 @@ func (h *closureHistory) add(c Closure) (log bool, suppressed int) {
 	}
 	h.entries = append(h.entries, entry)
 	return log, suppressed
+}
+
+func dropNumbers(r rune) rune {
+	if r == '-' || r >= '0' && r <= '9' {
+		return -1
+	}
+	return r
 }
 
 // reportClose logs why a connection is closed, and records it as a closure if that was the server's decision. It is

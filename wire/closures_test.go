@@ -114,8 +114,8 @@ func TestClosureHistory_limits_the_log_without_hiding_other_reasons(t *testing.T
 	var h closureHistory
 	now := time.Now()
 	logged := 0
-	for range 1000 {
-		if log, _ := h.add(Closure{Reason: "loop", Time: now}); log {
+	for i := range 1000 {
+		if log, _ := h.add(Closure{Reason: fmt.Sprint("size ", i-500), Time: now}); log {
 			logged++
 		}
 	}
@@ -125,11 +125,11 @@ func TestClosureHistory_limits_the_log_without_hiding_other_reasons(t *testing.T
 	if log, suppressed := h.add(Closure{Reason: "other", Time: now}); !log || suppressed != 1000-maxLinesPerClosure {
 		t.Errorf("another reason: logged %v, suppressed %d", log, suppressed)
 	}
-	if log, _ := h.add(Closure{Reason: "loop", Time: now.Add(closureLogWindow)}); !log {
+	if log, _ := h.add(Closure{Reason: "size 0", Time: now.Add(closureLogWindow)}); !log {
 		t.Error("not logged in the next window")
 	}
 	for i := range 1000 {
-		h.add(Closure{Reason: fmt.Sprint(i), Time: now.Add(closureLogWindow)})
+		h.add(Closure{ClientID: fmt.Sprint(i), Time: now.Add(closureLogWindow)})
 	}
 	if h.lines != maxClosureLines || len(h.entries) != maxClosures {
 		t.Errorf("%d lines, %d entries", h.lines, len(h.entries))
