@@ -32,5 +32,5 @@
 // stops at a limit that the caller sets (see decompressedLimit), and memory grows with the bytes produced, not with the
 // size that a header declares.
 //
-// Left out on purpose: magic 0 and 1, which Kafka 4 no longer accepts or writes.
+// Message sets of magic 0 and 1 are never stored. legacy.go converts them for old clients.
 package batch
