@@ -92,5 +92,5 @@ func TestLogins_are_given_as_any_version_takes_them(t *testing.T) {
 		step{line: "topic --brokers " + b.Addr() + " list --user alice --password a=b --sasl-mechanism scram-sha-512 " +
 			"--tls-truststore " + dir + "/tls-authority.pem", want: none},
 		step{line: "topic list --brokers=" + b.Addr() + " --tls-enabled", want: "rpk: ~certificate~", code: 1},
-		step{line: "topic list -X broker=" + b.Addr(), want: "rpk: -X: there is no setting broker~", code: 1})
+		step{line: "topic list -X broker=" + b.Addr(), want: "rpk: -X: unknown setting broker~", code: 1})
 }
