@@ -49,7 +49,7 @@ var posted = map[string]struct {
 		warns: []string{"cruise.control.metrics.topic", "cruise.control.metrics.reporter", "kafka.metrics.graphite"}},
 	"distribution.properties": {clients: []client{{address: "kafka:6667"}},
 		warns: []string{"did you mean listeners?", "did you mean advertised.listeners?", "controlled.shutdown.max.retries",
-			"there is no ZooKeeper"}},
+			"ZooKeeper is not supported"}},
 	"windows.properties": {clients: []client{{address: "kafka:9092"}}},
 	"secrets.properties": {warns: []string{"Kerberos"}, clients: []client{
 		{address: "kafka:9092", login: "PLAIN app app-secret"},
@@ -59,15 +59,15 @@ var posted = map[string]struct {
 
 	"mistyped.yml": {clients: []client{{address: "localhost:29092"}, {address: "kafka:9092"}},
 		warns: []string{"KAFKA_AUTO_CREATE_TOPICS_ENABLE?", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR?",
-			"KAFKA_SASL_ENABLED_MECHANISMS?", "there is no ZooKeeper"}},
+			"KAFKA_SASL_ENABLED_MECHANISMS?", "ZooKeeper is not supported"}},
 	"jaas-lines.yml": {clients: []client{{address: "localhost:29092", login: "PLAIN shop shop-secret"},
 		{address: "broker:9092", login: "PLAIN broker broker-secret"},
 		{address: "localhost:29092", login: "PLAIN broker broker-secret", fails: kerr.SaslAuthenticationFailed}}},
-	"jaas-file.yml": {warns: []string{"AclAuthorizer is taken for"}, clients: []client{
+	"jaas-file.yml": {warns: []string{"AclAuthorizer is treated as"}, clients: []client{
 		{address: "localhost:9092", login: "PLAIN admin admin-secret"},
 		{address: "localhost:9092", login: "PLAIN guest guest-secret", fails: kerr.TopicAuthorizationFailed}}},
 	"provider.yml": {clients: []client{{address: "localhost:9092", login: "PLAIN app app-secret"}}},
-	"sasl-ssl.yml": {warns: []string{"for listeners of SSL alone"},
+	"sasl-ssl.yml": {warns: []string{"applies only to SSL listeners"},
 		clients: []client{{address: "localhost:9093", login: "PLAIN admin admin-secret", tls: true}}},
 	"override.yml": {warns: []string{"did you mean message.max.bytes?"},
 		clients: []client{{address: "kafka:19092"}}},
@@ -89,7 +89,7 @@ var posted = map[string]struct {
 		{address: "localhost:9093", login: "SCRAM-SHA-512 broker broker-secret"},
 		{address: "localhost:9093", login: "PLAIN bob alice-secret", fails: kerr.SaslAuthenticationFailed},
 		{address: "localhost:9093", login: "PLAIN user bitnami", fails: kerr.SaslAuthenticationFailed}}},
-	"bitnami-jks.yml": {warns: []string{"for listeners of SSL alone"},
+	"bitnami-jks.yml": {warns: []string{"applies only to SSL listeners"},
 		clients: []client{{address: "localhost:9092", login: "SCRAM-SHA-256 user user-secret", tls: true}}},
 	"bitnami-setup.yml":     {clients: []client{{address: "kafka:9092", tls: true}}},
 	"bitnami-pem.yml":       {clients: []client{{address: "localhost:9092", tls: true}}},

@@ -21,12 +21,12 @@ type Given struct {
 	Kafka map[string]string
 }
 
-// New makes a Config from g alone. It reads no environment and no file. Errors name the setting and what is allowed.
+// New creates a Config from g only. It reads no environment and no file. Errors name the setting and its valid values.
 func New(g Given) (*Config, error) {
 	b := newBuilder()
 	for name, values := range g.Own {
 		if !slices.ContainsFunc(ownSettings, func(o ownSetting) bool { return o.name == name && !o.hidden }) {
-			return nil, errors.New(strings.TrimSuffix(fmt.Sprintf("there is no setting %q; %s", name, FlagHint(name)), "; "))
+			return nil, errors.New(strings.TrimSuffix(fmt.Sprintf("unknown setting %q; %s", name, FlagHint(name)), "; "))
 		}
 		b.own[name] = ownValue{values: values, origin: Origin{Kind: FromFlag, Name: "--" + name}}
 	}
@@ -39,7 +39,7 @@ func New(g Given) (*Config, error) {
 	return b.build()
 }
 
-// builder collects settings from all sources, by precedence, and makes a Config of them.
+// builder collects settings from all sources, by precedence, and creates a Config from them.
 type builder struct {
 	own       map[string]ownValue
 	users     users // of own, read once
@@ -55,7 +55,7 @@ type builder struct {
 	warnings []Warning
 	// votersFrom is the property that names the cluster's other nodes; empty: none does.
 	votersFrom string
-	// oneMachine says that all nodes of the cluster run on this machine.
+	// oneMachine is set if all nodes of the cluster run on this machine.
 	oneMachine bool
 	// environ is the environment; nil if it doesn't count.
 	environ map[string]string
@@ -188,7 +188,7 @@ func (b *builder) ownFields(c *Config) (err error) {
 		}
 	}
 	if c.Adopt, err = strconv.ParseBool(b.own[ownAdopt].joined()); err != nil {
-		return b.own[ownAdopt].problem(ownAdopt, "%q is not allowed (allowed: true, false)", b.own[ownAdopt].joined())
+		return b.own[ownAdopt].problem(ownAdopt, "must be true or false, not %q", b.own[ownAdopt].joined())
 	}
 	if c.DiskSoftPercent, err = b.own[ownDiskSoft].percent(ownDiskSoft); err != nil {
 		return err
@@ -235,14 +235,14 @@ func (b *builder) checkProperties() error {
 	return nil
 }
 
-// notServed refuses settings that ask for something that this version can't do.
+// notServed rejects settings for features that kbroker doesn't have.
 func (b *builder) notServed() error {
 	if err := b.checkAuthorizer(); err != nil {
 		return err
 	}
 	for _, policy := range []string{"create.topic.policy.class.name", "alter.config.policy.class.name"} {
 		if s, set := b.get(policy); set && trim(s.Value) != "" {
-			return propertyProblem(s)("Java classes can't be loaded, so the policy would be enforced by nobody (allowed: empty)")
+			return propertyProblem(s)("kbroker can't load Java classes, so the policy would not be enforced. Remove it")
 		}
 	}
 	return nil
@@ -269,12 +269,12 @@ func (b *builder) nodeID(c *Config) error {
 			continue
 		}
 		if s.Origin.Kind == v.origin.Kind && trim(s.Value) != trim(v.joined()) {
-			return propertyProblem(s)("it is %s, but %s says %s (allowed: the same)", s.Value, v.origin, v.joined())
+			return propertyProblem(s)("is %s, but %s is %s. They must be the same", s.Value, v.origin, v.joined())
 		}
 	}
 	n, err := strconv.ParseInt(trim(v.joined()), 10, 32)
 	if err != nil || n < 0 {
-		return v.problem(ownNodeID, "%q is not a node's number (allowed: 0 to 2147483647)", v.joined())
+		return v.problem(ownNodeID, "must be a node ID from 0 to 2147483647, not %q", v.joined())
 	}
 	c.NodeID = int32(n)
 	if c.Cluster != nil && v.origin.Kind == FromDefault {
@@ -289,7 +289,8 @@ func (b *builder) nodeID(c *Config) error {
 }
 
 // dataDir reads --data-dir, or log.dirs or log.dir if they have a higher precedence. Container images set
-// KBROKER_DATA_DIR, so that KAFKA_LOG_DIRS in a compose file can't name a folder that doesn't exist in the container.
+// KBROKER_DATA_DIR, so that KAFKA_LOG_DIRS in a compose file can't name a directory that doesn't exist in the
+// container.
 func (b *builder) dataDir(c *Config) error {
 	v := b.own[ownDataDir]
 	for _, name := range []string{"log.dirs", "log.dir"} {
@@ -310,11 +311,11 @@ func (b *builder) dataDir(c *Config) error {
 	for i, dir := range v.values {
 		switch {
 		case strings.TrimSpace(dir) == "":
-			return v.problem(ownDataDir, "it is empty (allowed: a path or %s)", MemoryDataDir)
+			return v.problem(ownDataDir, "is empty. It must be a path or %s", MemoryDataDir)
 		case dir == "memory" || strings.HasPrefix(dir, MemoryDataDir) && (dir != MemoryDataDir || len(v.values) > 1):
-			return v.problem(ownDataDir, "%q is no path (allowed: a path, or %s alone)", dir, MemoryDataDir)
+			return v.problem(ownDataDir, "%q is not a path. Use paths, or only %s", dir, MemoryDataDir)
 		case slices.Contains(v.values[:i], dir):
-			return v.problem(ownDataDir, "the directory %q is there twice", dir)
+			return v.problem(ownDataDir, "the directory %q is listed twice", dir)
 		}
 		for _, other := range v.values[:i] {
 			if sameDirectory(other, dir) {
@@ -339,7 +340,7 @@ func (b *builder) dataDir(c *Config) error {
 	return nil
 }
 
-// sameDirectory says whether two paths lead to one place, by their spelling or by a link.
+// sameDirectory reports whether two paths name the same directory, literally or through a link.
 func sameDirectory(a, b string) bool {
 	first, err := os.Stat(a)
 	second, err2 := os.Stat(b)
@@ -356,13 +357,13 @@ func (b *builder) cluster() (string, error) {
 	id := b.clusterID.joined()
 	unprintable := func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
 	if len(id) > maxClusterID || strings.ContainsFunc(id, unprintable) {
-		return "", b.clusterID.problem("", "%q is not a cluster's id (allowed: a line of text of 1 to %d bytes)", id,
+		return "", b.clusterID.problem("", "%q is not a cluster ID. It must be a line of text of 1 to %d bytes", id,
 			maxClusterID)
 	}
 	return id, nil
 }
 
-// static makes the broker's static properties, checks that they fit together, and finds those that kbroker ignores.
+// static creates the broker's static properties, cross-validates them, and finds those that kbroker ignores.
 func (b *builder) static(c *Config) error {
 	_, restricted := b.get("authorizer.class.name")
 	for name := range b.kafka {
@@ -382,7 +383,7 @@ func (b *builder) static(c *Config) error {
 	slices.Sort(c.Ignored)
 	c.Ignored = append(c.Ignored, b.unknown...)
 	listening := endpointsOf(c.Listeners)
-	if listening != "" { // a controller alone has none
+	if listening != "" { // a dedicated controller has none
 		b.kafka["listeners"] = Setting{Name: "listeners", Value: listening, Origin: b.listenFrom}
 	}
 	b.own[ownListen] = ownValue{values: []string{withoutDefault(listening)},
@@ -413,7 +414,7 @@ func (b *builder) static(c *Config) error {
 	return c.Static.checkTogether()
 }
 
-// withoutDefault leaves out the name of the default listener in a list of NAME://HOST:PORT.
+// withoutDefault omits the name of the default listener from a list of NAME://HOST:PORT.
 func withoutDefault(endpoints string) string {
 	list := strings.Split(endpoints, ",")
 	for i := range list {
@@ -422,7 +423,7 @@ func withoutDefault(endpoints string) string {
 	return strings.Join(list, ",")
 }
 
-// ownsProperty says whether a property is only needed to make the Config. It then doesn't count as ignored.
+// ownsProperty reports whether a property is needed only to create the Config. It then doesn't count as ignored.
 func (c *Config) ownsProperty(name string) bool { return name == "inter.broker.listener.name" }
 
 // profileSettings returns the properties whose defaults the profile changes.

@@ -113,7 +113,7 @@ func (l Layers) value(k *Key) (string, bool) {
 	return l.Static.defaultOf(k), k.HasDefault
 }
 
-// shadowed says that a static setting doesn't count, because the same thing is set at run time in another unit.
+// shadowed reports whether a static setting is overridden by a dynamic one in another unit.
 func (l Layers) shadowed(k *Key) bool {
 	dynamic := func(name string) bool {
 		_, broker := l.Broker[name]

@@ -108,8 +108,7 @@ func (s *Static) Settings() []Setting {
 	return list
 }
 
-// Get returns a setting's value exactly as it was set, or its default. set says whether it was set. A null default is
-// "".
+// Get returns a setting's value exactly as it was set, or its default. A null default is "".
 func (s *Static) Get(name string) (value string, set bool) {
 	if s != nil {
 		if v, ok := s.settings[name]; ok {
@@ -122,7 +121,7 @@ func (s *Static) Get(name string) (value string, set bool) {
 	return "", false
 }
 
-// IsSet says whether a setting was set.
+// IsSet reports whether a setting was set.
 func (s *Static) IsSet(name string) bool { _, set := s.Get(name); return set }
 
 // Origin returns the source of a setting.
