@@ -102,6 +102,7 @@ bench: build ## Go benchmarks, then kperf against this broker beside the floor, 
 	bench/run.sh
 	bench/growth.sh
 	bench/clean.sh
+	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/registry -run '^$$' -bench SchemaValidation -benchtime 20x
 
 bench-tls: build ## produce and fetch over TLS, beside Apache Kafka and a plain Go server (docs/reference/performance.md)
 	bench/tls.sh
