@@ -6,51 +6,65 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 )
 
-// What Reset can leave as it is.
+// What a reset can keep.
 const (
 	KeepClock  = control.KeepClock
 	KeepFaults = control.KeepFaults
-	// KeepSchemas is for services that live on, and remember the ids of their schemas.
+	// KeepSchemas keeps the registry's subjects. Schema IDs keep their meaning even without it.
 	KeepSchemas = control.KeepSchemas
+	// KeepConsumers is for ResetWith; Reset always does this. Long-lived consumers keep their topics, and those of classic
+	// groups needn't rejoin: their partitions are emptied, but continue at their old end offsets.
+	KeepConsumers = control.KeepConsumers
 )
 
-// Reset brings the broker, or all brokers of a cluster, back to how they started, within milliseconds: records, topics,
-// groups, transactions, users, rights, quotas and settings are gone, and the topics given with Topic are there again.
-// Brokers that were stopped, paused or cut off are up. Clients stay connected, and go on. keep names what stays as it
-// is.
+// Reset returns the broker or cluster to its initial state, or to the current Baseline, within milliseconds. Records,
+// topics, groups, transactions, users, ACLs, quotas and dynamic configs are replaced, and brokers that were stopped,
+// paused or cut off run again. keep names what to keep.
+//
+// Clients stay connected. A consumer that outlives the reset gets each new record once; see KeepConsumers.
 func (c *Control) Reset(t testing.TB, keep ...string) {
 	t.Helper()
-	c.ReportOnFailure(t)
-	if _, err := c.c.Reset(t.Context(), control.ResetRequest{Keep: keep}); err != nil {
-		t.Fatalf("kbrokertest: resetting the broker: %v", err)
-	}
+	c.ResetWith(t, ResetRequest{Keep: append([]string{KeepConsumers}, keep...)})
 }
 
-// ResetAndWait is Reset for services that live on from test to test. It returns when the members of their groups are
-// back, and ready for records. Without names it waits for all groups that had members. A group that is named gets at
-// least one, so its service may still be starting. After 10 seconds, the test fails.
+// ResetAndWait resets the broker and waits until groups have rejoined and are ready for records. Offsets start at 0
+// again. Without names, it waits for all groups that had members. A named group must get at least one member, so its
+// service may still be starting. The test fails after 10 seconds.
 func (c *Control) ResetAndWait(t testing.TB, groups ...string) {
 	t.Helper()
 	c.ResetWith(t, ResetRequest{Comeback: Comeback{Await: true, Groups: groups}})
 }
 
 type (
-	// ResetRequest says what a reset leaves as it is, and whom it waits for.
+	// ResetRequest describes a reset: what to Keep, which Topics to create, and the Comeback to wait for.
 	ResetRequest = control.ResetRequest
-	// Comeback says whom a reset waits for, and how long.
+	// Comeback names the Groups that a reset waits for, or all of them with Await, and the Timeout.
 	Comeback = control.Comeback
 )
 
-// ResetWith is a reset that both keeps something and waits, or waits longer.
+// ResetWith is a reset with all options.
 func (c *Control) ResetWith(t testing.TB, r ResetRequest) {
 	t.Helper()
 	c.ReportOnFailure(t)
-	_, err := c.c.Reset(t.Context(), r)
+	var err error
+	if baseline := c.baseline.Load(); baseline != nil && r.Snapshot == "" {
+		_, err = c.c.ResetTo(t.Context(), *baseline, r)
+	} else {
+		_, err = c.c.Reset(t.Context(), r)
+	}
 	check(t, err)
 }
 
-// Snapshot returns everything that the broker or the cluster holds. All brokers of a cluster have to run. The file can
-// be kept for other tests: for a cluster with as many brokers, or, if there is one, for kbroker --restore.
+// Baseline makes resets return to the current data until t ends. Call it after the setup that subtests share.
+func (c *Control) Baseline(t testing.TB) {
+	t.Helper()
+	snapshot := c.Snapshot(t)
+	outer := c.baseline.Swap(&snapshot)
+	t.Cleanup(func() { c.baseline.Store(outer) })
+}
+
+// Snapshot returns all data of the broker or cluster. All brokers must be running. The file fits any cluster with as
+// many brokers; that of a single broker also works with kbroker --restore.
 func (c *Control) Snapshot(t testing.TB) []byte {
 	t.Helper()
 	file, err := c.in.Snapshot(t.Context())
@@ -60,7 +74,7 @@ func (c *Control) Snapshot(t testing.TB) []byte {
 	return file
 }
 
-// Restore makes the broker or the cluster hold what a Snapshot has. Clients stay connected, and go on.
+// Restore replaces all data with a Snapshot. Clients stay connected.
 func (c *Control) Restore(t testing.TB, snapshot []byte) {
 	t.Helper()
 	c.restore(t, snapshot, control.Comeback{})

@@ -34,8 +34,14 @@ type (
 	RecordFilter = control.RecordFilter
 )
 
-// MakeTopics makes topics, with settings and records. Topics that exist stay as they are.
+// MakeTopics is the same as CreateTopics.
 func (c *Control) MakeTopics(t testing.TB, topics ...NewTopic) []TopicInfo {
+	t.Helper()
+	return c.CreateTopics(t, topics...)
+}
+
+// CreateTopics creates topics, with configs and records. Existing topics are left unchanged.
+func (c *Control) CreateTopics(t testing.TB, topics ...NewTopic) []TopicInfo {
 	t.Helper()
 	made, err := c.c.MakeTopics(t.Context(), topics)
 	check(t, err)

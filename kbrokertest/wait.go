@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,10 +20,12 @@ type Control struct {
 	in *localcluster.Cluster
 	// reporting has the names of the tests that get a report if they fail.
 	reporting *sync.Map // a pointer keeps Control comparable
+	// baseline is the snapshot that resets return to, or nil.
+	baseline *atomic.Pointer[[]byte]
 }
 
 func steer(c *localcluster.Cluster) *Control {
-	return &Control{c: c.Control(), in: c, reporting: new(sync.Map)}
+	return &Control{c: c.Control(), in: c, reporting: new(sync.Map), baseline: new(atomic.Pointer[[]byte])}
 }
 
 // Condition is something that Wait waits for. Its methods return a condition that is narrower, so that they can be

@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/reset"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
@@ -33,16 +34,31 @@ func (b *Broker) standalone() (*reset.Cluster, error) {
 }
 
 // Reset is part of control.States.
-func (b *Broker) Reset(ctx context.Context, keepClock bool) error {
+func (b *Broker) Reset(ctx context.Context, r control.Replacement) error {
 	c, err := b.standalone()
 	if err != nil {
 		return err
 	}
-	return c.Reset(ctx, keepClock)
+	return c.Reset(ctx, r)
 }
 
 // FormerGroups is part of control.States.
 func (b *Broker) FormerGroups() []control.Group { return b.options.History.Groups() }
+
+// Closures is part of control.States.
+func (b *Broker) Closures() []wire.Closure {
+	if b.live() == nil {
+		return nil
+	}
+	return b.server.Closures()
+}
+
+// ClearClosures is part of control.States.
+func (b *Broker) ClearClosures() {
+	if b.live() != nil {
+		b.server.ClearClosures()
+	}
+}
 
 // Snapshot is part of control.States.
 func (b *Broker) Snapshot(ctx context.Context) ([]byte, error) {
@@ -62,15 +78,6 @@ func (b *Broker) CheckSnapshot(file []byte) error {
 		return errSeveralProcesses
 	}
 	return SnapshotTarget(b.cfg, 1).Check(file)
-}
-
-// Restore is part of control.States.
-func (b *Broker) Restore(ctx context.Context, file []byte) error {
-	c, err := b.standalone()
-	if err != nil {
-		return err
-	}
-	return c.Restore(ctx, file)
 }
 
 // SnapshotTarget describes a cluster of brokers with this configuration.
@@ -133,10 +140,11 @@ func (r resettable) Pause() reset.Swap {
 
 // swap implements reset.Swap.
 type swap struct {
-	b         *Broker
-	pause     *wire.Pause
-	old, next *state
-	stash     reset.Stash // has the old state's files while the new one starts in empty directories
+	b          *Broker
+	pause      *wire.Pause
+	old, next  *state
+	endOffsets map[storage.TopicPartition]int64
+	stash      reset.Stash // has the old state's files while the new one starts in empty directories
 }
 
 func (s *swap) AwaitHandlers(ctx context.Context) { s.pause.AwaitHandlers(ctx) }
@@ -158,7 +166,13 @@ func (s *swap) End() {
 	s.old.stopBrokers()
 	s.old.membership.cut()
 	s.old.end()
+	s.endOffsets = map[storage.TopicPartition]int64{}
+	for _, l := range s.old.manager.Logs() {
+		s.endOffsets[l.Partition()] = l.LogEndOffset()
+	}
 }
+
+func (s *swap) EndOffsets() map[storage.TopicPartition]int64 { return s.endOffsets }
 
 func (s *swap) Close(next reset.Location, crash bool) {
 	if crash || next == reset.NoData && !s.b.cfg.InMemory() { // only a rollback would read the files

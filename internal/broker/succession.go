@@ -69,10 +69,14 @@ func (b *state) requestHandler() func(*wire.Request) {
 	if b.options.Control != nil { // the broker may be stopped or killed before a reset
 		b.watchShards()
 	}
-	if b.returning == nil {
-		return b.handlers.Handle
+	handle := b.handlers.Handle
+	if b.returning != nil {
+		handle = b.returning.Handler()
 	}
-	return b.returning.Handler()
+	if b.cfg.Control || b.options.Control != nil { // otherwise there are no resets
+		handle = b.options.History.Track(handle)
+	}
+	return handle
 }
 
 func (b *state) watchShards() { b.options.History.Watch(b.node, b.groups, b.transactions) }

@@ -15,54 +15,65 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// positionTime bounds the wait for members that are back, but neither fetch nor ask where their partitions begin, as
-// one that has paused them.
-const positionTime = 2 * time.Second
+const (
+	// positionTimeout limits the wait for members that have rejoined but neither fetch nor list offsets, such as one that
+	// has paused its partitions.
+	positionTimeout = 2 * time.Second
+	// shareRejoinTimeout limits the wait for share groups that weren't named. It exceeds their default heartbeat interval.
+	shareRejoinTimeout = 7 * time.Second
+)
 
-// Comeback says whom a reset or a restored snapshot waits for.
+// Comeback names the groups that a reset or restore waits for.
 type Comeback struct {
-	Await   bool          `json:"await,omitempty" jsonschema:"answer when all groups that had members are stable, with as many again"`
+	Await   bool          `json:"await,omitempty" jsonschema:"wait until all groups that had members are stable with as many members"`
 	Groups  []string      `json:"groups,omitempty" jsonschema:"wait for these groups only, and for one member even if they had none"`
-	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"of that wait; 10s by default"`
+	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait; 10s by default"`
+}
+
+// Includes reports whether a group that had members is waited for.
+func (b Comeback) Includes(group string) bool {
+	return slices.Contains(b.Groups, group) || b.Await && len(b.Groups) == 0
 }
 
 func (b Comeback) check() error {
 	if len(b.Groups) > maxConditions || slices.Contains(b.Groups, "") {
-		return rest.Refuse("groups has up to %d names, and no empty one", maxConditions)
+		return rest.Refuse("groups must have at most %d names, and no empty one", maxConditions)
 	}
 	return nil
 }
 
-// BrokerEnds tells Control that a broker's connections break. Its clients may live on though they aren't connected.
+// BrokerEnds notes that a broker's connections are closed. Its clients may still be running.
 func (c *Control) BrokerEnds() { c.disconnected.Store(true) }
 
-// expectedMembers returns how many members each awaited group will have. A member whose client isn't connected was
-// killed, and isn't waited for.
-func (c *Control) expectedMembers(b Comeback) map[string]int {
+// expectedMembers returns how many members each awaited group will have, and the same for the other share groups. A
+// member whose client isn't connected was killed, and isn't counted.
+func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 	connected := c.cfg.Journal.ClientIDs()
 	if c.disconnected.Swap(false) {
 		connected = nil
 	}
-	expected := map[string]int{}
+	awaited, share = map[string]int{}, map[string]int{}
 	for _, g := range c.cfg.States.FormerGroups() {
-		if named := slices.Contains(b.Groups, g.ID); !named && (len(b.Groups) > 0 || !b.Await) {
-			continue
-		}
 		for _, m := range g.Members {
-			if connected == nil || connected[m.ClientID] {
-				expected[g.ID]++
+			switch {
+			case connected != nil && !connected[m.ClientID]:
+			case b.Includes(g.ID):
+				awaited[g.ID]++
+			case g.Type == modern.Share && len(m.Partitions) > 0:
+				share[g.ID]++
 			}
 		}
 	}
 	for _, id := range b.Groups {
-		expected[id] = max(expected[id], 1)
+		awaited[id] = max(awaited[id], 1)
 	}
-	return expected
+	return awaited, share
 }
 
-// replaceAndAwait calls replace, and waits until the members of before are back and know where they begin. So one that
-// begins at the end of a topic gets the records that are written next. done says for an error what replace has done.
-func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, done string, replace func() error) ([]Group, error) {
+// replaceAndAwait calls replace and waits for the groups of b. With shareGroups, it also gives all share groups time to
+// rejoin, since they start at the end of a partition. done describes what replace did, for an error message.
+func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups bool, done string,
+	replace func() error) ([]Group, error) {
 	var positions *journal.Positions
 	if b.Await || len(b.Groups) > 0 {
 		var stop func()
@@ -72,13 +83,23 @@ func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, done string, 
 	if err := replace(); err != nil {
 		return nil, err
 	}
-	c.BrokersChanged() // who waits for something looks at the new state
-	expected := c.expectedMembers(b)
+	c.BrokersChanged() // waiters must look at the new state
+	awaited, share := c.expectedMembers(b)
+	if shareGroups {
+		_, _ = c.awaitMembers(ctx, share, shareRejoinTimeout, new(journal.Positions), done) // they may be gone for good
+	}
+	return c.awaitMembers(ctx, awaited, b.Timeout, positions, done)
+}
+
+// awaitMembers waits until the groups have the expected numbers of members and these know their positions, so that one
+// that starts at the end of a topic gets the next record. positions may be nil.
+func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, timeout time.Duration,
+	positions *journal.Positions, done string) ([]Group, error) {
 	if len(expected) == 0 {
 		return nil, nil
 	}
 	ids := slices.Sorted(maps.Keys(expected))
-	limited, cancel := context.WithTimeout(ctx, timeoutOf(b.Timeout))
+	limited, cancel := context.WithTimeout(ctx, timeoutOf(timeout))
 	defer cancel()
 	var now Reached
 	changing := map[string]time.Time{} // when each group was last seen without its members
@@ -96,9 +117,9 @@ func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, done string, 
 		return len(now.Missing) == 0, nil
 	})
 	if !back {
-		return nil, late(ctx, b.Timeout, fmt.Sprintf("%s, but %s", done, strings.Join(now.Missing, "; ")), now)
+		return nil, late(ctx, timeout, fmt.Sprintf("%s, but %s", done, strings.Join(now.Missing, "; ")), now)
 	}
-	limited, cancel = context.WithTimeout(limited, positionTime)
+	limited, cancel = context.WithTimeout(limited, positionTimeout)
 	defer cancel()
 	_, _ = c.await(limited, func(w *waiter, brokers []Broker) (bool, error) {
 		w.also("clients", func() func() { return c.cfg.Journal.Watch(w.woken) })

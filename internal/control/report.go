@@ -10,23 +10,24 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/wire"
 )
 
-// reportLines is how many groups, partitions of a group, faults and requests a report has, of each.
+// reportLines is the maximum number of entries in each section of a report.
 const reportLines = 20
 
 func (c *Control) reportRoutes() []rest.Route {
 	return []rest.Route{
-		rest.Call("GET", "/report", "Says how things are, for the output of a test that has failed.", c.Report),
+		rest.Call("GET", "/report", "Describes the current state, for the output of a failed test.", c.Report),
 	}
 }
 
-// Report is text for a person who wants to know why a test has failed.
+// Report is text for a person who wants to know why a test failed.
 type Report struct {
-	Text string `json:"text" jsonschema:"brokers that don't run, the groups' lag, the faults since the last reset with their hits, and the last 20 requests"`
+	Text string `json:"text" jsonschema:"brokers that aren't running, topics, consumer lag, connections that the broker closed, faults with their hits, and the last 20 requests"`
 }
 
-// Report says how things are. It waits for nothing.
+// Report describes the current state. It never waits.
 func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 	var b strings.Builder
 	section := func(title string, lines []string) {
@@ -44,14 +45,49 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 			fmt.Fprintf(&b, "broker %d: %s\n", broker.ID, broker.State)
 		}
 	}
-	groups, _ := c.ListGroups(ctx, rest.Nothing{}) // it has no errors
+	topics, _ := c.ListTopics(ctx, TopicFilter{}) // neither call can fail
+	groups, _ := c.ListGroups(ctx, rest.Nothing{})
+	section("topics", topicLines(topics))
 	section("groups", groupLines(groups))
+	section("connections closed by the broker", closureLines(c.cfg.States.Closures()))
 	section("faults", faultLines(c.cfg.Faults.History()))
 	section("last requests, without heartbeats and empty fetches", c.cfg.Journal.Lines(c.journalView(0), reportLines))
 	return Report{b.String()}, nil
 }
 
-// groupLines describes the groups that have the most left to read.
+// topicLines describes the first topics by name.
+func topicLines(topics []Topic) (lines []string) {
+	for _, t := range topics[:min(len(topics), reportLines)] {
+		var offsets []string
+		for _, p := range t.Partitions[:min(len(t.Partitions), reportLines)] {
+			offsets = append(offsets, numberOr(p.StartOffset, "?")+"-"+numberOr(p.EndOffset, "?"))
+		}
+		if len(t.Partitions) > reportLines {
+			offsets = append(offsets, "...")
+		}
+		lines = append(lines, fmt.Sprintf("%s: %s, offsets %s", t.Name, text.Counted(len(t.Partitions), "partition"),
+			strings.Join(offsets, " ")))
+	}
+	if more := len(topics) - reportLines; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	return lines
+}
+
+// closureLines describes the connections that the brokers closed most recently.
+func closureLines(all []wire.Closure) (lines []string) {
+	slices.SortStableFunc(all, func(a, b wire.Closure) int { return a.Time.Compare(b.Time) })
+	for _, c := range all[max(0, len(all)-reportLines):] {
+		line := fmt.Sprintf("%s %s: %s", c.Time.Format("15:04:05.000"), cmp.Or(c.ClientID, c.Remote), c.Reason)
+		if c.Count > 1 {
+			line += fmt.Sprintf(" (%d times)", c.Count)
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// groupLines describes the groups with the highest lag.
 func groupLines(groups []Group) (lines []string) {
 	slices.SortStableFunc(groups, func(a, b Group) int { return cmp.Compare(b.Lag, a.Lag) })
 	for _, g := range groups[:min(len(groups), reportLines)] {
@@ -76,7 +112,7 @@ func numberOr(n int64, ifNegative string) string {
 	return fmt.Sprint(n)
 }
 
-// faultLines describes the newest faults.
+// faultLines describes the latest faults.
 func faultLines(all []faults.Fault) (lines []string) {
 	for _, f := range all[max(0, len(all)-reportLines):] {
 		lines = append(lines, fmt.Sprintf("%d: %s has hit %s", f.ID, rest.Brief(f.Rule), text.Counted(f.Hits, "request")))

@@ -14,57 +14,87 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/wire"
 )
 
-// States replaces what the brokers of a cluster hold, while their clients stay connected.
+// States replaces the data of a cluster's brokers while their clients stay connected.
 type States interface {
-	// Reset brings the brokers back to how they started. The clock is set back as well, unless it is to be kept.
-	Reset(ctx context.Context, keepClock bool) error
-	// Snapshot returns everything that the brokers hold as one file.
+	// Reset replaces all data. If the snapshot is unusable, nothing changes.
+	Reset(ctx context.Context, r Replacement) error
+	// Snapshot returns all data as one file.
 	Snapshot(ctx context.Context) ([]byte, error)
-	// CheckSnapshot says why the brokers can't hold what a snapshot has; nil if they can.
+	// CheckSnapshot returns why a snapshot doesn't fit the brokers, or nil.
 	CheckSnapshot(file []byte) error
-	// Restore makes the brokers hold what a snapshot has. After an error nothing has changed.
-	Restore(ctx context.Context, file []byte) error
-	// FormerGroups lists the groups that had members at the last Reset or Restore.
+	// FormerGroups lists the groups that had members at the last Reset.
 	FormerGroups() []Group
+	// Closures lists the connections that the running brokers have closed since ClearClosures.
+	Closures() []wire.Closure
+	ClearClosures()
+}
+
+// Replacement describes the data after States.Reset.
+type Replacement struct {
+	// Snapshot is the data to restore. nil means the data that the brokers started with.
+	Snapshot                 []byte
+	KeepClock, KeepLogLevels bool
+	// Awaited names the groups that the caller will wait for.
+	Awaited Comeback
+	// Finish, unless nil, runs before clients are served. It returns the groups whose members needn't rejoin.
+	Finish func(context.Context, EndedState) (kept []string, err error)
 }
 
 func (c *Control) resetRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("POST", "/reset",
-			"Brings the brokers back to how they started. Clients stay connected and go on.", c.Reset),
+			"Returns the brokers to their initial state, or to a snapshot. Clients stay connected.", c.Reset),
 	}
 }
 
 // What a reset can keep.
 const (
-	KeepClock   = "clock"
-	KeepFaults  = "faults"
-	KeepSchemas = "schemas"
+	KeepClock     = "clock"
+	KeepConsumers = "consumers"
+	KeepData      = "data"
+	KeepFaults    = "faults"
+	KeepSchemas   = "schemas"
 )
 
-var keepable = []string{KeepClock, KeepFaults, KeepSchemas}
+var keepable = []string{KeepClock, KeepConsumers, KeepData, KeepFaults, KeepSchemas}
 
-// ResetRequest says what a reset leaves as it is, and whom it waits for.
+// ResetRequest describes what a reset keeps, and which groups it waits for.
 type ResetRequest struct {
-	Keep []string `json:"keep,omitempty" jsonschema:"what stays as it is: clock, faults, schemas"`
+	Keep []string `json:"keep,omitempty" jsonschema:"what to keep: clock, faults, schemas; consumers: long-lived consumers keep their topics and needn't rejoin; data: only the clock, faults and request log are reset"`
 	Comeback
+	Snapshot string     `json:"snapshot,omitempty" jsonschema:"the snapshot to return to, instead of the initial state"`
+	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics to create, if missing, before clients are served"`
 }
 
-// ResetResult says what a reset has removed.
+// ResetResult describes what a reset has removed.
 type ResetResult struct {
-	Topics  int           `json:"topics" jsonschema:"how many topics there were, without internal ones"`
+	Topics  int           `json:"topics" jsonschema:"how many topics there were, excluding internal ones"`
 	Groups  int           `json:"groups" jsonschema:"how many groups there were"`
 	Millis  float64       `json:"millis" jsonschema:"the same as tookMillis"`
 	Took    time.Duration `json:"took" jsonschema:"how long it took"`
 	Awaited []Group       `json:"awaited,omitempty" jsonschema:"the groups that were waited for"`
+	Kept    []string      `json:"kept,omitempty" jsonschema:"the groups that kept their members"`
 }
 
-// Reset brings the brokers back to how they started: records, topics, groups, transactions, users, rights, quotas and
-// settings are gone, and the topics given at the start are there again. Faults end, the clock shows the machine's time
-// again, and the journal of requests begins anew. Clients stay connected, and go on.
+// Reset returns the brokers to their initial state, or to a named snapshot: records, topics, groups, transactions,
+// users, ACLs, quotas and dynamic configs are replaced. Faults are removed, the clock returns to the system time, and
+// the request log is cleared. Clients stay connected.
 func (c *Control) Reset(ctx context.Context, r ResetRequest) (ResetResult, error) {
+	if r.Snapshot == "" {
+		return c.ResetTo(ctx, nil, r)
+	}
+	s, err := c.snapshot(r.Snapshot)
+	if err != nil {
+		return ResetResult{}, err
+	}
+	return c.ResetTo(ctx, s.file, r)
+}
+
+// ResetTo is Reset with the snapshot as a file. nil means the initial state.
+func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) (ResetResult, error) {
 	for _, what := range r.Keep {
 		if !slices.Contains(keepable, what) {
 			p := rest.Refuse("a reset can't keep %q", what)
@@ -75,47 +105,96 @@ func (c *Control) Reset(ctx context.Context, r ResetRequest) (ResetResult, error
 	if err := r.check(); err != nil {
 		return ResetResult{}, err
 	}
-	began := time.Now()
-	result := ResetResult{Topics: c.countTopics(), Groups: c.countGroups()}
-	if !slices.Contains(r.Keep, KeepFaults) {
+	started := time.Now()
+	if !r.keeps(KeepFaults) {
 		c.cfg.Faults.Clear()
 	}
 	c.cfg.Faults.ForgetRemoved()
 	c.cfg.Journal.Clear()
-	var err error
-	if result.Awaited, err = c.replaceAndAwait(ctx, r.Comeback, "the reset is done", func() error {
-		reset := func() error { return c.cfg.States.Reset(ctx, slices.Contains(r.Keep, KeepClock)) }
-		if slices.Contains(r.Keep, KeepSchemas) {
-			return c.keepSchemas(ctx, reset)
-		}
-		return reset()
-	}); err != nil {
-		return ResetResult{}, err // the journal shows what the members have tried
+	c.cfg.States.ClearClosures()
+	reset := c.resetData
+	if r.keeps(KeepData) {
+		reset = c.resetWithoutData
+	}
+	result, err := reset(ctx, snapshot, &r)
+	if err != nil {
+		return ResetResult{}, err // the request log shows what the members have tried
 	}
 	c.cfg.Journal.Clear()
-	result.Took, result.Millis = since(began)
+	result.Took, result.Millis = since(started)
 	return result, nil
 }
 
-// keepSchemas calls reset, and gives the registry back what it had, with the same ids.
-func (c *Control) keepSchemas(ctx context.Context, reset func() error) error {
-	if err := c.bringUp(ctx); err != nil { // the schemas may be on a broker that can't be asked
-		return err
+func (r *ResetRequest) keeps(what string) bool { return slices.Contains(r.Keep, what) }
+
+func (c *Control) resetData(ctx context.Context, snapshot []byte, r *ResetRequest) (result ResetResult, err error) {
+	result = ResetResult{Topics: c.countTopics(), Groups: c.countGroups()}
+	finish := func(ctx context.Context, ended EndedState) (_ []string, err error) {
+		if _, err := c.MakeTopics(ctx, r.Topics); err != nil || !r.keeps(KeepConsumers) {
+			return nil, err
+		}
+		result.Kept, err = c.keepConsumers(ctx, ended, r.Groups)
+		return result.Kept, err
 	}
-	var registries []*registry.Registry
-	for _, b := range c.cfg.Brokers() {
-		if r := b.Registry(); r != nil {
-			registries = append(registries, r)
+	reset := func() error {
+		return c.cfg.States.Reset(ctx, Replacement{Snapshot: snapshot, KeepClock: r.keeps(KeepClock), Awaited: r.Comeback,
+			Finish: finish})
+	}
+	result.Awaited, err = c.replaceAndAwait(ctx, r.Comeback, r.keeps(KeepConsumers), "the reset is done", func() error {
+		if r.keeps(KeepSchemas) {
+			return c.keepSchemas(ctx, reset)
+		}
+		return registry.KeepIDs(ctx, c.registries(), reset)
+	})
+	return result, err
+}
+
+// resetWithoutData resets the clock, creates the topics and waits for the named groups.
+func (c *Control) resetWithoutData(ctx context.Context, _ []byte, r *ResetRequest) (result ResetResult, err error) {
+	if err := c.bringUp(ctx); err != nil {
+		return result, err
+	}
+	if !r.keeps(KeepClock) {
+		if _, err := c.MoveClock(ctx, ClockMove{Reset: true}); err != nil {
+			return result, err
 		}
 	}
-	err := registry.Keep(ctx, registries, reset)
+	if _, err := c.MakeTopics(ctx, r.Topics); err != nil {
+		return result, err
+	}
+	positions, stop := c.cfg.Journal.WatchPositions()
+	defer stop()
+	expected := map[string]int{}
+	for _, id := range r.Groups {
+		expected[id] = 1
+	}
+	result.Awaited, err = c.awaitMembers(ctx, expected, r.Timeout, positions, "the reset is done")
+	return result, err
+}
+
+// keepSchemas calls reset, and then restores the registry with the same IDs.
+func (c *Control) keepSchemas(ctx context.Context, reset func() error) error {
+	if err := c.bringUp(ctx); err != nil { // the schemas may be on an unreachable broker
+		return err
+	}
+	err := registry.Keep(ctx, c.registries(), reset)
 	if refused := (*catalog.Error)(nil); errors.As(err, &refused) {
 		return &rest.Problem{Status: http.StatusConflict, Text: "the schemas can't be kept: " + refused.Message}
 	}
 	return err
 }
 
-// bringUp makes all brokers run that were stopped, paused or cut off.
+// registries returns the schema registries of the running brokers.
+func (c *Control) registries() (all []*registry.Registry) {
+	for _, b := range c.cfg.Brokers() {
+		if r := b.Registry(); r != nil {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+// bringUp starts, resumes and reconnects all brokers.
 func (c *Control) bringUp(ctx context.Context) error {
 	o := c.cfg.Operator
 	if o == nil {
@@ -144,7 +223,7 @@ func (c *Control) countTopics() (n int) {
 	return n
 }
 
-// countGroups counts the groups, but for those of shards that are loading or being unloaded.
+// countGroups counts the groups, except those of shards that are loading or being unloaded.
 func (c *Control) countGroups() (n int) {
 	for _, b := range c.cfg.Brokers() {
 		groups := b.Groups().Runtime()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/registry"
 )
 
 const (
@@ -180,5 +181,12 @@ func (c *Control) Restore(ctx context.Context, file []byte, b Comeback) ([]Group
 	if err := b.check(); err != nil {
 		return nil, err
 	}
-	return c.replaceAndAwait(ctx, b, "the snapshot is restored", func() error { return c.cfg.States.Restore(ctx, file) })
+	if len(file) == 0 { // without a snapshot, Reset would restore the initial state
+		return nil, c.cfg.States.CheckSnapshot(file)
+	}
+	return c.replaceAndAwait(ctx, b, false, "the snapshot is restored", func() error {
+		return registry.KeepIDs(ctx, c.registries(), func() error {
+			return c.cfg.States.Reset(ctx, Replacement{Snapshot: file, KeepClock: true, KeepLogLevels: true, Awaited: b})
+		})
+	})
 }

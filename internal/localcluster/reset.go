@@ -8,12 +8,12 @@ import (
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/reset"
+	"github.com/kbroker/kbroker/wire"
 )
 
-// Reset brings the brokers back to how they started, those that are stopped, paused or cut off as well. The clock shows
-// the machine's time again, unless keepClock is set. Clients stay connected, and go on.
-func (c *Cluster) Reset(ctx context.Context, keepClock bool) error {
-	return c.replace(ctx, func(t *reset.Cluster) error { return t.Reset(ctx, keepClock) })
+// Reset is part of control.States. It also starts, resumes and reconnects brokers.
+func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
+	return c.replace(ctx, func(t *reset.Cluster) error { return t.Reset(ctx, r) })
 }
 
 // replace calls do with the brokers, none of which changes meanwhile. Those that are paused or cut off can be reached
@@ -115,3 +115,22 @@ func (c *Cluster) join(others []*member) error {
 
 // FormerGroups lists the groups that had members at the last reset.
 func (c *Cluster) FormerGroups() []control.Group { return c.history.Groups() }
+
+// Closures is part of control.States.
+func (c *Cluster) Closures() (all []wire.Closure) {
+	for _, m := range c.members {
+		if b := c.Broker(m.id); b != nil {
+			all = append(all, b.Closures()...)
+		}
+	}
+	return all
+}
+
+// ClearClosures is part of control.States.
+func (c *Cluster) ClearClosures() {
+	for _, m := range c.members {
+		if b := c.Broker(m.id); b != nil {
+			b.ClearClosures()
+		}
+	}
+}

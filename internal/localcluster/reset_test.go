@@ -47,7 +47,7 @@ func TestCluster_Reset(t *testing.T) {
 						testkit.Produce(t, cl, kgo.StringRecord("before"))
 						testkit.Check(t, before(c))
 						began := time.Now()
-						testkit.Check(t, c.Reset(t.Context(), false))
+						testkit.Check(t, c.Reset(t.Context(), control.Replacement{}))
 						if took := time.Since(began); took > time.Second { // on synctest's clock
 							t.Errorf("round %d: the reset waited for %v", round, took)
 						}
@@ -78,7 +78,7 @@ func TestCluster_Reset_is_remembered_by_brokers_that_start_later(t *testing.T) {
 			return topics[0].ID
 		}
 		before := ids("made")
-		testkit.Check(t, c.Reset(t.Context(), false))
+		testkit.Check(t, c.Reset(t.Context(), control.Replacement{}))
 		for id := 1; id <= 3; id++ { // each of them may become the controller
 			testkit.Check(t, c.Stop(id))
 			testkit.Check(t, c.Start(t.Context(), id))
@@ -102,7 +102,7 @@ func BenchmarkReset(b *testing.B) {
 				b.StopTimer()
 				testkit.Produce(b, cl, kgo.StringRecord("a"))
 				b.StartTimer()
-				if err := c.Reset(b.Context(), false); err != nil {
+				if err := c.Reset(b.Context(), control.Replacement{}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -39,9 +39,3 @@ func conflict(format string, args ...any) error {
 func (c *Cluster) CheckSnapshot(file []byte) error {
 	return broker.SnapshotTarget(c.members[0].cfg, len(c.members)).Check(file)
 }
-
-// Restore makes the brokers hold what was held when the snapshot was taken, in this cluster or in another one with as
-// many brokers. Clients stay connected, and go on, as after a Reset. If the file can't be used, nothing changes.
-func (c *Cluster) Restore(ctx context.Context, file []byte) error {
-	return c.replace(ctx, func(t *reset.Cluster) error { return t.Restore(ctx, file) })
-}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,7 +29,7 @@ func BenchmarkSnapshot(b *testing.B) {
 					if what == "take" {
 						_, err = c.Snapshot(b.Context())
 					} else {
-						err = c.Restore(b.Context(), file)
+						err = c.Reset(b.Context(), control.Replacement{Snapshot: file})
 					}
 					if err != nil {
 						b.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/internal/reset/statefile"
@@ -36,7 +37,7 @@ func TestCluster_Restore_goes_back(t *testing.T) {
 				testkit.Produce(t, cl, kgo.StringRecord(fmt.Sprint(round)))
 				want = strings.TrimSpace(fmt.Sprint(want, " ", round))
 				began := time.Now()
-				if err := c.Restore(t.Context(), file); err == nil || !strings.Contains(err.Error(), "nonsense") {
+				if err := c.Reset(t.Context(), control.Replacement{Snapshot: file}); err == nil || !strings.Contains(err.Error(), "nonsense") {
 					t.Errorf("%d brokers: %v", n, err)
 				}
 				if took := time.Since(began); took > time.Second { // on synctest's clock
@@ -59,7 +60,7 @@ func TestCluster_Snapshot_needs_all_brokers(t *testing.T) {
 			if _, err := c.Snapshot(t.Context()); err == nil || !strings.Contains(err.Error(), says) {
 				t.Errorf("%v", err)
 			}
-			testkit.Check(t, c.Reset(t.Context(), false))
+			testkit.Check(t, c.Reset(t.Context(), control.Replacement{}))
 		}
 	})
 }
@@ -72,7 +73,7 @@ func TestReset_ends_a_broker_without_a_state(t *testing.T) {
 		broken := errors.New("broken")
 		b := c.Broker(1)
 		cluster := reset.Cluster{Running: []reset.Broker{b.Resettable()}, Reconnect: func() error { return broken }}
-		if err := cluster.Reset(t.Context(), false); !errors.Is(err, broken) {
+		if err := cluster.Reset(t.Context(), control.Replacement{}); !errors.Is(err, broken) {
 			t.Error(err)
 		}
 		<-b.Failed()

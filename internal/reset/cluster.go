@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
@@ -51,8 +52,9 @@ type Swap interface {
 	End()
 	// Close closes the old state's logs. With crash, it leaves them as a killed process would.
 	Close(next Location, crash bool)
-	// Image and ReadFiles return the old state's metadata and files.
+	// Image, EndOffsets and ReadFiles return the old state's metadata, log end offsets and files.
 	Image() *metadata.Image
+	EndOffsets() map[storage.TopicPartition]int64
 	ReadFiles(maxBytes int64) ([]dirs.StoredFile, error)
 	ResetLoggers()
 	// Start starts a new state. Commit makes its data permanent; Discard ends it instead, and Start may be called again.
@@ -103,35 +105,6 @@ type Cluster struct {
 }
 
 func (c *Cluster) shared() Shared { return c.Running[0].Shared() }
-
-// Reset returns the brokers to their initial state. Records, topics, groups, transactions, users, ACLs, quotas and
-// dynamic configs are removed; the topics of --topic and the snapshot of --restore are back. The clock returns to the
-// system time unless keepClock is set.
-func (c *Cluster) Reset(ctx context.Context, keepClock bool) error {
-	shared := c.shared()
-	return c.replace(ctx, NoData, func(all swaps, next *Past) (err error) {
-		if next.contents, err = shared.InitialContents(c.brokers(all), next); err != nil {
-			return err
-		}
-		if !keepClock {
-			shared.Clock.Reset()
-		}
-		for _, s := range all {
-			s.ResetLoggers()
-		}
-		return nil
-	}, func(ctx context.Context) error {
-		if shared.Config.Restore() != "" {
-			if err := c.removeSnapshotClients(ctx); err != nil {
-				return err
-			}
-		}
-		if c.Fill == nil {
-			return nil
-		}
-		return c.Fill(ctx)
-	})
-}
 
 // Restart ends the states, calls whileDown, and starts new states with the same data.
 func (c *Cluster) Restart(ctx context.Context, whileDown func()) error {

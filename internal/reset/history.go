@@ -8,7 +8,9 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/txncoord"
+	"github.com/kbroker/kbroker/wire"
 )
 
 const (
@@ -21,10 +23,15 @@ const (
 // History is what clients remember of replaced states. All brokers of a cluster share it, and it outlives them. The
 // zero History is ready for use.
 type History struct {
+	// SchemaIDs has the schema IDs that clients may have cached.
+	SchemaIDs registry.IDHistory
+
 	latest atomic.Pointer[Past]
 	// groups and producers are what the coordinators have known since the last replacement.
-	groups    unloaded[control.Group]
+	groups    unloaded[control.EndedGroup]
 	producers unloaded[txncoord.Owner]
+	conns     connections
+	removed   removedMembers
 }
 
 // Latest returns what a starting state must take into account, or nil if no state was ever replaced.
@@ -32,16 +39,31 @@ func (h *History) Latest() *Past { return h.latest.Load() }
 
 // Groups lists the groups that had members at the last replacement.
 func (h *History) Groups() []control.Group {
+	var groups []control.Group
 	if p := h.Latest(); p != nil {
-		return p.groups
+		for _, g := range p.groups {
+			groups = append(groups, g.Group)
+		}
 	}
-	return nil
+	return groups
+}
+
+// Track returns a request handler that notes which group members use which connections, and then calls next.
+func (h *History) Track(next func(*wire.Request)) func(*wire.Request) {
+	return func(r *wire.Request) {
+		h.conns.observe(r)
+		next(r)
+	}
 }
 
 // Watch records the members and producers of the coordinators' shards whenever one is unloaded.
 func (h *History) Watch(node *cluster.Node, groups *groupcoord.Service, transactions *txncoord.Service) {
 	groups.Runtime().OnUnload(func(partition, leaderEpoch int32, s *groupcoord.Shard) {
-		h.groups.note(partition, leaderEpoch, control.GroupsWithMembers(s, node.Image()), nil)
+		var ended []control.EndedGroup
+		for _, g := range control.GroupsWithMembers(s, node.Image()) {
+			ended = append(ended, control.EndedGroup{Group: g, Offsets: s.Offsets(g.ID), Membership: s.Membership(g.ID)})
+		}
+		h.groups.note(partition, leaderEpoch, ended, nil)
 	})
 	transactions.Runtime().OnUnload(func(partition, leaderEpoch int32, s *txncoord.Shard) {
 		h.producers.note(partition, leaderEpoch, s.Owners(), inheritLastEpochs)
@@ -55,6 +77,7 @@ func (h *History) clearShards() {
 
 // Past is what carries over from one generation of states to the next. A nil Past is empty.
 type Past struct {
+	history *History
 	// clusterID stays the same. Clients send it with ApiVersions to detect that they have reached the wrong cluster
 	// (KIP-1242).
 	clusterID string
@@ -63,8 +86,10 @@ type Past struct {
 	nextProducerID int64
 	// hadGroups reports that clients may know a group coordinator. groups lists those that had members.
 	hadGroups bool
-	groups    []control.Group
+	groups    []control.EndedGroup
 	absent    *absentMembers
+	// starts is nil until the reset is complete.
+	starts atomic.Pointer[startOffsets]
 
 	mu sync.Mutex // guards the fields below
 	// topics has the topics that no longer exist, by name.
@@ -77,7 +102,7 @@ type Past struct {
 
 // next returns what the next states must know about those that have ended with img. Their shards must be unloaded.
 func (h *History) next(img *metadata.Image) *Past {
-	p := &Past{clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
+	p := &Past{history: h, clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
 		topics: map[string]metadata.FormerTopic{}, producers: map[string]*formerProducer{}}
 	for t := range img.Topics() {
 		epoch := int32(0)

@@ -39,8 +39,9 @@ func (c *Contents) Write(dataFS vfs.FS, dataDirs []string, metadataFS vfs.FS, me
 
 // snapshot is a decoded snapshot file.
 type snapshot struct {
-	brokers []statefile.Broker
-	image   *metadata.Image
+	brokers   []statefile.Broker
+	image     *metadata.Image
+	clusterID string // of the brokers that it is restored to; "" keeps the snapshot's
 }
 
 // Target describes the brokers that a snapshot is restored to.
@@ -58,6 +59,7 @@ func (t Target) Check(file []byte) error {
 }
 
 func (t Target) read(file []byte) (s snapshot, err error) {
+	s.clusterID = t.Config.ClusterID
 	if s.brokers, err = statefile.Decode(file); err == nil {
 		s.image, err = metadata.DecodeSnapshot(s.brokers[0].Metadata)
 	}
@@ -94,12 +96,12 @@ func (t Target) InitialContents(brokers []metadata.BrokerInfo, p *Past) (map[int
 	if err != nil {
 		return nil, fmt.Errorf("--restore %s: %w", name, err)
 	}
-	return s.contents(t.Config, brokers, p)
+	return s.contents(brokers, p)
 }
 
 // contents returns each broker's part of the snapshot, by node ID. p may be nil.
-func (s snapshot) contents(cfg *config.Config, brokers []metadata.BrokerInfo, p *Past) (map[int32]*Contents, error) {
-	r := metadata.Renewal{ClusterID: cfg.ClusterID, Brokers: brokers, LeaderEpoch: func(string) int32 { return 0 }}
+func (s snapshot) contents(brokers []metadata.BrokerInfo, p *Past) (map[int32]*Contents, error) {
+	r := metadata.Renewal{ClusterID: s.clusterID, Brokers: brokers, LeaderEpoch: func(string) int32 { return 0 }}
 	if p != nil {
 		r.ClusterID, r.NextProducerID = cmp.Or(p.clusterID, r.ClusterID), p.nextProducerID
 		r.LeaderEpoch = func(topic string) int32 { return p.topic(topic).LeaderEpoch }
@@ -120,6 +122,7 @@ func (s snapshot) contents(cfg *config.Config, brokers []metadata.BrokerInfo, p 
 func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 	failed := c.replace(ctx, SameData, func(all swaps, _ *Past) error {
 		file, err = c.encodeSnapshot(all)
+		c.shared().History.conns.era.Add(1)
 		return nil // the brokers continue either way
 	}, nil)
 	return file, errors.Join(err, failed)
@@ -138,25 +141,6 @@ func (c *Cluster) encodeSnapshot(all swaps) ([]byte, error) {
 		brokers = append(brokers, b)
 	}
 	return statefile.Encode(brokers, c.shared().Config.Version)
-}
-
-// Restore replaces the brokers' data with a snapshot of this cluster, or of another one with as many brokers. If the
-// file is unusable, nothing changes.
-func (c *Cluster) Restore(ctx context.Context, file []byte) error {
-	s, err := c.shared().read(file)
-	if err != nil {
-		return err
-	}
-	return c.replace(ctx, NoData, func(all swaps, next *Past) (err error) {
-		next.contents, err = s.contents(c.shared().Config, c.brokers(all), next)
-		return err
-	}, c.removeSnapshotClients)
-}
-
-// removeSnapshotClients removes the group members and producer state of a restored snapshot.
-func (c *Cluster) removeSnapshotClients(ctx context.Context) error {
-	shared := c.shared()
-	return shared.Control.Vacate(ctx, shared.History.Latest().awaits)
 }
 
 // brokers returns the brokers as the new metadata has them: already registered, so that they can lead immediately.

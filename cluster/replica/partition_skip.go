@@ -1,0 +1,26 @@
+package replica
+
+// SkipTo moves the start and end of an empty log forward to offset. It is for test resets, which call it on the leader
+// before clients are served; followers restart their logs when they next fetch.
+func (p *Partition) SkipTo(offset int64) error {
+	l, err := p.logSoon()
+	if err != nil {
+		return err
+	}
+	w := wakeups{err: ErrNotLeader}
+	p.leadership.Lock()
+	s, err := p.usable()
+	if err == nil {
+		err = l.Reset(offset)
+		p.mu.Lock()
+		w.waiters = p.waiters.takeAll(nil)
+		p.highWatermark.Store(l.LogStartOffset())
+		p.leads = false // what the followers have reported no longer holds
+		p.assume(l, s, &w)
+		p.committed(l, &w)
+		p.mu.Unlock()
+	}
+	p.leadership.Unlock()
+	p.wake(&w)
+	return p.Reason(l, err)
+}

@@ -1,0 +1,49 @@
+package groupcoord
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/coord"
+)
+
+// Membership is the generation, members and assignment of a stable classic group. A test reset carries it over to a new
+// coordinator, so that the members needn't rejoin.
+type Membership struct {
+	group  string
+	record coord.Record
+}
+
+// Membership returns the membership of a group, or nil unless it is a stable classic consumer group.
+func (s *Shard) Membership(id string) *Membership {
+	g := s.groups[id]
+	if g == nil || !g.in(stable) || !g.usesConsumerProtocol() {
+		return nil
+	}
+	return &Membership{id, groupRecord(id, groupImage{protocolType: g.protocolType, protocol: g.protocol,
+		generation: g.generation, leader: g.leader, stateSinceWall: g.stateSinceWall, members: slices.Clone(g.members),
+		assignment: func(m *member) []byte { return m.assignment }})}
+}
+
+// RestoreMembership gives a group its members back, and returns when that is committed. The group must be empty or not
+// exist.
+func (s *Service) RestoreMembership(m *Membership) error {
+	done := make(chan error, 1)
+	err := s.runtime.Do(s.PartitionFor(m.group), func(shard *Shard, out *coord.Output) {
+		if g := shard.groups[m.group]; g != nil {
+			shard.drop(g)
+		}
+		out.Write(coord.Write{Records: []coord.Record{m.record},
+			Appended: func(out *coord.Output) {
+				g := shard.groups[m.group]
+				for _, member := range g.members {
+					shard.startSession(out, g, member, int64(member.sessionTimeoutMillis))
+				}
+				shard.awake(out)
+			},
+			Done: func(out *coord.Output, err error) { out.Reply(func() { done <- err }) }})
+	})
+	if err != nil {
+		return err
+	}
+	return <-done
+}

@@ -1,0 +1,116 @@
+package reset
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/wire"
+)
+
+// maxGroupsPerConnection is how many groups are tracked for one connection. Members beyond that rejoin untracked.
+const maxGroupsPerConnection = 1000
+
+// connections tracks the open client connections of a cluster: how old they are, and which group members use them.
+type connections struct {
+	// era counts resets, restores and snapshots.
+	era  atomic.Int64
+	open sync.Map // *wire.Conn to *connection
+}
+
+// connection is what is known about one connection.
+type connection struct {
+	era    atomic.Int64 // in which it was first seen
+	closed atomic.Bool
+
+	mu sync.Mutex
+	// members has the member ID that the connection last used in each group.
+	members map[string]string
+	// rejoining has the groups that a reset removed the connection's member from, without waiting for it.
+	rejoining map[string]bool
+}
+
+// memberKey identifies a group member.
+type memberKey struct{ group, id string }
+
+// observe notes what a request reveals about its connection.
+func (cs *connections) observe(r *wire.Request) {
+	switch req := r.Body.(type) {
+	case *kmsg.ApiVersionsRequest, *kmsg.MetadataRequest, *kmsg.FetchRequest, *kmsg.JoinGroupRequest:
+		cs.of(r.Conn)
+	case *kmsg.SyncGroupRequest:
+		cs.of(r.Conn).noteMember(req.Group, req.MemberID)
+	case *kmsg.HeartbeatRequest:
+		cs.of(r.Conn).noteMember(req.Group, req.MemberID)
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		cs.of(r.Conn).noteMember(req.Group, req.MemberID)
+	case *kmsg.ShareGroupHeartbeatRequest:
+		cs.of(r.Conn).noteMember(req.GroupID, req.MemberID)
+	case *kmsg.StreamsGroupHeartbeatRequest:
+		cs.of(r.Conn).noteMember(req.Group, req.MemberID)
+	}
+}
+
+// of returns the entry of a connection, and adds it if necessary. Only the connection's reader calls it.
+func (cs *connections) of(conn *wire.Conn) *connection {
+	if c, ok := cs.open.Load(conn); ok {
+		return c.(*connection)
+	}
+	c := new(connection)
+	c.era.Store(cs.era.Load())
+	cs.open.Store(conn, c)
+	conn.OnClose(func() {
+		c.closed.Store(true)
+		cs.open.Delete(conn)
+	})
+	return c
+}
+
+// isOld reports whether a connection was open at the last reset, restore or snapshot.
+func (cs *connections) isOld(c *connection) bool { return c.era.Load() < cs.era.Load() }
+
+// byMember returns the open connection of each group member. Of several, it returns the oldest.
+func (cs *connections) byMember() map[memberKey]*connection {
+	all := map[memberKey]*connection{}
+	for _, value := range cs.open.Range {
+		c := value.(*connection)
+		c.mu.Lock()
+		for group, id := range c.members {
+			if other := all[memberKey{group, id}]; other == nil || c.era.Load() < other.era.Load() {
+				all[memberKey{group, id}] = c
+			}
+		}
+		c.mu.Unlock()
+	}
+	return all
+}
+
+func (c *connection) noteMember(group, id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	known, ok := c.members[group]
+	if known == id || !ok && len(c.members) >= maxGroupsPerConnection {
+		return
+	}
+	if c.members == nil {
+		c.members = map[string]string{}
+	}
+	c.members[strings.Clone(group)] = strings.Clone(id)
+}
+
+func (c *connection) setRejoining(group string, rejoining bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.rejoining == nil {
+		c.rejoining = map[string]bool{}
+	}
+	c.rejoining[group] = rejoining
+}
+
+func (c *connection) isRejoining(group string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.rejoining[group]
+}

@@ -1,0 +1,151 @@
+package reset
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/wire"
+)
+
+// staleFetchDelay slows down a member that must retry its fetch, which would otherwise spin.
+const staleFetchDelay = 50 * time.Millisecond
+
+// startOffsets has the offset at which each partition began after a reset, unless that is 0. It is -1 for a partition
+// that began with records.
+type startOffsets map[storage.TopicPartition]int64
+
+// startOffset returns the entry of a partition. It is -1 while the reset is in progress.
+func (p *Past) startOffset(topic string, partition int32) int64 {
+	starts := p.starts.Load()
+	if starts == nil {
+		return -1
+	}
+	return (*starts)[storage.TopicPartition{Topic: topic, Partition: partition}]
+}
+
+// topicName returns the name of a topic that a request or response identifies by name or by ID.
+func (rt *Returning) topicName(name string, id [16]byte) string {
+	if name == "" {
+		if t := rt.node.Image().TopicByID(id); t != nil {
+			return t.Name
+		}
+	}
+	return name
+}
+
+// adjustFetch corrects the fetch of a consumer whose position is from before the reset.
+func (rt *Returning) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
+	if rt.past.absent.has(r.ClientID) {
+		r.OnAnswer(keepPosition)
+	}
+	if conns := &rt.history.conns; !conns.isOld(conns.of(r.Conn)) {
+		return
+	}
+	// A consumer that hadn't read to the end skips what the reset removed. With OFFSET_OUT_OF_RANGE and
+	// auto.offset.reset=latest, it could also skip new records.
+	for _, t := range req.Topics {
+		name := rt.topicName(t.Topic, t.TopicID)
+		for i, p := range t.Partitions {
+			if p.FetchOffset >= 0 {
+				t.Partitions[i].FetchOffset = max(p.FetchOffset, rt.past.startOffset(name, p.Partition))
+			}
+		}
+	}
+	// This is decided on arrival: the fetch has the old position even if the member rejoins while it is parked.
+	if withheld := rt.history.removed.withholding(r.ClientID, time.Now()); len(withheld) > 0 {
+		r.OnAnswer(func(a *wire.Answer) { rt.withholdRecords(a, withheld) })
+	}
+}
+
+// withholdRecords removes the records of some partitions from a fetch response. The client fetches them again.
+func (rt *Returning) withholdRecords(a *wire.Answer, withheld []map[string][]int32) {
+	affected := func(t *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
+		name := rt.topicName(t.Topic, t.TopicID)
+		return len(p.RecordBatches) > 0 &&
+			slices.ContainsFunc(withheld, func(m map[string][]int32) bool { return slices.Contains(m[name], p.Partition) })
+	}
+	changeFetch(a, affected, func(p *kmsg.FetchResponseTopicPartition) {
+		p.RecordBatches, p.AbortedTransactions = []byte{}, nil
+	})
+}
+
+// keepPosition makes a member retry whose position is beyond the log end. With OFFSET_OUT_OF_RANGE it would read the
+// partition from the start; after rejoining, it continues at the group's committed offset.
+func keepPosition(a *wire.Answer) {
+	outOfRange := func(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
+		return p.ErrorCode == kerr.OffsetOutOfRange.Code
+	}
+	changeFetch(a, outOfRange, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = kerr.NotLeaderForPartition.Code })
+}
+
+type partitionFilter func(*kmsg.FetchResponseTopic, *kmsg.FetchResponseTopicPartition) bool
+
+// changeFetch changes the matching partitions of a fetch response and delays it. If none matches, no records are read.
+func changeFetch(a *wire.Answer, match partitionFilter, change func(*kmsg.FetchResponseTopicPartition)) {
+	outline, _ := a.Outline(0)
+	if len(matching(outline, match)) == 0 {
+		return
+	}
+	resp, _ := a.Response()
+	for _, p := range matching(resp, match) {
+		change(p)
+	}
+	a.Delay(staleFetchDelay)
+}
+
+func matching(resp kmsg.Response, match partitionFilter) (rows []*kmsg.FetchResponseTopicPartition) {
+	fetched, ok := resp.(*kmsg.FetchResponse)
+	if !ok {
+		return nil
+	}
+	for i := range fetched.Topics {
+		t := &fetched.Topics[i]
+		for j := range t.Partitions {
+			if match(t, &t.Partitions[j]) {
+				rows = append(rows, &t.Partitions[j])
+			}
+		}
+	}
+	return rows
+}
+
+// adjustOffsetFetch starts a rejoining member where its partitions began after the reset. With
+// auto.offset.reset=latest, it would miss the records that were produced while it was out of its group.
+func (rt *Returning) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest) {
+	c, group := rt.history.conns.of(r.Conn), req.Group
+	if len(req.Groups) > 0 { // a member asks about one group
+		group = req.Groups[0].Group
+	}
+	rt.history.removed.fetchedOffsets(c, group)
+	if !c.isRejoining(group) {
+		return
+	}
+	start := func(offset *int64, code int16, topic string, partition int32) {
+		if *offset < 0 && code == 0 {
+			*offset = rt.past.startOffset(topic, partition)
+		}
+	}
+	r.OnAnswer(func(a *wire.Answer) {
+		resp, _ := a.Response()
+		fetched, ok := resp.(*kmsg.OffsetFetchResponse)
+		if !ok {
+			return
+		}
+		for _, t := range fetched.Topics {
+			for i, p := range t.Partitions {
+				start(&t.Partitions[i].Offset, p.ErrorCode, t.Topic, p.Partition)
+			}
+		}
+		for _, g := range fetched.Groups[:min(len(fetched.Groups), 1)] {
+			for _, t := range g.Topics {
+				for i, p := range t.Partitions {
+					start(&t.Partitions[i].Offset, p.ErrorCode, rt.topicName(t.Topic, t.TopicID), p.Partition)
+				}
+			}
+		}
+	})
+}

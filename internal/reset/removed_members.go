@@ -1,0 +1,90 @@
+package reset
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// maxWithholdTime is how long records are withheld from a removed member that sends no heartbeat. It exceeds the
+	// default heartbeat intervals, 3 s for classic groups and 5 s for the others.
+	maxWithholdTime = 7 * time.Second
+	// notifiedWithholdTime is how long they are still withheld after a heartbeat has told the member that it was removed.
+	// By then it has stopped fetching. It applies to members that never ask for committed offsets.
+	notifiedWithholdTime = time.Second
+	// rejoinTimeout is how long after a reset a member may take to rejoin its group.
+	rejoinTimeout = 15 * time.Second
+)
+
+// removedMembers tracks the members that a reset has removed from their groups and that haven't rejoined yet. Such a
+// member keeps fetching until its next heartbeat. Its commits would fail, so it would get every record that it fetches
+// in that time a second time. The methods take the current time.
+type removedMembers struct {
+	mu  sync.Mutex
+	all []*removedMember
+}
+
+type removedMember struct {
+	group, clientID string
+	partitions      map[string][]int32
+	conn            *connection // to its coordinator
+	// awaited is set if the reset waits for the member.
+	awaited bool
+	// notified is set once the member has learned that it was removed.
+	notified               bool
+	withholdUntil, expires time.Time
+}
+
+// add tracks a member that was just removed.
+func (rm *removedMembers) add(m removedMember, now time.Time) {
+	m.withholdUntil, m.expires = now.Add(maxWithholdTime), now.Add(rejoinTimeout)
+	m.conn.setRejoining(m.group, !m.awaited)
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	rm.all = slices.DeleteFunc(rm.all, func(other *removedMember) bool {
+		return now.After(other.expires) || other.conn == m.conn && other.group == m.group
+	})
+	rm.all = append(rm.all, &m)
+}
+
+// withholding returns the partitions, by topic, whose records a client must not get yet.
+func (rm *removedMembers) withholding(clientID string, now time.Time) (partitions []map[string][]int32) {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	for _, m := range rm.all {
+		if m.clientID == clientID && now.Before(m.withholdUntil) && !m.conn.closed.Load() {
+			partitions = append(partitions, m.partitions)
+		}
+	}
+	return partitions
+}
+
+// contacted notes a heartbeat or join request, whose response tells a removed member to rejoin.
+func (rm *removedMembers) contacted(c *connection, group, clientID string, now time.Time) {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	for _, m := range rm.all {
+		switch {
+		case m.group != group || now.After(m.expires):
+		case m.conn == c && !m.notified:
+			m.notified, m.withholdUntil = true, now.Add(notifiedWithholdTime)
+			return
+		case m.notified && m.clientID == clientID && m.conn.closed.Load():
+			// Some clients, such as kafka-go, open a new connection for each generation.
+			c.era.Store(m.conn.era.Load())
+			c.setRejoining(m.group, !m.awaited)
+			m.conn = c
+			return
+		}
+	}
+}
+
+// fetchedOffsets notes that a member has asked for its group's committed offsets, and so has discarded its positions.
+func (rm *removedMembers) fetchedOffsets(c *connection, group string) {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	rm.all = slices.DeleteFunc(rm.all, func(m *removedMember) bool {
+		return m.conn == c && m.group == group && m.notified
+	})
+}

@@ -1,0 +1,111 @@
+package reset
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// Reset replaces all data of the brokers: records, topics, groups, transactions, users, ACLs, quotas and dynamic
+// configs. They get r.Snapshot, or else their initial data. If the snapshot is unusable, nothing changes.
+func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
+	shared := c.shared()
+	contents := shared.InitialContents
+	if r.Snapshot != nil {
+		s, err := shared.read(r.Snapshot)
+		if err != nil {
+			return err
+		}
+		contents = s.contents
+	}
+	var ended control.EndedState
+	return c.replace(ctx, NoData, func(all swaps, next *Past) (err error) {
+		if next.contents, err = contents(c.brokers(all), next); err != nil {
+			return err
+		}
+		ended = control.EndedState{Image: all.latestImage(), EndOffsets: all.endOffsets(), Groups: slices.Clone(next.groups)}
+		if !r.KeepClock {
+			shared.Clock.Reset()
+		}
+		if !r.KeepLogLevels {
+			all.inOrder(Swap.ResetLoggers)
+		}
+		return nil
+	}, func(ctx context.Context) error {
+		if r.Snapshot != nil || shared.Config.Restore() != "" {
+			if err := shared.Control.Vacate(ctx, shared.History.Latest().awaits); err != nil {
+				return err
+			}
+		}
+		if r.Snapshot == nil && c.Fill != nil {
+			if err := c.Fill(ctx); err != nil {
+				return err
+			}
+		}
+		return c.handOverClients(ctx, r, ended)
+	})
+}
+
+// handOverClients lets the caller carry groups over to the new state, and tracks the members of the others.
+func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, ended control.EndedState) error {
+	h := c.shared().History
+	past, conns := h.Latest(), h.conns.byMember()
+	for i, g := range ended.Groups {
+		ended.Groups[i].LongLived = !slices.ContainsFunc(g.Members, func(m control.Member) bool {
+			conn := conns[memberKey{g.ID, m.ID}]
+			return conn == nil || !h.conns.isOld(conn)
+		})
+	}
+	h.conns.era.Add(1)
+	var kept []string
+	if r.Finish != nil {
+		var err error
+		if kept, err = r.Finish(ctx, ended); err != nil {
+			return err
+		}
+	}
+	for _, g := range ended.Groups {
+		if slices.Contains(kept, g.ID) {
+			past.absent.drop(&g.Group)
+			continue
+		}
+		for _, m := range g.Members {
+			if conn := conns[memberKey{g.ID, m.ID}]; conn != nil {
+				h.removed.add(removedMember{group: g.ID, clientID: m.ClientID, partitions: m.Partitions, conn: conn,
+					awaited: r.Awaited.Includes(g.ID)}, time.Now())
+			}
+		}
+	}
+	topics, err := c.shared().Control.ListTopics(ctx, control.TopicFilter{})
+	past.starts.Store(startOffsetsOf(topics))
+	return err
+}
+
+func startOffsetsOf(topics []control.Topic) *startOffsets {
+	starts := startOffsets{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			tp := storage.TopicPartition{Topic: t.Name, Partition: p.Partition}
+			if p.StartOffset != p.EndOffset {
+				starts[tp] = -1
+			} else if p.StartOffset > 0 {
+				starts[tp] = p.StartOffset
+			}
+		}
+	}
+	return &starts
+}
+
+// endOffsets returns the highest log end offset of each partition in the old states.
+func (all swaps) endOffsets() map[storage.TopicPartition]int64 {
+	ends := map[storage.TopicPartition]int64{}
+	for _, s := range all {
+		for tp, end := range s.EndOffsets() {
+			ends[tp] = max(ends[tp], end)
+		}
+	}
+	return ends
+}
