@@ -36,10 +36,11 @@ type Broker struct {
 }
 
 type options struct {
-	given   config.Given
-	log     *slog.Logger
-	noPort  bool
-	schemas []localcluster.Schema
+	given    config.Given
+	log      *slog.Logger
+	noPort   bool
+	security string
+	schemas  []localcluster.Schema
 }
 
 // Option changes how a broker starts.
@@ -63,6 +64,9 @@ func Set(property, value string) Option {
 func Flag(name string, values ...string) Option {
 	return func(o *options) { o.given.Own[name] = values }
 }
+
+// KafkaVersion makes the broker behave as a Kafka release, such as "3.6": its request versions, features and defaults.
+func KafkaVersion(version string) Option { return Flag("kafka-version", version) }
 
 // MemoryBudget bounds the memory for records, in bytes. The default is DefaultMemoryBudget.
 func MemoryBudget(bytes int64) Option { return Flag("memory-budget", strconv.FormatInt(bytes, 10)) }
@@ -95,6 +99,9 @@ func Start(t testing.TB, opts ...Option) *Broker {
 		if err := b.Stop(); err != nil {
 			t.Errorf("kbrokertest: stopping the broker: %v", err)
 		}
+		if err := b.in.Close(); err != nil {
+			t.Errorf("kbrokertest: %v", err)
+		}
 	})
 	b.ReportOnFailure(t)
 	return b
@@ -120,7 +127,7 @@ func specOf(lines slog.Handler, opts []Option) localcluster.Spec {
 		opt(&o)
 	}
 	return localcluster.Spec{Flags: o.given.Own, Settings: o.given.Kafka, InProcess: o.noPort, Logger: o.log,
-		Schemas: o.schemas}
+		Schemas: o.schemas, Security: o.security}
 }
 
 // Addr returns the broker's address as HOST:PORT.

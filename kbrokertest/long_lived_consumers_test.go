@@ -1,7 +1,6 @@
 package kbrokertest_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -63,7 +62,7 @@ func (s *longLived) expectOnce(t *testing.T, c *kbrokertest.Cluster, value strin
 
 func TestReset_a_long_lived_consumer_gets_each_record_once(t *testing.T) {
 	latest := kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd())
-	newProtocol := kgo.WithContext(context.WithValue(context.Background(), "opt_in_kafka_next_gen_balancer_beta", true)) //nolint:staticcheck,revive,lll // franz-go's key
+	newProtocol := kgo.ServerSideBalancer()
 	for name, opts := range map[string][]kgo.Opt{"classic": nil, "classic, latest": {latest},
 		"consumer protocol": {newProtocol}, "consumer protocol, latest": {newProtocol, latest}} {
 		for _, brokers := range []int{1, 3} {

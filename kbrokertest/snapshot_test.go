@@ -59,7 +59,7 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 		spec := localcluster.Spec{Brokers: n, InProcess: true}
 		small, err := localcluster.Start(t.Context(), spec)
 		testkit.Check(t, err)
-		if err := small.Restore(t.Context(), snapshot); err == nil || !strings.Contains(err.Error(), want) {
+		if err := small.Reset(t.Context(), control.Replacement{Snapshot: snapshot}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d brokers: %v", n, err)
 		}
 		if err := small.Close(); err != nil {

@@ -1,5 +1,7 @@
 package replica
 
+import "errors"
+
 // SkipTo moves the start and end of an empty log forward to offset. It is for test resets, which call it on the leader
 // before clients are served; followers restart their logs when they next fetch.
 func (p *Partition) SkipTo(offset int64) error {
@@ -11,7 +13,7 @@ func (p *Partition) SkipTo(offset int64) error {
 	p.leadership.Lock()
 	s, err := p.usable()
 	if err == nil {
-		err = l.Reset(offset)
+		err = errors.Join(l.Reset(offset), l.AssignEpoch(s.info.LeaderEpoch))
 		p.mu.Lock()
 		w.waiters = p.waiters.takeAll(nil)
 		p.highWatermark.Store(l.LogStartOffset())

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"net/url"
@@ -19,59 +20,78 @@ import (
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// testGreeting is the one line that "kbroker for-tests" prints. The packages in sdk/ read it, so its names stay.
+// securityFlag is the only flag that for-tests adds to the broker's.
+const securityFlag = "security-protocol"
+
+// testGreeting is the one line that "kbroker for-tests" prints. The packages in sdk/ read it, so its field names stay.
 type testGreeting struct {
 	Bootstrap string `json:"bootstrap,omitempty"`
-	// URL is that of the HTTP port, with the login of the first user if there are users.
-	URL   string `json:"url,omitempty"`
-	Error string `json:"error,omitempty"`
+	// URL is that of the HTTP port. It includes the first user's credentials, if there are users.
+	URL      string            `json:"url,omitempty"`
+	Security *control.Security `json:"security,omitempty"`
+	Error    string            `json:"error,omitempty"`
 }
 
-// forTestsCommand runs a broker as the child of a test run. The system closes a pipe when its writer dies, however it
-// dies, so the end of in works as the parent's end on every system.
+// forTestsCommand runs a broker as the child of a test run. Every operating system closes a pipe when its writer dies,
+// so the end of in signals the end of the parent.
 func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "for-tests", Short: "Run a broker for a test run, until standard input closes",
-		Long: "Runs a broker in memory and on free ports, until standard input closes. A program that starts it with a " +
-			"pipe there leaves no broker behind, even if it is killed.\n\n" +
-			"It prints one line of JSON: {\"bootstrap\": ..., \"url\": ...} when it is ready, or {\"error\": ...}.\n\n" +
-			"The broker's flags apply. Variables that begin with KAFKA_ or KBROKER_ don't: they are meant for the " +
-			"service that is tested, or for a broker with real data.",
+		Long: "Runs an in-memory broker on free ports until standard input closes. A program that starts it with a " +
+			"pipe as standard input leaves no broker behind, even if it is killed.\n\n" +
+			"It prints one line of JSON: {\"bootstrap\": ..., \"url\": ...} when it is ready, or {\"error\": ...}. With " +
+			"TLS or SASL, \"security\" has the CA certificate, its path and the credentials.\n\n" +
+			"The broker's flags apply. KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are " +
+			"ignored: they are meant for the service under test, or for a broker with real data.",
+		Example: "  kbroker for-tests --topic orders:3 --security-protocol SASL_SSL",
 	}
-	refuse := func(err error) error {
+	cmd.Flags().String(securityFlag, "", "Enable TLS, SASL or both with a generated certificate and user: SSL, "+
+		"SASL_PLAINTEXT or SASL_SSL.")
+	reject := func(err error) error {
 		if err != nil {
 			_ = json.NewEncoder(p.out).Encode(testGreeting{Error: oneLine(err)}) // standard error has it, too
 		}
 		return err
 	}
-	cmd.Args = func(cmd *cobra.Command, args []string) error { return refuse(noArguments(cmd, args)) }
-	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return refuse(flagError(cmd, err)) })
+	cmd.Args = func(cmd *cobra.Command, args []string) error { return reject(noArguments(cmd, args)) }
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return reject(flagError(cmd, err)) })
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := testConfig(cmd.Flags())
 		if err != nil {
-			return refuse(err)
+			return reject(err)
 		}
+		cfg, security, err := secureTestConfig(cfg, cmd.Flags())
+		if err != nil {
+			return reject(err)
+		}
+		defer security.Close()
 		cfg.Version = p.version
 		limitMemory()
 		ctx, stop := whileOpen(cmd.Context(), in)
 		defer stop()
 		log := newLogger(cfg, p.errOut)
-		// By themselves, clusters would warn of each broker that a test kills.
+		if !cmd.Flags().Changed("log-level") {
+			log = slog.New(quietHandler{log.Handler()})
+		}
 		clusters := &localcluster.Host{Address: hostOf(cfg), Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)}
 		b, err := broker.StartWith(ctx, cfg, log, broker.Options{Surroundings: broker.Surroundings{Clusters: clusters}})
 		if err != nil {
-			return refuse(err)
+			return reject(err)
 		}
-		if err := json.NewEncoder(p.out).Encode(greetingOf(cfg, b.Addrs()[0], b.HTTPAddr().String())); err != nil {
+		defer clusters.CloseAll() //nolint:errcheck // only to remove their CA certificates
+		greeting := greetingOf(cfg, b.Addrs()[0], b.HTTPAddr().String())
+		greeting.Security = security.ForClients(cfg)
+		if err := json.NewEncoder(p.out).Encode(greeting); err != nil {
 			return errors.Join(err, b.Stop())
 		}
 		select {
 		case <-ctx.Done():
 			if cfg.InMemory() {
-				return nil // nothing is to be saved, and an orderly stop would wait for clients
+				return nil // there is nothing to save, and an orderly stop would wait for clients
 			}
 		case <-b.Failed():
 		}
@@ -80,18 +100,21 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	return cmd
 }
 
-// testConfig returns the settings of a broker for tests. Its defaults take the place of the environment's variables,
-// so flags win over them.
+// testConfig returns the configuration of a test broker. Its defaults replace the environment variables, so flags
+// override them.
 func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 	var errs []error
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
+		if name == config.Environment("kafka-version") { // it lets CI run a suite against several releases
+			continue
+		}
 		if strings.HasPrefix(name, "KAFKA_") || strings.HasPrefix(name, "KBROKER_") || name == "CLUSTER_ID" {
 			errs = append(errs, os.Unsetenv(name))
 		}
 	}
 	for flag, value := range map[string]string{"listen": "127.0.0.1:0", "http": "127.0.0.1:0", "control": "on",
-		"data-dir": config.MemoryDataDir, "log-level": "error"} {
+		"data-dir": config.MemoryDataDir, "log-level": "warn"} {
 		errs = append(errs, os.Setenv(config.Environment(flag), value))
 	}
 	// Members learn of a reset with their next heartbeat, which these groups send every 5 seconds otherwise.
@@ -108,15 +131,55 @@ func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 	case err != nil:
 		return nil, err
 	case cfg.HTTP == "" || !cfg.Control || cfg.TLS().HTTP:
-		return nil, errors.New("tests steer this broker by plain HTTP (not allowed: --http off, --control off, --http-tls)")
+		return nil, errors.New("tests control this broker over plain HTTP. Remove --http off, --control off or --http-tls")
 	case cfg.Cluster != nil || len(cfg.Listeners) == 0:
-		return nil, errors.New("this broker can't be part of a cluster (allowed: POST /v1/clusters starts a whole one)")
+		return nil, errors.New("a test broker can't join a cluster. Start a whole cluster with POST /v1/clusters")
 	}
 	return cfg, nil
 }
 
+// secureTestConfig adds the certificate and the user that --security-protocol or --tls need.
+func secureTestConfig(cfg *config.Config, flags *pflag.FlagSet) (*config.Config, *localcluster.Security, error) {
+	protocol, _ := flags.GetString(securityFlag) // the flag exists
+	security, err := localcluster.NewSecurity(protocol, cfg)
+	if err != nil || len(security.Flags) == 0 {
+		return cfg, security, err
+	}
+	for flag, value := range security.Flags {
+		err = errors.Join(err, os.Setenv(config.Environment(flag), value))
+	}
+	for name, value := range security.Settings {
+		err = errors.Join(err, os.Setenv("KAFKA_"+strings.ToUpper(strings.ReplaceAll(name, ".", "_")), value))
+	}
+	if err == nil {
+		cfg, err = config.Load(flags)
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, security.Close())
+	}
+	return cfg, security, nil
+}
+
+// quietHandler drops all warnings except those about closed connections, which a client sees only as EOF. The others
+// would report what tests do on purpose, such as killing brokers.
+type quietHandler struct{ slog.Handler }
+
+func (h quietHandler) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level == slog.LevelWarn && r.Message != "closing connection" {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+func (h quietHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return quietHandler{h.Handler.WithAttrs(attrs)}
+}
+func (h quietHandler) WithGroup(name string) slog.Handler {
+	return quietHandler{h.Handler.WithGroup(name)}
+}
+
 // whileOpen returns a context that ends when in does. Ctrl-C goes to a terminal's whole process group. If in is a pipe,
-// it is left to the parent, whose tests still need the broker while they clean up, or stand in a debugger.
+// the signal is left to the parent, whose tests still need the broker while they clean up or pause in a debugger.
 func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.CancelFunc) {
 	if file, ok := in.(*os.File); ok {
 		if info, err := file.Stat(); err == nil && info.Mode()&os.ModeCharDevice == 0 {
@@ -131,7 +194,7 @@ func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.Canc
 	return ctx, stop
 }
 
-// greetingOf says where a broker that listens at these addresses is reached.
+// greetingOf returns where clients reach a broker that listens on these addresses.
 func greetingOf(cfg *config.Config, kafka, http string) testGreeting {
 	u := url.URL{Scheme: "http", Host: dialable(http)}
 	if user, password := cfg.FirstUser(); user != "" {
@@ -140,7 +203,7 @@ func greetingOf(cfg *config.Config, kafka, http string) testGreeting {
 	return testGreeting{Bootstrap: dialable(kafka), URL: u.String()}
 }
 
-// dialable replaces a host that stands for all interfaces.
+// dialable replaces a wildcard host with the loopback address.
 func dialable(address string) string {
 	if at, err := netip.ParseAddrPort(address); err == nil && at.Addr().IsUnspecified() {
 		return net.JoinHostPort("127.0.0.1", strconv.Itoa(int(at.Port())))

@@ -17,6 +17,9 @@ func (e *encryption) makeCertificate() error {
 	if e.own.CertFile != "" || !e.own.On && !(e.own.HTTP && !e.hasStore()) {
 		return nil
 	}
+	if e.cfg.InMemory() && !e.own.HTTP && e.cfg.Static.IsSet(tlskeys.KeystoreKey) { // no listener would use it
+		return nil
+	}
 	dir := e.cfg.DataDirs[0]
 	if e.cfg.InMemory() {
 		var err error
@@ -66,6 +69,9 @@ func (e *encryption) close() {
 		_ = os.RemoveAll(e.temp)
 	}
 }
+
+// CertificateNames returns the names and addresses that a certificate for a broker must have.
+func CertificateNames(cfg *config.Config) []string { return ownNames(cfg) }
 
 // ownNames returns the names and addresses at which clients may reach this broker.
 func ownNames(cfg *config.Config) []string {

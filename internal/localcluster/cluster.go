@@ -35,6 +35,7 @@ type Cluster struct {
 	filled   []control.NewTopic
 	schemas  []Schema
 	registry registryPort
+	security *Security
 }
 
 // member is one of the brokers, running or not.
@@ -67,11 +68,14 @@ func Start(ctx context.Context, spec Spec) (*Cluster, error) {
 	}
 	c := &Cluster{id: formation.NewClusterID(), clock: clock.New(), filled: spec.Filled, schemas: spec.Schemas}
 	c.control = control.New(control.Config{Brokers: c.steered, States: c, Operator: c, Logger: spec.logger(0, 1)})
+	var err error
+	if c.security, err = spec.secure(n); err != nil {
+		return nil, err
+	}
 	for id := 1; id <= n; id++ {
 		m := &member{cluster: c, id: id, spec: &spec}
-		var err error
 		if m.cfg, err = spec.config(id, n); err != nil {
-			return nil, err
+			return nil, errors.Join(err, c.security.Close())
 		}
 		m.doors = doors{network: &c.clients, private: spec.InProcess}
 		if !spec.Plain {
@@ -132,14 +136,18 @@ func (c *Cluster) Close() error {
 	for _, m := range c.members { // first all, so that nobody takes over what another one leads
 		m.forBrokers.close()
 	}
-	return c.each(c.members, func(m *member) error {
+	err := c.each(c.members, func(m *member) error {
 		m.turn.Lock()
 		defer m.turn.Unlock()
 		err := m.kill()
 		m.memory.Clear()
 		return err
 	})
+	return errors.Join(err, c.security.Close())
 }
+
+// Security returns how clients connect, or nil for PLAINTEXT.
+func (c *Cluster) Security() *control.Security { return c.security.ForClients(c.members[0].cfg) }
 
 // Control steers the brokers that run.
 func (c *Cluster) Control() *control.Control { return c.control }

@@ -84,7 +84,8 @@ func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.Clus
 	} else {
 		c.handler = c.cluster.handler()
 		c.info = control.ClusterInfo{ID: r.ID, Bootstrap: strings.Join(reachable(c.cluster.Addrs()), ","),
-			Control: "/v1/clusters/" + r.ID, Registry: "/v1/clusters/" + r.ID + "/registry", Brokers: c.cluster.Len()}
+			Control: "/v1/clusters/" + r.ID, Registry: "/v1/clusters/" + r.ID + "/registry", Brokers: c.cluster.Len(),
+			Security: c.cluster.Security()}
 	}
 	close(c.ready)
 	return c.info, c.err
@@ -96,6 +97,10 @@ func (c *Cluster) handler() http.Handler {
 	calls, registry := c.Control().Handler(), http.StripPrefix("/registry", http.HandlerFunc(c.serveRegistry))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/registry" || strings.HasPrefix(r.URL.Path, "/registry/") {
+			if s := c.Security(); s != nil && s.Username != "" { // the host has authenticated the caller as one of its own users
+				r = r.Clone(r.Context())
+				r.SetBasicAuth(s.Username, s.Password)
+			}
 			registry.ServeHTTP(w, r)
 			return
 		}
@@ -131,8 +136,11 @@ func (h *Host) enter(r *control.ClusterRequest) (c *hosted, first bool, err erro
 
 func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, error) {
 	spec := Spec{Brokers: r.Brokers, Settings: r.Config, Port: r.Port, Filled: r.Topics, Logger: h.Logger,
-		Flags: map[string][]string{
+		Security: r.Security, Flags: map[string][]string{
 			"listen": {net.JoinHostPort(cmp.Or(h.Address, "127.0.0.1"), "0")}, "log-level": {"warn"}}}
+	if r.KafkaVersion != "" {
+		spec.Flags["kafka-version"] = []string{r.KafkaVersion}
+	}
 	if h.Logger != nil {
 		spec.Logger = h.Logger.With("in", r.ID)
 	}

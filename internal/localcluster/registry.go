@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"sync"
 
 	"github.com/kbroker/kbroker/internal/broker"
@@ -100,7 +101,11 @@ func (c *Cluster) RegistryURL() (string, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var served sync.WaitGroup
 	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // if the port fails, clients say so
-	p.url, p.stop = "http://"+l.Addr().String(), func() { cancel(); served.Wait() }
+	u := url.URL{Scheme: "http", Host: l.Addr().String()}
+	if s := c.Security(); c.members[0].spec.Security != "" && s != nil && s.Username != "" {
+		u.User = url.UserPassword(s.Username, s.Password)
+	}
+	p.url, p.stop = u.String(), func() { cancel(); served.Wait() }
 	return p.url, nil
 }
 

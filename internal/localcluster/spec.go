@@ -35,6 +35,8 @@ type Spec struct {
 	// for all brokers.
 	Settings map[string]string
 	Flags    map[string][]string
+	// Security is the security.protocol for clients; see NewSecurity.
+	Security string
 	// Port is the port of broker 1, and the others have the next ones; 0: what the settings say, or free ones.
 	Port int
 	// InProcess: only clients that use Dial can connect. No port is used, and no goroutine waits for anything outside the
@@ -80,6 +82,29 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 		own["topic"] = append(own["topic"][:len(own["topic"]):len(own["topic"])], t.String())
 	}
 	return config.New(config.Given{Own: own, Kafka: s.Settings})
+}
+
+// secure adds TLS and SASL configuration to the spec of n brokers.
+func (s *Spec) secure(n int) (*Security, error) {
+	if s.Security == "" {
+		return new(Security), nil
+	}
+	cfg, err := s.config(1, n)
+	if err != nil {
+		return nil, err
+	}
+	security, err := NewSecurity(s.Security, cfg)
+	if err != nil {
+		return nil, err
+	}
+	flags, settings := map[string][]string{}, maps.Clone(security.Settings)
+	for name, value := range security.Flags {
+		flags[name] = []string{value}
+	}
+	maps.Copy(flags, s.Flags)
+	maps.Copy(settings, s.Settings)
+	s.Flags, s.Settings = flags, settings
+	return security, nil
 }
 
 // logger returns the logger of one of n brokers.

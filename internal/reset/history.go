@@ -89,7 +89,7 @@ type Past struct {
 	groups    []control.EndedGroup
 	absent    *absentMembers
 	// starts is nil until the reset is complete.
-	starts atomic.Pointer[startOffsets]
+	starts atomic.Pointer[logStarts]
 
 	mu sync.Mutex // guards the fields below
 	// topics has the topics that no longer exist, by name.
@@ -105,12 +105,8 @@ func (h *History) next(img *metadata.Image) *Past {
 	p := &Past{history: h, clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
 		topics: map[string]metadata.FormerTopic{}, producers: map[string]*formerProducer{}}
 	for t := range img.Topics() {
-		epoch := int32(0)
-		for _, partition := range t.Partitions {
-			epoch = max(epoch, partition.LeaderEpoch+1)
-		}
 		if len(p.topics) < maxFormerTopics {
-			p.topics[t.Name] = metadata.FormerTopic{ID: t.ID, LeaderEpoch: epoch}
+			p.topics[t.Name] = metadata.FormerTopic{ID: t.ID, LeaderEpoch: nextLeaderEpoch(t)}
 		}
 	}
 	p.absent = newAbsentMembers(p.groups)
@@ -122,6 +118,17 @@ func (h *History) next(img *metadata.Image) *Past {
 	}
 	_, p.hadGroups = p.topics[groupcoord.OffsetsTopic]
 	return p
+}
+
+// nextLeaderEpoch returns the first leader epoch that no partition of a topic has used. t may be nil.
+func nextLeaderEpoch(t *metadata.TopicInfo) (epoch int32) {
+	if t == nil {
+		return 0
+	}
+	for _, partition := range t.Partitions {
+		epoch = max(epoch, partition.LeaderEpoch+1)
+	}
+	return epoch
 }
 
 // ClusterID returns the ID that clients know, or "".

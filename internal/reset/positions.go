@@ -11,20 +11,26 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// staleFetchDelay slows down a member that must retry its fetch, which would otherwise spin.
-const staleFetchDelay = 50 * time.Millisecond
+// These delay a member that must retry its fetch, which would otherwise spin.
+const (
+	staleFetchDelay  = 50 * time.Millisecond
+	fencedFetchDelay = 5 * time.Millisecond
+)
 
-// startOffsets has the offset at which each partition began after a reset, unless that is 0. It is -1 for a partition
-// that began with records.
-type startOffsets map[storage.TopicPartition]int64
+// logStarts describes how the logs began after a reset.
+type logStarts struct {
+	// offsets has each partition's first offset, unless that is 0. It is -1 for a partition that began with records.
+	offsets map[storage.TopicPartition]int64
+	// continued has the topics in which positions from before the reset are still valid, with their first leader epoch.
+	continued map[string]int32
+}
 
-// startOffset returns the entry of a partition. It is -1 while the reset is in progress.
-func (p *Past) startOffset(topic string, partition int32) int64 {
-	starts := p.starts.Load()
-	if starts == nil {
+// offset returns the entry of a partition. It is -1 for a nil logStarts, while the reset is in progress.
+func (s *logStarts) offset(topic string, partition int32) int64 {
+	if s == nil {
 		return -1
 	}
-	return (*starts)[storage.TopicPartition{Topic: topic, Partition: partition}]
+	return s.offsets[storage.TopicPartition{Topic: topic, Partition: partition}]
 }
 
 // topicName returns the name of a topic that a request or response identifies by name or by ID.
@@ -45,15 +51,27 @@ func (rt *Returning) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	if conns := &rt.history.conns; !conns.isOld(conns.of(r.Conn)) {
 		return
 	}
-	// A consumer that hadn't read to the end skips what the reset removed. With OFFSET_OUT_OF_RANGE and
-	// auto.offset.reset=latest, it could also skip new records.
+	starts, img, fenced := rt.past.starts.Load(), rt.node.Image(), false
 	for _, t := range req.Topics {
 		name := rt.topicName(t.Topic, t.TopicID)
-		for i, p := range t.Partitions {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			// A consumer that hadn't read to the end skips what the reset removed. With OFFSET_OUT_OF_RANGE and
+			// auto.offset.reset=latest, it could also skip new records.
 			if p.FetchOffset >= 0 {
-				t.Partitions[i].FetchOffset = max(p.FetchOffset, rt.past.startOffset(name, p.Partition))
+				p.FetchOffset = max(p.FetchOffset, starts.offset(name, p.Partition))
+			}
+			// FENCED_LEADER_EPOCH would only cost a backoff and a metadata refresh.
+			if starts != nil && p.CurrentLeaderEpoch < starts.continued[name] {
+				p.CurrentLeaderEpoch = -1
+			}
+			if info := img.Partition(name, p.Partition); info != nil && p.CurrentLeaderEpoch >= 0 {
+				fenced = fenced || p.CurrentLeaderEpoch < info.LeaderEpoch
 			}
 		}
+	}
+	if fenced { // franz-go retries immediately until it has new metadata
+		r.OnAnswer(func(a *wire.Answer) { a.Delay(fencedFetchDelay) })
 	}
 	// This is decided on arrival: the fetch has the old position even if the member rejoins while it is parked.
 	if withheld := rt.history.removed.withholding(r.ClientID, time.Now()); len(withheld) > 0 {
@@ -126,7 +144,7 @@ func (rt *Returning) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchReq
 	}
 	start := func(offset *int64, code int16, topic string, partition int32) {
 		if *offset < 0 && code == 0 {
-			*offset = rt.past.startOffset(topic, partition)
+			*offset = rt.past.starts.Load().offset(topic, partition)
 		}
 	}
 	r.OnAnswer(func(a *wire.Answer) {

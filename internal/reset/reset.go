@@ -67,9 +67,15 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 			return err
 		}
 	}
+	continued := map[string]int32{}
 	for _, g := range ended.Groups {
 		if slices.Contains(kept, g.ID) {
 			past.absent.drop(&g.Group)
+			for _, m := range g.Members {
+				for topic := range m.Partitions {
+					continued[topic] = nextLeaderEpoch(ended.Image.Topic(topic))
+				}
+			}
 			continue
 		}
 		for _, m := range g.Members {
@@ -80,12 +86,13 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 		}
 	}
 	topics, err := c.shared().Control.ListTopics(ctx, control.TopicFilter{})
-	past.starts.Store(startOffsetsOf(topics))
+	past.starts.Store(&logStarts{startOffsetsOf(topics), continued})
 	return err
 }
 
-func startOffsetsOf(topics []control.Topic) *startOffsets {
-	starts := startOffsets{}
+// startOffsetsOf returns logStarts.offsets.
+func startOffsetsOf(topics []control.Topic) map[storage.TopicPartition]int64 {
+	starts := map[storage.TopicPartition]int64{}
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			tp := storage.TopicPartition{Topic: t.Name, Partition: p.Partition}
@@ -96,7 +103,7 @@ func startOffsetsOf(topics []control.Topic) *startOffsets {
 			}
 		}
 	}
-	return &starts
+	return starts
 }
 
 // endOffsets returns the highest log end offset of each partition in the old states.

@@ -1,0 +1,102 @@
+package localcluster
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/control"
+)
+
+// testUser is the SASL user of a broker that wasn't given one.
+const testUser = "test:test-secret"
+
+var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
+
+// Security is throwaway TLS and SASL configuration for the brokers of a test. Its private keys exist only in memory;
+// the only file is the CA certificate.
+type Security struct {
+	// Flags and Settings must be added to the brokers' configuration.
+	Flags    map[string]string
+	Settings map[string]string
+
+	dir, caPEM string
+}
+
+// NewSecurity creates what brokers with this configuration need for a security.protocol. "" means PLAINTEXT.
+func NewSecurity(protocol string, cfg *config.Config) (*Security, error) {
+	protocol = strings.ToUpper(protocol)
+	if protocol != "" && !slices.Contains(securityProtocols, protocol) {
+		return nil, fmt.Errorf("unknown security protocol %q. It must be one of %s", protocol,
+			strings.Join(securityProtocols, ", "))
+	}
+	s := &Security{Flags: map[string]string{}, Settings: map[string]string{}}
+	if strings.HasPrefix(protocol, "SASL") && len(cfg.Users()) == 0 {
+		s.Flags["user"] = testUser
+	}
+	if !strings.HasSuffix(protocol, "SSL") && !cfg.TLS().On {
+		return s, nil
+	}
+	s.Flags["tls"] = "true"
+	hasKey := cfg.TLS().CertFile != "" || cfg.Static.IsSet(tlskeys.KeystoreLocation) || cfg.Static.IsSet(tlskeys.KeystoreKey)
+	if hasKey || cfg.TLS().On && (!cfg.InMemory() || cfg.TLS().HTTP) { // the broker creates its own files
+		return s, nil
+	}
+	if err := s.createCertificate(broker.CertificateNames(cfg)); err != nil {
+		return nil, errors.Join(fmt.Errorf("failed to create a TLS certificate: %w", err), s.Close())
+	}
+	return s, nil
+}
+
+func (s *Security) createCertificate(names []string) (err error) {
+	if s.dir, err = os.MkdirTemp("", "kbroker-tls-"); err != nil {
+		return err
+	}
+	made, err := tlskeys.Make(s.dir, names, time.Now())
+	if err != nil {
+		return err
+	}
+	ca, errCA := os.ReadFile(made.Authority)
+	certificate, errCertificate := os.ReadFile(made.Certificate)
+	key, errKey := os.ReadFile(made.Key)
+	s.caPEM = string(ca)
+	s.Settings = map[string]string{"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": string(certificate),
+		tlskeys.KeystoreKey: string(key)}
+	return errors.Join(errCA, errCertificate, errKey, os.RemoveAll(s.dir), os.Mkdir(s.dir, 0o700),
+		os.WriteFile(made.Authority, ca, 0o600))
+}
+
+// ForClients returns how clients connect to the first listener of a broker, or nil for PLAINTEXT.
+func (s *Security) ForClients(cfg *config.Config) *control.Security {
+	protocol := cfg.Listeners[0].Protocol
+	if !protocol.TLS() && !protocol.SASL() {
+		return nil
+	}
+	c := &control.Security{Protocol: protocol.String()}
+	if user, password := cfg.FirstUser(); protocol.SASL() && user != "" {
+		c.Mechanism, c.Username, c.Password = "PLAIN", user, string(password)
+	}
+	if s.dir != "" {
+		c.CAFile, c.CA = tlskeys.AuthorityIn(s.dir), s.caPEM
+	} else if protocol.TLS() && !cfg.InMemory() {
+		file := tlskeys.AuthorityIn(cfg.DataDirs[0])
+		if ca, err := os.ReadFile(file); err == nil { // there is none with the user's own certificate
+			c.CAFile, c.CA = file, string(ca)
+		}
+	}
+	return c
+}
+
+// Close removes the CA certificate.
+func (s *Security) Close() error {
+	if s == nil || s.dir == "" {
+		return nil
+	}
+	return os.RemoveAll(s.dir)
+}

@@ -1,0 +1,37 @@
+package kbrokertest
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+
+	"github.com/kbroker/kbroker/internal/control"
+)
+
+// Security has what clients need to connect: the Protocol, the CA certificate as PEM text and as CAFile, and the SASL
+// Mechanism, Username and Password.
+type Security = control.Security
+
+// SecurityProtocol enables TLS, SASL or both: "SSL", "SASL_PLAINTEXT" or "SASL_SSL". The certificate and the user are
+// generated, and RegistryURL includes the credentials.
+//
+//	s := b.Security()
+//	kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.DialTLSConfig(b.TLSConfig()),
+//		kgo.SASL(plain.Auth{User: s.Username, Pass: s.Password}.AsMechanism()))
+func SecurityProtocol(protocol string) Option { return func(o *options) { o.security = protocol } }
+
+// Security returns how clients connect.
+func (c *Control) Security() Security {
+	if s := c.in.Security(); s != nil {
+		return *s
+	}
+	return Security{Protocol: "PLAINTEXT"}
+}
+
+// TLSConfig returns a client configuration that trusts the generated CA, or nil if there is none.
+func (c *Control) TLSConfig() *tls.Config {
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM([]byte(c.Security().CA)) {
+		return nil
+	}
+	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+}
