@@ -1,10 +1,10 @@
 // Package kbroker gives tests a Kafka-compatible broker, and needs nothing but the standard library.
 //
-// It starts the program kbroker, from KBROKER_BIN or PATH, or uses the broker whose HTTP port KBROKER_URL names. What
-// the broker refuses, and a wait that runs out, fail the test with the broker's text. A test that fails shows the
-// groups' lag, the last requests and the faults' hits.
+// It starts the kbroker binary, from KBROKER_BIN or PATH, or uses the broker whose HTTP port KBROKER_URL names. A
+// rejected call or a wait that times out fails the test with the broker's message. A failed test logs the broker's
+// Report.
 //
-// Package github.com/kbroker/kbroker/kbrokertest has the broker inside the test's process instead.
+// Package github.com/kbroker/kbroker/kbrokertest runs the broker in the test's process instead.
 package kbroker
 
 import (
@@ -19,30 +19,43 @@ import (
 	"time"
 )
 
-// Kafka is a broker or a cluster. Any goroutine may use it.
+// Kafka is a broker or a cluster. It is safe for concurrent use.
 type Kafka struct {
 	server    *server
-	root      string // the path below which its calls are
+	root      string // the path of its control API
 	bootstrap string
-	topics    []NewTopic    // those that it doesn't bring back by itself after a reset
+	topics    []NewTopic    // to create again after each reset
 	timeout   time.Duration // of waits; 0: the broker's default
 	stop      func()
+	options   options // that it was started with; its clusters inherit the security protocol and the Kafka version
+	security  Security
+	baselines *baselines
 }
 
-// Option says what a broker is like.
+// Option configures a broker.
 type Option func(*options)
 
-type options struct{ topics, flags []string }
+type options struct {
+	topics, flags          []string
+	security, kafkaVersion string
+}
 
-// Topics are there at the start and after each Clean, as "orders" or "orders:3".
+// Topics exist at the start and after each Clean, such as "orders" or "orders:3".
 func Topics(topics ...string) Option {
 	return func(o *options) { o.topics = append(o.topics, topics...) }
 }
 
-// Flags are those of the program, such as "--set=num.partitions=3". A broker that KBROKER_URL names stays as it is.
+// Flags are passed to kbroker, such as "--set=num.partitions=3". They don't affect a broker that KBROKER_URL names.
 func Flags(flags ...string) Option { return func(o *options) { o.flags = append(o.flags, flags...) } }
 
-// Start gives a test an empty broker, which ends with it.
+// SecurityProtocol enables TLS, SASL or both, with a generated certificate and user: "SSL", "SASL_PLAINTEXT" or
+// "SASL_SSL". See Kafka.Security.
+func SecurityProtocol(protocol string) Option { return func(o *options) { o.security = protocol } }
+
+// KafkaVersion makes the broker behave as a Kafka release, such as "3.6".
+func KafkaVersion(version string) Option { return func(o *options) { o.kafkaVersion = version } }
+
+// Start gives a test an empty broker, which stops when the test ends.
 func Start(t testing.TB, with ...Option) *Kafka {
 	t.Helper()
 	k, err := Open(with...)
@@ -68,10 +81,10 @@ func Main(m *testing.M, kafka **Kafka, with ...Option) {
 	m.Run() // the test binary exits with its result
 }
 
-// namedInUse says that a Kafka of this process stands for the broker that KBROKER_URL names.
+// namedInUse is set while a Kafka of this process represents the broker that KBROKER_URL names.
 var namedInUse atomic.Bool
 
-// Open starts a broker in memory and on free ports. It ends with Close, or with this process.
+// Open starts an in-memory broker on free ports. It stops with Close, or when this process exits.
 //
 // With KBROKER_URL, it returns that broker. While that is open, further calls get clusters in its process.
 func Open(with ...Option) (*Kafka, error) {
@@ -80,11 +93,17 @@ func Open(with ...Option) (*Kafka, error) {
 		option(&o)
 	}
 	if named := os.Getenv("KBROKER_URL"); named != "" {
-		return connect(named, o.topics)
+		return connect(named, o)
 	}
 	var flags []string
 	for _, topic := range o.topics {
 		flags = append(flags, "--topic="+topic)
+	}
+	if o.security != "" {
+		flags = append(flags, "--security-protocol="+o.security)
+	}
+	if o.kafkaVersion != "" {
+		flags = append(flags, "--kafka-version="+o.kafkaVersion)
 	}
 	hello, stop, err := startProgram(append(flags, o.flags...))
 	if err != nil {
@@ -95,15 +114,16 @@ func Open(with ...Option) (*Kafka, error) {
 		stop()
 		return nil, err
 	}
-	return &Kafka{server: s, root: "/v1", bootstrap: hello.Bootstrap, stop: stop}, nil
+	return &Kafka{server: s, root: "/v1", bootstrap: hello.Bootstrap, stop: stop, options: o, security: hello.Security,
+		baselines: new(baselines)}, nil
 }
 
-func connect(url string, topics []string) (*Kafka, error) {
+func connect(url string, o options) (*Kafka, error) {
 	s, err := newServer(url)
 	if err != nil {
 		return nil, err
 	}
-	made, err := newTopics(topics)
+	made, err := newTopics(o.topics)
 	if err != nil {
 		return nil, err
 	}
@@ -111,11 +131,11 @@ func connect(url string, topics []string) (*Kafka, error) {
 	if err != nil {
 		return nil, err
 	}
-	if namedInUse.Swap(true) {
-		return s.startCluster(1, made)
+	if o.security != "" || o.kafkaVersion != "" || namedInUse.Swap(true) { // a running broker can't change its options
+		return s.startCluster(1, made, o)
 	}
 	k := &Kafka{server: s, root: "/v1", bootstrap: cmp.Or(os.Getenv("KBROKER_BOOTSTRAP"), listening), topics: made,
-		stop: sync.OnceFunc(func() { namedInUse.Store(false) })}
+		baselines: new(baselines), stop: sync.OnceFunc(func() { namedInUse.Store(false) })}
 	if len(made) > 0 {
 		if err := s.call("POST", "/v1/topics", made, nil); err != nil {
 			k.Close()
@@ -125,14 +145,14 @@ func connect(url string, topics []string) (*Kafka, error) {
 	return k, nil
 }
 
-// newTopics reads NAME:PARTITIONS:REPLICAS:POLICY, as the flag --topic does.
+// newTopics parses NAME:PARTITIONS:REPLICAS:POLICY, as the flag --topic does.
 func newTopics(texts []string) (topics []NewTopic, err error) {
 	for _, text := range texts {
 		parts := strings.Split(text+":::", ":")
 		topic := NewTopic{Name: parts[0]}
 		for i, to := range []*int{&topic.Partitions, &topic.Replicas} {
 			if *to, err = strconv.Atoi("0" + parts[i+1]); err != nil {
-				return nil, fmt.Errorf("%q isn't NAME:PARTITIONS", text)
+				return nil, fmt.Errorf("invalid topic %q: it must be NAME or NAME:PARTITIONS", text)
 			}
 		}
 		if parts[3] != "" {
@@ -143,20 +163,26 @@ func newTopics(texts []string) (topics []NewTopic, err error) {
 	return topics, nil
 }
 
-// Close ends what Open has started.
+// Close stops what Open has started.
 func (k *Kafka) Close() { k.stop() }
 
-// Bootstrap is for bootstrap.servers.
+// Bootstrap returns the value for bootstrap.servers.
 func (k *Kafka) Bootstrap() string { return k.bootstrap }
 
-// Addrs is the same as a list.
+// Addrs returns the same as a list.
 func (k *Kafka) Addrs() []string { return strings.Split(k.bootstrap, ",") }
 
-// URL is that of the HTTP port.
+// URL returns the URL of the HTTP port.
 func (k *Kafka) URL() string { return k.server.url }
 
-// RegistryURL is that of the schema registry.
-func (k *Kafka) RegistryURL() string { return k.server.url + k.registryPath() }
+// RegistryURL returns the URL of the schema registry. With SecurityProtocol, it includes the credentials.
+func (k *Kafka) RegistryURL() string {
+	url := k.server.url + k.registryPath()
+	if k.options.security != "" && k.server.login != nil {
+		return strings.Replace(url, "//", "//"+k.server.login.String()+"@", 1)
+	}
+	return url
+}
 
 func (k *Kafka) registryPath() string {
 	if k.root == "/v1" {
@@ -165,43 +191,26 @@ func (k *Kafka) registryPath() string {
 	return k.root + "/registry"
 }
 
-// Within returns the same broker, whose waits last so long instead of 10 seconds.
+// Within returns the same broker with another timeout for waits than 10 seconds.
 func (k *Kafka) Within(timeout time.Duration) *Kafka {
 	view := *k
 	view.timeout = max(timeout, time.Nanosecond)
 	return &view
 }
 
-// Clean brings the broker back to how it started, and waits until the members of these groups have joined again. If
-// the test fails, it shows the broker's report.
-func (k *Kafka) Clean(t testing.TB, groups ...string) {
-	t.Helper()
-	k.reportOnFailure(t)
-	if len(k.topics) == 0 && len(groups) > 0 {
-		k.Call(t, "POST", "/reset", k.timed(object{"groups": groups}), nil)
-	} else {
-		k.Call(t, "POST", "/reset", object{}, nil)
-		k.CreateTopics(t, k.topics...)
-		for _, group := range groups {
-			k.Wait(t, Group(group).Stable())
-		}
-	}
-	k.ClearRequests(t)
-}
-
-// Cluster starts a cluster that shares nothing with k, and ends with the test.
+// Cluster starts a separate cluster with k's security protocol and Kafka version. It stops when the test ends.
 func (k *Kafka) Cluster(t testing.TB, brokers int, topics ...string) *Kafka {
 	t.Helper()
 	made, err := newTopics(topics)
 	check(t, err)
-	cluster, err := k.server.startCluster(brokers, made)
+	cluster, err := k.server.startCluster(brokers, made, k.options)
 	check(t, err)
 	t.Cleanup(cluster.Close)
 	cluster.reportOnFailure(t)
 	return cluster
 }
 
-// Report has the groups' lag, the last requests and the faults' hits.
+// Report describes topics, consumer lag, closed connections, faults and the last requests.
 func (k *Kafka) Report() string {
 	var report struct{ Text string }
 	if err := k.server.call("GET", k.root+"/report", nil, &report); err != nil {
@@ -219,8 +228,7 @@ func (k *Kafka) reportOnFailure(t testing.TB) {
 	})
 }
 
-// Call makes any call of the control API. The body is written as JSON, and the answer is read into result. Both may be
-// nil.
+// Call calls any route of the control API. It sends body as JSON and decodes the response into result. Both may be nil.
 func (k *Kafka) Call(t testing.TB, method, path string, body, result any) {
 	t.Helper()
 	check(t, k.server.call(method, k.root+path, body, result))

@@ -11,13 +11,16 @@ import (
 	"time"
 )
 
-// stopTime is how long the program may take to end before it is killed.
-const stopTime = 10 * time.Second
+// stopTimeout is how long kbroker may take to exit before it is killed.
+const stopTimeout = 10 * time.Second
 
-// greeting is the line that the program prints.
-type greeting struct{ Bootstrap, URL, Error string }
+// greeting is the line that kbroker prints when it is ready.
+type greeting struct {
+	Bootstrap, URL, Error string
+	Security              Security
+}
 
-// startProgram starts the program kbroker. It ends when its standard input closes, so also when this process dies.
+// startProgram starts kbroker. It exits when its standard input closes, which includes the death of this process.
 func startProgram(flags []string) (hello greeting, stop func(), err error) {
 	path := cmp.Or(os.Getenv("KBROKER_BIN"), "kbroker")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -35,17 +38,17 @@ func startProgram(flags []string) (hello greeting, stop func(), err error) {
 	if err != nil {
 		return hello, nil, err
 	}
-	cmd.Stderr, cmd.Cancel, cmd.WaitDelay = os.Stderr, in.Close, stopTime
+	cmd.Stderr, cmd.Cancel, cmd.WaitDelay = os.Stderr, in.Close, stopTimeout
 	if err := cmd.Start(); err != nil {
-		return hello, nil, fmt.Errorf("%w (allowed: go install github.com/kbroker/kbroker/cmd/kbroker@latest, "+
-			"or set KBROKER_BIN or KBROKER_URL)", err)
+		return hello, nil, fmt.Errorf("%w. Run go install ./cmd/kbroker in a clone of kbroker, or set KBROKER_BIN or "+
+			"KBROKER_URL", err)
 	}
 	stop = sync.OnceFunc(func() {
 		cancel()
 		_ = cmd.Wait() // it has written to standard error what went wrong
 	})
 	if json.NewDecoder(out).Decode(&hello) != nil {
-		hello.Error = "it doesn't know the command for-tests"
+		hello.Error = "it has no for-tests command"
 	}
 	if hello.Error != "" {
 		stop()

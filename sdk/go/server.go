@@ -11,15 +11,16 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 	"sync"
 	"time"
 )
 
 const (
-	connectTime = 10 * time.Second
-	// answerTime is how long an answer may take. The broker ends each wait itself, after an hour at the latest.
-	answerTime = 61 * time.Minute
+	connectTimeout = 10 * time.Second
+	// responseTimeout is how long a response may take. The broker itself times out each wait, after at most an hour.
+	responseTimeout = 61 * time.Minute
 )
 
 // server is a broker's HTTP port.
@@ -35,16 +36,16 @@ func newServer(given string) (*server, error) {
 	}
 	u, err := url.Parse(given)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errors.New("a broker's URL is that of its HTTP port, such as http://localhost:9644")
+		return nil, errors.New("the broker's URL must be that of its HTTP port, such as http://localhost:9644")
 	}
 	// No proxy, which couldn't reach this machine's ports, and no idle connections, which tests would count as leaks.
-	transport := &http.Transport{DialContext: (&net.Dialer{Timeout: connectTime}).DialContext, DisableKeepAlives: true,
-		ResponseHeaderTimeout: answerTime}
+	transport := &http.Transport{DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, DisableKeepAlives: true,
+		ResponseHeaderTimeout: responseTimeout}
 	return &server{url: u.Scheme + "://" + u.Host + strings.TrimSuffix(strings.TrimRight(u.EscapedPath(), "/"), "/v1"),
 		host: u.Hostname(), login: u.User, client: &http.Client{Transport: transport}}, nil
 }
 
-// open sends a request. The connection lasts until the answer's body is closed.
+// open sends a request. The connection lasts until the response body is closed.
 func (s *server) open(method, path string, body any) (status int, answer io.ReadCloser, err error) {
 	var content []byte
 	if body != nil {
@@ -75,7 +76,7 @@ func (s *server) call(method, path string, body, result any) error {
 	}
 	defer answer.Close()
 	content, err := io.ReadAll(answer)
-	var refusal struct {
+	var rejection struct {
 		Error, Message string
 		Allowed        []string
 	}
@@ -87,15 +88,15 @@ func (s *server) call(method, path string, body, result any) error {
 			return nil
 		}
 		return json.Unmarshal(content, result)
-	case json.Unmarshal(content, &refusal) != nil || refusal.Error+refusal.Message == "":
+	case json.Unmarshal(content, &rejection) != nil || rejection.Error+rejection.Message == "":
 		return fmt.Errorf("%s %s%s: %d %.300s", method, s.url, path, status, bytes.TrimSpace(content))
-	case len(refusal.Allowed) > 0:
-		return fmt.Errorf("%s (allowed: %s)", refusal.Error, strings.Join(refusal.Allowed, ", "))
+	case len(rejection.Allowed) > 0:
+		return fmt.Errorf("%s (allowed: %s)", rejection.Error, strings.Join(rejection.Allowed, ", "))
 	}
-	return errors.New(cmp.Or(refusal.Error, refusal.Message))
+	return errors.New(cmp.Or(rejection.Error, rejection.Message))
 }
 
-// bootstrap says where the brokers listen. One that listens on all interfaces is at the URL's host.
+// bootstrap returns the brokers' addresses. A wildcard address is replaced with the URL's host.
 func (s *server) bootstrap(root string) (string, error) {
 	var brokers []struct{ Addresses []string }
 	if err := s.call("GET", root+"/brokers", nil, &brokers); err != nil {
@@ -115,23 +116,29 @@ func (s *server) bootstrap(root string) (string, error) {
 	return strings.Join(all, ","), nil
 }
 
-func (s *server) startCluster(brokers int, topics []NewTopic) (*Kafka, error) {
+func (s *server) startCluster(brokers int, topics []NewTopic, o options) (*Kafka, error) {
 	request := struct {
-		Brokers int        `json:"brokers"`
-		Topics  []NewTopic `json:"topics,omitempty"`
-	}{brokers, topics}
-	var made struct{ Control string }
-	if err := s.call("POST", "/v1/clusters", request, &made); err != nil {
+		Brokers      int        `json:"brokers"`
+		Topics       []NewTopic `json:"topics,omitempty"`
+		Security     string     `json:"security,omitempty"`
+		KafkaVersion string     `json:"kafkaVersion,omitempty"`
+	}{brokers, topics, o.security, cmp.Or(o.kafkaVersion, os.Getenv("KBROKER_KAFKA_VERSION"))}
+	var created struct {
+		Control  string
+		Security Security
+	}
+	if err := s.call("POST", "/v1/clusters", request, &created); err != nil {
 		return nil, err
 	}
-	_, hold, err := s.open("GET", made.Control+"/hold", nil) // the cluster ends with this connection at the latest
+	_, hold, err := s.open("GET", created.Control+"/hold", nil) // the cluster stops when this connection closes
 	if err != nil {
 		return nil, err
 	}
-	k := &Kafka{server: s, root: made.Control, stop: sync.OnceFunc(func() {
-		_ = s.call("DELETE", made.Control, nil, nil) // otherwise the end of the connection does it
+	k := &Kafka{server: s, root: created.Control, options: o, security: created.Security, baselines: new(baselines)}
+	k.stop = sync.OnceFunc(func() {
+		_ = s.call("DELETE", created.Control, nil, nil) // otherwise the end of the connection does it
 		hold.Close()
-	})}
+	})
 	if k.bootstrap, err = s.bootstrap(k.root); err != nil {
 		k.Close()
 		return nil, err

@@ -1,6 +1,6 @@
-"""Puts the program kbroker into the wheel.
+"""Puts the kbroker binary into the wheel.
 
-sdk/build.sh lays it into bin/ and names the wheel's platform. In a clone, Go builds it for this machine.
+sdk/build.sh copies it to bin/ and sets the wheel's platform. In a clone, Go builds it for this machine.
 """
 
 import os
@@ -18,21 +18,21 @@ class ProgramHook(BuildHookInterface):  # type: ignore[type-arg]  # they differ 
     scratch: str | None = None
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        folder = Path(self.root, "bin")
-        if not folder.is_dir():
+        directory = Path(self.root, "bin")
+        if not directory.is_dir():
             self.scratch = tempfile.mkdtemp()
-            folder = Path(self.scratch)
-            self.build_program(folder)
+            directory = Path(self.scratch)
+            self.build_program(directory)
         own = sysconfig.get_platform().replace("-", "_").replace(".", "_")
         build_data["tag"] = "py3-none-" + os.environ.get("KBROKER_WHEEL_PLATFORM", own)
         build_data["pure_python"] = False
-        build_data["force_include"][str(folder)] = "kbroker/bin"
+        build_data["force_include"][str(directory)] = "kbroker/bin"
 
-    def build_program(self, folder: Path) -> None:
+    def build_program(self, directory: Path) -> None:
         clone = Path(self.root).parent.parent
         if not (clone / "cmd" / "kbroker").is_dir() or not shutil.which("go"):
             raise RuntimeError("installing kbroker from source needs Go and the whole repository; its wheels don't")
-        command = ["go", "build", "-trimpath", "-ldflags=-s -w", "-o", f"{folder}{os.sep}", "./cmd/kbroker"]
+        command = ["go", "build", "-trimpath", "-ldflags=-s -w", "-o", f"{directory}{os.sep}", "./cmd/kbroker"]
         subprocess.run(command, cwd=clone, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:

@@ -1,6 +1,6 @@
-// Values as the control API has them.
+// Values in the format of the control API.
 import { isUint8Array } from "node:util/types";
-import { refusal } from "./server";
+import { rejection } from "./server";
 import type { Data, KafkaRecord, NewRecord } from "./types";
 
 type Bytes = string | { base64: string } | null;
@@ -17,7 +17,7 @@ export interface RecordJson {
 
 const durations = new Set(["advance", "delay", "jitter", "throttle", "timeout"]);
 
-/** Leaves out what is undefined, and gives durations their unit. */
+/** Omits undefined values, and adds the unit to durations. */
 export function fields(named: object): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(named)
@@ -26,10 +26,10 @@ export function fields(named: object): Record<string, unknown> {
   );
 }
 
-/** Reads NAME:PARTITIONS:REPLICAS:POLICY, as the flag --topic does. */
+/** Parses NAME:PARTITIONS:REPLICAS:POLICY, as the flag --topic does. */
 export function topicJson(text: string): object {
   const [name, partitions, replicas, policy] = text.split(":");
-  if (!/^\d*$/.test(`${partitions ?? ""}${replicas ?? ""}`)) throw new Error(`${text} isn't NAME:PARTITIONS`);
+  if (!/^\d*$/.test(`${partitions ?? ""}${replicas ?? ""}`)) throw new Error(`invalid topic ${text}: it must be NAME or NAME:PARTITIONS`);
   const config = policy ? { "cleanup.policy": policy } : {};
   return { name, partitions: Number(partitions ?? 0), replicas: Number(replicas ?? 0), config };
 }
@@ -61,7 +61,7 @@ export function recordOf(given: RecordJson): KafkaRecord {
     text,
     headers: (given.headers ?? []).map((header) => ({ key: header.key, value: bufferOf(header.value) })),
     json<T>(): T {
-      if (given.decodedValue?.error) throw refusal(given.decodedValue.error);
+      if (given.decodedValue?.error) throw rejection(given.decodedValue.error);
       return given.decodedValue ? (given.decodedValue.json as T) : JSON.parse(text ?? "null");
     },
   };

@@ -5,81 +5,119 @@ import type { Server } from "./server";
 import type * as t from "./types";
 
 /** @internal A broker or cluster that is ready. */
-export interface Place {
+export interface Endpoint {
   server: Server;
-  /** The path below which its calls are. */
+  /** The path of its control API. */
   root: string;
   bootstrap: string;
-  /** Topics that it doesn't bring back by itself after a reset. */
+  security?: t.Security;
+  /** What it was started with, and its clusters inherit. */
+  options: t.BrokerOptions;
+  /** Topics to create again after each reset. */
   topics: object[];
-  /** Reports of the clusters that it has started and that have ended, since the last reset. */
-  reports: string[];
+  /** Whether it was started for these tests and has never been reset, so that all its data is their setup. */
+  pristine: boolean;
   stop(): Promise<unknown>;
 }
 
-/** How many reports of ended clusters are kept for a failed test. */
+/** How many reports of stopped clusters are kept for a failed test. */
 const maxReports = 5;
 
-/** The most records that the broker returns at once. */
+/** The most records that the broker returns in one response. */
 const maxRecords = 10_000;
 
 const part = encodeURIComponent;
 
-/** @internal Where the brokers listen. One that listens on all interfaces is at the URL's host. */
+/** @internal The brokers' addresses. A wildcard address is replaced with the URL's host. */
 export async function bootstrapOf(server: Server, root: string): Promise<string> {
   const brokers = await server.call<{ addresses: string[] }[]>("GET", `${root}/brokers`);
   return brokers.map((broker) => broker.addresses[0]?.replace(/^(0\.0\.0\.0|\[::\]|):/, `${server.host}:`)).join(",");
 }
 
 /** @internal */
-export async function startCluster(server: Server, { brokers, topics = [], config }: t.ClusterOptions): Promise<Place> {
-  const request = { brokers, config, topics: topics.map(topicJson) };
-  const { control: root } = await server.call<{ control: string }>("POST", "/v1/clusters", request);
-  const hold = await server.open("GET", `${root}/hold`); // the cluster ends with this connection at the latest
+export async function startCluster(server: Server, given: t.ClusterOptions): Promise<Endpoint> {
+  const { brokers, topics = [], config } = given;
+  const options = { security: given.security, kafkaVersion: given.kafkaVersion ?? process.env.KBROKER_KAFKA_VERSION };
+  const request = { brokers, config, topics: topics.map(topicJson), ...options };
+  const created = await server.call<{ control: string; security?: t.Security }>("POST", "/v1/clusters", request);
+  const { control: root, security } = created;
+  const hold = await server.open("GET", `${root}/hold`); // the cluster stops when this connection closes
   hold.on("error", () => {}).socket.unref().setTimeout(0);
   const stop = (): Promise<unknown> => server.call("DELETE", root).finally(() => hold.destroy());
-  return { server, root, bootstrap: await bootstrapOf(server, root), topics: [], reports: [], stop };
+  const bootstrap = await bootstrapOf(server, root);
+  return { server, root, bootstrap, security, options, topics: [], pristine: true, stop };
 }
 
-/** A broker or a cluster. What it refuses, and a wait that runs out, reject with an AssertionError and its text. */
+/** A broker or a cluster. A rejected call or a wait that times out throws an AssertionError with its message. */
 export class Kafka implements AsyncDisposable {
-  readonly #ready: Promise<Place>;
-  #known: Place | undefined;
+  readonly #ready: Promise<Endpoint>;
+  readonly #baselines: { name: string; removed: boolean }[] = [];
+  /** Reports of the clusters that it has started and that have stopped, since the last reset. */
+  readonly #reports: string[] = [];
+  #known: Endpoint | undefined;
   #stopped: Promise<unknown> | undefined;
 
   /** @internal */
-  constructor(ready: Promise<Place>, known?: Place) {
+  constructor(ready: Promise<Endpoint>, known?: Endpoint) {
     this.#ready = ready;
     this.#known = known;
-    ready.then((place) => (this.#known = place)).catch(() => {}); // each call reports it
+    ready.then((endpoint) => (this.#known = endpoint)).catch(() => {}); // each call reports it
   }
 
-  get #place(): Place {
+  get #endpoint(): Endpoint {
     if (!this.#known) throw new Error("the broker isn't ready yet: await startKbroker(), or its result");
     return this.#known;
   }
 
   /** For `bootstrap.servers`. */
   get bootstrap(): string {
-    return this.#place.bootstrap;
+    return this.#endpoint.bootstrap;
   }
 
-  /** The same as a list, as KafkaJS wants it. */
+  /** The same as a list, as KafkaJS takes it. */
   get brokers(): string[] {
     return this.bootstrap.split(",");
   }
 
-  /** The HTTP port. */
+  /** The URL of the HTTP port. */
   get url(): string {
-    return this.#place.server.url;
+    return this.#endpoint.server.url;
   }
 
-  /** The schema registry. */
+  /** The URL of the schema registry. With the option `security`, it includes the credentials. */
   get registryUrl(): string {
-    return this.url + registryPath(this.#place);
+    const { server, options } = this.#endpoint;
+    return (options.security ? server.urlWithCredentials : server.url) + registryPath(this.#endpoint);
   }
 
-  /** Makes any call of the control API: `kafka.call("POST", "/topics/orders/compact")`. */
+  /** The security protocol, the CA certificate and the SASL credentials. */
+  get security(): t.Security {
+    return this.#endpoint.security ?? { protocol: "PLAINTEXT" };
+  }
+
+  /** Connection settings for KafkaJS and NestJS, with TLS and SASL: `new Kafka(kafka.clientConfig)`. */
+  get clientConfig(): t.KafkaJsConfig {
+    const { ca, username, password = "" } = this.security;
+    const config: t.KafkaJsConfig = { brokers: this.brokers };
+    if (ca) config.ssl = { ca: [ca] };
+    if (username) config.sasl = { mechanism: "plain", username, password };
+    return config;
+  }
+
+  /** The same for clients that are built on librdkafka, such as @confluentinc/kafka-javascript. */
+  get librdkafkaConfig(): Record<string, string> {
+    const { protocol, ca, mechanism, username, password } = this.security;
+    return fields({
+      "bootstrap.servers": this.bootstrap,
+      "security.protocol": protocol.toLowerCase(),
+      "ssl.ca.pem": ca,
+      "sasl.mechanisms": mechanism,
+      "sasl.username": username,
+      "sasl.password": password,
+    }) as Record<string, string>;
+  }
+
+  /** Calls any route of the control API: `kafka.call("POST", "/topics/orders/compact")`. */
   async call<T = unknown>(method: string, path: string, body?: unknown): Promise<T> {
     const { server, root } = await this.#ready;
     return await server.call<T>(method, root + path, body);
@@ -89,68 +127,90 @@ export class Kafka implements AsyncDisposable {
     return await this.call<T>("GET", `${path}?${new URLSearchParams(fields(query) as Record<string, string>)}`);
   }
 
-  /** A hook for `beforeEach`: it calls `reset`, and adds the broker's report to a test that fails. */
+  /**
+   * Returns a hook for `beforeEach`. It calls `reset`, and adds the broker's report to a test that fails. What the file
+   * has set up before its first test becomes the baseline.
+   */
   clean(...groups: string[]): () => Promise<void> {
     const report = (): Promise<string> => this.report();
-    const reset = (): Promise<void> => this.reset({ groups });
-    // It declares no parameter: Jest would take that for a callback, and Vitest for a wish for fixtures.
+    const reset = async (): Promise<void> => {
+      const isFirst = (await this.#ready).pristine;
+      if (isFirst && this.#baselines.length === 0) await this.baseline();
+      await this.#reset(isFirst && groups.length === 0 ? "data" : "consumers", groups);
+    };
+    // It declares no parameter: Jest would take that for a callback, and Vitest for a request for fixtures.
     return function () {
       reportOnFailure(arguments[0], report);
       return reset();
     };
   }
 
-  /** Brings the broker back to how it started, and waits until the members of `groups` have joined again. */
+  /**
+   * Resets the broker to its initial state, or to the latest `baseline`. Running consumers get each new record once.
+   * Those of `groups` rejoin, which this waits for.
+   */
   async reset({ groups = [], timeout }: { groups?: string[] } & t.Timeout = {}): Promise<void> {
-    const { topics, reports } = await this.#ready;
-    reports.length = 0;
-    if (topics.length === 0) {
-      await this.call("POST", "/reset", groups.length > 0 ? fields({ groups, timeout }) : {});
-    } else {
-      await this.call("POST", "/reset", {});
-      await this.call("POST", "/topics", topics);
-      if (groups.length > 0) await this.wait({ all: groups.map((group) => ({ group, state: "Stable" })), timeout });
-    }
+    await this.#reset("consumers", groups, timeout);
+  }
+
+  async #reset(keep: "consumers" | "data", groups: string[], timeout?: t.Duration): Promise<void> {
+    const endpoint = await this.#ready;
+    endpoint.pristine = false;
+    this.#reports.length = 0;
+    const snapshot = this.#baselines.at(-1)?.name;
+    await this.call("POST", "/reset", fields({ keep: [keep], snapshot, topics: endpoint.topics, groups, timeout }));
     await this.clearRequests();
   }
 
-  /** Makes a topic, unless it exists. */
+  /** Makes resets return to the current data, until the result is removed or disposed of. */
+  async baseline(): Promise<t.Baseline> {
+    const baseline = { name: `baseline-${this.#baselines.length}`, removed: false };
+    await this.call("PUT", `/snapshots/${baseline.name}`);
+    this.#baselines.push(baseline);
+    const remove = async (): Promise<void> => {
+      baseline.removed = true;
+      while (this.#baselines.at(-1)?.removed) await this.call("DELETE", `/snapshots/${this.#baselines.pop()?.name}`);
+    };
+    return { remove, [Symbol.asyncDispose]: remove };
+  }
+
+  /** Creates a topic, unless it exists. */
   async createTopic(name: string, options: t.TopicOptions = {}): Promise<void> {
     await this.call("POST", "/topics", { name, ...options });
   }
 
-  /** Writes a record for each value. */
+  /** Produces a record for each value. */
   async produce(topic: string, ...values: t.Data[]): Promise<void> {
     await this.produceRecords(topic, values.map((value) => ({ value })));
   }
 
-  /** Writes records with keys, headers, partitions or schemas. */
+  /** Produces records with keys, headers, partitions or schemas. */
   async produceRecords(topic: string, records: t.NewRecord[]): Promise<void> {
     if (records.length > 0) await this.call("POST", `/topics/${part(topic)}/records`, records.map(newRecordJson));
   }
 
-  /** Waits until there are `count` committed records, and returns all that there are, up to 10,000. */
+  /** Waits until there are `count` committed records, and returns all of them, up to 10,000. */
   async records(topic: string, count = 0, filter: t.RecordFilter = {}): Promise<t.KafkaRecord[]> {
     const query = { count, limit: maxRecords, ...filter };
     return (await this.#get<RecordJson[]>(`/topics/${part(topic)}/records`, query)).map(recordOf);
   }
 
-  /** Waits until all of it holds at the same time: `kafka.wait({ group: "billing", state: "Stable", members: 2 })`. */
+  /** Waits until all conditions hold together: `kafka.wait({ group: "billing", state: "Stable", members: 2 })`. */
   async wait(condition: t.Condition & t.Timeout & { all?: t.Condition[] }): Promise<void> {
     await this.call("POST", "/wait", fields(condition));
   }
 
-  /** Waits until a group has committed all that there is to read. */
+  /** Waits until a group has committed all available records. */
   async caughtUp(group: string, options: { topic?: string } & t.Timeout = {}): Promise<void> {
     await this.wait({ group, lag: 0, ...options });
   }
 
-  /** Shows a group: its members, what they have, and how far they are. */
+  /** Describes a group: its members, their assignments, and its offsets and lag. */
   async group(group: string): Promise<t.Group> {
     return await this.call<t.Group>("GET", `/groups/${part(group)}`);
   }
 
-  /** Removes a member, by its id or client id, or all members, as if their sessions had timed out. */
+  /** Removes a member, by member ID or client ID, or all members, as if their sessions had timed out. */
   async evict(group: string, member?: string): Promise<void> {
     await this.call("POST", `/groups/${part(group)}/evict`, { member });
   }
@@ -171,17 +231,17 @@ export class Kafka implements AsyncDisposable {
     return { hits, wait, remove, [Symbol.asyncDispose]: remove };
   }
 
-  /** Counts the requests since the last reset or `clearRequests`, once there are `atLeast` so many. */
+  /** Counts the requests since the last reset or `clearRequests`, waiting until there are `atLeast`. */
   async countRequests(which: t.Requests & t.Timeout & { atLeast?: number } = {}): Promise<number> {
     return (await this.#get<{ count: number }>("/requests/count", which)).count;
   }
 
-  /** Begins to count requests anew. */
+  /** Clears the request log, so that counts start at 0. */
   async clearRequests(): Promise<void> {
     await this.call("DELETE", "/requests");
   }
 
-  /** Moves the broker's clock forward. What became due on the way has happened when this resolves. */
+  /** Moves the broker's clock forward. Everything that became due has happened when this resolves. */
   async advance(by: t.Duration): Promise<t.Due> {
     return (await this.call<{ due: t.Due }>("POST", "/clock", fields({ advance: by }))).due;
   }
@@ -195,33 +255,34 @@ export class Kafka implements AsyncDisposable {
     return { advance: (by) => this.advance(by), reset, [Symbol.asyncDispose]: reset };
   }
 
-  /** Registers a schema, and returns its id. */
+  /** Registers a schema, and returns its ID. */
   async registerSchema(
     subject: string,
     schema: string | object,
     schemaType: "AVRO" | "PROTOBUF" | "JSON" = "AVRO",
   ): Promise<number> {
-    const place = await this.#ready;
+    const endpoint = await this.#ready;
     const body = { schemaType, schema: typeof schema === "string" ? schema : JSON.stringify(schema) };
-    const path = `${registryPath(place)}/subjects/${part(subject)}/versions`;
-    return (await place.server.call<{ id: number }>("POST", path, body)).id;
+    const path = `${registryPath(endpoint)}/subjects/${part(subject)}/versions`;
+    return (await endpoint.server.call<{ id: number }>("POST", path, body)).id;
   }
 
-  /** Starts a cluster that shares nothing with this one. */
+  /** Starts a separate cluster. `security` and `kafkaVersion` default to this one's. */
   async cluster(options: t.ClusterOptions = {}): Promise<Kafka> {
-    const { server, reports } = await this.#ready;
-    const place = await startCluster(server, options);
+    const { server, options: inherited } = await this.#ready;
+    const reports = this.#reports;
+    const endpoint = await startCluster(server, { ...inherited, ...options });
     const stop = async (): Promise<void> => {
       // Whether the test has failed is known only when the cluster is gone.
-      reports.push(`cluster at ${place.bootstrap}:\n${await cluster.report()}`);
+      reports.push(`cluster at ${endpoint.bootstrap}:\n${await cluster.report()}`);
       if (reports.length > maxReports) reports.shift();
-      await place.stop();
+      await endpoint.stop();
     };
-    const cluster = new Kafka(Promise.resolve({ ...place, stop }), place);
+    const cluster = new Kafka(Promise.resolve({ ...endpoint, stop }), endpoint);
     return cluster;
   }
 
-  /** The id of the broker that leads a partition. */
+  /** The ID of the broker that leads a partition. */
   async leader(topic: string, partition = 0): Promise<number> {
     const { partitions } = await this.call<{ partitions: { leader: number }[] }>("GET", `/topics/${part(topic)}`);
     const found = partitions[partition];
@@ -229,23 +290,23 @@ export class Kafka implements AsyncDisposable {
     return found.leader;
   }
 
-  /** Does something to a broker, as a crash, an operator or a network would. */
+  /** Crashes, stops, pauses or disconnects a broker, or undoes that. */
   async broker(id: number, action: t.BrokerAction): Promise<void> {
     await this.call("POST", `/brokers/${id}/${action}`);
   }
 
-  /** The groups' lag, the last requests and the faults' hits, for a test that has failed. */
+  /** Topics, consumer lag, closed connections, faults and the last requests, for a failed test. */
   async report(): Promise<string> {
     try {
-      return [(await this.call<{ text: string }>("GET", "/report")).text, ...this.#place.reports].join("\n");
+      return [(await this.call<{ text: string }>("GET", "/report")).text, ...this.#reports].join("\n");
     } catch (error) {
       return `no report: ${String(error)}`; // the test's own failure matters more
     }
   }
 
-  /** Ends what `startKbroker` or `cluster` has started. The end of this process does that, too. */
+  /** Stops what `startKbroker` or `cluster` has started. It also stops when this process exits. */
   async stop(): Promise<void> {
-    this.#stopped ??= this.#ready.then((place) => place.stop());
+    this.#stopped ??= this.#ready.then((endpoint) => endpoint.stop());
     await this.#stopped;
   }
 
@@ -254,6 +315,6 @@ export class Kafka implements AsyncDisposable {
   }
 }
 
-function registryPath({ root }: Place): string {
+function registryPath({ root }: Endpoint): string {
   return `${root === "/v1" ? "" : root}/registry`;
 }

@@ -1,4 +1,4 @@
-// Builds the program for a package that is installed from a clone or a git URL. Released packages depend on one
+// Builds the binary for a package that is installed from a clone or a git URL. Released packages depend on one
 // package for each platform instead.
 import { execFileSync } from "node:child_process";
 import { join, sep } from "node:path";

@@ -1,30 +1,35 @@
-// The program kbroker as a child process. It ends when its standard input closes, so also when this process dies.
+// kbroker as a child process. It exits when its standard input closes, which includes the death of this process.
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import type { Security } from "./types";
 
 export interface Program {
   bootstrap: string;
   url: string;
+  security?: Security;
   stop(): Promise<void>;
 }
 
-function find(): string {
-  if (process.env.KBROKER_BIN) return process.env.KBROKER_BIN;
-  const file = process.platform === "win32" ? "kbroker.exe" : "kbroker";
+const file = process.platform === "win32" ? "kbroker.exe" : "kbroker";
+
+export const platformPackage = `@kbroker/${process.platform}-${process.arch}`;
+
+/** The binary that was installed with this package. */
+export function packedBinary(): string | undefined {
   const built = join(__dirname, "..", "bin", file);
   if (existsSync(built)) return built;
   try {
-    return join(require.resolve(`@kbroker/${process.platform}-${process.arch}/package.json`), "..", "bin", file);
+    return join(require.resolve(`${platformPackage}/package.json`), "..", "bin", file);
   } catch {
-    return file; // in PATH
+    return undefined;
   }
 }
 
 export async function startProgram(flags: string[]): Promise<Program> {
-  const path = find();
+  const path = process.env.KBROKER_BIN || packedBinary() || file;
   const child = spawn(path, ["for-tests", ...flags], { stdio: ["pipe", "pipe", "inherit"], windowsHide: true });
   const ended = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   const stop = (): Promise<void> => {
@@ -36,19 +41,19 @@ export async function startProgram(flags: string[]): Promise<Program> {
     createInterface(child.stdout).once("line", resolve);
     child.once("close", () => resolve(""));
     child.once("error", (cause) => {
-      const mend = `install the optional package @kbroker/${process.platform}-${process.arch}, or set KBROKER_BIN`;
-      reject(new Error(`${path} can't be run (${cause.message}): ${mend}`, { cause }));
+      const remedy = `Install the optional package ${platformPackage}, or set KBROKER_BIN.`;
+      reject(new Error(`failed to run ${path}: ${cause.message}. ${remedy}`, { cause }));
     });
   });
   child.stdout.destroy();
-  const greeting: { bootstrap: string; url: string; error?: string } = line.startsWith("{")
+  const greeting: { bootstrap: string; url: string; security?: Security; error?: string } = line.startsWith("{")
     ? JSON.parse(line)
-    : { error: "it doesn't know the command for-tests" };
+    : { error: "it has no for-tests command" };
   if (greeting.error) {
     await stop();
     throw new Error(`${path} didn't start: ${greeting.error}`);
   }
-  child.unref(); // tests that forget to stop it end anyway
+  child.unref(); // a test run that forgets to stop it still exits
   (child.stdin as Socket).unref();
-  return { bootstrap: greeting.bootstrap, url: greeting.url, stop };
+  return { bootstrap: greeting.bootstrap, url: greeting.url, security: greeting.security, stop };
 }

@@ -5,7 +5,7 @@ export type Report = () => Promise<string>;
 /** Where the environment kbroker/jest finds the reports of the running test. */
 export const jestReports = Symbol.for("kbroker.reports");
 
-/** Those parts of the argument of a beforeEach hook that are used: Vitest's, and node:test's. Jest gives none. */
+/** The used parts of the argument that Vitest and node:test pass to a beforeEach hook. Jest passes none. */
 interface Context {
   onTestFailed?(hook: (context: Context) => Promise<void>): void;
   task?: { result?: { errors?: { message: string }[] } };

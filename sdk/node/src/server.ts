@@ -4,33 +4,35 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { text } from "node:stream/consumers";
 
-/** How long an answer may take. The broker ends each wait itself, after an hour at the latest. */
-const answerMillis = 3_660_000;
+/** How long a response may take. The broker itself times out each wait, after at most an hour. */
+const responseMillis = 3_660_000;
 
 export class Server {
   readonly url: string;
+  readonly urlWithCredentials: string;
   readonly host: string;
-  readonly #login: string | undefined;
+  readonly #credentials: string | undefined;
 
   constructor(given: string) {
     const whole = given.includes("://") ? given.trim() : `http://${given.trim()}`;
     if (!/^https?:/i.test(whole) || !URL.canParse(whole)) {
-      throw new Error("a broker's URL is that of its HTTP port, such as http://localhost:9644");
+      throw new Error("the broker's URL must be that of its HTTP port, such as http://localhost:9644");
     }
     const url = new URL(whole);
     this.url = url.origin + url.pathname.replace(/(\/v1)?\/*$/, "");
+    this.urlWithCredentials = url.username ? this.url.replace("//", `//${url.username}:${url.password}@`) : this.url;
     this.host = url.hostname;
-    this.#login = url.username ? decodeURIComponent(`${url.username}:${url.password}`) : undefined;
+    this.#credentials = url.username ? decodeURIComponent(`${url.username}:${url.password}`) : undefined;
   }
 
   /** Sends a request on a connection of its own. */
   open(method: string, path: string, body?: unknown): Promise<http.IncomingMessage> {
     const content = body === undefined ? "" : JSON.stringify(body);
     const headers = { "Content-Type": "application/json", "Content-Length": Buffer.byteLength(content) };
-    const options = { method, headers, auth: this.#login, agent: false, timeout: answerMillis };
+    const options = { method, headers, auth: this.#credentials, agent: false, timeout: responseMillis };
     return new Promise((resolve, reject) => {
       const request = (this.url.startsWith("https:") ? https : http).request(this.url + path, options, resolve);
-      request.on("timeout", () => request.destroy(new Error("no answer in time")));
+      request.on("timeout", () => request.destroy(new Error("timed out")));
       request.on("error", (cause: NodeJS.ErrnoException) => {
         reject(new Error(`no kbroker answers HTTP at ${this.url}: ${cause.message || cause.code}`, { cause }));
       });
@@ -41,18 +43,18 @@ export class Server {
   async call<T>(method: string, path: string, body?: unknown): Promise<T> {
     const response = await this.open(method, path, body);
     const content = await text(response);
-    let answer: T & { error?: string; message?: string; allowed?: string[] };
+    let result: T & { error?: string; message?: string; allowed?: string[] };
     try {
-      answer = JSON.parse(content);
+      result = JSON.parse(content);
     } catch {
-      throw refusal(`${method} ${this.url}${path}: ${response.statusCode} ${content.trim().slice(0, 300)}`);
+      throw rejection(`${method} ${this.url}${path}: ${response.statusCode} ${content.trim().slice(0, 300)}`);
     }
-    if ((response.statusCode ?? 0) < 300) return answer;
-    const allowed = answer.allowed?.length ? ` (allowed: ${answer.allowed.join(", ")})` : "";
-    throw refusal((answer.error ?? answer.message ?? content) + allowed);
+    if ((response.statusCode ?? 0) < 300) return result;
+    const allowed = result.allowed?.length ? ` (allowed: ${result.allowed.join(", ")})` : "";
+    throw rejection((result.error ?? result.message ?? content) + allowed);
   }
 }
 
-export function refusal(message: string): AssertionError {
-  return new AssertionError({ message, operator: "fail", stackStartFn: refusal });
+export function rejection(message: string): AssertionError {
+  return new AssertionError({ message, operator: "fail", stackStartFn: rejection });
 }

@@ -11,19 +11,52 @@ export interface Timeout {
   timeout?: Duration;
 }
 
-export interface StartOptions {
-  /** Topics that are there at the start and after each reset, as "orders" or "orders:3". */
+export type SecurityProtocol = "PLAINTEXT" | "SSL" | "SASL_PLAINTEXT" | "SASL_SSL";
+
+export interface BrokerOptions {
+  /** Enables TLS, SASL or both, with a generated certificate and user. See `clientConfig`. */
+  security?: SecurityProtocol;
+  /** The Kafka release to behave as, such as "3.6". */
+  kafkaVersion?: string;
+}
+
+export interface StartOptions extends BrokerOptions {
+  /** Topics that exist at the start and after each reset, such as "orders" or "orders:3". */
   topics?: string[];
-  /** Flags of the program, such as ["--set", "num.partitions=3"]. */
+  /** Flags for kbroker, such as ["--set", "num.partitions=3"]. */
   flags?: string[];
 }
 
-export interface ClusterOptions {
+export interface ClusterOptions extends BrokerOptions {
   brokers?: number;
-  /** As "orders" or "orders:3". */
+  /** Such as "orders" or "orders:3". */
   topics?: string[];
-  /** Kafka's broker properties. */
+  /** Kafka broker properties. */
   config?: Record<string, string>;
+}
+
+/** What clients need to connect. */
+export interface Security {
+  protocol: SecurityProtocol;
+  /** The path of the CA certificate. */
+  caFile?: string;
+  /** The same certificate in PEM format. */
+  ca?: string;
+  mechanism?: string;
+  username?: string;
+  password?: string;
+}
+
+export interface KafkaJsConfig {
+  brokers: string[];
+  ssl?: { ca: string[] };
+  sasl?: { mechanism: "plain"; username: string; password: string };
+}
+
+/** The data that resets return to. */
+export interface Baseline extends AsyncDisposable {
+  /** Makes resets return to the previous baseline. */
+  remove(): Promise<void>;
 }
 
 export interface TopicOptions {
@@ -37,7 +70,7 @@ export interface NewRecord {
   value: Data;
   headers?: Record<string, Data>;
   partition?: number;
-  /** A subject: the value is encoded by its newest schema. */
+  /** A subject: the value is encoded by its latest schema. */
   schema?: string;
 }
 
@@ -74,7 +107,7 @@ export type GroupState =
   | "Reconciling"
   | "NotReady";
 
-/** What to wait for. All of it has to hold at the same time. */
+/** What to wait for. All conditions must hold at the same time. */
 export interface Condition {
   topic?: string;
   partition?: number;
@@ -97,7 +130,7 @@ export interface Group {
   lag: number;
 }
 
-/** Which requests are meant. */
+/** Selects requests. */
 export interface Requests {
   api?: string;
   topic?: string;
@@ -117,14 +150,14 @@ export interface Rule extends Requests {
   value?: string;
   contains?: string;
   headers?: { key: string; value?: string }[];
-  /** How many are hit; 1 by default, 0 is all. */
+  /** How many requests it hits; 1 by default, 0 means all. */
   times?: number;
   skip?: number;
   probability?: number;
   seed?: number;
   delay?: Duration;
   jitter?: Duration;
-  /** Bytes in a second. */
+  /** Bytes per second. */
   bandwidth?: number;
   throttle?: Duration;
   close?: "before" | "after";
@@ -132,7 +165,7 @@ export interface Rule extends Requests {
   observe?: boolean;
 }
 
-/** What an advance of the clock has brought about. */
+/** What happened because the clock advanced. */
 export interface Due {
   summary: string;
   membersExpired: number;
@@ -151,14 +184,14 @@ export interface Due {
 export interface Fault extends AsyncDisposable {
   /** How many requests it has hit. After `remove`, the last number. */
   hits(): Promise<number>;
-  /** Waits until it has hit so many requests. */
+  /** Waits until it has hit this many requests. */
   wait(hits?: number, options?: Timeout): Promise<void>;
   remove(): Promise<void>;
 }
 
 export interface FrozenClock extends AsyncDisposable {
   advance(by: Duration): Promise<Due>;
-  /** Lets the clock run again, and show the machine's time. */
+  /** Restarts the clock at the system time. */
   reset(): Promise<void>;
 }
 

@@ -19,7 +19,7 @@ class Billing:
                 "group.id": "billing",
                 "auto.offset.reset": "earliest",
                 "enable.auto.commit": False,
-                "heartbeat.interval.ms": 100,  # so that it notices a reset soon
+                "heartbeat.interval.ms": 100,  # the examples cause rebalances, which it notices by heartbeats
                 "fetch.wait.max.ms": 50,
             }
         )

@@ -1,4 +1,4 @@
-"""What the examples don't show: odd values, refusals, and the plugin's own behaviour."""
+"""What the examples don't show: odd values, errors, and the plugin's own behaviour."""
 
 import os
 import urllib.parse
@@ -22,7 +22,7 @@ def run(pytester: pytest.Pytester, source: str, *arguments: str) -> pytest.RunRe
 
 @pytest.fixture
 def named(monkeypatch: pytest.MonkeyPatch) -> Iterator[Kafka]:
-    """A broker with a login, on all interfaces, that KBROKER_URL names."""
+    """A broker with a user, on all interfaces, that KBROKER_URL names."""
     with package.start(flags=["--user", "alice:s/cret", "--listen", "0.0.0.0:0"]) as broker:
         monkeypatch.setenv("KBROKER_URL", broker.url.replace("//", "//alice:s%2Fcret@") + "/v1/")
         yield broker
@@ -50,7 +50,7 @@ def test_names_stay_names_in_paths(kafka: Kafka) -> None:
     assert kafka.group(name)["id"] == name
 
 
-def test_refusals_are_assertion_errors_with_the_brokers_text(kafka: Kafka) -> None:
+def test_errors_are_assertion_errors_with_the_brokers_text(kafka: Kafka) -> None:
     with pytest.raises(AssertionError, match=r"^after 1ms: group nobody reads nothing yet$"):
         kafka.caught_up("nobody", timeout=0.001)
     with pytest.raises(AssertionError, match=r"unknown group state Happy \(allowed: Stable, "):

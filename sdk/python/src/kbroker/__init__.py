@@ -1,6 +1,22 @@
-"""A Kafka-compatible broker for tests. With pytest, ask for the fixture `kafka`; elsewhere, call `start()`."""
+"""A Kafka-compatible broker for tests. With pytest, use the fixture `kafka` or `async_kafka`; else call `start()`."""
 
-from ._kafka import Fault, Kafka, start
+from ._async import AsyncFault, AsyncKafka
+from ._kafka import Baseline, Fault, Kafka, start
+from ._security import Security, SecurityProtocol
 from ._types import Data, Due, Duration, Group, Record
 
-__all__ = ["Data", "Due", "Duration", "Fault", "Group", "Kafka", "Record", "start"]
+__all__ = [
+    "AsyncFault",
+    "AsyncKafka",
+    "Baseline",
+    "Data",
+    "Due",
+    "Duration",
+    "Fault",
+    "Group",
+    "Kafka",
+    "Record",
+    "Security",
+    "SecurityProtocol",
+    "start",
+]

@@ -1,20 +1,27 @@
-"""Requests to the broker's HTTP port. http.client knows no proxies, which couldn't reach this machine's ports."""
+"""Requests to the broker's HTTP port. http.client ignores proxies, which couldn't reach local ports."""
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import http.client
 import json
+import sys
 from contextlib import suppress
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
 __tracebackhide__ = True  # pytest shows the test's line, not these
 
-ANSWER_SECONDS = 3660
-"""How long an answer may take. The broker ends each wait itself, after an hour at the latest."""
+RESPONSE_SECONDS = 3660
+"""How long a response may take. The broker itself times out each wait, after at most an hour."""
 
 CONNECT_SECONDS = 10
+
+BLOCKED_LOOP = (
+    "\nThis call blocked the running event loop, so no consumer or producer on that loop could make progress. "
+    "Use the fixture async_kafka, or kbroker.AsyncKafka(kafka), and await the call."
+)
 
 
 class Server:
@@ -22,16 +29,16 @@ class Server:
         url = url.strip()
         parts = urlsplit(url if "://" in url else "http://" + url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
-            raise ValueError("a broker's URL is that of its HTTP port, such as http://localhost:9644")
+            raise ValueError("the broker's URL must be that of its HTTP port, such as http://localhost:9644")
         self.host = parts.hostname
         self._secure = parts.scheme == "https"
-        self._address = parts.netloc.rpartition("@")[2]
+        self.userinfo, _, self._address = parts.netloc.rpartition("@")
         self._prefix = parts.path.rstrip("/").removesuffix("/v1")
         self.url = f"{parts.scheme}://{self._address}{self._prefix}"
         self._headers = {"Content-Type": "application/json"}
         if parts.username:
-            login = unquote(f"{parts.username}:{parts.password or ''}")
-            self._headers["Authorization"] = "Basic " + base64.b64encode(login.encode()).decode()
+            credentials = unquote(f"{parts.username}:{parts.password or ''}")
+            self._headers["Authorization"] = "Basic " + base64.b64encode(credentials.encode()).decode()
 
     def open(self, method: str, path: str, body: object = None) -> http.client.HTTPResponse:
         """Sends a request. The connection lasts until the response is closed."""
@@ -40,8 +47,8 @@ class Server:
         content = None if body is None else json.dumps(body).encode()
         try:
             connection.connect()
-            connection.sock.settimeout(ANSWER_SECONDS)
-            with suppress(BrokenPipeError, ConnectionResetError):  # a body that is too large has its answer already
+            connection.sock.settimeout(RESPONSE_SECONDS)
+            with suppress(BrokenPipeError, ConnectionResetError):  # a body that is too large is rejected early
                 connection.request(method, self._prefix + path, content, self._headers)
             with connection.sock:  # the response keeps it open
                 return connection.getresponse()
@@ -53,10 +60,19 @@ class Server:
         with self.open(method, path, body) as response:
             text = response.read().decode(errors="replace")
         try:
-            answer = json.loads(text)
+            result = json.loads(text)
         except ValueError:
             raise AssertionError(f"{method} {self.url}{path}: {response.status} {text.strip()[:300]}") from None
         if response.status < 300:
-            return answer
-        allowed = f" (allowed: {', '.join(answer['allowed'])})" if answer.get("allowed") else ""
-        raise AssertionError(f"{answer.get('error') or answer.get('message') or text}{allowed}")
+            return result
+        allowed = f" (allowed: {', '.join(result['allowed'])})" if result.get("allowed") else ""
+        hint = BLOCKED_LOOP if response.status == http.HTTPStatus.GATEWAY_TIMEOUT and _in_event_loop() else ""
+        raise AssertionError(f"{result.get('error') or result.get('message') or text}{allowed}{hint}")
+
+
+def _in_event_loop() -> bool:
+    with suppress(RuntimeError):
+        return bool(asyncio.get_running_loop())
+    with suppress(KeyError, RuntimeError):
+        return bool(sys.modules["trio"].lowlevel.current_task())
+    return False

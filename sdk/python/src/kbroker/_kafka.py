@@ -11,6 +11,7 @@ from urllib.parse import quote, urlencode
 
 from ._http import Server
 from ._program import Program
+from ._security import Security, SecurityProtocol, librdkafka_config, python_client_kwargs, security_of
 from ._types import Condition, Data, Due, Duration, Group, Record, Requests, Rule, data_json, fields, record_of
 
 if TYPE_CHECKING:
@@ -19,34 +20,43 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # pytest shows the test's line, not these
 
 POSITION_SECONDS = 2
-"""How long a new member gets to ask where its partitions begin."""
+"""How long a new member gets to look up the offsets of its partitions."""
 
 
-def start(*topics: str, flags: Sequence[str] = ()) -> Kafka:
-    """Starts a broker in memory and on free ports, or connects to the one that KBROKER_URL names.
+def start(
+    *topics: str, flags: Sequence[str] = (), security: SecurityProtocol | None = None, kafka_version: str | None = None
+) -> Kafka:
+    """Starts an in-memory broker on free ports, or connects to the one that KBROKER_URL names.
 
-    `topics`, as "orders" or "orders:3", are there at the start and after each `clean`. `flags` are those of the
-    program. The broker ends with `close`, or with this process.
+    `topics`, such as "orders" or "orders:3", exist at the start and after each `clean`. `flags` are passed to kbroker.
+    `security` enables TLS, SASL or both; see `Kafka.client_config`. `kafka_version`, such as "3.6", makes the broker
+    behave as that release. The broker stops with `close`, or when this process exits.
     """
     if url := os.environ.get("KBROKER_URL"):
         server = Server(url)
         kafka = Kafka(server, "/v1", os.environ.get("KBROKER_BOOTSTRAP") or _bootstrap(server, "/v1"), lambda: None)
+        if security or kafka_version:  # a running broker can't change these
+            return kafka.cluster(1, *topics, security=security, kafka_version=kafka_version)
         kafka._topics = [_topic(text) for text in topics]
-        kafka._make_topics()
+        if topics:
+            kafka.call("POST", "/topics", kafka._topics)
         return kafka
-    program = Program([*(f"--topic={topic}" for topic in topics), *flags])
-    return Kafka(Server(program.url), "/v1", program.bootstrap, program.stop)
+    named = [("security-protocol", security), ("kafka-version", kafka_version), *(("topic", t) for t in topics)]
+    program = Program([*(f"--{flag}={value}" for flag, value in named if value), *flags])
+    kafka = Kafka(Server(program.url), "/v1", program.bootstrap, program.stop)
+    kafka._configure(program.security, security, kafka_version)
+    return kafka
 
 
 def _bootstrap(server: Server, root: str) -> str:
-    """Where the brokers listen. One that listens on all interfaces is at the URL's host."""
+    """The brokers' addresses. A wildcard address is replaced with the URL's host."""
     own = f"[{server.host}]" if ":" in server.host else server.host
     addresses = [broker["addresses"][0].rpartition(":") for broker in server.call("GET", root + "/brokers")]
     return ",".join(f"{own if host in ('', '0.0.0.0', '[::]') else host}:{port}" for host, _, port in addresses)
 
 
 def _topic(text: str) -> dict[str, Any]:
-    """Reads NAME:PARTITIONS:REPLICAS:POLICY, as the flag --topic does."""
+    """Parses NAME:PARTITIONS:REPLICAS:POLICY, as the flag --topic does."""
     name, partitions, replicas, policy = [*text.split(":"), "", "", ""][:4]
     config = {"cleanup.policy": policy} if policy else {}
     return {"name": name, "partitions": int(partitions or 0), "replicas": int(replicas or 0), "config": config}
@@ -57,22 +67,28 @@ def _part(name: str) -> str:
 
 
 class Kafka:
-    """A broker or a cluster. What it refuses, and a wait that runs out, raise AssertionError with its text.
+    """A broker or a cluster. A rejected call or a wait that times out raises AssertionError with the broker's message.
 
-    Waits last 10 seconds unless `timeout` says otherwise.
+    Waits time out after 10 seconds, or after their `timeout`.
     """
 
     def __init__(self, server: Server, root: str, bootstrap: str, close: Callable[[], object]) -> None:
         self._server, self._root, self._close = server, root, close
-        self._topics: list[dict[str, Any]] = []  # those that the broker doesn't bring back by itself
+        self._topics: list[dict[str, Any]] = []  # to create again after each reset
         self._host = self  # the broker whose process runs further clusters
         self._reports: list[str] = []  # of clusters that ended with an exception
+        self._baselines: list[Baseline] = []
+        self._protocol: SecurityProtocol | None = None
+        self._kafka_version: str | None = None
+        self._registry_path = ("" if root == "/v1" else root) + "/registry"
+        self.security = Security()
+        """The security protocol, the CA certificate and the SASL credentials."""
         self.bootstrap = bootstrap
         """For `bootstrap.servers`."""
         self.url = server.url
-        """The HTTP port."""
-        self.registry_url = server.url + ("" if root == "/v1" else root) + "/registry"
-        """The schema registry."""
+        """The URL of the HTTP port."""
+        self.registry_url = server.url + self._registry_path
+        """The URL of the schema registry. With the option `security`, it includes the credentials."""
 
     def __repr__(self) -> str:
         return f"<kbroker at {self.bootstrap}>"
@@ -86,28 +102,58 @@ class Kafka:
         self.close()
 
     def close(self) -> None:
-        """Ends what `start` or `cluster` has started."""
+        """Stops what `start` or `cluster` has started."""
         close, self._close = self._close, lambda: None
         close()
 
     def call(self, method: str, path: str, body: object = None, **query: object) -> Any:
-        """Makes any call of the control API: `kafka.call("POST", "/topics/orders/compact")`."""
+        """Calls any route of the control API: `kafka.call("POST", "/topics/orders/compact")`."""
         given = urlencode(fields(query))
         return self._server.call(method, self._root + path + ("?" + given if given else ""), body)
 
+    @property
+    def client_config(self) -> dict[str, Any]:
+        """Connection settings for confluent-kafka, with TLS and SASL: `Producer(kafka.client_config)`."""
+        return librdkafka_config(self.bootstrap, self.security)
+
+    @property
+    def client_kwargs(self) -> dict[str, Any]:
+        """The same for aiokafka and kafka-python: `AIOKafkaProducer(**kafka.client_kwargs)`."""
+        return python_client_kwargs(self.bootstrap, self.security)
+
+    def _configure(self, given: dict[str, str] | None, security: SecurityProtocol | None, version: str | None) -> None:
+        self.security, self._protocol, self._kafka_version = security_of(given), security, version
+        if security and self._server.userinfo:
+            self.registry_url = self.registry_url.replace("//", f"//{self._server.userinfo}@", 1)
+
     def clean(self, *groups: str, timeout: Duration | None = None) -> None:
-        """Brings the broker back to how it started, and waits until the members of `groups` have joined again."""
+        """Resets the broker to its initial state, or to the latest `baseline`.
+
+        Running consumers get each new record once. Those of `groups` rejoin, which this waits for.
+        """
         self._await(self._reset(groups, timeout), timeout)
 
-    def _reset(self, groups: Sequence[str], timeout: Duration | None) -> list[str]:
-        """Returns the groups that are still to be awaited."""
+    def baseline(self) -> Baseline:
+        """Makes `clean` return to the current data, until the end of the `with` block or `Baseline.remove`."""
+        baseline = Baseline(self, f"baseline-{len(self._baselines)}")
+        self.call("PUT", f"/snapshots/{baseline._name}")
+        self._baselines.append(baseline)
+        return baseline
+
+    def _reset(self, groups: Sequence[str], timeout: Duration | None, *, keep_data: bool = False) -> list[str]:
+        """Returns the groups that are still to be awaited: those whose service hasn't started yet."""
         self._reports.clear()
-        # Only those are awaited here that can come back: the others' service, or their topics, are still to come.
-        living = [g for g in groups if not self._topics and self._has_members(g)]
-        self.call("POST", "/reset", fields({"groups": living, "timeout": timeout}) if living else {})
-        self._make_topics()
+        running = [g for g in groups if self._has_members(g)]
+        request = {
+            "keep": ["data" if keep_data else "consumers"],
+            "snapshot": self._baselines[-1]._name if self._baselines else None,
+            "topics": self._topics,
+            "groups": running,
+            "timeout": timeout,
+        }
+        self.call("POST", "/reset", fields(request))
         self.clear_requests()
-        return [group for group in groups if group not in living]
+        return [group for group in groups if group not in running]
 
     def _has_members(self, group: str) -> bool:
         return any(g["id"] == group and g["members"] for g in self.call("GET", "/groups"))
@@ -115,25 +161,20 @@ class Kafka:
     def _await(self, groups: Sequence[str], timeout: Duration | None) -> None:
         for group in groups:
             self.wait(group=group, state="Stable", timeout=timeout)
-            if not self._topics:
-                self._await_positions(self.call("GET", f"/groups/{_part(group)}"))
+            self._await_positions(self.call("GET", f"/groups/{_part(group)}"))
 
     def _await_positions(self, group: dict[str, Any]) -> None:
-        """A new member that begins at a topic's end misses what is written before it has asked where that is."""
-        with suppress(AssertionError):  # one that keeps its offsets elsewhere never asks
+        """A new member that starts at the end of a topic misses what is produced before it has looked that up."""
+        with suppress(AssertionError):  # one that stores its offsets elsewhere never does
             for p in group["partitions"]:
                 if p["committed"] < 0 and group["type"] != "share":
                     which = Requests(api="ListOffsets", topic=p["topic"], partition=p["partition"])
                     self.count_requests(at_least=1, timeout=POSITION_SECONDS, **which)
 
-    def _make_topics(self) -> None:
-        if self._topics:
-            self.call("POST", "/topics", self._topics)
-
     def create_topic(
         self, name: str, partitions: int = 0, *, replicas: int = 0, config: Mapping[str, str | int] | None = None
     ) -> None:
-        """Makes a topic, unless it exists. 0 stands for the broker's default."""
+        """Creates a topic, unless it exists. 0 means the broker's default."""
         settings = {key: str(value) for key, value in (config or {}).items()}
         self.call("POST", "/topics", {"name": name, "partitions": partitions, "replicas": replicas, "config": settings})
 
@@ -146,7 +187,7 @@ class Kafka:
         partition: int | None = None,
         schema: str | None = None,
     ) -> None:
-        """Writes a record for each value. With `schema`, a subject's name, values are encoded by its newest schema."""
+        """Produces a record for each value. `schema` names a subject whose latest schema encodes the values."""
         common = fields({"key": data_json(key), "partition": partition, "value_schema": schema})
         common["headers"] = [{"key": name, "value": data_json(value)} for name, value in (headers or {}).items()]
         if values:
@@ -163,24 +204,24 @@ class Kafka:
         limit: int = 10_000,
         timeout: Duration | None = None,
     ) -> list[Record]:
-        """Waits until there are `count` committed records, and returns all that there are, up to `limit`."""
+        """Waits until there are `count` committed records, and returns all of them, up to `limit`."""
         query = {"key": key, "contains": contains, "partition": partition, "limit": limit, "timeout": timeout}
         return [record_of(r) for r in self.call("GET", f"/topics/{_part(topic)}/records", None, count=count, **query)]
 
     def wait(self, *more: Condition, timeout: Duration | None = None, **condition: Unpack[Condition]) -> None:
-        """Waits until all of it holds at the same time: `kafka.wait(group="billing", state="Stable", members=2)`."""
+        """Waits until all conditions hold together: `kafka.wait(group="billing", state="Stable", members=2)`."""
         self.call("POST", "/wait", fields({**condition, "all": [fields(c) for c in more], "timeout": timeout}))
 
     def caught_up(self, group: str, *, topic: str | None = None, timeout: Duration | None = None) -> None:
-        """Waits until a group has committed all that there is to read."""
+        """Waits until a group has committed all available records."""
         self.call("POST", "/wait", fields({"group": group, "topic": topic, "lag": 0, "timeout": timeout}))
 
     def group(self, group: str) -> Group:
-        """Shows a group: its members, what they have, and how far they are."""
+        """Describes a group: its members, their assignments, and its offsets and lag."""
         return cast(Group, self.call("GET", f"/groups/{_part(group)}"))
 
     def evict(self, group: str, member: str | None = None) -> None:
-        """Removes a member, by its id or client id, or all members, as if their sessions had timed out."""
+        """Removes a member, by member ID or client ID, or all members, as if their sessions had timed out."""
         self.call("POST", f"/groups/{_part(group)}/evict", fields({"member": member}))
 
     def fail(self, **rule: Unpack[Rule]) -> Fault:
@@ -188,20 +229,20 @@ class Kafka:
         return Fault(self, self.call("POST", "/faults", fields(rule))["id"])
 
     def count_requests(self, *, at_least: int = 0, timeout: Duration | None = None, **which: Unpack[Requests]) -> int:
-        """Counts the requests since `clean` or `clear_requests`, once there are `at_least` so many."""
+        """Counts the requests since `clean` or `clear_requests`, waiting until there are `at_least`."""
         return int(self.call("GET", "/requests/count", None, at_least=at_least, timeout=timeout, **which)["count"])
 
     def clear_requests(self) -> None:
-        """Begins to count requests anew."""
+        """Clears the request log, so that counts start at 0."""
         self.call("DELETE", "/requests")
 
     def advance(self, by: Duration) -> Due:
-        """Moves the broker's clock forward. What became due on the way has happened when this returns."""
+        """Moves the broker's clock forward. Everything that became due has happened when this returns."""
         return cast(Due, self.call("POST", "/clock", fields({"advance": by}))["due"])
 
     @contextmanager
     def frozen(self) -> Iterator[Kafka]:
-        """Stops the broker's clock, so that only `advance` moves it. Afterwards it shows the machine's time again."""
+        """Stops the broker's clock, so that only `advance` moves it. Afterwards it returns to the system time."""
         self.call("POST", "/clock", {"freeze": True})
         try:
             yield self
@@ -211,15 +252,30 @@ class Kafka:
     def register_schema(
         self, subject: str, schema: str | Mapping[str, Any], type: Literal["AVRO", "PROTOBUF", "JSON"] = "AVRO"
     ) -> int:
-        """Registers a schema, and returns its id."""
-        path = f"{self.registry_url.removeprefix(self.url)}/subjects/{_part(subject)}/versions"
+        """Registers a schema, and returns its ID."""
+        path = f"{self._registry_path}/subjects/{_part(subject)}/versions"
         text = schema if isinstance(schema, str) else json.dumps(schema)
         return int(self._server.call("POST", path, {"schema": text, "schemaType": type})["id"])
 
-    def cluster(self, brokers: int = 1, *topics: str, config: Mapping[str, str] | None = None) -> Kafka:
-        """Starts a cluster that shares nothing with this one. `config` has Kafka's broker properties."""
-        request = {"brokers": brokers, "topics": [_topic(text) for text in topics], "config": dict(config or {})}
-        root = self._server.call("POST", "/v1/clusters", request)["control"]
+    def cluster(
+        self,
+        brokers: int = 1,
+        *topics: str,
+        config: Mapping[str, str] | None = None,
+        security: SecurityProtocol | None = None,
+        kafka_version: str | None = None,
+    ) -> Kafka:
+        """Starts a separate cluster. `config` has Kafka broker properties; the other options default to this one's."""
+        security, kafka_version = security or self._protocol, kafka_version or self._kafka_version
+        request = {
+            "brokers": brokers,
+            "topics": [_topic(text) for text in topics],
+            "config": dict(config or {}),
+            "security": security,
+            "kafka_version": kafka_version or os.environ.get("KBROKER_KAFKA_VERSION"),
+        }
+        created = self._server.call("POST", "/v1/clusters", fields(request))
+        root = created["control"]
         hold = self._server.open("GET", root + "/hold")  # the cluster ends with this connection at the latest
 
         def close() -> None:
@@ -228,18 +284,19 @@ class Kafka:
 
         cluster = Kafka(self._server, root, _bootstrap(self._server, root), close)
         cluster._host = self
+        cluster._configure(created.get("security"), security, kafka_version)
         return cluster
 
     def leader(self, topic: str, partition: int = 0) -> int:
-        """The id of the broker that leads a partition."""
+        """The ID of the broker that leads a partition."""
         return int(self.call("GET", f"/topics/{_part(topic)}")["partitions"][partition]["leader"])
 
     def broker(self, id: int, action: Literal["kill", "stop", "start", "pause", "resume", "cutoff", "connect"]) -> None:
-        """Does something to a broker, as a crash, an operator or a network would."""
+        """Crashes, stops, pauses or disconnects a broker, or undoes that."""
         self.call("POST", f"/brokers/{id}/{action}")
 
     def report(self) -> str:
-        """The groups' lag, the last requests and the faults' hits, for a test that has failed."""
+        """Topics, consumer lag, closed connections, faults and the last requests, for a failed test."""
         try:
             own = str(self.call("GET", "/report")["text"])
         except (AssertionError, ConnectionError) as error:  # the test's own failure matters more
@@ -247,8 +304,28 @@ class Kafka:
         return "\n".join([own, *self._reports])
 
 
+class Baseline:
+    """The data that `Kafka.clean` returns to."""
+
+    def __init__(self, kafka: Kafka, name: str) -> None:
+        self._kafka, self._name, self._removed = kafka, name, False
+
+    def __enter__(self) -> Baseline:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.remove()
+
+    def remove(self) -> None:
+        """Makes `clean` return to the previous baseline. A later baseline still includes this one's data."""
+        self._removed = True
+        stack = self._kafka._baselines
+        while stack and stack[-1]._removed:
+            self._kafka.call("DELETE", f"/snapshots/{stack.pop()._name}")
+
+
 class Fault:
-    """A rule by which requests fail."""
+    """A rule that makes requests fail."""
 
     def __init__(self, kafka: Kafka, id: int) -> None:
         self._kafka, self.id = kafka, id
@@ -268,10 +345,10 @@ class Fault:
         return next((int(f["hits"]) for f in self._kafka.call("GET", "/faults") if f["id"] == self.id), 0)
 
     def wait(self, hits: int = 1, *, timeout: Duration | None = None) -> None:
-        """Waits until it has hit so many requests."""
+        """Waits until it has hit this many requests."""
         self._kafka.call("POST", "/wait", fields({"fault": self.id, "hits": hits, "timeout": timeout}))
 
     def remove(self) -> None:
-        """Ends the fault. `hits` keeps its last value."""
+        """Removes the fault. `hits` keeps its last value."""
         self._final_hits = self.hits
         self._kafka.call("DELETE", f"/faults/{self.id}")

@@ -1,4 +1,4 @@
-"""The program kbroker as a child process. It ends when its standard input closes, so also when this process dies."""
+"""kbroker as a child process. It exits when its standard input closes, which includes the death of this process."""
 
 from __future__ import annotations
 
@@ -11,15 +11,16 @@ from pathlib import Path
 
 STOP_SECONDS = 10
 
+PACKED = Path(__file__).parent / "bin" / ("kbroker.exe" if os.name == "nt" else "kbroker")
+
 _running: set[Program] = set()
 """Keeps programs from the garbage collector, which would close their input."""
 
 
 def find() -> str:
-    packed = Path(__file__).parent / "bin" / ("kbroker.exe" if os.name == "nt" else "kbroker")
-    path = os.environ.get("KBROKER_BIN") or (str(packed) if packed.exists() else shutil.which("kbroker"))
+    path = os.environ.get("KBROKER_BIN") or (str(PACKED) if PACKED.exists() else shutil.which("kbroker"))
     if not path:
-        raise FileNotFoundError("there is no program kbroker: install this system's wheel, or set KBROKER_BIN")
+        raise FileNotFoundError("kbroker binary not found. Install the wheel for this system, or set KBROKER_BIN")
     return path
 
 
@@ -31,20 +32,21 @@ class Program:
         assert self._process.stdout
         with self._process.stdout as out:
             line = out.readline()
-        greeting = json.loads(line) if line.startswith(b"{") else {"error": "it doesn't know the command for-tests"}
+        greeting = json.loads(line) if line.startswith(b"{") else {"error": "it has no for-tests command"}
         if "error" in greeting:
             self.stop()
             raise RuntimeError(f"{path} didn't start: {greeting['error']}")
         self.bootstrap: str = greeting["bootstrap"]
         self.url: str = greeting["url"]
+        self.security: dict[str, str] | None = greeting.get("security")
 
-    def let_go(self) -> None:
+    def close_input(self) -> None:
         assert self._process.stdin
         self._process.stdin.close()
 
     def stop(self) -> None:
         _running.discard(self)
-        self.let_go()
+        self.close_input()
         try:
             self._process.wait(STOP_SECONDS)
         except subprocess.TimeoutExpired:
@@ -52,10 +54,10 @@ class Program:
             self._process.wait()
 
 
-def _let_all_go() -> None:
+def _close_all_inputs() -> None:
     for program in _running:
-        program.let_go()
+        program.close_input()
 
 
 if hasattr(os, "register_at_fork"):  # a forked child mustn't keep the broker alive
-    os.register_at_fork(after_in_child=_let_all_go)
+    os.register_at_fork(after_in_child=_close_all_inputs)

@@ -1,4 +1,4 @@
-"""What calls take and return. Answers keep the names that they have in the control API."""
+"""What calls take and return. Results use the field names of the control API."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Data: TypeAlias = bytes | str | Mapping[str, Any] | Sequence[Any] | float | None
 
 
 class Condition(TypedDict, total=False):
-    """What to wait for. All of it has to hold at the same time."""
+    """What to wait for. All conditions must hold at the same time."""
 
     topic: str
     partition: int
@@ -33,7 +33,7 @@ class Condition(TypedDict, total=False):
 
 
 class Requests(TypedDict, total=False):
-    """Which requests are meant."""
+    """Selects requests."""
 
     api: str
     topic: str
@@ -46,7 +46,7 @@ class Requests(TypedDict, total=False):
 
 
 class Rule(Requests, total=False):
-    """Which requests fail, and how. One is hit unless `times` says more; 0 is all."""
+    """Which requests fail, and how. It hits one request, or `times` requests; 0 means all."""
 
     version: int
     key: str
@@ -90,7 +90,7 @@ class Group(TypedDict):
 
 
 class Due(TypedDict):
-    """What an advance of the clock has brought about."""
+    """What happened because the clock advanced."""
 
     summary: str
     membersExpired: int
@@ -158,7 +158,7 @@ def duration_text(duration: Duration) -> str:
 
 
 def fields(named: Mapping[str, Any]) -> dict[str, Any]:
-    """Keyword arguments as the control API has them: in camel case, durations as text, and without None."""
+    """Keyword arguments as the control API expects them: in camel case, durations as text, and without None."""
     result = {}
     for name, value in named.items():
         if value is not None:

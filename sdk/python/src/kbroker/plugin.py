@@ -1,86 +1,232 @@
-"""The fixtures `kbroker` and `kafka`, and the marker `kafka`. pytest loads this module by itself."""
+"""The pytest fixtures and markers. pytest loads this module by itself; it does nothing until a test uses a fixture."""
 
 from __future__ import annotations
 
+import functools
+import inspect
 import os
 from collections.abc import Generator, Iterator
+from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
 
+from ._async import AsyncKafka, in_thread
 from ._kafka import Kafka, start
+from ._lifecycle import Lifecycle
 from ._types import Duration
 
-_USED = pytest.StashKey[Kafka]()
-"""On a test's item: the broker that was cleaned for it."""
 
-_AWAITED = pytest.StashKey[list[str]]()
-"""On a test's item: the groups that weren't there when the broker was cleaned."""
+@dataclass
+class _Run:
+    """The state of a test run, or of an xdist worker."""
+
+    resets: bool = False
+    """Whether any collected test resets the broker."""
+    lifecycle: Lifecycle | None = None
+    dependents: set[str] = field(default_factory=set)
+    """The names of the fixtures that depend on `kbroker`."""
+    item: pytest.Item | None = None
+    """The test whose fixtures are being set up, until the broker is reset for it."""
+
+
+@dataclass
+class _Options:
+    """What the markers of a test ask for."""
+
+    groups: list[str] = field(default_factory=list)
+    timeout: Duration | None = None
+    shared_by: object = None
+    """The class or module that has `reset=False`."""
+
+
+_RUN = pytest.StashKey[_Run]()
+
+_USED = pytest.StashKey[Kafka]()
+"""On a test's item: the broker that was reset for it."""
+
+_PENDING = pytest.StashKey[list[str]]()
+"""On a test's item: the groups that the reset didn't wait for."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addini("kbroker_topics", "topics that each test begins with, as orders or orders:3", type="args")
-    parser.addini("kbroker_flags", "flags of the program kbroker, as --set num.partitions=3", type="args")
+    parser.addini("kbroker_topics", "topics that each test starts with, such as orders or orders:3", type="args")
+    parser.addini("kbroker_flags", "flags for kbroker, such as --set num.partitions=3", type="args")
+    parser.addini("kbroker_security", "kbroker's security protocol: SSL, SASL_PLAINTEXT or SASL_SSL")
+    parser.addini("kbroker_kafka_version", "the Kafka release that kbroker behaves as, such as 3.6")
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    config.stash[_RUN] = _Run()
     config.addinivalue_line(
-        "markers", "kafka(groups=[], timeout=10): the test begins with a clean broker, once these groups have members"
+        "markers",
+        "kbroker(groups=[], timeout=10, reset=True): reset the broker before the test, and wait for these groups",
     )
+    if not any(line.split(":")[0].split("(")[0].strip() == "kafka" for line in config.getini("markers")):
+        config.addinivalue_line("markers", "kafka(groups=[], timeout=10): like kbroker, if the test uses its fixtures")
 
 
 @pytest.fixture(scope="session")
 def kbroker(pytestconfig: pytest.Config) -> Iterator[Kafka]:
     """The broker of this run, or of this xdist worker, for fixtures that outlive a test."""
     topics = pytestconfig.getini("kbroker_topics")
+    options = {name: pytestconfig.getini(f"kbroker_{name}") or None for name in ("security", "kafka_version")}
     if os.environ.get("KBROKER_URL") and hasattr(pytestconfig, "workerinput"):
-        with start() as shared, shared.cluster(1, *topics) as own:
+        with start() as shared, shared.cluster(1, *topics, **options) as own:
             yield own
     else:
-        with start(*topics, flags=pytestconfig.getini("kbroker_flags")) as own:
+        with start(*topics, flags=pytestconfig.getini("kbroker_flags"), **options) as own:
             yield own
+
+
+@pytest.fixture(scope="session")
+def async_kbroker(kbroker: Kafka) -> AsyncKafka:
+    """`kbroker` for coroutines."""
+    return AsyncKafka(kbroker)
 
 
 @pytest.fixture
-def kafka(kbroker: Kafka, request: pytest.FixtureRequest) -> Kafka:
-    """The same broker, as it was at its start."""
+def kafka(_kbroker_reset: Kafka) -> Kafka:
+    """The broker, reset for this test. It has what wider fixtures have set up, and nothing from earlier tests."""
+    return _kbroker_reset
+
+
+@pytest.fixture
+def async_kafka(_kbroker_reset: Kafka) -> AsyncKafka:
+    """`kafka` for coroutines, with pytest-asyncio or anyio."""
+    return AsyncKafka(_kbroker_reset)
+
+
+@pytest.fixture
+def _kbroker_reset(kbroker: Kafka, request: pytest.FixtureRequest) -> Kafka:
     __tracebackhide__ = True
-    request.node.stash[_USED] = kbroker
-    request.node.stash[_AWAITED] = kbroker._reset(*_wishes(request.node))
+    run, item, options = request.config.stash[_RUN], request.node, _options(request.node)
+    run.item = None
+    item.stash[_USED] = kbroker
+    if run.lifecycle is None or run.lifecycle.kafka is not kbroker:
+        run.lifecycle = Lifecycle(kbroker, foreign_data=True)
+    if _is_async(item):  # the event loop isn't running now, so members on it can't rejoin
+        run.lifecycle.before_test([], None, options.shared_by)
+        item.stash[_PENDING] = options.groups
+    else:
+        item.stash[_PENDING] = run.lifecycle.before_test(options.groups, options.timeout, options.shared_by)
     return kbroker
 
 
 @pytest.fixture(autouse=True)
-def _kafka_marker(request: pytest.FixtureRequest) -> None:
-    """Cleans the broker for a test with the marker, even if it doesn't ask for the fixture."""
-    if request.node.get_closest_marker("kafka"):
-        request.getfixturevalue("kafka")
+def _kbroker_reset_first(request: pytest.FixtureRequest) -> None:
+    """Resets the broker before the test's other fixtures run."""
+    if _resets(request.node):
+        request.getfixturevalue("_kbroker_reset")
 
 
-def _wishes(item: pytest.Item) -> tuple[list[str], Duration | None]:
-    """The groups of all markers of a test, and the nearest one's timeout."""
-    groups: list[str] = []
-    timeout = None
-    for marker in item.iter_markers("kafka"):
-        if unknown := marker.kwargs.keys() - {"groups", "timeout"}:
-            raise TypeError(f"the marker kafka has no {', '.join(sorted(unknown))} (allowed: groups, timeout)")
+def _fixtures(item: pytest.Item) -> list[str]:
+    return getattr(item, "fixturenames", [])
+
+
+def _is_async(item: pytest.Item) -> bool:
+    return "async_kafka" in _fixtures(item) and inspect.iscoroutinefunction(getattr(item, "obj", None))
+
+
+def _markers(item: pytest.Item) -> Iterator[tuple[object, pytest.Mark]]:
+    """This plugin's markers with their nodes, nearest first. Many projects have a marker `kafka` of their own."""
+    uses_kbroker = "kbroker" in _fixtures(item) or bool(os.environ.get("KBROKER_URL"))
+    for node, marker in item.iter_markers_with_node():
+        if marker.name == "kbroker" or (
+            marker.name == "kafka" and uses_kbroker and marker.kwargs.keys() <= {"groups", "timeout"}
+        ):
+            yield node, marker
+
+
+def _resets(item: pytest.Item) -> bool:
+    return "_kbroker_reset" in _fixtures(item) or any(_markers(item))
+
+
+def _options(item: pytest.Item) -> _Options:
+    """The groups of all markers of a test, and the nearest one's other arguments."""
+    options, reset = _Options(), None
+    for node, marker in _markers(item):
+        if unknown := marker.kwargs.keys() - {"groups", "timeout", "reset"}:
+            raise TypeError(f"unknown arguments {sorted(unknown)}: the marker kbroker takes groups, timeout and reset")
         for named in (*marker.args, marker.kwargs.get("groups", [])):
-            groups += [named] if isinstance(named, str) else named
-        timeout = marker.kwargs.get("timeout") if timeout is None else timeout
-    return list(dict.fromkeys(groups)), timeout
+            options.groups += [named] if isinstance(named, str) else named
+        if options.timeout is None:
+            options.timeout = marker.kwargs.get("timeout")
+        if reset is None and (reset := marker.kwargs.get("reset")) is False:
+            options.shared_by = node
+    options.groups = list(dict.fromkeys(options.groups))
+    return options
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    session.config.stash[_RUN].resets = any(map(_resets, session.items))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    item.config.stash[_RUN].item = item
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+    """Makes what a class, module or session fixture sets up the baseline for the tests in its scope."""
+    run = request.config.stash[_RUN]
+    lifecycle = _setup_target(run, fixturedef)
+    if lifecycle and run.item:
+        lifecycle.before_setup(test_resets=_resets(run.item), shared_by=_options(run.item).shared_by)
+    outcome = yield
+    if outcome.excinfo:
+        return
+    if fixturedef.argname == "kbroker" and not lifecycle and isinstance(broker := outcome.get_result(), Kafka):
+        run.dependents.add("kbroker")
+        foreign_data = bool(os.environ.get("KBROKER_URL"))
+        run.lifecycle = Lifecycle(broker, foreign_data=foreign_data)
+        request.addfinalizer(lambda: setattr(run, "lifecycle", None))
+        if fixturedef.func.__module__ != __name__ and run.resets and not foreign_data:  # the project's own may set it up
+            lifecycle = run.lifecycle
+    if lifecycle:
+        request.addfinalizer(functools.partial(lifecycle.after_teardown, lifecycle.after_setup()))
+
+
+def _setup_target(run: _Run, fixturedef: Any) -> Lifecycle | None:
+    """The lifecycle of the broker that a fixture may set up for more than one test."""
+    if not run.resets or not run.item or fixturedef.scope == "function":
+        return None
+    if not run.dependents.isdisjoint(fixturedef.argnames):
+        run.dependents.add(fixturedef.argname)
+        return run.lifecycle
+    # setup_module and setup_class can't name a dependency.
+    return run.lifecycle if fixturedef.scope in ("class", "module") and _resets(run.item) else None
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    # Only now have all fixtures run, so a service may also be started for each test.
+    # All fixtures have run by now, so a service may also be started for each test.
     __tracebackhide__ = True
-    if groups := item.stash.get(_AWAITED, None):
-        item.stash[_USED]._await(groups, _wishes(item)[1])
+    run = item.config.stash[_RUN]
+    run.item = None
+    if run.lifecycle:
+        run.lifecycle.test_runs()
+    if not (groups := item.stash.get(_PENDING, None)):
+        return
+    await_groups = functools.partial(item.stash[_USED]._await, groups, _options(item).timeout)
+    if not (_is_async(item) and isinstance(item, pytest.Function)):
+        await_groups()
+        return
+    test = item.obj
+
+    @functools.wraps(test)
+    async def after_groups(*args: object, **kwargs: object) -> object:
+        await in_thread(await_groups)
+        return await test(*args, **kwargs)
+
+    item.obj = after_groups
+    item.addfinalizer(lambda: setattr(item, "obj", test))
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
-    used = item.stash.get(_USED, None) or getattr(item, "funcargs", {}).get("kbroker")
+    used = item.stash.get(_USED, None) or (getattr(item, "funcargs", None) or {}).get("kbroker")
     if report.failed and report.when != "teardown" and isinstance(used, Kafka):
         report.sections.append(("kbroker", used.report()))

@@ -1,6 +1,5 @@
 package io.github.kbroker;
 
-import java.util.List;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.platform.commons.support.AnnotationSupport;
 
@@ -12,6 +11,6 @@ final class AnnotationExtension implements TestCycle {
         .flatMap(c -> AnnotationSupport.findAnnotation(c.getTestClass(), KbrokerTest.class).stream())
         .findFirst()
         .orElseThrow();
-    return Kbroker.shared(List.of(nearest.topics()), List.of(nearest.flags()));
+    return Kbroker.shared(KbrokerOptions.of(nearest));
   }
 }

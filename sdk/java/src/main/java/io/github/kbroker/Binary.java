@@ -18,7 +18,7 @@ import java.util.zip.CRC32;
 import java.util.zip.CheckedInputStream;
 
 /**
- * Finds the program kbroker. One in a jar can't run from there, so each release is unpacked once, into the user's
+ * Finds the kbroker binary. One in a jar can't run from there, so each release is unpacked once, into the user's
  * cache. A file for each run would cost time, and Windows couldn't delete it after a run that was killed.
  */
 final class Binary {
@@ -27,7 +27,7 @@ final class Binary {
 
   private Binary() {}
 
-  /** As Go names it, which is the classifier of the jar kbroker-binary. */
+  /** The system as Go names it, which is the classifier of the jar kbroker-binary. */
   static String platform() {
     String system = OS.startsWith("windows") ? "windows" : OS.startsWith("mac") ? "darwin" : OS;
     return system + "-" + System.getProperty("os.arch").replace("x86_64", "amd64").replace("aarch64", "arm64");
@@ -36,24 +36,24 @@ final class Binary {
   static synchronized String find() throws IOException {
     String named = Kbroker.setting("KBROKER_BIN");
     if (named != null) return named;
-    for (String folder : new String[] {platform(), "local"}) {
-      URL packed = Binary.class.getResource("/kbroker-bin/" + folder + "/" + FILE);
+    for (String directory : new String[] {platform(), "local"}) {
+      URL packed = Binary.class.getResource("/kbroker-bin/" + directory + "/" + FILE);
       if (packed != null) return unpack(packed).toString();
     }
     return FILE; // in PATH
   }
 
   private static Path unpack(URL packed) throws IOException {
-    Path folder = cache().resolve("kbroker").resolve("junit-" + Long.toHexString(checksum(packed)));
-    Path program = folder.resolve(FILE);
+    Path directory = cache().resolve("kbroker").resolve("junit-" + Long.toHexString(checksum(packed)));
+    Path program = directory.resolve(FILE);
     if (Files.isExecutable(program)) return program;
-    Files.createDirectories(folder);
-    // Several JVMs may get here at once. What a killed one has left half written, the next one replaces.
-    try (FileChannel turn = FileChannel.open(folder.resolve("lock"), CREATE, WRITE);
+    Files.createDirectories(directory);
+    // Several JVMs may get here at the same time. What a killed one has left half written, the next one replaces.
+    try (FileChannel turn = FileChannel.open(directory.resolve("lock"), CREATE, WRITE);
         FileLock held = turn.lock();
         InputStream in = packed.openStream()) {
       if (Files.isExecutable(program)) return program;
-      Path part = folder.resolve("part");
+      Path part = directory.resolve("part");
       Files.copy(in, part, REPLACE_EXISTING);
       if (!part.toFile().setExecutable(true)) throw new IOException(part + " can't be made executable");
       return Files.move(part, program, ATOMIC_MOVE);
@@ -68,7 +68,7 @@ final class Binary {
     }
   }
 
-  /** A user without a home, as in some containers, gets the folder that the build runs in. */
+  /** A user without a home, as in some containers, gets the directory that the build runs in. */
   private static Path cache() {
     String named = System.getenv(OS.startsWith("windows") ? "LOCALAPPDATA" : "XDG_CACHE_HOME");
     if (named != null && !named.isEmpty()) return Path.of(named);

@@ -7,15 +7,15 @@ import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
-/** A test begins once these groups have their members. Those of a method and of the classes around it add up. */
+/** A test starts once these groups have their members. The groups of a method and its enclosing classes add up. */
 @Documented
 @Inherited
 @Retention(RetentionPolicy.RUNTIME)
 @Target({ElementType.TYPE, ElementType.METHOD})
 public @interface KafkaGroups {
-  /** The ids of the groups. */
+  /** The IDs of the groups. */
   String[] value();
 
-  /** How long to wait for them; the longest of a test's annotations holds. */
+  /** How long to wait for them; the longest of a test's annotations applies. */
   int timeoutSeconds() default 30;
 }

@@ -6,6 +6,7 @@ import java.io.UncheckedIOException;
 import java.net.URLEncoder;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -13,95 +14,128 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * A broker or a cluster. What it refuses, and a wait that runs out, throw an {@link AssertionError} with its text. Any
- * thread may use it.
+ * A broker or a cluster. A rejected call or a wait that times out throws an {@link AssertionError} with the broker's
+ * message. It is thread-safe.
  *
  * <p>Topics are named as {@code "orders"} or {@code "orders:3"}. If the variable KBROKER_URL or the system property
  * kbroker.url names a broker's HTTP port, that broker is used and none is started.
  */
 public class Kbroker implements AutoCloseable {
-  /** What can happen to a broker, by a crash, an operator or a network. */
+  /** What a crash, an operator or the network can do to a broker. */
   public enum Action { KILL, STOP, START, PAUSE, RESUME, CUTOFF, CONNECT }
 
   /** The language of a schema. */
   public enum SchemaType { AVRO, PROTOBUF, JSON }
 
-  /** The most records that the broker returns at once. */
+  /** The most records that the broker returns in one response. */
   private static final int MAX_RECORDS = 10_000;
-  /** How long a new member gets to ask where its partitions begin. */
-  private static final Duration POSITION_TIME = Duration.ofSeconds(2);
+  /** How long a new member gets to look up the offsets of its partitions. */
+  private static final Duration POSITION_TIMEOUT = Duration.ofSeconds(2);
 
-  final Place place;
+  final Endpoint endpoint;
   private final Duration timeout; // null: the broker's default
 
-  Kbroker(Place place) {
-    this(place, null);
+  Kbroker(Endpoint endpoint) {
+    this(endpoint, null);
   }
 
-  private Kbroker(Place place, Duration timeout) {
-    this.place = place;
+  private Kbroker(Endpoint endpoint, Duration timeout) {
+    this.endpoint = endpoint;
     this.timeout = timeout;
   }
 
-  /** Starts a broker in memory and on free ports. It ends with {@link #close}, or with the JVM. */
+  /** Starts an in-memory broker on free ports. It stops with {@link #close}, or when the JVM exits. */
   public static Kbroker start(String... topics) {
-    return start(List.of(topics), List.of());
+    return start(KbrokerOptions.of(topics));
   }
 
-  /** The same, with flags of the program. */
+  /** The same, with flags for kbroker. */
   public static Kbroker start(List<String> topics, List<String> flags) {
-    return new Kbroker(Place.start(topics, flags));
+    return start(new KbrokerOptions(topics, flags, "", ""));
   }
 
-  /** The broker that all who ask for these topics share. It ends with the JVM. */
+  /** The same, with all options. */
+  public static Kbroker start(KbrokerOptions options) {
+    return new Kbroker(Endpoint.start(options));
+  }
+
+  /** The broker that all callers with these topics share. It stops when the JVM exits. */
   public static Kbroker shared(String... topics) {
-    return shared(List.of(topics), List.of());
+    return shared(KbrokerOptions.of(topics));
   }
 
-  /** The broker that all who ask for these topics and flags share. */
+  /** The broker that all callers with these topics and flags share. */
   public static Kbroker shared(List<String> topics, List<String> flags) {
-    return new Kbroker(Place.shared(topics, flags));
+    return shared(new KbrokerOptions(topics, flags, "", ""));
+  }
+
+  /** The broker that all callers with these options share. */
+  public static Kbroker shared(KbrokerOptions options) {
+    return new Kbroker(Endpoint.shared(options));
   }
 
   /** For {@code bootstrap.servers}. */
   public final String bootstrap() {
-    return place.bootstrap;
+    return endpoint.bootstrap;
   }
 
-  /** The HTTP port. */
+  /** The URL of the HTTP port. */
   public final String url() {
-    return place.server.url;
+    return endpoint.server.url;
   }
 
-  /** The schema registry. */
+  /** The URL of the schema registry. With the option {@code security}, it includes the credentials. */
   public final String registryUrl() {
-    return url() + registryPath();
+    return (endpoint.options.security().isEmpty() ? url() : endpoint.server.urlWithCredentials) + registryPath();
   }
 
-  /** The same broker, whose waits last so long instead of 10 seconds. */
+  /** The security protocol, the CA certificate and the SASL credentials. */
+  public final Security security() {
+    return endpoint.security;
+  }
+
+  /** A new map with the connection properties for Kafka's clients, including TLS and SASL. */
+  public final Map<String, Object> clientConfig() {
+    Map<String, Object> config = new HashMap<>(security().clientProperties());
+    config.put("bootstrap.servers", bootstrap());
+    return config;
+  }
+
+  /** The same broker with another timeout for waits than 10 seconds. */
   public final Kbroker within(Duration limit) {
-    return new Kbroker(place, limit);
+    return new Kbroker(endpoint, limit);
   }
 
-  /** Makes any call of the control API. Body and answer are maps, lists, text and numbers; the body may be null. */
+  /** Calls any route of the control API. Body and result are maps, lists, text and numbers; the body may be null. */
   public final Object call(String method, String path, Object body) {
-    return place.server.call(method, place.root + path, body);
+    return endpoint.server.call(method, endpoint.root + path, body);
   }
 
-  /** Brings the broker back to how it started, and waits until the members of these groups have joined again. */
+  /**
+   * Resets the broker to its initial state. Running consumers get each new record once. Those of {@code groups} rejoin,
+   * which this waits for.
+   */
   public final void clean(String... groups) {
-    awaitGroups(reset(List.of(groups)));
+    awaitGroups(reset(List.of(groups), null, false));
   }
 
-  /** Returns the groups that are still to be awaited. */
-  final List<String> reset(List<String> groups) {
-    place.reports.clear();
-    // Only those are awaited here that can come back: the others' service, or their topics, are still to come.
-    List<String> living = groups.stream().filter(group -> place.topics.isEmpty() && hasMembers(group)).toList();
-    call("POST", "/reset", living.isEmpty() ? Map.of() : timed("groups", living));
-    place.makeTopics();
+  /** Makes each later reset create these topics again, empty, with the partitions and configs that they have now. */
+  public final void keepTopics(String... names) {
+    for (String name : names) {
+      Map<?, ?> topic = Json.map(call("GET", "/topics/" + part(name), null));
+      int partitions = Json.maps(topic.get("partitions")).size();
+      endpoint.topics.put(name, Json.object("name", name, "partitions", partitions, "config", topic.get("config")));
+    }
+  }
+
+  /** Returns the groups that are still to be awaited: those whose service hasn't started yet. */
+  final List<String> reset(List<String> groups, String snapshot, boolean keepData) {
+    endpoint.reports.clear();
+    List<String> running = groups.stream().filter(this::hasMembers).toList();
+    call("POST", "/reset", timed("keep", List.of(keepData ? "data" : "consumers"), "snapshot", snapshot,
+        "topics", List.copyOf(endpoint.topics.values()), "groups", running));
     clearRequests();
-    return groups.stream().filter(group -> !living.contains(group)).toList();
+    return groups.stream().filter(group -> !running.contains(group)).toList();
   }
 
   private boolean hasMembers(String id) {
@@ -112,34 +146,34 @@ public class Kbroker implements AutoCloseable {
   final void awaitGroups(List<String> groups) {
     for (String group : groups) {
       await(Condition.group(group).stable());
-      if (place.topics.isEmpty()) awaitPositions(Json.map(call("GET", "/groups/" + part(group), null)));
+      awaitPositions(Json.map(call("GET", "/groups/" + part(group), null)));
     }
   }
 
-  /** A new member that begins at a topic's end misses what is written before it has asked where that is. */
+  /** A new member that starts at the end of a topic misses what is produced before it has looked that up. */
   private void awaitPositions(Map<?, ?> group) {
     try {
       for (Map<?, ?> p : Json.maps(group.get("partitions"))) {
         if (Json.number(p, "committed") >= 0 || "share".equals(group.get("type"))) continue;
         Requests which = Requests.of("ListOffsets").with("topic", p.get("topic")).with("partition", p.get("partition"));
-        within(POSITION_TIME).countRequests(which, 1);
+        within(POSITION_TIMEOUT).countRequests(which, 1);
       }
     } catch (AssertionError e) {
-      // One that keeps its offsets elsewhere never asks.
+      // One that stores its offsets elsewhere never does.
     }
   }
 
-  /** Makes a topic, unless it exists. */
+  /** Creates a topic, unless it exists. */
   public final void createTopic(String name, int partitions) {
     createTopic(name, partitions, Map.of());
   }
 
-  /** The same, with settings such as retention.ms. */
+  /** The same, with configs such as retention.ms. */
   public final void createTopic(String name, int partitions, Map<String, String> config) {
     call("POST", "/topics", Json.object("name", name, "partitions", partitions, "config", config));
   }
 
-  /** Writes a record for each argument: a {@link NewRecord}, or a value as that class takes it. */
+  /** Produces a record for each argument: a {@link NewRecord}, or a value as that class takes it. */
   public final void produce(String topic, Object... values) {
     List<Map<String, Object>> records = Arrays.stream(values == null ? new Object[1] : values)
         .map(value -> (value instanceof NewRecord whole ? whole : NewRecord.of(value)).fields)
@@ -147,7 +181,7 @@ public class Kbroker implements AutoCloseable {
     if (!records.isEmpty()) call("POST", "/topics/" + part(topic) + "/records", records);
   }
 
-  /** Waits until there are so many committed records, and returns all that there are, up to 10,000. */
+  /** Waits until there are {@code count} committed records, and returns all of them, up to 10,000. */
   public final List<KafkaRecord> records(String topic, int count) {
     Object found = get("/topics/" + part(topic) + "/records", timed("count", count, "limit", MAX_RECORDS));
     return Json.maps(found).stream().map(KafkaRecord::new).toList();
@@ -158,17 +192,17 @@ public class Kbroker implements AutoCloseable {
     call("POST", "/wait", timed("all", Arrays.stream(all).map(condition -> condition.fields).toList()));
   }
 
-  /** Waits until a group has committed all that there is to read. */
+  /** Waits until a group has committed all available records. */
   public final void caughtUp(String group) {
     await(Condition.group(group).lag(0));
   }
 
-  /** Shows a group: its members, what they have, and how far they are. */
+  /** Describes a group: its members, their assignments, and its offsets and lag. */
   public final Group group(String group) {
     return Group.of(Json.map(call("GET", "/groups/" + part(group), null)));
   }
 
-  /** Removes a member, by its id or client id, as if its session had timed out; all members if it is null. */
+  /** Removes a member, by member ID or client ID, as if its session had timed out; all members if it is null. */
   public final void evict(String group, String member) {
     call("POST", "/groups/" + part(group) + "/evict", Json.object("member", member));
   }
@@ -185,18 +219,18 @@ public class Kbroker implements AutoCloseable {
     return countRequests(which, 0);
   }
 
-  /** The same, once there are at least so many. */
+  /** The same, waiting until there are {@code atLeast}. */
   public final int countRequests(Requests which, int atLeast) {
     Map<String, Object> query = Json.with(which.fields, "atLeast", atLeast, "timeout", timeout);
     return Json.integer(get("/requests/count", query), "count");
   }
 
-  /** Begins to count requests anew. */
+  /** Clears the request log, so that counts start at 0. */
   public final void clearRequests() {
     call("DELETE", "/requests", null);
   }
 
-  /** Moves the broker's clock forward. What became due on the way has happened when this returns. */
+  /** Moves the broker's clock forward. Everything that became due has happened when this returns. */
   public final Due advance(Duration by) {
     return Due.of(Json.map(call("POST", "/clock", timed("advance", by))).get("due"));
   }
@@ -207,52 +241,54 @@ public class Kbroker implements AutoCloseable {
     return new FrozenClock(this);
   }
 
-  /** Registers an Avro schema, and returns its id. */
+  /** Registers an Avro schema, and returns its ID. */
   public final int registerSchema(String subject, String schema) {
     return registerSchema(subject, schema, SchemaType.AVRO);
   }
 
-  /** Registers a schema, and returns its id. */
+  /** Registers a schema, and returns its ID. */
   public final int registerSchema(String subject, String schema, SchemaType type) {
     String path = registryPath() + "/subjects/" + part(subject) + "/versions";
-    return Json.integer(place.server.call("POST", path, Map.of("schema", schema, "schemaType", type.name())), "id");
+    return Json.integer(endpoint.server.call("POST", path, Map.of("schema", schema, "schemaType", type.name())), "id");
   }
 
-  /** Starts a cluster that shares nothing with this one. */
+  /** Starts a separate cluster with this one's security protocol and Kafka version. */
   public final Kbroker cluster(int brokers, String... topics) {
     return cluster(brokers, List.of(topics), Map.of());
   }
 
-  /** The same, with Kafka's broker properties. */
+  /** The same, with Kafka broker properties. */
   public final Kbroker cluster(int brokers, List<String> topics, Map<String, String> config) {
-    return new Kbroker(place.cluster(brokers, topics, config), timeout);
+    KbrokerOptions own = new KbrokerOptions(topics, List.of(), endpoint.options.security(),
+        endpoint.options.kafkaVersion());
+    return new Kbroker(endpoint.cluster(brokers, own, config), timeout);
   }
 
-  /** The id of the broker that leads a partition. */
+  /** The ID of the broker that leads a partition. */
   public final int leader(String topic, int partition) {
     Object partitions = Json.map(call("GET", "/topics/" + part(topic), null)).get("partitions");
     return Json.integer(Json.maps(partitions).get(partition), "leader");
   }
 
-  /** Does something to a broker. */
+  /** Crashes, stops, pauses or disconnects a broker, or undoes that. */
   public final void broker(int id, Action action) {
     call("POST", "/brokers/" + id + "/" + action.name().toLowerCase(Locale.ROOT), Map.of());
   }
 
-  /** The groups' lag, the last requests and the faults' hits, for a test that has failed. */
+  /** Topics, consumer lag, closed connections, faults and the last requests, for a failed test. */
   public final String report() {
     try {
       String own = (String) Json.map(call("GET", "/report", null)).get("text");
-      return Stream.concat(Stream.of(own), place.reports.stream()).collect(Collectors.joining("\n"));
+      return Stream.concat(Stream.of(own), endpoint.reports.stream()).collect(Collectors.joining("\n"));
     } catch (AssertionError | UncheckedIOException e) { // the test's own failure matters more
       return "no report: " + e.getMessage();
     }
   }
 
-  /** Ends what {@code start} or {@code cluster} has started. A shared broker stays. */
+  /** Stops what {@code start} or {@code cluster} has started. A shared broker keeps running. */
   @Override
   public final void close() {
-    place.stop();
+    endpoint.stop();
   }
 
   @Override
@@ -260,7 +296,7 @@ public class Kbroker implements AutoCloseable {
     return "kbroker at " + bootstrap();
   }
 
-  /** Names and values in turn, with the timeout of {@link #within}. */
+  /** Alternating names and values, with the timeout of {@link #within}. */
   final Map<String, Object> timed(Object... pairs) {
     return Json.with(Json.object(pairs), "timeout", timeout);
   }
@@ -278,7 +314,7 @@ public class Kbroker implements AutoCloseable {
   }
 
   private String registryPath() {
-    return (place.root.equals("/v1") ? "" : place.root) + "/registry";
+    return (endpoint.root.equals("/v1") ? "" : endpoint.root) + "/registry";
   }
 
   private static String part(String name) {

@@ -9,9 +9,9 @@ import java.lang.annotation.Target;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Each test of the class begins with a clean broker. Constructors and methods get it as a parameter of the type
- * {@link Kbroker}, and a Spring context as {@code spring.kafka.bootstrap-servers}. Classes with the same topics and
- * flags share one broker.
+ * Resets a broker before each test of the class, to what its BeforeAll methods have set up. Constructors and methods
+ * get it as a parameter of type {@link Kbroker}, and a Spring context as {@code spring.kafka.bootstrap-servers}.
+ * Classes with the same options share one broker.
  */
 @Documented
 @Inherited
@@ -19,9 +19,15 @@ import org.junit.jupiter.api.extension.ExtendWith;
 @Target(ElementType.TYPE)
 @ExtendWith(AnnotationExtension.class)
 public @interface KbrokerTest {
-  /** Topics that each test begins with, as {@code "orders"} or {@code "orders:3"}. */
+  /** Topics that each test starts with, such as {@code "orders"} or {@code "orders:3"}. */
   String[] topics() default {};
 
-  /** Flags of the program, such as {@code "--set=num.partitions=3"}. */
+  /** Flags for kbroker, such as {@code "--set=num.partitions=3"}. */
   String[] flags() default {};
+
+  /** SSL, SASL_PLAINTEXT or SASL_SSL, with a generated certificate and user. See {@link Kbroker#clientConfig}. */
+  String security() default "";
+
+  /** The Kafka release to behave as, such as {@code "3.6"}. */
+  String kafkaVersion() default "";
 }

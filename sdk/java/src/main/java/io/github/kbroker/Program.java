@@ -10,12 +10,14 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 
-/** The program kbroker as a child process. It ends when its standard input closes, so also when this JVM dies. */
+/** kbroker as a child process. It exits when its standard input closes, which includes the death of this JVM. */
 final class Program {
   private static final int STOP_SECONDS = 10;
 
   final String bootstrap;
   final String url;
+  /** JSON; null for PLAINTEXT. */
+  final Object security;
   private final Process process;
 
   Program(List<String> flags) {
@@ -29,18 +31,19 @@ final class Program {
         line = out.readLine();
       }
     } catch (IOException e) {
-      throw new UncheckedIOException("kbroker can't be run (" + e + "): depend on io.github.kbroker:kbroker-binary "
+      throw new UncheckedIOException("failed to run kbroker: " + e + ". Depend on io.github.kbroker:kbroker-binary "
           + "with the classifier " + Binary.platform() + ", or set KBROKER_BIN", e);
     }
     Map<?, ?> greeting = line != null && line.startsWith("{")
         ? Json.map(Json.read(line))
-        : Map.of("error", "it doesn't know the command for-tests");
+        : Map.of("error", "it has no for-tests command");
     if (greeting.containsKey("error")) {
       stop();
       throw new IllegalStateException(command.get(0) + " didn't start: " + greeting.get("error"));
     }
     bootstrap = (String) greeting.get("bootstrap");
     url = (String) greeting.get("url");
+    security = greeting.get("security");
   }
 
   void stop() {
@@ -50,7 +53,7 @@ final class Program {
     } catch (IOException e) {
       process.destroyForcibly();
     } catch (InterruptedException e) {
-      Thread.currentThread().interrupt(); // it ends all the same
+      Thread.currentThread().interrupt(); // it exits anyway
     }
   }
 }

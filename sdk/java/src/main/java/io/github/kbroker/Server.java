@@ -14,38 +14,42 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 
-/** Requests to the broker's HTTP port. They go past proxies, which couldn't reach this machine's ports. */
+/** Requests to the broker's HTTP port. They bypass proxies, which couldn't reach local ports. */
 final class Server {
   private static final int CONNECT_MILLIS = 10_000;
-  /** How long an answer may take. The broker ends each wait itself, after an hour at the latest. */
-  private static final int ANSWER_MILLIS = 3_660_000;
+  /** How long a response may take. The broker itself times out each wait, after at most an hour. */
+  private static final int RESPONSE_MILLIS = 3_660_000;
 
   final String url;
+  final String urlWithCredentials;
   final String host;
-  private final String login;
+  private final String credentials;
 
   Server(String given) {
     URI uri = URI.create(given.contains("://") ? given.strip() : "http://" + given.strip());
     if (!uri.getScheme().matches("https?") || uri.getRawAuthority() == null) {
-      throw new IllegalArgumentException("a broker's URL is that of its HTTP port, such as http://localhost:9644");
+      throw new IllegalArgumentException("the broker's URL must be that of its HTTP port, such as http://localhost:9644");
     }
     String address = uri.getRawAuthority().replaceFirst(".*@", ""); // getHost knows no names with underscores
     host = address.replaceFirst(":\\d*$", "");
     url = uri.getScheme() + "://" + address + uri.getRawPath().replaceFirst("(/v1)?/*$", "");
+    urlWithCredentials = url.replace("//" + address, "//" + uri.getRawAuthority());
     int end = uri.getAuthority().lastIndexOf('@');
-    login = end < 0 ? null : Base64.getEncoder().encodeToString(uri.getAuthority().substring(0, end).getBytes(UTF_8));
+    credentials = end < 0
+        ? null
+        : Base64.getEncoder().encodeToString(uri.getAuthority().substring(0, end).getBytes(UTF_8));
   }
 
-  /** Sends a request, and returns when the answer begins. */
+  /** Sends a request, and returns when the response starts. */
   HttpURLConnection open(String method, String path, Object body) {
     try {
       HttpURLConnection http = (HttpURLConnection) URI.create(url + path).toURL().openConnection(Proxy.NO_PROXY);
       http.setRequestMethod(method);
       http.setConnectTimeout(CONNECT_MILLIS);
-      http.setReadTimeout(ANSWER_MILLIS);
+      http.setReadTimeout(RESPONSE_MILLIS);
       http.setRequestProperty("Accept", "application/json");
       http.setRequestProperty("Content-Type", "application/json");
-      if (login != null) http.setRequestProperty("Authorization", "Basic " + login);
+      if (credentials != null) http.setRequestProperty("Authorization", "Basic " + credentials);
       if (body != null) {
         byte[] content = Json.write(body).getBytes(UTF_8);
         http.setDoOutput(true);
@@ -56,7 +60,7 @@ final class Server {
       http.getResponseCode();
       return http;
     } catch (IOException e) {
-      throw noAnswer(e);
+      throw noResponse(e);
     }
   }
 
@@ -70,24 +74,24 @@ final class Server {
         text = in == null ? "" : new String(in.readAllBytes(), UTF_8);
       }
     } catch (IOException e) {
-      throw noAnswer(e);
+      throw noResponse(e);
     }
-    Object answer;
+    Object result;
     try {
-      answer = Json.read(text);
+      result = Json.read(text);
     } catch (IllegalArgumentException e) {
       throw new AssertionError(method + " " + url + path + ": " + status + ", " + e.getMessage(), e);
     }
-    if (status < 300) return answer;
-    Map<?, ?> refusal = Json.map(answer);
-    Object reason = refusal.containsKey("error") ? refusal.get("error") : refusal.get("message");
-    String allowed = refusal.get("allowed") instanceof List<?> list
+    if (status < 300) return result;
+    Map<?, ?> rejection = Json.map(result);
+    Object reason = rejection.containsKey("error") ? rejection.get("error") : rejection.get("message");
+    String allowed = rejection.get("allowed") instanceof List<?> list
         ? list.stream().map(String::valueOf).collect(Collectors.joining(", ", " (allowed: ", ")"))
         : "";
     throw new AssertionError((reason == null ? text : reason) + allowed);
   }
 
-  /** Where the brokers listen. One that listens on all interfaces is at the URL's host. */
+  /** The brokers' addresses. A wildcard address is replaced with the URL's host. */
   String bootstrap(String root) {
     return Json.maps(call("GET", root + "/brokers", null)).stream()
         .map(broker -> (String) ((List<?>) broker.get("addresses")).get(0))
@@ -95,7 +99,7 @@ final class Server {
         .collect(Collectors.joining(","));
   }
 
-  private UncheckedIOException noAnswer(IOException cause) {
+  private UncheckedIOException noResponse(IOException cause) {
     return new UncheckedIOException("no kbroker answers HTTP at " + url + ": " + cause.getMessage(), cause);
   }
 }

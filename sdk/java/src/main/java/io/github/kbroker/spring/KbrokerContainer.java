@@ -4,20 +4,20 @@ import io.github.kbroker.Kbroker;
 import org.testcontainers.containers.GenericContainer;
 
 /**
- * A broker for Spring Boot's {@code @ServiceConnection}, which takes nothing but containers. It only has their type:
- * it needs no Docker, and of a container's methods only those work that it overrides.
+ * A broker for Spring Boot's {@code @ServiceConnection}, which accepts only containers. It merely has their type: it
+ * needs no Docker, and only the methods that it overrides work.
  */
 public final class KbrokerContainer extends GenericContainer<KbrokerContainer> {
   private static final String NAME = "kbroker:kafka";
 
   private final Kbroker kafka;
 
-  /** Stands for the shared broker with these topics, which a {@code @KbrokerTest} with the same ones cleans. */
+  /** Represents the shared broker with these topics, which a {@code @KbrokerTest} with the same ones resets. */
   public KbrokerContainer(String... topics) {
     this(Kbroker.shared(topics));
   }
 
-  /** Stands for any broker or cluster, such as a KbrokerExtension. */
+  /** Represents any broker or cluster, such as a KbrokerExtension. */
   public KbrokerContainer(Kbroker kafka) {
     super(NAME);
     this.kafka = kafka;
@@ -31,7 +31,7 @@ public final class KbrokerContainer extends GenericContainer<KbrokerContainer> {
     return kafka.bootstrap();
   }
 
-  /** It runs already. */
+  /** It is already running. */
   @Override
   public void start() {}
 

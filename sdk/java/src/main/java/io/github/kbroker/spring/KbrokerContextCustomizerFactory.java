@@ -2,12 +2,16 @@ package io.github.kbroker.spring;
 
 import io.github.kbroker.Kbroker;
 import io.github.kbroker.KbrokerExtension;
+import io.github.kbroker.KbrokerOptions;
 import io.github.kbroker.KbrokerTest;
 import java.lang.reflect.Modifier;
 import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.event.ContextRefreshedEvent;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.test.context.ContextConfigurationAttributes;
 import org.springframework.test.context.ContextCustomizer;
@@ -16,15 +20,13 @@ import org.springframework.test.context.MergedContextConfiguration;
 import org.springframework.test.context.TestContextAnnotationUtils;
 import org.springframework.util.ReflectionUtils;
 
-/** Sets the broker's addresses in the context of a class that has KbrokerTest, or a static KbrokerExtension. */
+/** Connects the context of a class that has KbrokerTest, or a static KbrokerExtension, to its broker. */
 final class KbrokerContextCustomizerFactory implements ContextCustomizerFactory {
   @Override
   public ContextCustomizer createContextCustomizer(Class<?> test, List<ContextConfigurationAttributes> attributes) {
     KbrokerTest annotation = TestContextAnnotationUtils.findMergedAnnotation(test, KbrokerTest.class);
-    Kbroker kafka = annotation == null
-        ? extensionOf(test)
-        : Kbroker.shared(List.of(annotation.topics()), List.of(annotation.flags()));
-    return kafka == null ? null : new Addresses(kafka.bootstrap(), kafka.registryUrl());
+    Kbroker kafka = annotation == null ? extensionOf(test) : Kbroker.shared(KbrokerOptions.of(annotation));
+    return kafka == null ? null : new Customizer(kafka, propertiesOf(kafka));
   }
 
   private static Kbroker extensionOf(Class<?> test) {
@@ -37,13 +39,49 @@ final class KbrokerContextCustomizerFactory implements ContextCustomizerFactory 
     return TestContextAnnotationUtils.searchEnclosingClass(test) ? extensionOf(test.getEnclosingClass()) : null;
   }
 
-  /** Equal addresses let classes share a context. */
-  private record Addresses(String bootstrap, String registry) implements ContextCustomizer {
+  private static Map<String, Object> propertiesOf(Kbroker kafka) {
+    Map<String, Object> all = new HashMap<>();
+    all.put("spring.kafka.bootstrap-servers", kafka.bootstrap());
+    all.put("spring.kafka.properties.schema.registry.url", kafka.registryUrl());
+    kafka.security().clientProperties().forEach((name, value) -> all.put("spring.kafka.properties." + name, value));
+    return all;
+  }
+
+  /** The partition count and the configs of each topic. */
+  private static Map<String, List<Object>> topicsOf(Kbroker kafka) {
+    Map<String, List<Object>> all = new HashMap<>();
+    for (Object element : (List<?>) kafka.call("GET", "/topics", null)) {
+      Map<?, ?> topic = (Map<?, ?>) element;
+      int partitions = ((List<?>) topic.get("partitions")).size();
+      all.put((String) topic.get("name"), Arrays.asList(partitions, topic.get("config")));
+    }
+    return all;
+  }
+
+  /** Classes with equal properties share a context. */
+  private record Customizer(Kbroker kafka, Map<String, Object> properties) implements ContextCustomizer {
     @Override
     public void customizeContext(ConfigurableApplicationContext context, MergedContextConfiguration merged) {
-      context.getEnvironment().getPropertySources().addFirst(new MapPropertySource("kbroker", Map.of(
-          "spring.kafka.bootstrap-servers", bootstrap,
-          "spring.kafka.properties.schema.registry.url", registry)));
+      context.getEnvironment().getPropertySources().addFirst(new MapPropertySource("kbroker", properties));
+      // The context declares its topics once, and is then cached across resets and classes.
+      Map<String, List<Object>> before = topicsOf(kafka);
+      context.addApplicationListener(event -> {
+        if (event instanceof ContextRefreshedEvent) {
+          topicsOf(kafka).forEach((name, topic) -> {
+            if (!topic.equals(before.get(name))) kafka.keepTopics(name);
+          });
+        }
+      });
+    }
+
+    @Override
+    public boolean equals(Object other) {
+      return other instanceof Customizer customizer && properties.equals(customizer.properties);
+    }
+
+    @Override
+    public int hashCode() {
+      return properties.hashCode();
     }
   }
 }

@@ -1,0 +1,136 @@
+package io.github.kbroker;
+
+import java.net.HttpURLConnection;
+import java.util.List;
+import java.util.Map;
+import java.util.Queue;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.Stream;
+
+/** A broker or cluster that is ready. All Kbroker objects for it share one. */
+final class Endpoint {
+  /** How many reports of stopped clusters are kept for a failed test. */
+  private static final int MAX_REPORTS = 5;
+
+  /** The shared brokers of this run. */
+  private static final Map<KbrokerOptions, Endpoint> SHARED = new ConcurrentHashMap<>();
+  /** The turn at the broker that KBROKER_URL names, which is the same broker for all topics and flags. */
+  private static final Semaphore NAMED_TURN = new Semaphore(1, true);
+  /** The snapshot names in use. They are reused, so that killed runs don't fill a broker that outlives them. */
+  private static final Set<String> SNAPSHOTS = ConcurrentHashMap.newKeySet();
+
+  final Server server;
+  /** The path of its control API. */
+  final String root;
+  final String bootstrap;
+  final KbrokerOptions options;
+  final Security security;
+  /** Topics to create again after each reset, by name. */
+  final Map<Object, Object> topics = new ConcurrentHashMap<>();
+  /** Held by the test or class that it was reset for. */
+  final Semaphore turn;
+  /** Reports of the clusters that it has started and that have stopped, since the last reset. */
+  final Queue<String> reports = new ConcurrentLinkedQueue<>();
+  /** The class with {@link KeepKafkaData} that it was last reset for, or null. */
+  volatile Object sharedBy;
+
+  private final AtomicReference<Runnable> stop = new AtomicReference<>();
+  /** Whether it ignores close and stops only with the JVM. */
+  private volatile boolean shared;
+
+  private Endpoint(Server server, String root, String bootstrap, KbrokerOptions options, Object security,
+      Semaphore turn) {
+    this.server = server;
+    this.root = root;
+    this.bootstrap = bootstrap;
+    this.options = options;
+    this.security = Security.of(security);
+    this.turn = turn;
+  }
+
+  static Endpoint shared(KbrokerOptions options) {
+    return SHARED.computeIfAbsent(options, key -> {
+      Endpoint endpoint = start(options);
+      // It outlives the JVM's shutdown hooks, in which Spring's consumers leave their groups.
+      endpoint.shared = true;
+      return endpoint;
+    });
+  }
+
+  static Endpoint start(KbrokerOptions options) {
+    String url = Kbroker.setting("KBROKER_URL");
+    if (url != null) return named(new Server(url), options);
+    Program program = new Program(options.commandLine());
+    Endpoint endpoint = new Endpoint(new Server(program.url), "/v1", program.bootstrap, options, program.security,
+        new Semaphore(1, true));
+    endpoint.stop.set(program::stop);
+    return endpoint;
+  }
+
+  private static Endpoint named(Server server, KbrokerOptions options) {
+    String listening = server.bootstrap("/v1");
+    String given = Kbroker.setting("KBROKER_BOOTSTRAP");
+    Endpoint endpoint = new Endpoint(server, "/v1", given == null ? listening : given, options, null, NAMED_TURN);
+    if (!options.security().isEmpty() || !options.kafkaVersion().isEmpty()) { // a running broker can't change these
+      return endpoint.cluster(1, options, Map.of());
+    }
+    List<Object> topics = topicsJson(options.topics());
+    topics.forEach(topic -> endpoint.topics.put(Json.map(topic).get("name"), topic));
+    if (!topics.isEmpty()) server.call("POST", "/v1/topics", topics);
+    return endpoint;
+  }
+
+  Endpoint cluster(int brokers, KbrokerOptions own, Map<String, String> config) {
+    String version = own.kafkaVersion().isEmpty() ? System.getenv("KBROKER_KAFKA_VERSION") : own.kafkaVersion();
+    Object request = Json.object("brokers", brokers, "topics", topicsJson(own.topics()), "config", config,
+        "security", own.security(), "kafkaVersion", version);
+    Map<?, ?> created = Json.map(server.call("POST", "/v1/clusters", request));
+    String path = (String) created.get("control");
+    HttpURLConnection hold = server.open("GET", path + "/hold", null); // the cluster stops when this closes
+    Endpoint cluster = new Endpoint(server, path, server.bootstrap(path), own, created.get("security"),
+        new Semaphore(1, true));
+    cluster.stop.set(() -> {
+      // Whether the test has failed is known only when the cluster is gone.
+      reports.add("cluster at " + cluster.bootstrap + ":\n" + new Kbroker(cluster).report());
+      if (reports.size() > MAX_REPORTS) reports.poll();
+      try {
+        server.call("DELETE", path, null);
+      } finally {
+        hold.disconnect();
+      }
+    });
+    return cluster;
+  }
+
+  /** Takes a snapshot and returns its name. */
+  String takeSnapshot() {
+    String name = Stream.iterate(0, n -> n + 1).map(n -> "baseline-" + n).filter(SNAPSHOTS::add).findFirst()
+        .orElseThrow();
+    server.call("PUT", root + "/snapshots/" + name, null);
+    return name;
+  }
+
+  void deleteSnapshot(String name) {
+    server.call("DELETE", root + "/snapshots/" + name, null);
+    SNAPSHOTS.remove(name);
+  }
+
+  void stop() {
+    Runnable once = shared ? null : stop.getAndSet(null);
+    if (once != null) once.run();
+  }
+
+  /** Parses NAME:PARTITIONS:REPLICAS:POLICY, as the flag --topic does. */
+  private static List<Object> topicsJson(List<String> topics) {
+    return topics.stream().<Object>map(text -> {
+      String[] parts = (text + ":::").split(":", -1);
+      return Json.object("name", parts[0], "partitions", Integer.parseInt("0" + parts[1]),
+          "replicas", Integer.parseInt("0" + parts[2]),
+          "config", parts[3].isEmpty() ? null : Map.of("cleanup.policy", parts[3]));
+    }).toList();
+  }
+}

@@ -1,0 +1,50 @@
+package io.github.kbroker;
+
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * The configuration of a broker: {@code KbrokerOptions.of("orders:3").withSecurity("SASL_SSL")}.
+ *
+ * @param topics topics that exist at the start and after each reset, such as {@code "orders"} or {@code "orders:3"}
+ * @param flags flags for kbroker, such as {@code "--set=num.partitions=3"}
+ * @param security SSL, SASL_PLAINTEXT or SASL_SSL, with a generated certificate and user; empty for PLAINTEXT
+ * @param kafkaVersion the Kafka release to behave as, such as {@code "3.6"}; empty for the latest
+ */
+public record KbrokerOptions(List<String> topics, List<String> flags, String security, String kafkaVersion) {
+  /** The order of the topics doesn't matter. */
+  public KbrokerOptions {
+    topics = topics.stream().sorted().toList();
+    flags = List.copyOf(flags);
+  }
+
+  /** A broker with these topics. */
+  public static KbrokerOptions of(String... topics) {
+    return new KbrokerOptions(List.of(topics), List.of(), "", "");
+  }
+
+  /** The broker that an annotation describes. */
+  public static KbrokerOptions of(KbrokerTest test) {
+    return new KbrokerOptions(List.of(test.topics()), List.of(test.flags()), test.security(), test.kafkaVersion());
+  }
+
+  public KbrokerOptions withFlags(String... all) {
+    return new KbrokerOptions(topics, List.of(all), security, kafkaVersion);
+  }
+
+  public KbrokerOptions withSecurity(String protocol) {
+    return new KbrokerOptions(topics, flags, protocol, kafkaVersion);
+  }
+
+  public KbrokerOptions withKafkaVersion(String version) {
+    return new KbrokerOptions(topics, flags, security, version);
+  }
+
+  List<String> commandLine() {
+    List<String> all = new ArrayList<>(topics.stream().map(topic -> "--topic=" + topic).toList());
+    if (!security.isEmpty()) all.add("--security-protocol=" + security);
+    if (!kafkaVersion.isEmpty()) all.add("--kafka-version=" + kafkaVersion);
+    all.addAll(flags);
+    return all;
+  }
+}
