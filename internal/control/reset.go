@@ -66,7 +66,7 @@ type ResetRequest struct {
 	Keep []string `json:"keep,omitempty" jsonschema:"what to keep: clock, faults, schemas; consumers: long-lived consumers keep their topics and needn't rejoin; data: only the clock, faults and request log are reset"`
 	Comeback
 	Snapshot string     `json:"snapshot,omitempty" jsonschema:"the snapshot to return to, instead of the initial state"`
-	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics to create, if missing, before clients are served"`
+	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics that exist before clients are served, with at least these partitions and configs"`
 }
 
 // ResetResult describes what a reset has removed.
@@ -130,7 +130,7 @@ func (r *ResetRequest) keeps(what string) bool { return slices.Contains(r.Keep, 
 func (c *Control) resetData(ctx context.Context, snapshot []byte, r *ResetRequest) (result ResetResult, err error) {
 	result = ResetResult{Topics: c.countTopics(), Groups: c.countGroups()}
 	finish := func(ctx context.Context, ended EndedState) (_ []string, err error) {
-		if _, err := c.MakeTopics(ctx, r.Topics); err != nil || !r.keeps(KeepConsumers) {
+		if err := c.declareTopics(ctx, r.Topics); err != nil || !r.keeps(KeepConsumers) {
 			return nil, err
 		}
 		result.Kept, err = c.keepConsumers(ctx, ended, r.Groups)
@@ -159,7 +159,7 @@ func (c *Control) resetWithoutData(ctx context.Context, _ []byte, r *ResetReques
 			return result, err
 		}
 	}
-	if _, err := c.MakeTopics(ctx, r.Topics); err != nil {
+	if err := c.declareTopics(ctx, r.Topics); err != nil {
 		return result, err
 	}
 	positions, stop := c.cfg.Journal.WatchPositions()
