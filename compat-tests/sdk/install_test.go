@@ -12,110 +12,115 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/proc"
 )
 
-// version is that of the packages which the test builds. Those from source have sourceVersion.
-const version, sourceVersion = "0.0.1-rc.1", "0.0.0-dev"
-
-// TestInstall installs each package into an empty environment, from the built file and from the last commit by a git
-// URL, and runs its README's example. It takes minutes, since each package from source builds the program.
+// TestInstall runs each README's install commands, exactly as they are written, in an empty project next to a clone of
+// the last commit. Then it runs the README's example. It takes minutes, since most commands build the binary.
 func TestInstall(t *testing.T) {
 	if os.Getenv("KBROKER_SDK_INSTALL") == "" {
 		t.Skip("set KBROKER_SDK_INSTALL=1")
 	}
-	clone := t.TempDir() + "/kbroker"
-	in(t, ".").run("git", "init", "--quiet", "--bare", "--initial-branch=main", clone)
-	in(t, ".").run("git", "push", "--quiet", clone, "HEAD:refs/heads/main")
-	url := "file://" + clone
-
-	t.Run("python/file", func(t *testing.T) { installPython(t, built(t, "python", "python3")...) })
-	t.Run("python/git", func(t *testing.T) { installPython(t, "git+"+url+"#subdirectory=sdk/python") })
-	t.Run("node/file", func(t *testing.T) { installNode(t, built(t, "node", "npm")...) })
-	t.Run("node/git", func(t *testing.T) { installNode(t, "git+"+url) })
-	t.Run("java/file", func(t *testing.T) {
-		installJava(t, version, "file://"+filepath.Dir(built(t, "java", "mvn")[0]))
-	})
-	t.Run("java/git", func(t *testing.T) {
-		sh := empty(t, "mvn")
-		sh.run("git", "clone", "--quiet", url)
-		sh.run("mvn", "--batch-mode", "-f", "kbroker/sdk/java", "-DskipTests", "install")
-		installJava(t, sourceVersion, "file://"+t.TempDir())
-	})
-	t.Run("go/git", func(t *testing.T) {
-		const module = "github.com/kbroker/kbroker"
-		sh := empty(t).with("GOPRIVATE="+module, "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url."+url+".insteadOf",
-			"GIT_CONFIG_VALUE_0=https://"+module, "GIT_ALLOW_PROTOCOL=file", "KBROKER_BIN="+proc.Binary(t))
-		sh.write("orders_test.go", example(t, "go", "go"))
-		sh.run("go", "mod", "init", "orders")
-		sh.run("go", "get", module+"/sdk/go@main", "github.com/twmb/franz-go/pkg/kgo@v1.22.2")
-		contains(t, sh.run("go", "test", "-v"), "--- PASS")
-	})
+	for _, language := range []struct {
+		name, tool string
+		install    func(sh shell, commands string)
+	}{{"python", "python3", installPython}, {"node", "npm", installNode}, {"java", "mvn", installJava},
+		{"go", "go", installGo}} {
+		for _, commands := range codeBlocks(t, language.name, "sh") {
+			from := "clone"
+			if strings.Contains(commands, "sdk/dist") {
+				from = "dist"
+			}
+			t.Run(language.name+"/"+from, func(t *testing.T) {
+				language.install(project(t, language.name, language.tool), commands)
+			})
+		}
+	}
 }
 
-// empty returns a shell in an empty folder, which knows of no program kbroker.
-func empty(t *testing.T, programs ...string) shell {
-	sh := in(t, ".", programs...).with("KBROKER_BIN=")
+// project returns a shell in an empty directory next to a clone. There, make sdk only packs the binary under test.
+func project(t *testing.T, language, tool string) shell {
+	sh := in(t, ".", tool).with("KBROKER_BIN=")
 	sh.dir = t.TempDir()
-	return sh
+	binaries := filepath.Join(sh.dir, "binaries")
+	system := filepath.Join(binaries, runtime.GOOS+"-"+runtime.GOARCH)
+	sh.run("git", "clone", "--quiet", inRepository(t, "."), "kbroker")
+	sh.run("mkdir", "-p", "project", system)
+	sh.run("cp", proc.Binary(t), system+"/kbroker")
+	sh.dir += "/project"
+	return sh.with("SDK_SYSTEMS="+runtime.GOOS+"/"+runtime.GOARCH, "SDK_LANGUAGES="+language, "SDK_BINARIES="+binaries,
+		"SDK_VERSION="+version)
 }
 
-// built builds a language's packages for this system, and returns their files.
-func built(t *testing.T, language, tool string) []string {
-	sh := empty(t, tool)
-	binaries := runtime.GOOS + "-" + runtime.GOARCH
-	sh.run("mkdir", binaries)
-	sh.run("cp", proc.Binary(t), binaries+"/kbroker")
-	sh.with("SDK_SYSTEMS="+runtime.GOOS+"/"+runtime.GOARCH, "SDK_LANGUAGES="+language, "SDK_BINARIES=.", "SDK_OUT=.",
-		"SDK_VERSION="+version).run(inRepository(t, "sdk/build.sh"))
-	files, _ := filepath.Glob(filepath.Join(sh.dir, language, "*"))
-	return files
-}
+// version is that of the packages until there is a release.
+const version = "0.0.0-dev"
 
-// example returns the first code block in a language that a package's README has.
-func example(t *testing.T, folder, language string) string {
-	page, err := os.ReadFile(inRepository(t, "sdk/"+folder+"/README.md"))
+// codeBlocks returns the code blocks of one language in a package's README.
+func codeBlocks(t *testing.T, dir, language string) (blocks []string) {
+	page, err := os.ReadFile(inRepository(t, "sdk/"+dir+"/README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(string(page))[1]
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		blocks = append(blocks, match[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("sdk/%s/README.md has no %s block", dir, language)
+	}
+	return blocks
 }
 
-func installPython(t *testing.T, from ...string) {
-	sh := empty(t, "python3")
-	sh.write("test_orders.py", example(t, "python", "python"))
+func (s shell) script(commands string) string {
+	s.t.Helper()
+	return s.run("bash", "-euc", commands)
+}
+
+func installPython(sh shell, commands string) {
+	sh.write("test_orders.py", codeBlocks(sh.t, "python", "python")[0])
 	sh.run("python3", "-m", "venv", ".venv")
-	sh.run(sh.dir+"/.venv/bin/pip", append([]string{"install", "pytest", "confluent-kafka"}, from...)...)
-	contains(t, sh.run(sh.dir+"/.venv/bin/pytest"), "1 passed")
+	sh = sh.with("PATH=" + sh.dir + "/.venv/bin:" + os.Getenv("PATH"))
+	sh.script(commands)
+	contains(sh.t, sh.script("pytest"), "1 passed")
+	contains(sh.t, sh.script(".venv/bin/kbroker for-tests </dev/null"), `"bootstrap"`)
 }
 
-func installNode(t *testing.T, from ...string) {
-	sh := empty(t, "npm")
+func installNode(sh shell, commands string) {
 	sh.write("package.json", "{}")
-	sh.write("orders.test.mjs", example(t, "node", "js"))
-	sh.run("npm", append([]string{"install", "--no-audit", "--save-dev", "kafkajs"}, from...)...)
-	contains(t, sh.run("node", "--test", "--test-reporter=tap"), "# pass 1")
+	sh.write("orders.test.mjs", codeBlocks(sh.t, "node", "js")[0])
+	sh.script(commands)
+	contains(sh.t, sh.run("node", "--test", "--test-reporter=tap"), "# pass 1")
+	contains(sh.t, sh.script("npx --no kbroker for-tests </dev/null"), `"bootstrap"`)
 }
 
-// installJava runs the README's example, and Spring's examples with Spring Boot 4 and JUnit 6.
-func installJava(t *testing.T, version, repository string) {
-	sh := empty(t, "mvn")
+func installGo(sh shell, commands string) {
+	bin := sh.t.TempDir()
+	sh = sh.with("GOBIN="+bin, "PATH="+bin+":"+os.Getenv("PATH"))
+	sh.write("orders_test.go", codeBlocks(sh.t, "go", "go")[0])
+	sh.run("go", "mod", "init", "orders")
+	sh.script(commands)
+	contains(sh.t, sh.run("go", "test", "-v"), "--- PASS")
+}
+
+// installJava runs the README's example, and the Spring examples with Spring Boot 4 and JUnit 6.
+func installJava(sh shell, commands string) {
+	t := sh.t
 	sh = sh.with("XDG_CACHE_HOME=" + t.TempDir())
 	home, _ := os.UserHomeDir()
-	t.Cleanup(func() { // Maven would take them for the next run's
+	t.Cleanup(func() { // the next run must not find them
 		for _, artifact := range []string{"kbroker-junit", "kbroker-binary"} {
 			os.RemoveAll(filepath.Join(home, ".m2/repository/io/github/kbroker", artifact, version))
 		}
 	})
-	dependency := strings.Replace(example(t, "java", "xml"), "0.1.0", version, 1)
-	sh.write("src/test/java/OrdersTest.java", example(t, "java", "java"))
-	sh.write("pom.xml", pom(repository, dependency, "org.apache.kafka:kafka-clients"))
+	sh.script(commands)
+	dependency := codeBlocks(t, "java", "xml")[0]
+	sh.write("src/test/java/OrdersTest.java", codeBlocks(t, "java", "java")[0])
+	sh.write("pom.xml", pom(dependency, "org.apache.kafka:kafka-clients"))
 	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 1, Failures: 0")
 
 	sh.run("cp", "-R", inRepository(t, "sdk/java/src/test/java/example/spring"), "src/test/java")
-	sh.write("pom.xml", pom(repository, dependency, "org.springframework.boot:spring-boot-starter-kafka",
+	sh.write("pom.xml", pom(dependency, "org.springframework.boot:spring-boot-starter-kafka",
 		"org.springframework.boot:spring-boot-starter-test", "org.springframework.boot:spring-boot-testcontainers"))
-	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 7, Failures: 0")
+	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 11, Failures: 0")
 }
 
-func pom(repository, dependencies string, others ...string) string {
+func pom(dependencies string, others ...string) string {
 	for _, other := range append(others, "org.junit.jupiter:junit-jupiter") {
 		group, artifact, _ := strings.Cut(other, ":")
 		dependencies += fmt.Sprintf("<dependency><groupId>%s</groupId><artifactId>%s</artifactId></dependency>\n", group,
@@ -129,7 +134,6 @@ func pom(repository, dependencies string, others ...string) string {
   </parent>
   <artifactId>orders</artifactId>
   <properties><argLine>-XX:TieredStopAtLevel=1</argLine></properties>
-  <repositories><repository><id>built</id><url>%s</url></repository></repositories>
   <dependencies>%s</dependencies>
-</project>`, repository, dependencies)
+</project>`, dependencies)
 }

@@ -12,7 +12,7 @@ func TestPython(t *testing.T) {
 	sh.run("../setup.sh", "python")
 	python := inRepository(t, ".cache/sdk-python/bin/python")
 	contains(t, sh.run(python, "-m", "pytest", "-n", "2", "examples"), "14 passed")
-	sh.run(python, "-m", "pytest", "-W", "error::ResourceWarning", "tests")
+	sh.run(python, "-m", "pytest", "-n", "3", "-W", "error::ResourceWarning", "tests")
 	killed(sh, python, "-c", `import kbroker, sys
 kafka = kbroker.start()
 cluster = kafka.cluster(3)
@@ -25,6 +25,7 @@ func TestNode(t *testing.T) {
 	sh := in(t, "sdk/node/examples", "npm")
 	sh.run("../../setup.sh", "node")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/billing.test.js"), "# pass 14")
+	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/lifecycle.test.js"), "# pass 9")
 	// Under each runner one test fails on purpose, and the others pass.
 	for script, summary := range map[string]string{"test:package": "# pass 4\n# fail 1\n",
 		"test:jest": "1 failed, 3 passed", "test:vitest": "1 failed | 3 passed"} {
@@ -44,7 +45,7 @@ func TestJava(t *testing.T) {
 	t.Parallel()
 	sh := in(t, "sdk/java", "mvn", "java")
 	contains(t, sh.run("mvn", "--batch-mode", "--no-transfer-progress", "-Dexec.skip", "test"), "example.BillingTest",
-		"example.spring.AnnotationTest", "ServiceConnectionTest$AsField")
+		"example.spring.AnnotationTest", "example.spring.DefaultsTest", "ServiceConnectionTest$AsField")
 	killed(sh, "java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", "target/classes",
 		inRepository(t, "compat-tests/sdk/testdata/Killed.java"))
 }
