@@ -11,21 +11,21 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Clock is the time that a broker, or a cluster, goes by for everything that users set a time for: sessions,
-// transactions, retention, compaction lag, expiry, timestamps. It shows the machine's time until a test moves it.
+// Clock is the time that a broker or cluster uses for all configurable timeouts: sessions,
+// transactions, retention, compaction lag, expiry, timestamps. It follows the system time until a test moves it.
 //
-// Clients have their own timers, which don't move. A consumer that lives on can't send heartbeats during an advance, so
-// if that is longer than its session, it joins again.
+// Clients have their own timers, which don't move. A running consumer can't send heartbeats during an advance, so it
+// rejoins if the advance exceeds its session timeout.
 type Clock struct{ c *control.Control }
 
-// Due counts what an advance has brought about.
+// Due counts what happened during an advance.
 type Due = clock.Due
 
 // Clock returns the clock that all brokers of a cluster share.
 func (c *Control) Clock() *Clock { return &Clock{c.c} }
 
-// Advance moves the time forward by d. It passes through everything that is due on the way, and returns when all of
-// that has happened: a transaction that timed out is aborted, and old segments are deleted.
+// Advance moves the time forward by d. It returns when everything that became due has happened: a transaction that
+// timed out is aborted, and old segments are deleted.
 func (c *Clock) Advance(t testing.TB, d time.Duration) Due {
 	t.Helper()
 	if s := c.move(t, control.ClockMove{Advance: &d}); s.Due != nil {
@@ -34,13 +34,13 @@ func (c *Clock) Advance(t testing.TB, d time.Duration) Due {
 	return Due{}
 }
 
-// Freeze stops the time. Then only Advance moves it, and nobody's session ends while somebody looks into a debugger.
+// Freeze stops the clock, so that only Advance moves it and no session expires while you are in a debugger.
 func (c *Clock) Freeze(t testing.TB) {
 	t.Helper()
 	c.move(t, control.ClockMove{Freeze: true})
 }
 
-// Frozen stops the time for a part of a test. It is the machine's again after putBack, or when the test ends.
+// Frozen stops the clock for part of a test. It returns to the system time after putBack, or when the test ends.
 func (c *Clock) Frozen(t testing.TB) (putBack func()) {
 	t.Helper()
 	c.Freeze(t)
@@ -51,19 +51,19 @@ func (c *Clock) Frozen(t testing.TB) (putBack func()) {
 	return putBack
 }
 
-// Resume lets a frozen time run on from where it stands.
+// Resume restarts a frozen clock at its current time.
 func (c *Clock) Resume(t testing.TB) {
 	t.Helper()
 	c.move(t, control.ClockMove{Resume: true})
 }
 
-// Reset sets the time of day to the machine's again, and lets it run.
+// Reset restarts the clock at the system time.
 func (c *Clock) Reset(t testing.TB) {
 	t.Helper()
 	c.move(t, control.ClockMove{Reset: true})
 }
 
-// Now returns the time of day.
+// Now returns the clock's current time.
 func (c *Clock) Now(t testing.TB) time.Time {
 	t.Helper()
 	s, err := c.c.ShowClock(t.Context(), rest.Nothing{})

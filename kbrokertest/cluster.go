@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// clusterStartTime bounds how long the brokers of a cluster may take to start.
-const clusterStartTime = 30 * time.Second
+// clusterStartTimeout is how long the brokers of a cluster may take to start.
+const clusterStartTimeout = 30 * time.Second
 
-// Cluster is a cluster of several brokers in the test's process. Their node ids are 1, 2, and so on.
+// Cluster is a cluster of several brokers in the test's process. Their node IDs are 1, 2, and so on.
 type Cluster struct {
 	*Control
 	t testing.TB
@@ -34,13 +34,13 @@ func StartCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	c := &Cluster{t: t, brokers: make([]*Broker, n)}
 	spec := specOf(slog.NewTextHandler(testWriter{t}, warnings), opts)
 	spec.Brokers = n
-	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTime)
+	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTimeout)
 	defer cancel()
 	var err error
 	if c.c, err = localcluster.Start(ctx, spec); err != nil {
 		t.Fatalf("kbrokertest: %v", err)
 	}
-	c.Control = steer(c.c)
+	c.Control = newControl(c.c)
 	t.Cleanup(func() {
 		if err := c.c.Close(); err != nil {
 			t.Errorf("kbrokertest: stopping the cluster: %v", err)
@@ -50,7 +50,7 @@ func StartCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	return c
 }
 
-// Broker returns the broker with a node id; nil if it is stopped.
+// Broker returns the broker with a node ID, or nil if it is stopped.
 func (c *Cluster) Broker(id int) *Broker {
 	c.t.Helper()
 	c.check(id)
@@ -66,11 +66,11 @@ func (c *Cluster) Broker(id int) *Broker {
 	return c.brokers[id-1]
 }
 
-// check ends the test if there is no broker with this id.
+// check ends the test if there is no broker with this ID.
 func (c *Cluster) check(id int) {
 	c.t.Helper()
 	if n := c.c.Len(); id < 1 || id > n {
-		c.t.Fatalf("kbrokertest: there is no broker %d (allowed: 1 to %d)", id, n)
+		c.t.Fatalf("kbrokertest: there is no broker %d; the IDs are 1 to %d", id, n)
 	}
 }
 
@@ -94,7 +94,7 @@ func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, 
 // Start restarts a stopped broker at the same address and with its data. It returns when the broker is ready.
 func (c *Cluster) Start(id int) *Broker {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTime)
+	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTimeout)
 	defer cancel()
 	if err := c.c.Start(ctx, id); err != nil {
 		c.t.Fatalf("kbrokertest: starting broker %d: %v", id, err)
@@ -109,40 +109,40 @@ func (c *Cluster) Stop(id int) {
 	c.do("stopping", id, c.c.Stop)
 }
 
-// Kill ends a broker as kill -9 does: it hands nothing over, answers nobody and flushes nothing, and its connections
-// break. What was acknowledged is there when it is started again.
+// Kill ends a broker as kill -9 does: it hands over no leadership, sends no more responses and flushes nothing, and its
+// connections break. Acknowledged records are there when it starts again.
 func (c *Cluster) Kill(id int) {
 	c.t.Helper()
 	c.do("killing", id, c.c.Kill)
 }
 
-// Pause stops a broker as SIGSTOP does: it answers nobody, and its connections stay open. The others take over from it
+// Pause stops a broker as SIGSTOP does: it doesn't respond, and its connections stay open. The others take over from it
 // after broker.session.timeout.ms.
 func (c *Cluster) Pause(id int) {
 	c.t.Helper()
 	c.do("pausing", id, c.c.Pause)
 }
 
-// Resume ends a pause. What arrived meanwhile is answered now.
+// Resume ends a pause. Requests that arrived during it are handled now.
 func (c *Cluster) Resume(id int) {
 	c.t.Helper()
 	c.do("resuming", id, c.c.Resume)
 }
 
 // CutOff breaks a broker's connections to clients and to the other brokers, as if its cable had been pulled, until
-// Connect. The broker goes on.
+// Connect. The broker keeps running.
 func (c *Cluster) CutOff(id int) {
 	c.t.Helper()
 	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromAll) })
 }
 
-// CutOffFromClients is CutOff for clients alone.
+// CutOffFromClients is CutOff for clients only.
 func (c *Cluster) CutOffFromClients(id int) {
 	c.t.Helper()
 	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromClients) })
 }
 
-// CutOffFromBrokers is CutOff for the other brokers alone.
+// CutOffFromBrokers is CutOff for the other brokers only.
 func (c *Cluster) CutOffFromBrokers(id int) {
 	c.t.Helper()
 	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromBrokers) })

@@ -90,14 +90,14 @@ func faultState(f faults.Fault) FaultState {
 	return FaultState{ID: f.ID, Rule: Fault(f.Rule), Hits: f.Hits, Left: f.Left, Requests: f.Requests}
 }
 
-// Failure is a fault that was set.
+// Failure is an active fault.
 type Failure struct {
 	faults *faults.List
 	id     int
 	hits   atomic.Int64
 }
 
-// Fail makes requests fail that come from now on, until the test ends:
+// Fail makes new requests fail until the test ends:
 //
 //	b.Fail(t, kbrokertest.Fault{API: "OffsetCommit", Group: "billing", Error: "COORDINATOR_NOT_AVAILABLE", Times: 2})
 func (c *Control) Fail(t testing.TB, f Fault) *Failure {
@@ -129,11 +129,11 @@ func (f *Failure) Hits() int {
 	return int(f.hits.Load())
 }
 
-// Remove ends the fault. Answers that it has delayed are sent, and connections end that it has left without an answer.
+// Remove removes the fault. Delayed responses are sent, and connections with a withheld response are closed.
 func (f *Failure) Remove() {
 	f.faults.Remove(f.id)
 	f.Hits() // the History may forget it
 }
 
-// RemoveFaults ends all faults.
+// RemoveFaults removes all faults.
 func (c *Control) RemoveFaults() { c.c.Faults().Clear() }

@@ -26,7 +26,7 @@ func (c *Control) Groups(t testing.TB) []GroupInfo {
 	return all
 }
 
-// GroupInfo shows a group: its members, what they have, and how far they are.
+// GroupInfo describes a group: its members, their assignments, and its offsets and lag.
 func (c *Control) GroupInfo(t testing.TB, group string) GroupInfo {
 	t.Helper()
 	g, err := c.c.ShowGroup(t.Context(), control.GroupName{Group: group})
@@ -41,22 +41,22 @@ func (c *Control) DeleteGroup(t testing.TB, group string) {
 	check(t, err)
 }
 
-// Rebalance makes all members of a classic group join again. Wait for Group(group).Stable() to see the end.
+// Rebalance makes all members of a classic group rejoin. Wait for Group(group).Stable() to see the result.
 func (c *Control) Rebalance(t testing.TB, group string) {
 	t.Helper()
 	_, err := c.c.Rebalance(t.Context(), control.GroupName{Group: group})
 	check(t, err)
 }
 
-// Evict removes a member, as if its session had timed out. It is named by its id, instance id or client id; "" means
-// all members.
+// Evict removes a member, as if its session had timed out. It is named by its member ID, instance ID or client ID; ""
+// means all members.
 func (c *Control) Evict(t testing.TB, group, member string) {
 	t.Helper()
 	_, err := c.c.Evict(t.Context(), control.Eviction{Group: group, Member: member})
 	check(t, err)
 }
 
-// SetOffsets says where a group that has no members goes on. It makes the group if there is none.
+// SetOffsets sets the committed offsets of an inactive group, and creates the group if necessary.
 //
 //	b.SetOffsets(t, "billing", kbrokertest.NewOffset{Topic: "orders", Offset: "end"})
 func (c *Control) SetOffsets(t testing.TB, group string, offsets ...NewOffset) {
@@ -65,15 +65,15 @@ func (c *Control) SetOffsets(t testing.TB, group string, offsets ...NewOffset) {
 	check(t, err)
 }
 
-// SetShareOffsets is SetOffsets for share groups. A share group that has no offsets begins at the end of a topic.
+// SetShareOffsets is SetOffsets for share groups. A share group that has no offsets starts at the end of a topic.
 func (c *Control) SetShareOffsets(t testing.TB, group string, offsets ...NewOffset) {
 	t.Helper()
 	_, err := c.c.SetOffsets(t.Context(), control.NewOffsets{Group: group, Type: "share", Offsets: offsets})
 	check(t, err)
 }
 
-// MoveLeader makes another broker lead a partition, and returns that broker when it serves clients. If broker is 0, it
-// is any that has the records.
+// MoveLeader makes another broker lead a partition, and returns that broker when it serves clients. If broker is 0, any
+// in-sync replica is chosen.
 func (c *Control) MoveLeader(t testing.TB, topic string, partition, broker int32) int32 {
 	t.Helper()
 	moved, err := c.c.MoveLeader(t.Context(),
@@ -82,8 +82,8 @@ func (c *Control) MoveLeader(t testing.TB, topic string, partition, broker int32
 	return moved[0].After
 }
 
-// MoveCoordinator makes another broker the coordinator of a group, and returns that broker when it answers for the
-// group. If broker is 0, it is any that has the records.
+// MoveCoordinator makes another broker the coordinator of a group, and returns that broker when it serves the group. If
+// broker is 0, any in-sync replica is chosen.
 func (c *Control) MoveCoordinator(t testing.TB, group string, broker int32) int32 {
 	t.Helper()
 	moved, err := c.c.MoveCoordinator(t.Context(), control.CoordinatorMove{Group: group, Broker: someone(broker)})

@@ -68,11 +68,11 @@ func Flag(name string, values ...string) Option {
 // KafkaVersion makes the broker behave as a Kafka release, such as "3.6": its request versions, features and defaults.
 func KafkaVersion(version string) Option { return Flag("kafka-version", version) }
 
-// MemoryBudget bounds the memory for records, in bytes. The default is DefaultMemoryBudget.
+// MemoryBudget limits the memory for records, in bytes. The default is DefaultMemoryBudget.
 func MemoryBudget(bytes int64) Option { return Flag("memory-budget", strconv.FormatInt(bytes, 10)) }
 
-// Dir keeps the data on disk, in this folder, instead of in memory. A broker that is started later with the same folder
-// has them again. In a cluster, each broker has a folder of its own in it.
+// Dir keeps the data on disk, in this directory, instead of in memory. A later broker with the same directory finds it.
+// In a cluster, each broker uses a subdirectory.
 func Dir(path string) Option { return Flag("data-dir", path) }
 
 // Port makes the broker listen on this port of 127.0.0.1, so that it can come back at the same address.
@@ -114,7 +114,7 @@ func start(t testing.TB, opts ...Option) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Broker{steer(c), c.Broker(1), c, 1}, nil
+	return &Broker{newControl(c), c.Broker(1), c, 1}, nil
 }
 
 // warnings are the lines that are shown by default.
@@ -162,18 +162,18 @@ func (b *Broker) Dial(ctx context.Context, network, address string) (net.Conn, e
 // Stop stops the broker before its test ends. Stopping it again does nothing.
 func (b *Broker) Stop() error { return b.in.Stop(b.id) }
 
-// Kill ends the broker as kill -9 does: it answers nobody and flushes nothing, and its connections break.
+// Kill ends the broker as kill -9 does: it sends no more responses and flushes nothing, and its connections break.
 func (b *Broker) Kill() error { return b.in.Kill(b.id) }
 
 // Restart starts a broker that was stopped or killed, with its data and at the same address.
 func (b *Broker) Restart(t testing.TB) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), clusterStartTime)
+	ctx, cancel := context.WithTimeout(t.Context(), clusterStartTimeout)
 	defer cancel()
 	check(t, b.in.Start(ctx, b.id))
 }
 
-// Pause stops the broker as SIGSTOP does, until Resume or the end of the test: it answers nobody, and its connections
+// Pause stops the broker as SIGSTOP does, until Resume or the end of the test: it doesn't respond, and its connections
 // stay open.
 func (b *Broker) Pause(t testing.TB) {
 	t.Helper()
@@ -181,7 +181,7 @@ func (b *Broker) Pause(t testing.TB) {
 	t.Cleanup(func() { b.Resume(t) })
 }
 
-// Resume ends a pause. What arrived meanwhile is answered now.
+// Resume ends a pause. Requests that arrived during it are handled now.
 func (b *Broker) Resume(t testing.TB) {
 	t.Helper()
 	check(t, b.in.Resume(b.id))

@@ -16,13 +16,13 @@ import (
 //
 //	func TestMain(m *testing.M) { kbrokertest.Main(m, &kafka, kbrokertest.Topic("orders", 3)) }
 //
-// If the broker can't start, Main says why and ends the process with status 1. Log lines go to standard error.
+// If the broker can't start, Main prints the reason and exits with status 1. Log lines go to standard error.
 func Main(m interface{ Run() int }, b **Broker, opts ...Option) {
 	spec := specOf(slog.NewTextHandler(os.Stderr, warnings), opts)
 	spec.Plain = true
 	c := startMain(spec)
 	defer stopMain(c)
-	*b = &Broker{steer(c), c.Broker(1), c, 1}
+	*b = &Broker{newControl(c), c.Broker(1), c, 1}
 	m.Run() // package testing ends the process with its result
 }
 
@@ -32,12 +32,12 @@ func MainCluster(m interface{ Run() int }, c **Cluster, n int, opts ...Option) {
 	spec.Brokers = n
 	brokers := startMain(spec)
 	defer stopMain(brokers)
-	*c = &Cluster{Control: steer(brokers), t: noTest{}, c: brokers, brokers: make([]*Broker, n)}
+	*c = &Cluster{Control: newControl(brokers), t: noTest{}, c: brokers, brokers: make([]*Broker, n)}
 	m.Run()
 }
 
 func startMain(spec localcluster.Spec) *localcluster.Cluster {
-	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTime)
+	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTimeout)
 	defer cancel()
 	c, err := localcluster.Start(ctx, spec)
 	if err != nil {

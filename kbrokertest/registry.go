@@ -13,7 +13,7 @@ import (
 )
 
 // RegistryURL returns the URL of the schema registry, for schema.registry.url. The first call opens a free port of
-// 127.0.0.1 for it. In a cluster, it answers as long as a majority of the brokers runs. RegistryURL panics if the
+// 127.0.0.1 for it. In a cluster, it responds while a majority of the brokers is running. RegistryURL panics if the
 // registry is off.
 func (c *Control) RegistryURL() string {
 	url, err := c.in.RegistryURL()
@@ -23,14 +23,14 @@ func (c *Control) RegistryURL() string {
 	return url
 }
 
-// SchemaReference says that a schema uses the newest version of a subject. Name is the type's full name in Avro, the
+// SchemaReference refers to the latest version of a subject. Name is the type's full name in Avro, the
 // import's path in Protobuf, and the $ref in JSON Schema.
 type SchemaReference struct{ Name, Subject string }
 
 // Schema registers a schema before Start returns, and again after each reset. The text shows whether it is Avro,
 // Protobuf or JSON Schema; one that may be either Avro or JSON Schema, such as {"type": "string"}, is Avro unless it
-// has "$schema". Schemas are registered in the order of the options, so ids count from 1 in that order, and what a
-// schema refers to has to come before it.
+// has "$schema". Schemas are registered in the order of the options, so IDs count from 1 in that order, and a
+// referenced schema must come first.
 func Schema(subject, content string, references ...SchemaReference) Option {
 	if decoded, err := text.Decode([]byte(content)); err == nil { // it may be an embedded file
 		content = decoded
@@ -42,7 +42,7 @@ func Schema(subject, content string, references ...SchemaReference) Option {
 	return func(o *options) { o.schemas = append(o.schemas, s) }
 }
 
-// languageOf tells a schema's language by its text, which may be invalid.
+// languageOf detects a schema's language from its text, which may be invalid.
 func languageOf(content string) schema.Type {
 	if start := strings.TrimSpace(content); start != "" && !strings.ContainsAny(start[:1], `{["`) {
 		return schema.Protobuf

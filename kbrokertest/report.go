@@ -7,13 +7,13 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Report says how things are: the groups' lag, the faults with their hits, and the last 20 requests.
+// Report describes the current state: topics, consumer lag, closed connections, faults and the last 20 requests.
 func (c *Control) Report() string {
 	r, _ := c.c.Report(context.Background(), rest.Nothing{}) // it has no errors
 	return r.Text
 }
 
-// ReportOnFailure adds the Report to the test's log if the test fails. A test gets that by itself if it starts the
+// ReportOnFailure adds the Report to the test's log if the test fails. A test gets that automatically if it starts the
 // broker, resets it, or restores a snapshot.
 func (c *Control) ReportOnFailure(t testing.TB) {
 	if _, already := c.reporting.LoadOrStore(t.Name(), true); already {

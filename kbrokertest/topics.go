@@ -70,7 +70,7 @@ func (c *Control) EmptyTopic(t testing.TB, topic string) {
 	check(t, err)
 }
 
-// CompactTopic compacts a topic with cleanup.policy=compact, and returns how many records are gone.
+// CompactTopic compacts a topic with cleanup.policy=compact, and returns how many records were removed.
 func (c *Control) CompactTopic(t testing.TB, topic string) (removed int64) {
 	t.Helper()
 	u, err := c.c.CompactTopic(t.Context(), control.TopicName{Topic: topic})
@@ -78,7 +78,7 @@ func (c *Control) CompactTopic(t testing.TB, topic string) (removed int64) {
 	return u.Removed
 }
 
-// RetainTopic applies retention.ms and retention.bytes, and returns how many records are gone.
+// RetainTopic applies retention.ms and retention.bytes, and returns how many records were removed.
 func (c *Control) RetainTopic(t testing.TB, topic string) (removed int64) {
 	t.Helper()
 	u, err := c.c.RetainTopic(t.Context(), control.TopicName{Topic: topic})
@@ -86,14 +86,14 @@ func (c *Control) RetainTopic(t testing.TB, topic string) (removed int64) {
 	return u.Removed
 }
 
-// RollTopic begins a new segment in each partition.
+// RollTopic starts a new segment in each partition.
 func (c *Control) RollTopic(t testing.TB, topic string) {
 	t.Helper()
 	_, err := c.c.RollTopic(t.Context(), control.TopicName{Topic: topic})
 	check(t, err)
 }
 
-// Produce writes records, and returns when they are committed. It makes the topic if there is none.
+// Produce produces records, and returns when they are committed. It creates the topic if necessary.
 func (c *Control) Produce(t testing.TB, topic string, records ...NewRecord) []Written {
 	t.Helper()
 	written, err := c.c.Produce(t.Context(), control.Production{Topic: topic, Records: records})
@@ -111,7 +111,7 @@ func (c *Control) ProduceText(t testing.TB, topic string, values ...string) []Wr
 	return c.Produce(t, topic, records...)
 }
 
-// ProduceEncoded is Produce for records that have only a value, which the newest schema of a subject encodes. Each
+// ProduceEncoded is Produce for records that have only a value, which the latest schema of a subject encodes. Each
 // value is JSON in a string or in bytes, or anything that package json can write.
 //
 //	b.ProduceEncoded(t, "orders", "orders-value", Order{ID: 1}, `{"id": 2}`)
@@ -135,8 +135,8 @@ func (c *Control) ProduceEncoded(t testing.TB, topic, subject string, values ...
 	return c.Produce(t, topic, records...)
 }
 
-// Records waits until a topic has n records, and returns all that it has, up to 1000. The topic needn't exist yet.
-// Keys and values that name a schema of the registry are also there decoded.
+// Records waits until a topic has n records, and returns all of them, up to 1000. The topic needn't exist yet.
+// Keys and values that identify a registry schema are also decoded.
 //
 //	rejected := b.Records(t, "orders.dlq", 3)
 func (c *Control) Records(t testing.TB, topic string, n int) []Record {

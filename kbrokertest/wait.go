@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// Control steers a broker, or all brokers of a cluster. Brokers and clusters have its methods. If a call can't do what
-// it is for, the test that is given to it fails at once.
+// Control controls a broker or all brokers of a cluster, which both embed it. A call that fails ends the test that is
+// passed to it.
 type Control struct {
 	c  *control.Control
 	in *localcluster.Cluster
@@ -24,42 +24,42 @@ type Control struct {
 	baseline *atomic.Pointer[[]byte]
 }
 
-func steer(c *localcluster.Cluster) *Control {
+func newControl(c *localcluster.Cluster) *Control {
 	return &Control{c: c.Control(), in: c, reporting: new(sync.Map), baseline: new(atomic.Pointer[[]byte])}
 }
 
-// Condition is something that Wait waits for. Its methods return a condition that is narrower, so that they can be
-// written one behind the other: Group("billing").Members(2).CaughtUp().
+// Condition is something that Wait waits for. Its methods return a narrower condition, so that they can be chained:
+// Group("billing").Members(2).CaughtUp().
 type Condition struct {
 	of     control.Condition
 	within time.Duration
 }
 
-// Group begins a condition for a group of any type. At least one more method has to say what is expected of it.
+// Group starts a condition for a group of any type. It needs at least one more method call.
 func Group(id string) Condition { return Condition{of: control.Condition{Group: id}} }
 
-// CaughtUp expects that the group has committed all records that there are, in the topics that it reads.
+// CaughtUp expects that the group has committed all available records of the topics that it reads.
 func (c Condition) CaughtUp() Condition { return c.Lag(0) }
 
-// Lag expects that the group has so many records left to read, or fewer.
+// Lag expects that the group has at most this many records left to read.
 func (c Condition) Lag(records int64) Condition { c.of.Lag = &records; return c }
 
-// In means only the group's partitions of one topic.
+// In restricts the condition to one topic.
 func (c Condition) In(topic string) Condition { c.of.Topic = topic; return c }
 
-// Partition means only one partition of the topic.
+// Partition restricts the condition to one partition of the topic.
 func (c Condition) Partition(partition int32) Condition { c.of.Partition = &partition; return c }
 
 // Members expects that the group has exactly n members.
 func (c Condition) Members(n int) Condition { c.of.Members = &n; return c }
 
-// Stable expects that the group doesn't rebalance.
+// Stable expects that the group isn't rebalancing.
 func (c Condition) Stable() Condition { return c.State("Stable") }
 
 // State expects a state of the group, as Kafka names it; "Dead" means that there is no such group.
 func (c Condition) State(state string) Condition { c.of.State = state; return c }
 
-// Assigned expects that the group's members have exactly n partitions together.
+// Assigned expects that the group's members have exactly n partitions in total.
 func (c Condition) Assigned(n int) Condition { c.of.Assigned = &n; return c }
 
 // Committed expects that the sum of the group's committed offsets is offset or more.
@@ -73,10 +73,10 @@ func Records(topic string, n int64) Condition {
 // Hits expects that a fault has hit n requests or more.
 func Hits(fault, n int) Condition { return Condition{of: control.Condition{Fault: &fault, Hits: &n}} }
 
-// Connected expects that a client with this client id is connected.
+// Connected expects that a client with this client ID is connected.
 func Connected(clientID string) Condition { return Condition{of: control.Condition{Client: clientID}} }
 
-// Within is how long Wait waits, instead of 10 seconds. With 0, things have to be so already.
+// Within is how long Wait waits, instead of 10 seconds. With 0, the conditions must already hold.
 func Within(d time.Duration) Condition { return Condition{within: max(d, rest.AtOnce)} }
 
 // Reached is the state of the topics, groups and faults that a wait named, at the moment that it completed.
@@ -113,7 +113,7 @@ func (c *Control) Wait(t testing.TB, conditions ...Condition) Reached {
 	return r
 }
 
-// maxAllowed is up to how many names an error lists what would have been right.
+// maxAllowed is the most valid values that an error lists.
 const maxAllowed = 20
 
 func check(t testing.TB, err error) {

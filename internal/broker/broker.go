@@ -2,7 +2,7 @@
 //
 //  1. Bind the addresses, so that a port in use is reported before anything is written.
 //  2. Open HTTP. The broker is live, but not ready.
-//  3. Refuse data directories that don't fit the metadata (data_dirs.go), and those that Apache Kafka wrote, or take
+//  3. Reject data directories that don't fit the metadata (data_dirs.go), and those that Apache Kafka wrote, or take
 //     these over (kafka_dirs.go).
 //  4. In a cluster: start gossip and the port between brokers, and find out which node this is (membership.go).
 //  5. Lock the data directories and read their checkpoints. After a crash, recover the logs.
@@ -11,11 +11,11 @@
 //     seeded topics.
 //  8. Open the Kafka port. From then on a produce succeeds.
 //
-// Stop works in the opposite direction, so that no answer is sent for anything that could still be lost:
+// Stop works in the opposite direction, so that no response is sent for anything that could still be lost:
 //
 //  1. The broker is no longer ready. In a cluster, other brokers take over the partitions that it leads.
-//  2. It reads no new requests, and waits until appended records are committed and their producers answered.
-//  3. It answers parked requests: fetches with the records there are, joins with NOT_COORDINATOR.
+//  2. It reads no new requests, and waits until appended records are committed and their producers have responses.
+//  3. It responds to parked requests: fetches with the records there are, joins with NOT_COORDINATOR.
 //  4. It unloads the coordinators' shards, those of transactions first.
 //  5. It closes the connections, then stops the controller.
 //  6. It flushes the logs and marks the directories as cleanly closed.
@@ -48,7 +48,7 @@ import (
 )
 
 const (
-	// drainTime bounds how long Stop waits until slow clients have received their answers.
+	// drainTime bounds how long Stop waits until slow clients have received their responses.
 	drainTime = 5 * time.Second
 	// commitTime bounds the part of drainTime in which Stop waits for appended records to be committed.
 	commitTime = 2 * time.Second
@@ -68,18 +68,18 @@ type Broker struct {
 	http       *httpapi.Server
 	reserved   []reservation // bound addresses, until the Kafka port opens
 	listeners  []wire.Listener
-	logins     map[string]*sasl.Server // by listener; none where clients needn't log in
+	logins     map[string]*sasl.Server // by listener; none for listeners without SASL
 	encryption *encryption
 	httpAddr   net.Addr // nil if HTTP is off
 	registry   schemaRegistry
 	limitedBy  []string
 	view       *clusterView
 	control    *control.Control
-	operator   *operator // nil unless the broker is alone, and has a Control of its own
+	operator   *operator // nil unless the broker is standalone and has its own Control
 	current    atomic.Pointer[state]
-	// answer handles clients' requests: the current state, or, while it is replaced, a pause.
-	answer atomic.Pointer[func(*wire.Request)]
-	// turn is held by whoever replaces or ends the state.
+	// handler handles client requests: the current state, or, while it is replaced, a pause.
+	handler atomic.Pointer[func(*wire.Request)]
+	// turn is held while the state is replaced or stopped.
 	turn  chan struct{}
 	up    atomic.Bool // all parts exist, so metrics may read them
 	ready atomic.Bool
@@ -93,7 +93,7 @@ type Broker struct {
 	stopErr  error
 }
 
-// Options are what a program that has the broker inside may hand in. The zero value is what a process of its own has.
+// Options are for programs that embed the broker. The zero value suits a dedicated process.
 type Options struct {
 	// Resolver finds the names of other brokers and the broker's own; nil uses the machine's resolver.
 	Resolver gossip.Resolver
@@ -193,7 +193,7 @@ func (b *Broker) start(ctx context.Context) (err error) {
 	if err := s.open(ctx); err != nil {
 		return err
 	}
-	if len(b.cfg.Listeners) > 0 { // a controller alone serves no clients
+	if len(b.cfg.Listeners) > 0 { // a dedicated controller serves no clients
 		if err := b.openToClients(ctx, s); err != nil {
 			return err
 		}
@@ -243,17 +243,17 @@ func (b *Broker) live() *state {
 	return b.current.Load()
 }
 
-// handle answers a client's request.
-func (b *Broker) handle(r *wire.Request) { (*b.answer.Load())(r) }
+// handle handles a client request.
+func (b *Broker) handle(r *wire.Request) { (*b.handler.Load())(r) }
 
 // use makes s the state that clients work with.
 func (b *Broker) use(s *state) {
 	b.current.Store(s)
-	answer := s.requestHandler()
-	b.answer.Store(&answer)
+	handler := s.requestHandler()
+	b.handler.Store(&handler)
 }
 
-// admit says for how long a client's new connection must wait before it is closed.
+// admit returns how long a client's new connection must wait before it is closed.
 func (b *Broker) admit(address netip.Addr) time.Duration {
 	return b.current.Load().handlers.Admit(address)
 }
@@ -295,7 +295,7 @@ func (b *Broker) Stop() error {
 func (b *Broker) stop() error {
 	b.operator.leave()
 	b.ready.Store(false)
-	b.turn <- struct{}{} // for good: nobody replaces the state any more
+	b.turn <- struct{}{} // never released: the state is no longer replaced
 	release(b.reserved)
 	s := b.current.Load()
 	if b.server != nil && b.failed.Err() == nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// Control steers this broker from tests.
+// Control returns the control API for tests.
 func (b *Broker) Control() *control.Control { return b.control }
 
 // steered returns the brokers that Control steers: this one, once it is up.

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/reset"
 )
 
-// operator stops, kills, pauses and cuts off a broker that is alone in its process. The process and HTTP go on, so that
+// operator stops, kills, pauses and cuts off a standalone broker. The process and HTTP keep running, so that
 // a test can start it again. Its ports stay bound: clients that connect are reset.
 type operator struct {
 	b *Broker
@@ -36,9 +36,9 @@ func (b *Broker) ownOperator() control.Operator {
 	return b.operator
 }
 
-// Disturb makes a broker that is ready answer no client, or breaks its clients' connections. false ends each.
+// Disturb stops a ready broker from responding to clients, or closes their connections. false undoes each.
 func (b *Broker) Disturb(paused, cut bool) {
-	if b.server != nil { // a controller alone has none
+	if b.server != nil { // a dedicated controller has none
 		b.server.SetCutOff(cut)
 		b.server.SetSuspended(paused)
 	}
@@ -165,7 +165,7 @@ func (o *operator) restore() error {
 	})
 }
 
-// errDisturbed refuses a snapshot.
+// errDisturbed rejects a snapshot.
 var errDisturbed = &rest.Problem{Status: http.StatusConflict,
 	Text: "can't take a snapshot while the broker is stopped, paused or cut off. Start, resume or connect it first"}
 

@@ -134,7 +134,7 @@ func (r resettable) Pause() reset.Swap {
 			b.handle(request)
 		}
 	}
-	b.answer.Store(&hold)
+	b.handler.Store(&hold)
 	return s
 }
 
@@ -261,6 +261,6 @@ func (s *swap) Activate() {
 func (s *swap) Fail(err error) {
 	err = fmt.Errorf("the broker's state can't be replaced: %w", err)
 	reject := func(r *wire.Request) { r.Close(err) }
-	s.b.answer.Store(&reject)
+	s.b.handler.Store(&reject)
 	s.b.parts.Go(func() error { return err })
 }

@@ -26,7 +26,7 @@ type state struct {
 	succession
 	fs       vfs.FS
 	dirs     []string
-	memory   *memoryKeeper // nil if data are on disk
+	memory   *memoryKeeper // nil if the data is on disk
 	manager  *dirs.Manager
 	metadata io.Closer // lock of a metadata directory that isn't a data directory
 	// metadataFS and metadataDir say where the metadata log is.
@@ -49,7 +49,7 @@ type state struct {
 	stopReqs    context.CancelFunc // ends everything that handlers wait for
 }
 
-// newState makes a state and starts nothing.
+// newState creates a state and starts nothing.
 func newState(b *Broker) *state {
 	s := &state{Broker: b, stopNode: func() {}, stopBrokers: func() {}, stopReqs: func() {}}
 	s.running, s.broken = errgroup.WithContext(context.Background())
@@ -58,7 +58,7 @@ func newState(b *Broker) *state {
 }
 
 // rely makes the Broker fail if a part of the state fails. A state that is to replace another isn't relied on before it
-// has begun.
+// has started.
 func (b *state) rely() {
 	b.parts.Go(func() error {
 		<-b.broken.Done()
@@ -120,7 +120,7 @@ func (b *state) serve(ctx context.Context) error {
 	return seedTopics(ctx, b.handlers, b.cfg.Topics)
 }
 
-// awaitUnfenced waits until the cluster lets this broker lead. A broker without a cluster may lead at once.
+// awaitUnfenced waits until the cluster lets this broker lead. A broker without a cluster may lead immediately.
 func (b *state) awaitUnfenced(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -198,7 +198,7 @@ func (b *state) startNode(ctx context.Context) (err error) {
 // handOver has other brokers take over the partitions that this one leads.
 func (b *state) handOver() {
 	if err := b.node.Drain(context.Background()); err != nil {
-		b.log.Warn("this broker couldn't hand over what it leads", "error", err)
+		b.log.Warn("failed to hand over partition leadership", "error", err)
 	}
 }
 
@@ -229,7 +229,7 @@ func (b *state) awaitCommits(ctx context.Context) {
 	left.Wait()
 }
 
-// answerParked answers all requests that wait for something, and unloads the coordinators.
+// answerParked responds to all parked requests, and unloads the coordinators.
 func (b *state) answerParked() {
 	b.stopReqs()
 	b.sharePartitions.close()

@@ -15,9 +15,9 @@ type Clusters interface {
 	Make(ctx context.Context, r ClusterRequest) (ClusterInfo, error)
 	// List lists the clusters by their ids.
 	List() []ClusterInfo
-	// Close ends a cluster and forgets its data.
+	// Close stops a cluster and discards its data.
 	Close(id string) error
-	// CloseWith waits until a cluster ends, and ends it itself if ctx ends first.
+	// CloseWith waits until a cluster stops, and stops it if ctx ends first.
 	CloseWith(ctx context.Context, id string)
 	// Handler serves the calls for one of the clusters; nil if there is none with this id.
 	Handler(id string) http.Handler
@@ -26,12 +26,12 @@ type Clusters interface {
 func (c *Control) clusterRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("POST", "/clusters",
-			"Starts another cluster, of one or more brokers, in the same process. All calls exist "+
+			"Starts another cluster of one or more brokers in the same process. All calls exist "+
 				"for it below /clusters/{id}.", c.makeCluster),
 		rest.Call("GET", "/clusters", "Lists the clusters that POST /clusters has started.", c.listClusters),
 		rest.Call("GET", "/clusters/{id}", "Shows a cluster.", c.showCluster),
-		rest.Call("DELETE", "/clusters/{id}", "Ends a cluster and forgets its data.", c.deleteCluster),
-		rest.Stream("GET", "/clusters/{id}/hold", "Never ends. When the caller's connection does, the cluster ends too, "+
+		rest.Call("DELETE", "/clusters/{id}", "Stops a cluster and discards its data.", c.deleteCluster),
+		rest.Stream("GET", "/clusters/{id}/hold", "Keeps the response open. The cluster stops when the caller's connection closes, "+
 			"so a test run that is killed leaves none behind.", "text/plain", c.holdCluster),
 	}
 }
@@ -67,12 +67,12 @@ type Security struct {
 	Password  string `json:"password,omitempty"`
 }
 
-// errNoClusters refuses clusters in a process that can't have any.
-var errNoClusters = &rest.Problem{Status: http.StatusConflict, Text: "this cluster can't start others (allowed: the " +
-	"broker that the process was started for)"}
+// errNoClusters rejects new clusters in a process that can't have any.
+var errNoClusters = &rest.Problem{Status: http.StatusConflict, Text: "this cluster can't start others. Use the " +
+	"broker that the process was started for"}
 
-// makeCluster starts another cluster, and returns when it is ready. If there is one with its id, that one stays as it
-// is.
+// makeCluster starts another cluster, and returns when it is ready. An existing cluster with the same ID is left
+// unchanged.
 func (c *Control) makeCluster(ctx context.Context, r ClusterRequest) (ClusterInfo, error) {
 	if c.cfg.Clusters == nil {
 		return ClusterInfo{}, errNoClusters
@@ -90,7 +90,7 @@ func (c *Control) listClusters(context.Context, rest.Nothing) ([]ClusterInfo, er
 
 // ClusterRef names a cluster.
 type ClusterRef struct {
-	ID string `json:"id" jsonschema:"the cluster's id"`
+	ID string `json:"id" jsonschema:"the cluster's ID"`
 }
 
 // showCluster returns a cluster.
@@ -106,7 +106,7 @@ func (c *Control) showCluster(ctx context.Context, r ClusterRef) (ClusterInfo, e
 	return ClusterInfo{}, rest.Missing("cluster "+r.ID, ids)
 }
 
-// deleteCluster ends a cluster. If there is none, that is no error.
+// deleteCluster stops a cluster. An unknown ID is no error.
 func (c *Control) deleteCluster(_ context.Context, r ClusterRef) (rest.Nothing, error) {
 	if c.cfg.Clusters == nil {
 		return rest.Nothing{}, nil
@@ -114,7 +114,7 @@ func (c *Control) deleteCluster(_ context.Context, r ClusterRef) (rest.Nothing, 
 	return rest.Nothing{}, c.cfg.Clusters.Close(r.ID)
 }
 
-// holdCluster ends a cluster when the caller is gone. It returns by itself if the cluster ends first.
+// holdCluster stops a cluster when the caller disconnects. It also returns if the cluster stops first.
 func (c *Control) holdCluster(w http.ResponseWriter, r *http.Request, in ClusterRef) error {
 	if _, err := c.showCluster(r.Context(), in); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (c *Control) withClusters(own http.Handler) http.Handler {
 					http.StripPrefix("/clusters/"+id, h).ServeHTTP(w, r)
 					return
 				}
-				r = r.Clone(r.Context()) // the answer to GET /clusters/{id} says which clusters there are
+				r = r.Clone(r.Context()) // the response to GET /clusters/{id} says which clusters there are
 				r.Method, r.URL.Path, r.URL.RawPath, r.URL.RawQuery = http.MethodGet, "/clusters/"+id, "", ""
 			}
 		}

@@ -16,7 +16,7 @@ import (
 const (
 	// maxSnapshots is how many snapshots are kept by name.
 	maxSnapshots = 100
-	// maxSnapshotBytes is how much memory they may take together.
+	// maxSnapshotBytes is how much memory they may take in total.
 	maxSnapshotBytes = 256 << 20
 	// snapshotMedia is the type of a snapshot as a file.
 	snapshotMedia = "application/x-tar"
@@ -37,13 +37,13 @@ func (c *Control) snapshotRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/snapshots", "Lists the snapshots.", c.listSnapshots),
 		rest.Upload("PUT", "/snapshots/{name}",
-			"Takes a snapshot of everything that the brokers hold. A body is kept as the snapshot instead.",
+			"Takes a snapshot of all data. With a request body, stores that as the snapshot instead.",
 			snapshotMedia, maxSnapshotBytes, c.putSnapshot),
 		rest.Stream("GET", "/snapshots/{name}", "Returns a snapshot as a file, for kbroker --restore.",
 			snapshotMedia, c.sendSnapshot),
-		rest.Call("DELETE", "/snapshots/{name}", "Forgets a snapshot.", c.deleteSnapshot),
+		rest.Call("DELETE", "/snapshots/{name}", "Deletes a snapshot.", c.deleteSnapshot),
 		rest.Call("POST", "/snapshots/{name}/restore",
-			"Makes the brokers hold what they held at a snapshot. Clients stay connected and go on.", c.restoreSnapshot),
+			"Replaces all data with a snapshot. Clients stay connected.", c.restoreSnapshot),
 	}
 }
 
@@ -74,7 +74,7 @@ func (c *Control) listSnapshots(context.Context, rest.Nothing) ([]SnapshotInfo, 
 	return all, nil
 }
 
-// takeSnapshot keeps everything that the brokers hold under a name. It replaces an earlier snapshot with that name.
+// takeSnapshot stores a snapshot of all data under a name. It replaces an earlier snapshot with that name.
 func (c *Control) takeSnapshot(ctx context.Context, r SnapshotName) (SnapshotInfo, error) {
 	began := time.Now()
 	file, err := c.cfg.States.Snapshot(ctx)
@@ -96,7 +96,7 @@ func (c *Control) keep(name string, file []byte, began time.Time) (SnapshotInfo,
 	}
 	if number > maxSnapshots || bytes > maxSnapshotBytes {
 		p := &rest.Problem{Status: http.StatusInsufficientStorage, Allowed: slices.Sorted(maps.Keys(s.byName))}
-		p.Text = fmt.Sprintf("there would be %d snapshots with %d bytes (allowed: %d with %d); delete some", number, bytes,
+		p.Text = fmt.Sprintf("there would be %d snapshots with %d bytes, and the limit is %d with %d. Delete some", number, bytes,
 			maxSnapshots, maxSnapshotBytes)
 		return SnapshotInfo{}, p
 	}
@@ -147,7 +147,7 @@ func (c *Control) snapshot(name string) (*snapshot, error) {
 	return nil, rest.Missing("snapshot "+name, slices.Sorted(maps.Keys(c.snapshots.byName)))
 }
 
-// deleteSnapshot forgets a snapshot, if there is one with that name.
+// deleteSnapshot deletes a snapshot, if it exists.
 func (c *Control) deleteSnapshot(_ context.Context, r SnapshotName) (rest.Nothing, error) {
 	c.snapshots.mu.Lock()
 	defer c.snapshots.mu.Unlock()
@@ -155,13 +155,13 @@ func (c *Control) deleteSnapshot(_ context.Context, r SnapshotName) (rest.Nothin
 	return rest.Nothing{}, nil
 }
 
-// RestoreRequest names a snapshot, and whom to wait for once it is restored.
+// RestoreRequest names a snapshot, and the groups to wait for once it is restored.
 type RestoreRequest struct {
 	SnapshotName
 	Comeback
 }
 
-// restoreSnapshot makes the brokers hold what they held at a snapshot.
+// restoreSnapshot replaces all data with a named snapshot.
 func (c *Control) restoreSnapshot(ctx context.Context, r RestoreRequest) (SnapshotInfo, error) {
 	began := time.Now()
 	s, err := c.snapshot(r.Name)
@@ -176,7 +176,7 @@ func (c *Control) restoreSnapshot(ctx context.Context, r RestoreRequest) (Snapsh
 	return info, nil
 }
 
-// Restore makes the brokers hold what a snapshot's file has, and returns the groups that it has waited for.
+// Restore replaces all data with a snapshot file, and returns the groups that it has waited for.
 func (c *Control) Restore(ctx context.Context, file []byte, b Comeback) ([]Group, error) {
 	if err := b.check(); err != nil {
 		return nil, err

@@ -16,10 +16,10 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// Vacate removes from a restored snapshot what it says about clients, who have moved on since: the members of groups,
-// and the sequence numbers of producers. livesOn says which transactional ids were in use before the restore; their
-// open transactions are aborted. Clients must still be kept back.
-func (c *Control) Vacate(ctx context.Context, livesOn func(transactionalID string) bool) error {
+// Vacate removes the outdated client state from a restored snapshot: group members and producer sequence numbers. inUse
+// reports which transactional IDs were in use before the restore; their open transactions are aborted. Clients must
+// still be held back.
+func (c *Control) Vacate(ctx context.Context, inUse func(transactionalID string) bool) error {
 	_, img, err := c.view()
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (c *Control) Vacate(ctx context.Context, livesOn func(transactionalID strin
 	}
 	anyLives := false
 	err = c.abortOpen(ctx, img, func(id string) bool {
-		lives := livesOn(id)
+		lives := inUse(id)
 		anyLives = anyLives || lives
 		return lives
 	})
@@ -39,7 +39,7 @@ func (c *Control) Vacate(ctx context.Context, livesOn func(transactionalID strin
 		return err
 	}
 	for _, b := range c.cfg.Brokers() {
-		forgetProducers(b, img)
+		expireProducers(b, img)
 	}
 	return nil
 }
@@ -88,21 +88,21 @@ func (c *Control) evictAll(ctx context.Context, img *metadata.Image) error {
 		})
 }
 
-func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, livesOn func(string) bool) error {
+func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, inUse func(string) bool) error {
 	return eachShard(ctx, c, img.Topic(txncoord.StateTopic),
 		func(b Broker) *coord.Runtime[*txncoord.Shard] { return b.Transactions().Runtime() },
 		func(s *txncoord.Shard) func(Broker) error {
 			owners := s.Owners()
 			return func(b Broker) error {
 				for _, o := range owners {
-					if !livesOn(o.TransactionalID) {
+					if !inUse(o.TransactionalID) {
 						continue
 					}
 					// Adopt also waits for the markers of a transaction that was being ended.
 					code := make(chan int16, 1)
 					b.Transactions().Adopt(o, func(c int16) { code <- c })
 					if err := kerr.ErrorForCode(<-code); err != nil {
-						return explain("transaction "+o.TransactionalID+" of the snapshot can't be ended", err)
+						return explain("transaction "+o.TransactionalID+" of the snapshot can't be completed", err)
 					}
 				}
 				return nil
@@ -110,9 +110,9 @@ func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, livesOn fu
 		})
 }
 
-// forgetProducers makes a broker's logs take any sequence number next. They would refuse the gap since the snapshot,
-// which ends librdkafka's and kafkajs' producers.
-func forgetProducers(b Broker, img *metadata.Image) {
+// expireProducers makes a broker's logs accept any sequence number next. They would reject the gap since the snapshot,
+// which is fatal for librdkafka and KafkaJS producers.
+func expireProducers(b Broker, img *metadata.Image) {
 	for t := range img.Topics() {
 		if metadata.IsInternalTopic(t.Name) {
 			continue

@@ -22,7 +22,7 @@ import (
 )
 
 // Cluster is a cluster of one or more brokers in this process. Its methods may be called from any goroutine; those that
-// change a broker wait for one another. Each may be repeated: what is so already stays so.
+// change a broker wait for one another. All are idempotent.
 type Cluster struct {
 	id       string
 	members  []*member
@@ -40,12 +40,12 @@ type Cluster struct {
 
 // member is one of the brokers, running or not.
 type member struct {
-	cluster *Cluster
-	id      int
-	cfg     *config.Config
-	spec    *Spec
-	memory  broker.Memory
-	doors   doors
+	cluster   *Cluster
+	id        int
+	cfg       *config.Config
+	spec      *Spec
+	memory    broker.Memory
+	listeners clientListeners
 	// forClients and forBrokers are where its connections pass.
 	forClients, forBrokers gate
 
@@ -64,7 +64,7 @@ type member struct {
 func Start(ctx context.Context, spec Spec) (*Cluster, error) {
 	n := max(spec.Brokers, 1)
 	if spec.Brokers < 0 || n > MaxBrokers {
-		return nil, fmt.Errorf("there can't be %d brokers (allowed: 1 to %d)", spec.Brokers, MaxBrokers)
+		return nil, fmt.Errorf("invalid number of brokers %d: it must be 1 to %d", spec.Brokers, MaxBrokers)
 	}
 	c := &Cluster{id: formation.NewClusterID(), clock: clock.New(), filled: spec.Filled, schemas: spec.Schemas}
 	c.control = control.New(control.Config{Brokers: c.steered, States: c, Operator: c, Logger: spec.logger(0, 1)})
@@ -77,9 +77,9 @@ func Start(ctx context.Context, spec Spec) (*Cluster, error) {
 		if m.cfg, err = spec.config(id, n); err != nil {
 			return nil, errors.Join(err, c.security.Close())
 		}
-		m.doors = doors{network: &c.clients, private: spec.InProcess}
+		m.listeners = clientListeners{network: &c.clients, private: spec.InProcess}
 		if !spec.Plain {
-			m.doors.gate = &m.forClients
+			m.listeners.gate = &m.forClients
 		}
 		c.members = append(c.members, m)
 		c.founders = append(c.founders, formation.Founder{NodeID: int32(id), Internal: internalAddress(id),
@@ -94,7 +94,7 @@ func Start(ctx context.Context, spec Spec) (*Cluster, error) {
 	return c, nil
 }
 
-// fill registers Spec.Schemas, and makes the topics of Spec.Filled.
+// fill registers Spec.Schemas, and creates the topics of Spec.Filled.
 func (c *Cluster) fill(ctx context.Context) error {
 	if err := c.fillSchemas(ctx, c.schemas); err != nil {
 		return err
@@ -129,11 +129,11 @@ func (c *Cluster) each(members []*member, do func(*member) error) error {
 	return errors.Join(errs...)
 }
 
-// Close ends all brokers at once, like Kill, and forgets what they have in memory. Its error names a part of a broker
+// Close stops all brokers immediately, like Kill, and discards their in-memory data. Its error names a part of a broker
 // that had failed before.
 func (c *Cluster) Close() error {
 	c.CloseRegistry()
-	for _, m := range c.members { // first all, so that nobody takes over what another one leads
+	for _, m := range c.members { // first all, so that no broker takes over another's partitions
 		m.forBrokers.close()
 	}
 	err := c.each(c.members, func(m *member) error {
@@ -149,7 +149,7 @@ func (c *Cluster) Close() error {
 // Security returns how clients connect, or nil for PLAINTEXT.
 func (c *Cluster) Security() *control.Security { return c.security.ForClients(c.members[0].cfg) }
 
-// Control steers the brokers that run.
+// Control returns the control API of the running brokers.
 func (c *Cluster) Control() *control.Control { return c.control }
 
 func (c *Cluster) steered() (all []control.Broker) {
@@ -161,7 +161,7 @@ func (c *Cluster) steered() (all []control.Broker) {
 	return all
 }
 
-// States says what each broker does, by the ids.
+// States returns the state of each broker, ordered by ID.
 func (c *Cluster) States() []control.BrokerState {
 	all := make([]control.BrokerState, 0, len(c.members))
 	for _, m := range c.members {
@@ -184,7 +184,7 @@ func (c *Cluster) Len() int { return len(c.members) }
 
 func (c *Cluster) member(id int) (*member, error) {
 	if id < 1 || id > len(c.members) {
-		return nil, fmt.Errorf("there is no broker %d (allowed: 1 to %d)", id, len(c.members))
+		return nil, fmt.Errorf("there is no broker %d; the IDs are 1 to %d", id, len(c.members))
 	}
 	return c.members[id-1], nil
 }
@@ -260,7 +260,7 @@ func (m *member) listen() error {
 
 func (m *member) start(ctx context.Context) error {
 	options := broker.Options{Clock: m.cluster.clock, Surroundings: broker.Surroundings{
-		Listen: m.doors.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control}}
+		Listen: m.listeners.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control}}
 	if len(m.cluster.members) > 1 {
 		options.Cluster = &m.links
 	}
@@ -279,7 +279,8 @@ func (m *member) start(ctx context.Context) error {
 	return nil
 }
 
-// Stop stops a broker as SIGTERM does: others first take over what it leads. If too few run for that, it is like Kill.
+// Stop stops a broker as SIGTERM does: other brokers first take over its partitions. If too few are running for that,
+// it is like Kill.
 func (c *Cluster) Stop(id int) error {
 	m, err := c.member(id)
 	if err != nil {
@@ -308,7 +309,7 @@ func (m *member) setStopping(b *broker.Broker) {
 }
 
 // headless reports whether several brokers run, but too few to have a controller. Then none can take over from another,
-// and a broker that stops would wait for that in vain.
+// and a broker that stops would wait for that until its timeout.
 func (c *Cluster) headless() bool {
 	var voters []int32
 	var running []control.Broker
@@ -334,8 +335,8 @@ func (c *Cluster) headless() bool {
 	return len(running) > 1 && voting <= len(voters)/2
 }
 
-// Kill ends a broker as kill -9 does: nothing is handed over, answered or flushed, and its connections break. What was
-// acknowledged is there when it is started again.
+// Kill ends a broker as kill -9 does: it hands over no leadership, sends no more responses and flushes nothing.
+// Acknowledged records are there when it starts again.
 func (c *Cluster) Kill(id int) error {
 	m, err := c.member(id)
 	if err != nil {
@@ -367,7 +368,7 @@ func (m *member) kill() error {
 	return err
 }
 
-// gone returns the running broker, which is about to end, and forgets it.
+// gone returns the running broker, which is about to stop, and marks it as stopping.
 func (m *member) gone() *broker.Broker {
 	m.mu.Lock()
 	b := m.running
@@ -401,7 +402,7 @@ func (m *member) dialBroker(ctx context.Context, network, address string) (net.C
 	return nil, &net.OpError{Op: "dial", Net: network, Err: errCut}
 }
 
-// Pause stops a broker as SIGSTOP does: nobody gets an answer, and connections stay open. The others take over from it
+// Pause stops a broker as SIGSTOP does: it doesn't respond, and connections stay open. The others take over from it
 // after its session.
 func (c *Cluster) Pause(id int) error {
 	return c.change(id, func(m *member) {
@@ -410,7 +411,7 @@ func (c *Cluster) Pause(id int) error {
 	})
 }
 
-// Resume ends a pause. What arrived meanwhile is answered now.
+// Resume ends a pause. Requests that arrived during it are handled now.
 func (c *Cluster) Resume(id int) error {
 	return c.change(id, func(m *member) {
 		m.forClients.resume()
@@ -418,8 +419,8 @@ func (c *Cluster) Resume(id int) error {
 	})
 }
 
-// CutOff breaks a broker's connections to one side or both, and lets no new ones come about, as if a cable had been
-// pulled. The broker goes on.
+// CutOff breaks a broker's connections to one side or both, and rejects new ones, as if a cable had been pulled. The
+// broker keeps running.
 func (c *Cluster) CutOff(id int, from control.Side) error {
 	return c.change(id, func(m *member) {
 		if from != control.FromBrokers {

@@ -7,10 +7,10 @@ import (
 	"syscall"
 )
 
-// gate is where the connections of a broker pass: those of clients, or those of other brokers. It can stop their
-// traffic without ending them, as if the process were suspended, or cut them.
+// gate is where the connections of a broker pass: those of clients, or those of other brokers. It can suspend their
+// traffic, as if the process were stopped, or close them.
 type gate struct {
-	paused atomic.Bool // whether resumed is set, for a quick look
+	paused atomic.Bool // whether resumed is set, for a check without the lock
 
 	mu      sync.Mutex
 	resumed chan struct{} // closed when the pause ends; nil: there is no pause
@@ -49,7 +49,7 @@ func (g *gate) resume() {
 	}
 }
 
-// close ends all connections, and lets no new ones through until open.
+// close closes all connections, and rejects new ones until open.
 func (g *gate) close() {
 	g.mu.Lock()
 	g.cut = true
@@ -91,7 +91,7 @@ func (g *gate) through(nc net.Conn) net.Conn {
 	return c
 }
 
-// resetConn ends a connection as a broken one ends.
+// resetConn closes a connection with a TCP reset.
 func resetConn(nc net.Conn) {
 	if t, ok := nc.(interface{ SetLinger(seconds int) error }); ok {
 		_ = t.SetLinger(0)
@@ -146,6 +146,6 @@ func (l gatedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// errCut is what one broker gets when it connects to another and one of them is cut off. It isn't that of a port that
-// refuses connections, which would prove that the other's process is gone.
+// errCut is what one broker gets when it connects to another and one of them is cut off. It isn't ECONNREFUSED, which
+// would prove that the other process is gone.
 var errCut error = syscall.EHOSTUNREACH

@@ -25,7 +25,7 @@ const (
 	maxClusterName = 64
 )
 
-// Host runs the clusters that the control API makes (control.Clusters). The zero Host is ready for use.
+// Host runs the clusters that the control API creates (control.Clusters). The zero Host is ready for use.
 type Host struct {
 	// Address is the host at which the clusters' brokers listen; empty: 127.0.0.1.
 	Address string
@@ -47,17 +47,17 @@ type hosted struct {
 	closed chan struct{}
 }
 
-// Make starts a cluster, and returns when it is ready. If there is one with its id, that one stays as it is.
+// Make starts a cluster, and returns when it is ready. An existing cluster with the same ID is left unchanged.
 func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.ClusterInfo, error) {
 	if r.Brokers < 0 || r.Brokers > MaxBrokers {
-		return control.ClusterInfo{}, rest.Refuse("a cluster can't have %d brokers (allowed: 1 to %d)", r.Brokers, MaxBrokers)
+		return control.ClusterInfo{}, rest.Refuse("a cluster can't have %d brokers: the number must be 1 to %d", r.Brokers, MaxBrokers)
 	}
 	if n := max(r.Brokers, 1); r.Port < 0 || r.Port > 65536-n {
-		return control.ClusterInfo{}, rest.Refuse("%d brokers can't have ports from %d on (allowed: 1 to %d)", n, r.Port,
+		return control.ClusterInfo{}, rest.Refuse("%d brokers can't have ports from %d on: the first port must be 1 to %d", n, r.Port,
 			65536-n)
 	}
 	if !validName(r.ID) {
-		return control.ClusterInfo{}, rest.Refuse("%q can't be an id (allowed: up to %d letters, digits, - and _)", r.ID,
+		return control.ClusterInfo{}, rest.Refuse("invalid cluster ID %q: it must have up to %d letters, digits, - and _", r.ID,
 			maxClusterName)
 	}
 	c, first, err := h.enter(&r)
@@ -69,7 +69,7 @@ func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.Clus
 		case <-c.ready:
 			if c.err == nil && r.Brokers != 0 && r.Brokers != c.info.Brokers {
 				return c.info, &rest.Problem{Status: http.StatusConflict, State: c.info, Text: fmt.Sprintf(
-					"cluster %s has %d brokers, not %d (allowed: another id, or DELETE it first)", r.ID, c.info.Brokers, r.Brokers)}
+					"cluster %s has %d brokers, not %d. Use another ID, or DELETE it first", r.ID, c.info.Brokers, r.Brokers)}
 			}
 			return c.info, c.err
 		case <-ctx.Done():
@@ -124,7 +124,7 @@ func (h *Host) enter(r *control.ClusterRequest) (c *hosted, first bool, err erro
 	}
 	if len(h.clusters) >= maxClusters {
 		return nil, false, &rest.Problem{Status: http.StatusServiceUnavailable,
-			Text: fmt.Sprintf("there are %d clusters already (allowed: DELETE those that aren't needed)", maxClusters)}
+			Text: fmt.Sprintf("there are already %d clusters. DELETE those that you no longer need", maxClusters)}
 	}
 	if h.clusters == nil {
 		h.clusters = map[string]*hosted{}
@@ -211,7 +211,7 @@ func (h *Host) Handler(id string) http.Handler {
 	return nil
 }
 
-// Close ends a cluster and forgets its data. If there is none, that is no error.
+// Close stops a cluster and discards its data. An unknown ID is no error.
 func (h *Host) Close(id string) error {
 	if c := h.find(id); c != nil {
 		return h.close(id, c)
@@ -219,7 +219,7 @@ func (h *Host) Close(id string) error {
 	return nil
 }
 
-// CloseWith waits until a cluster ends, and ends it itself if ctx ends first.
+// CloseWith waits until a cluster stops, and stops it if ctx ends first.
 func (h *Host) CloseWith(ctx context.Context, id string) {
 	c := h.find(id)
 	if c == nil {
@@ -244,7 +244,7 @@ func (h *Host) close(id string, c *hosted) error {
 	return c.cluster.Close()
 }
 
-// CloseAll ends all clusters.
+// CloseAll stops all clusters.
 func (h *Host) CloseAll() error {
 	var errs []error
 	for _, c := range h.List() {

@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-var errRegistryOff = errors.New("the schema registry is off (allowed: the flag registry=on)")
+var errRegistryOff = errors.New("the schema registry is disabled. Enable it with the flag registry=on")
 
 // Schema is a version of a subject that a cluster begins with.
 type Schema struct {
@@ -59,20 +59,19 @@ func (c *Cluster) fillSchemas(ctx context.Context, schemas []Schema) error {
 	return nil
 }
 
-// serveRegistry answers a path of the schema registry by one of the brokers that run. The caller has to guard it
-// against other sites' pages.
+// serveRegistry passes a registry request to one of the running brokers. The caller must reject cross-site requests.
 func (c *Cluster) serveRegistry(w http.ResponseWriter, r *http.Request) {
 	switch b := c.registryBroker(); {
 	case b == nil:
-		refuseRegistry(w, http.StatusServiceUnavailable, "no broker runs")
+		rejectRegistryRequest(w, http.StatusServiceUnavailable, "no broker runs")
 	case b.RegistryHandler() == nil:
-		refuseRegistry(w, http.StatusForbidden, errRegistryOff.Error())
+		rejectRegistryRequest(w, http.StatusForbidden, errRegistryOff.Error())
 	default:
 		b.RegistryHandler().ServeHTTP(w, r)
 	}
 }
 
-func refuseRegistry(w http.ResponseWriter, status int, reason string) {
+func rejectRegistryRequest(w http.ResponseWriter, status int, reason string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(catalog.Error{Code: catalog.Code(status), Message: reason}) // the client may have gone
@@ -97,7 +96,7 @@ func (c *Cluster) RegistryURL() (string, error) {
 		return "", err
 	}
 	server := httpapi.New(httpapi.Deps{Registry: &httpapi.Registry{Handler: http.HandlerFunc(c.serveRegistry),
-		Refuse: refuseRegistry}})
+		Refuse: rejectRegistryRequest}})
 	ctx, cancel := context.WithCancel(context.Background())
 	var served sync.WaitGroup
 	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // if the port fails, clients say so
@@ -109,7 +108,7 @@ func (c *Cluster) RegistryURL() (string, error) {
 	return p.url, nil
 }
 
-// CloseRegistry closes the port of RegistryURL for good, if it is open.
+// CloseRegistry closes the port of RegistryURL permanently, if it is open.
 func (c *Cluster) CloseRegistry() {
 	p := &c.registry
 	p.mu.Lock()

@@ -30,7 +30,7 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 		b := c.Broker(m.id)
 		if b == nil {
 			if !m.cfg.InMemory() {
-				return conflict("broker %d: its data are on disk, so it has to run (allowed: start it first)", m.id)
+				return conflict("broker %d: its data is on disk, so it must be running. Start it first", m.id)
 			}
 			stopped = append(stopped, m)
 			continue
@@ -51,8 +51,8 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 		m.connect()
 	}
 	if len(c.members) > 1 {
-		t.Disconnect = c.part
-		t.Reconnect = func() error { return c.join(stopped) }
+		t.Disconnect = c.disconnect
+		t.Reconnect = func() error { return c.reconnect(stopped) }
 		former := make([]broker.Memory, len(stopped))
 		t.StartOthers = func(ctx context.Context) error {
 			for i, m := range stopped {
@@ -94,15 +94,15 @@ func (m *member) disturb() {
 	}
 }
 
-// part ends the connections between the brokers, and lets no new ones come about.
-func (c *Cluster) part() {
+// disconnect closes the connections between the brokers, and rejects new ones.
+func (c *Cluster) disconnect() {
 	for _, m := range c.members {
 		m.forBrokers.close()
 	}
 }
 
-// join lets those that run, and others that are about to start, connect again.
-func (c *Cluster) join(others []*member) error {
+// reconnect lets the running brokers, and others that are about to start, connect again.
+func (c *Cluster) reconnect(others []*member) error {
 	var errs []error
 	for _, m := range c.members {
 		m.forBrokers.open()

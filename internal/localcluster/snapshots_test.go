@@ -55,7 +55,7 @@ func TestCluster_Restore_goes_back(t *testing.T) {
 func TestCluster_Snapshot_needs_all_brokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, localcluster.Spec{Brokers: 3, InProcess: true})
-		for says, change := range map[string]func(int) error{"start it first": c.Kill, "resume": c.Pause} {
+		for says, change := range map[string]func(int) error{"Start it first": c.Kill, "Resume": c.Pause} {
 			testkit.Check(t, change(2))
 			if _, err := c.Snapshot(t.Context()); err == nil || !strings.Contains(err.Error(), says) {
 				t.Errorf("%v", err)

@@ -21,7 +21,7 @@ const (
 	DefaultMemoryBudget = 256 << 20
 )
 
-// Spec says what a cluster is like. The zero Spec is a single broker with the default settings.
+// Spec describes a cluster. The zero Spec is a single broker with the default settings.
 type Spec struct {
 	// Brokers is how many there are, MaxBrokers at most; 0: one. Their node ids are 1, 2, and so on.
 	Brokers int
@@ -67,7 +67,7 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 	maps.Copy(own, s.Flags)
 	if dirs := own["data-dir"]; n > 1 && !slices.Equal(dirs, []string{config.MemoryDataDir}) {
 		own["data-dir"] = nil
-		for _, d := range dirs { // each broker has a folder of its own there
+		for _, d := range dirs { // each broker has its own subdirectory
 			own["data-dir"] = append(own["data-dir"], filepath.Join(d, "broker-"+strconv.Itoa(id)))
 		}
 	}

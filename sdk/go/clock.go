@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Due is what an advance of the clock has brought about. Summary names everything, also what has no number here.
+// Due counts what happened because the clock advanced. Summary also covers events that have no field here.
 type Due struct {
 	Summary                                                          string
 	MembersExpired, Rebalances, TransactionsAborted, SegmentsDeleted int
 }
 
-// Advance moves the broker's clock forward. What became due on the way has happened when it returns.
+// Advance moves the broker's clock forward. Everything that became due has happened when it returns.
 func (k *Kafka) Advance(t testing.TB, by time.Duration) Due {
 	t.Helper()
 	var clock struct{ Due Due }
@@ -19,8 +19,8 @@ func (k *Kafka) Advance(t testing.TB, by time.Duration) Due {
 	return clock.Due
 }
 
-// Freeze stops the broker's clock, so that only Advance moves it. After putBack, or the end of the test, it shows the
-// machine's time again.
+// Freeze stops the broker's clock, so that only Advance moves it. After putBack, or the end of the test, it returns to
+// the system time.
 func (k *Kafka) Freeze(t testing.TB) (putBack func()) {
 	t.Helper()
 	k.Call(t, "POST", "/clock", object{"freeze": true}, nil)

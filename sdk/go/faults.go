@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Requests says which requests are meant. What is left out doesn't matter.
+// Requests selects requests. A zero field matches all.
 type Requests struct {
 	API, Topic, Group, TransactionalID, ClientID string
 	Broker                                       int
@@ -29,7 +29,7 @@ func (k *Kafka) CountRequests(t testing.TB, which Requests) int {
 	return counted.Count
 }
 
-// ClearRequests begins to count requests anew.
+// ClearRequests clears the request log, so that counts start at 0.
 func (k *Kafka) ClearRequests(t testing.TB) {
 	t.Helper()
 	k.Call(t, "DELETE", "/requests", nil, nil)
@@ -38,7 +38,7 @@ func (k *Kafka) ClearRequests(t testing.TB) {
 // Always, as Failure.Times, hits all requests.
 const Always = -1
 
-// Failure says how requests fail.
+// Failure describes how requests fail.
 type Failure struct {
 	Error    string        // one of Kafka's, by its name
 	Delay    time.Duration // the request is done at once, and answered later
@@ -51,7 +51,7 @@ type Failure struct {
 	More map[string]any
 }
 
-// Fault is a rule by which requests fail.
+// Fault is a rule that makes requests fail.
 type Fault struct {
 	kafka     *Kafka
 	id        int
@@ -75,7 +75,7 @@ func (k *Kafka) Fail(t testing.TB, which Requests, how Failure) *Fault {
 	return f
 }
 
-// Hits says how many requests the fault has hit. After Remove, it is the last number.
+// Hits returns how many requests the fault has hit. After Remove, it returns the final count.
 func (f *Fault) Hits(t testing.TB) int {
 	t.Helper()
 	if final := f.finalHits.Load(); final != nil {
@@ -91,13 +91,13 @@ func (f *Fault) Hits(t testing.TB) int {
 	return 0
 }
 
-// Wait waits until the fault has hit so many requests.
+// Wait waits until the fault has hit this many requests.
 func (f *Fault) Wait(t testing.TB, hits int) {
 	t.Helper()
 	f.kafka.Wait(t, Condition{object{"fault": f.id, "hits": hits}})
 }
 
-// Remove ends the fault.
+// Remove removes the fault.
 func (f *Fault) Remove(t testing.TB) {
 	t.Helper()
 	if hits := f.Hits(t); f.finalHits.CompareAndSwap(nil, &hits) {
@@ -105,7 +105,7 @@ func (f *Fault) Remove(t testing.TB) {
 	}
 }
 
-// Action is what can happen to a broker, by a crash, an operator or a network.
+// Action is what a crash, an operator or the network can do to a broker.
 type Action string
 
 // What can happen to a broker.
@@ -119,13 +119,13 @@ const (
 	Connect Action = "connect"
 )
 
-// Broker does something to a broker.
+// Broker applies an action to a broker.
 func (k *Kafka) Broker(t testing.TB, id int, action Action) {
 	t.Helper()
 	k.Call(t, "POST", fmt.Sprintf("/brokers/%d/%s", id, action), nil, nil)
 }
 
-// Leader returns the id of the broker that leads a partition.
+// Leader returns the ID of the broker that leads a partition.
 func (k *Kafka) Leader(t testing.TB, topic string, partition int) int {
 	t.Helper()
 	var info struct{ Partitions []struct{ Leader int } }
@@ -136,7 +136,7 @@ func (k *Kafka) Leader(t testing.TB, topic string, partition int) int {
 	return info.Partitions[partition].Leader
 }
 
-// given leaves out the fields that are zero, and writes durations as text.
+// given omits zero fields, and writes durations as text.
 func given(fields object) object {
 	for name, value := range fields {
 		if value == "" || value == 0 || value == false || value == time.Duration(0) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// NewTopic is a topic to make. 0 stands for the broker's default.
+// NewTopic is a topic to create. 0 means the broker's default.
 type NewTopic struct {
 	Name       string            `json:"name"`
 	Partitions int               `json:"partitions,omitempty"`
@@ -16,7 +16,7 @@ type NewTopic struct {
 	Config     map[string]string `json:"config,omitempty"`
 }
 
-// CreateTopics makes topics, unless they exist.
+// CreateTopics creates topics, unless they exist.
 func (k *Kafka) CreateTopics(t testing.TB, topics ...NewTopic) {
 	t.Helper()
 	if len(topics) > 0 {
@@ -60,18 +60,18 @@ type Header struct {
 	Value Data   `json:"value"`
 }
 
-// NewRecord is a record to write.
+// NewRecord is a record to produce.
 type NewRecord struct {
 	Key     Data     `json:"key"`
 	Value   Data     `json:"value"`
 	Headers []Header `json:"headers,omitempty"`
 	// Partition is chosen by the key if it is nil.
 	Partition *int32 `json:"partition,omitempty"`
-	// Schema names a subject. Then Value is JSON, and is encoded by the subject's newest schema.
+	// Schema names a subject. Then Value is JSON, and is encoded by the subject's latest schema.
 	Schema string `json:"valueSchema,omitempty"`
 }
 
-// Produce writes records. The topic is made if there is none.
+// Produce produces records. It creates the topic if necessary.
 func (k *Kafka) Produce(t testing.TB, topic string, records ...NewRecord) {
 	t.Helper()
 	if len(records) > 0 {
@@ -79,7 +79,7 @@ func (k *Kafka) Produce(t testing.TB, topic string, records ...NewRecord) {
 	}
 }
 
-// ProduceText writes a record for each value.
+// ProduceText produces a record for each value.
 func (k *Kafka) ProduceText(t testing.TB, topic string, values ...string) {
 	t.Helper()
 	records := make([]NewRecord, len(values))
@@ -118,10 +118,10 @@ func (r Record) Decode(v any) error {
 	return json.Unmarshal(r.DecodedValue.JSON, v)
 }
 
-// maxRecords is the most that the broker returns at once.
+// maxRecords is the most records that the broker returns in one response.
 const maxRecords = 10_000
 
-// Records waits until there are so many committed records, and returns all that there are, up to 10,000.
+// Records waits until there are this many committed records, and returns all of them, up to 10,000.
 func (k *Kafka) Records(t testing.TB, topic string, count int) (records []Record) {
 	t.Helper()
 	wanted := k.timed(object{"count": count, "limit": maxRecords})
@@ -139,7 +139,7 @@ const (
 	JSONSchema SchemaType = "JSON"
 )
 
-// RegisterSchema registers a schema, and returns its id.
+// RegisterSchema registers a schema, and returns its ID.
 func (k *Kafka) RegisterSchema(t testing.TB, subject string, kind SchemaType, schema string) int {
 	t.Helper()
 	var made struct{ ID int }

@@ -9,7 +9,7 @@ import (
 // Condition is what to wait for: Group("billing").Stable().Members(2). Each method returns a new one.
 type Condition struct{ fields object }
 
-// Group begins a condition about a group.
+// Group starts a condition about a group.
 func Group(group string) Condition { return Condition{}.With("group", group) }
 
 // Topic holds when a topic exists.
@@ -23,22 +23,22 @@ func (c Condition) With(name string, value any) Condition {
 	return Condition{fields}
 }
 
-// Records says that so many committed records, or more, can be read.
+// Records expects at least this many committed records.
 func (c Condition) Records(n int) Condition { return c.With("records", n) }
 
-// State is the group's, as Kafka names it.
+// State expects a group state, as Kafka names it.
 func (c Condition) State(state string) Condition { return c.With("state", state) }
 
-// Stable says that the group isn't rebalancing, and has members.
+// Stable expects that the group isn't rebalancing, and has members.
 func (c Condition) Stable() Condition { return c.State("Stable") }
 
-// Members says that the group has exactly so many.
+// Members expects exactly this many members.
 func (c Condition) Members(n int) Condition { return c.With("members", n) }
 
-// Assigned says that the members have exactly so many partitions.
+// Assigned expects exactly this many assigned partitions.
 func (c Condition) Assigned(partitions int) Condition { return c.With("assigned", partitions) }
 
-// CaughtUp says that the group has committed all that there is to read.
+// CaughtUp expects that the group has committed all available records.
 func (c Condition) CaughtUp() Condition { return c.With("lag", 0) }
 
 // Wait waits until all conditions hold at the same time.
@@ -51,13 +51,13 @@ func (k *Kafka) Wait(t testing.TB, all ...Condition) {
 	k.Call(t, "POST", "/wait", k.timed(object{"all": list}), nil)
 }
 
-// CaughtUp waits until a group has committed all that there is to read.
+// CaughtUp waits until a group has committed all available records.
 func (k *Kafka) CaughtUp(t testing.TB, group string) {
 	t.Helper()
 	k.Wait(t, Group(group).CaughtUp())
 }
 
-// GroupInfo is a group as it is now.
+// GroupInfo describes a group.
 type GroupInfo struct {
 	ID, State string
 	Members   []Member
@@ -70,14 +70,14 @@ type Member struct {
 	Partitions   map[string][]int32 // by topic
 }
 
-// GroupInfo shows a group.
+// GroupInfo returns the current state of a group.
 func (k *Kafka) GroupInfo(t testing.TB, group string) (info GroupInfo) {
 	t.Helper()
 	k.Call(t, "GET", "/groups/"+url.PathEscape(group), nil, &info)
 	return info
 }
 
-// Evict removes a member, by its id or client id, as if its session had timed out; all members if it is "".
+// Evict removes a member, by member ID or client ID, as if its session had timed out; all members if it is "".
 func (k *Kafka) Evict(t testing.TB, group, member string) {
 	t.Helper()
 	k.Call(t, "POST", "/groups/"+url.PathEscape(group)+"/evict", object{"member": member}, nil)

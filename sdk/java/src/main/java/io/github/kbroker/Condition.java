@@ -10,7 +10,7 @@ public final class Condition {
     this.fields = fields;
   }
 
-  /** About a group. Say what it should be like. */
+  /** Starts a condition about a group. It needs at least one more method call. */
   public static Condition group(String group) {
     return new Condition(Json.object("group", group));
   }
@@ -20,7 +20,7 @@ public final class Condition {
     return new Condition(Json.object("topic", topic));
   }
 
-  /** A client with this id is connected. */
+  /** A client with this ID is connected. */
   public static Condition client(String clientId) {
     return new Condition(Json.object("client", clientId));
   }
@@ -35,7 +35,7 @@ public final class Condition {
     return with("partition", partition);
   }
 
-  /** So many committed records, or more, can be read. */
+  /** At least this many committed records can be read. */
   public Condition records(long count) {
     return with("records", count);
   }
@@ -49,17 +49,17 @@ public final class Condition {
     return state("Stable");
   }
 
-  /** The group has exactly so many members. */
+  /** The group has exactly this many members. */
   public Condition members(int count) {
     return with("members", count);
   }
 
-  /** The members have exactly so many partitions. */
+  /** The members have exactly this many partitions. */
   public Condition assigned(int partitions) {
     return with("assigned", partitions);
   }
 
-  /** The group has so many records left to read, or fewer. */
+  /** The group has at most this many records left to read. */
   public Condition lag(long records) {
     return with("lag", records);
   }

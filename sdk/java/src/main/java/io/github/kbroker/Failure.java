@@ -3,7 +3,7 @@ package io.github.kbroker;
 import java.time.Duration;
 import java.util.Map;
 
-/** How requests fail: {@code Failure.error("NOT_COORDINATOR").times(2)}. One is hit unless it says otherwise. */
+/** How requests fail: {@code Failure.error("NOT_COORDINATOR").times(2)}. By default, one request fails. */
 public final class Failure {
   final Map<String, Object> fields;
 
@@ -11,32 +11,32 @@ public final class Failure {
     this.fields = fields;
   }
 
-  /** They get one of Kafka's errors, and aren't done. */
+  /** The request gets a Kafka error and isn't executed. */
   public static Failure error(String name) {
     return new Failure(Json.object("error", name));
   }
 
-  /** They are done at once, and answered later. */
+  /** The request is executed immediately, and its response is delayed. */
   public static Failure delay(Duration delay) {
     return new Failure(Json.object("delay", delay));
   }
 
-  /** The client is told to pause, as by a quota. */
+  /** The client is throttled, as by a quota. */
   public static Failure throttle(Duration pause) {
     return new Failure(Json.object("throttle", pause));
   }
 
-  /** The connection ends, and the request isn't done. */
+  /** The connection is closed, and the request isn't executed. */
   public static Failure closeBefore() {
     return new Failure(Json.object("close", "before"));
   }
 
-  /** The connection ends after the request was done: only the answer is lost. */
+  /** The connection is closed after the request was executed, so only the response is lost. */
   public static Failure closeAfter() {
     return new Failure(Json.object("close", "after"));
   }
 
-  /** They are done, but never answered. */
+  /** The request is executed, but gets no response. */
   public static Failure noAnswer() {
     return new Failure(Json.object("noAnswer", true));
   }
@@ -49,7 +49,7 @@ public final class Failure {
     return times(0);
   }
 
-  /** So many pass before the first is hit. */
+  /** This many requests pass before the first one fails. */
   public Failure skip(int count) {
     return with("skip", count);
   }

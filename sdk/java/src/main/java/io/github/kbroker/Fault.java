@@ -1,6 +1,6 @@
 package io.github.kbroker;
 
-/** A rule by which requests fail, until it is closed or the broker is cleaned. */
+/** A rule that makes requests fail, until it is closed or the broker is reset. */
 public final class Fault implements AutoCloseable {
   private final Kbroker kafka;
   private final int id;
@@ -11,7 +11,7 @@ public final class Fault implements AutoCloseable {
     this.id = id;
   }
 
-  /** How many requests it has hit. After {@link #close}, the last number. */
+  /** How many requests it has hit. After {@link #close}, the final count. */
   public int hits() {
     if (finalHits != null) return finalHits;
     return Json.maps(kafka.call("GET", "/faults", null)).stream()
@@ -20,7 +20,7 @@ public final class Fault implements AutoCloseable {
         .sum();
   }
 
-  /** Waits until it has hit so many requests. */
+  /** Waits until it has hit this many requests. */
   public void await(int hits) {
     kafka.call("POST", "/wait", kafka.timed("fault", id, "hits", hits));
   }

@@ -2,7 +2,7 @@ package io.github.kbroker;
 
 import java.time.Duration;
 
-/** The broker's clock while it stands still. */
+/** The broker's clock while it is stopped. */
 public final class FrozenClock implements AutoCloseable {
   private final Kbroker kafka;
 
@@ -15,7 +15,7 @@ public final class FrozenClock implements AutoCloseable {
     return kafka.advance(by);
   }
 
-  /** Lets the clock run again, and show the machine's time. */
+  /** Restarts the clock at the system time. */
   @Override
   public void close() {
     kafka.call("POST", "/clock", Json.object("reset", true));

@@ -4,9 +4,9 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** A group as it is now. Its state is named as by Kafka, and its lag is -1 if it isn't known. */
+/** The current state of a group. The state has Kafka's name, and the lag is -1 if unknown. */
 public record Group(String id, String state, List<Member> members, long lag) {
-  /** A member, with the partitions that it has of each topic. */
+  /** A member, with its assigned partitions by topic. */
   public record Member(String id, String clientId, Map<String, List<Integer>> partitions) {
     static Member of(Map<?, ?> json) {
       Map<String, List<Integer>> partitions = new LinkedHashMap<>();

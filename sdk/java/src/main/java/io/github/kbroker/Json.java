@@ -21,12 +21,12 @@ final class Json {
     this.text = text;
   }
 
-  /** Makes an object of names and values in turn. Those that are null are left out. */
+  /** Builds an object from alternating names and values. Null values are omitted. */
   static Map<String, Object> object(Object... pairs) {
     return with(Map.of(), pairs);
   }
 
-  /** Returns a copy with further names and values. */
+  /** Returns a copy with additional names and values. */
   static Map<String, Object> with(Map<String, Object> fields, Object... pairs) {
     Map<String, Object> all = new LinkedHashMap<>(fields);
     for (int i = 0; i < pairs.length; i += 2) {
@@ -51,7 +51,7 @@ final class Json {
     return Math.toIntExact(number(object, name));
   }
 
-  /** A value as it stands in a query, or between quotes. */
+  /** A value as it appears in a query, or between quotes. */
   static String plain(Object value) {
     return value instanceof Duration d ? d.toNanos() + "ns" : value.toString();
   }

@@ -6,7 +6,7 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * A record to write: {@code NewRecord.of("paid").key("17")}. Each method returns a new one. As key, value or header,
+ * A record to produce: {@code NewRecord.of("paid").key("17")}. Each method returns a new one. As key, value or header,
  * text and {@code byte[]} are written as they are, null is null, and maps, lists and numbers become JSON.
  */
 public final class NewRecord {
@@ -34,7 +34,7 @@ public final class NewRecord {
     return with("partition", partition);
   }
 
-  /** The value is encoded by the newest schema of this subject. */
+  /** The value is encoded by the latest schema of this subject. */
   public NewRecord schema(String subject) {
     return with("valueSchema", subject);
   }

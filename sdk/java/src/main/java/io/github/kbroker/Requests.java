@@ -2,7 +2,7 @@ package io.github.kbroker;
 
 import java.util.Map;
 
-/** Which requests are meant: {@code Requests.of("OffsetCommit").group("billing")}. Each method returns a new one. */
+/** Selects requests: {@code Requests.of("OffsetCommit").group("billing")}. Each method returns a new one. */
 public final class Requests {
   final Map<String, Object> fields;
 
@@ -10,7 +10,7 @@ public final class Requests {
     this.fields = fields;
   }
 
-  /** Those of an API, by Kafka's name for it. */
+  /** Requests of an API, by Kafka's name for it. */
   public static Requests of(String api) {
     return any().with("api", api);
   }

@@ -244,7 +244,7 @@ func TestCluster_names_the_brokers_that_there_are(t *testing.T) {
 	c := start(t, localcluster.Spec{InProcess: true})
 	for _, do := range []func(int) error{c.Stop, c.Kill, c.Pause, c.Resume, c.Connect,
 		func(id int) error { return c.CutOff(id, control.FromAll) }, func(id int) error { return c.Start(t.Context(), id) }} {
-		if err := do(2); err == nil || !strings.Contains(err.Error(), "allowed: 1 to 1") {
+		if err := do(2); err == nil || !strings.Contains(err.Error(), "the IDs are 1 to 1") {
 			t.Errorf("broker 2 of 1: %v", err)
 		}
 	}

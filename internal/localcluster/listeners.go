@@ -8,26 +8,26 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
 )
 
-// doors are the addresses at which clients reach a broker. The broker gets the same ones each time that it starts.
+// clientListeners opens a broker's listeners for clients, at the same addresses on each start.
 // Clients in this process can connect to each of them in memory, through network. Unless private is set, there is a
 // port of the machine with the same address for all others.
-type doors struct {
+type clientListeners struct {
 	network *memnet.Network
 	private bool
 	gate    *gate // nil: the broker gets connections as they are
 
 	mu    sync.Mutex
-	taken map[door]string // the address that each listener got at the first start
+	taken map[listenerKey]string // the address that each listener got at the first start
 }
 
-// door is a listener's name and the address that the settings have for it.
-type door struct{ listener, address string }
+// listenerKey is a listener's name and configured address.
+type listenerKey struct{ listener, address string }
 
 // listen opens a listener for a broker that starts.
-func (d *doors) listen(name, address string) (net.Listener, error) {
+func (d *clientListeners) listen(name, address string) (net.Listener, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	key := door{name, address}
+	key := listenerKey{name, address}
 	if before, again := d.taken[key]; again {
 		address = before
 	}
@@ -36,7 +36,7 @@ func (d *doors) listen(name, address string) (net.Listener, error) {
 		return nil, err
 	}
 	if d.taken == nil {
-		d.taken = map[door]string{}
+		d.taken = map[listenerKey]string{}
 	}
 	d.taken[key] = l.Addr().String()
 	if d.gate != nil {
@@ -45,7 +45,7 @@ func (d *doors) listen(name, address string) (net.Listener, error) {
 	return l, nil
 }
 
-func (d *doors) open(address string) (net.Listener, error) {
+func (d *clientListeners) open(address string) (net.Listener, error) {
 	if d.private {
 		return d.network.Listen(address)
 	}
