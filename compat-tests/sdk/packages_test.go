@@ -8,6 +8,7 @@ import (
 func TestPython(t *testing.T) {
 	t.Parallel()
 	sh := in(t, "sdk/python", "python3").with("PYTEST_PLUGINS=kbroker.plugin",
+		"PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+inRepository(t, ".cache/sdk-python/bytecode"), // for pytester
 		"PYTHONPATH="+inRepository(t, "sdk/python/src")+":"+inRepository(t, "sdk/python/examples"))
 	sh.run("../setup.sh", "python")
 	python := inRepository(t, ".cache/sdk-python/bin/python")

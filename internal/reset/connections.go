@@ -28,8 +28,6 @@ type connection struct {
 	mu sync.Mutex
 	// members has the member ID that the connection last used in each group.
 	members map[string]string
-	// rejoining has the groups that a reset removed the connection's member from, without waiting for it.
-	rejoining map[string]bool
 }
 
 // memberKey identifies a group member.
@@ -98,19 +96,4 @@ func (c *connection) noteMember(group, id string) {
 		c.members = map[string]string{}
 	}
 	c.members[strings.Clone(group)] = strings.Clone(id)
-}
-
-func (c *connection) setRejoining(group string, rejoining bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.rejoining == nil {
-		c.rejoining = map[string]bool{}
-	}
-	c.rejoining[group] = rejoining
-}
-
-func (c *connection) isRejoining(group string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.rejoining[group]
 }

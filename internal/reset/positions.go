@@ -48,9 +48,18 @@ func (rt *Returning) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	if rt.past.absent.has(r.ClientID) {
 		r.OnAnswer(keepPosition)
 	}
-	if conns := &rt.history.conns; !conns.isOld(conns.of(r.Conn)) {
-		return
+	oldConn := rt.history.conns.isOld(rt.history.conns.of(r.Conn))
+	// This is decided on arrival: the fetch has the old position even if the member rejoins while it is parked.
+	if withheld := rt.history.removed.withholding(r.ClientID, oldConn, time.Now()); len(withheld) > 0 {
+		r.OnAnswer(func(a *wire.Answer) { rt.withholdRecords(a, withheld) })
 	}
+	if oldConn {
+		rt.adjustPositions(r, req)
+	}
+}
+
+// adjustPositions corrects the offsets and leader epochs of a fetch on a connection from before the reset.
+func (rt *Returning) adjustPositions(r *wire.Request, req *kmsg.FetchRequest) {
 	starts, img, fenced := rt.past.starts.Load(), rt.node.Image(), false
 	for _, t := range req.Topics {
 		name := rt.topicName(t.Topic, t.TopicID)
@@ -72,10 +81,6 @@ func (rt *Returning) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	}
 	if fenced { // franz-go retries immediately until it has new metadata
 		r.OnAnswer(func(a *wire.Answer) { a.Delay(fencedFetchDelay) })
-	}
-	// This is decided on arrival: the fetch has the old position even if the member rejoins while it is parked.
-	if withheld := rt.history.removed.withholding(r.ClientID, time.Now()); len(withheld) > 0 {
-		r.OnAnswer(func(a *wire.Answer) { rt.withholdRecords(a, withheld) })
 	}
 }
 
@@ -134,12 +139,11 @@ func matching(resp kmsg.Response, match partitionFilter) (rows []*kmsg.FetchResp
 // adjustOffsetFetch starts a rejoining member where its partitions began after the reset. With
 // auto.offset.reset=latest, it would miss the records that were produced while it was out of its group.
 func (rt *Returning) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest) {
-	c, group := rt.history.conns.of(r.Conn), req.Group
+	group := req.Group
 	if len(req.Groups) > 0 { // a member asks about one group
 		group = req.Groups[0].Group
 	}
-	rt.history.removed.fetchedOffsets(c, group)
-	if !c.isRejoining(group) {
+	if !rt.history.removed.fetchesOffsets(group, r.ClientID, time.Now()) {
 		return
 	}
 	start := func(offset *int64, code int16, topic string, partition int32) {

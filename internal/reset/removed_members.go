@@ -32,28 +32,35 @@ type removedMember struct {
 	// awaited is set if the reset waits for the member.
 	awaited bool
 	// notified is set once the member has learned that it was removed.
-	notified               bool
+	notified bool
+	// sharesClientID is set once a member that connected after the reset uses the same client ID. From then on, only
+	// connections from before the reset are attributed to the removed member.
+	sharesClientID         bool
 	withholdUntil, expires time.Time
 }
 
 // add tracks a member that was just removed.
 func (rm *removedMembers) add(m removedMember, now time.Time) {
 	m.withholdUntil, m.expires = now.Add(maxWithholdTime), now.Add(rejoinTimeout)
-	m.conn.setRejoining(m.group, !m.awaited)
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
-	rm.all = slices.DeleteFunc(rm.all, func(other *removedMember) bool {
-		return now.After(other.expires) || other.conn == m.conn && other.group == m.group
-	})
 	rm.all = append(rm.all, &m)
 }
 
-// withholding returns the partitions, by topic, whose records a client must not get yet.
-func (rm *removedMembers) withholding(clientID string, now time.Time) (partitions []map[string][]int32) {
+// prune is called at each reset. It drops all members except those that still haven't noticed an earlier one.
+func (rm *removedMembers) prune(now time.Time) {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	rm.all = slices.DeleteFunc(rm.all, func(m *removedMember) bool { return m.notified || now.After(m.expires) })
+}
+
+// withholding returns the partitions, by topic, whose records a client must not get yet. oldConn reports whether it
+// fetches on a connection from before the reset.
+func (rm *removedMembers) withholding(clientID string, oldConn bool, now time.Time) (partitions []map[string][]int32) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	for _, m := range rm.all {
-		if m.clientID == clientID && now.Before(m.withholdUntil) && !m.conn.closed.Load() {
+		if m.clientID == clientID && now.Before(m.withholdUntil) && !m.conn.closed.Load() && (oldConn || !m.sharesClientID) {
 			partitions = append(partitions, m.partitions)
 		}
 	}
@@ -61,30 +68,38 @@ func (rm *removedMembers) withholding(clientID string, now time.Time) (partition
 }
 
 // contacted notes a heartbeat or join request, whose response tells a removed member to rejoin.
-func (rm *removedMembers) contacted(c *connection, group, clientID string, now time.Time) {
+func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID string, now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	for _, m := range rm.all {
 		switch {
-		case m.group != group || now.After(m.expires):
-		case m.conn == c && !m.notified:
-			m.notified, m.withholdUntil = true, now.Add(notifiedWithholdTime)
-			return
-		case m.notified && m.clientID == clientID && m.conn.closed.Load():
+		case m.clientID != clientID || now.After(m.expires):
+		case m.conn == c && m.group == group:
+			if !m.notified {
+				m.notified, m.withholdUntil, m.expires = true, now.Add(notifiedWithholdTime), now.Add(rejoinTimeout)
+			}
+		case m.notified && m.group == group && m.conn.closed.Load():
 			// Some clients, such as kafka-go, open a new connection for each generation.
 			c.era.Store(m.conn.era.Load())
-			c.setRejoining(m.group, !m.awaited)
 			m.conn = c
 			return
+		case !oldConn:
+			m.sharesClientID = true
 		}
 	}
 }
 
-// fetchedOffsets notes that a member has asked for its group's committed offsets, and so has discarded its positions.
-func (rm *removedMembers) fetchedOffsets(c *connection, group string) {
+// fetchesOffsets notes that a client asks for a group's committed offsets, and so has discarded its old positions. It
+// reports whether that is a rejoining member that the reset didn't wait for. Clients may use another connection for
+// this request than for heartbeats.
+func (rm *removedMembers) fetchesOffsets(group, clientID string, now time.Time) (unawaited bool) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
-	rm.all = slices.DeleteFunc(rm.all, func(m *removedMember) bool {
-		return m.conn == c && m.group == group && m.notified
-	})
+	for _, m := range rm.all {
+		if m.notified && m.group == group && m.clientID == clientID && now.Before(m.expires) {
+			m.withholdUntil = now
+			unawaited = unawaited || !m.awaited
+		}
+	}
+	return unawaited
 }

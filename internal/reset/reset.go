@@ -60,6 +60,7 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 		})
 	}
 	h.conns.era.Add(1)
+	h.removed.prune(time.Now())
 	var kept []string
 	if r.Finish != nil {
 		var err error

@@ -100,7 +100,8 @@ func (rt *Returning) handle(r *wire.Request) {
 // memberRequest notes a request whose response tells a removed member to rejoin.
 func (rt *Returning) memberRequest(r *wire.Request, group string) {
 	rt.keepCoordinator(r)
-	rt.history.removed.contacted(rt.history.conns.of(r.Conn), group, r.ClientID, time.Now())
+	c := rt.history.conns.of(r.Conn)
+	rt.history.removed.contacted(c, rt.history.conns.isOld(c), group, r.ClientID, time.Now())
 }
 
 func (rt *Returning) noteRejoined(r *wire.Request, group, member string) {

@@ -1,0 +1,52 @@
+package reset
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRemovedMembers(t *testing.T) {
+	start := time.Unix(0, 0)
+	at := func(seconds float64) time.Time { return start.Add(time.Duration(seconds * float64(time.Second))) }
+	for name, c := range map[string]struct {
+		then             func(rm *removedMembers, own *connection)
+		seconds          float64
+		oldConn, newConn bool // whether records are withheld
+	}{
+		"until it rejoins":     {func(*removedMembers, *connection) {}, 6, true, true},
+		"not forever":          {func(*removedMembers, *connection) {}, 8, false, false},
+		"not if it is gone":    {func(_ *removedMembers, own *connection) { own.closed.Store(true) }, 0, false, false},
+		"across another reset": {func(rm *removedMembers, _ *connection) { rm.prune(at(1)) }, 2, true, true},
+		"not from a new member with its client ID": {func(rm *removedMembers, _ *connection) {
+			rm.contacted(new(connection), false, "other", "app", at(1))
+		}, 2, true, false},
+		"briefly after its heartbeat": {func(rm *removedMembers, own *connection) {
+			rm.contacted(own, true, "billing", "app", at(1))
+		}, 1.5, true, true},
+		"not long after its heartbeat": {func(rm *removedMembers, own *connection) {
+			rm.contacted(own, true, "billing", "app", at(1))
+		}, 2.5, false, false},
+		"not after it has fetched its offsets": {func(rm *removedMembers, own *connection) {
+			rm.contacted(own, true, "billing", "app", at(1))
+			rm.fetchesOffsets("billing", "app", at(1))
+		}, 1, false, false},
+		"if offsets are fetched before its heartbeat": {func(rm *removedMembers, _ *connection) {
+			rm.fetchesOffsets("billing", "app", at(1))
+		}, 2, true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var rm removedMembers
+			own := new(connection)
+			rm.add(removedMember{group: "billing", clientID: "app", conn: own, partitions: map[string][]int32{"t": {0}}}, start)
+			c.then(&rm, own)
+			for oldConn, want := range map[bool]bool{true: c.oldConn, false: c.newConn} {
+				if got := len(rm.withholding("app", oldConn, at(c.seconds))) > 0; got != want {
+					t.Errorf("old connection %t: withheld %t, want %t", oldConn, got, want)
+				}
+			}
+			if len(rm.withholding("another", true, at(c.seconds))) > 0 {
+				t.Error("records are withheld from another client")
+			}
+		})
+	}
+}
