@@ -10,7 +10,9 @@ def passes(pytester: pytest.Pytester, count: int, *arguments: str, **files: str)
     pytester.runpytest_subprocess(*arguments).assert_outcomes(passed=count)
 
 
-@pytest.mark.parametrize(("protocol", "start"), [("classic", "earliest"), ("classic", "latest"), ("consumer", "latest")])
+@pytest.mark.parametrize(
+    ("protocol", "start"), [("classic", "earliest"), ("classic", "latest"), ("consumer", "latest")]
+)
 def test_a_long_lived_consumer_gets_each_record_once(pytester: pytest.Pytester, protocol: str, start: str) -> None:
     pytester.makeini("[pytest]\nkbroker_topics = orders:2")
     source = f"""
@@ -217,7 +219,11 @@ SERVICE = """
 @pytest.mark.parametrize(
     ("mark", "fixture", "other"),
     [
-        ('pytest.mark.asyncio(loop_scope="module")', 'pytest_asyncio.fixture(scope="module", loop_scope="module")', "anyio"),
+        (
+            'pytest.mark.asyncio(loop_scope="module")',
+            'pytest_asyncio.fixture(scope="module", loop_scope="module")',
+            "anyio",
+        ),
         ("pytest.mark.anyio", 'pytest.fixture(scope="module")', "asyncio"),
     ],
     ids=["pytest-asyncio", "anyio"],

@@ -106,7 +106,7 @@ class Kafka:
         close, self._close = self._close, lambda: None
         close()
 
-    def call(self, method: str, path: str, body: object = None, **query: object) -> Any:
+    def call(self, /, method: str, path: str, body: object = None, **query: object) -> Any:
         """Calls any route of the control API: `kafka.call("POST", "/topics/orders/compact")`."""
         given = urlencode(fields(query))
         return self._server.call(method, self._root + path + ("?" + given if given else ""), body)

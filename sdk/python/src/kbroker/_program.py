@@ -8,6 +8,7 @@ import shutil
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 STOP_SECONDS = 10
 
@@ -32,7 +33,7 @@ class Program:
         assert self._process.stdout
         with self._process.stdout as out:
             line = out.readline()
-        greeting = json.loads(line) if line.startswith(b"{") else {"error": "it has no for-tests command"}
+        greeting: Any = json.loads(line) if line.startswith(b"{") else {"error": "it has no for-tests command"}
         if "error" in greeting:
             self.stop()
             raise RuntimeError(f"{path} didn't start: {greeting['error']}")

@@ -182,7 +182,9 @@ def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Gen
         foreign_data = bool(os.environ.get("KBROKER_URL"))
         run.lifecycle = Lifecycle(broker, foreign_data=foreign_data)
         request.addfinalizer(lambda: setattr(run, "lifecycle", None))
-        if fixturedef.func.__module__ != __name__ and run.resets and not foreign_data:  # the project's own may set it up
+        if (
+            fixturedef.func.__module__ != __name__ and run.resets and not foreign_data
+        ):  # the project's own may set it up
             lifecycle = run.lifecycle
     if lifecycle:
         request.addfinalizer(functools.partial(lifecycle.after_teardown, lifecycle.after_setup()))
