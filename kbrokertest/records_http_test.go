@@ -60,7 +60,7 @@ func TestRecords_by_the_schemas_of_the_registry(t *testing.T) {
 	}
 	const path = "/v1/topics/orders/records?keySchema=orders-key&valueSchema=orders-value"
 	for body, want := range map[string]string{
-		`[{"value": {"sum": 1}}, {"value": {"sum": "x"}}]`: "the value of record 2 can't be encoded for subject orders-value",
+		`[{"value": {"sum": 1}}, {"value": {"sum": "x"}}]`: "the value of record 2 cannot be encoded for subject orders-value",
 		`{"value": {"sum": 1}, "valueSchema": "bills"}`:    "there is no subject bills",
 	} {
 		if status, answer := post(t, b, path, body); status/100 != 4 || !strings.Contains(answer, want) {

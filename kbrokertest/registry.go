@@ -1,6 +1,7 @@
 package kbrokertest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -30,12 +31,18 @@ type SchemaReference struct{ Name, Subject string }
 // Schema registers a schema before Start returns, and again after each reset. The text shows whether it is Avro,
 // Protobuf or JSON Schema; one that may be either Avro or JSON Schema, such as {"type": "string"}, is Avro unless it
 // has "$schema". Schemas are registered in the order of the options, so IDs count from 1 in that order, and a
-// referenced schema must come first.
+// referenced schema must come first. The content may also be a request body of
+// the registry's API, {"schema": "..."}.
 func Schema(subject, content string, references ...SchemaReference) Option {
 	if decoded, err := text.Decode([]byte(content)); err == nil { // it may be an embedded file
 		content = decoded
 	}
-	s := localcluster.Schema{Subject: subject, Content: catalog.Content{Type: languageOf(content), Text: content}}
+	s := localcluster.Schema{Subject: subject}
+	var isBody bool
+	if s.Content, isBody = catalog.ParseRequestBody(content); !isBody {
+		s.Content = catalog.Content{Text: content}
+	}
+	s.Type = cmp.Or(s.Type, languageOf(s.Text))
 	for _, r := range references {
 		s.References = append(s.References, catalog.Reference{Name: r.Name, Subject: r.Subject, Version: catalog.Latest})
 	}

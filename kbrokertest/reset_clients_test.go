@@ -152,6 +152,14 @@ func TestReset_a_schema_ID_keeps_its_meaning(t *testing.T) {
 	}
 }
 
+func TestSchema_takes_the_schema_out_of_a_request_body(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Schema("names-value", `{"schema": "\"string\""}`))
+	b.ProduceEncoded(t, "names", "names-value", `"ann"`)
+	if got := b.Records(t, "names", 1)[0].DecodedValue.Type; got != "AVRO" {
+		t.Errorf("the schema's type is %s", got)
+	}
+}
+
 func callRegistry(t *testing.T, c *kbrokertest.Cluster, path, body string) (id string) {
 	t.Helper()
 	resp, err := http.Post(c.RegistryURL()+path, "application/json", strings.NewReader(body))
