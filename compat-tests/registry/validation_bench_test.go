@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,8 +19,8 @@ import (
 )
 
 // BenchmarkSchemaValidation measures the broker's CPU time for uncompressed produce requests to topics without
-// validation, with the ID check, and with the payload check. The topics take turns, so that load on the machine affects
-// all alike. One operation is a round of requests to each topic.
+// validation, with the ID check, and with the payload check. The topics take turns in random order, so that load on the
+// machine and garbage collection affect all alike. One operation is a round of requests to each topic.
 func BenchmarkSchemaValidation(b *testing.B) {
 	if runtime.GOOS != "linux" {
 		b.Skip("it reads the broker's CPU time from /proc")
@@ -34,7 +35,7 @@ func BenchmarkSchemaValidation(b *testing.B) {
 			records, rng := batch.NewBuilder(), rand.New(rand.NewPCG(1, 2))
 			for range shape.records {
 				size := shape.minBytes + rng.IntN(shape.maxBytes-shape.minBytes+1)
-				value := append(binary.AppendVarint([]byte{0, 0, 0, 0, 1}, int64(size)), make([]byte, size)...)
+				value := append(binary.AppendVarint([]byte{0, 0, 0, 0, 1}, int64(size)), strings.Repeat("x", size)...)
 				records.Append(time.Now().UnixMilli(), nil, value)
 			}
 			topics, frames := []string{"off", "id", "payload"}, map[string][]byte{}
@@ -52,6 +53,7 @@ func BenchmarkSchemaValidation(b *testing.B) {
 			}
 			conn, cpu := testkit.Dial(b, broker.Addr), map[string]time.Duration{}
 			for b.Loop() {
+				rng.Shuffle(len(topics), func(i, j int) { topics[i], topics[j] = topics[j], topics[i] })
 				for _, topic := range topics {
 					must(0, conn.SetDeadline(time.Now().Add(time.Minute)))(b)
 					before := cpuOf(b, broker)
