@@ -36,7 +36,7 @@ func (b *Broker) newRegistry(d *door.Door) {
 	r.topic = b.cfg.Registry.Topic
 	r.cors = httpapi.CORS{Origins: b.cfg.Registry.AllowOrigins, Methods: b.cfg.Registry.AllowMethods}
 	r.service = registry.New(registry.Config{Broker: b.forRegistry, Logger: b.log,
-		DefaultLevel: catalog.Level(b.cfg.Registry.Level)})
+		DefaultLevel: catalog.Level(b.cfg.Registry.Level), History: &b.options.History.SchemaIDs})
 	if b.cfg.Registry.On {
 		r.routes = rest.New(rest.Config{Registry: r.service, Rights: topicsToWrite, Version: b.cfg.Version})
 		r.handler = d.Login(r.routes, r.routes.Refuse)
