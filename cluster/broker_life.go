@@ -29,7 +29,7 @@ type lifecycleLink struct {
 }
 
 // brokerLife is the shell of quorum.Lifecycle. One goroutine does what the core says. Each request has its own
-// goroutine, and there are few of them: a heartbeat has ended before the second one after it is sent.
+// goroutine, and there are few of them: a heartbeat times out after half a session.
 type brokerLife struct {
 	link  lifecycleLink
 	log   *slog.Logger
@@ -108,7 +108,7 @@ func (b *brokerLife) run(ctx context.Context) error {
 			b.requests.Go(func() { b.register(ctx, step.Again) })
 		}
 		if step.Heartbeat != nil {
-			b.requests.Go(func() { b.beat(ctx, *step.Heartbeat, step.Sent) })
+			b.requests.Go(func() { b.beat(ctx, *step.Heartbeat, step.Sent, step.TimeoutMillis) })
 		}
 		timer.Reset(time.Duration(max(step.WakeAt-b.now(), 1)) * time.Millisecond)
 		select {
@@ -137,8 +137,8 @@ func (b *brokerLife) register(ctx context.Context, again bool) {
 // registerTimeout is how long one registration may take.
 const registerTimeout = 5 * time.Second
 
-func (b *brokerLife) beat(ctx context.Context, h quorum.Heartbeat, sent int64) {
-	ctx, cancel := context.WithTimeout(ctx, 2*quorum.HeartbeatTimeoutMillis*time.Millisecond)
+func (b *brokerLife) beat(ctx context.Context, h quorum.Heartbeat, sent, timeoutMillis int64) {
+	ctx, cancel := context.WithTimeout(ctx, replica.SaturatedMillis(timeoutMillis))
 	defer cancel()
 	a, err := b.link.heartbeat(ctx, h)
 	b.tell(func(now int64, core *quorum.Lifecycle) {
@@ -290,12 +290,20 @@ func (n *Node) brokerState() quorum.BrokerState {
 	return n.life.core.State()
 }
 
+// newIncarnation returns the incarnation ID with which this process registers.
+func (n *Node) newIncarnation() metadata.TopicID {
+	if n.cfg.Instance != 0 {
+		return quorum.IncarnationOf(n.cfg.Instance)
+	}
+	return metadata.RandomUUIDs(n.cfg.Random)()
+}
+
 // newLife returns the broker's life; nil for a node that is alone or no broker.
 func (n *Node) newLife() *brokerLife {
 	if n.cfg.Transport == nil || n.controllerOnly {
 		return nil
 	}
-	incarnation := metadata.RandomUUIDs(n.cfg.Random)()
+	incarnation := n.newIncarnation()
 	link := lifecycleLink{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
 	link.register = func(ctx context.Context, again bool) (int64, error) { return n.register(ctx, incarnation, again) }
 	return newBrokerLife(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), link,

@@ -26,7 +26,10 @@ const (
 // enrol keeps this controller registered until ctx ends. If the cluster refuses it for good, the node ends.
 func (n *Node) enrol(ctx context.Context, fatal chan<- error) {
 	self := metadata.ControllerInfo{ID: n.cfg.NodeID, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
-		Incarnation: metadata.RandomUUIDs(n.cfg.Random)()}
+		Incarnation: n.newIncarnation()}
+	if n.cfg.Rack != nil {
+		self.Rack = *n.cfg.Rack
+	}
 	var refusedSince time.Time
 	for enrolled := false; ; {
 		err := n.AwaitImage(ctx, func(img *metadata.Image) bool {

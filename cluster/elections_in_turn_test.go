@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
 )
 
 // Every node gets the false news that the controller is gone. The controller continues in the same term, and no
@@ -18,7 +19,7 @@ func TestRaftHaste_a_false_alarm_changes_nothing(t *testing.T) {
 		epoch, index := c.Quorum().LeaderEpoch, c.Image().Index
 		for _, n := range net.nodes { // one after the other, so that the others still hear the leader
 			if n != c {
-				n.Lost(c.NodeID())
+				n.Lost(quorum.ProcessExit{Node: c.NodeID()})
 				time.Sleep(300 * time.Millisecond)
 			}
 		}
@@ -35,7 +36,7 @@ func TestSupervisor_a_false_alarm_is_short(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, other := threeAndController(t)
 		began := time.Now()
-		c.Lost(other.NodeID())
+		c.Lost(quorum.ProcessExit{Node: other.NodeID()})
 		awaitImage(t, c, "fenced", func(img *metadata.Image) bool { return img.Broker(other.NodeID()).Fenced })
 		awaitImage(t, other, "fenced and back", func(img *metadata.Image) bool { // later than the controller
 			return other.ControllerCounts().Fencings > 0 && !img.Broker(other.NodeID()).Fenced

@@ -20,6 +20,7 @@ const (
 	callJoin
 	callQuorum
 	callStopping
+	callFollowerProbe
 )
 
 const (
@@ -231,6 +232,8 @@ func (n *Node) answer(ctx context.Context, request []byte) (a controllerAnswer, 
 		result, err = n.Join(ctx, r)
 	case callQuorum:
 		result, err = n.quorumHere(ctx)
+	case callFollowerProbe:
+		result, err = n.answerFollowerProbe(body)
 	case callStopping:
 		var other stoppingBroker
 		if err := json.Unmarshal(body, &other); err != nil || n.life == nil {
@@ -287,10 +290,20 @@ func ask[T any](ctx context.Context, n *Node, kind byte, body any, local func(co
 	return result, err
 }
 
-// heartbeat sends the controller this broker's heartbeat, and remembers which brokers the controller misses.
-func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatAnswer, error) {
-	a, err := ask(ctx, n, callHeartbeat, h,
-		func(ctx context.Context) (quorum.HeartbeatAnswer, error) { return n.heartbeatHere(ctx, h) })
+// heartbeat sends this broker's heartbeat to the controller, and remembers which brokers the controller misses. It does
+// not wait for an election: the next controller needs a current heartbeat, not this one.
+func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatAnswer, err error) {
+	switch controller := n.Quorum().LeaderID; {
+	case controller < 0:
+		return a, quorum.ErrNoController
+	case controller == n.cfg.NodeID:
+		a, err = n.heartbeatHere(ctx, h)
+	default:
+		var response controllerAnswer
+		if response, err = n.call(ctx, controller, callHeartbeat, h); err == nil {
+			err = json.Unmarshal(response.Result, &a)
+		}
+	}
 	if err == nil && a.Status == quorum.HeartbeatAccepted {
 		err = n.inLoop(ctx, func(m *quorum.Member) { m.Misses(a.Silent) })
 	}

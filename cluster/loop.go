@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (
@@ -29,13 +30,23 @@ func (n *Node) memberConfig() quorum.MemberConfig {
 		Sync: n.host.Fsync, Static: n.cfg.Static, Logger: n.log, Random: n.cfg.Random,
 		NowMillis: n.monotonicMillis, WallMillis: n.cfg.Clock.NowMillis,
 		TakeUp: n.takeUp, Carry: func(c quorum.Committed) { n.committed(c) }, Changed: n.quorumChanged,
-		Background: n.background.Go, Reads: n.newestReads,
+		Background: n.background.Go, Disk: n.runDiskJob, Reads: n.newestReads,
 		Former: n.cfg.Succession.Former, Together: n.cfg.Succession.Together,
 	}
 	if n.cfg.Transport != nil {
 		cfg.Send = n.cfg.Transport.Send
 	}
 	return cfg
+}
+
+// runDiskJob runs I/O on the metadata log in the background, and notifies the loop when it is done.
+func (n *Node) runDiskJob(job func()) {
+	n.background.Go(func() {
+		n.metadataIO.Begin(n.nowMillis)
+		job()
+		n.metadataIO.End(n.nowMillis)
+		wake.Signal(n.diskJobDone)
+	})
 }
 
 // registration returns the operation with which a node alone starts.
@@ -127,10 +138,12 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 			}
 		case message := <-inbox:
 			n.receive(m, message)
+		case <-n.diskJobDone:
+			m.DiskJobDone()
 		case <-ticks:
 			m.Tick()
-		case node := <-n.lost:
-			m.Lost(node)
+		case exit := <-n.lost:
+			m.Lost(exit)
 		case fn := <-n.onLoop:
 			fn(m)
 		case <-n.newestReads.Came():

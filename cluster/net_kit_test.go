@@ -146,7 +146,7 @@ func (n *testNet) lose(id int32) {
 	rest := slices.Collect(maps.Values(n.nodes))
 	n.mu.Unlock()
 	for _, other := range rest {
-		other.Lost(id)
+		other.Lost(quorum.ProcessExit{Node: id})
 	}
 }
 

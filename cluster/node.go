@@ -59,8 +59,12 @@ type Config struct {
 	KeepStrays bool
 	// Transport connects the node with the others of its cluster; nil: the node is alone.
 	Transport Transport
+	// Instance identifies this process to the Transport of other nodes, which report it in a ProcessExit; 0: unknown.
+	Instance uint64
 	// DialReplica connects to the brokers from which this node replicates partitions.
 	DialReplica replication.Dial
+	// DisconnectClients closes the connections of clients after a stalled disk got the broker fenced; may be nil.
+	DisconnectClients func()
 	// Voters are the voters that a new metadata log begins with; nil: this node alone.
 	Voters []int32
 	// Newcomer says that the node was let into an existing cluster, with JoinAnswer's voters. It has no vote until it
@@ -104,8 +108,11 @@ type Node struct {
 	// inbox has Raft messages for the loop. This field and the following ones, down to registered, matter only
 	// in a cluster.
 	inbox chan raftMessage
-	// lost has the ids of nodes whose process is gone.
-	lost chan int32
+	// lost has the exits of other nodes' processes.
+	lost chan quorum.ProcessExit
+	// diskJobDone signals the end of I/O on the metadata log, which metadataIO tracks.
+	diskJobDone chan struct{}
+	metadataIO  replica.PendingIO
 	// onLoop has functions to run on the loop.
 	onLoop        chan func(*quorum.Member)
 	leaderChanged *wake.Broadcaster
@@ -142,7 +149,7 @@ type Node struct {
 	flushes     flushQueue
 	cleaner     *cleaner
 	isr         *replica.ISRChanges
-	heard       replica.ReplicasHeard
+	contacts    replica.BrokerContacts
 	life        *brokerLife // nil: the node is alone, or no broker
 	leaseEnded  atomic.Pointer[func()]
 	onServing   servingWatchers
@@ -175,7 +182,8 @@ func New(cfg Config) *Node {
 		cfg: cfg, log: cfg.Logger,
 		ops: make(chan *quorum.Proposal), ready: make(chan struct{}), stopped: make(chan struct{}),
 		working: make(chan struct{}), started: time.Now(),
-		inbox: make(chan raftMessage, inboxMessages), lost: make(chan int32), onLoop: make(chan func(*quorum.Member)),
+		inbox: make(chan raftMessage, inboxMessages), lost: make(chan quorum.ProcessExit),
+		diskJobDone: make(chan struct{}, 1), onLoop: make(chan func(*quorum.Member)),
 		leaderChanged: wake.NewBroadcaster(), caughtUp: make(chan struct{}), registered: make(chan struct{}),
 		applyQueue: newApplyQueue(), imageAt: wake.NewBroadcaster(),
 		producerIDs: newProducerIDs(), newestReads: quorum.NewNewestReads(),
@@ -195,18 +203,19 @@ func New(cfg Config) *Node {
 	n.disk = newDiskBudget(cfg)
 	n.host = &replica.Host{
 		Disk:   n.disk,
-		NodeID: cfg.NodeID, Fsync: cfg.Durability == DurabilityFsync, NowMillis: nowMillis,
+		NodeID: cfg.NodeID, Fsync: cfg.Durability == DurabilityFsync, NowMillis: n.nowMillis,
 		WallMillis: cfg.Clock.NowMillis, FollowState: n.followState,
 		Open: n.openLog, Background: n.background.Go, FlushLater: n.flushes.add, OnOpenFailure: n.openFailed,
 		LagMillis: cfg.Static.Long("replica.lag.time.max.ms"),
 		Broker:    func(id int32) *metadata.BrokerInfo { return n.newest.Load().Broker(id) },
 	}
 	if cfg.DialReplica != nil {
-		n.host.FetchCount, n.host.SilenceMillis = n.heard.Count,
-			quorum.SessionMillis(cfg.Static)+int64(cfg.Static.Int("replica.fetch.wait.max.ms"))
+		n.host.Contacts = &n.contacts
+		n.host.UnreachableMillis = quorum.SessionMillis(cfg.Static) + int64(cfg.Static.Int("replica.fetch.wait.max.ms"))
 	}
 	n.host.Superseded = n.superseded
-	n.isr = replica.NewISRChanges(n.host.LagMillis, nowMillis, n.alterPartitions)
+	n.isr = replica.NewISRChanges(n.host.LagMillis, n.nowMillis, n.alterPartitions)
+	n.isr.Log = n.log
 	n.host.OnISRChange, n.host.OnRoleChange, n.host.OnOpen = n.isr.Add, n.isr.Note, n.opened
 	if cfg.Manager != nil {
 		if !cfg.Manager.CleanStart() {
@@ -224,6 +233,10 @@ func New(cfg Config) *Node {
 	}
 	return n
 }
+
+// nowMillis returns a Unix time in milliseconds that advances with the monotonic clock, so that a step of the system
+// clock does not look like replication lag.
+func (n *Node) nowMillis() int64 { return n.started.UnixMilli() + n.monotonicMillis() }
 
 // nowMillis is the machine's time.
 func nowMillis() int64 { return time.Now().UnixMilli() }
@@ -366,6 +379,10 @@ func (n *Node) startParts(ctx context.Context, fatal chan<- error) {
 	n.background.Go(func() { n.maintain(ctx, maintaining.Release) })
 	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })
 	n.background.Go(func() { n.keepDisk(ctx) })
+	if n.life != nil {
+		n.contacts.Send = func(broker int32, done func(bool)) { n.probeFollower(ctx, broker, done) }
+		n.background.Go(func() { n.watchDisks(ctx) })
+	}
 	n.background.Go(func() { n.isr.Tick(ctx) })
 	n.background.Go(func() { n.isr.Run(ctx) })
 	if n.replication != nil {
@@ -384,13 +401,13 @@ func (n *Node) Raft(from int32, message []byte) {
 	}
 }
 
-// Lost takes the news that another node's process is gone (peers.Handler).
-func (n *Node) Lost(node int32) {
-	if n.life != nil {
-		n.life.tell(func(_ int64, core *quorum.Lifecycle) { core.OtherGone(node) })
+// Lost handles the exit of another node's process.
+func (n *Node) Lost(exit quorum.ProcessExit) {
+	if n.life != nil && exit.Concerns(n.newest.Load()) {
+		n.life.tell(func(_ int64, core *quorum.Lifecycle) { core.OtherGone(exit.Node) })
 	}
 	select {
-	case n.lost <- node:
+	case n.lost <- exit:
 	case <-n.stopped:
 	}
 }

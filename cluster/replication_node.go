@@ -21,7 +21,7 @@ func (n *Node) newReplication() *replication.Replicator {
 	s := n.cfg.Static
 	throttled := metadata.NewTopicSetting(n.Settings(), "follower.replication.throttled.replicas", config.Layers.List)
 	r := replication.New(replication.Config{
-		Self: n.cfg.NodeID, Dial: n.cfg.DialReplica, Log: n.log, Now: nowMillis, Fsync: n.host.Fsync,
+		Self: n.cfg.NodeID, Dial: n.cfg.DialReplica, Log: n.log, Now: n.nowMillis, Fsync: n.host.Fsync,
 		BrokerEpoch: func() int64 {
 			if b := n.newest.Load().Broker(n.cfg.NodeID); b != nil {
 				return b.Epoch
@@ -94,4 +94,4 @@ func (n *Node) alterPartitions(ctx context.Context, changes []metadata.AlterPart
 var errNotRegistered = errors.New("this broker isn't registered")
 
 // ReplicaHeard notes that another broker asks for records of partitions that this one leads.
-func (n *Node) ReplicaHeard(broker int32) { n.heard.Add(broker) }
+func (n *Node) ReplicaHeard(broker int32) { n.contacts.Add(broker) }

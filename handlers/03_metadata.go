@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,7 +36,7 @@ func (h *Handlers) metadata(r *wire.Request) {
 	}
 
 	v := metadataView{h: h, r: r, resp: resp, withTopicOperations: r.Version >= 8 && req.IncludeTopicAuthorizedOperations}
-	v.img = h.Metadata.Image()
+	v.img, v.standing = h.Metadata.Image(), h.standing()
 	switch {
 	case all:
 		for _, name := range v.img.TopicNames() {
@@ -53,6 +54,15 @@ func (h *Handlers) metadata(r *wire.Request) {
 		resp.AuthorizedOperations = h.clusterOperations(r)
 	}
 	r.Reply(resp)
+}
+
+// standing returns whether this broker may trust its image about what it leads. One that is cut off, or whose disk is
+// stalled, does not receive the record of its own fencing.
+func (h *Handlers) standing() quorum.Standing {
+	if node, ok := h.Metadata.(interface{ Standing() quorum.Standing }); ok {
+		return node.Standing()
+	}
+	return quorum.StandingCurrent
 }
 
 // clusterOperations returns what the client may do with the cluster; nothing if it may not even describe it.
@@ -98,12 +108,13 @@ type metadataView struct {
 	resp                *kmsg.MetadataResponse
 	withTopicOperations bool
 	reachable           reachableBrokers
+	standing            quorum.Standing
 }
 
 func (v *metadataView) brokers() {
 	for _, b := range v.img.Brokers() {
 		host, port, ok := v.h.endpointIn(v.img, v.r, b.ID)
-		if !ok {
+		if !ok || b.ID == v.h.NodeID && v.standing == quorum.StandingFenced && len(v.img.Brokers()) > 1 {
 			continue
 		}
 		row := kmsg.NewMetadataResponseBroker()
@@ -144,7 +155,7 @@ func (v *metadataView) byNames(names []string, create bool) {
 	described := names
 	if v.h.Authorizer != nil {
 		described = make([]string, 0, len(names))
-		creates := create && v.h.settings.autoCreateTopics
+		creates := create && v.h.Metadata.Image().AutoCreatesTopics(v.h.settings.autoCreateTopics)
 		for _, name := range names {
 			switch {
 			case !v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, name):
@@ -216,6 +227,8 @@ func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int
 		if v.r.Version >= 6 && v.img.Broker(p.Leader) != nil {
 			row.ErrorCode = kerr.ListenerNotFound.Code
 		}
+	} else if p.Leader == v.h.NodeID && v.standing != quorum.StandingCurrent {
+		row.Leader, row.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 	}
 	if v.r.Version == 0 { // clients of version 0 take replicas that aren't among the brokers for an error
 		reaches := func(id int32) bool { return v.reaches(id) }
@@ -277,7 +290,7 @@ func filtered(ids []int32, keep func(int32) bool) []int32 {
 // autoCreate creates those topics that don't exist, if that is allowed, and returns the image from which to answer. As
 // in Kafka, a client isn't told why a topic can't be created, it just stays unknown. The reason is logged.
 func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []string) *metadata.Image {
-	if !h.settings.autoCreateTopics {
+	if !img.AutoCreatesTopics(h.settings.autoCreateTopics) {
 		return img
 	}
 	op := metadata.CreateTopics{}
@@ -308,11 +321,12 @@ func (h *Handlers) newTopic(name string, img *metadata.Image) metadata.NewTopic 
 		return t
 	}
 	t := metadata.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1, ClampReplicas: h.ClampReplicas}
-	if h.Static.IsSet("num.partitions") {
-		t.Partitions = int32(h.Static.Int("num.partitions"))
+	static := img.WithOverrides(h.Static)
+	if static.IsSet("num.partitions") {
+		t.Partitions = int32(static.Int("num.partitions"))
 	}
-	if h.Static.IsSet("default.replication.factor") {
-		t.ReplicationFactor = int16(h.Static.Int("default.replication.factor"))
+	if static.IsSet("default.replication.factor") {
+		t.ReplicationFactor = int16(static.Int("default.replication.factor"))
 	}
 	return t
 }

@@ -51,6 +51,9 @@ func (w *Work) CarryOut(p *replica.Partition) error {
 	return p.Replicated(w.leaderEpoch, w.records, w.highWatermark, w.logStart)
 }
 
+// Truncates reports whether the work removes records. That takes fsyncs, so it should not hold up other partitions.
+func (w *Work) Truncates() bool { return w.kind != fetchedRecords }
+
 // Moves reports whether the work moves the log's end.
 func (w *Work) Moves() bool { return w.kind != fetchedRecords || len(w.records) > 0 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,10 +24,13 @@ type ControllerInfo struct {
 	Directory TopicID
 	// Incarnation is a random id, new at each start of the process.
 	Incarnation TopicID
+	// Rack is its broker.rack; empty if it has none.
+	Rack string `json:",omitempty"`
 }
 
 // Controllers are stored as settings of a resource type of our own, so that older brokers keep them. The resource's
 // name is the node's id. Its only setting is "EPOCH DIRECTORY INCARNATION INTERNAL", with both ids in hexadecimal.
+// The URL-encoded rack follows as a fifth field if there is one; older brokers ignore it.
 const (
 	resourceController int8 = -6
 	controllerKey           = "controller"
@@ -45,6 +49,9 @@ func (i *Image) Controllers() []*ControllerInfo {
 
 func (c *ControllerInfo) record() Record {
 	value := fmt.Sprintf("%d %x %x %s", c.Epoch, c.Directory, c.Incarnation, c.Internal)
+	if c.Rack != "" && c.Internal != "" {
+		value += " " + url.QueryEscape(c.Rack)
+	}
 	return ConfigRecord{Resource: controllerResource(c.ID), Key: controllerKey, Value: &value}
 }
 
@@ -79,6 +86,9 @@ func parseController(name, value string) *ControllerInfo {
 		copy(to[:], b)
 	}
 	c.Internal = fields[3]
+	if len(fields) > 4 {
+		c.Rack, _ = url.QueryUnescape(fields[4]) // a malformed rack counts as none
+	}
 	return c
 }
 

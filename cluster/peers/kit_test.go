@@ -228,7 +228,8 @@ func (r *recorder) Call(ctx context.Context, from int32, request []byte) []byte 
 	return append([]byte(fmt.Sprintf("%d: ", from)), request...)
 }
 
-func (r *recorder) Lost(node int32) {
+func (r *recorder) Lost(exit Exit) {
+	node := exit.Node
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lost = append(r.lost, node)

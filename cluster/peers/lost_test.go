@@ -343,4 +343,4 @@ type lostTeller struct {
 	lost chan int32
 }
 
-func (l lostTeller) Lost(id int32) { l.lost <- id }
+func (l lostTeller) Lost(exit Exit) { l.lost <- exit.Node }

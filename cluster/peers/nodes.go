@@ -83,7 +83,7 @@ func (p *Peers) meet(id int32, instance uint64) bool {
 		n.instance, n.gone, n.reachedAt = instance, false, ""
 		p.mu.Unlock()
 		if report {
-			p.reportLost(id, "another process has its id")
+			p.reportLost(Exit{Node: id, Instance: old, Replaced: true}, "another process has its node ID")
 		}
 		return true
 	}
@@ -115,19 +115,20 @@ func (p *Peers) gone(id int32, address string, instance uint64, reason string) {
 	n := p.nodes[id]
 	lost := !p.closed && n != nil && n.instance != 0 && n.instance != instance && !n.gone && n.reachedAt == address &&
 		n.living(n.instance) == 0
+	exit := Exit{Node: id, Replaced: instance != 0}
 	if lost {
-		n.gone = true
+		n.gone, exit.Instance = true, n.instance
 	}
 	p.mu.Unlock()
 	if lost {
-		p.reportLost(id, reason)
+		p.reportLost(exit, reason)
 	}
 }
 
-func (p *Peers) reportLost(id int32, reason string) {
-	p.log.Info("a broker's process is gone", "node", id, "reason", reason)
+func (p *Peers) reportLost(exit Exit, reason string) {
+	p.log.Info("a broker's process is gone", "node", exit.Node, "reason", reason)
 	if h := p.handler.Load(); h != nil && p.ctx.Err() == nil {
-		(*h).Lost(id)
+		(*h).Lost(exit)
 	}
 }
 

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/x509"
@@ -27,6 +28,8 @@ type Config struct {
 	// Directory is the id of this node's metadata directory. It distinguishes this node from another broker that took
 	// over its id.
 	Directory [16]byte
+	// Instance identifies this process to other nodes; 0: a random one is drawn.
+	Instance uint64
 	// Replaced reports whether a node id belongs to a broker with another directory now; nil: never.
 	Replaced func(node int32, directory [16]byte) bool
 	// Key is the cluster key: at least minKeyBytes random bytes. Without key and certificates, connections are plain
@@ -56,7 +59,16 @@ type Handler interface {
 	Call(ctx context.Context, from int32, request []byte) []byte
 	// Lost says that a node's process is gone: its connections have ended, and its port is closed or belongs to another
 	// process. It is called once for each process, and before anything of the node's next process.
-	Lost(node int32)
+	Lost(exit Exit)
+}
+
+// Exit identifies a process that has exited.
+type Exit struct {
+	Node int32
+	// Instance is the process's Peers.Instance. The node may have been restarted long ago.
+	Instance uint64
+	// Replaced is set if the only evidence is that another process has the node's ID or address now.
+	Replaced bool
 }
 
 type notSent struct{}
@@ -132,7 +144,7 @@ func New(cfg Config) (*Peers, error) {
 		return nil, err
 	}
 	p := &Peers{
-		cfg: cfg, log: log, instance: binary.BigEndian.Uint64(instance[:]) | 1, start: time.Now(),
+		cfg: cfg, log: log, instance: cmp.Or(cfg.Instance, binary.BigEndian.Uint64(instance[:])|1), start: time.Now(),
 		kafka:    newKafkaListener(),
 		refusals: refusals{log: log},
 		nodes:    map[int32]*node{}, links: map[int32]*link{}, callers: map[int32]*caller{}, conns: map[*conn]struct{}{},
@@ -146,6 +158,9 @@ func New(cfg Config) (*Peers, error) {
 	}
 	return p, nil
 }
+
+// Instance returns the number that distinguishes this process from other processes of the same node. It is never 0.
+func (p *Peers) Instance() uint64 { return p.instance }
 
 // SetHandler sets the receiver of messages and requests. Before that, connections for Raft and Control are refused, and
 // the other nodes try again.

@@ -21,7 +21,6 @@ const (
 	// maxUncommittedBytes bounds the entries that the leader holds and that aren't committed yet.
 	maxUncommittedBytes = 2 * maxProposalBytes
 
-	electionTicks  = 10
 	heartbeatTicks = 1
 )
 
@@ -40,12 +39,10 @@ var (
 )
 
 // controller is the core of the metadata quorum: etcd's Raft, and the image that results from the committed entries. It
-// has no goroutine, clock or I/O. Its shell passes it events (campaign, Tick, step, propose). While there is work, the
-// shell takes it, makes it durable, and reports that:
+// has no goroutine, clock or I/O. Its shell passes it events (campaign, Tick, step, submit) and calls work while hasWork
+// is true. Writes are asynchronous: the shell makes them durable in order, and passes each to written afterwards.
 //
-//	for c.hasWork() { w := c.work(); store w; send w.Messages; applied, lost, err := c.written(w) }
-//
-// Only one operation is under way at a time, so each is decided on an image that includes all earlier ones.
+// Only one operation is in flight at a time, so each is decided on an image that includes all earlier ones.
 type controller struct {
 	id      uint64
 	raft    *raft.RawNode
@@ -53,7 +50,13 @@ type controller struct {
 	image   *metadata.Image
 	applied uint64 // index of the last entry applied
 	term    uint64 // of the last entry applied
-	conf    *raftpb.ConfState
+	// lastIndex is the index of the last entry that Raft has appended in this process, durable or not.
+	lastIndex uint64
+	conf      *raftpb.ConfState
+	// votedTerm and votedFor are the term and vote of the latest write.
+	votedTerm, votedFor uint64
+	// electionTicks is Raft's election timeout.
+	electionTicks int
 	// readIndex is the highest commit index that the leader has answered to askReadIndex or ask. Once it is applied,
 	// this node has all that was committed when it asked. 0: no answer yet.
 	readIndex uint64
@@ -72,9 +75,6 @@ type controller struct {
 
 	// inFlight is the operation under way; nil: none.
 	inFlight *inFlight
-	// Admit returns an error if there is no room for so many bytes of records, or for the new partitions. nil:
-	// there always is.
-	Admit func(bytes, newPartitions int) error
 
 	// What was logged since the last snapshot, and the size of that snapshot.
 	sinceSnapshotBytes   int
@@ -117,10 +117,11 @@ type controllerState struct {
 // raftID is a node's id in Raft, where 0 is no node.
 func raftID(nodeID int32) uint64 { return uint64(nodeID) + 1 }
 
-func newController(nodeID int32, s controllerState, log *slog.Logger) (*controller, error) {
+func newController(nodeID int32, s controllerState, electionTicks int, log *slog.Logger) (*controller, error) {
 	c := &controller{
 		id: raftID(nodeID), image: &metadata.Image{}, storage: &raftStorage{raft.NewMemoryStorage(),
 			&raftpb.ConfState{Voters: s.voters}},
+		electionTicks: electionTicks, votedTerm: s.term, votedFor: s.vote,
 		newcomer: s.newcomer, unheard: map[uint64]uint64{}, SnapshotEntries: MaxSnapshotEntries, KeptEntries: KeptEntries,
 	}
 	c.conf = c.storage.bootstrap
@@ -150,7 +151,8 @@ func newController(nodeID int32, s controllerState, log *slog.Logger) (*controll
 	node, err := raft.NewRawNode(&raft.Config{
 		ID: c.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: c.storage, Applied: c.applied,
 		MaxSizePerMsg: 1 << 20, MaxUncommittedEntriesSize: maxUncommittedBytes, MaxInflightMsgs: 256,
-		CheckQuorum: true, PreVote: true, StepDownOnRemoval: true, DisableProposalForwarding: true, Logger: raftLogger{log},
+		AsyncStorageWrites: true,
+		CheckQuorum:        true, PreVote: true, StepDownOnRemoval: true, DisableProposalForwarding: true, Logger: raftLogger{log},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
@@ -221,7 +223,7 @@ func (c *controller) Tick() {
 	}
 	// A learner's Raft never gives up its leader. But the leader may have removed this node from the quorum, and then
 	// sends nothing more. So forget a silent leader: without one the node asks to join again.
-	if c.silentTicks++; c.silentTicks >= 2*electionTicks && c.Leader() != 0 && c.Leader() != c.id {
+	if c.silentTicks++; c.silentTicks >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
 	}
 }
@@ -257,6 +259,10 @@ func (c *controller) step(m *raftpb.Message) error {
 	case raftpb.MsgVote, raftpb.MsgPreVote, raftpb.MsgTimeoutNow:
 		if c.newcomer {
 			return nil
+		}
+	case raftpb.MsgReadIndex:
+		if c.commitIndexIsStale() {
+			return nil // the sender asks again
 		}
 	}
 	return c.raft.Step(m)
@@ -297,10 +303,20 @@ func (c *controller) unreachable(id uint64) {
 func (c *controller) forgetLeader() error { return c.raft.ForgetLeader() }
 
 // askReadIndex asks the leader for its commit index, for CaughtUp. The answer may never come.
-func (c *controller) askReadIndex() { c.raft.ReadIndex([]byte{1}) }
+func (c *controller) askReadIndex() { c.ask([]byte{1}) }
 
 // ask asks the leader for its current commit index, for knows. name identifies the question. The answer may never come.
-func (c *controller) ask(name []byte) { c.raft.ReadIndex(name) }
+func (c *controller) ask(name []byte) {
+	if !c.commitIndexIsStale() {
+		c.raft.ReadIndex(name)
+	}
+}
+
+// commitIndexIsStale reports whether this node has won an election and not yet committed an entry. Raft postpones
+// requests for the commit index meanwhile, except as the only voter: then it responds with the index it started with.
+func (c *controller) commitIndexIsStale() bool {
+	return len(c.conf.GetVoters()) == 1 && c.Leader() == c.id && !c.Leads()
+}
 
 // knows reports whether this node has applied all that was committed when the question called name was asked. Only the
 // newest answer counts.
@@ -313,6 +329,9 @@ func (c *controller) knows(name []byte) bool {
 func (c *controller) CaughtUp() bool {
 	return c.Leads() || c.readIndex > 0 && c.applied >= c.readIndex
 }
+
+// currentTerm returns Raft's term.
+func (c *controller) currentTerm() uint64 { return c.raft.BasicStatus().GetTerm() }
 
 // candidate reports whether this node stands for election and has won the pre-vote.
 func (c *controller) candidate() bool { return c.raft.BasicStatus().RaftState == raft.StateCandidate }
@@ -327,41 +346,85 @@ func (c *controller) Leads() bool {
 	return s.RaftState == raft.StateLeader && c.term == s.GetTerm()
 }
 
-// ControllerWork is what the shell has to do, durably and in this order, before it calls written:
-//
-//   - replace the whole log by the snapshot, if there is one;
-//   - store term and vote, if they changed;
-//   - append the entries, after removing stored ones from the first one's index on;
-//   - store that changed is committed;
-//   - send the messages. A leader may send them before all the rest.
-type ControllerWork struct {
-	snapshot   *raftpb.Snapshot
-	newState   bool
-	term, vote uint64
-	entries    []*raftpb.Entry
-	Messages   []*raftpb.Message
-	Leading    bool
-	// changed is the index of the newest change of the quorum that this work commits; 0: none.
-	changed uint64
+// transferLeadership asks a voter to take over from this leader.
+func (c *controller) transferLeadership(node int32) { c.raft.TransferLeader(raftID(node)) }
 
-	ready raft.Ready
+// raftWrite is a write to the metadata log, with the messages that depend on it.
+type raftWrite struct {
+	logWrite
+	// isVote is set if the write stores a new term or vote.
+	isVote    bool
+	responses []*raftpb.Message
 }
 
-// hasWork reports whether there is work for the shell.
+// controllerOutput is what the shell has to do after a call of work or written.
+type controllerOutput struct {
+	// messages can be sent immediately.
+	messages []*raftpb.Message
+	// write is to be made durable after all earlier ones; nil if there is none.
+	write *raftWrite
+	// applied has the newly committed batches, in order.
+	applied []appliedBatch
+	// lost is set if this node lost the leadership with an operation in flight, which may or may not take effect.
+	lost bool
+}
+
+// appliedBatch is a batch of records that was committed and applied. Image is nil if the entry changed no metadata, as
+// with a change of the quorum's members.
+type appliedBatch struct {
+	Image *metadata.Image
+	Delta metadata.Delta
+	// Own is set for the operation that was proposed on this node.
+	Own bool
+}
+
+// hasWork reports whether work has output.
 func (c *controller) hasWork() bool { return c.raft.HasReady() }
 
-// work returns the next work. written must follow before the next call.
-func (c *controller) work() ControllerWork {
+// work applies the entries that are committed and durable, and returns Raft's output. An error is fatal.
+func (c *controller) work() (out controllerOutput, err error) {
 	rd := c.raft.Ready()
-	w := ControllerWork{
-		entries: rd.Entries, Messages: rd.Messages, ready: rd,
-		Leading: c.raft.BasicStatus().RaftState == raft.StateLeader,
+	for _, r := range rd.ReadStates {
+		c.readIndex, c.answered = max(c.readIndex, r.Index), r
+	}
+	w := c.writeOf(rd)
+	for _, m := range rd.Messages {
+		switch m.GetTo() {
+		case raft.LocalAppendThread:
+			w.responses = m.GetResponses()
+		case raft.LocalApplyThread:
+			if err := c.applyCommitted(m, &out); err != nil {
+				return out, err
+			}
+		default:
+			out.messages = append(out.messages, m)
+		}
+	}
+	if !w.empty() || len(w.responses) > 0 {
+		out.write = w
+	}
+	if c.inFlight != nil {
+		s := c.raft.BasicStatus()
+		if s.RaftState != raft.StateLeader || s.GetTerm() != c.inFlight.term {
+			c.inFlight, out.lost = nil, true
+		}
+	}
+	return out, nil
+}
+
+// writeOf returns what has to be stored of Raft's output.
+func (c *controller) writeOf(rd raft.Ready) *raftWrite {
+	w := &raftWrite{logWrite: logWrite{entries: rd.Entries}}
+	if n := len(rd.Entries); n > 0 {
+		c.lastIndex = rd.Entries[n-1].GetIndex()
 	}
 	if !raft.IsEmptySnap(rd.Snapshot) {
 		w.snapshot = rd.Snapshot
 	}
 	if !raft.IsEmptyHardState(rd.HardState) {
 		w.newState, w.term, w.vote = rd.MustSync, rd.GetTerm(), rd.GetVote()
+		w.isVote = w.term != c.votedTerm || w.vote != c.votedFor
+		c.votedTerm, c.votedFor = w.term, w.vote
 	}
 	for _, e := range rd.CommittedEntries {
 		if e.GetType() == raftpb.EntryConfChange {
@@ -371,53 +434,49 @@ func (c *controller) work() ControllerWork {
 	return w
 }
 
-// appliedBatch is a batch of records that was committed and applied. Image is nil if the entry changed no metadata, as
-// a change of the quorum's members does.
-type appliedBatch struct {
-	Image *metadata.Image
-	Delta metadata.Delta
-	// Own says that this is the operation that was proposed on this node.
-	Own bool
+// applyCommitted applies the entries of a MsgStorageApply.
+func (c *controller) applyCommitted(m *raftpb.Message, out *controllerOutput) error {
+	for _, e := range m.GetEntries() {
+		b, ok, err := c.apply(e)
+		if err != nil {
+			return err
+		}
+		if ok {
+			out.applied = append(out.applied, b)
+		}
+	}
+	c.deliver(m.GetResponses(), out)
+	return nil
 }
 
-// written tells the core that the work is done, and returns what was committed by it, in order. lost says that the
-// operation under way may or may not succeed, since this node lost the leadership. After an error the controller can't
-// go on.
-func (c *controller) written(w ControllerWork) (applied []appliedBatch, lost bool, err error) {
-	rd := w.ready
+// written reports that a write is durable. An error is fatal.
+func (c *controller) written(w *raftWrite) (out controllerOutput, err error) {
 	if w.snapshot != nil {
 		before := c.image
 		if err := c.restore(w.snapshot); err != nil {
-			return nil, false, err
+			return out, err
 		}
-		applied = append(applied, appliedBatch{Image: c.image, Delta: c.image.Since(before)})
+		out.applied = append(out.applied, appliedBatch{Image: c.image, Delta: c.image.Since(before)})
 	}
-	for _, r := range rd.ReadStates {
-		c.readIndex, c.answered = max(c.readIndex, r.Index), r
+	if err := c.storage.Append(w.entries); err != nil {
+		return out, fmt.Errorf("raft: %w", err)
 	}
-	if err := c.storage.Append(rd.Entries); err != nil {
-		return nil, false, fmt.Errorf("raft: %w", err)
-	}
-	for _, e := range rd.Entries {
+	for _, e := range w.entries {
 		c.logged(e)
 	}
-	for _, e := range rd.CommittedEntries {
-		b, ok, err := c.apply(e)
-		if err != nil {
-			return applied, false, err
-		}
-		if ok {
-			applied = append(applied, b)
-		}
-	}
-	c.raft.Advance(rd)
-	if c.inFlight != nil {
-		s := c.raft.BasicStatus()
-		if s.RaftState != raft.StateLeader || s.GetTerm() != c.inFlight.term {
-			c.inFlight, lost = nil, true
+	c.deliver(w.responses, &out)
+	return out, nil
+}
+
+// deliver passes the responses for this node to Raft, and adds the others to out.
+func (c *controller) deliver(responses []*raftpb.Message, out *controllerOutput) {
+	for _, m := range responses {
+		if m.GetTo() == c.id {
+			_ = c.raft.Step(m) // fails only if this node has been removed from the quorum
+		} else {
+			out.messages = append(out.messages, m)
 		}
 	}
-	return applied, lost, nil
 }
 
 func (c *controller) apply(e *raftpb.Entry) (b appliedBatch, ok bool, err error) {

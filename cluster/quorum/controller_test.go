@@ -25,6 +25,17 @@ type quorum struct {
 	cut  map[uint64]bool // nodes that can neither send nor receive
 }
 
+const electionTicks = 10
+
+// propose decides op and submits it. done is true if nothing has to be committed.
+func (c *controller) propose(op metadata.Operation, env metadata.Env) (d decision, done bool, err error) {
+	d, err = c.decide(op, env)
+	if err != nil || len(d.data) == 0 {
+		return d, true, err
+	}
+	return d, false, c.submit(d)
+}
+
 func newQuorum(t *testing.T, nodes int) *quorum {
 	q := &quorum{t: t, cut: map[uint64]bool{}, cores: make([]*controller, nodes), disks: make([]controllerState, nodes)}
 	for i := range nodes {
@@ -41,12 +52,12 @@ func (q *quorum) restart(i int) {
 	q.t.Helper()
 	d := q.disks[i]
 	d.Entries = append([]*raftpb.Entry(nil), d.Entries...)
-	c, err := newController(int32(i), d, slog.New(slog.DiscardHandler))
+	c, err := newController(int32(i), d, electionTicks, slog.New(slog.DiscardHandler))
 	testkit.Check(q.t, err)
 	q.cores[i] = c
 }
 
-func (q *quorum) store(i int, w ControllerWork) {
+func (q *quorum) store(i int, w *raftWrite) {
 	d := &q.disks[i]
 	if w.snapshot != nil {
 		d.Snapshot, d.Entries = w.snapshot, nil
@@ -74,18 +85,18 @@ func (q *quorum) settle() (own, lost int) {
 		for i, c := range q.cores {
 			for c.hasWork() {
 				again = true
-				w := c.work()
-				q.store(i, w)
-				q.mail = append(q.mail, w.Messages...)
-				applied, gone, err := c.written(w)
+				out, err := c.work()
 				testkit.Check(q.t, err)
-				for _, b := range applied {
-					if b.Own {
-						own++
-					}
+				q.mail = append(q.mail, out.messages...)
+				for _, b := range out.applied {
+					own += countIf(b.Own)
 				}
-				if gone {
-					lost++
+				lost += countIf(out.lost)
+				if out.write != nil {
+					q.store(i, out.write)
+					out, err = c.written(out.write)
+					testkit.Check(q.t, err)
+					q.mail = append(q.mail, out.messages...)
 				}
 			}
 		}
@@ -277,5 +288,28 @@ func TestController_goes_by_the_changes_of_the_quorum_that_must_be_committed(t *
 		if got := committedChange(entries); got != want {
 			t.Errorf("entry %d is committed, want %d", got, want)
 		}
+	}
+}
+
+func TestController_the_only_voter_is_not_caught_up_before_its_first_entry_is_durable(t *testing.T) {
+	q := newQuorum(t, 1)
+	q.lead(0)
+	q.propose(0, metadatatest.Records(metadata.ClusterRecord{ClusterID: "a"}))
+	q.settle()
+	q.disks[0].committed = 1
+	q.restart(0)
+	c := q.cores[0]
+	testkit.Check(t, c.campaign())
+	for c.Leader() != c.id {
+		out, err := c.work()
+		testkit.Check(t, err)
+		_, err = c.written(out.write)
+		testkit.Check(t, err)
+	}
+	c.askReadIndex()
+	_, err := c.work()
+	testkit.Check(t, err)
+	if c.CaughtUp() {
+		t.Errorf("caught up at index %d of 2", c.applied)
 	}
 }

@@ -16,6 +16,8 @@ type Heartbeat struct {
 	// HeardMillis is the age of the newest heartbeat that the controller has answered, -1 if there is none in this epoch.
 	// It tells a controller whether its answers arrive.
 	HeardMillis int64
+	// Stalled is set while an operation on one of the broker's disks hangs. Older controllers ignore it.
+	Stalled bool `json:",omitempty"`
 }
 
 // HeartbeatStatus says whether a heartbeat was accepted.
@@ -50,4 +52,6 @@ type HeartbeatAnswer struct {
 type Silence struct {
 	BrokerID int32
 	Millis   int64
+	// BrokerEpoch identifies the registration that is meant. Older controllers omit it.
+	BrokerEpoch int64 `json:",omitempty"`
 }

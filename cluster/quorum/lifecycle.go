@@ -94,6 +94,11 @@ type Lifecycle struct {
 	applied  uint64
 	ready    bool
 	full     bool
+	stalled  bool
+	// leased is the length of the last lease; 0 if the broker never had one. toldFenced is set if the controller has
+	// reported the broker as fenced since.
+	leased     int64
+	toldFenced bool
 	// info is this broker in the image that this node has carried out; nil: it isn't registered there. unfenced: it may
 	// lead by this.
 	info     *metadata.BrokerInfo
@@ -116,6 +121,8 @@ type lifecycleStep struct {
 	// Heartbeat is to be sent to the controller; nil: none. Then call Answered or Failed with Sent.
 	Heartbeat *Heartbeat
 	Sent      int64
+	// TimeoutMillis is how long to wait for the response to the heartbeat.
+	TimeoutMillis int64
 	// WakeAt is when to call Next again at the latest.
 	WakeAt int64
 }
@@ -153,6 +160,30 @@ func (l *Lifecycle) LeaseEnd() int64 { return l.leaseEnd }
 // MayLead reports whether the broker may act as leader of the partitions that it leads by the metadata: it has a lease.
 func (l *Lifecycle) MayLead(now int64) bool { return now < l.leaseEnd }
 
+// Standing is what a broker knows about its right to lead, beyond its possibly outdated metadata.
+type Standing int8
+
+const (
+	// StandingCurrent means that the broker has a lease, or has not had its first one yet.
+	StandingCurrent Standing = iota
+	// StandingLeaseExpired means that other brokers may have taken over its partitions.
+	StandingLeaseExpired
+	// StandingFenced means that they have.
+	StandingFenced
+)
+
+// Standing returns the broker's standing.
+func (l *Lifecycle) Standing(now int64) Standing {
+	switch {
+	case l.leased == 0 || l.MayLead(now):
+		return StandingCurrent
+	case l.toldFenced:
+		return StandingFenced
+	default:
+		return StandingLeaseExpired
+	}
+}
+
 // Next returns what the shell has to do now.
 func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 	step.WakeAt = now + l.heartbeat
@@ -183,6 +214,8 @@ func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 	}
 	if now >= due {
 		step.Heartbeat, step.Sent = l.beat(now), now
+		step.TimeoutMillis = max(l.session, l.leased) / 2 // a later response would not extend the session
+		step.TimeoutMillis = max(step.TimeoutMillis, 2*HeartbeatTimeoutMillis)
 		l.sent, l.waiting, l.nextAt = now, true, now+l.interval()
 		due = now + HeartbeatTimeoutMillis
 	}
@@ -205,7 +238,7 @@ func (l *Lifecycle) interval() int64 {
 // beat makes the next heartbeat.
 func (l *Lifecycle) beat(now int64) *Heartbeat {
 	h := &Heartbeat{BrokerID: l.nodeID, BrokerEpoch: l.epoch, Applied: l.applied, Ready: l.ready, WantDrain: l.drain,
-		Full: l.full, HeardMillis: -1}
+		Full: l.full, Stalled: l.stalled, HeardMillis: -1}
 	if l.heard {
 		h.HeardMillis = max(now-l.heardAt, 0)
 	}
@@ -266,10 +299,11 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 	// The controller didn't count a heartbeat that reports such an old answer, so send it another one.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
+	l.toldFenced = a.Fenced && l.leased > 0
 	if a.Fenced {
 		l.leaseEnd = 0
 	} else if end := sent + a.LeaseMillis; a.LeaseMillis > 0 && now < end {
-		l.leaseEnd = max(l.leaseEnd, end)
+		l.leaseEnd, l.leased = max(l.leaseEnd, end), a.LeaseMillis
 	}
 	if late || l.applied != l.toldIndex && l.drain {
 		l.soon(now)
@@ -324,6 +358,14 @@ func (l *Lifecycle) SetReady(now int64) {
 func (l *Lifecycle) SetFull(now int64, full bool) {
 	if l.full != full {
 		l.full = full
+		l.soon(now)
+	}
+}
+
+// SetStalled reports whether one of the broker's disks is stalled.
+func (l *Lifecycle) SetStalled(now int64, stalled bool) {
+	if l.stalled != stalled {
+		l.stalled = stalled
 		l.soon(now)
 	}
 }

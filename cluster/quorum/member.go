@@ -45,6 +45,9 @@ type Member struct {
 	result  any
 	// failed is why nothing can be decided any more; nil: nothing failed. The next call of Drive returns it.
 	failed error
+	// stopped is set once Drive has returned an error. Nothing more is written then.
+	stopped bool
+	disk    diskQueue
 	// replaying is set while the node starts: committed changes are then only applied to the image, and not carried out.
 	replaying bool
 
@@ -92,7 +95,10 @@ type MemberConfig struct {
 	Changed func(Quorum)
 	// Background runs a function concurrently with the Member's owner.
 	Background func(func())
-	Reads      *NewestReads
+	// Disk runs a function that does I/O concurrently with the owner, which calls DiskJobDone and Drive when it has
+	// returned. Only a node in a cluster needs it.
+	Disk  func(func())
+	Reads *NewestReads
 	// SnapshotEntries is after how many entries a snapshot of the metadata is taken; 0: the usual number. KeptEntries is
 	// how many entries before a snapshot stay in the log; it counts only with SnapshotEntries.
 	SnapshotEntries, KeptEntries int
@@ -110,10 +116,12 @@ type Committed struct {
 // clusterState is the part of a Member's state that only a node among others needs. Times are on the clock that never
 // jumps.
 type clusterState struct {
-	sup      *supervisor // nil unless this node is the controller
-	wakeAt   int64       // when to call the supervisor next, at the latest
-	pausedTo int64       // the supervisor isn't called before this time
-	asked    int64       // when a starting node last asked for the commit index
+	sup    *supervisor // nil unless this node is the controller
+	wakeAt int64       // when to call the supervisor next, at the latest
+	// supervised is the supervisor's last proposal, until its outcome has been checked.
+	supervised *Proposal
+	pausedTo   int64 // the supervisor isn't called before this time
+	asked      int64 // when a starting node last asked for the commit index
 	// heard is when each node was last heard of.
 	heard       map[int32]int64
 	snapshotsTo map[uint64]int64 // when a snapshot was sent, by Raft id
@@ -124,6 +132,17 @@ type clusterState struct {
 	// leader is the node that leads the quorum; -1: none is known.
 	leader   int32
 	question newestQuestion
+	clock    electionClock
+	// seenTerm is the term at the last check for failed elections.
+	seenTerm uint64
+	// contestedTerm is the last term in which another node requested a vote or denied one.
+	contestedTerm uint64
+	sessions      *sessionBackoff
+	// diskStalled is set while the node reports a stalled disk. stallMillis is the threshold for that.
+	diskStalled bool
+	stallMillis int64
+	// resignAgainAt is the earliest time for the next attempt to hand over because of a stalled disk.
+	resignAgainAt int64
 	// allotted has the ids allotted to joining nodes, by metadata directory. An id belongs to the last one that got it.
 	allotted map[metadata.TopicID]allotment
 }
@@ -150,7 +169,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.core, err = newController(cfg.NodeID, state, cfg.Logger); err != nil {
+	if m.core, err = newController(cfg.NodeID, state, electionTicksOf(cfg.Static), cfg.Logger); err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
 	if cfg.SnapshotEntries > 0 {
@@ -159,7 +178,11 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	if cfg.Together {
 		m.hasteAt = m.news.onStart(cfg.NowMillis(), m.core.Image(), m.core.quorum())
 	}
-	m.log, m.core.Admit = log, log.Admit
+	m.log, m.disk.closing = log, make(chan struct{})
+	m.clock, m.seenTerm = newElectionClock(cfg.Static, state.term), state.term
+	m.sessions, m.stallMillis = newSessionBackoff(cfg.Static), StallMillis(cfg.Static)
+	// The first write syncs the entries that an earlier process may have left unsynced.
+	m.disk.queued = append(m.disk.queued, diskJob{write: &raftWrite{}})
 	return m, nil
 }
 
@@ -169,6 +192,7 @@ func (m *Member) Close(ended error) error {
 	if m.current != nil {
 		m.current.Finish(nil, ErrControllerMoved)
 	}
+	m.closeDisk()
 	if m.snapshotting {
 		<-m.snapshots
 	}
@@ -217,9 +241,13 @@ func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) 
 func (m *Member) takeUp() error {
 	m.replaying = false
 	m.core.settled()
-	if err := m.log.settled(); err != nil { // does no harm: the next start is a newcomer's again
-		m.cfg.Logger.Warn("the metadata quorum's state can't be stored", "error", err)
-	}
+	m.sessions.observe(m.cfg.NowMillis(), m.core.Image())
+	m.disk.queued = append(m.disk.queued, diskJob{run: m.log.settled, done: func(err error) error {
+		if err != nil { // harmless: the node catches up again at its next start before it votes
+			m.cfg.Logger.Warn("cannot store the state of the metadata quorum", "error", err)
+		}
+		return nil
+	}})
 	return m.cfg.TakeUp(m.core.Image())
 }
 
@@ -243,8 +271,14 @@ func (m *Member) Receive(from int32, b []byte) {
 		}
 		return
 	}
+	if len(m.disk.queued) >= maxQueuedDiskJobs && needsDisk(message.GetType()) {
+		return
+	}
 	now := m.cfg.NowMillis()
 	m.heard[from] = now
+	if t := message.GetType(); t == raftpb.MsgVote || t == raftpb.MsgVoteResp && message.GetReject() {
+		m.contestedTerm = max(m.contestedTerm, message.GetTerm())
+	}
 	defer func() { m.news.heard(now, from, m.core.Leader() == raftID(from)) }()
 	err := m.core.step(message)
 	if errors.Is(err, ErrLogBehind) {
@@ -257,6 +291,11 @@ func (m *Member) Receive(from int32, b []byte) {
 	if err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) && !errors.Is(err, raft.ErrProposalDropped) {
 		m.cfg.Logger.Debug("raft refuses a message", "node", from, "error", err)
 	}
+}
+
+// needsDisk reports whether the response to a Raft message has to wait for the disk.
+func needsDisk(t raftpb.MessageType) bool {
+	return t == raftpb.MsgApp || t == raftpb.MsgSnap || t == raftpb.MsgVote || t == raftpb.MsgPreVote
 }
 
 // ErrSecondCluster ends a controller that has formed a cluster while all other nodes of its former one were down.
@@ -289,17 +328,30 @@ func (m *Member) Propose(p *Proposal) {
 	}
 	env := m.env
 	env.NowMillis = m.cfg.WallMillis()
-	d, done, err := m.core.propose(p.op, env)
+	d, err := m.core.decide(p.op, env)
 	if err != nil {
 		p.Finish(nil, err)
 		return
 	}
-	if done {
+	if len(d.data) == 0 {
 		p.index = m.core.Image().Index
-		p.Finish(d.Result, nil)
+		p.Finish(d.result, nil)
 		return
 	}
-	m.current, m.result = p, d.Result
+	m.current, m.result = p, d.result
+	m.disk.queued = append(m.disk.queued, diskJob{
+		run: func() error { return m.log.Admit(len(d.data), d.newPartitions) },
+		done: func(err error) error {
+			if err == nil {
+				err = m.core.submit(d)
+			}
+			if err != nil {
+				m.current = nil
+				p.Finish(nil, err)
+			}
+			return nil
+		},
+	})
 }
 
 // lastingOperation is an operation whose records are fsynced before it returns, whatever the durability.
@@ -308,68 +360,52 @@ type lastingOperation interface {
 	Lasting() bool
 }
 
-// storageRetry is how long a Member waits between attempts to store metadata on a full disk.
-const storageRetry = 100 * time.Millisecond
+// Drive does all pending work of the core. An error is fatal: the core's state is ahead of what is stored, or the
+// storage has lost entries.
+func (m *Member) Drive(ctx context.Context) error {
+	err := m.drive(ctx)
+	m.stopped = m.stopped || err != nil
+	return err
+}
 
-// store stores the core's work. If the disk is full it waits for room, since the core can't take the work back. The
-// room that is reserved for metadata makes that rare.
-func (m *Member) store(ctx context.Context, w ControllerWork) error {
-	lasting := false
-	if m.current != nil {
-		if op, ok := m.current.op.(lastingOperation); ok {
-			lasting = op.Lasting()
-		}
+func (m *Member) drive(ctx context.Context) error {
+	if m.failed != nil {
+		return m.failed
 	}
-	work := storeWork{ControllerWork: w}
-	for warned := false; ; {
-		err := m.log.Write(&work, lasting)
-		if !roomless(err) {
-			return err
+	for {
+		if m.core.hasWork() {
+			out, err := m.core.work()
+			m.emit(out)
+			if err != nil {
+				return err
+			}
+			continue
 		}
-		if !warned {
-			warned = true
-			m.cfg.Logger.Warn("metadata can't be stored until there is room", "error", err)
-		}
-		select {
-		case <-ctx.Done():
+		if advanced, err := m.advanceDisk(ctx.Done()); err != nil || !advanced {
 			return err
-		case <-time.After(storageRetry):
 		}
 	}
 }
 
-// Drive does all work that the core has. After an error the node must end: the core's state is ahead of what is stored,
-// or the storage has lost entries.
-func (m *Member) Drive(ctx context.Context) error {
-	if m.failed != nil {
-		return m.failed
+// emit acts on the core's output.
+func (m *Member) emit(out controllerOutput) {
+	m.send(out.messages)
+	if w := out.write; w != nil {
+		if m.current != nil {
+			op, ok := m.current.op.(lastingOperation)
+			w.durable = ok && op.Lasting()
+		}
+		m.disk.queued = append(m.disk.queued, diskJob{write: w})
 	}
-	for m.core.hasWork() {
-		w := m.core.work()
-		if w.Leading { // the followers may write while the leader does
-			m.send(w.Messages)
-		}
-		if err := m.store(ctx, w); err != nil {
-			return fmt.Errorf("metadata log: %w", err)
-		}
-		if !w.Leading {
-			m.send(w.Messages)
-		}
-		applied, lost, err := m.core.written(w)
-		m.publishQuorum()
-		for _, b := range applied {
-			m.committed(b)
-		}
-		if err != nil {
-			return err
-		}
-		if lost && m.current != nil {
-			p := m.current
-			m.current = nil
-			p.Finish(nil, ErrControllerMoved)
-		}
+	m.publishQuorum()
+	for _, b := range out.applied {
+		m.committed(b)
 	}
-	return nil
+	if out.lost && m.current != nil {
+		p := m.current
+		m.current = nil
+		p.Finish(nil, ErrControllerMoved)
+	}
 }
 
 // committed passes on a committed change. Its proposal is finished once the change is carried out.
@@ -380,6 +416,12 @@ func (m *Member) committed(b appliedBatch) {
 	}
 	if p != nil {
 		p.index = m.core.Image().Index
+	}
+	if p != nil && m.cfg.Send != nil {
+		logPartitionChanges(m.cfg.Logger, p.op, b.Delta)
+	}
+	if !m.replaying && len(b.Delta.Brokers) > 0 {
+		m.sessions.observe(m.cfg.NowMillis(), b.Image)
 	}
 	switch {
 	case m.replaying || b.Image == nil:
@@ -411,6 +453,7 @@ func (m *Member) send(messages []*raftpb.Message) {
 func (m *Member) publishQuorum() {
 	q := m.core.quorum()
 	m.leader = q.LeaderID
+	m.noteTerm()
 	m.cfg.Changed(q)
 }
 
@@ -445,5 +488,7 @@ func (m *Member) SnapshotStored(s StoredSnapshot) error {
 	if err != nil {
 		return err
 	}
-	return m.log.trim(trim, s.point.Index)
+	m.disk.queued = append(m.disk.queued, diskJob{run: func() error { return m.log.trim(trim, s.point.Index) },
+		done: func(err error) error { return err }})
+	return nil
 }

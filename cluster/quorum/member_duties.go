@@ -25,6 +25,7 @@ func (m *Member) StartAmongOthers(ctx context.Context) error {
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
 		return err
 	}
+	m.disk.background = true
 	q, self := m.core.quorum(), m.cfg.NodeID
 	if slices.Equal(q.Voters, []int32{self}) || q.LogEndOffset == 0 && len(q.Voters) > 0 && q.Voters[0] == self {
 		if err := m.core.campaign(); err != nil {
@@ -36,7 +37,9 @@ func (m *Member) StartAmongOthers(ctx context.Context) error {
 
 // Tick is one tick of Raft's clock: call it every RaftTick.
 func (m *Member) Tick() {
-	m.core.Tick()
+	for range m.clock.ticks(m.clockState()) {
+		m.core.Tick()
+	}
 	now := m.cfg.NowMillis()
 	for id, since := range m.snapshotsTo {
 		if now-since > snapshotPatience.Milliseconds() {
@@ -46,16 +49,34 @@ func (m *Member) Tick() {
 	}
 }
 
-// Lost takes the news that a node's process is gone.
-func (m *Member) Lost(node int32) {
-	now := m.cfg.NowMillis()
+func (m *Member) clockState() clockState {
+	return clockState{term: m.core.currentTerm(), leaderKnown: m.leader >= 0, leads: m.leader == m.cfg.NodeID,
+		writing: !m.disk.idle(), slowdown: m.sessions.sessionMillis(m.cfg.NowMillis()) / m.sessions.baseMillis}
+}
+
+// noteTerm tracks the last term that had a leader, and logs elections that have failed.
+func (m *Member) noteTerm() {
+	term := m.core.currentTerm()
+	if m.leader >= 0 {
+		m.clock.ledTerm = term
+	}
+	if failed := m.clock.failedElections(term); term > m.seenTerm && failed > 0 {
+		m.cfg.Logger.Warn("controller election ended without a winner; retrying with a longer timeout", "epoch", term,
+			"failed", failed, "timeout_ms", m.clock.timeoutMillis(m.clockState()))
+	}
+	m.seenTerm = term
+}
+
+// Lost handles the exit of another node's process.
+func (m *Member) Lost(exit ProcessExit) {
+	now, node := m.cfg.NowMillis(), exit.Node
 	m.core.unreachable(raftID(node))
 	delete(m.snapshotsTo, raftID(node))
-	if m.sup != nil {
+	if m.sup != nil && exit.Concerns(m.core.Image()) {
 		m.sup.lost(now, node)
 		m.wakeAt = 0
 	}
-	m.hurry(m.news.onLost(now, node, m.core.Image(), m.core.quorum()))
+	m.hurry(m.news.onLost(now, exit, m.core.Image(), m.core.quorum()))
 }
 
 // hurry tells Raft what the news of other nodes calls for.
@@ -88,7 +109,7 @@ func (m *Member) UntilWake() time.Duration {
 	if m.sup != nil && m.current == nil {
 		sooner(max(m.wakeAt, m.pausedTo))
 	}
-	if m.hasteAt > 0 {
+	if m.hasteAt > 0 && !m.votesPending() {
 		sooner(m.hasteAt)
 	}
 	if len(m.question.askers) > 0 {
@@ -104,11 +125,10 @@ func (m *Member) UntilWake() time.Duration {
 // and supervision if it is the controller.
 func (m *Member) Attend(ctx context.Context) error {
 	now := m.cfg.NowMillis()
-	if m.hasteAt == 0 && m.leader < 0 && m.core.candidate() {
-		m.hurry(m.news.onStands(now, m.core.Image(), m.core.quorum()))
+	if err := m.speedUpElection(ctx, now); err != nil {
+		return err
 	}
-	if m.hasteAt > 0 {
-		m.hurry(m.news.Due(now, m.core.quorum(), m.core.candidate()))
+	if m.resignIfStalled(now) {
 		if err := m.Drive(ctx); err != nil {
 			return err
 		}
@@ -131,6 +151,27 @@ func (m *Member) Attend(ctx context.Context) error {
 	return m.supervise(ctx)
 }
 
+// votesPending reports whether the current term may still produce a winner, however long the voters' disks take: this
+// node is storing a vote, or is a candidate without a known rival. A new term would void those votes.
+func (m *Member) votesPending() bool {
+	return m.disk.storesVote() || m.core.candidate() && m.contestedTerm != m.core.currentTerm()
+}
+
+// speedUpElection continues a fast election.
+func (m *Member) speedUpElection(ctx context.Context, now int64) error {
+	if m.votesPending() {
+		return nil
+	}
+	if m.hasteAt == 0 && m.leader < 0 && m.core.candidate() && m.clock.failedElections(m.core.currentTerm()) == 0 {
+		m.hurry(m.news.onStands(now, m.core.Image(), m.core.quorum()))
+	}
+	if m.hasteAt == 0 {
+		return nil
+	}
+	m.hurry(m.news.Due(now, m.core.quorum(), m.core.candidate()))
+	return m.Drive(ctx)
+}
+
 // catchUp ends the replay once the node has all that was committed when it started.
 func (m *Member) catchUp(ctx context.Context, now int64) error {
 	if !m.core.CaughtUp() {
@@ -149,7 +190,10 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 		return fmt.Errorf("%w: the metadata belong to cluster %s, this is to be cluster %s", dirs.ErrForeignCluster,
 			img.ClusterID, id)
 	}
-	return m.takeUp()
+	if err := m.takeUp(); err != nil {
+		return err
+	}
+	return m.Drive(ctx)
 }
 
 // supervise commits the operations that the supervisor asks for.
@@ -158,6 +202,7 @@ func (m *Member) supervise(ctx context.Context) error {
 		now := m.cfg.NowMillis()
 		m.cfg.Logger.Info("this node is the controller", "epoch", m.core.quorum().LeaderEpoch)
 		cfg := newSupervisorConfig(m.cfg.NodeID, m.cfg.Static)
+		cfg.SessionMillis = m.sessions.sessionMillis(now)
 		brokers := len(m.cfg.Voters)
 		if m.cfg.Static.ControllerOnly() { // the brokers come later, and raise it
 			brokers = 0
@@ -168,8 +213,14 @@ func (m *Member) supervise(ctx context.Context) error {
 		cfg.Silent, cfg.Lost = m.news.takeover(now, m.core.Image())
 		m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
 	}
+	if session := m.sessions.sessionMillis(m.cfg.NowMillis()); session != m.sup.cfg.SessionMillis {
+		m.cfg.Logger.Warn("adjusting the broker session timeout to the number of recent premature fencings", "session_ms",
+			session, "previous_ms", m.sup.cfg.SessionMillis)
+		m.sup.cfg.SessionMillis = session
+	}
 	for range maxSupervisedPerTurn {
 		now := m.cfg.NowMillis()
+		m.checkSupervised(now)
 		if m.current != nil || !m.core.Leads() || now < m.wakeAt || now < m.pausedTo {
 			return nil
 		}
@@ -182,27 +233,36 @@ func (m *Member) supervise(ctx context.Context) error {
 			return nil
 		}
 		m.wakeAt = 0
-		if action := describeAction(op, change); action != "" {
-			m.cfg.Logger.Info("the controller acts", "action", action)
-		}
+		m.sup.logAction(m.cfg.Logger, op, change)
 		p := NewProposal(context.Background(), op) // nobody cancels it
-		p.change = change
+		p.change, m.supervised = change, p
 		m.Propose(p)
 		if err := m.Drive(ctx); err != nil {
 			return err
 		}
-		select {
-		case <-p.done:
-			if p.err != nil {
-				if !errors.Is(p.err, ErrNotController) { // else this node is handing over
-					m.cfg.Logger.Warn("the controller can't do what it has to", "operation", fmt.Sprintf("%T", op), "error", p.err)
-				}
-				m.pausedTo = now + supervisionPause.Milliseconds()
-			}
-		default: // still under way, or committed and being carried out
-		}
 	}
 	return nil
+}
+
+// checkSupervised pauses the supervisor if its last proposal has failed.
+func (m *Member) checkSupervised(now int64) {
+	p := m.supervised
+	if p == nil || m.current == p {
+		return
+	}
+	m.supervised = nil
+	select {
+	case <-p.done:
+	default: // committed, and being applied
+		return
+	}
+	if p.err == nil {
+		return
+	}
+	if !errors.Is(p.err, ErrNotController) && !errors.Is(p.err, ErrControllerMoved) { // else this node is handing over
+		m.cfg.Logger.Warn("controller operation failed; retrying", "operation", fmt.Sprintf("%T", p.op), "error", p.err)
+	}
+	m.pausedTo = now + supervisionPause.Milliseconds()
 }
 
 // JoinStep returns the next change of the quorum that is needed to let a node join, or, once none is, the answer
@@ -315,7 +375,7 @@ func (m *Member) Heir() *VoterChange {
 	m.sup.look(img)
 	m.sup.voters.look(m.sup, now, img, q)
 	q.Voters = slices.DeleteFunc(q.Voters, func(id int32) bool { return m.news.gone(id, img) })
-	if heir := m.sup.voters.heir(m.sup, img, q); heir >= 0 {
+	if heir := m.sup.voters.successor(m.sup, img, q); heir >= 0 {
 		return &VoterChange{Kind: handOver, Node: heir}
 	}
 	return nil
@@ -327,7 +387,13 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatAnswer {
 		return HeartbeatAnswer{Status: HeartbeatNotController}
 	}
 	m.wakeAt = 0
-	return m.sup.heartbeat(m.cfg.NowMillis(), m.core.Image(), h)
+	now := m.cfg.NowMillis()
+	if m.current != nil { // the supervisor is not called meanwhile, and a slow commit must not shorten the lease
+		q := m.core.quorum()
+		q.Progress = m.core.progress(m.heard)
+		m.sup.seeQuorum(now, q)
+	}
+	return m.sup.heartbeat(now, m.core.Image(), h)
 }
 
 // Misses notes which brokers the controller misses, from its answer to a heartbeat.
@@ -341,6 +407,9 @@ func (m *Member) Described() (Quorum, error) {
 	}
 	q := m.core.quorum()
 	q.Progress = m.core.progress(m.heard)
+	if m.sup != nil {
+		q.StalledDisks = m.sup.stalledBrokers()
+	}
 	for id, p := range q.Progress {
 		if p.LastContactMillis > 0 { // this clock means nothing to other nodes
 			p.LastContactMillis += m.cfg.WallMillis() - m.cfg.NowMillis()

@@ -245,17 +245,17 @@ func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
 // Voters returns the voters that the log begins with.
 func (m *MetadataLog) Voters() []int32 { return nodesOfRaftIDs(m.voters) }
 
-// Admit is controller.Admit.
+// Admit returns an error if the disk has no space for a change with so many bytes of records and new partitions.
 func (m *MetadataLog) Admit(bytes, newPartitions int) error {
 	return m.room.admit(bytes, newPartitions)
 }
 
-// Write stores the core's work, in the room of the reserve if the disk is full. lasting makes it fsync new entries even
-// without m.sync. After an error it may be called again with the same w, from which everything stored has been removed.
-func (m *MetadataLog) Write(w *storeWork, lasting bool) error {
-	err := m.write(w, lasting)
+// Write stores w, using the reserve if the disk is full. It removes from w what it has stored, so after an error it may
+// be called again with the same w.
+func (m *MetadataLog) Write(w *logWrite) error {
+	err := m.write(w)
 	if roomless(err) && m.room.give() {
-		err = m.write(w, lasting)
+		err = m.write(w)
 	}
 	if !roomless(err) {
 		m.room.settle()
@@ -263,7 +263,7 @@ func (m *MetadataLog) Write(w *storeWork, lasting bool) error {
 	return err
 }
 
-func (m *MetadataLog) write(w *storeWork, lasting bool) error {
+func (m *MetadataLog) write(w *logWrite) error {
 	if w.snapshot != nil {
 		if err := m.replaceBy(w.snapshot); err != nil {
 			return err
@@ -297,7 +297,7 @@ func (m *MetadataLog) write(w *storeWork, lasting bool) error {
 		}
 		w.entries, w.appended = w.entries[1:], true
 	}
-	if m.sync && (w.appended || m.found) || lasting && w.appended {
+	if m.sync && (w.appended || m.found) || w.durable && w.appended {
 		if err := m.log.Sync(); err != nil {
 			return err
 		}
@@ -309,11 +309,26 @@ func (m *MetadataLog) write(w *storeWork, lasting bool) error {
 	return nil
 }
 
-// storeWork is the part of the core's work that isn't stored yet.
-type storeWork struct {
-	ControllerWork
-	// appended says that entries were appended, which may have to be fsynced.
+// logWrite is what has to be stored, in the order of its fields.
+type logWrite struct {
+	// snapshot replaces the whole log; nil if there is none.
+	snapshot *raftpb.Snapshot
+	// newState is set if term and vote may have changed.
+	newState   bool
+	term, vote uint64
+	// entries replace any stored ones from the first one's index on.
+	entries []*raftpb.Entry
+	// changed is the index of the latest committed change of the quorum's members; 0 if there is none.
+	changed uint64
+
+	// durable forces an fsync of the entries on a standalone node that otherwise does not fsync.
+	durable bool
+	// appended is set once entries have been appended, which may need an fsync.
 	appended bool
+}
+
+func (w *logWrite) empty() bool {
+	return w.snapshot == nil && !w.newState && len(w.entries) == 0 && w.changed == 0
 }
 
 func (m *MetadataLog) encode(e *raftpb.Entry) []byte {

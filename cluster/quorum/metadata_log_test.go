@@ -44,13 +44,12 @@ func (s *storedLog) appendIn(term uint64, data []byte) {
 	s.last++
 	index := s.last
 	e := &raftpb.Entry{Index: &index, Term: &term, Type: raftpb.EntryNormal.Enum(), Data: data}
-	testkit.Check(s.t, s.Write(&storeWork{ControllerWork: ControllerWork{entries: []*raftpb.Entry{e}}}, false))
+	testkit.Check(s.t, s.Write(&logWrite{entries: []*raftpb.Entry{e}}))
 }
 
 func (s *storedLog) vote(term, vote uint64) {
 	s.t.Helper()
-	testkit.Check(s.t, s.Write(&storeWork{ControllerWork: ControllerWork{newState: true, term: term, vote: vote}},
-		false))
+	testkit.Check(s.t, s.Write(&logWrite{newState: true, term: term, vote: vote}))
 }
 
 // registration is the data of the entry that registers a broker.
@@ -152,7 +151,7 @@ func TestMetadataLog_without_its_quorum_state_only_who_was_alone_goes_on(t *test
 				index, term := uint64(i+1), uint64(1)
 				e.Index, e.Term = &index, &term
 			}
-			testkit.Check(t, m.Write(&storeWork{ControllerWork: ControllerWork{entries: slices.Clone(c.entries)}}, true))
+			testkit.Check(t, m.Write(&logWrite{entries: slices.Clone(c.entries), durable: true}))
 			testkit.Check(t, m.Close())
 			testkit.Check(t, files.Remove(path.Join(dir, QuorumStateFile)))
 			if damage != "" {

@@ -22,41 +22,52 @@ type inFlight struct {
 // busy reports whether an operation is under way.
 func (c *controller) busy() bool { return c.inFlight != nil }
 
-// propose decides op on the newest image and proposes the resulting records. done is true if nothing has to be
-// committed: op failed or changes nothing.
-func (c *controller) propose(op metadata.Operation, env metadata.Env) (d metadata.Decision, done bool, err error) {
+// decision is an operation that has been decided and not yet submitted to Raft.
+type decision struct {
+	inFlight
+	result any
+	// data are the encoded records; empty if the operation changes nothing.
+	data          []byte
+	newPartitions int
+}
+
+// decide decides op on the latest image.
+func (c *controller) decide(op metadata.Operation, env metadata.Env) (decision, error) {
 	if !c.Leads() || c.busy() {
-		return metadata.Decision{}, false, ErrNotController
+		return decision{}, ErrNotController
 	}
-	d, err = op.Decide(c.image, env)
+	d, err := op.Decide(c.image, env)
 	if err != nil || len(d.Records) == 0 {
-		return d, true, err
+		return decision{result: d.Result}, err
 	}
-	// Records that can't be applied must not be committed: every node would fail on them at every start.
+	// Records that cannot be applied must not be committed: every node would fail on them at every start.
 	img, delta, err := c.image.Apply(c.applied+1, d.Records)
 	if err != nil {
-		return metadata.Decision{}, true, err
+		return decision{}, err
 	}
-	data := metadata.EncodeRecords(nil, d.Records)
-	if len(data) > maxProposalBytes {
-		return metadata.Decision{}, true, ErrProposalTooBig
+	decided := decision{inFlight: inFlight{index: c.applied + 1, term: c.term, image: img, delta: delta}, result: d.Result,
+		data: metadata.EncodeRecords(nil, d.Records)}
+	if len(decided.data) > maxProposalBytes {
+		return decision{}, ErrProposalTooBig
 	}
-	if c.Admit != nil {
-		newPartitions := 0
-		for _, p := range delta.Partitions {
-			if p.Old == nil {
-				newPartitions++
-			}
-		}
-		if err := c.Admit(len(data), newPartitions); err != nil {
-			return metadata.Decision{}, true, err
+	for _, p := range delta.Partitions {
+		if p.Old == nil {
+			decided.newPartitions++
 		}
 	}
-	if err := c.raft.Propose(data); err != nil {
-		return metadata.Decision{}, true, notProposed(err)
+	return decided, nil
+}
+
+// submit proposes a decision to Raft. It returns ErrNotController if the leadership has changed since decide.
+func (c *controller) submit(d decision) error {
+	if !c.Leads() || c.busy() || d.term != c.term || d.index != c.applied+1 {
+		return ErrNotController
 	}
-	c.inFlight = &inFlight{index: c.applied + 1, term: c.term, image: img, delta: delta}
-	return d, false, nil
+	if err := c.raft.Propose(d.data); err != nil {
+		return notProposed(err)
+	}
+	c.inFlight = &d.inFlight
+	return nil
 }
 
 // proposeChange proposes a change of the quorum's members. Once busy returns false it is committed, or lost with the
@@ -67,7 +78,7 @@ func (c *controller) proposeChange(v VoterChange) error {
 	}
 	id := raftID(v.Node)
 	if v.Kind == handOver {
-		c.raft.TransferLeader(id)
+		c.transferLeadership(v.Node)
 		return nil
 	}
 	change := &raftpb.ConfChange{NodeId: &id}

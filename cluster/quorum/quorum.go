@@ -19,6 +19,8 @@ type Quorum struct {
 	Learners []int32
 	// Progress is how much of the log the other nodes have, by node id. Only the leader knows it.
 	Progress map[int32]ReplicaProgress
+	// StalledDisks are the brokers that report a stalled disk. Only the leader knows them.
+	StalledDisks []int32 `json:",omitempty"`
 }
 
 // ReplicaProgress is how much of the metadata log a node has, as the leader knows it.

@@ -42,13 +42,19 @@ type peerNews struct {
 	// losses has the nodes whose process is gone, by id.
 	losses map[int32]loss
 	// silent has the brokers that the controller misses, each with the time of its last sign.
-	silent map[int32]int64
+	silent map[int32]lastContact
 	haste  *haste // nil: none
-	leftAt int64  // when such an election was last left to Raft's own timers
+	// holdUntil is the earliest time to campaign again, after a vote took long to store.
+	holdUntil int64
+	leftAt    int64 // when such an election was last left to Raft's own timers
 }
+
+// lastContact is when the active controller last heard from a broker that was registered with epoch (0: unknown).
+type lastContact struct{ at, epoch int64 }
 
 // loss is the news that a node's process is gone.
 type loss struct {
+	exit  ProcessExit
 	at    int64
 	index uint64 // the metadata's index at that time: a broker that registered later is a new process
 }
@@ -76,7 +82,8 @@ type HasteStep struct {
 }
 
 func newPeerNews(self int32) *peerNews {
-	return &peerNews{self: self, leader: -1, losses: map[int32]loss{}, silent: map[int32]int64{}, leftAt: -hasteRestMillis}
+	return &peerNews{self: self, leader: -1, losses: map[int32]loss{}, silent: map[int32]lastContact{},
+		leftAt: -hasteRestMillis}
 }
 
 // heard says that a message of any kind arrived from another node. leads says that the node leads the quorum, as far as
@@ -97,7 +104,7 @@ func (p *peerNews) heard(now int64, node int32, leads bool) {
 func (p *peerNews) misses(now int64, list []Silence) {
 	clear(p.silent)
 	for _, s := range list {
-		p.silent[s.BrokerID] = now - s.Millis
+		p.silent[s.BrokerID] = lastContact{now - s.Millis, s.BrokerEpoch}
 	}
 }
 
@@ -105,16 +112,17 @@ func (p *peerNews) misses(now int64, list []Silence) {
 func (p *peerNews) gone(node int32, img *metadata.Image) bool {
 	l, lost := p.losses[node]
 	b := img.Broker(node)
-	return lost && (b == nil || uint64(b.Epoch) <= l.index)
+	return lost && l.exit.Concerns(img) && (b == nil || uint64(b.Epoch) <= l.index)
 }
 
 // onLost takes the news that a node's process is gone. img and q are the metadata and the quorum as this
 // node knows them.
-func (p *peerNews) onLost(now int64, node int32, img *metadata.Image, q Quorum) HasteStep {
+func (p *peerNews) onLost(now int64, exit ProcessExit, img *metadata.Image, q Quorum) HasteStep {
+	node := exit.Node
 	if node == p.self {
 		return HasteStep{}
 	}
-	p.losses[node] = loss{at: now, index: img.Index}
+	p.losses[node] = loss{exit: exit, at: now, index: img.Index}
 	if node == q.LeaderID && slices.Contains(q.Voters, p.self) && (p.haste == nil || p.haste.lost != node) {
 		turn := p.turn(img, q)
 		p.haste = &haste{lost: node, since: now, turn: turn, next: now + hasteFirstMillis + turn*hasteTurnMillis}
@@ -145,6 +153,14 @@ func (p *peerNews) onStands(now int64, img *metadata.Image, q Quorum) HasteStep 
 	return HasteStep{WakeAt: p.haste.next}
 }
 
+// voteStored reports that storing a term or vote took so many milliseconds. If that is long, the other voters probably
+// need as long, and the next attempt waits for them.
+func (p *peerNews) voteStored(now, took int64) {
+	if took >= hasteTurnMillis {
+		p.holdUntil = now + took
+	}
+}
+
 // onStart says that all voters start at this moment. It returns when to call Due.
 func (p *peerNews) onStart(now int64, img *metadata.Image, q Quorum) (at int64) {
 	turn := p.turn(img, q)
@@ -172,6 +188,9 @@ func (p *peerNews) Due(now int64, q Quorum, candidate bool) HasteStep {
 	if step.Forget {
 		h.forgotAt = max(now, 1)
 	}
+	if p.holdUntil > h.since {
+		h.next = max(h.next, p.holdUntil+h.turn*hasteTurnMillis)
+	}
 	if now >= h.next {
 		step.Campaign = !candidate || h.split
 		if h.tries++; h.tries >= maxHasteTries || candidate && h.split {
@@ -191,8 +210,8 @@ func (p *peerNews) Due(now int64, q Quorum, candidate bool) HasteStep {
 // the newest image.
 func (p *peerNews) takeover(now int64, img *metadata.Image) (silent []Silence, lost []int32) {
 	for _, id := range slices.Sorted(maps.Keys(p.silent)) {
-		if id != p.leader {
-			silent = append(silent, Silence{BrokerID: id, Millis: max(now-p.silent[id], 0)})
+		if last := p.silent[id]; id != p.leader {
+			silent = append(silent, Silence{BrokerID: id, BrokerEpoch: last.epoch, Millis: max(now-last.at, 0)})
 		}
 	}
 	if p.leader >= 0 && p.leader != p.self {

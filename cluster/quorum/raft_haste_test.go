@@ -26,7 +26,7 @@ func hasteOf(self int32, q Quorum, events map[int64]func(p *peerNews, q *Quorum)
 	}
 	for now := int64(1000); now <= 4000; now++ {
 		if now == 1000 {
-			note(now, p.onLost(now, 3, &metadata.Image{}, q))
+			note(now, p.onLost(now, ProcessExit{Node: 3}, &metadata.Image{}, q))
 		}
 		if e := events[now]; e != nil {
 			e(p, &q)
@@ -54,7 +54,7 @@ func TestRaftHaste(t *testing.T) {
 		{"and stands where nothing came of the first", 2, following,
 			events{1100: func(_ *peerNews, q *Quorum) { q.LeaderID = 1 }}, []int64{1070}, true},
 		{"a voter that is gone too has no turn", 2, following,
-			events{1000: func(p *peerNews, q *Quorum) { p.onLost(1000, 1, &metadata.Image{}, *q) }},
+			events{1000: func(p *peerNews, q *Quorum) { p.onLost(1000, ProcessExit{Node: 1}, &metadata.Image{}, *q) }},
 			[]int64{1070, 1220, 1370, 1520, 1670, 1820, 1970, 2120}, true},
 		{"a learner does nothing", 4, following, nil, nil, false},
 		{"a leader that is lost to nobody's surprise is another node", 1, Quorum{LeaderID: 2, Voters: []int32{1, 2, 3}}, nil,
@@ -76,7 +76,7 @@ func TestRaftHaste(t *testing.T) {
 		var first []int64
 		for _, self := range []int32{1, 2} {
 			p := newPeerNews(self)
-			p.onLost(1000, 3, &metadata.Image{}, following)
+			p.onLost(1000, ProcessExit{Node: 3}, &metadata.Image{}, following)
 			var campaigns []int64
 			for now := int64(1000); now < 4000; now++ {
 				if p.Due(now, Quorum{LeaderID: -1, Voters: following.Voters}, len(campaigns) > 0).Campaign {
@@ -119,11 +119,11 @@ func TestRaftHaste(t *testing.T) {
 	})
 	t.Run("a voter that was gone and is back has its turn", func(t *testing.T) {
 		p := newPeerNews(2)
-		p.onLost(500, 1, &metadata.Image{Index: 6}, following)
+		p.onLost(500, ProcessExit{Node: 1}, &metadata.Image{Index: 6}, following)
 		back, _, err := (&metadata.Image{}).Apply(7,
 			[]metadata.Record{metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 1, Epoch: 7}}})
 		testkit.Check(t, err)
-		if s := p.onLost(1000, 3, back, following); s.WakeAt != 1000+hasteFirstMillis+hasteTurnMillis {
+		if s := p.onLost(1000, ProcessExit{Node: 3}, back, following); s.WakeAt != 1000+hasteFirstMillis+hasteTurnMillis {
 			t.Errorf("it stands at %d, with the other", s.WakeAt)
 		}
 	})
@@ -134,10 +134,10 @@ func TestRaftHaste_what_the_next_controller_is_told(t *testing.T) {
 	p.heard(5000, 3, true)
 	p.misses(5000, []Silence{{BrokerID: 2, Millis: 700}, {BrokerID: 3, Millis: 5}})
 	// Older news, which the last controller has acted on.
-	p.onLost(1000, 5, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
-	p.onLost(6000, 3, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
+	p.onLost(1000, ProcessExit{Node: 5}, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
+	p.onLost(6000, ProcessExit{Node: 3}, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
 	silent, lost := p.takeover(6100, &metadata.Image{})
-	if want := []Silence{{2, 1800}, {3, 1100}}; !slices.Equal(silent, want) {
+	if want := []Silence{{BrokerID: 2, Millis: 1800}, {BrokerID: 3, Millis: 1100}}; !slices.Equal(silent, want) {
 		t.Errorf("silent %v, not %v", silent, want)
 	}
 	if !slices.Equal(lost, []int32{3}) {

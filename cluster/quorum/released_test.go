@@ -80,8 +80,8 @@ func releasedLog(t *testing.T, files *vfs.Mem, dir string) (*metadata.Image, []*
 		entry(3, 4, raftpb.EntryConfChange, change), entry(4, 4, raftpb.EntryNormal,
 			metadata.EncodeRecords(nil, []metadata.Record{metadata.ProducerIDsRecord{Next: 9000}})),
 	}
-	testkit.Check(t, m.Write(&storeWork{ControllerWork: ControllerWork{newState: true, term: 4, vote: raftID(2),
-		entries: entries, changed: 3}}, true))
+	testkit.Check(t, m.Write(&logWrite{newState: true, term: 4, vote: raftID(2),
+		entries: entries, changed: 3, durable: true}))
 	testkit.Check(t, m.writeSnapshot(2, 1, &raftpb.ConfState{Voters: voters(1, 2, 3), Learners: voters(4)},
 		img.EncodeSnapshot()))
 	testkit.Check(t, m.Close())

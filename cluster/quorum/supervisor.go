@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
@@ -10,10 +9,8 @@ import (
 
 // Times of the active controller, in milliseconds.
 const (
-	// defaultSessionMillis and defaultHeartbeatMillis apply if broker.session.timeout.ms and broker.heartbeat.interval.ms
-	// aren't set. They are shorter than Kafka's defaults, since heartbeats cost next to nothing in clusters of this kind.
-	defaultSessionMillis   = 2000
-	defaultHeartbeatMillis = 250
+	// minSessionMillis is the shortest session that applies, whatever broker.session.timeout.ms says.
+	minSessionMillis = 500
 	// attentionMillis is the most that the time between two looks counts. If more time passed, this controller itself
 	// stood still and heard nobody meanwhile.
 	attentionMillis = 500
@@ -73,19 +70,13 @@ func newSupervisorConfig(nodeID int32, static *config.Static) supervisorConfig {
 
 // SessionMillis returns how long a broker may be silent before it is fenced.
 func SessionMillis(static *config.Static) int64 {
-	if static.IsSet("broker.session.timeout.ms") {
-		return max(int64(static.Int("broker.session.timeout.ms")), 2*defaultHeartbeatMillis)
-	}
-	return defaultSessionMillis
+	return max(int64(static.Int("broker.session.timeout.ms")), minSessionMillis)
 }
 
 // HeartbeatMillis returns how often a broker sends the controller a heartbeat: often enough that a few may be lost
 // within a session.
 func HeartbeatMillis(static *config.Static) int64 {
-	if static.IsSet("broker.heartbeat.interval.ms") {
-		return min(max(int64(static.Int("broker.heartbeat.interval.ms")), 10), SessionMillis(static)/2)
-	}
-	return min(defaultHeartbeatMillis, SessionMillis(static)/5)
+	return min(max(int64(static.Int("broker.heartbeat.interval.ms")), 10), SessionMillis(static)/4)
 }
 
 // supervisor is the core with which the active controller looks after the brokers: who is alive, who may lead, who
@@ -132,6 +123,8 @@ type brokerSession struct {
 	since  int64 // since when fenced has its value
 	// contact is when the broker was last heard of.
 	contact int64
+	// grantedMillis is the length of the session that began at contact.
+	grantedMillis int64
 	// applied is the index up to which it has carried out the metadata.
 	applied uint64
 	ready   bool
@@ -145,6 +138,11 @@ type brokerSession struct {
 	wantDrain bool
 	drainedAt uint64 // the image's index when it was first seen to lead nothing; 0: it still leads
 	drainFrom int64  // when its drain began; 0: it isn't draining
+
+	// stalled is set while it reports a stalled disk. stalledAt is when it last did; 0 if never.
+	stalled   bool
+	stalledAt int64
+	stalls    recentTimes // when its disk stalled
 
 	saysFull bool
 	// fullAt is when it last said that its disk is full, or when this controller first saw it.
@@ -165,7 +163,7 @@ func newSupervisor(cfg supervisorConfig, now int64, img *metadata.Image) *superv
 	s.growAt = now + growSettleMillis
 	s.look(img)
 	for _, silence := range cfg.Silent {
-		if b := s.brokers[silence.BrokerID]; b != nil {
+		if b := s.brokers[silence.BrokerID]; b != nil && (silence.BrokerEpoch == 0 || silence.BrokerEpoch == b.epoch) {
 			b.contact = max(now-silence.Millis, now-cfg.SessionMillis+min(takeoverGraceMillis, cfg.SessionMillis))
 		}
 	}
@@ -281,7 +279,7 @@ func (s *supervisor) gone(node int32) {
 		}
 	}
 	if recent >= falseAlarms {
-		b.contact = min(b.contact, s.at-s.cfg.SessionMillis+doubtedSessionMillis)
+		b.contact -= max(s.expiry(b)-s.at-doubtedSessionMillis, 0)
 		return
 	}
 	b.lost, b.lostAt = true, s.at
@@ -311,12 +309,19 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 		}
 	}
 	if h.HeardMillis <= s.cfg.SessionMillis/2 {
-		b.contact = s.at
+		b.contact, b.grantedMillis = s.at, s.cfg.SessionMillis
 		if !info.Fenced {
 			a.LeaseMillis = max(s.cfg.SessionMillis-s.quorumAge(now), 0)
 		}
 	}
 	b.heard, b.applied, b.ready, b.wantDrain, b.saysFull = true, h.Applied, h.Ready, h.WantDrain, h.Full
+	if h.Stalled {
+		if !b.stalled {
+			b.stalls.note(s.at)
+		}
+		b.stalledAt = s.at
+	}
+	b.stalled = h.Stalled
 	if h.Full {
 		b.fullAt = s.at
 	}
@@ -328,7 +333,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 func (s *supervisor) silent(asker int32) (list []Silence) {
 	for id, b := range s.brokers {
 		if age := s.at - b.contact; id != asker && !b.fenced && (b.lost || age > s.cfg.SessionMillis/4) {
-			list = append(list, Silence{BrokerID: id, Millis: age})
+			list = append(list, Silence{BrokerID: id, BrokerEpoch: b.epoch, Millis: age})
 		}
 	}
 	slices.SortFunc(list, func(a, b Silence) int { return int(a.BrokerID) - int(b.BrokerID) })
@@ -453,14 +458,15 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 // forBroker returns the operation that a broker needs now, if any, and when to look again.
 func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (op metadata.Operation, wake int64) {
 	b := s.brokers[info.ID]
-	expires := b.contact + s.cfg.SessionMillis
+	expires := s.expiry(b)
 	wake = s.at + lookMillis
 	switch {
-	case !info.Fenced && (b.lost || s.at >= expires):
+	case !info.Fenced && (b.lost || s.at >= expires || s.fencesStall(img, info.ID)):
 		op = metadata.FenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
 	case !info.Fenced && !info.Draining && b.wantDrain && s.othersCanLead(img, info.ID):
 		op = metadata.DrainBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
-	case info.Fenced && b.heard && b.ready && !b.wantDrain && !b.lost && s.at < expires && b.applied >= uint64(info.Epoch):
+	case info.Fenced && b.heard && b.ready && !b.wantDrain && !b.lost && s.at < expires &&
+		b.applied >= uint64(info.Epoch) && s.diskRecovered(img, info.ID):
 		op = metadata.UnfenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
 	case b.saysFull && (!info.Full || s.at >= b.askedAt+askAgainMillis && metadata.OthersHaveRoom(img, info.ID)):
 		op = metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch, Full: true}
@@ -479,27 +485,7 @@ func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (
 	return op, s.at
 }
 
-// describeAction describes the result of next for the log. It returns "" for routine checks, which mostly
-// change nothing.
-func describeAction(op metadata.Operation, change *VoterChange) string {
-	if change != nil {
-		return change.Kind.String() + " node " + strconv.Itoa(int(change.Node))
-	}
-	switch op := op.(type) {
-	case metadata.FenceBroker:
-		return "fence broker " + strconv.Itoa(int(op.BrokerID))
-	case metadata.UnfenceBroker:
-		return "unfence broker " + strconv.Itoa(int(op.BrokerID))
-	case metadata.DrainBroker:
-		return "drain broker " + strconv.Itoa(int(op.BrokerID))
-	case metadata.SetBrokerFull:
-		if op.Full {
-			return "have others lead what they have room for, since the disk is full of broker " + strconv.Itoa(int(op.BrokerID))
-		}
-		return "let broker " + strconv.Itoa(int(op.BrokerID)) + " lead again, whose disk was full"
-	case metadata.FormatCluster:
-		return "format the cluster"
-	default:
-		return ""
-	}
+// expiry returns when a broker's session ends. A session that has been shortened still honours the last lease.
+func (s *supervisor) expiry(b *brokerSession) int64 {
+	return b.contact + max(s.cfg.SessionMillis, b.grantedMillis)
 }

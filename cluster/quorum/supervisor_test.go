@@ -15,6 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
+const defaultHeartbeatMillis = 250
+
 // supervised is a cluster around a supervisor, with a clock that the test moves. The command method has the commands of
 // its scripts.
 type supervised struct {
@@ -31,7 +33,8 @@ type supervised struct {
 	deaf    map[int32]bool   // brokers whose heartbeats arrive, but not the answers
 	lags    map[int32]uint64 // up to which index brokers have carried out the metadata, if not all of it
 	stuck   map[int32]bool   // nodes that don't catch up with the metadata log
-	leaders string           // as last printed
+	racks   map[int32]*string
+	leaders string // as last printed
 	env     metadata.Env
 	static  []string
 	pending []VoterChange
@@ -45,6 +48,7 @@ type supervisedBroker struct {
 	alive       bool
 	beatAt      int64
 	drain, full bool
+	stalled     bool
 	mayStop     bool
 	heardAt     int64 // 0: never
 	status      HeartbeatStatus
@@ -180,7 +184,7 @@ func (s *supervised) beat(b *supervisedBroker) {
 		return
 	}
 	h := Heartbeat{BrokerID: b.id, BrokerEpoch: info.Epoch, Applied: s.img.Index, Ready: true, WantDrain: b.drain,
-		Full: b.full, HeardMillis: -1}
+		Full: b.full, Stalled: b.stalled, HeardMillis: -1}
 	if applied, lags := s.lags[b.id]; lags {
 		h.Applied = applied
 	}
@@ -245,7 +249,7 @@ func (s *supervised) register(id int32) {
 	}
 	*b = supervisedBroker{id: id, incarnation: b.incarnation + 1, alive: true, beatAt: s.now}
 	s.do(metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: id, Directory: metadata.TopicID{1: byte(id)},
-		Incarnation: metadata.TopicID{1: byte(id), 2: b.incarnation}}})
+		Rack: s.racks[id], Incarnation: metadata.TopicID{1: byte(id), 2: b.incarnation}}})
 }
 
 // inSync adds a broker to the ISR of all partitions of which it has a replica.
@@ -281,7 +285,7 @@ func (s *supervised) command(line string) []string {
 		for id := int32(1); id <= n; id++ {
 			records = append(records,
 				metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id, Epoch: 1, Directory: metadata.TopicID{1: byte(id)},
-					Incarnation: metadata.TopicID{1: byte(id)}}})
+					Rack: s.racks[id], Incarnation: metadata.TopicID{1: byte(id)}}})
 			s.brokers[id] = &supervisedBroker{id: id, alive: true, beatAt: s.now + int64(id)*10}
 		}
 		if len(c.Words) > 1 {
@@ -293,6 +297,15 @@ func (s *supervised) command(line string) []string {
 				PartitionInfo: metadata.PartitionInfo{Replicas: replicas, ISR: slices.Clone(replicas), Leader: replicas[0]}})
 		}
 		s.apply(records)
+	case "racks": // the racks of nodes 1, 2 and so on; must come before they register
+		for i := range c.Words {
+			s.racks[int32(i+1)] = &c.Words[i]
+		}
+	case "pin": // added or removed, then the node
+		s.do(metadata.PinVoter{NodeID: int32(c.Number(1)), Pin: metadata.VoterPin(c.Words[0]), Voters: s.q.Voters})
+	case "majority": // prints the rack that holds a majority of the voters
+		rack, avoidable := MajorityRack(s.img, s.q.Voters)
+		s.say("majority in rack %q, avoidable %v", rack, avoidable)
 	case "voters":
 		s.q.Voters = c.IDs(c.Words...)
 	case "learners":
@@ -329,6 +342,12 @@ func (s *supervised) command(line string) []string {
 		each(func(_ int32, b *supervisedBroker) { b.drain = true; b.beatAt = s.now })
 	case "full": // these brokers have no room on their disks
 		each(func(_ int32, b *supervisedBroker) { b.full = true })
+	case "stalls": // these brokers' disks hang
+		each(func(_ int32, b *supervisedBroker) { b.stalled = true })
+	case "recovers":
+		each(func(_ int32, b *supervisedBroker) { b.stalled = false })
+	case "beats": // these brokers send a heartbeat now
+		each(func(_ int32, b *supervisedBroker) { s.beat(b) })
 	case "room":
 		each(func(_ int32, b *supervisedBroker) { b.full = false })
 	case "deaf":
@@ -346,7 +365,8 @@ func (s *supervised) command(line string) []string {
 	case "enrol": // controllers that are no brokers
 		for _, id := range c.IDs(c.Words...) {
 			s.brokers[id] = &supervisedBroker{id: id, alive: true, beatAt: s.now}
-			s.do(metadata.RegisterController{Controller: metadata.ControllerInfo{ID: id,
+			rack := *cmp.Or(s.racks[id], new(""))
+			s.do(metadata.RegisterController{Controller: metadata.ControllerInfo{ID: id, Rack: rack, Internal: "host:1",
 				Directory:   metadata.TopicID{1: byte(id)},
 				Incarnation: metadata.TopicID{1: byte(id)}}})
 		}
@@ -379,8 +399,8 @@ func TestSupervisor_REPL_07_REPL_09_REPL_10(t *testing.T) {
 	scenario.Run(t, "testdata/supervisor", func(t *testing.T) scenario.Driver {
 		s := &supervised{
 			t: t, now: 1000, img: &metadata.Image{}, q: Quorum{Progress: map[int32]ReplicaProgress{}},
-			brokers: map[int32]*supervisedBroker{},
-			deaf:    map[int32]bool{}, stuck: map[int32]bool{}, lags: map[int32]uint64{}, env: metadatatest.Env(),
+			brokers: map[int32]*supervisedBroker{}, racks: map[int32]*string{},
+			deaf: map[int32]bool{}, stuck: map[int32]bool{}, lags: map[int32]uint64{}, env: metadatatest.Env(),
 		}
 		return s.command
 	})

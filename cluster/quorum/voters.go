@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -101,7 +100,7 @@ func (w *voterWatch) look(s *supervisor, now int64, img *metadata.Image, q Quoru
 	case w.evenSince == 0:
 		w.evenSince = s.at
 	}
-	w.canHandOver = w.heir(s, img, q) >= 0
+	w.canHandOver = w.successor(s, img, q) >= 0
 }
 
 // next returns the change of the quorum to make now, if any, and when to look again; 0: no particular time. Changes are
@@ -131,6 +130,8 @@ type quorumMember struct {
 	draining bool
 	// stopgap says that it is a broker, while there are controllers that are none: they come first.
 	stopgap bool
+	rack    string
+	pin     metadata.VoterPin
 }
 
 // WantedVoters returns how many of a cluster's nodes should vote. controllers is how many of the nodes are no brokers.
@@ -142,148 +143,21 @@ func WantedVoters(nodes, controllers int) int {
 	return voters - (1 - voters%2)
 }
 
-// choose applies these rules:
-//
-//   - The number of voters is odd, maxVoters at most, and otherwise as large as the voters and registered brokers
-//     allow. Of two nodes only one votes: with two voters, losing either would stop the quorum.
-//   - Where there are controllers that are no brokers, they vote. Brokers join them only up to votersBesideControllers,
-//     and give their places to controllers that come later.
-//   - A learner is promoted when it is caught up and steady. If that makes the number of voters even, another learner
-//     must be ready to follow.
-//   - A voter that is dead for deadVoterMillis gives its place to a learner that is ready. Two of five voters that are
-//     dead for deadVotersMillis lose their votes even without a replacement.
-//   - A voter whose broker was unregistered is removed.
-//   - No change leaves fewer live voters than a majority.
-//   - A controller whose broker has been drained hands over to another voter.
-func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (VoterChange, bool) {
-	var voters, ready []quorumMember
-	places, live := len(q.Voters), 0
-	for _, id := range q.Voters {
-		m := w.member(s, img, q, id)
-		voters = append(voters, m)
-		if m.live {
-			live++
-		}
+// unregistered reports whether a member has been without a registration for long enough to be removed.
+func (w *voterWatch) unregistered(s *supervisor, id int32) bool {
+	m := w.members[id]
+	timeout := int64(unknownMillis)
+	if m.seen {
+		timeout = unregisteredMillis
 	}
-	for _, b := range img.Brokers() {
-		if !slices.Contains(q.Voters, b.ID) {
-			// a learner, or a node that is about to become one when the voter that it replaces has been removed
-			places++
-		}
-	}
-	controllers := img.Controllers()
-	for _, c := range controllers {
-		if !slices.Contains(q.Voters, c.ID) {
-			places++
-		}
-	}
-	for _, id := range q.Learners {
-		if img.Broker(id) == nil && img.Controller(id) == nil {
-			continue
-		}
-		if m := w.member(s, img, q, id); m.steady && m.serves {
-			ready = append(ready, m)
-		}
-	}
-	slices.SortFunc(ready, func(a, b quorumMember) int {
-		switch {
-		case a.stopgap == b.stopgap:
-			return cmp.Or(cmp.Compare(b.match, a.match), cmp.Compare(a.id, b.id))
-		case b.stopgap:
-			return -1
-		}
-		return 1
-	})
-
-	v, wanted := len(voters), WantedVoters(places, len(controllers))
-	// without reports whether the live voters are still a majority once m has lost its vote.
-	without := func(m quorumMember) bool {
-		left := live
-		if m.live {
-			left--
-		}
-		return v > 1 && left >= (v-1)/2+1
-	}
-	promote := func() (VoterChange, bool) {
-		return VoterChange{Kind: promoteVoter, Node: ready[0].id}, live+1 >= (v+1)/2+1
-	}
-
-	if c, ok := w.drop(s, q, voters, without); ok {
-		return c, true
-	}
-	if self := img.Broker(s.cfg.NodeID); self != nil && self.Draining && !self.Fenced {
-		if b := s.brokers[self.ID]; b.wantDrain && s.drained(img, self.ID, b) {
-			if heir := w.heir(s, img, q); heir >= 0 {
-				return VoterChange{Kind: handOver, Node: heir}, true
-			}
-		}
-	}
-	dispensable := dispensableVoters(voters)
-	dead := slices.DeleteFunc(slices.Clone(dispensable), func(m quorumMember) bool { return m.silence < deadVoterMillis })
-	demote := func(candidates []quorumMember) (VoterChange, bool) {
-		for _, m := range candidates {
-			if without(m) {
-				return VoterChange{Kind: demoteVoter, Node: m.id}, true
-			}
-		}
-		return VoterChange{}, false
-	}
-	if v%2 == 0 {
-		switch {
-		case len(dead) > 0:
-			return demote(dead)
-		case v < wanted && len(ready) > 0:
-			return promote()
-		case v > wanted || s.at-w.evenSince >= evenVotersMillis:
-			return demote(dispensable)
-		}
-		return VoterChange{}, false
-	}
-	gone := 0
-	for _, m := range dead {
-		if m.silence >= deadVotersMillis {
-			gone++
-		}
-	}
-	switch {
-	case v > wanted:
-		return demote(dispensable)
-	case v < wanted && len(ready) > 1:
-		return promote()
-	case len(dead) > 0 && len(ready) > 0:
-		return promote() // the dead voter is demoted next
-	case len(ready) > 0 && !ready[0].stopgap &&
-		slices.ContainsFunc(dispensable, func(m quorumMember) bool { return m.stopgap }):
-		return promote() // the broker is demoted next
-	case len(ready) > 0 && !ready[0].stopgap && w.member(s, img, q, s.cfg.NodeID).stopgap:
-		// Only this node's own vote could go to that controller, so another voter has to lead.
-		if heir := w.heir(s, img, q); heir >= 0 && img.Broker(heir) == nil {
-			return VoterChange{Kind: handOver, Node: heir}, true
-		}
-	case v >= 5 && gone > 1:
-		return demote(dead)
-	}
-	return VoterChange{}, false
+	return m.missingSince != 0 && s.at-m.missingSince >= timeout
 }
 
-// drop returns the removal of a member whose broker isn't registered any more, if there is one.
-func (w *voterWatch) drop(s *supervisor, q Quorum, voters []quorumMember,
-	without func(quorumMember) bool) (VoterChange, bool) {
-	missing := func(id int32) bool {
-		m := w.members[id]
-		bound := int64(unknownMillis)
-		if m.seen {
-			bound = unregisteredMillis
-		}
-		return id != s.cfg.NodeID && m.missingSince != 0 && s.at-m.missingSince >= bound
-	}
-	for _, m := range voters {
-		if missing(m.id) && without(m) {
-			return VoterChange{Kind: removeVoter, Node: m.id}, true
-		}
-	}
-	for _, id := range q.Learners {
-		if missing(id) {
+// removeUnregistered returns the removal of a member that is no longer registered, if there is one.
+func (w *voterWatch) removeUnregistered(s *supervisor, q Quorum, c voterChoice) (VoterChange, bool) {
+	for _, id := range slices.Concat(q.Voters, q.Learners) {
+		isLearner := slices.Contains(q.Learners, id)
+		if id != s.cfg.NodeID && w.unregistered(s, id) && (isLearner || c.without(id).hasLiveMajority()) {
 			return VoterChange{Kind: removeVoter, Node: id}, true
 		}
 	}
@@ -294,6 +168,7 @@ func (w *voterWatch) drop(s *supervisor, q Quorum, voters []quorumMember,
 func (w *voterWatch) member(s *supervisor, img *metadata.Image, q Quorum, id int32) quorumMember {
 	m := w.members[id]
 	r := quorumMember{id: id, self: id == s.cfg.NodeID, silence: s.at - m.contact, match: q.Progress[id].Match}
+	r.rack, r.pin = rackOf(img, id), img.VoterPin(id)
 	r.live = r.silence < voterLiveMillis
 	r.steady = m.steadySince != 0 && s.at-m.steadySince >= steadyMillis
 	if b := img.Broker(id); b != nil {
@@ -305,44 +180,14 @@ func (w *voterWatch) member(s *supervisor, img *metadata.Image, q Quorum, id int
 	return r
 }
 
-// dispensableVoters lists all voters but the controller, the most dispensable first: silent ones by the length of their
-// silence, then draining ones, then those whose broker can't lead, then brokers where there are controllers that are
-// none, then those furthest behind.
-func dispensableVoters(voters []quorumMember) []quorumMember {
-	rank := func(m quorumMember) int {
-		switch {
-		case !m.live:
-			return 0
-		case m.draining:
-			return 1
-		case !m.serves:
-			return 2
-		case m.stopgap:
-			return 3
-		default:
-			return 4
-		}
-	}
-	list := slices.DeleteFunc(slices.Clone(voters), func(m quorumMember) bool { return m.self })
-	slices.SortFunc(list, func(a, b quorumMember) int {
-		if r := cmp.Compare(rank(a), rank(b)); r != 0 {
-			return r
-		}
-		if !a.live {
-			return cmp.Or(cmp.Compare(b.silence, a.silence), cmp.Compare(b.id, a.id))
-		}
-		return cmp.Or(cmp.Compare(a.match, b.match), cmp.Compare(b.id, a.id))
-	})
-	return list
-}
-
-// heir returns the voter that takes over from a controller that is about to stop: of the live voters that aren't about
-// to stop, too, the one with the most of the log, and rather a controller that is no broker; -1: there is none.
-func (w *voterWatch) heir(s *supervisor, img *metadata.Image, q Quorum) int32 {
+// successor returns the voter that takes over from this controller, or -1 if there is none. Of the live voters that
+// stay, it prefers a dedicated controller, then the one with the most of the log.
+func (w *voterWatch) successor(s *supervisor, img *metadata.Image, q Quorum) int32 {
 	best := quorumMember{id: -1}
 	for _, id := range q.Voters {
 		m := w.member(s, img, q, id)
-		if m.self || !m.live || m.draining || q.Progress[id].LastContactMillis == 0 {
+		leaving := m.draining || m.pin == metadata.VoterRemoved || w.members[id].seen && w.members[id].missingSince != 0
+		if m.self || !m.live || leaving || q.Progress[id].LastContactMillis == 0 {
 			continue
 		}
 		switch {

@@ -11,7 +11,7 @@ import (
 type Host struct {
 	NodeID int32
 	Fsync  bool
-	// NowMillis is the clock for replication.
+	// NowMillis is the clock for replication. It must not jump.
 	NowMillis func() int64
 	// WallMillis is the time of day for records, which tests can move; nil: NowMillis.
 	WallMillis func() int64
@@ -30,10 +30,11 @@ type Host struct {
 	OnOpenFailure func(p *Partition, err error)
 	// LagMillis is replica.lag.time.max.ms.
 	LagMillis int64
-	// SilenceMillis is how long a broker may send no fetch before it counts as silent; 0: no broker does.
-	SilenceMillis int64
-	// FetchCount returns how many fetches a broker has sent, for any partition; nil: they aren't counted.
-	FetchCount func(id int32) uint64
+	// UnreachableMillis is how long a broker may neither fetch nor confirm a probe before it counts as unreachable;
+	// 0: never.
+	UnreachableMillis int64
+	// Contacts tells which brokers are alive; nil: all are.
+	Contacts Contacts
 	// Broker returns what the newest metadata say of a broker, nil for an unknown one. If Broker itself is nil, every
 	// broker counts as alive.
 	Broker func(id int32) *metadata.BrokerInfo

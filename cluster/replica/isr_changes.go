@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"sync"
 	"time"
@@ -25,6 +26,8 @@ const (
 // ISRChanges sends this node's ISR changes to the controller: many partitions in one request, one request at a time. It
 // also calls Partition.Tick. It costs nothing while this node leads no partition with other replicas.
 type ISRChanges struct {
+	// Log receives the reasons for removals from the ISR; nil: they are not logged.
+	Log *slog.Logger
 	// send asks the controller. The answer has one row for each change, in the same order.
 	send      func(ctx context.Context, changes []metadata.AlterPartition) ([]metadata.AlteredPartition, error)
 	nowMillis func() int64
@@ -130,9 +133,10 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	}
 	var asked []*Partition
 	var changes []metadata.AlterPartition
+	var removals [][]ISRRemoval
 	for _, p := range ps {
 		if a, ok := p.ISRChange(); ok {
-			asked, changes = append(asked, p), append(changes, a)
+			asked, changes, removals = append(asked, p), append(changes, a), append(removals, p.PendingRemovals())
 		}
 	}
 	if len(changes) == 0 {
@@ -142,12 +146,19 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	rows, err := c.send(ctx, changes)
 	cancel()
 	now := c.nowMillis()
+	removed := removalLog{}
 	for i, p := range asked {
 		var answer *metadata.AlteredPartition
 		if err == nil && i < len(rows) && rows[i].TopicID == changes[i].TopicID && rows[i].Partition == changes[i].Partition {
 			answer = &rows[i]
 		}
 		p.ISRAnswered(now, changes[i], answer)
+		if changeAnswerOf(answer) == changeTaken {
+			removed.add(p, removals[i])
+		}
+	}
+	if c.Log != nil {
+		removed.write(c.Log)
 	}
 	return true
 }
@@ -182,8 +193,8 @@ func (p *Partition) Tick(now int64) {
 	p.mu.Lock()
 	if p.leads {
 		before := p.leader.highWatermark
-		if p.host.FetchCount != nil {
-			p.leader.listen(now, p.host.FetchCount)
+		if p.host.Contacts != nil {
+			p.leader.checkContacts(now, p.host.Contacts)
 		}
 		w.readable = p.leader.tick(now, p.host.eligible)
 		p.settle(l, before, &w)

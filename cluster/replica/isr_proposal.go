@@ -44,7 +44,7 @@ const isrRetryMillis = 100
 //     (KIP-841) or would leave again at once: a follower that is cut off may still be at the high watermark if that
 //     doesn't advance.
 //   - A follower leaves that hasn't caught up for lagMillis.
-//   - A follower leaves sooner if it lacks records and is silent, as long as enough others stay.
+//   - A follower leaves sooner if it is missing records and unavailable, as long as enough others stay.
 func (l *leader) propose() bool {
 	if l.change.open() {
 		if l.change.state == changeSent || l.change.state == changeAwaited || l.nowMillis < l.change.retryMillis {
@@ -61,11 +61,11 @@ func (l *leader) propose() bool {
 		caughtUp := m.caughtUp(l.end, l.nowMillis, l.lagMillis)
 		// An unclean leader stays alone in the ISR until the controller knows that it has recovered.
 		m.joining = !l.recovering && !m.inISR && m.eligible && m.end >= max(l.highWatermark, l.epochStart) && caughtUp &&
-			!l.silent(m)
+			!l.unavailable(m)
 		m.leaving = m.inISR && !caughtUp
 		changed = changed || m.joining || m.leaving
 	}
-	if l.leaveSilent() {
+	if l.removeUnavailable() {
 		changed = true
 	}
 	if changed {

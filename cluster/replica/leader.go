@@ -25,9 +25,8 @@ type leader struct {
 	fsync bool
 	// lagMillis is replica.lag.time.max.ms.
 	lagMillis int64
-	// silenceMillis is how long a broker may send no fetch before its replica leaves the ISR if it lacks records; 0:
-	// only lagMillis counts.
-	silenceMillis int64
+	// unreachableMillis is Host.UnreachableMillis.
+	unreachableMillis int64
 
 	epoch, partitionEpoch int32
 	// epochStart is the log end when the epoch began. Everything acknowledged earlier is below it.
@@ -42,7 +41,7 @@ type leader struct {
 	end, durable  int64 // end and durable end of this node's log
 	highWatermark int64
 	nowMillis     int64 // the newest time passed in
-	listenMillis  int64 // time of the last listen, 0 before the first
+	checkedMillis int64 // time of the last checkContacts, 0 before the first
 
 	change isrChange
 
@@ -72,15 +71,12 @@ type member struct {
 	// fetchMillis is the time of its last fetch. fetchEnd is the leader's log end at that time, -1 before the first
 	// fetch.
 	fetchMillis, fetchEnd int64
-	// heard is how many fetches its broker had sent, for any partition, at the last listen. silentMillis is how long
-	// the broker has sent none.
-	heard        uint64
-	silentMillis int64
-	// stuckMillis is how long its log has ended at listenEnd although there was more to fetch.
-	stuckMillis, listenEnd int64
-	// vainEnd is the offset of the records that it last asked for again after they had been sent. vainMillis is when it
-	// began to ask for those again.
-	vainEnd, vainMillis int64
+	// contacts is Contacts.Count of its broker at the last check. idleMillis is how long that has not changed.
+	contacts   uint64
+	idleMillis int64
+	// repeatedOffset is the offset that it last fetched again after the records had been sent, first at
+	// repeatedSinceMillis.
+	repeatedOffset, repeatedSinceMillis int64
 	// fullUntilMillis is until when it counts as having no disk space for new records.
 	fullUntilMillis int64
 }
@@ -106,7 +102,7 @@ func (l *leader) lead(now int64, info *metadata.PartitionInfo, minISR int, end, 
 	l.epoch, l.epochStart = info.LeaderEpoch, end
 	l.end, l.durable, l.highWatermark = end, durable, highWatermark
 	l.members, l.unread = nil, nil
-	l.change, l.listenMillis = isrChange{}, 0
+	l.change, l.checkedMillis = isrChange{}, 0
 	return l.follow(info, minISR, eligible)
 }
 
@@ -130,7 +126,8 @@ func (l *leader) follow(info *metadata.PartitionInfo, minISR int, eligible eligi
 		if id == l.self {
 			continue
 		}
-		m := member{id: id, end: -1, start: -1, brokerEpoch: -1, caughtUpMillis: neverMillis, fetchEnd: -1, vainEnd: -1}
+		m := member{id: id, end: -1, start: -1, brokerEpoch: -1, caughtUpMillis: neverMillis, fetchEnd: -1,
+			repeatedOffset: -1}
 		i := slices.IndexFunc(old, func(o member) bool { return o.id == id })
 		if i >= 0 {
 			m = old[i]
@@ -170,7 +167,7 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 		m.caughtUpMillis = max(m.caughtUpMillis, m.fetchMillis) // it now has what the log held at its last fetch
 	}
 	m.end, m.start, m.brokerEpoch = offset, start, brokerEpoch
-	m.fetchMillis, m.fetchEnd, m.silentMillis = l.nowMillis, l.end, 0
+	m.fetchMillis, m.fetchEnd, m.idleMillis = l.nowMillis, l.end, 0
 	m.eligible = !m.offline && eligible(id, brokerEpoch)
 	return l.advance()
 }
@@ -228,7 +225,7 @@ func (l *leader) shared(low int64) int64 {
 	}
 	for i := range l.members {
 		m := &l.members[i]
-		if m.end < low && (m.inISR || m.joining || m.eligible && m.end >= 0 && !l.silent(m) &&
+		if m.end < low && (m.inISR || m.joining || m.eligible && m.end >= 0 && !l.unavailable(m) &&
 			m.caughtUp(l.end, l.nowMillis, l.lagMillis)) {
 			low = m.end
 		}

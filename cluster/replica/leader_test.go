@@ -23,6 +23,7 @@ import (
 //	broker ID fenced|stopping|restarted|full|gone|up
 //	tick MILLIS                                      the leader looks once, after that time
 //	run MILLIS [ID ...]                              it looks every 250 ms, while these brokers fetch other partitions
+//	connected [ID ...]                               these brokers confirm probes from now on
 //	low-start START ID ...                           of the leader's log and these live replicas
 //	show                                             the high watermark and the followers' lags
 func TestScenarios(t *testing.T) {
@@ -36,16 +37,16 @@ func TestScenarios(t *testing.T) {
 
 // leaderDriver runs a leader by hand.
 type leaderDriver struct {
-	t       *testing.T
-	p       *Partition // only holds the leader
-	host    Host
-	now     int64
-	minISR  int
-	info    metadata.PartitionInfo
-	brokers map[int32]*metadata.BrokerInfo
-	heard   ReplicasHeard
-	shown   int64 // the high watermark
-	events  scenario.Events
+	t        *testing.T
+	p        *Partition // only holds the leader
+	host     Host
+	now      int64
+	minISR   int
+	info     metadata.PartitionInfo
+	brokers  map[int32]*metadata.BrokerInfo
+	contacts BrokerContacts
+	shown    int64 // the high watermark
+	events   scenario.Events
 }
 
 var changeAnswers = map[string]changeAnswer{"taken": changeTaken, "stale": changeStale, "ineligible": changeIneligible,
@@ -55,7 +56,7 @@ func (d *leaderDriver) run(line string) []string {
 	c, l, eligible := scenario.Parse(d.t, line), &d.p.leader, d.host.eligible
 	switch c.Verb {
 	case "config":
-		d.minISR, l.lagMillis, l.silenceMillis = int(c.Int("min", 1)), c.Int("lag", 100), c.Int("silence", 0)
+		d.minISR, l.lagMillis, l.unreachableMillis = int(c.Int("min", 1)), c.Int("lag", 100), c.Int("silence", 0)
 		l.fsync = c.Has("fsync")
 	case "lead":
 		d.info = metadata.PartitionInfo{Leader: 1, LeaderEpoch: d.info.LeaderEpoch + 1, ISR: c.IDs(c.Words[0]),
@@ -74,7 +75,7 @@ func (d *leaderDriver) run(line string) []string {
 	case "fetch":
 		id, offset := int32(c.Number(0)), c.Number(1)
 		if c.Has("again") {
-			l.askedInVain(d.now, id, offset, d.host.full(id))
+			l.recordRepeatedFetch(d.now, id, offset, d.host.full(id))
 		}
 		d.settle("", l.fetched(d.now, id, 10*int64(id), offset, c.Int("start", 0), eligible))
 	case "answer":
@@ -95,10 +96,13 @@ func (d *leaderDriver) run(line string) []string {
 	case "run":
 		for millis := int64(250); millis <= c.Number(0); millis += 250 {
 			for _, id := range c.IDs(c.Words[1:]...) {
-				d.heard.Add(id)
+				d.contacts.Add(id)
 			}
 			d.look(fmt.Sprintf("%dms later: ", millis), 250)
 		}
+	case "connected":
+		connected := c.IDs(c.Words...)
+		d.contacts.Send = func(id int32, done func(bool)) { done(slices.Contains(connected, id)) }
 	case "low-start":
 		d.events.Add("%d", l.lowStart(c.Number(0), func(id int32) bool { return slices.Contains(c.IDs(c.Words[1:]...), id) }))
 	case "show":
@@ -112,7 +116,7 @@ func (d *leaderDriver) run(line string) []string {
 
 func (d *leaderDriver) look(prefix string, after int64) {
 	d.now += after
-	d.p.leader.listen(d.now, d.heard.Count)
+	d.p.leader.checkContacts(d.now, &d.contacts)
 	d.settle(prefix, d.p.leader.tick(d.now, d.host.eligible))
 }
 

@@ -67,6 +67,9 @@ type Partition struct {
 	// isrQueued is true once OnISRChange was called, until ISRChange is. It only prevents a second call.
 	isrQueued bool
 
+	// writes, syncs and reads track the disk operations that clients or followers wait for.
+	writes, syncs, reads PendingIO
+
 	flushMillis atomic.Int64 // flush.ms; maxFlushMillis: never
 	flushQueued atomic.Bool
 }
@@ -88,7 +91,7 @@ func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info 
 	minInSyncReplicas int, stats *TopicStats) *Partition {
 	p := &Partition{tp: tp, topicID: id, host: h, stats: stats}
 	p.state.Store(p.nextState(nil, info, minInSyncReplicas))
-	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, silenceMillis: h.SilenceMillis}
+	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis}
 	p.SetFlush(storage.DefaultLogConfig())
 	p.host.note(p)
 	return p
@@ -117,12 +120,15 @@ func (p *Partition) String() string {
 func (p *Partition) LeaderEpoch() int32 { return p.state.Load().info.LeaderEpoch }
 
 // usable returns the state, or an error if this node doesn't lead the partition or the partition was stopped.
-func (p *Partition) usable() (*partitionState, error) {
+func (p *Partition) usable() (*partitionState, error) { return p.leading(p.host.mayLead()) }
+
+// leading is usable for a caller that knows whether the node may act as a leader.
+func (p *Partition) leading(allowed bool) (*partitionState, error) {
 	s := p.state.Load()
 	switch {
 	case s.err != nil:
 		return nil, s.err
-	case s.info.Leader != p.host.NodeID || !p.host.mayLead():
+	case s.info.Leader != p.host.NodeID || !allowed:
 		if off := p.offline.Load(); off != nil { // the reason why it leads no more
 			return nil, *off
 		}

@@ -77,7 +77,9 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 		batches[i] = storage.LeaderAppend{NowMillis: now, LeaderEpoch: s.info.LeaderEpoch, Origin: r.Origin,
 			Verified: rs[i].Verified, RaisedEpoch: r.RaisedEpoch, Batch: rs[i].Batch}
 	}
+	p.writes.Begin(p.host.NowMillis)
 	l.AppendTogether(batches, done)
+	p.writes.End(p.host.NowMillis)
 	info, told := sum(done)
 	if told < 0 {
 		return

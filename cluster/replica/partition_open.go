@@ -178,6 +178,10 @@ func (p *Partition) bringUp(w *wakeups) (*storage.Log, error) {
 	p.upMu.Lock()
 	p.late = nil // Host.Open uses the newest settings
 	p.upMu.Unlock()
+	if p.IsNew { // there is nothing to recover, so it should be quick
+		p.writes.Begin(p.host.NowMillis)
+		defer p.writes.End(p.host.NowMillis)
+	}
 	l, err := p.host.Open(p)
 	if err != nil {
 		return nil, err

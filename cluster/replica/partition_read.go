@@ -108,7 +108,9 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 		return result, nil
 	}
 	result.OlderSegment = l.SegmentBaseOf(r.Offset) < result.EndSegment
+	p.reads.Begin(p.host.NowMillis)
 	records, err := l.Read(r.Offset, upTo, r.MaxBytes, r.AtLeastOne)
+	p.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}

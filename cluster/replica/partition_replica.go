@@ -44,7 +44,10 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	if err != nil || result.Diverging != nil || r.Offset >= result.EndSegment {
 		return result, err
 	}
-	if result.Records, err = l.Read(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne); err != nil {
+	p.reads.Begin(p.host.NowMillis)
+	result.Records, err = l.Read(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne)
+	p.reads.End(p.host.NowMillis)
+	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}
 	return result, nil
@@ -54,7 +57,9 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (ReadResult, error) {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
-	s, err := p.usable()
+	// Followers need no lease: nothing is committed unless the whole ISR still follows this leader. Rejecting them would
+	// only leave them behind when the lease is renewed.
+	s, err := p.leading(true)
 	if err != nil {
 		return ReadResult{}, err
 	}
@@ -90,7 +95,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 			p.startsMoved(w)
 		}
 		if r.Again {
-			p.leader.askedInVain(p.host.NowMillis(), r.ReplicaID, r.Offset, p.host.full(r.ReplicaID))
+			p.leader.recordRepeatedFetch(p.host.NowMillis(), r.ReplicaID, r.Offset, p.host.full(r.ReplicaID))
 		}
 		w.readable = p.leader.fetched(p.host.NowMillis(), r.ReplicaID, r.ReplicaEpoch, r.Offset, r.LogStart, p.host.eligible)
 		p.settle(l, before, w)
@@ -184,7 +189,9 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 	case s.since >= 0 || s.info.Leader < 0 || s.info.LeaderEpoch != leaderEpoch:
 		err = ErrFencedLeaderEpoch
 	default:
+		p.writes.Begin(p.host.NowMillis)
 		err = fn(l)
+		p.writes.End(p.host.NowMillis)
 	}
 	p.leadership.RUnlock()
 	if err != nil {
@@ -325,7 +332,7 @@ func (p *Partition) SyncFollower() error {
 	if err != nil || !p.unsynced() {
 		return err
 	}
-	if err := l.Sync(); err != nil {
+	if err := p.syncTracked(l); err != nil {
 		p.notSynced(l, err)
 		return err
 	}

@@ -50,6 +50,7 @@ func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w 
 		p.state.Store(s)
 		return
 	}
+	p.writes.Begin(p.host.NowMillis)
 	switch {
 	case s.follow.Copy():
 	case s.since >= 0 && (old.since < 0 || info.LeaderEpoch > old.info.LeaderEpoch):
@@ -57,6 +58,7 @@ func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w 
 	case s.since < 0 && old.since >= 0:
 		l.ForgetIdleEpochs()
 	}
+	p.writes.End(p.host.NowMillis)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state.Store(s)

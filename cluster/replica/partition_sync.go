@@ -26,7 +26,7 @@ const LazySyncMillis = 1000
 // sync syncs the log until nothing is left to sync: all appends that come during one sync share the next.
 func (p *Partition) sync(l *storage.Log) {
 	for more := true; more; {
-		err := l.Sync()
+		err := p.syncTracked(l)
 		var w wakeups
 		p.mu.Lock()
 		more = err == nil && p.synced(l, &w)
@@ -38,6 +38,13 @@ func (p *Partition) sync(l *storage.Log) {
 		}
 		p.wake(&w)
 	}
+}
+
+// syncTracked syncs the log for a caller whose progress depends on it.
+func (p *Partition) syncTracked(l *storage.Log) error {
+	p.syncs.Begin(p.host.NowMillis)
+	defer p.syncs.End(p.host.NowMillis)
+	return l.Sync()
 }
 
 // synced tells the leader's core how far the log is synced, and reports whether there is more to sync. mu is held.

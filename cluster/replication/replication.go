@@ -33,7 +33,10 @@ type Replicator struct {
 	placed   map[fetcher.Key]placedReplica
 	fetchers map[int32]*leaderFetcher
 	syncing  map[fetcher.Key]bool // partitions that are synced before they are followed
-	running  sync.WaitGroup
+	// truncating has the partitions whose log is being truncated. The value, unless nil, is to be queued
+	// again afterwards.
+	truncating map[fetcher.Key]*replica.Partition
+	running    sync.WaitGroup
 }
 
 // placedReplica is a replica and the fetcher that follows for it.
@@ -81,7 +84,7 @@ func New(cfg Config) *Replicator {
 		cfg: cfg, syncs: make(chan struct{}, replicaSyncs), looked: make(chan struct{}, 1),
 		replicas: map[fetcher.Key]*replica.Partition{}, placed: map[fetcher.Key]placedReplica{},
 		fetchers: map[int32]*leaderFetcher{},
-		syncing:  map[fetcher.Key]bool{},
+		syncing:  map[fetcher.Key]bool{}, truncating: map[fetcher.Key]*replica.Partition{},
 	}
 	return r
 }
@@ -108,6 +111,19 @@ func (r *Replicator) look(key fetcher.Key, p *replica.Partition) {
 	r.replicas[key] = p
 	r.mu.Unlock()
 	wake.Signal(r.looked)
+}
+
+// ConnectedTo reports whether this node has a connection for fetching from a leader.
+func (r *Replicator) ConnectedTo(leader int32) bool {
+	r.mu.Lock()
+	f := r.fetchers[leader]
+	r.mu.Unlock()
+	if f == nil {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.conn != nil
 }
 
 // SetRate limits all throttled followers of this node together, in bytes per second.
@@ -151,9 +167,13 @@ func (r *Replicator) place(ctx context.Context, key fetcher.Key, p *replica.Part
 		at, ok = p.Following()
 		ok = ok && at.Leader != r.cfg.Self
 	}
-	if ok && at.Unsynced && !r.follows(key, p, at) {
-		r.syncFirst(ctx, key, p)
-		ok = false
+	if ok && !r.follows(key, p, at) {
+		if r.awaitsTruncation(key, p) {
+			ok = false
+		} else if at.Unsynced {
+			r.syncFirst(ctx, key, p)
+			ok = false
+		}
 	}
 	throttled := ok && !at.InSync && r.cfg.Throttled(p.Name())
 	r.mu.Lock()
@@ -377,13 +397,9 @@ func (f *leaderFetcher) do(w *fetcher.Work) {
 	if p == nil {
 		return
 	}
-	if end, ok := w.Diverging(); ok {
-		f.r.cfg.Log.Info("a follower's log is cut back to what its leader has", "partition", p.Name().String(), "leader",
-			f.leader, "epoch", end.Epoch, "end", end.EndOffset)
-	}
-	if offset, ok := w.StartAt(); ok {
-		f.r.cfg.Log.Info("a follower's log begins anew where its leader's does", "partition", p.Name().String(), "leader",
-			f.leader, "offset", offset)
+	if w.Truncates() {
+		f.truncateInBackground(*w, p)
+		return
 	}
 	err := w.CarryOut(p)
 	if err == nil && w.Moves() && f.r.cfg.Fsync {

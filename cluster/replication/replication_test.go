@@ -485,3 +485,39 @@ func topicID(name string) (id metadata.TopicID) {
 	copy(id[:], name)
 	return id
 }
+
+func TestReplicator_a_slow_truncation_does_not_hold_up_other_partitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pair := newFetchPair(t, 2, false)
+		pair.append(0, "a")
+		pair.wants("at first", 0)
+		pair.cut(true)
+		// The follower gets a record that the leader of the next epoch does not have.
+		extra := batch.NewBuilder().SetBaseOffset(1).SetLeaderEpoch(0).Append(nowMillis(), nil, []byte("lost")).Build()
+		if err := pair.follows[0].Replicated(0, extra, 1, 0); err != nil {
+			t.Fatal(err)
+		}
+		truncating, finish := make(chan struct{}), make(chan struct{})
+		start := sync.OnceFunc(func() { close(truncating) })
+		pair.disk.SetFault(func(op vfs.Op) error {
+			if op.Kind == vfs.OpTruncate && strings.Contains(op.Name, "/t-0/") {
+				start()
+				<-finish
+			}
+			return nil
+		})
+		next := &metadata.PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: 1, LeaderEpoch: 1}
+		pair.leading[0].Update(next, 1)
+		pair.follows[0].Update(next, 1)
+		pair.r.Follow(pair.follows[0])
+		pair.cut(false)
+		<-truncating
+		func() {
+			defer close(finish)
+			pair.append(1, "b")
+			pair.wants("during the truncation", 1)
+		}()
+		pair.append(0, "c")
+		pair.wants("after the truncation", 0)
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/peers"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 )
@@ -122,7 +123,7 @@ func (b *state) startMembership(ctx context.Context) error {
 	if m.peers, err = peers.New(peers.Config{
 		NodeID:    func() int32 { id, _ := f.Identity(); return id },
 		ClusterID: func() string { _, id := f.Identity(); return id },
-		Directory: f.Directory(), Replaced: m.replaced,
+		Directory: f.Directory(), Instance: quorum.InstanceOf(b.incarnation), Replaced: m.replaced,
 		Key: []byte(m.cfg.Key), CertFile: m.cfg.CertFile, KeyFile: m.cfg.KeyFile, CAFile: m.cfg.CAFile, Address: m.addressOf,
 		IsBroker: isBroker, Logger: b.loggers.Logger("peers"), Dial: m.dial,
 	}); err != nil {
@@ -183,9 +184,10 @@ func (m *membership) configure(b *state, c *cluster.Config) {
 	if m == nil {
 		return
 	}
-	c.Transport = m.peers
+	c.Transport, c.Instance = m.peers, m.peers.Instance()
 	if !c.Static.ControllerOnly() {
 		c.DialReplica = m.peers.Dial
+		c.DisconnectClients = func() { b.server.DisconnectAll() }
 	}
 	c.Voters, c.Internal, c.Directory = m.formed.Voters, m.address, m.formation.Directory()
 	c.Newcomer = m.formed.Newcomer()
@@ -275,9 +277,9 @@ func (m *membership) Call(ctx context.Context, from int32, request []byte) []byt
 }
 
 // Lost tells the node that another broker's process has ended.
-func (m *membership) Lost(node int32) {
+func (m *membership) Lost(exit peers.Exit) {
 	if n := m.node.Load(); n != nil {
-		n.Lost(node)
+		n.Lost(quorum.ProcessExit(exit))
 	}
 }
 

@@ -86,6 +86,9 @@ func checkRow(t *testing.T, k *Key, e Entry, want described) {
 	}
 }
 
+// ownDefaults are the defaults that differ from Kafka's on purpose.
+var ownDefaults = map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "250"}
+
 func checkSection(t *testing.T, l Layers, scope Scope, rows []described) {
 	t.Helper()
 	for _, want := range rows {
@@ -93,6 +96,9 @@ func checkSection(t *testing.T, l Layers, scope Scope, rows []described) {
 		if !ok {
 			t.Errorf("no %v setting %s", scope, want.Name)
 			continue
+		}
+		if value, differs := ownDefaults[want.Name]; differs {
+			want.Value, want.Synonyms[0][1] = &value, value
 		}
 		checkRow(t, k, l.Resolve(k), want)
 	}

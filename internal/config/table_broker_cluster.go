@@ -23,15 +23,16 @@ var brokerClusterKeys = []Key{
 		Effect: true,
 		Doc: "Whether leadership goes back to the preferred replicas by itself: soon after a broker is back and in sync, " +
 			"and else at the interval."},
-	{Scope: Broker, Name: "broker.heartbeat.interval.ms", Type: TypeInt, Default: "2000", HasDefault: true, Effect: true,
-		Doc: "How often a broker tells the controller that it lives; 250 in a cluster where it isn't set."},
+	{Scope: Broker, Name: "broker.heartbeat.interval.ms", Type: TypeInt, Default: "250", HasDefault: true, Effect: true,
+		Doc: "Interval between a broker's heartbeats to the controller; at least 10, and at most a quarter of the " +
+			"session timeout. Kafka's default is 2000."},
 	{Scope: Broker, Name: "broker.id", Type: TypeInt, Default: "-1", HasDefault: true, Effect: true,
 		Doc: "The broker's number; the same as node.id."},
 	{Scope: Broker, Name: "broker.rack", Type: TypeString, Effect: true,
 		Doc: "Rack or zone that the broker stands in."},
-	{Scope: Broker, Name: "broker.session.timeout.ms", Type: TypeInt, Default: "9000", HasDefault: true, Effect: true,
-		Doc: "How long a broker may be silent before the controller fences it. Where it isn't set, 2000 holds, not " +
-			"the default that DescribeConfigs shows."},
+	{Scope: Broker, Name: "broker.session.timeout.ms", Type: TypeInt, Default: "2000", HasDefault: true, Effect: true,
+		Doc: "Time without a heartbeat after which the controller fences a broker; at least 500. Unless it is set, it " +
+			"grows up to 16000 while running brokers are fenced repeatedly. Kafka's default is 9000."},
 	{Scope: Broker, Name: "client.quota.callback.class", Type: TypeClass,
 		Doc: "Java class that decides about client quotas."},
 	{Scope: Broker, Name: "config.providers", Type: TypeList, HasDefault: true, UpdateMode: ClusterWide,
@@ -53,8 +54,10 @@ var brokerClusterKeys = []Key{
 		Valid: "[0,...]",
 		Doc:   "Longest wait of a controller before it stands for election again."},
 	{Scope: Broker, Name: "controller.quorum.election.timeout.ms", Type: TypeInt, Default: "1000", HasDefault: true,
-		Valid: "[0,...]",
-		Doc:   "How long a candidate waits for votes."},
+		Valid:  "[0,...]",
+		Effect: true,
+		Doc: "Shortest time that a candidate waits for votes, in addition to the time its own disk takes. It doubles " +
+			"after each failed election."},
 	{Scope: Broker, Name: "controller.quorum.fetch.max.bytes", Type: TypeInt, Default: "1048576", HasDefault: true,
 		Valid: "[1,...]",
 		Doc:   "Most bytes of one fetch of the metadata log."},
@@ -62,8 +65,10 @@ var brokerClusterKeys = []Key{
 		HasDefault: true, Valid: "[1,...]",
 		Doc: "Most bytes of one fetch of a metadata snapshot."},
 	{Scope: Broker, Name: "controller.quorum.fetch.timeout.ms", Type: TypeInt, Default: "2000", HasDefault: true,
-		Valid: "[0,...]",
-		Doc:   "How long a controller may hear nothing from the leader before it stands for election."},
+		Valid:  "[0,...]",
+		Effect: true,
+		Doc: "Longest time without contact to the active controller before a voter starts an election. The active " +
+			"controller resigns after half of this time without contact to a majority."},
 	{Scope: Broker, Name: "controller.quorum.request.timeout.ms", Type: TypeInt, Default: "2000", HasDefault: true,
 		Valid: "[0,...]",
 		Doc:   "How long a controller waits for another's answer."},

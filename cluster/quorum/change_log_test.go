@@ -1,0 +1,36 @@
+package quorum
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+func TestLogPartitionChanges(t *testing.T) {
+	logged := func(partitions int32) string {
+		var delta metadata.Delta
+		for i := range partitions {
+			delta.Partitions = append(delta.Partitions, metadata.PartitionChange{
+				Topic: &metadata.TopicInfo{Name: "t"}, Partition: i,
+				Old: &metadata.PartitionInfo{Leader: 1 + i%2, ISR: []int32{1, 2}},
+				New: &metadata.PartitionInfo{Leader: 2, ISR: []int32{2}}})
+		}
+		var out strings.Builder
+		logPartitionChanges(slog.New(slog.NewTextHandler(&out, nil)), metadata.FenceBroker{BrokerID: 1}, delta)
+		return out.String()
+	}
+	for _, want := range []string{
+		`msg="leader changed" partition=t-0 reason="broker 1 was fenced" leader=2 previous_leader=1`,
+		`msg="ISR changed" partition=t-1 reason="broker 1 was fenced"`,
+	} {
+		if got := logged(2); !strings.Contains(got, want) {
+			t.Errorf("%s is missing in\n%s", want, got)
+		}
+	}
+	want := `reason="broker 1 was fenced" partitions=5000 leader_changes=2500 without_leader=0 isr_shrinks=5000`
+	if got := logged(5000); !strings.Contains(got, want) || strings.Count(got, "\n") != 1 {
+		t.Errorf("want one line with %s, got\n%.500s", want, got)
+	}
+}

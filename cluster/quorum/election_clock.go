@@ -1,0 +1,80 @@
+package quorum
+
+import "github.com/kbroker/kbroker/internal/config"
+
+const (
+	// maxElectionBackoff is the largest factor by which failed elections lengthen the election timeout.
+	maxElectionBackoff = 8
+	// maxClockSlowdown is the largest factor by which Raft's clock slows down while sessions are extended. Heartbeats of
+	// the leader must still reach older brokers within their fixed timeout of one second.
+	maxClockSlowdown = 4
+	// minElectionTicks is the shortest timeout that tolerates a late heartbeat.
+	minElectionTicks = 3
+)
+
+// electionTicksOf returns Raft's election timeout. Raft waits between one and two times as long, so a follower starts
+// an election after controller.quorum.fetch.timeout.ms at the latest.
+func electionTicksOf(static *config.Static) int {
+	return max(static.Int("controller.quorum.fetch.timeout.ms")/2/int(RaftTick.Milliseconds()), minElectionTicks)
+}
+
+// electionClock decides which ticks reach Raft, whose own timeout is fixed. Withholding ticks lengthens it:
+//
+//   - A node that does not lead waits for its own disk without a timeout. It can neither vote nor win meanwhile.
+//   - While an election is in progress the timeout is controller.quorum.election.timeout.ms, doubled after each term
+//     without a winner, which leaves time for the disks of the other voters.
+//   - All timeouts grow with the brokers' sessions, when the cluster is overloaded.
+type electionClock struct {
+	// raftMillis is Raft's own timeout, electionMillis the configured one for an election in progress.
+	raftMillis, electionMillis int64
+	// ledTerm is the last term in which this node knew a leader, or the term in which it started.
+	ledTerm uint64
+	// credit is the time that has not become a tick yet, in units of 1/raftMillis ticks.
+	credit int64
+}
+
+// clockState is what the electionClock depends on.
+type clockState struct {
+	term               uint64
+	leaderKnown, leads bool
+	// writing is set while the node waits for its disk.
+	writing bool
+	// slowdown is the factor by which sessions are extended.
+	slowdown int64
+}
+
+func newElectionClock(static *config.Static, term uint64) electionClock {
+	tick := RaftTick.Milliseconds()
+	return electionClock{raftMillis: int64(electionTicksOf(static)) * tick, ledTerm: term,
+		electionMillis: max(int64(static.Int("controller.quorum.election.timeout.ms")), minElectionTicks*tick)}
+}
+
+// failedElections returns how many terms before this one have ended without a leader known to this node.
+func (c *electionClock) failedElections(term uint64) int {
+	if term <= c.ledTerm {
+		return 0
+	}
+	return int(min(term-c.ledTerm-1, maxElectionBackoff))
+}
+
+// timeoutMillis returns the shortest time after which Raft should time out.
+func (c *electionClock) timeoutMillis(s clockState) int64 {
+	slowdown := min(s.slowdown, maxClockSlowdown)
+	if s.leaderKnown || s.term <= c.ledTerm {
+		return c.raftMillis * slowdown
+	}
+	return max(doubled(c.electionMillis, c.failedElections(s.term)+1, maxElectionBackoff*c.electionMillis),
+		c.electionMillis*slowdown)
+}
+
+// ticks returns how many times to tick Raft now that one RaftTick has passed.
+func (c *electionClock) ticks(s clockState) int {
+	if s.writing && !s.leads {
+		return 0
+	}
+	timeout := c.timeoutMillis(s)
+	c.credit = min(c.credit, timeout-1) + c.raftMillis
+	n := c.credit / timeout
+	c.credit %= timeout
+	return int(n)
+}

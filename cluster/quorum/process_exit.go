@@ -1,0 +1,52 @@
+package quorum
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// ProcessExit reports that one process of a node has exited. The report may be late: a node that had no connection to
+// a restarted broker learns of the exit only when it meets the next process, which may have been serving for hours.
+type ProcessExit struct {
+	Node int32
+	// Instance identifies the process that exited, as the inter-broker port knows it; 0 if unknown.
+	Instance uint64
+	// Replaced is set if the only evidence is that another process now uses the node ID.
+	Replaced bool
+}
+
+// instanceMarker ends every incarnation ID that starts with the instance ID of its process. Older versions register
+// with IDs that are entirely random.
+const instanceMarker = "instance"
+
+// IncarnationOf returns the incarnation ID with which the process with this instance ID registers.
+func IncarnationOf(instance uint64) (id metadata.TopicID) {
+	binary.BigEndian.PutUint64(id[:], instance)
+	copy(id[8:], instanceMarker)
+	return id
+}
+
+// InstanceOf is the inverse of IncarnationOf. It returns 0 for any other incarnation ID.
+func InstanceOf(incarnation metadata.TopicID) uint64 {
+	if !bytes.HasSuffix(incarnation[:], []byte(instanceMarker)) {
+		return 0
+	}
+	return binary.BigEndian.Uint64(incarnation[:])
+}
+
+// Concerns reports whether the process that exited is the one registered in img. If the registration does not identify
+// its process, only direct evidence counts: a replacement takes over by registering anyway.
+func (e ProcessExit) Concerns(img *metadata.Image) bool {
+	var registered uint64
+	if b := img.Broker(e.Node); b != nil {
+		registered = InstanceOf(b.Incarnation)
+	} else if c := img.Controller(e.Node); c != nil {
+		registered = InstanceOf(c.Incarnation)
+	}
+	if registered == 0 || e.Instance == 0 {
+		return !e.Replaced
+	}
+	return registered == e.Instance
+}

@@ -1,0 +1,80 @@
+package quorum
+
+import (
+	"maps"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+const (
+	// maxSessionMillis is the longest session that the backoff grants.
+	maxSessionMillis = 16_000
+	// quickReturnSessions is within how many sessions a fenced broker must be back for its fencing to count as premature.
+	quickReturnSessions = 2
+)
+
+// sessionBackoff extends the session of all brokers when running brokers are fenced repeatedly. Fencing an overloaded
+// broker moves its partitions and so adds to the load, which gets the next one fenced.
+//
+// A fencing was premature if the same process came back soon, or came back after others were fenced at the same time.
+// From the second one within troubleMemoryMillis, each doubles the session. Every node derives this from the metadata
+// log, so a new controller continues with the same session. A session that the operator has set is never extended.
+type sessionBackoff struct {
+	baseMillis, maxMillis int64
+	brokers               map[int32]fencingState
+	premature             recentTimes
+}
+
+// fencingState is what the metadata log has shown of one registration.
+type fencingState struct {
+	epoch  int64
+	fenced bool
+	// suspended is set if the broker was fenced while active, at fencedAt. overlaps is set if another one was, too.
+	suspended, overlaps bool
+	fencedAt            int64
+}
+
+func newSessionBackoff(static *config.Static) *sessionBackoff {
+	base := SessionMillis(static)
+	b := &sessionBackoff{baseMillis: base, maxMillis: max(base, maxSessionMillis), brokers: map[int32]fencingState{}}
+	if static.IsSet("broker.session.timeout.ms") {
+		b.maxMillis = base
+	}
+	return b
+}
+
+// sessionMillis returns how long a broker may currently be unresponsive before it is fenced.
+func (b *sessionBackoff) sessionMillis(now int64) int64 {
+	return doubled(b.baseMillis, b.premature.recent(now), b.maxMillis)
+}
+
+// observe takes an image in which brokers have changed.
+func (b *sessionBackoff) observe(now int64, img *metadata.Image) {
+	maps.DeleteFunc(b.brokers, func(id int32, _ fencingState) bool { return img.Broker(id) == nil })
+	quick := quickReturnSessions * b.sessionMillis(now)
+	for _, info := range img.Brokers() {
+		old, known := b.brokers[info.ID]
+		state := fencingState{epoch: info.Epoch, fenced: info.Fenced}
+		switch {
+		case !known || old.epoch != info.Epoch:
+		case old.fenced == info.Fenced:
+			continue
+		case info.Fenced:
+			state.suspended, state.fencedAt = !info.Draining, now
+			state.overlaps = state.suspended && b.anySuspendedSince(now-quick)
+		case old.suspended && (old.overlaps || now-old.fencedAt <= quick):
+			b.premature.note(now)
+		}
+		b.brokers[info.ID] = state
+	}
+}
+
+func (b *sessionBackoff) anySuspendedSince(at int64) bool {
+	for _, state := range b.brokers {
+		if state.suspended && state.fencedAt >= at {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,73 @@
+package quorum
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+const (
+	// stallSessions is for how many sessions one disk operation must hang before the disk counts as stalled.
+	stallSessions = 3
+	// stallSettleMillis is how long a disk must have worked again before its broker is unfenced. It doubles with each
+	// further stall within troubleMemoryMillis, up to maxStallSettleMillis.
+	stallSettleMillis    = 1_000
+	maxStallSettleMillis = 60_000
+)
+
+// StallMillis returns how long one disk operation may take before the disk counts as stalled.
+func StallMillis(static *config.Static) int64 { return stallSessions * SessionMillis(static) }
+
+// stalledBrokers returns the running brokers that report a stalled disk, in order.
+func (s *supervisor) stalledBrokers() (ids []int32) {
+	for id, b := range s.brokers {
+		if b.stalled && !b.lost && s.at < s.expiry(b) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// fencesStall reports whether a stalled disk is a reason to fence a broker. It is not if most brokers have the same
+// problem, as on shared storage: the rest could not take over.
+func (s *supervisor) fencesStall(img *metadata.Image, id int32) bool {
+	return s.brokers[id].stalled && s.othersCanLead(img, id) && 2*len(s.stalledBrokers()) <= len(s.brokers)
+}
+
+// diskRecovered reports whether a broker's disk has worked for long enough to unfence it.
+func (s *supervisor) diskRecovered(img *metadata.Image, id int32) bool {
+	b := s.brokers[id]
+	settle := doubled(stallSettleMillis, b.stalls.recent(s.at), maxStallSettleMillis)
+	return b.stalledAt == 0 || !b.stalled && s.at-b.stalledAt >= settle || !s.othersCanLead(img, id)
+}
+
+// SetDiskStalled reports whether one of this node's disks is stalled.
+func (m *Member) SetDiskStalled(stalled bool) { m.diskStalled = stalled }
+
+// resignIfStalled hands the leadership of the quorum to a voter whose disk works. A leader with a stalled disk would
+// keep sending heartbeats without being able to apply any change, not even its own fencing.
+func (m *Member) resignIfStalled(now int64) bool {
+	stalled := m.diskStalled || m.DiskBusyMillis() >= m.stallMillis
+	if !stalled || m.leader != m.cfg.NodeID || now < m.resignAgainAt {
+		return false
+	}
+	var excluded []int32
+	if m.sup != nil {
+		excluded = m.sup.stalledBrokers()
+	}
+	progress := m.core.progress(m.heard)
+	for _, id := range m.core.quorum().Voters {
+		p := progress[id]
+		if id == m.cfg.NodeID || slices.Contains(excluded, id) || p.Match < m.core.lastIndex ||
+			now-p.LastContactMillis >= voterLiveMillis {
+			continue
+		}
+		m.cfg.Logger.Warn("handing over as active controller because the disk is stalled", "successor", id)
+		m.core.transferLeadership(id)
+		m.resignAgainAt = now + m.stallMillis/2
+		return true
+	}
+	return false
+}

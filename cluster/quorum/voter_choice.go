@@ -1,0 +1,259 @@
+package quorum
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// voterChoice is the input for one decision about the voters.
+type voterChoice struct {
+	img    *metadata.Image
+	voters []quorumMember
+	// ready are the learners that could be promoted now.
+	ready  []quorumMember
+	wanted int
+}
+
+// choose returns the next change of the quorum, by these rules:
+//
+//   - The number of voters is odd, at most maxVoters, and otherwise as large as the registered nodes allow. Of two
+//     nodes only one votes: with two voters, losing either would stop the quorum.
+//   - No rack holds a majority of the voters, if the racks allow it. That takes precedence over having five voters.
+//   - Dedicated controllers vote first. Brokers join them only up to votersBesideControllers, and give up their votes
+//     to controllers that register later.
+//   - An operator's decision to add or remove a voter (metadata.VoterPin) overrides the three rules above.
+//   - A learner is promoted once it is caught up and steady. If that makes the number of voters even, another learner
+//     must be ready to follow.
+//   - A voter that is down for deadVoterMillis is replaced by a learner. Two of five voters that are down for
+//     deadVotersMillis lose their votes even without a replacement.
+//   - A voter that was unregistered is removed.
+//   - No change leaves fewer live voters than a majority.
+//   - An active controller that is drained, unregistered or about to lose its vote hands over to another voter.
+func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (VoterChange, bool) {
+	c := w.newChoice(s, img, q)
+	if change, ok := w.removeUnregistered(s, q, c); ok {
+		return change, true
+	}
+	if w.mustResign(s, img) {
+		if successor := w.successor(s, img, q); successor >= 0 {
+			return VoterChange{Kind: handOver, Node: successor}, true
+		}
+	}
+	if change, ok := c.applyPins(); ok {
+		return change, true
+	}
+	if len(c.voters)%2 == 0 {
+		return c.makeOdd(s.at-w.evenSince >= evenVotersMillis)
+	}
+	if change, ok := c.improve(); ok {
+		return change, true
+	}
+	// Only this node's own vote could go to a dedicated controller that is waiting, so another voter has to lead.
+	if next, ok := c.bestLearner(); ok && !next.stopgap && w.member(s, img, q, s.cfg.NodeID).stopgap {
+		if successor := w.successor(s, img, q); successor >= 0 && img.Broker(successor) == nil {
+			return VoterChange{Kind: handOver, Node: successor}, true
+		}
+	}
+	return VoterChange{}, false
+}
+
+func (w *voterWatch) newChoice(s *supervisor, img *metadata.Image, q Quorum) voterChoice {
+	c := voterChoice{img: img}
+	for _, id := range q.Voters {
+		c.voters = append(c.voters, w.member(s, img, q, id))
+	}
+	for _, id := range q.Learners {
+		if m := w.member(s, img, q, id); m.steady && m.serves && m.pin != metadata.VoterRemoved {
+			c.ready = append(c.ready, m)
+		}
+	}
+	// A registered node counts even if it is not a learner yet: it may be waiting for the voter that it replaces to be
+	// removed.
+	nodes := slices.Concat(q.Voters, registeredNodes(img))
+	slices.Sort(nodes)
+	c.wanted = WantedVotersOf(img, slices.Compact(nodes))
+	return c
+}
+
+// mustResign reports whether this controller should hand over to another voter.
+func (w *voterWatch) mustResign(s *supervisor, img *metadata.Image) bool {
+	id := s.cfg.NodeID
+	if self := img.Broker(id); self != nil && self.Draining && !self.Fenced {
+		b := s.brokers[id]
+		return b.wantDrain && s.drained(img, id, b)
+	}
+	m := w.members[id]
+	return img.VoterPin(id) == metadata.VoterRemoved || m != nil && m.seen && w.unregistered(s, id)
+}
+
+// applyPins returns the next change that an operator has requested.
+func (c voterChoice) applyPins() (VoterChange, bool) {
+	for _, m := range c.ready {
+		if m.pin == metadata.VoterAdded {
+			return c.promote(m)
+		}
+	}
+	return c.demote(func(m quorumMember) bool { return m.pin == metadata.VoterRemoved })
+}
+
+// makeOdd returns the next change for an even number of voters. overdue is set if it has been even for too long.
+func (c voterChoice) makeOdd(overdue bool) (VoterChange, bool) {
+	next, ok := c.bestLearner()
+	switch {
+	case c.downFor(deadVoterMillis) > 0:
+		return c.demote(isDead)
+	case len(c.voters) < c.wanted && ok && !c.worseWith(next):
+		return c.promote(next)
+	case len(c.voters) > c.wanted || overdue:
+		return c.demote(isUnpinned)
+	}
+	return VoterChange{}, false
+}
+
+// improve returns the next change for an odd number of voters. After a promotion makeOdd completes it.
+func (c voterChoice) improve() (VoterChange, bool) {
+	next, ok := c.bestLearner()
+	if len(c.voters) > c.wanted {
+		if change, ok := c.demote(isUnpinned); ok {
+			return change, true
+		}
+	}
+	switch {
+	case ok && (c.canGrow(next) || c.downFor(deadVoterMillis) > 0 || c.replacesStopgap(next) || c.spreadsBetter(next)):
+		return c.promote(next)
+	case len(c.voters) >= maxVoters && c.downFor(deadVotersMillis) > 1:
+		return c.demote(isDead)
+	}
+	return VoterChange{}, false
+}
+
+func isDead(m quorumMember) bool     { return m.silence >= deadVoterMillis }
+func isUnpinned(m quorumMember) bool { return m.pin != metadata.VoterAdded }
+
+// downFor counts the voters that have been unresponsive for at least millis.
+func (c voterChoice) downFor(millis int64) (n int) {
+	for _, m := range c.voters {
+		if m.silence >= millis {
+			n++
+		}
+	}
+	return n
+}
+
+// canGrow reports whether to add two voters, starting with next.
+func (c voterChoice) canGrow(next quorumMember) bool {
+	grown := c.with(next)
+	second, ok := grown.bestLearner()
+	return len(c.voters) < c.wanted && ok && (c.exposure() > 0 || grown.with(second).exposure() == 0)
+}
+
+// replacesStopgap reports whether next is a dedicated controller that can take a broker's vote.
+func (c voterChoice) replacesStopgap(next quorumMember) bool {
+	return !next.stopgap &&
+		slices.ContainsFunc(c.voters, func(m quorumMember) bool { return m.stopgap && !m.self && isUnpinned(m) })
+}
+
+// spreadsBetter reports whether swapping a voter for next takes a vote from a rack that holds a majority.
+func (c voterChoice) spreadsBetter(next quorumMember) bool {
+	if _, avoidable := MajorityRack(c.img, c.voterIDs()); !avoidable {
+		return false
+	}
+	grown := c.with(next)
+	change, ok := grown.demote(isUnpinned)
+	return ok && grown.without(change.Node).exposure() < c.exposure()
+}
+
+// worseWith reports whether promoting next gives a rack a majority, while a demotion would not.
+func (c voterChoice) worseWith(next quorumMember) bool {
+	change, ok := c.demote(isUnpinned)
+	return ok && c.with(next).exposure() > 0 && c.without(change.Node).exposure() == 0 && len(c.voters) > 2
+}
+
+// exposure is the number of voters in the rack that the quorum cannot lose; 0 if there is no such rack.
+func (c voterChoice) exposure() int {
+	_, count := criticalRack(c.img, c.voterIDs())
+	return count
+}
+
+func (c voterChoice) voterIDs() (ids []int32) {
+	for _, m := range c.voters {
+		ids = append(ids, m.id)
+	}
+	return ids
+}
+
+// with returns the choice after a learner's promotion.
+func (c voterChoice) with(learner quorumMember) voterChoice {
+	c.voters = append(slices.Clone(c.voters), learner)
+	c.ready = slices.DeleteFunc(slices.Clone(c.ready), func(m quorumMember) bool { return m.id == learner.id })
+	return c
+}
+
+// without returns the choice after a voter's demotion.
+func (c voterChoice) without(voter int32) voterChoice {
+	c.voters = slices.DeleteFunc(slices.Clone(c.voters), func(m quorumMember) bool { return m.id == voter })
+	return c
+}
+
+// hasLiveMajority reports whether a majority of the voters is live.
+func (c voterChoice) hasLiveMajority() bool {
+	return 2*(len(c.voters)-c.downFor(voterLiveMillis)) > len(c.voters)
+}
+
+// bestLearner returns the learner to promote first: a dedicated controller, then one in the rack with the fewest
+// voters, then the one with the most of the log.
+func (c voterChoice) bestLearner() (quorumMember, bool) {
+	if len(c.ready) == 0 {
+		return quorumMember{}, false
+	}
+	var staying []int32
+	for _, m := range c.voters {
+		if !isDead(m) {
+			staying = append(staying, m.id)
+		}
+	}
+	votes := rackCounts(c.img, staying)
+	return slices.MinFunc(c.ready, func(a, b quorumMember) int {
+		return cmp.Or(compareBools(a.stopgap, b.stopgap), cmp.Compare(votes[a.rack], votes[b.rack]),
+			cmp.Compare(b.match, a.match), cmp.Compare(a.id, b.id))
+	}), true
+}
+
+func (c voterChoice) promote(learner quorumMember) (VoterChange, bool) {
+	return VoterChange{Kind: promoteVoter, Node: learner.id}, c.with(learner).hasLiveMajority()
+}
+
+// demote returns the demotion of the most dispensable voter that is allowed, other than the active controller: the one
+// unresponsive for longest, then a draining broker, a fenced one, a broker that stands in for a dedicated controller,
+// one in the rack with the most voters, and the one furthest behind.
+func (c voterChoice) demote(allowed func(quorumMember) bool) (VoterChange, bool) {
+	candidates := slices.DeleteFunc(slices.Clone(c.voters), func(m quorumMember) bool {
+		return m.self || !allowed(m) || !c.without(m.id).hasLiveMajority()
+	})
+	if len(candidates) == 0 {
+		return VoterChange{}, false
+	}
+	votes := rackCounts(c.img, c.voterIDs())
+	m := slices.MinFunc(candidates, func(a, b quorumMember) int {
+		if !a.live && !b.live {
+			return cmp.Or(cmp.Compare(b.silence, a.silence), cmp.Compare(b.id, a.id))
+		}
+		return cmp.Or(compareBools(a.live, b.live), compareBools(b.draining, a.draining), compareBools(a.serves, b.serves),
+			compareBools(b.stopgap, a.stopgap), cmp.Compare(votes[b.rack], votes[a.rack]), cmp.Compare(a.match, b.match),
+			cmp.Compare(b.id, a.id))
+	})
+	return VoterChange{Kind: demoteVoter, Node: m.id}, true
+}
+
+// compareBools orders false before true.
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
+}

@@ -1,0 +1,109 @@
+package quorum
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// rackOf returns the rack of a broker or dedicated controller, or "" if it has none. A node without a rack is assumed
+// to fail independently of all others.
+func rackOf(img *metadata.Image, node int32) string {
+	if b := img.Broker(node); b != nil && b.Rack != nil {
+		return *b.Rack
+	}
+	if c := img.Controller(node); c != nil {
+		return c.Rack
+	}
+	return ""
+}
+
+// rackCounts counts nodes by rack, omitting those that have none.
+func rackCounts(img *metadata.Image, nodes []int32) map[string]int {
+	counts := map[string]int{}
+	for _, id := range nodes {
+		if rack := rackOf(img, id); rack != "" {
+			counts[rack]++
+		}
+	}
+	return counts
+}
+
+// criticalRack returns a rack without which the voters have no majority, and its number of voters; "" and 0 if the
+// quorum survives the loss of any rack.
+func criticalRack(img *metadata.Image, voters []int32) (rack string, count int) {
+	for name, n := range rackCounts(img, voters) {
+		if 2*n >= len(voters) && (n > count || n == count && name < rack) {
+			rack, count = name, n
+		}
+	}
+	return rack, count
+}
+
+// canSpread reports whether size voters can be chosen among nodes so that the quorum survives the loss of any rack.
+func canSpread(img *metadata.Image, nodes []int32, size int) bool {
+	usable := len(nodes)
+	for _, n := range rackCounts(img, nodes) {
+		usable -= max(n-(size-1)/2, 0)
+	}
+	return usable >= size
+}
+
+// eligibleVoters returns those of nodes that compete for votes: if there are enough dedicated controllers, only these.
+func eligibleVoters(img *metadata.Image, nodes []int32) (eligible, dedicated []int32) {
+	for _, id := range nodes {
+		if img.VoterPin(id) == metadata.VoterRemoved {
+			continue
+		}
+		eligible = append(eligible, id)
+		if img.Controller(id) != nil {
+			dedicated = append(dedicated, id)
+		}
+	}
+	if len(dedicated) >= votersBesideControllers {
+		return dedicated, dedicated
+	}
+	return eligible, dedicated
+}
+
+// registeredNodes returns the IDs of all brokers and dedicated controllers.
+func registeredNodes(img *metadata.Image) (nodes []int32) {
+	for _, b := range img.Brokers() {
+		nodes = append(nodes, b.ID)
+	}
+	for _, c := range img.Controllers() {
+		nodes = append(nodes, c.ID)
+	}
+	return nodes
+}
+
+// WantedVotersOf returns how many of the given nodes should vote. It prefers three voters that survive the loss of a
+// rack to five that do not.
+func WantedVotersOf(img *metadata.Image, nodes []int32) int {
+	eligible, dedicated := eligibleVoters(img, nodes)
+	wanted := WantedVoters(len(eligible), len(dedicated))
+	if wanted > 3 && !canSpread(img, eligible, wanted) && canSpread(img, eligible, 3) {
+		return 3
+	}
+	return wanted
+}
+
+// MajorityRack returns the rack whose loss would leave the voters without a majority, or "" if there is none. avoidable
+// reports whether the registered nodes allow a better choice of voters, which the controller makes once they are up.
+func MajorityRack(img *metadata.Image, voters []int32) (rack string, avoidable bool) {
+	rack, _ = criticalRack(img, voters)
+	if rack == "" {
+		return "", false
+	}
+	eligible, dedicated := eligibleVoters(img, registeredNodes(img))
+	if len(dedicated) < votersBesideControllers {
+		if shared, n := criticalRack(img, dedicated); shared != "" && n > 1 { // dedicated controllers always vote
+			return rack, false
+		}
+	}
+	pinned := slices.DeleteFunc(slices.Clone(voters), func(id int32) bool {
+		return img.VoterPin(id) != metadata.VoterAdded || rackOf(img, id) != rack
+	})
+	size := WantedVotersOf(img, eligible)
+	return rack, size > 1 && 2*len(pinned) < size && canSpread(img, eligible, size)
+}

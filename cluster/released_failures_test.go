@@ -1,0 +1,22 @@
+package cluster
+
+import (
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+)
+
+// releasedRackOperations returns the operations that carry the rack of a dedicated controller.
+func releasedRackOperations() []releasedCall {
+	return []releasedCall{{"RegisterController-rack", callOperation,
+		metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 11, Rack: "eu-west-1a"}}, nil}}
+}
+
+// releasedFailureQuestions returns the requests that detect and report failures.
+func releasedFailureQuestions() []releasedCall {
+	return []releasedCall{
+		{"heartbeat-stalled", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 31, Stalled: true},
+			quorum.HeartbeatAnswer{Silent: []quorum.Silence{{BrokerID: 3, Millis: 1500, BrokerEpoch: 33}}}},
+		{"quorum-stalled", callQuorum, struct{}{}, quorum.Quorum{StalledDisks: []int32{2}}},
+		{"follower-probe", callFollowerProbe, followerProbe{LeaderID: 2}, true},
+	}
+}

@@ -1,0 +1,191 @@
+package replica
+
+import "sync"
+
+// A follower has replica.lag.time.max.ms to catch up, and acks=all waits for it meanwhile. There are two cases in which
+// waiting is pointless, and the follower leaves the ISR sooner, provided that enough replicas remain.
+//
+// The follower is unreachable. A leader and its follower may both reach the controller while the link between them is
+// broken, so neither is fenced. A follower normally sends a fetch at least every replica.fetch.wait.max.ms, but not
+// while it receives a large response over a narrow link or waits for its disk. So the leader probes a broker whose
+// fetches have stopped, over another connection. A broker that neither fetches nor confirms that it is still connected
+// for Host.UnreachableMillis is unreachable.
+//
+// The follower's disk is full. It then fetches records again that it has already been sent. It has fullGraceMillis to
+// free space, or no time if the controller already knows that its disk is full. It rejoins once it has the whole log
+// and has had space for fullMillis, or immediately if too few others are in sync. Otherwise a follower that finds a
+// little space now and then would delay every producer each time.
+
+const (
+	// maxIdleStepMillis is the most that one check adds to a follower's idle time. If the leader itself was paused for
+	// longer, it cannot know who was idle meanwhile.
+	maxIdleStepMillis = 500
+	// probeAfterMillis is how long a follower that is missing records may be idle before its broker is probed.
+	probeAfterMillis = 500
+	// minISRAfterEarlyRemoval is the smallest ISR that an early removal may leave: a broken link is no reason to rely on
+	// a single copy.
+	minISRAfterEarlyRemoval = 2
+	// fullGraceMillis is how long a follower may keep fetching the same records.
+	fullGraceMillis = 200
+	// fullMillis is how long a follower still counts as full after it last fetched the same records again.
+	fullMillis = 10_000
+)
+
+// Contacts tells leaders which brokers are alive.
+type Contacts interface {
+	// Count returns a number that grows with each fetch of a broker, for any partition, and each successful probe.
+	Count(broker int32) uint64
+	// Probe asks a broker whether it is still fetching from this one. It must not block.
+	Probe(broker int32)
+}
+
+// checkContacts updates how long each follower has been idle, and probes those that hold up records.
+func (l *leader) checkContacts(now int64, contacts Contacts) {
+	step := int64(0)
+	if l.checkedMillis > 0 {
+		step = min(max(now-l.checkedMillis, 0), maxIdleStepMillis)
+	}
+	l.checkedMillis = now
+	for i := range l.members {
+		m := &l.members[i]
+		// A follower that has the whole log is not probed, so its idle time must leave room for a probe later.
+		switch count := contacts.Count(m.id); {
+		case count != m.contacts:
+			m.contacts, m.idleMillis = count, 0
+		case m.end < l.end:
+			m.idleMillis += step
+		default:
+			m.idleMillis = min(m.idleMillis+step, l.unreachableMillis/2)
+		}
+		if m.inISR && m.end < l.end && m.idleMillis >= probeAfterMillis {
+			contacts.Probe(m.id)
+		}
+	}
+}
+
+// recordRepeatedFetch records that a follower fetches the records at offset again, because it could not append them.
+// full is set if its broker's disk is full according to the metadata.
+func (l *leader) recordRepeatedFetch(now int64, id int32, offset int64, full bool) {
+	l.nowMillis = max(l.nowMillis, now)
+	m := l.member(id)
+	if m == nil {
+		return
+	}
+	if m.repeatedOffset != offset {
+		m.repeatedOffset, m.repeatedSinceMillis = offset, l.nowMillis
+	}
+	if full || l.nowMillis-m.repeatedSinceMillis >= fullGraceMillis {
+		m.fullUntilMillis = l.nowMillis + fullMillis
+	}
+}
+
+// full reports whether a follower has no space for the records that it is missing. If it is not in the ISR and enough
+// others are, having been full during the last fullMillis counts, too.
+func (l *leader) full(m *member) bool {
+	return l.nowMillis < m.fullUntilMillis &&
+		(m.end == m.repeatedOffset || !m.inISR && l.isrSize >= max(l.minISR, minISRAfterEarlyRemoval))
+}
+
+func (l *leader) unreachable(m *member) bool {
+	return l.unreachableMillis > 0 && m.idleMillis > l.unreachableMillis
+}
+
+// unavailable reports whether it is pointless to wait for a follower.
+func (l *leader) unavailable(m *member) bool { return l.full(m) || l.unreachable(m) }
+
+// removeUnavailable marks unavailable followers that are missing records to leave the ISR, as long as enough others
+// remain. It reports whether it marked any.
+func (l *leader) removeUnavailable() (changed bool) {
+	remaining := 1 // this node
+	for i := range l.members {
+		if m := &l.members[i]; m.inISR && !m.leaving {
+			remaining++
+		}
+	}
+	for i := range l.members {
+		m := &l.members[i]
+		if remaining <= max(l.minISR, minISRAfterEarlyRemoval) {
+			break
+		}
+		if m.inISR && !m.leaving && m.end < l.end && l.unavailable(m) {
+			m.leaving, changed = true, true
+			remaining--
+		}
+	}
+	return changed
+}
+
+// ISRRemoval is a follower that its leader removes from the ISR.
+type ISRRemoval struct {
+	Broker int32
+	Reason string
+}
+
+// removals returns the followers that the pending ISR change removes.
+func (l *leader) removals() (removals []ISRRemoval) {
+	for i := range l.members {
+		m := &l.members[i]
+		if !m.leaving || l.change.back {
+			continue
+		}
+		reason := "it has not caught up within replica.lag.time.max.ms"
+		if l.full(m) {
+			reason = "it cannot append records; its disk may be full"
+		} else if l.unreachable(m) {
+			reason = "it is unreachable"
+		}
+		removals = append(removals, ISRRemoval{Broker: m.id, Reason: reason})
+	}
+	return removals
+}
+
+// BrokerContacts implements Contacts. It only has IDs of brokers that the metadata know.
+type BrokerContacts struct {
+	// Send sends a probe without blocking, and calls done once with whether the broker confirmed its connection.
+	Send func(broker int32, done func(connected bool))
+
+	mu      sync.Mutex
+	counts  map[int32]uint64
+	probing map[int32]bool
+}
+
+// Add counts a contact with a broker.
+func (c *BrokerContacts) Add(broker int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.counts == nil {
+		c.counts = map[int32]uint64{}
+	}
+	c.counts[broker]++
+}
+
+// Count is part of Contacts.
+func (c *BrokerContacts) Count(broker int32) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.counts[broker]
+}
+
+// Probe is part of Contacts. At most one probe for each broker is in flight.
+func (c *BrokerContacts) Probe(broker int32) {
+	if c.Send == nil || !c.setProbing(broker, true) {
+		return
+	}
+	c.Send(broker, func(connected bool) {
+		if connected {
+			c.Add(broker)
+		}
+		c.setProbing(broker, false)
+	})
+}
+
+func (c *BrokerContacts) setProbing(broker int32, probing bool) (changed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.probing == nil {
+		c.probing = map[int32]bool{}
+	}
+	changed = c.probing[broker] != probing
+	c.probing[broker] = probing
+	return changed
+}

@@ -1,0 +1,41 @@
+package replica
+
+import "sync/atomic"
+
+// PendingIO tracks disk operations of one kind, to notice when they hang. It is safe for concurrent use.
+type PendingIO struct {
+	count atomic.Int32
+	// progressMillis is when an operation last completed, or began with none pending.
+	progressMillis atomic.Int64
+}
+
+// Begin records the start of an operation.
+func (io *PendingIO) Begin(nowMillis func() int64) {
+	if io.count.Load() == 0 {
+		io.progressMillis.Store(nowMillis())
+	}
+	io.count.Add(1)
+}
+
+// End records the end of an operation.
+func (io *PendingIO) End(nowMillis func() int64) {
+	if io.count.Load() > 1 {
+		io.progressMillis.Store(nowMillis())
+	}
+	io.count.Add(-1)
+}
+
+// WaitMillis returns for how long operations have been pending without any of them completing.
+func (io *PendingIO) WaitMillis(now int64) int64 {
+	if io.count.Load() == 0 {
+		return 0
+	}
+	return max(now-io.progressMillis.Load(), 0)
+}
+
+// DiskWaitMillis returns how long the partition has been waiting for its disk: for an append, a truncation, a read, or
+// an fsync that acknowledgements depend on. Recovery and background flushes may take long on a healthy disk, and do not
+// count.
+func (p *Partition) DiskWaitMillis(now int64) int64 {
+	return max(p.writes.WaitMillis(now), p.syncs.WaitMillis(now), p.reads.WaitMillis(now))
+}

@@ -1,0 +1,35 @@
+package wire
+
+import (
+	"errors"
+	"net"
+)
+
+var errDiskStalled = errors.New("the broker's disk is stalled")
+
+// DisconnectAll closes all current connections because their requests may be waiting for a stalled disk. New
+// connections are accepted.
+func (s *Server) DisconnectAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		c.kill(errDiskStalled)
+		shutDown(c.nc)
+	}
+}
+
+// shutDown makes the peer see the end of a connection whose reader, which would close it, is blocked in a handler.
+func shutDown(nc net.Conn) {
+	for {
+		wrapper, ok := nc.(interface{ NetConn() net.Conn })
+		if !ok {
+			break
+		}
+		nc = wrapper.NetConn()
+	}
+	if socket, ok := nc.(interface{ CloseWrite() error }); ok {
+		_ = socket.CloseWrite() // the connection is dead in any case
+		return
+	}
+	go func() { _ = nc.Close() }() // Close may wait for the reader
+}
