@@ -37,5 +37,32 @@ func TestBrokers_streams(t *testing.T) {
 	Config{Streams: true}.simulation().Check(t, seeds.Count(200)/8)
 }
 
+var topologies = []struct {
+	name string
+	Topology
+}{
+	{"3 brokers", Topology{Brokers: 3}},
+	{"7 brokers", Topology{Brokers: 7}},
+	{"3 controllers and 3 brokers", Topology{Controllers: 3, Brokers: 3}},
+}
+
+// Random faults, including the loss of racks, on clusters with fixed members.
+func TestBrokers_topologies(t *testing.T) {
+	for _, c := range topologies {
+		t.Run(c.name, func(t *testing.T) { Config{Topology: c.Topology}.simulation().Check(t, seeds.Count(200)/25) })
+	}
+}
+
+func TestBrokers_incidents(t *testing.T) {
+	for _, incident := range []Incident{RackLoss, RollingRestart, SlowElection, HangingDisk, BriefStall, NarrowLinks,
+		Starvation} {
+		for _, c := range topologies {
+			t.Run(string(incident)+"/"+c.name, func(t *testing.T) {
+				Config{Topology: c.Topology, Incident: incident}.simulation().Check(t, seeds.Count(200)/100)
+			})
+		}
+	}
+}
+
 // Nothing depends on the order of a map, a goroutine or the time of day.
 func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) { Config{}.simulation().Replays(t, 10) }

@@ -12,7 +12,7 @@ import (
 func (w *world) Find(c *clients.Client, to clients.To) (id int32, ok bool) {
 	var up []*life
 	for _, n := range w.nodes {
-		if n.life != nil && n.life.member.q.CaughtUp() {
+		if n.life != nil && !n.controllerOnly && n.life.member.q.CaughtUp() {
 			up = append(up, n.life)
 		}
 	}
@@ -51,7 +51,7 @@ func (n *node) accept(cn *clients.Conn, internal bool) bool {
 	if l == nil || l.Dead || l.server == nil {
 		return false
 	}
-	cn.Socket, l.conns = l.server.Accept(cn, internal), append(l.conns, cn)
+	cn.Socket, l.conns = diskBoundSocket{l.server.Accept(cn, internal), l}, append(l.conns, cn)
 	return true
 }
 

@@ -22,16 +22,16 @@ func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
 		{"a handler's wake-up is lost", Faulty{Mistakes: server.Mistakes{LostWakeUps: true}}, 1, []string{"Woken"}},
 		{"SESS-04 a session forgets a partition", Faulty{Mistakes: server.Mistakes{ForgetfulSessions: true}}, 1,
 			[]string{"Progress"}},
-		{"a leader is elected that isn't in sync", Faulty{ElectOutsideISR: true}, 10,
+		{"a leader is elected that isn't in sync", Faulty{ElectOutsideISR: true}, 14,
 			[]string{"Lost write", "One value", "In sync"}},
-		{"the quorum forgets its votes", Faulty{ForgetVotes: true}, 72, []string{"One leader"}},
+		{"the quorum forgets its votes", Faulty{ForgetVotes: true}, 68, []string{"One leader"}},
 		{"TXN-16 a new leader lets records in whose transaction's coordinator doesn't know the partition",
 			Faulty{NewLeadersDontAsk: true}, 85, []string{"Aborted unseen", "Atomic"}},
-		{"TXN-23 a marker that comes late, when it was sent again, is written", Faulty{LateMarkers: true}, 26,
+		{"TXN-23 a marker that comes late, when it was sent again, is written", Faulty{LateMarkers: true}, 10,
 			[]string{"Aborted unseen", "Atomic"}},
 		{"brokers that are let in ignore snapshots of the metadata that are older than they are",
-			Faulty{IgnoreOlderSnapshots: true}, 1, []string{"Progress"}},
-		{"a group's last coordinator doesn't ask whether there is another one", Faulty{OldOffsets: true}, 4,
+			Faulty{IgnoreOlderSnapshots: true}, 11, []string{"Progress"}},
+		{"a group's last coordinator doesn't ask whether there is another one", Faulty{OldOffsets: true}, 15,
 			[]string{"Commit register", "EOS copy"}},
 		{"followers tell of what they haven't synced", Faulty{TellBeforeSync: true}, 4,
 			[]string{"Lost write", "One value", "In sync", "Durable"}},
@@ -41,6 +41,36 @@ func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
 			broken := sound
 			broken.Faulty = c.faulty
 			broken.simulation().Finds(t, sound.simulation(), c.seed, c.shows...)
+		})
+	}
+}
+
+func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
+	three, seven, dedicated := Topology{Brokers: 3}, Topology{Brokers: 7}, Topology{Controllers: 3, Brokers: 3}
+	for _, c := range []struct {
+		name   string
+		sound  Config
+		faulty Faulty
+		seed   uint64
+		shows  string
+	}{
+		{"voters are chosen without regard to racks", Config{Topology: seven, Incident: RackLoss},
+			Faulty{IgnoreRacks: true}, 1, "Available"},
+		{"the exit of a former process fences the current one", Config{Topology: dedicated, Incident: RollingRestart},
+			Faulty{AnonymousExits: true}, 1, "Stable"},
+		{"a stalled disk is not reported", Config{Topology: three, Incident: HangingDisk},
+			Faulty{IgnoreStalls: true}, 1, "Available"},
+		{"heartbeats wait for the metadata log", Config{Topology: three, Incident: BriefStall},
+			Faulty{BlockingMetadataIO: true}, 1, "Stable"},
+		{"a follower that is busy receiving counts as unreachable", Config{Topology: three, Incident: NarrowLinks},
+			Faulty{NoProbes: true}, 1, "Stable"},
+		{"the session does not back off", Config{Topology: seven, Incident: Starvation},
+			Faulty{FixedSession: true}, 1, "Stable"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			broken := c.sound
+			broken.Faulty = c.faulty
+			broken.simulation().Finds(t, c.sound.simulation(), c.seed, c.shows)
 		})
 	}
 }

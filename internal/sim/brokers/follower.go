@@ -19,10 +19,17 @@ type link struct {
 	syncing    map[fetcher.Key]bool // are synced before they are followed
 	conn       *clients.Conn        // nil while there is none
 	wake       *events.Event
+	// busyUntil is when the responses received so far will have arrived completely.
+	busyUntil int64
 }
 
-// fetchPatience is how long a follower waits for an answer.
-const fetchPatience = 2 * events.Second
+const (
+	// fetchTimeout is how long a follower waits for the start of a response.
+	fetchTimeout    = 5 * events.Second
+	fetchWaitMillis = 200
+	// maxTransferTime is how long a response with records takes at most over a narrow link.
+	maxTransferTime = 7 * events.Second
+)
 
 func (l *life) leaders() []int32 { return slices.Sorted(maps.Keys(l.fetchers)) }
 
@@ -31,7 +38,7 @@ func (l *life) follow(r *hostedReplica) {
 	if at, ok := r.p.Following(); ok && at.Leader >= 0 && at.Leader != l.n.id && l.fetchers[at.Leader] == nil {
 		k := &link{l: l, leader: at.Leader, partitions: map[fetcher.Key]*replica.Partition{}, syncing: map[fetcher.Key]bool{}}
 		k.f = fetcher.New(fetcher.Config{
-			Self: l.n.id, Leader: at.Leader, MaxWaitMillis: 200, MinBytes: 1, MaxBytes: 4096, ResponseMaxBytes: 8192,
+			Self: l.n.id, Leader: at.Leader, MaxWaitMillis: fetchWaitMillis, MinBytes: 1, MaxBytes: 4096, ResponseMaxBytes: 8192,
 			BackoffMillis: 100, BrokerEpoch: l.brokerEpoch,
 		})
 		l.fetchers[at.Leader] = k
@@ -76,12 +83,32 @@ func (k *link) pump() {
 			}
 			return
 		}
-		c.Send(req, fetchPatience, func(body []byte, err error) {
-			if k.conn == c && (err != nil || !k.answered(body)) {
-				k.lost()
-			}
+		c.Send(req, fetchTimeout, func(body []byte, err error) {
+			k.receive(body, func() {
+				if k.conn == c && (err != nil || !k.answered(body)) {
+					k.lost()
+				}
+			})
 		})
 	}
+}
+
+// receive calls f once a response has passed the link, and the disk is ready for its records.
+func (k *link) receive(body []byte, f func()) {
+	l, w := k.l, k.l.w
+	if w.Now < l.n.narrowUntil && hasRecords(body) {
+		k.busyUntil = max(k.busyUntil, w.Now+w.Rand.Int64N(maxTransferTime))
+	}
+	if k.busyUntil < w.Now {
+		l.onDisk(f)
+		return
+	}
+	l.Later(k.busyUntil-w.Now, "transferred", func() { l.onDisk(f) })
+}
+
+func hasRecords(body []byte) bool {
+	const largestWithoutRecords = 100
+	return len(body) > largestWithoutRecords
 }
 
 // follow makes the link's fetcher follow a partition if the link's leader leads it, and otherwise stop.
@@ -133,7 +160,7 @@ func (l *life) syncsFollowers() bool { return l.w.fsync && !l.w.cfg.Faulty.TellB
 
 // syncFollower syncs a follower's log at a later time.
 func (l *life) syncFollower(p *replica.Partition, done func(error)) {
-	l.Later(l.w.Between(100, l.w.syncTime), "follower sync", func() { done(p.SyncFollower()) })
+	l.afterSync("follower sync", func() { done(p.SyncFollower()) })
 }
 
 // answered does what the leader's answer asks for. It returns false if that makes no sense.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/storage"
@@ -118,7 +117,7 @@ func (w *world) settled() string {
 		}
 	}
 	for _, n := range nodes {
-		if n.life == nil || n.life.member.life.State() != quorum.BrokerUnfenced {
+		if !n.ready() {
 			return "a node isn't back"
 		}
 	}

@@ -41,6 +41,8 @@ type memberConfig struct {
 	// monotonic is a clock that never jumps. wall is the time of day, which may.
 	monotonic, wall func() int64
 	send            func(to int32, message []byte)
+	// disk runs I/O on the metadata log.
+	disk func(job func())
 	// applied is called with each change, in order. The first call has everything there is when the node has caught up.
 	applied func(metadata.Delta, *metadata.Image)
 }
@@ -75,6 +77,7 @@ func startMember(cfg memberConfig) (*member, error) {
 				c.Proposal.Finish(c.Result, nil)
 			}
 		},
+		Disk:            cfg.disk,
 		Background:      func(f func()) { m.background = append(m.background, backgroundWork{f, m.turns + backgroundTurns}) },
 		SnapshotEntries: snapshotEntries, KeptEntries: keptEntries,
 	})
@@ -169,13 +172,15 @@ type lifeStep struct {
 	heartbeat *quorum.Heartbeat
 	sent      int64
 	// withinMillis is after how many milliseconds to call nextStep again at the latest.
-	withinMillis int64
+	withinMillis  int64
+	timeoutMillis int64 // of the heartbeat
 }
 
 func (m *member) nextStep() lifeStep {
 	now := m.now()
 	s := m.life.Next(now)
-	return lifeStep{register: s.Register, heartbeat: s.Heartbeat, sent: s.Sent, withinMillis: max(1, s.WakeAt-now)}
+	return lifeStep{register: s.Register, heartbeat: s.Heartbeat, sent: s.Sent, timeoutMillis: s.TimeoutMillis,
+		withinMillis: max(1, s.WakeAt-now)}
 }
 
 // now is the clock of the broker's life, which begins with 1.

@@ -119,7 +119,8 @@ func (w *world) progress() {
 	w.After(step, "progress", w.progress)
 	whole := true
 	for _, n := range w.nodes {
-		whole = whole && (n.gone || n.voters == nil || n.life != nil && !n.life.Paused())
+		whole = whole && (n.gone || n.voters == nil || n.life != nil && !n.life.Paused()) &&
+			max(n.disk.hangsUntil, n.disk.slowUntil) <= w.Now
 	}
 	for _, until := range w.cut {
 		whole = whole && until <= w.Now
@@ -127,7 +128,7 @@ func (w *world) progress() {
 	for _, n := range w.nodes {
 		switch {
 		case !n.joining:
-		case n.gone, n.life != nil && n.life.member.life.State() == quorum.BrokerUnfenced:
+		case n.gone, n.ready():
 			n.joining = false
 		case !whole:
 			n.waited = 0
@@ -148,7 +149,7 @@ func (w *world) changeable(n *node) bool {
 		return false
 	}
 	for _, o := range w.nodes {
-		if !o.gone && (o.life == nil || o.life.member.life.State() != quorum.BrokerUnfenced) {
+		if !o.gone && !o.ready() {
 			return false
 		}
 	}
@@ -288,11 +289,7 @@ func (w *world) leave() {
 	case !n.gone:
 		n.gone = true
 		if l := n.life; l != nil {
-			l.Do(func() {
-				l.member.life.Stop(l.member.now())
-				l.live()
-				l.stop(w.Now + 6*events.Second)
-			})
+			l.Do(l.terminate)
 		}
 	case n.life != nil:
 	case l.img.Broker(n.id) != nil:
@@ -312,7 +309,7 @@ func (w *world) present() []*node {
 // someReplicas draws three nodes that will stay.
 func (w *world) someReplicas() []int32 {
 	var replicas []int32
-	nodes := w.present()
+	nodes := w.brokers()
 	for _, i := range w.Rand.Perm(len(nodes)) {
 		if n := nodes[i]; n != w.leaving && len(replicas) < numNodes {
 			replicas = append(replicas, n.id)
@@ -330,8 +327,11 @@ func (w *world) quorumWhole() string {
 	nodes := w.present()
 	for _, n := range nodes {
 		q := n.life.member.q.Quorum()
-		if len(q.Voters) != len(nodes)-1+len(nodes)%2 || w.left && slices.Contains(q.Voters, w.leaving.id) {
+		if len(q.Voters) != w.wantedVoters() || w.left && slices.Contains(q.Voters, w.leaving.id) {
 			return "the quorum isn't what it should be"
+		}
+		if rack := w.majorityRack(q.Voters); rack != "" && !w.cfg.Faulty.IgnoreRacks {
+			return "rack " + rack + " holds a majority of the voters"
 		}
 	}
 	return ""

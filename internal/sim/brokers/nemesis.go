@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -40,18 +41,14 @@ func (w *world) nemesis() {
 			w.cut[[2]int32{l.n.id, o.id}] = until
 			w.stats.Cuts++
 		}},
-		{4, "restart", func(l *life) {
-			l.member.life.Stop(l.member.now())
-			l.live()
-			l.stop(w.Now + 6*events.Second)
-		}},
+		{4, "restart", (*life).terminate},
 		{3, "clock", func(l *life) {
 			l.n.jump += w.Rand.Int64N(20_000) - 10_000
 			w.stats.Jumps++
 		}},
 		{3, "false alarm", func(l *life) {
 			w.stats.FalseAlarms++
-			l.member.q.Lost(w.nodes[w.Rand.IntN(len(w.nodes))].id)
+			l.member.q.Lost(quorum.ProcessExit{Node: w.nodes[w.Rand.IntN(len(w.nodes))].id})
 			l.turn()
 		}},
 		{3, "elect", func(l *life) {
@@ -63,8 +60,22 @@ func (w *world) nemesis() {
 		}},
 		{3, "reassign", w.reassign},
 		{3, "full disk", w.fullDisk},
+		{2, "slow disk", func(l *life) {
+			w.slowDisk(l.n, w.Between(0, events.Second), w.Between(0, 10*events.Second))
+			w.stats.SlowDisks++
+		}},
+		{2, "hanging disk", func(l *life) {
+			w.hangDisk(l.n, w.Rand.Int64N(12*events.Second))
+			w.stats.HangingDisks++
+		}},
+		{2, "narrow link", func(l *life) {
+			l.n.narrowUntil = w.Now + w.Between(0, 12*events.Second)
+			w.stats.NarrowLinks++
+		}},
 	}
-	if w.Chance(0.5) { // an operator changes who is in the cluster, who waits until all is well
+	if w.cfg.Topology.fixed() {
+		faults = append(faults, fault{4, "rack loss", func(l *life) { w.killRack(l.n.rack, 0) }})
+	} else if w.Chance(0.5) { // an operator changes who is in the cluster, who waits until all is well
 		w.calm = max(w.calm, 3*events.Second)
 		faults = append(faults, []fault{{15, "add", w.add}, {20, "replace", w.replace}, {15, "unregister", w.unregister},
 			{20, "dismiss", w.dismiss}}...)
@@ -121,7 +132,7 @@ func (w *world) handOver(l *life) {
 	}
 	if c := w.nodes[controller-1].life; c != nil {
 		c.Do(func() {
-			c.member.q.Lost(p.Leader)
+			c.member.q.Lost(quorum.ProcessExit{Node: p.Leader})
 			c.turn()
 		})
 	}
@@ -139,7 +150,7 @@ func (w *world) election(l *life) {
 		}
 		if o := n.life; o != nil {
 			o.Later(w.Between(0, 20*events.Millisecond), "lost", func() {
-				o.member.q.Lost(leader)
+				o.member.q.Lost(quorum.ProcessExit{Node: leader})
 				o.turn()
 			})
 		}
@@ -175,6 +186,9 @@ func (w *world) fullDisk(l *life) {
 // reassign gives a partition its replicas in another order, or all but one of them.
 func (w *world) reassign(l *life) {
 	replicas := w.someReplicas()
+	if len(replicas) < numNodes { // the brokers have not all joined yet
+		return
+	}
 	if w.Chance(0.3) {
 		replicas = replicas[:numNodes-1]
 	}

@@ -74,6 +74,7 @@ func (l *life) sendRaft(to int32, message []byte) {
 		l.w.stats.SnapshotsSent++
 	}
 	l.w.message(l, to, "raft", func(t *life) {
+		t.meet(l)
 		t.member.q.Receive(from, message)
 		t.turn()
 	})
@@ -151,6 +152,23 @@ func (l *life) dial(to int32, loss float64) *clients.Conn {
 	}
 	l.conns = append(l.conns, cn)
 	return cn
+}
+
+// probe asks a follower whether it still has a connection to this leader.
+func (l *life) probe(to int32, done func(connected bool)) {
+	pending := true
+	finish := func(connected bool) {
+		if pending {
+			pending = false
+			done(connected)
+		}
+	}
+	l.Later(2*events.Second, "no probe response", func() { finish(false) })
+	l.w.message(l, to, "probe", func(follower *life) {
+		k := follower.fetchers[l.n.id]
+		connected := k != nil && k.conn != nil
+		l.w.reply(follower, l, "probe response", func() { finish(connected) })
+	})
 }
 
 // newPeers makes connections for the coordinators' requests. Many break, so that requests often arrive after they were

@@ -46,7 +46,12 @@ type node struct {
 	// away is how long it stays down after its next end; 0 for a random time.
 	away int64
 	// gone says that it is never started again.
-	gone bool
+	gone           bool
+	controllerOnly bool
+	rack           string
+	disk           disk
+	// narrowUntil is until when the fetch responses that it receives are slow.
+	narrowUntil int64
 }
 
 // life is one process.
@@ -64,6 +69,16 @@ type life struct {
 	leased   bool
 	wake     *events.Event
 	lifeWake *events.Event
+	// peers has the last process of each node that this one has had a connection to.
+	peers    map[int32]*life
+	contacts replica.BrokerContacts
+	// registering is set while a dedicated controller waits for its registration.
+	registering bool
+
+	// blocked is the work that waits for a hanging disk. stalled is set while that is reported.
+	blocked []func()
+	stalled bool
+	fsyncs  int // of the metadata log
 
 	// missing are the replicas that the disk doesn't have. They are created only after the broker is registered.
 	missing map[storage.TopicPartition]bool
@@ -88,6 +103,9 @@ type hostedReplica struct {
 
 func (n *node) wall() int64 { return wallMillis + n.jump + int64(float64(n.w.Now)*n.rate)/1000 }
 
+// now is the process's monotonic clock in milliseconds, which starts at 1.
+func (l *life) now() int64 { return l.Millis() + 1 }
+
 // brokerEpoch is the broker's epoch in its own metadata, or -1.
 func (l *life) brokerEpoch() int64 {
 	if b := l.img.Broker(l.n.id); b != nil {
@@ -106,6 +124,10 @@ func (n *node) start() {
 	l := &life{
 		Process: process.Start(w.Queue, n.rate), w: w, n: n, number: n.lives, img: &metadata.Image{},
 		replicas: map[storage.TopicPartition]*hostedReplica{}, fetchers: map[int32]*link{},
+		peers: map[int32]*life{},
+	}
+	if !w.cfg.Faulty.NoProbes {
+		l.contacts.Send = l.probe
 	}
 	n.life, l.Ended = l, l.bury
 	w.Note("node %d starts, life %d", n.id, l.number)
@@ -123,6 +145,7 @@ func (n *node) start() {
 	l.Later(w.Between(0, 100*events.Millisecond), "tick", l.tick)
 	l.Later(l.Virtual(200), "partitions", l.tickPartitions)
 	l.Later(l.Virtual(rejoinMillis), "rejoin", l.rejoin)
+	l.Later(l.Virtual(250), "disk", l.watchDisk)
 	l.turn()
 	if l.Dead {
 		l.bury()
@@ -140,9 +163,15 @@ func (l *life) open() (err error) {
 		return err
 	}
 	l.coordinate(logger)
+	static := w.static
+	if n.controllerOnly {
+		static = w.controllerStatic
+	}
 	l.member, err = startMember(memberConfig{
-		nodeID: n.id, voters: n.voters, newcomer: n.newcomer, fs: n.fs, fsync: w.fsync, static: w.static, logger: logger,
+		nodeID: n.id, voters: n.voters, newcomer: n.newcomer, fs: countingFS{n.fs, &l.fsyncs}, fsync: w.fsync,
+		static: static, logger: logger,
 		random: seeded{w.Rand}, monotonic: l.Millis, wall: n.wall, send: l.sendRaft, applied: l.applied,
+		disk: l.runDiskJob,
 	})
 	return err
 }
@@ -175,6 +204,10 @@ func (l *life) live() {
 	if !l.member.q.CaughtUp() {
 		return
 	}
+	if l.n.controllerOnly {
+		l.registerController()
+		return
+	}
 	step := l.member.nextStep()
 	if step.register {
 		l.register()
@@ -186,6 +219,9 @@ func (l *life) live() {
 	l.lifeWake = l.Later(l.Virtual(step.withinMillis), "life", l.live)
 	leased := l.member.life.MayLead(l.member.now())
 	if l.leased && !leased {
+		if l.w.noShrinks && !l.w.Healing {
+			l.w.Broken("Stable", "broker %d rejects clients during the %s: its lease has expired", l.n.id, l.w.cfg.Incident)
+		}
 		for _, r := range l.sorted() {
 			r.p.LeaseEnded()
 		}
@@ -199,9 +235,11 @@ func (l *life) register() {
 	op := metadata.RegisterBroker{Broker: metadata.BrokerInfo{
 		ID: l.n.id, Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "localhost", Port: 9092 + l.n.id}},
 		Internal:  "localhost:1",
-		Directory: l.n.directory, Incarnation: metadata.TopicID{13: byte(l.number >> 8), 14: byte(l.number),
-			15: byte(l.n.id)},
+		Directory: l.n.directory, Incarnation: quorum.IncarnationOf(l.instance()),
 	}}
+	if rack := l.n.registeredRack(); rack != "" {
+		op.Broker.Rack = &rack
+	}
 	for _, tp := range l.w.partitions() {
 		if l.missing[tp] {
 			op.Missing = append(op.Missing, tp)
@@ -227,9 +265,10 @@ func (l *life) heartbeat(step lifeStep) {
 			l.live()
 		}
 	}
-	l.Later(l.Virtual(500), "no heartbeat", func() { finish(nil) })
+	l.Later(l.Virtual(step.timeoutMillis), "no heartbeat", func() { finish(nil) })
 	to := l.member.q.Quorum().LeaderID
 	if to < 0 {
+		l.Later(0, "no controller", func() { finish(nil) })
 		return
 	}
 	l.w.message(l, to, "heartbeat", func(c *life) {
@@ -248,7 +287,7 @@ func (l *life) tick() {
 // tickPartitions tells the leaders the time, sometimes writes checkpoints, and checks the invariants.
 func (l *life) tickPartitions() {
 	for _, r := range l.sorted() {
-		r.p.Tick(l.n.wall())
+		r.p.Tick(l.now())
 		l.look(r)
 	}
 	if l.w.Chance(0.1) {
@@ -279,9 +318,15 @@ func (l *life) bury() {
 		w.stats.Kills++
 	}
 	for _, other := range w.nodes {
-		if o := other.life; o != nil && w.Chance(0.8) && w.reachable(n.id, other.id) {
+		// Only the controller has a connection to every node.
+		o := other.life
+		connected := o != nil && (o.member.leader == o.n.id || o.member.leader == n.id)
+		if w.cfg.Incident == "" {
+			connected = o != nil && w.Chance(0.8)
+		}
+		if connected && w.reachable(n.id, other.id) {
 			o.Later(w.Delay(), "lost", func() {
-				o.member.q.Lost(n.id)
+				o.reportExit(l, false)
 				o.turn()
 			})
 		}
@@ -364,6 +409,9 @@ func (l *life) awaitIndex(index uint64, f func()) {
 // applied carries out a change of the metadata.
 func (l *life) applied(d metadata.Delta, img *metadata.Image) {
 	first := l.img.ClusterID == ""
+	if !first {
+		l.w.checkStability(d, l.img, img)
+	}
 	l.img = img
 	if first {
 		l.findMissing()
@@ -373,7 +421,7 @@ func (l *life) applied(d metadata.Delta, img *metadata.Image) {
 	}
 	if len(d.Brokers) > 0 {
 		for _, r := range l.sorted() {
-			r.p.Tick(l.n.wall())
+			r.p.Tick(l.now())
 		}
 	}
 	l.coordinators.follow(d)
@@ -439,9 +487,10 @@ func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known
 	r := &hostedReplica{tp: tp, leader: c.New.Leader, epoch: c.New.LeaderEpoch}
 	cfg := storage.DefaultLogConfig()
 	cfg.SegmentBytes, cfg.IndexIntervalBytes = 2000, 200
-	later := func(f func()) { l.Later(w.Between(100, w.syncTime), "sync", f) }
+	later := func(f func()) { l.afterSync("sync", f) }
 	host := &replica.Host{
-		NodeID: l.n.id, Fsync: w.fsync, NowMillis: l.n.wall, LagMillis: lagMillis,
+		NodeID: l.n.id, Fsync: w.fsync, NowMillis: l.now, WallMillis: l.n.wall, LagMillis: w.lagMillis,
+		Contacts: &l.contacts, UnreachableMillis: quorum.SessionMillis(w.static) + fetchWaitMillis,
 		Broker: func(id int32) *metadata.BrokerInfo { return l.img.Broker(id) },
 		Open: func(*replica.Partition) (*storage.Log, error) {
 			open := l.manager.Open
@@ -464,8 +513,6 @@ func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known
 		w.Broken("Recovery", "node %d can't open %v: %v", l.n.id, tp, err)
 	}
 }
-
-const lagMillis = 1500
 
 // isrChanged sends the ISR changes that leaders want soon, all in one request.
 func (l *life) isrChanged(p *replica.Partition) {
@@ -497,13 +544,13 @@ func (l *life) sendISR() {
 		rows, _ := result.([]metadata.AlteredPartition)
 		for i, p := range of {
 			if err != nil || i >= len(rows) {
-				p.ISRAnswered(l.n.wall(), op.Partitions[i], nil)
+				p.ISRAnswered(l.now(), op.Partitions[i], nil)
 				continue
 			}
 			if rows[i].Refusal == nil {
 				l.w.stats.ISRChanges++
 			}
-			p.ISRAnswered(l.n.wall(), op.Partitions[i], &rows[i])
+			p.ISRAnswered(l.now(), op.Partitions[i], &rows[i])
 		}
 		if len(l.isr) > 0 {
 			l.Later(events.Millisecond, "isr", l.sendISR)

@@ -43,14 +43,25 @@ func Run(cfg Config) Result {
 	rand.Reader = seeded{w.Rand}
 	defer func() { rand.Reader = old }()
 	w.choose()
-	w.begin()
+	if cfg.Topology.fixed() {
+		w.beginFixed()
+	} else {
+		w.begin()
+	}
 	w.After(events.Second, "topics", w.createTopics)
 	w.clients()
-	w.nemesis()
+	if cfg.Incident == "" {
+		w.nemesis()
+	} else {
+		w.awaitIncident()
+	}
 	w.progress()
 	for w.Step(w.length) {
 	}
 	w.Now = w.length
+	if cfg.Incident != "" && !w.incidentBegun {
+		w.Broken("Progress", "the incident cannot begin: %s", w.unhealthy())
+	}
 	w.heal()
 	if w.copying {
 		w.History.Copies = []history.Copy{{From: names(w.partitions(topicName)), To: names(w.partitions(copyName)),
@@ -75,7 +86,7 @@ func (w *world) choose() {
 	w.topics = []clients.Topic{{Name: topicName, Partitions: 3}, {Name: txncoord.StateTopic, Partitions: 2}}
 	if w.reads() {
 		w.topics = append(w.topics, clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
-	} else if w.copying = w.Chance(0.3) || w.cfg.Handovers; w.copying {
+	} else if w.copying = w.cfg.Incident == "" && w.Chance(0.3) || w.cfg.Handovers; w.copying {
 		w.topics = append(w.topics, clients.Topic{Name: copyName, Partitions: 2},
 			clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
 	}
@@ -85,12 +96,28 @@ func (w *world) choose() {
 		}
 	}
 	w.txnTimeoutMillis = 2000 + w.Rand.Int64N(6000)
-	w.static = server.Settings(
-		config.Setting{Name: "min.insync.replicas", Value: fmt.Sprint(minISR)},
-		config.Setting{Name: "default.replication.factor", Value: fmt.Sprint(numNodes)},
-		config.Setting{Name: "replica.lag.time.max.ms", Value: fmt.Sprint(lagMillis)},
-		config.Setting{Name: "leader.imbalance.check.interval.seconds", Value: "5"},
-	)
+	w.lagMillis = 1500
+	if w.cfg.Topology.fixed() {
+		w.length += 8 * events.Second
+		w.lagMillis = []int64{1500, 30_000}[w.Rand.IntN(2)]
+	}
+	if w.cfg.Incident != "" {
+		w.length, w.lagMillis, w.Timeout = 150*events.Second, 30_000, 2*events.Second
+		w.Loss, w.Slow, w.syncTime = 0, min(w.Slow, 20*events.Millisecond), min(w.syncTime, 20*events.Millisecond)
+		w.fsync = w.fsync && w.cfg.Incident != SlowElection // the goal is for the election, not for each acknowledgement
+	}
+	settings := []config.Setting{
+		{Name: "min.insync.replicas", Value: fmt.Sprint(minISR)},
+		{Name: "default.replication.factor", Value: fmt.Sprint(numNodes)},
+		{Name: "replica.lag.time.max.ms", Value: fmt.Sprint(w.lagMillis)},
+		{Name: "leader.imbalance.check.interval.seconds", Value: "5"},
+	}
+	// A session that grows makes fencings rare, so half of the runs with random faults fix it.
+	if w.cfg.Faulty.FixedSession || w.cfg.Incident == "" && w.Chance(0.5) {
+		settings = append(settings, config.Setting{Name: "broker.session.timeout.ms", Value: "2000"})
+	}
+	w.static = server.Settings(settings...)
+	w.controllerStatic = server.Settings(append(settings, config.Setting{Name: "process.roles", Value: "controller"})...)
 	w.Note("seed %d: fsync %v, length %d ms, delays up to %d µs, syncs up to %d µs, loss %v, a fault each %d ms at most",
 		w.cfg.Seed, w.fsync, w.length/events.Millisecond, w.Slow, w.syncTime, w.Loss, w.calm/events.Millisecond)
 }
@@ -102,6 +129,9 @@ func (w *world) createTopics() {
 		l := n.life
 		if l == nil || !l.member.q.CaughtUp() {
 			continue
+		}
+		if w.Now < 8*events.Second && len(l.img.Brokers()) < w.cfg.Topology.Brokers { // use the late brokers, too
+			break
 		}
 		var missing []metadata.NewTopic
 		for _, t := range w.topics {
@@ -125,6 +155,9 @@ func (w *world) clients() {
 			func(t *clients.Task) { clients.IdempotentProducer(t, w.read(), 10+w.Rand.IntN(40)) })
 	}
 	switch {
+	case w.cfg.Incident != "":
+		w.Spawn("uncommitted", func(t *clients.Task) { clients.Consumer(t, log, replica.ReadUncommitted, 0.3) })
+		return
 	case w.cfg.Groups:
 		clients.Readers(&w.World, readGroup, w.topics[0])
 		return
@@ -166,6 +199,7 @@ func (w *world) heal() {
 	w.Loss, w.Slow = 0, min(w.Slow, 5*events.Millisecond)
 	clear(w.cut)
 	for _, n := range w.nodes {
+		n.disk, n.narrowUntil = disk{}, 0
 		if n.life != nil {
 			n.life.GoOn()
 			n.fs.SetFault(nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/server"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -27,6 +28,11 @@ func (l *life) serve() {
 	}
 	l.server = server.New(&l.w.World, l.Process, l, t.groups, h)
 	l.server.Mistakes, l.server.Fetched = l.w.cfg.Faulty.Mistakes, l.fetched
+	l.server.Sees = func(r *wire.Request) {
+		if fetch, ok := r.Body.(*kmsg.FetchRequest); ok && fetch.ReplicaState.ID > 0 {
+			l.contacts.Add(fetch.ReplicaState.ID)
+		}
+	}
 }
 
 // catchUp waits for the newest metadata as long as a produce does. The context's deadline is on the machine's clock.

@@ -23,7 +23,10 @@ type Config struct {
 	// Groups has no transactions. Members of a group read the log, with the classic and the consumer protocol.
 	Groups bool
 	// Streams has no transactions either. Instances of a Kafka Streams application read the log.
-	Streams bool
+	Streams  bool
+	Topology Topology
+	// Incident, unless empty, replaces the random faults. It needs a Topology.
+	Incident Incident
 	// Trace gets a line for each thing that happens; nil for no trace.
 	Trace io.Writer
 }
@@ -50,6 +53,18 @@ type Faulty struct {
 	IgnoreOlderSnapshots bool
 	// OldOffsets makes a groups' coordinator return offsets without checking that no other one has taken its place.
 	OldOffsets bool
+	// IgnoreRacks hides the racks from the controller.
+	IgnoreRacks bool
+	// AnonymousExits omits from the report of an exit which process it was.
+	AnonymousExits bool
+	// IgnoreStalls makes brokers keep a stalled disk to themselves.
+	IgnoreStalls bool
+	// BlockingMetadataIO makes a node do nothing else while it waits for the metadata log.
+	BlockingMetadataIO bool
+	// NoProbes makes leaders judge followers by their fetches alone.
+	NoProbes bool
+	// FixedSession disables the backoff of the broker session.
+	FixedSession bool
 }
 
 // Result is the outcome of a run.
@@ -62,6 +77,9 @@ type Stats struct {
 	Commits, Aborts, Fenced, Resends, Coordinators, RemoteMarkers, MemberChanges           int
 	Copied, Rebalances, OffsetReads, FullDisks                                             int
 	Joins, Replacements, Unregistrations, SnapshotsSent                                    int
+	SlowDisks, HangingDisks, NarrowLinks                                                   int
+	// Fencings counts those of running brokers.
+	Fencings int
 	// Together counts batches that were appended together with an earlier one.
 	Together int
 }
@@ -72,10 +90,11 @@ type world struct {
 	cfg   Config
 	stats Stats
 
-	fsync                  bool
-	length, syncTime, calm int64
-	txnTimeoutMillis       int64
-	static                 *config.Static
+	fsync                    bool
+	length, syncTime, calm   int64
+	txnTimeoutMillis         int64
+	lagMillis                int64
+	static, controllerStatic *config.Static
 	// copying says that a group copies the log, instead of producers that write transactions.
 	copying bool
 	// looking says that the simulation itself reads committed offsets. The coordinator then answers at once.
@@ -91,6 +110,10 @@ type world struct {
 	newest      map[storage.TopicPartition]int32    // leader epochs
 	committed   map[storage.TopicPartition][]string // by offset, what was below a high watermark
 	controllers map[int32]int32                     // who was the controller in a term
+
+	// What the incident expects, once it has begun. checkedIndex is the last metadata index checked against that.
+	incidentBegun, noFencing, noShrinks, limitFencings bool
+	checkedIndex                                       uint64
 }
 
 type leadership struct {
