@@ -136,8 +136,9 @@ compose: ## build and run docker-compose.yml's three brokers, kill one after the
 chaos: build ## an hour: CHAOSTIME (20m) each of kill -9 under load, of that with transactions and clients that are killed too, and of a cluster whose nodes are killed, paused and cut off; checked
 	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
 
-docs: ## regenerate: configuration reference, compatibility table, description of the control API
+docs: ## regenerate: configuration, compatibility and metrics references, description of the control API
 	$(GO) run ./cmd/kbroker docs --out docs/reference
+	UPDATE=1 $(GO) test -count=1 ./internal/httpapi -run TestMetricsReference
 	$(GO) run ./internal/control/openapi >internal/control/openapi.json.new && mv internal/control/openapi.json.new internal/control/openapi.json
 
 docker: ## build the container images: kbroker:latest with the broker alone, kbroker:kafka in the place of Kafka's images

@@ -66,7 +66,7 @@ connector() { curl -fsS -X PUT -H 'Content-Type: application/json' -d "$2" "http
 
 connect() {
   local libraries pg
-  libraries=$(classpath connect org.apache.kafka:connect-{runtime,json,mirror,file}:4.4.0 org.slf4j:slf4j-simple:1.7.36 \
+  libraries=$(classpath connect org.apache.kafka:connect-{runtime,json,mirror,file}:4.3.1 org.slf4j:slf4j-simple:1.7.36 \
     io.debezium:debezium-connector-postgres:3.7.1.Final)
   cat >"$work/worker.properties" <<CONF
 bootstrap.servers=$target
