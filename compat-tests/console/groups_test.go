@@ -50,7 +50,7 @@ func TestCluster(t *testing.T) {
 		Args: append(quickGroups(), "--profile", "production", "--ui", "write", "--set", "group.initial.rebalance.delay.ms=0",
 			"--set", "offsets.topic.num.partitions=3", "--set", "share.coordinator.state.topic.num.partitions=3")})
 	c := callerOf(t, cluster.Nodes[0])
-	c.refused("GET /v1/topics", nil, 403, "off")
+	c.refused("GET /v1/topics", nil, 403, "--control=on")
 	c.refused("GET requests", nil, 404, "--control=on")
 	c.must("POST topics", object{"name": "orders", "partitions": 3})
 	for i := range 12 {
@@ -95,7 +95,7 @@ func TestCluster(t *testing.T) {
 			}
 			moves := plan("1")
 			if kind == "streams" {
-				c.refused("POST group/offsets"+query, object{"moves": moves}, 409, "has members")
+				c.refused("POST group/offsets"+query, object{"moves": moves}, 409, "has active members")
 			}
 			c.must("POST group/offsets"+query, object{"moves": moves, "evict": true})
 			c.await("GET group"+query, nil, `"memberCount":0`, `"partition":2,"committed":1`)

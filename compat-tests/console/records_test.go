@@ -45,7 +45,7 @@ func TestRecords(t *testing.T) {
 		if n := len(c.search("topic=mixed")); n != 400 {
 			t.Errorf("all pages have %d records", n)
 		}
-		c.refused("POST records/search?topic=mixed&from=yesterday", object{}, 400, "allowed: start")
+		c.refused("POST records/search?topic=mixed&from=yesterday", object{}, 400, "is not a position")
 		c.refused("POST records/search?topic=mixed&partition=3", object{}, 404, "partitions are 0 to 2")
 		c.refused("GET record?topic=mixed&partition=0&offset=134", nil, 404, "no offset 134 yet")
 	})

@@ -110,7 +110,7 @@ func TestProduction_callers_have_their_own_rights(t *testing.T) {
 	check(t, err)
 	alice.refused("POST records?topic=orders",
 		object{"value": object{"form": "before"}, "again": object{"topic": "salaries"}},
-		403, "READ on topic salaries")
+		403, "READ permission on topic salaries")
 	alice.must("POST records?topic=orders", object{"value": object{"form": "before"}, "again": object{"topic": "orders"}})
 	if got := alice.values("topic=orders"); got != "one one" {
 		t.Errorf("orders has %q", got)
