@@ -1,6 +1,7 @@
 package clusterlink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -95,9 +96,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 	record(partTopics, topics.unmatchedPatterns(), nil)
 	if l.Groups {
 		groups, err := l.syncGroups(ctx, l.Node.Image().FollowedTopics(l.Name), groupSyncOptions{renew: renewOffsets})
-		if err == nil {
-			err = l.recordGroupStates(ctx, groups.states)
-		}
+		err = cmp.Or(err, l.recordGroupStates(ctx, groups.states, err == nil))
 		record(partGroups, groups.problems(), err)
 	}
 	if l.Rights {

@@ -86,12 +86,16 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 	return result, cmp.Or(first, err)
 }
 
-func (l *link) recordGroupStates(ctx context.Context, states map[string]GroupStatus) error {
-	texts := make(map[string]string, len(states))
-	for name, g := range states {
-		texts[name] = g.String()
+// recordGroupStates stores the states. Only a complete sync removes those of other groups.
+func (l *link) recordGroupStates(ctx context.Context, states map[string]GroupStatus, complete bool) error {
+	notes := map[string]string{}
+	if complete {
+		notes = replacing(l.Node.Image(), l.Name, groupStateNote, nil)
 	}
-	return l.writeNotes(ctx, replacing(l.Node.Image(), l.Name, groupStateNote, texts))
+	for name, g := range states {
+		notes[groupStateNote+name] = g.String()
+	}
+	return l.writeNotes(ctx, notes)
 }
 
 func (l *link) listSourceGroups(ctx context.Context) ([]kmsg.ListGroupsResponseGroup, error) {

@@ -297,6 +297,7 @@ func TestRecover_appends_late_records_once(t *testing.T) {
 		w.source.write("orders", 2, "new partition")
 		w.settle()
 		w.want(w.brokers[0].service.Load().Measures()[0].Late, "true")
+		testkit.Check(t, w.update(Update{Interval: new("10m")}))
 		time.Sleep(2 * lateWatchTime)
 		w.wantStatus(false, "5 offsets are only at the source (partition 0: 1 to 3, partition 1: 0 to 0, partition 2")
 		first := background(recoverLate)

@@ -109,6 +109,7 @@ func TestSchemas_topic_that_appears_later_is_imported(t *testing.T) {
 func TestSchemas_are_imported_from_a_registry_URL(t *testing.T) {
 	var reads int
 	responses := map[string]string{
+		"/subjects":                           `[]`,
 		"/subjects?deleted=true":              `["b","a"]`,
 		"/subjects/a/versions?deleted=true":   `[1,2]`,
 		"/subjects/a/versions":                `[2]`,

@@ -92,6 +92,7 @@ type source struct {
 	client     atomic.Pointer[clusterClient]
 	// single is set while the client takes the bootstrap address for that of the only broker.
 	single atomic.Bool
+	closed atomic.Bool
 	seen   atomic.Pointer[knownBrokers]
 }
 
@@ -144,10 +145,20 @@ func (s *source) connected(ctx context.Context) (clusterClient, error) {
 		return nil, err
 	}
 	s.client.Store(&c)
+	if s.closed.Load() {
+		s.disconnect()
+		return nil, errors.New("the link is being restarted")
+	}
 	return c, nil
 }
 
+// close disconnects permanently.
 func (s *source) close() {
+	s.closed.Store(true)
+	s.disconnect()
+}
+
+func (s *source) disconnect() {
 	if c := s.client.Swap(nil); c != nil {
 		(*c).Close()
 	}
@@ -247,7 +258,7 @@ func (s *source) addressesOf(brokers []kmsg.MetadataResponseBroker) map[int32]st
 	}
 	single := len(brokers) == 1 && s.knownBrokers() == nil
 	if s.single.Swap(single) && !single {
-		s.close()
+		s.disconnect()
 	}
 	if single && len(s.settings.Brokers) == 1 { // the advertised address may work only inside the source's network
 		addresses[brokers[0].NodeID] = s.settings.Brokers[0]

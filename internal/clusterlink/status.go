@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -100,7 +101,7 @@ func (s *Service) Status(ctx context.Context, name string) (Status, error) {
 
 func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 	l := s.runningLinks()[spec.Name]
-	if l == nil || !slices.Equal(l.From, spec.From) || !maps.Equal(l.Properties, spec.Properties) {
+	if l == nil || !reflect.DeepEqual(l.Link, spec) {
 		l = s.newLink(ctx, spec)
 		defer l.stop()
 	}
