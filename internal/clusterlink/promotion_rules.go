@@ -200,9 +200,16 @@ const maxDifferences = 50
 // differencesError is the failure of a promotion that waiting would not fix.
 type differencesError []string
 
+// firstDifference is where the list starts in the message of a differencesError.
+const firstDifference = ": (1) "
+
 func (e differencesError) Error() string {
-	return "the result would differ from the source:\n- " + strings.Join(firstOf(e, maxDifferences), "\n- ") +
-		"\nResolve these differences, or pass --accept-loss to promote anyway"
+	var numbered []string
+	for i, difference := range e {
+		numbered = append(numbered, fmt.Sprintf("(%d) %s", i+1, difference))
+	}
+	return "the result would differ from the source: " + strings.Join(firstOf(numbered, maxDifferences), "; ") +
+		". Resolve these differences, or pass --accept-loss to promote anyway"
 }
 
 // rejectDifferences returns an error if there are differences that the operator has not accepted.

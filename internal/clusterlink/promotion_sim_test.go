@@ -57,7 +57,7 @@ func TestSimulation_promotion_succeeds_only_if_nothing_is_missing(t *testing.T) 
 func (m *migration) run() {
 	a := Start{Forward: m.forward, Interval: []string{"1s", "1h"}[m.rng.IntN(2)], NoRights: true}
 	m.source.write("orders", 0, "old", "old")
-	if m.rng.IntN(4) == 0 {
+	if m.rng.IntN(3) == 0 {
 		time.Sleep(time.Hour)
 		a.Since = "1m"
 	}
@@ -85,11 +85,13 @@ func (m *migration) step() {
 		})
 	case n < 64:
 		m.brokers[m.rng.IntN(2)].restart()
-	case n < 66:
-		name := fmt.Sprint("t", m.serial+1)
-		if m.Image().Topic(name) == nil {
-			m.createLocal(name)
-		}
+	case n < 65:
+		m.serial++
+		m.createLocal(fmt.Sprint("both", m.serial))
+		m.source.change(func() {
+			m.changedAt = time.Now()
+			m.source.createLocked(fmt.Sprint("both", m.serial), 1)
+		})
 	case n < 82 && m.forward:
 		m.serial++
 		tp, b := partition{Topic: "orders", Partition: m.rng.Int32N(2)}, record(strconv.Itoa(m.serial))

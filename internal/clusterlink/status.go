@@ -200,7 +200,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	for _, name := range img.FollowedTopics(l.Name) {
 		f, _ := img.Followed(name)
 		event := l.note(eventNote + name)
-		reason, _, _ := strings.Cut(f.Reason, ":\n") // the parts show the differences as they are now
+		reason, _, _ := strings.Cut(f.Reason, firstDifference) // the parts show the differences as they are now
 		t := TopicStatus{Name: name, State: string(f.State), Partitions: len(img.Topic(name).Partitions),
 			Note: cmp.Or(reason, event)}
 		switch f.State {
