@@ -252,7 +252,7 @@ func (c releasedCall) check(t *testing.T, body any) (json.RawMessage, controller
 func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *testing.T) {
 	sent := map[reflect.Type][]any{}
 	results := map[reflect.Type][]any{}
-	for _, c := range releasedOperations() {
+	for _, c := range append(releasedOperations(), releasedRackOperations()...) {
 		op := c.request.(metadata.Operation)
 		call, err := encodeOperation(context.Background(), op)
 		testkit.Check(t, err)
@@ -292,7 +292,7 @@ func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *tes
 
 func TestReleased_questions_are_sent_and_understood_as_by_other_versions(t *testing.T) {
 	values := map[reflect.Type][]any{}
-	for _, c := range releasedQuestions() {
+	for _, c := range append(releasedQuestions(), releasedFailureQuestions()...) {
 		request, answer := c.check(t, c.request)
 		for _, m := range []struct {
 			sent json.RawMessage
