@@ -7,7 +7,7 @@ import (
 )
 
 // UnregisterBroker (key 64) removes a broker's registration. As in Kafka, this works even if the broker is alive:
-// clients aren't sent to it any more until it starts again.
+// it is not advertised to clients until it registers again.
 func (h *Handlers) unregisterBroker(r *wire.Request) {
 	req := r.Body.(*kmsg.UnregisterBrokerRequest)
 	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)
@@ -19,7 +19,7 @@ func (h *Handlers) unregisterBroker(r *wire.Request) {
 	if _, err := h.decideWithin(maxAdminWait, metadata.UnregisterBroker{BrokerID: req.BrokerID}); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
 	} else {
-		h.Log.Warn("broker unregistered on request; it isn't advertised to clients until it restarts", "broker", req.BrokerID)
+		h.Log.Warn("broker unregistered on request", "broker", req.BrokerID)
 	}
 	r.Reply(resp)
 }

@@ -16,7 +16,7 @@ import (
 //
 //   - an id that is registered with another metadata directory and isn't fenced (DUPLICATE_BROKER_REGISTRATION): it
 //     belongs to another broker, or to a controller that is none;
-//   - a directory that another broker is registered with (INVALID_REGISTRATION).
+//   - a directory that another broker is registered with, or that was decommissioned (INVALID_REGISTRATION).
 type RegisterBroker struct {
 	// Broker is the new registration; Epoch, Fenced, Draining and Full are ignored.
 	Broker BrokerInfo
@@ -48,6 +48,10 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		return Decision{}, Refuse(kerr.InvalidRegistration, "The cluster follows another one, which broker %d is too old "+
 			"for. Upgrade it, or end the links with 'kbroker follow stop'.", id)
 	}
+	if img.Decommissioned(id, b.Directory) {
+		return Decision{}, Refuse(kerr.InvalidRegistration, "Broker %d was decommissioned. To add it to the cluster "+
+			"again, start it with empty data directories.", id)
+	}
 	for _, other := range img.Brokers() {
 		if other.ID != id && other.Directory == b.Directory && b.Directory != (TopicID{}) {
 			return Decision{}, Refuse(kerr.InvalidRegistration,
@@ -70,7 +74,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		b.Epoch, b.Fenced, b.Draining, b.Full = old.Epoch, old.Fenced, old.Draining, old.Full
 		return Decision{Records: []Record{BrokerRecord{b}}, Result: BrokerRegistration{b.Epoch}}, nil
 	}
-	d := Decision{Records: []Record{BrokerRecord{b}}, Result: BrokerRegistration{b.Epoch}}
+	d := Decision{Records: append([]Record{BrokerRecord{b}}, reuseID(img, id)...), Result: BrokerRegistration{b.Epoch}}
 	if c := img.Controller(id); c != nil {
 		if c.Directory != b.Directory {
 			return Decision{}, Refuse(kerr.DuplicateBrokerRegistration, "A controller is registered with that id.")
@@ -200,9 +204,9 @@ func registered(img *Image, id int32, epoch int64) (*BrokerInfo, *Refusal) {
 }
 
 // UnregisterBroker removes a broker's registration, even that of a running one, as Kafka does. The broker leads nothing
-// and isn't named to clients until it starts again and registers anew; then it leads the partitions that have no other
-// leader. Its replicas and log directories stay. A controller that is no broker is removed in the same way, and leaves
-// the metadata quorum soon.
+// and is not advertised to clients until it registers again; then it leads the partitions that have no other leader. A
+// running broker of a cluster does so immediately, unless it is cordoned, which makes this a decommission. Its replicas
+// and log directories stay. A dedicated controller is removed in the same way, and soon leaves the metadata quorum.
 type UnregisterBroker struct{ BrokerID int32 }
 
 // Decide makes the records that give the broker's partitions to others, or to nobody, and then remove the broker.
@@ -214,5 +218,6 @@ func (op UnregisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		return Decision{}, Refuse(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered", op.BrokerID)
 	}
 	records := append(newElections(img, env).leave(op.BrokerID), clearNodeMarks(img, op.BrokerID)...)
+	records = append(records, decommission(img, img.Broker(op.BrokerID))...)
 	return Decision{Records: append(records, RemoveBrokerRecord(op))}, nil
 }

@@ -1,10 +1,6 @@
 package metadata
 
-import (
-	"strconv"
-
-	"github.com/kbroker/kbroker/storage/dirs"
-)
+import "strconv"
 
 // The brokers that an automatic rebalance has taken into account are stored as settings of a private resource type,
 // which older brokers keep and ignore. The key is the broker ID.
@@ -33,22 +29,19 @@ func (op MarkRebalanced) Decide(img *Image, _ Env) (d Decision, err error) {
 	return d, nil
 }
 
-// clearNodeMarks returns the records that remove the voter pin, the rebalance mark and the full cordon of a node that is
-// unregistered, so that they do not apply to the next node with its ID.
+// clearNodeMarks returns the records that remove the voter pin and the rebalance mark of a node that is unregistered,
+// so that they do not apply to the next node with its ID.
 func clearNodeMarks(img *Image, id int32) []Record {
 	records := pinRecords(img, id, VoterAutomatic)
 	if img.Rebalanced(id) {
 		records = append(records, ConfigRecord{Resource: rebalancedBrokers, Key: strconv.Itoa(int(id))})
 	}
-	own := ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(id))}
-	if img.Configs(own)["cordoned.log.dirs"] == dirs.AllDirs {
-		records = append(records, ConfigRecord{Resource: own, Key: "cordoned.log.dirs"})
-	}
 	return records
 }
 
-// IsNodeMark reports whether the record is a voter pin or a rebalance mark. These describe the nodes of one cluster and
-// must not be carried into a restored one.
+// IsNodeMark reports whether the record is a voter pin, or marks a broker as rebalanced or decommissioned. These
+// describe the nodes of one cluster and must not be carried into a restored one.
 func (r ConfigRecord) IsNodeMark() bool {
-	return r.Resource == voterPins || r.Resource == rebalancedBrokers
+	return r.Resource == voterPins || r.Resource == rebalancedBrokers ||
+		r.Resource == decommissionedBrokers
 }

@@ -27,13 +27,12 @@ var voterPins = ConfigResource{Type: resourceVoterPins}
 // maxPinnedVoters is the largest quorum that an operator can build.
 const maxPinnedVoters = 9
 
-// VoterPin returns the operator's decision about a node's vote.
+// VoterPin returns the operator's decision about a node's vote. A decommissioned broker counts as removed.
 func (i *Image) VoterPin(id int32) VoterPin {
-	pins := i.Configs(voterPins)
-	if len(pins) == 0 {
-		return VoterAutomatic
+	if i.Broker(id) == nil && i.Controller(id) == nil && i.hasDecommissioned(id) {
+		return VoterRemoved
 	}
-	return VoterPin(pins[strconv.Itoa(int(id))])
+	return VoterPin(i.Configs(voterPins)[strconv.Itoa(int(id))])
 }
 
 // PinVoter adds a node to the voters of the metadata quorum or removes it. The other voters are pinned too, so that the

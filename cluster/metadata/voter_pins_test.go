@@ -56,3 +56,26 @@ func TestPinVoter_rejects(t *testing.T) {
 		}
 	}
 }
+
+func TestUnregisterBroker_that_is_cordoned_keeps_its_data_out_of_the_cluster(t *testing.T) {
+	register := func(img *Image, directory byte) (Decision, error) {
+		return RegisterBroker{Broker: BrokerInfo{ID: 9, Directory: TopicID{directory}}}.Decide(img, adminEnv())
+	}
+	own := ConfigResource{Type: ResourceBroker, Name: "9"}
+	img, _ := mustApply(t, adminImage(t, 3), BrokerRecord{BrokerInfo{ID: 9, Directory: TopicID{91}}})
+	if _, err := register(applyDecision(t, img, UnregisterBroker{BrokerID: 9}), 91); err != nil {
+		t.Errorf("a broker that was not cordoned cannot return: %v", err)
+	}
+	img, _ = mustApply(t, img, ConfigRecord{own, cordonedLogDirs, new("*")})
+	img = applyDecision(t, img, UnregisterBroker{BrokerID: 9})
+	if _, err := register(img, 91); err == nil || img.VoterPin(9) != VoterRemoved {
+		t.Errorf("the decommissioned broker registers (%v), or may vote", err)
+	}
+	d, err := register(img, 92)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if img, _ = mustApply(t, img, d.Records...); img.VoterPin(9) != VoterAutomatic || len(img.Configs(own)) > 0 {
+		t.Errorf("the next broker 9 has the pin %q and the settings %v", img.VoterPin(9), img.Configs(own))
+	}
+}

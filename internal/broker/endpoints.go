@@ -3,6 +3,7 @@ package broker
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -51,6 +52,12 @@ func newEndpoints(cfg *config.Config) *endpoints {
 
 // Endpoint returns the address at which the client of c can reach broker b.
 func (e *endpoints) Endpoint(c *wire.Conn, b *metadata.BrokerInfo) (host string, port int32, ok bool) {
+	if b.ID != e.nodeID && c.Listener() == internalListener && !slices.Contains(e.listeners, internalListener) {
+		// The request comes from a broker, and the port between brokers is not among the registered endpoints.
+		address, port, err := net.SplitHostPort(b.Internal)
+		number, _ := strconv.Atoi(port)
+		return address, int32(number), err == nil
+	}
 	if b.ID != e.nodeID {
 		return registeredEndpoint(b, c.Listener())
 	}

@@ -50,7 +50,7 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 	if err := r.printPlan(st, moves); err != nil || r.DryRun {
 		return err
 	}
-	// Unregistering a broker removes its cordon.
+	// The cordon also keeps a broker from registering again after it has been unregistered.
 	for _, id := range without(leaving, st.fenced) {
 		if !st.registered(id) {
 			continue
@@ -76,7 +76,7 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 		return err
 	}
 	for _, id := range leaving {
-		r.printf("Broker %d is decommissioned. Stop it now: it joins the cluster again if it restarts.\n", id)
+		r.printf("Broker %d is decommissioned. Shut it down and delete its data.\n", id)
 	}
 	return nil
 }
@@ -92,11 +92,44 @@ func (r *run) evacuate(ctx context.Context, plan planner) error {
 		if err != nil {
 			return err
 		}
-		if _, err := r.execute(ctx, st, moves, plan); err != nil || len(moves)+len(st.moving) == 0 {
+		if err := r.redirect(ctx, st, moves); err != nil {
 			return err
+		}
+		if len(st.moving) > 0 {
+			moves = nil // the next plan is made when they are done
+		}
+		if _, err := r.execute(ctx, st, moves, plan); err != nil {
+			return err
+		}
+		if len(moves)+len(st.moving) == 0 {
+			return r.electPreferred(ctx, st.notLedByPreferred()) // an interrupted run may have left some
 		}
 	}
 	return fmt.Errorf("something else keeps reassigning partitions: %w", errRunAgain)
+}
+
+// redirect starts those of the moves whose partitions are already being reassigned, and updates st. Such a reassignment
+// has a leaving broker among its targets, and never completes if that broker is down.
+func (r *run) redirect(ctx context.Context, st *state, moves []balance.Move) error {
+	var redirected []balance.Move
+	for _, m := range moves {
+		if current, moving := st.moving[idOf(m.Partition)]; moving {
+			current.To = m.To
+			st.moving[idOf(m.Partition)] = current
+			redirected = append(redirected, current)
+		}
+	}
+	if len(redirected) == 0 {
+		return nil
+	}
+	if err := r.throttle(ctx, redirected); err != nil {
+		return err
+	}
+	rejected, err := r.reassign(ctx, redirected)
+	for id, err := range rejected {
+		return fmt.Errorf("cannot reassign %s: %w", id, err)
+	}
+	return err
 }
 
 // checkMembers returns an error if a leaving broker is unknown, or if the metadata quorum cannot do without them.
@@ -182,12 +215,15 @@ func (r *run) unregister(ctx context.Context, brokers []int32) error {
 // awaitNoVotes waits until the brokers no longer vote. Stopping a voter would cost the quorum its margin.
 func (r *run) awaitNoVotes(ctx context.Context, brokers []int32) error {
 	for waited := time.Duration(0); waited < voterTimeout; waited += pollInterval {
-		voters, _, err := r.describeQuorum(ctx) // it fails while the controller changes
-		if err == nil && len(without(voters, brokers)) == len(voters) {
-			return r.checkUnregistered(ctx, brokers)
-		}
 		if !r.sleep(ctx, pollInterval) {
 			return ctx.Err()
+		}
+		if err := r.checkUnregistered(ctx, brokers); err != nil {
+			return err
+		}
+		voters, _, err := r.describeQuorum(ctx) // it fails while the controller changes
+		if err == nil && len(without(voters, brokers)) == len(voters) {
+			return nil
 		}
 	}
 	return fmt.Errorf("the broker still votes in the metadata quorum. Check kbroker cluster status, and %w", errRunAgain)
@@ -199,7 +235,7 @@ func (r *run) checkUnregistered(ctx context.Context, brokers []int32) error {
 		return err
 	}
 	if i := slices.IndexFunc(brokers, st.registered); i >= 0 {
-		return fmt.Errorf("broker %d has restarted and registered again. Stop it, then %w", brokers[i], errRunAgain)
+		return fmt.Errorf("broker %d has registered again. Stop it, then %w", brokers[i], errRunAgain)
 	}
 	return nil
 }

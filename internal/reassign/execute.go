@@ -195,8 +195,8 @@ func (r *run) await(ctx context.Context, batch []balance.Move) error {
 		if fencedFor += pollInterval; len(blocking) == 0 {
 			fencedFor = 0
 		} else if fencedFor > fencedTimeout {
-			return fmt.Errorf("%s cannot complete while brokers %v are down. Start them, or cancel it with "+
-				"kafka-reassign-partitions --cancel, then %w", text.Counted(len(left), "reassignment"), blocking, errRunAgain)
+			return fmt.Errorf("%s cannot complete while brokers %v are down. Start or decommission them, then %w",
+				text.Counted(len(left), "reassignment"), blocking, errRunAgain)
 		}
 		copied := bytesToCopy(batch) - r.bytesMissing(ctx, st, left)
 		if stalledFor += pollInterval; copied > mostCopied {
@@ -260,37 +260,43 @@ func bytesToCopy(moves []balance.Move) (bytes int64) {
 	return bytes
 }
 
-// electLeaders makes the preferred replicas the leaders, except on unavailable brokers. It returns the final state.
-func (r *run) electLeaders(ctx context.Context) (*state, error) {
+func (st *state) notLedByPreferred() (ids []partitionID) {
+	for _, p := range st.partitions {
+		if len(p.Replicas) > 0 && st.details[idOf(p)].leader != p.Replicas[0] {
+			ids = append(ids, idOf(p))
+		}
+	}
+	return ids
+}
+
+// electLeaders makes the preferred replicas the leaders, except on unavailable brokers.
+func (r *run) electLeaders(ctx context.Context) error {
 	st, err := r.snapshot(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	available := map[int32]bool{}
 	for _, b := range st.brokers {
 		available[b.ID] = !b.Unavailable
 	}
 	for waited := time.Duration(0); ; waited += pollInterval {
-		var pending []partitionID
-		for _, p := range st.partitions {
-			if len(p.Replicas) > 0 && available[p.Replicas[0]] && st.details[idOf(p)].leader != p.Replicas[0] {
-				pending = append(pending, idOf(p))
-			}
-		}
+		pending := slices.DeleteFunc(st.notLedByPreferred(), func(id partitionID) bool {
+			return !available[st.details[id].replicas[0]]
+		})
 		switch {
 		case len(pending) == 0:
-			return st, nil
+			return nil
 		case waited > electionTimeout:
-			return nil, fmt.Errorf("the preferred replica of %s, such as %s, cannot become the leader. When it is in sync, %w",
+			return fmt.Errorf("the preferred replica of %s, such as %s, cannot become the leader. When it is in sync, %w",
 				text.Counted(len(pending), "partition"), pending[0], errRunAgain)
 		case waited > 0 && !r.sleep(ctx, pollInterval):
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 		if err := r.electPreferred(ctx, pending); err != nil {
-			return nil, err
+			return err
 		}
 		if st, err = r.describe(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
 }

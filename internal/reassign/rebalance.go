@@ -41,7 +41,7 @@ func (r *run) rebalance(ctx context.Context) error {
 	if _, err := r.execute(ctx, st, moves, plan); err != nil {
 		return err
 	}
-	if _, err := r.electLeaders(ctx); err != nil {
+	if err := r.electLeaders(ctx); err != nil {
 		return err
 	}
 	r.printf("The cluster is balanced.\n")
