@@ -14,29 +14,29 @@ const (
 	// listenMillis is how long a founder that may have lost its data listens for its former cluster. Nodes that reach
 	// none of their addresses to join try them several times within it.
 	listenMillis = 1_200
-	// retryMillis is how long to wait after an answer, or a missing one, before the same node is asked again.
+	// retryMillis is how long to wait after a response or a timeout before the next request to the same node.
 	retryMillis = 300
-	// collectMillis is how long a proposer waits for promises before it gives up its proposal.
+	// collectMillis is how long a proposer waits for promises before it abandons its proposal.
 	collectMillis = 5_000
-	// pauseMillis is how long a proposer waits after it gave up a proposal before it makes the next one.
-	pauseMillis = 1_000
-	// silentMillis is how long a member waits for its proposer's decision before it asks.
-	silentMillis = 1_500
-	// goneMillis is how long the proposer must have been unreachable before members may end their promises.
+	// proposalBackoffMillis is how long a proposer waits after it abandoned a proposal before it makes the next one.
+	proposalBackoffMillis = 1_000
+	// decisionTimeoutMillis is how long a member waits for its proposer's decision before it queries it.
+	decisionTimeoutMillis = 1_500
+	// goneMillis is how long the proposer must have been unreachable before members may drop their promises.
 	goneMillis = 10_000
-	// joinMillis is the pause between two requests to join; it doubles up to maxJoinMillis.
+	// joinMillis is the backoff between two join requests; it doubles up to maxJoinMillis.
 	joinMillis    = 200
 	maxJoinMillis = 3_000
-	// refusedMillis is how long a node asks again after it was refused: the cluster may not know yet that the earlier
+	// refusedMillis is how long a node retries after it was rejected: the cluster may not know yet that the earlier
 	// owner of the node id is gone.
 	refusedMillis = 6_000
-	// foreignMillis is how long a node with data waits to hear of its own cluster if it hears only of others.
+	// foreignMillis is how long a node with data waits for its own cluster if it discovers only others.
 	foreignMillis = 3_000
-	// newsMillis is how long a node with data keeps listening after it hears of its own cluster: another process with
-	// its identity may be the last one that it hears of.
-	newsMillis = 100
-	// tellMillis is how often the log repeats what the node waits for.
-	tellMillis = 15_000
+	// duplicateWaitMillis is how long a node with data keeps listening after it discovers its own cluster: another process
+	// with its identity may be the last one that it discovers.
+	duplicateWaitMillis = 100
+	// logIntervalMillis is how often the log repeats what the node waits for.
+	logIntervalMillis = 15_000
 )
 
 // peer is another node, as known from gossip.
@@ -53,11 +53,11 @@ type peer struct {
 type state struct {
 	Version   int         `json:"version"`
 	Directory DirectoryID `json:"directory"`
-	// Seen is the latest ballot that this node has promised itself to or refused.
+	// Seen is the latest ballot that this node has promised to or rejected.
 	Seen     Ballot    `json:"seen"`
 	Promised *Proposal `json:"promised,omitempty"`
-	// Decided: this node proposed Promised, and all members have promised. Released: this node refuses for ever to be
-	// formed by Promised.
+	// Decided: this node proposed Promised, and all members have promised. Released: this node permanently rejects
+	// Promised.
 	Decided  bool    `json:"decided,omitempty"`
 	Released bool    `json:"released,omitempty"`
 	Formed   *Formed `json:"formed,omitempty"`
@@ -70,7 +70,7 @@ type coreConfig struct {
 	clusterID string // configured cluster, empty: any
 	internal  string
 	expect    int
-	// withData: the node goes on as state.Formed says, unless another running process has that identity.
+	// withData: the node resumes as state.Formed, unless another running process has that identity.
 	withData bool
 	// listens: the node waits for listenMillis before it proposes a cluster.
 	listens bool
@@ -91,7 +91,7 @@ type core struct {
 	open    map[uint64]sent
 	decided bool
 
-	// For the proposer: the members that have promised, those that are formed, and those that refused to be.
+	// For the proposer: the members that have promised, those that are formed, and those that rejected it.
 	promised, accepted, vetoed map[DirectoryID]bool
 	// began is when this node promised itself to the current proposal.
 	began           int64
@@ -104,19 +104,19 @@ type core struct {
 	// nextAsk is when a node may be asked again.
 	nextAsk map[DirectoryID]int64
 
-	joinAt, joinPause int64
-	joinTurn          int
-	refusedSince      int64 // when the cluster first refused this node; 0: it hasn't
-	started           int64
-	tried             bool
-	toldAt            int64
-	told              string
-	ownSince          int64 // when a node with data first heard of its own cluster; 0: it hasn't
+	joinAt, joinBackoff int64
+	joinTurn            int
+	refusedSince        int64 // when the cluster first rejected this node; 0: it hasn't
+	started             int64
+	tried               bool
+	loggedAt            int64
+	told                string
+	ownSince            int64 // when a node with data first heard of its own cluster; 0: it hasn't
 	// checked are the members with this node's identity that were asked who they are, and aren't another process of it.
 	checked map[DirectoryID]bool
 }
 
-// sent is a request that waits for its answer.
+// sent is a request that is waiting for its response.
 type sent struct {
 	kind     Kind
 	to       peer
@@ -124,7 +124,7 @@ type sent struct {
 	releases bool
 }
 
-// call is a request to send; its answer is passed to answered.
+// call is a request to send; its response is passed to answered.
 type call struct {
 	id      uint64
 	address string
@@ -138,13 +138,13 @@ type output struct {
 	lines []string
 	// wakeAt is when tick has to be called next, in milliseconds.
 	wakeAt int64
-	// done says who this node is; refused says why it can't be any node.
+	// done is this node's identity; refused is why it cannot start.
 	done    *Formed
 	refused string
 }
 
 func newCore(cfg coreConfig, now int64) *core {
-	c := &core{cfg: cfg, state: cfg.state, open: map[uint64]sent{}, started: now, joinPause: joinMillis, heard: now,
+	c := &core{cfg: cfg, state: cfg.state, open: map[uint64]sent{}, started: now, joinBackoff: joinMillis, heard: now,
 		began: now, checked: map[DirectoryID]bool{}}
 	c.forget()
 	return c
@@ -170,19 +170,19 @@ func (c *core) say(format string, args ...any) {
 	c.out.lines = append(c.out.lines, fmt.Sprintf(format, args...))
 }
 
-// waiting logs what the node waits for: when that changes, and every tellMillis.
+// waiting logs what the node waits for: when that changes, and every logIntervalMillis.
 func (c *core) waiting(now int64, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	c.tell(now, text, text)
 }
 
-// tell logs a text, unless the last one was about the same thing and less than tellMillis ago.
+// tell logs a text, unless the last one was about the same thing and less than logIntervalMillis ago.
 func (c *core) tell(now int64, about, text string) {
-	if about != c.told || now >= c.toldAt+tellMillis {
-		c.told, c.toldAt = about, now
+	if about != c.told || now >= c.loggedAt+logIntervalMillis {
+		c.told, c.loggedAt = about, now
 		c.say("%s", text)
 	}
-	c.wake(c.toldAt + tellMillis)
+	c.wake(c.loggedAt + logIntervalMillis)
 }
 
 func (c *core) wake(at int64) {
@@ -191,7 +191,7 @@ func (c *core) wake(at int64) {
 	}
 }
 
-// members passes the nodes that gossip knows. tried says that every address to join was tried once.
+// members passes the nodes that gossip knows. tried is true if every address to join was tried once.
 func (c *core) members(now int64, peers []peer, tried bool) {
 	c.peers = slices.Clone(peers)
 	slices.SortStableFunc(c.peers, func(a, b peer) int { return cmp.Compare(a.Directory, b.Directory) })
@@ -204,13 +204,13 @@ func (c *core) step(now int64) {
 	switch {
 	case c.decided || c.out.refused != "":
 	case c.cfg.withData:
-		c.goOn(now)
+		c.resume(now)
 	case c.state.Formed != nil:
 		c.finish()
 	case c.state.Promised != nil:
-		c.keepPromise(now)
+		c.stepPromised(now)
 	default:
-		c.lookAround(now)
+		c.joinOrPropose(now)
 	}
 }
 
@@ -229,7 +229,7 @@ func (c *core) refuse(format string, args ...any) {
 	c.out.refused = fmt.Sprintf(format, args...)
 }
 
-// ask sends a request to a node, unless another one waits for an answer there or was answered less than retryMillis
+// ask sends a request to a node, unless another one is outstanding there or completed less than retryMillis
 // ago.
 func (c *core) ask(now int64, to peer, r request) {
 	for _, s := range c.open {
@@ -250,7 +250,7 @@ func (c *core) ask(now int64, to peer, r request) {
 	c.out.calls = append(c.out.calls, call{id: c.lastID, address: to.Internal, request: r})
 }
 
-// answered processes the answer to a call; failed says that there was none.
+// answered processes the response to a call; failed is true if there was none.
 func (c *core) answered(now int64, id uint64, a answer, failed bool) {
 	s, ok := c.open[id]
 	delete(c.open, id)
@@ -260,13 +260,13 @@ func (c *core) answered(now int64, id uint64, a answer, failed bool) {
 	c.nextAsk[s.to.Directory] = now + retryMillis
 	switch s.kind {
 	case kindJoin:
-		c.joinAnswered(now, s, a, failed)
+		c.onJoinResponse(now, s, a, failed)
 	case kindWho:
-		c.whoAnswered(s, a, failed)
+		c.onWhoResponse(s, a, failed)
 	default:
-		// Answers about an earlier proposal are ignored.
+		// Responses about an earlier proposal are ignored.
 		if p := c.state.Promised; p != nil && p.Ballot == s.ballot && !failed {
-			c.proposalAnswered(now, s, a)
+			c.onProposalResponse(now, s, a)
 		}
 	}
 	c.step(now)

@@ -31,16 +31,16 @@ const (
 	stateFile    = dirs.FormationFile
 	stateVersion = 1
 	maxStateFile = 1 << 20
-	// callTime is how long a request between candidates may take.
-	callTime = 2 * time.Second
-	// joinTime is how long a request to join may take: for it, the controller waits for the quorum.
-	joinTime = 15 * time.Second
+	// callTimeout is how long a request between candidates may take.
+	callTimeout = 2 * time.Second
+	// joinTimeout is how long a request to join may take: for it, the controller waits for the quorum.
+	joinTimeout = 15 * time.Second
 	// maxCalls is how many requests of other nodes are handled at the same time.
 	maxCalls = 64
 )
 
-// ErrRefused says that this node can't be what it is configured to be. The text says why, and what is allowed.
-var ErrRefused = errors.New("this broker is refused")
+// ErrRefused means that this node cannot start with its configured identity. The message has the cause and a remedy.
+var ErrRefused = errors.New("this broker cannot start")
 
 // Members is the part of *gossip.Gossip that formation needs.
 type Members interface {
@@ -60,14 +60,14 @@ type Config struct {
 	ClusterID string
 	// Expect is how many new nodes form a new cluster; 0: this node only joins an existing one.
 	Expect int
-	// Controller says that the node is no broker, so that brokers may outlive its data.
+	// Controller is true for a dedicated controller, whose data the brokers may outlive.
 	Controller bool
 	// Internal is this node's address for other brokers, HOST:PORT.
 	Internal string
-	// Founders are the first voters of the cluster ClusterID, this node among them, if whoever starts them knows them and
-	// starts no other process with this node's identity: then nobody has to be asked. nil: the nodes find each other.
+	// Founders are the first voters of the cluster ClusterID, this node among them, if the caller knows them and
+	// starts no other process with this node's identity. If it is nil, the nodes discover each other.
 	Founders []Founder
-	// Call sends a request to an address and waits for the answer. It is peers.Peers.CallAddress.
+	// Call sends a request to an address and waits for the response. It is peers.Peers.CallAddress.
 	Call   func(ctx context.Context, address string, request []byte) ([]byte, error)
 	Logger *slog.Logger
 }
@@ -75,8 +75,8 @@ type Config struct {
 // Joiner lets a node join the cluster. It is cluster.Node.Join.
 type Joiner func(ctx context.Context, r cluster.JoinRequest) (cluster.JoinAnswer, error)
 
-// Formation is the shell of the core. Open reads the data on disk, Run finds out who this node is, and Answer answers
-// other nodes, during Run and afterwards.
+// Formation is the shell of the core. Open reads the data on disk, Run determines this node's identity, and Answer
+// responds to other nodes, during Run and afterwards.
 type Formation struct {
 	cfg Config
 	log *slog.Logger
@@ -121,7 +121,7 @@ func (f *Formation) begin() (coreConfig, error) {
 		if c.nodeID >= 0 && c.nodeID != found.NodeID {
 			return c,
 				fmt.Errorf(
-					"%w: the data are node %d's, this is to be node %d (allowed: --node-id %d or none, or another data directory)",
+					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit it, or use another data directory",
 					ErrRefused, found.NodeID, c.nodeID, found.NodeID)
 		}
 		c.nodeID = found.NodeID
@@ -130,8 +130,8 @@ func (f *Formation) begin() (coreConfig, error) {
 		if c.clusterID != "" && c.clusterID != found.ClusterID {
 			return c,
 				fmt.Errorf(
-					"%w: the data are cluster %s's, this is to be cluster %s (allowed: the data's own cluster, or another data "+
-						"directory)", ErrRefused, found.ClusterID, c.clusterID)
+					"%w: the data belongs to cluster %s, not %s. Use the data's cluster ID, or another data "+
+						"directory", ErrRefused, found.ClusterID, c.clusterID)
 		}
 		c.clusterID = found.ClusterID
 	}
@@ -167,7 +167,7 @@ func (f *Formation) begin() (coreConfig, error) {
 		}
 		c.state.Formed, c.withData = formed, true
 	case len(founders) == 0 && f.hadLog():
-		// Its votes and what it has acknowledged are gone, so it must not go on as the voter that it was.
+		// Its votes and what it has acknowledged are gone, so it must not resume as the voter that it was.
 		if before := c.state.Formed; before != nil && c.nodeID < 0 {
 			c.nodeID = before.NodeID
 		}
@@ -178,14 +178,14 @@ func (f *Formation) begin() (coreConfig, error) {
 		if c.nodeID >= 0 && c.nodeID != c.state.Formed.NodeID {
 			return c,
 				fmt.Errorf(
-					"%w: the data are node %d's, this is to be node %d (allowed: --node-id %d or none, or another data directory)",
+					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit it, or use another data directory",
 					ErrRefused, c.state.Formed.NodeID, c.nodeID, c.state.Formed.NodeID)
 		}
 		if c.clusterID != "" && c.clusterID != c.state.Formed.ClusterID {
 			return c,
 				fmt.Errorf(
-					"%w: the data are cluster %s's, this is to be cluster %s (allowed: the data's own cluster, or another data "+
-						"directory)", ErrRefused, c.state.Formed.ClusterID, c.clusterID)
+					"%w: the data belongs to cluster %s, not %s. Use the data's cluster ID, or another data "+
+						"directory", ErrRefused, c.state.Formed.ClusterID, c.clusterID)
 		}
 		c.withData = true
 	}
@@ -330,12 +330,12 @@ func (f *Formation) settle() error {
 	return nil
 }
 
-// Run finds out who this node is and writes that into its metadata directory. It waits as long as necessary. If the
+// Run determines this node's identity and writes it into its metadata directory. It waits as long as necessary. If the
 // founders are given, it needs no members.
 func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 	if len(f.cfg.Founders) > 0 {
 		formed := f.core.state.Formed
-		return formed, f.settleIn(formed)
+		return formed, f.writeIdentity(formed)
 	}
 	callCtx, stop := context.WithCancel(ctx)
 	var calls sync.WaitGroup
@@ -358,7 +358,7 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 		case p.refused != "":
 			return nil, fmt.Errorf("%w: %s", ErrRefused, p.refused)
 		case p.done != nil:
-			return p.done, f.settleIn(p.done)
+			return p.done, f.writeIdentity(p.done)
 		}
 		for _, call := range p.calls {
 			calls.Go(func() { f.call(callCtx, call) })
@@ -378,8 +378,8 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 	}
 }
 
-// settleIn writes the node's identity into the metadata directory.
-func (f *Formation) settleIn(formed *Formed) error {
+// writeIdentity writes the node's identity into the metadata directory.
+func (f *Formation) writeIdentity(formed *Formed) error {
 	if formed.ClusterID == "" {
 		return nil // a node with data whose cluster is known only to its log
 	}
@@ -405,11 +405,11 @@ func (f *Formation) peersOf(members []gossip.Member) []peer {
 	return peers
 }
 
-// call sends a request and passes the answer to the core.
+// call sends a request and passes the response to the core.
 func (f *Formation) call(ctx context.Context, c call) {
-	limit := callTime
+	limit := callTimeout
 	if c.request.kind == kindJoin {
-		limit = joinTime
+		limit = joinTimeout
 	}
 	callCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -422,7 +422,7 @@ func (f *Formation) call(ctx context.Context, c call) {
 		return
 	}
 	if err != nil {
-		f.log.Debug("a request wasn't answered", "address", c.address, "error", err)
+		f.log.Debug("formation request failed", "address", c.address, "error", err)
 	}
 	f.mu.Lock()
 	f.core.answered(nowMillis(), c.id, a, err != nil)
@@ -431,14 +431,15 @@ func (f *Formation) call(ctx context.Context, c call) {
 	wake.Signal(f.wake)
 }
 
-// SetJoiner sets the function that answers requests to join. Until then, they are answered with "later".
+// SetJoiner sets the function that handles join requests. Until then, the response is "later".
 func (f *Formation) SetJoiner(j Joiner) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.joiner = j
 }
 
-// Answer answers a request of another node. It returns nil if the request is invalid or the state can't be stored.
+// Answer returns the response to another node's request. It returns nil if the request is invalid or the state can't be
+// stored.
 func (f *Formation) Answer(ctx context.Context, b []byte) []byte {
 	r, err := decodeRequest(b)
 	if err != nil {
@@ -451,7 +452,7 @@ func (f *Formation) Answer(ctx context.Context, b []byte) []byte {
 		return nil
 	}
 	if r.kind == kindJoin {
-		return f.letIn(ctx, r).encode()
+		return f.admit(ctx, r).encode()
 	}
 	f.mu.Lock()
 	a := f.core.asked(nowMillis(), r)
@@ -459,36 +460,36 @@ func (f *Formation) Answer(ctx context.Context, b []byte) []byte {
 	f.mu.Unlock()
 	wake.Signal(f.wake)
 	if err != nil {
-		f.log.Error("a request can't be answered", "error", err)
+		f.log.Error("cannot respond to a formation request", "error", err)
 		return nil
 	}
 	return a.encode()
 }
 
-// letIn asks the controller to let a node join.
-func (f *Formation) letIn(ctx context.Context, r request) answer {
+// admit forwards a join request to the controller.
+func (f *Formation) admit(ctx context.Context, r request) answer {
 	f.mu.Lock()
 	joiner, formed := f.joiner, f.core.state.Formed
 	f.mu.Unlock()
 	if joiner == nil || formed == nil {
-		return answer{Said: saidLater, Reason: "it isn't ready"}
+		return answer{Said: saidLater, Reason: "it is not ready"}
 	}
 	if r.ClusterID != "" && formed.ClusterID != "" && r.ClusterID != formed.ClusterID {
-		return answer{Said: saidLater, Reason: "it is of cluster " + formed.ClusterID}
+		return answer{Said: saidLater, Reason: "it belongs to cluster " + formed.ClusterID}
 	}
 	joined, err := joiner(ctx, cluster.JoinRequest{NodeID: r.Join.NodeID, Directory: r.Join.Directory.Bytes(),
 		Internal: r.Join.Internal, New: true})
 	if err != nil {
-		return notLetIn(err)
+		return rejection(err)
 	}
 	return answer{Said: saidJoined, Joined: &Formed{ClusterID: joined.ClusterID, NodeID: joined.NodeID,
 		Voters: joined.Voters}}
 }
 
-// notLetIn distinguishes a refusal from an error that may pass.
-func notLetIn(err error) answer {
+// rejection distinguishes a permanent rejection from a transient error.
+func rejection(err error) answer {
 	if errors.Is(err, cluster.ErrNodeIDTaken) {
-		return answer{Said: saidRefused, Reason: err.Error() + " (allowed: another --node-id, or none)"}
+		return answer{Said: saidRefused, Reason: err.Error() + ". Use another --node-id, or omit it"}
 	}
 	var refusal *metadata.Refusal
 	if errors.As(err, &refusal) && refusal.Kafka != nil && !kerr.IsRetriable(refusal.Kafka) {
@@ -497,7 +498,7 @@ func notLetIn(err error) answer {
 	return answer{Said: saidLater, Reason: err.Error()}
 }
 
-// Waiting says what this node waits for, "" once it knows who it is.
+// Waiting returns what this node is waiting for, or "" once it knows its identity.
 func (f *Formation) Waiting() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -507,7 +508,7 @@ func (f *Formation) Waiting() string {
 	return f.said
 }
 
-// HasData reports whether the node has data of a cluster to go on with.
+// HasData reports whether the node has data of a cluster to resume with.
 func (f *Formation) HasData() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -515,8 +516,8 @@ func (f *Formation) HasData() bool {
 }
 
 // Identity returns this node's id and cluster as other nodes may know them: -1 and "" until both are certain. A node
-// with data first has to ask any other node that runs with its identity, and a broker refuses whoever claims its own
-// node id.
+// with data first has to ask any other node that runs with its identity, and a broker rejects any peer that claims its
+// own node ID.
 func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

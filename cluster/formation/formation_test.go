@@ -198,7 +198,7 @@ func TestFormation_says_what_it_waits_for(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if got := s.Waiting(); got != "waiting for brokers to form a cluster: 1 of 2 are there" {
+		if got := s.Waiting(); got != "waiting for brokers to form a cluster: 1 of 2 found" {
 			t.Errorf("it waits for %q", got)
 		}
 		stop()
@@ -275,8 +275,8 @@ func TestFormation_data_of_others_are_refused(t *testing.T) {
 	}{
 		{"nothing is asked for", nil, ""},
 		{"the same", func(c *Config) { c.NodeID, c.ClusterID = 2, "C" }, ""},
-		{"another number", func(c *Config) { c.NodeID = 3 }, "node 2's, this is to be node 3"},
-		{"another cluster", func(c *Config) { c.ClusterID = "D" }, "cluster C's, this is to be cluster D"},
+		{"another number", func(c *Config) { c.NodeID = 3 }, "node 2, not 3"},
+		{"another cluster", func(c *Config) { c.ClusterID = "D" }, "cluster C, not D"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s, err := open(t, n, with(ours), "a:1", tc.change)

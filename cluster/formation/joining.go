@@ -24,7 +24,7 @@ func (c *core) join(now int64) bool {
 	}
 	for _, m := range members {
 		if m.ClusterID != members[0].ClusterID {
-			c.waiting(now, "brokers of two clusters answer, %s at %s and %s at %s: name one in CLUSTER_ID",
+			c.waiting(now, "found brokers of two clusters, %s at %s and %s at %s; choose one with CLUSTER_ID",
 				members[0].ClusterID, members[0].Internal, m.ClusterID, m.Internal)
 			return true
 		}
@@ -45,7 +45,7 @@ func (c *core) join(now int64) bool {
 	return true
 }
 
-func (c *core) joinAnswered(now int64, s sent, a answer, failed bool) {
+func (c *core) onJoinResponse(now int64, s sent, a answer, failed bool) {
 	switch {
 	case !failed && a.Said == saidJoined && a.Joined != nil && a.Joined.ClusterID != "" && a.Joined.NodeID >= 0 &&
 		len(a.Joined.Voters) > 0 &&
@@ -56,22 +56,22 @@ func (c *core) joinAnswered(now int64, s sent, a answer, failed bool) {
 	case !failed && a.Said == saidRefused && c.refusedSince == 0:
 		c.refusedSince = now // the current owner of the node id may have just gone
 	case !failed && a.Said == saidRefused && now >= c.refusedSince+refusedMillis:
-		c.refuse("the cluster %s doesn't let this broker in: %s", s.to.ClusterID, a.Reason)
+		c.refuse("cluster %s rejected this broker: %s", s.to.ClusterID, a.Reason)
 		return
 	}
 	reason := a.Reason
 	if failed {
-		reason = "it doesn't answer"
+		reason = "no response"
 	}
-	c.tell(now, "joining "+s.to.ClusterID, fmt.Sprintf("asking the broker at %s to be let into cluster %s: %s",
+	c.tell(now, "joining "+s.to.ClusterID, fmt.Sprintf("asking the broker at %s to join cluster %s: %s",
 		s.to.Internal, s.to.ClusterID, reason))
 	c.joinTurn++
-	c.joinAt, c.joinPause = now+c.joinPause, min(2*c.joinPause, maxJoinMillis)
+	c.joinAt, c.joinBackoff = now+c.joinBackoff, min(2*c.joinBackoff, maxJoinMillis)
 }
 
-// goOn makes a node with data go on as before, unless another process has its identity, or all nodes that it hears of
+// resume lets a node with data resume, unless another process has its identity, or all nodes that it discovers
 // belong to another cluster.
-func (c *core) goOn(now int64) {
+func (c *core) resume(now int64) {
 	own, foreign := false, peer{}
 	for _, p := range c.peers {
 		if !p.Formed || p.ClusterID == "" {
@@ -97,16 +97,16 @@ func (c *core) goOn(now int64) {
 			return
 		}
 		c.refuse(
-			"the data are cluster %s's, but the broker at %s is of cluster %s (allowed: another data directory, or the "+
-				"addresses of the data's own cluster)",
+			"the data belongs to cluster %s, but the broker at %s belongs to cluster %s. Use another data directory, or "+
+				"join the data's own cluster",
 			c.state.Formed.ClusterID, foreign.Internal, foreign.ClusterID)
 		return
 	}
 	if own && c.ownSince == 0 {
 		c.ownSince = now
 	}
-	if own && now < c.ownSince+newsMillis {
-		c.wake(c.ownSince + newsMillis)
+	if own && now < c.ownSince+duplicateWaitMillis {
+		c.wake(c.ownSince + duplicateWaitMillis)
 		return
 	}
 	if !own && !c.tried && now < c.started+foreignMillis {
@@ -116,20 +116,20 @@ func (c *core) goOn(now int64) {
 	c.finish()
 }
 
-// whoAnswered processes the answer of a node that has this node's identity according to gossip.
-func (c *core) whoAnswered(s sent, a answer, failed bool) {
+// onWhoResponse processes the response of a node that has this node's identity according to gossip.
+func (c *core) onWhoResponse(s sent, a answer, failed bool) {
 	f := c.state.Formed
 	c.checked[s.to.Directory] = true
 	if failed || a.Said != saidHere || a.ClusterID != f.ClusterID || a.NodeID != f.NodeID {
 		return
 	}
 	if a.Directory == c.self() {
-		c.refuse("node %d runs already, at %s, with a copy of these data (allowed: one broker with a directory's data)",
+		c.refuse("node %d is already running at %s with a copy of this data. Run only one of them",
 			f.NodeID, s.to.Internal)
 		return
 	}
 	c.refuse(
-		"node %s of cluster %s is another broker, at %s, with other data (allowed: an empty data directory and another "+
-			"--node-id, or none)",
+		"node %s of cluster %s is another broker, at %s, with other data. Use an empty data directory and another "+
+			"--node-id, or omit it",
 		strconv.Itoa(int(f.NodeID)), f.ClusterID, s.to.Internal)
 }

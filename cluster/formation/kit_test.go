@@ -144,7 +144,7 @@ func (w *world) settle(n *testNode) {
 		}
 		call := &testCall{at: w.now + w.latency(), from: n.name, to: c.address, life: n.core, id: c.id, r: r}
 		if w.calls = append(w.calls, call); w.lose != nil && w.lose(n.name, c.address, r.kind, false) {
-			call.at, call.back = w.now+callTime.Milliseconds(), true
+			call.at, call.back = w.now+callTimeout.Milliseconds(), true
 		}
 	}
 }
@@ -161,7 +161,7 @@ func (w *world) deliver(c *testCall) {
 	from, to := w.nodes[c.from], w.nodes[c.to]
 	switch {
 	case !c.back:
-		c.at, c.back = w.now+callTime.Milliseconds(), true
+		c.at, c.back = w.now+callTimeout.Milliseconds(), true
 		if to.core != nil {
 			if a := w.answer(to, c.r); w.lose == nil || !w.lose(c.to, c.from, c.r.kind, true) {
 				c.at, c.answer = w.now+w.latency(), &a
@@ -181,7 +181,7 @@ func (w *world) deliver(c *testCall) {
 // answer returns a node's answer as it arrives.
 func (w *world) answer(n *testNode, r request) (a answer) {
 	if r.kind == kindJoin {
-		a = w.letIn(n, r)
+		a = w.admit(n, r)
 	} else {
 		a = n.core.asked(w.now, r)
 		w.settle(n)
@@ -191,12 +191,12 @@ func (w *world) answer(n *testNode, r request) (a answer) {
 	return a
 }
 
-// letIn answers a request to join. That takes a controller, so a quorum of the cluster's first voters has to be running
+// admit answers a request to join. That takes a controller, so a quorum of the cluster's first voters has to be running
 // and formed. A node that has no first voters was alone, and is its own controller.
-func (w *world) letIn(to *testNode, r request) answer {
+func (w *world) admit(to *testNode, r request) answer {
 	f := to.core.state.Formed
 	if f == nil {
-		return answer{Said: saidLater, Reason: "it isn't ready"}
+		return answer{Said: saidLater, Reason: "it is not ready"}
 	}
 	if r.Join.NodeID == f.NodeID {
 		return answer{Said: saidRefused, Reason: "the node id is taken"}

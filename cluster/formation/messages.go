@@ -70,7 +70,7 @@ func (p *Proposal) founder(d DirectoryID) (Founder, bool) {
 
 func (p *Proposal) quorum() int { return len(p.Founders)/2 + 1 }
 
-// veto is how many members have to refuse the proposal so that it can't get a quorum.
+// veto is how many members must reject the proposal so that it can't get a quorum.
 func (p *Proposal) veto() int { return len(p.Founders) - p.quorum() + 1 }
 
 // Formed is a node's identity: its cluster and its node id.
@@ -116,7 +116,7 @@ const (
 type request struct {
 	kind     Kind
 	Proposal *Proposal `json:"proposal,omitempty"` // for promise, commit and query
-	// Release asks a member to refuse the proposal for ever if it can't reach the proposer either.
+	// Release asks a member to reject the proposal permanently if it can't reach the proposer either.
 	Release bool `json:"release,omitempty"`
 	// Join is the node that asks to join. If ClusterID isn't empty, it wants to join only that cluster.
 	Join      *joinRequest `json:"join,omitempty"`
@@ -129,7 +129,7 @@ type joinRequest struct {
 	Internal  string      `json:"internal"`
 }
 
-// verdict is the result in an answer.
+// verdict is the result in a response.
 type verdict string
 
 const (
@@ -145,7 +145,7 @@ const (
 	saidHere     verdict = "here"     // who: Directory, NodeID and ClusterID say who
 )
 
-// answer is the answer to a request.
+// answer is the response to a request.
 type answer struct {
 	Said      verdict     `json:"said"`
 	Seen      Ballot      `json:"seen,omitzero"`
@@ -157,15 +157,15 @@ type answer struct {
 	ClusterID string      `json:"cluster,omitempty"`
 }
 
-// maxMessageBytes is the largest size of a request or an answer.
+// maxMessageBytes is the largest size of a request or a response.
 const maxMessageBytes = 64 << 10
 
-var errBadMessage = errors.New("the message can't be understood")
+var errBadMessage = errors.New("malformed formation message")
 
 func (r request) encode() []byte {
 	b, err := json.Marshal(r)
 	if err != nil {
-		panic("a request of texts and numbers: " + err.Error())
+		panic("cannot encode a request: " + err.Error())
 	}
 	return append([]byte{byte(r.kind)}, b...)
 }
@@ -211,7 +211,7 @@ const maxFounders = 64
 func (a answer) encode() []byte {
 	b, err := json.Marshal(a)
 	if err != nil {
-		panic("an answer of texts and numbers: " + err.Error())
+		panic("cannot encode a response: " + err.Error())
 	}
 	return b
 }

@@ -2,16 +2,17 @@ package formation
 
 import "fmt"
 
-// asked answers a request of another node. If the output says so, the state has to be stored before the answer is sent.
+// asked handles another node's request. If the output requires it, the state must be stored before the response is
+// sent.
 func (c *core) asked(now int64, r request) answer {
 	var a answer
 	switch p := r.Proposal; r.kind {
 	case kindPromise:
-		a = c.askedToPromise(now, p)
+		a = c.handlePromise(now, p)
 	case kindCommit:
-		a = c.askedToCommit(p)
+		a = c.handleCommit(p)
 	case kindQuery:
-		a = c.askedHowItStands(now, p, r.Release)
+		a = c.handleQuery(now, p, r.Release)
 	default:
 		a = answer{Said: saidHere}
 	}
@@ -24,8 +25,8 @@ func (c *core) asked(now int64, r request) answer {
 	return a
 }
 
-// askedToPromise decides whether this node promises itself to a proposal.
-func (c *core) askedToPromise(now int64, p *Proposal) answer {
+// handlePromise decides whether this node promises to a proposal.
+func (c *core) handlePromise(now int64, p *Proposal) answer {
 	if f := c.state.Formed; f != nil {
 		return answer{Said: saidFormed}
 	}
@@ -48,16 +49,16 @@ func (c *core) askedToPromise(now int64, p *Proposal) answer {
 		own := held.Ballot.Proposer == c.self() && !c.state.Decided
 		if !own || p.Ballot.Proposer > c.self() {
 			c.nextAsk[held.Ballot.Proposer] = 0 // ask soon whether that proposal still stands
-			c.heard = min(c.heard, now-silentMillis)
+			c.heard = min(c.heard, now-decisionTimeoutMillis)
 			return answer{Said: saidBusy, Held: held, Seen: c.state.Seen}
 		}
-		c.giveUp(now, "a candidate that comes before this one proposes, too")
+		c.abandonProposal(now, "a candidate with higher priority is also proposing")
 	}
 	c.promise(now, p)
 	return answer{Said: saidPromised}
 }
 
-// see remembers a ballot, so that this node never promises itself to it or an earlier one.
+// see remembers a ballot, so that this node never promises to it or an earlier one.
 func (c *core) see(b Ballot) {
 	if c.state.Seen.compare(b) < 0 {
 		c.state.Seen, c.out.store = b, true
@@ -72,8 +73,8 @@ func (c *core) promise(now int64, p *Proposal) {
 	c.heard, c.began = now, now
 }
 
-// letGo ends a promise.
-func (c *core) letGo() {
+// dropPromise ends a promise.
+func (c *core) dropPromise() {
 	c.state.Promised, c.state.Decided, c.state.Released = nil, false, false
 	c.out.store = true
 	c.forget()
@@ -86,16 +87,16 @@ func (c *core) unfit(p *Proposal) string {
 	case !ok:
 		return "another broker is at this address now"
 	case c.cfg.expect != len(p.Founders):
-		return fmt.Sprintf("it expects %d brokers to form a cluster, the proposer %d", c.cfg.expect, len(p.Founders))
+		return fmt.Sprintf("it expects %d brokers to form a cluster, but the proposer expects %d", c.cfg.expect, len(p.Founders))
 	case c.cfg.clusterID != "" && c.cfg.clusterID != p.ClusterID:
-		return fmt.Sprintf("it is to be of cluster %s, the proposer's is %s", c.cfg.clusterID, p.ClusterID)
+		return fmt.Sprintf("its cluster ID is %s, but the proposer's is %s", c.cfg.clusterID, p.ClusterID)
 	case c.cfg.nodeID >= 0 && c.cfg.nodeID != f.NodeID:
-		return fmt.Sprintf("it is to be node %d, the proposer wants it to be %d", c.cfg.nodeID, f.NodeID)
+		return fmt.Sprintf("its node ID is %d, but the proposer assigns %d", c.cfg.nodeID, f.NodeID)
 	}
 	return ""
 }
 
-func (c *core) askedToCommit(p *Proposal) answer {
+func (c *core) handleCommit(p *Proposal) answer {
 	switch held := c.state.Promised; {
 	case c.state.Formed != nil && c.state.Formed.ClusterID == p.ClusterID:
 		return answer{Said: saidFormed}
@@ -107,7 +108,7 @@ func (c *core) askedToCommit(p *Proposal) answer {
 	return answer{Said: saidNever, Seen: c.state.Seen}
 }
 
-func (c *core) askedHowItStands(now int64, p *Proposal, release bool) answer {
+func (c *core) handleQuery(now int64, p *Proposal, release bool) answer {
 	if f := c.state.Formed; f != nil && f.ClusterID == p.ClusterID {
 		return answer{Said: saidFormed}
 	}
@@ -129,12 +130,12 @@ func (c *core) askedHowItStands(now int64, p *Proposal, release bool) answer {
 	return answer{Said: saidPromised}
 }
 
-// keepPromise does what a node has to do while it is promised to a proposal.
-func (c *core) keepPromise(now int64) {
+// stepPromised does what a node has to do while it is promised to a proposal.
+func (c *core) stepPromised(now int64) {
 	p := c.state.Promised
 	if p.Ballot.Proposer == c.self() && !c.state.Released {
 		if c.state.Decided {
-			c.tellDecision(now)
+			c.sendDecision(now)
 		} else {
 			c.collect(now)
 		}
@@ -143,7 +144,7 @@ func (c *core) keepPromise(now int64) {
 	c.await(now)
 }
 
-// await waits for the proposer's decision, and after a while asks what became of it.
+// await waits for the proposer's decision, and queries it after a timeout.
 func (c *core) await(now int64) {
 	p := c.state.Promised
 	if c.state.Released {
@@ -155,27 +156,27 @@ func (c *core) await(now int64) {
 		}
 		c.never[c.self()] = true
 		if len(c.never) >= p.veto() {
-			c.say("the proposal of cluster %s is no more: its proposer is gone", p.ClusterID)
-			c.letGo()
-			c.lookAround(now)
+			c.say("abandoned the proposal of cluster %s: its proposer is gone", p.ClusterID)
+			c.dropPromise()
+			c.joinOrPropose(now)
 			return
 		}
 	}
-	if now < c.heard+silentMillis {
-		c.wake(c.heard + silentMillis)
+	if now < c.heard+decisionTimeoutMillis {
+		c.wake(c.heard + decisionTimeoutMillis)
 		return
 	}
 	gone := now >= c.heard+goneMillis
 	if gone && !c.state.Released {
 		c.state.Released, c.out.store = true, true
-		c.say("the broker that proposed cluster %s is out of reach; the others are asked to let go of it", p.ClusterID)
+		c.say("the broker that proposed cluster %s is unreachable; asking the others to abandon the proposal", p.ClusterID)
 		c.await(now)
 		return
 	}
 	if !gone {
 		c.wake(c.heard + goneMillis)
 	}
-	c.waiting(now, "waiting to hear what became of the proposal of cluster %s", p.ClusterID)
+	c.waiting(now, "waiting for the outcome of the proposal of cluster %s", p.ClusterID)
 	for _, other := range c.others(p) {
 		if !c.never[other.Directory] {
 			c.ask(now, other, request{kind: kindQuery, Proposal: p, Release: gone})

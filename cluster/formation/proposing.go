@@ -5,21 +5,21 @@ import (
 	"slices"
 )
 
-// lookAround makes a new node join a cluster or form one.
-func (c *core) lookAround(now int64) {
+// joinOrPropose makes a new node join a cluster or form one.
+func (c *core) joinOrPropose(now int64) {
 	if c.join(now) {
 		return
 	}
 	living := slices.IndexFunc(c.peers, func(p peer) bool { return p.Formed && p.Directory != c.self() })
 	switch {
 	case c.cfg.ranBefore:
-		c.waiting(now, "this node has run before, but has no metadata log: it waits for its cluster to let it in again, and "+
-			"forms no new one (allowed: its former directories; other nodes that run; or, for a new cluster, empty directories)")
+		c.waiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. Restore its "+
+			"directories or start the other nodes; to form a new cluster, use empty directories")
 	case c.cfg.expect == 0:
-		c.waiting(now, "waiting to hear of a cluster to join")
+		c.waiting(now, "waiting for a cluster to join")
 	case living >= 0:
-		c.waiting(now, "the broker at %s is of cluster %s, so this one forms none (allowed: that cluster as CLUSTER_ID, or "+
-			"other addresses to join)", c.peers[living].Internal, or(c.peers[living].ClusterID, "unknown"))
+		c.waiting(now, "the broker at %s belongs to cluster %s, so this one forms none. Use that CLUSTER_ID, or "+
+			"other --join addresses", c.peers[living].Internal, or(c.peers[living].ClusterID, "unknown"))
 	default:
 		c.propose(now)
 	}
@@ -35,7 +35,7 @@ func (c *core) propose(now int64) {
 			continue
 		}
 		if p.Expect != c.cfg.expect {
-			c.waiting(now, "the broker at %s expects %d brokers to form a cluster, this one %d: they have to agree", p.Internal,
+			c.waiting(now, "the broker at %s expects %d brokers to form a cluster, but this one expects %d; they must agree", p.Internal,
 				p.Expect, c.cfg.expect)
 			return
 		}
@@ -50,7 +50,7 @@ func (c *core) propose(now int64) {
 		c.candidates, c.candidatesSince = names, now
 	}
 	if len(candidates) < c.cfg.expect {
-		c.waiting(now, "waiting for brokers to form a cluster: %d of %d are there", len(candidates), c.cfg.expect)
+		c.waiting(now, "waiting for brokers to form a cluster: %d of %d found", len(candidates), c.cfg.expect)
 		return
 	}
 	candidates = candidates[:c.cfg.expect]
@@ -87,7 +87,7 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 	for _, f := range candidates {
 		if f.ClusterID != "" {
 			if p.ClusterID != "" && p.ClusterID != f.ClusterID {
-				c.waiting(now, "candidates are to be of two clusters, %s and %s: they have to agree", p.ClusterID, f.ClusterID)
+				c.waiting(now, "the candidates have different cluster IDs, %s and %s; they must agree", p.ClusterID, f.ClusterID)
 				return nil
 			}
 			p.ClusterID = f.ClusterID
@@ -96,7 +96,7 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 			continue
 		}
 		if other, twice := taken[f.NodeID]; twice {
-			c.waiting(now, "the brokers at %s and %s both are to be node %d: give each a --node-id of its own, or none", other,
+			c.waiting(now, "the brokers at %s and %s both have node ID %d; give each its own --node-id, or omit it", other,
 				f.Internal, f.NodeID)
 			return nil
 		}
@@ -124,19 +124,19 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 func (c *core) collect(now int64) {
 	p := c.state.Promised
 	if len(c.clusterMembers()) > 0 {
-		c.giveUp(now, "there is a cluster already")
-		c.lookAround(now)
+		c.abandonProposal(now, "a cluster already exists")
+		c.joinOrPropose(now)
 		return
 	}
 	if len(c.promised) == len(p.Founders)-1 {
 		c.state.Decided, c.out.store = true, true
 		c.nextAsk = map[DirectoryID]int64{}
-		c.tellDecision(now)
+		c.sendDecision(now)
 		return
 	}
 	if now >= c.began+collectMillis {
-		c.giveUp(now, "not all candidates answer")
-		c.lookAround(now)
+		c.abandonProposal(now, "not all candidates respond")
+		c.joinOrPropose(now)
 		return
 	}
 	c.wake(c.began + collectMillis)
@@ -149,14 +149,14 @@ func (c *core) collect(now int64) {
 	}
 }
 
-// proposalAnswered processes the answer to a promise, commit or query about the current proposal.
-func (c *core) proposalAnswered(now int64, s sent, a answer) {
+// onProposalResponse processes the response to a promise, commit or query about the current proposal.
+func (c *core) onProposalResponse(now int64, s sent, a answer) {
 	p := c.state.Promised
 	from := s.to.Directory
 	if a.Directory != "" && a.Directory != from {
-		// Another node has that address now: the answer isn't the founder's.
+		// Another node has that address now: the response is not the founder's.
 		if s.kind == kindPromise {
-			c.giveUp(now, "another broker is at "+s.to.Internal+" now")
+			c.abandonProposal(now, "another broker is at "+s.to.Internal+" now")
 		}
 		return
 	}
@@ -167,17 +167,17 @@ func (c *core) proposalAnswered(now int64, s sent, a answer) {
 		c.promised[from] = true
 	case s.kind == kindPromise && a.Said == saidBusy:
 		if a.Held != nil && a.Held.Ballot.Proposer < c.self() {
-			c.giveUp(now, "a candidate that comes before this one proposes, too")
+			c.abandonProposal(now, "a candidate with higher priority is also proposing")
 		}
 	case s.kind == kindPromise && (a.Said == saidNever || a.Said == saidUnfit || a.Said == saidFormed):
 		c.see(a.Seen)
-		why := "a candidate was asked by another meanwhile"
+		why := "a candidate has received another proposal"
 		if a.Said == saidFormed {
-			why = "the broker at " + s.to.Internal + " is one of a cluster"
+			why = "the broker at " + s.to.Internal + " already belongs to a cluster"
 		} else if a.Said == saidUnfit {
-			why = "the broker at " + s.to.Internal + " says: " + a.Reason
+			why = "the broker at " + s.to.Internal + " reports: " + a.Reason
 		}
-		c.giveUp(now, why)
+		c.abandonProposal(now, why)
 	case s.kind == kindCommit && a.Said == saidFormed:
 		c.accepted[from] = true
 	case s.kind == kindCommit && a.Said == saidNever:
@@ -187,37 +187,37 @@ func (c *core) proposalAnswered(now int64, s sent, a answer) {
 	case s.kind == kindQuery && a.Said == saidGone:
 		// The founder never promised, or has ended its promise for good reason. So the proposal isn't decided and never
 		// will be.
-		c.letGo()
+		c.dropPromise()
 	case s.kind == kindQuery && a.Said == saidNever:
-		// This is final: a member that might still be formed answers that it has promised.
+		// This is final: a member that might still be formed responds that it has promised.
 		c.never[from] = true
 	case s.kind == kindQuery && proposer && a.Said == saidPromised:
 		c.heard = now
 	}
 }
 
-// giveUp ends this node's own proposal before it is decided.
-func (c *core) giveUp(now int64, why string) {
-	c.say("the proposal of cluster %s is given up: %s", c.state.Promised.ClusterID, why)
-	c.letGo()
-	c.notBefore = now + pauseMillis
+// abandonProposal ends this node's own proposal before it is decided.
+func (c *core) abandonProposal(now int64, why string) {
+	c.say("abandoned the proposal of cluster %s: %s", c.state.Promised.ClusterID, why)
+	c.dropPromise()
+	c.notBefore = now + proposalBackoffMillis
 }
 
-// tellDecision tells the members that the cluster is formed.
-func (c *core) tellDecision(now int64) {
+// sendDecision tells the members that the cluster is formed.
+func (c *core) sendDecision(now int64) {
 	p := c.state.Promised
 	switch {
 	case len(c.accepted)+1 >= p.quorum():
 		c.form(p.formed(c.self()))
 		return
 	case len(c.vetoed) >= p.veto():
-		c.say("the proposal of cluster %s came too late: its members have let go of it", p.ClusterID)
-		c.letGo()
-		c.notBefore = now + pauseMillis
-		c.lookAround(now)
+		c.say("the proposal of cluster %s came too late: its members have abandoned it", p.ClusterID)
+		c.dropPromise()
+		c.notBefore = now + proposalBackoffMillis
+		c.joinOrPropose(now)
 		return
 	}
-	c.waiting(now, "forming cluster %s: %d of %d brokers know", p.ClusterID, len(c.accepted)+1, len(p.Founders))
+	c.waiting(now, "forming cluster %s: %d of %d brokers have accepted", p.ClusterID, len(c.accepted)+1, len(p.Founders))
 	for _, other := range c.others(p) {
 		if !c.accepted[other.Directory] && !c.vetoed[other.Directory] {
 			c.ask(now, other, request{kind: kindCommit, Proposal: p})

@@ -25,18 +25,18 @@ func TestFormation_who_has_run_before_or_hears_a_cluster_forms_none(t *testing.T
 		disk                  func(*testing.T, *vfs.Mem)
 		gossip                func(*fakeMembers)
 	}{
-		{name: "an address to join answers late", says: "to be let into cluster living", gossip: func(m *fakeMembers) {
+		{name: "an address to join answers late", says: "to join cluster living", gossip: func(m *fakeMembers) {
 			time.Sleep(4 * time.Second)
 			m.set(living)
 			close(m.tried)
 		}},
-		{name: "its former cluster finds it", clusterID: "living", says: "to be let into cluster living",
+		{name: "its former cluster finds it", clusterID: "living", says: "to join cluster living",
 			gossip: func(m *fakeMembers) {
 				close(m.tried)
 				time.Sleep(time.Second)
 				m.set(living)
 			}},
-		{name: "it is to be of another cluster", clusterID: "other", says: "is of cluster living",
+		{name: "it is to be of another cluster", clusterID: "other", says: "belongs to cluster living",
 			gossip: func(m *fakeMembers) { m.set(living); close(m.tried) }},
 		{name: "a founder's metadata log was deleted", says: "has run before", disk: func(t *testing.T, fs *vfs.Mem) {
 			first, err := open(t, &network{at: map[string]*Formation{}}, fs, "a", func(c *Config) { c.Expect = 1 })

@@ -2,14 +2,14 @@
 // hashicorp/memberlist. It only informs: it doesn't decide who leads, who is in sync, or who belongs to the cluster.
 //
 // With a cluster key, every packet and stream is encrypted and authenticated (AES-256-GCM, with a key derived from the
-// cluster key). Messages of strangers are dropped and logged at most once a minute.
+// cluster key). Messages without that key are dropped and logged at most once a minute.
 //
 // Each process is a new member with a random name, so a broker that comes back at another address has no conflict with
 // its old self. Of two members with the same directory, the one that started last counts.
 //
 // Memberlist's goroutines call the delegate, which keeps the members under a mutex. One goroutine joins other members:
-// it resolves the names to join again and again, and never stops trying to reach missing members, at intervals that
-// grow up to a limit. So a cluster that was split in two finds itself again.
+// it resolves the names to join periodically, and never stops trying to reach missing members, at intervals that
+// grow up to a limit. So a cluster recovers from a network partition.
 package gossip
 
 import (
@@ -41,14 +41,14 @@ const (
 	label = "kbroker-gossip-1"
 	// maxMembers is how many other members can be known.
 	maxMembers = 256
-	// leaveTime is how long a stopping member waits for others to learn that it leaves.
-	leaveTime = 500 * time.Millisecond
-	// updateTime is how long an update of this member's data waits until others have heard it; it spreads afterwards,
+	// leaveTimeout is how long a stopping member waits for others to learn that it leaves.
+	leaveTimeout = 500 * time.Millisecond
+	// updateTimeout is how long an update of this member's data waits until others have heard it; it spreads afterwards,
 	// too.
-	updateTime = 200 * time.Millisecond
-	// streamTime is how long an exchange over TCP may take, dialTime how long connecting may take.
-	streamTime = 5 * time.Second
-	dialTime   = 2 * time.Second
+	updateTimeout = 200 * time.Millisecond
+	// streamTimeout is how long an exchange over TCP may take, dialTimeout how long connecting may take.
+	streamTimeout = 5 * time.Second
+	dialTimeout   = 2 * time.Second
 )
 
 // Resolver looks up the addresses of a name; *net.Resolver is one.
@@ -117,7 +117,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	c := memberlist.DefaultLANConfig()
 	c.Name, c.Label, c.Transport = g.name, label, t
 	c.AdvertiseAddr, c.AdvertisePort = g.cfg.Advertise.Addr().String(), int(g.cfg.Advertise.Port())
-	c.TCPTimeout, c.EnableCompression = streamTime, false
+	c.TCPTimeout, c.EnableCompression = streamTimeout, false
 	c.Delegate, c.Events, c.Alive = delegate{g}, delegate{g}, delegate{g}
 	c.Logger = log.New(newLogBridge(g.log), "", 0)
 	if g.cfg.Key != "" {
@@ -139,8 +139,8 @@ func (g *Gossip) Run(ctx context.Context) error {
 	if g.untold.Load() {
 		return list.Shutdown()
 	}
-	if err := list.Leave(leaveTime); err != nil {
-		g.log.Debug("others didn't hear yet that this member leaves", "error", err)
+	if err := list.Leave(leaveTimeout); err != nil {
+		g.log.Debug("leave message not yet acknowledged", "error", err)
 	}
 	return list.Shutdown()
 }
@@ -191,8 +191,8 @@ func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
 			return
 		case <-g.updated:
 		}
-		if err := list.UpdateNode(updateTime); err != nil {
-			g.log.Debug("others didn't hear yet what changed here", "error", err)
+		if err := list.UpdateNode(updateTimeout); err != nil {
+			g.log.Debug("member update not yet acknowledged", "error", err)
 		}
 	}
 }
@@ -221,7 +221,7 @@ func (g *Gossip) noteForeign(m Member) {
 		return
 	}
 	g.foreign[m.ClusterID] = true
-	g.log.Warn("a member of another cluster is ignored", "address", m.Gossip, "its_cluster", m.ClusterID, "cluster", own)
+	g.log.Warn("ignoring a member of another cluster", "address", m.Gossip, "its_cluster", m.ClusterID, "cluster", own)
 }
 
 // delegate gets memberlist's callbacks. They run with memberlist's lock held, so they must not call memberlist.
@@ -242,7 +242,7 @@ func (delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
 
-// NotifyAlive refuses a member whose data are invalid, and one that would exceed maxMembers.
+// NotifyAlive rejects a member whose metadata is invalid, and one that would exceed maxMembers.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.g.name {
 		return nil
@@ -271,7 +271,7 @@ func (d delegate) heard(n *memberlist.Node, joined bool) {
 	}
 	m, err := decodeMember(n.Meta)
 	if err != nil {
-		return // can't happen: NotifyAlive refuses it
+		return // can't happen: NotifyAlive rejects it
 	}
 	m.Gossip = n.Address()
 	g.mu.Lock()
@@ -280,12 +280,12 @@ func (d delegate) heard(n *memberlist.Node, joined bool) {
 	g.noteForeign(m)
 	g.mu.Unlock()
 	if joined {
-		g.log.Info("a member came", "address", m.Gossip, "node", m.NodeID, "cluster", m.ClusterID)
+		g.log.Info("member joined", "address", m.Gossip, "node", m.NodeID, "cluster", m.ClusterID)
 	}
 	wake.Signal(g.changed)
 }
 
-// NotifyLeave is called when a member left or doesn't answer any more.
+// NotifyLeave is called when a member has left or is unresponsive.
 func (d delegate) NotifyLeave(n *memberlist.Node) {
 	g := d.g
 	g.mu.Lock()
@@ -303,7 +303,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 		return
 	}
 	// memberlist doesn't tell which of the two happened
-	g.log.Info("a member left, or doesn't answer any more", "address", m.Gossip, "node", m.NodeID)
+	g.log.Info("member left or is unresponsive", "address", m.Gossip, "node", m.NodeID)
 	wake.Signal(g.changed)
 	wake.Signal(g.kick)
 }

@@ -128,7 +128,7 @@ func TestGossip_members_hear_of_one_another_and_of_what_changes(t *testing.T) {
 	})
 	b.stop()
 	a.eventually("a hears that b left", func() bool { return a.sees("c") })
-	if !strings.Contains(a.log.String(), "a member left") {
+	if !strings.Contains(a.log.String(), "member left") {
 		t.Errorf("a logged:\n%s", a.log)
 	}
 }
@@ -211,7 +211,7 @@ func TestGossip_members_of_another_cluster_are_ignored_and_said_once(t *testing.
 	if !a.sees("d") {
 		t.Errorf("its members are %+v", a.Members())
 	}
-	if got := strings.Count(a.log.String(), "a member of another cluster is ignored"); got != 1 {
+	if got := strings.Count(a.log.String(), "ignoring a member of another cluster"); got != 1 {
 		t.Errorf("said %d times:\n%s", got, a.log)
 	}
 	_, _, _ = b, c, d
@@ -227,7 +227,7 @@ func TestGossip_of_two_lives_of_a_directory_the_later_counts(t *testing.T) {
 		func() bool { m := a.Members(); return len(m) == 1 && m[0].Gossip == newer.addr })
 	old.stop()
 	a.eventually("the former goes", func() bool { a.mu.Lock(); defer a.mu.Unlock(); return len(a.members) == 1 })
-	if !a.sees("b") || strings.Contains(a.log.String(), "a member left") {
+	if !a.sees("b") || strings.Contains(a.log.String(), "member left") {
 		t.Errorf("%+v\n%s", a.Members(), a.log)
 	}
 }

@@ -18,23 +18,23 @@ import (
 const (
 	// While no other member is known, the names to join are tried again after firstRetry, then at intervals that double
 	// up to lastRetry. While a member is missing, the intervals begin with missingRetry. When all are there, the names
-	// are looked up again every lookAgain.
-	firstRetry   = 200 * time.Millisecond
-	missingRetry = 2 * time.Second
-	lastRetry    = 10 * time.Second
-	lookAgain    = 30 * time.Second
-	// seedRetry is the longest interval while a member of a cluster reaches none of the addresses to join. Whoever is
-	// started there without data has to hear of the cluster before it forms one.
+	// are looked up again every resolveInterval.
+	firstRetry      = 200 * time.Millisecond
+	missingRetry    = 2 * time.Second
+	lastRetry       = 10 * time.Second
+	resolveInterval = 30 * time.Second
+	// seedRetry is the longest interval while a member of a cluster reaches none of the addresses to join. A node that is
+	// started there without data must discover the cluster before it forms one.
 	seedRetry = 400 * time.Millisecond
-	// resolveTime is how long looking up a name may take.
-	resolveTime = 3 * time.Second
-	// maxTargets is how many addresses one round tries, joinsAtOnce how many of them at the same time.
-	maxTargets  = 128
-	joinsAtOnce = 8
+	// resolveTimeout is how long looking up a name may take.
+	resolveTimeout = 3 * time.Second
+	// maxTargets is how many addresses one round tries, maxConcurrentJoins how many of them at the same time.
+	maxTargets         = 128
+	maxConcurrentJoins = 8
 	// formerTime is how long the address of a member that has gone is tried.
 	formerTime = time.Hour
-	// complainInterval is how often the log repeats why a name or address can't be joined.
-	complainInterval = time.Minute
+	// logInterval is how often the log repeats why a name or address can't be joined.
+	logInterval = time.Minute
 )
 
 // joiner is the state of joinOthers.
@@ -42,7 +42,7 @@ type joiner struct {
 	g        *Gossip
 	list     *memberlist.Memberlist
 	complain map[string]time.Time // names and addresses whose errors were logged, and when
-	// seedless says that there are names to join, and that no member was at any of them in the last round.
+	// seedless is true if there are names to join, and that no member was at any of them in the last round.
 	seedless bool
 }
 
@@ -56,7 +56,7 @@ func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
 		missing := j.round(ctx)
 		tried()
 		alone := g.size() == 0
-		wait := lookAgain
+		wait := resolveInterval
 		switch {
 		case alone && len(g.cfg.Join) > 0:
 			wait, pause = pause, min(2*pause, lastRetry)
@@ -95,14 +95,14 @@ func (g *Gossip) size() int {
 	return len(g.members)
 }
 
-// round tries every address that should be a member and isn't. missing says that one couldn't be joined.
+// round tries every address that should be a member and isn't. missing is true if one couldn't be joined.
 func (j *joiner) round(ctx context.Context) (missing bool) {
 	targets, unresolved := j.targets(ctx)
 	var (
 		wait   sync.WaitGroup
 		mu     sync.Mutex
 		failed = unresolved
-		slots  = make(chan struct{}, joinsAtOnce)
+		slots  = make(chan struct{}, maxConcurrentJoins)
 	)
 	for _, address := range targets {
 		slots <- struct{}{}
@@ -114,7 +114,7 @@ func (j *joiner) round(ctx context.Context) (missing bool) {
 			if _, err := j.list.Join([]string{address}); err != nil {
 				mu.Lock()
 				failed = true
-				j.cantJoin(address, err)
+				j.logJoinFailure(address, err)
 				mu.Unlock()
 			}
 		})
@@ -131,8 +131,8 @@ func (j *joiner) targets(ctx context.Context) (addresses []string, unresolved bo
 		resolved, err := j.resolve(ctx, name)
 		if err != nil {
 			unresolved = true
-			if j.worthALine(name) {
-				j.g.log.Warn("a name to join has no address yet", "name", name, "error", err)
+			if j.shouldLog(name) {
+				j.g.log.Warn("a --join name has no address yet", "name", name, "error", err)
 			}
 		}
 		for _, address := range resolved {
@@ -173,7 +173,7 @@ func (j *joiner) resolve(ctx context.Context, name string) ([]string, error) {
 	if ip := net.ParseIP(host); ip != nil {
 		return []string{net.JoinHostPort(ip.String(), port)}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, resolveTime)
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	found, err := j.g.cfg.Resolver.LookupIPAddr(ctx, host)
 	if err != nil {
@@ -184,27 +184,27 @@ func (j *joiner) resolve(ctx context.Context, name string) ([]string, error) {
 		addresses = append(addresses, net.JoinHostPort(a.IP.String(), port))
 	}
 	if len(addresses) == 0 {
-		return nil, errors.New("it has none")
+		return nil, errors.New("no addresses")
 	}
 	return addresses, nil
 }
 
-// cantJoin logs why an address can't be joined. That nobody listens there yet is only logged for debugging.
-func (j *joiner) cantJoin(address string, err error) {
+// logJoinFailure logs why an address can't be joined. A refused connection is logged only at debug level.
+func (j *joiner) logJoinFailure(address string, err error) {
 	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), "*", "")), " ")
 	if isStranger(text) || strings.Contains(text, "EOF") {
-		if j.worthALine(address) {
-			j.g.log.Warn("a broker can't be joined: it has another cluster key, or none, or it isn't one of ours", "address",
+		if j.shouldLog(address) {
+			j.g.log.Warn("cannot join a broker: it has another cluster key or none, or it is not a kbroker", "address",
 				address, "error", text)
 		}
 		return
 	}
-	j.g.log.Debug("a broker can't be joined yet", "address", address, "error", text)
+	j.g.log.Debug("cannot join a broker yet", "address", address, "error", text)
 }
 
-// worthALine reports whether an error of a name or address may be logged: at most one in complainInterval.
-func (j *joiner) worthALine(about string) bool {
-	if at, said := j.complain[about]; said && time.Since(at) < complainInterval {
+// shouldLog reports whether an error of a name or address may be logged: at most one in logInterval.
+func (j *joiner) shouldLog(about string) bool {
+	if at, said := j.complain[about]; said && time.Since(at) < logInterval {
 		return false
 	}
 	if len(j.complain) >= maxMembers {

@@ -12,7 +12,7 @@ type Member struct {
 	// NodeID is its node id, -1 while it has none. ClusterID is empty while it belongs to no cluster.
 	NodeID    int32
 	ClusterID string
-	// Formed says that it is a member of the cluster ClusterID: others may ask it to let them join.
+	// Formed is true if it is a member of the cluster ClusterID: others may ask it to let them join.
 	Formed bool
 	// Expect is how many new brokers have to form a new cluster, itself included; 0: it waits for a cluster to join.
 	Expect int
@@ -30,7 +30,8 @@ type Member struct {
 
 // Format of an announcement: one byte with the format's number, the directory's 16 bytes, the varints node id, expect,
 // flags, load and start, and the texts cluster, internal address, rack and version, each with its length in front.
-// Later versions may append more. Texts are cut, so that the whole stays below the 512 bytes that memberlist carries.
+// Later versions may append more. Strings are truncated, so that the whole stays below the 512 bytes that memberlist
+// carries.
 const (
 	memberFormat = 1
 	flagFormed   = 1
@@ -41,7 +42,7 @@ const (
 	maxVersionBytes  = 32
 )
 
-var errBadMember = errors.New("what the member says of itself can't be understood")
+var errBadMember = errors.New("malformed member metadata")
 
 func (m Member) encode() []byte {
 	b := append(make([]byte, 0, 256), memberFormat)

@@ -21,8 +21,8 @@ const (
 	packetBufferBytes = 1 << 20
 	// portTries is how many free TCP ports are tried until one is free for UDP, too.
 	portTries = 20
-	// acceptPause is the pause after an error of accept, for example if file descriptors have run out.
-	acceptPause = 50 * time.Millisecond
+	// acceptBackoff is the backoff after a failed accept, for example if file descriptors have run out.
+	acceptBackoff = 50 * time.Millisecond
 )
 
 // Sockets are the TCP and the UDP socket for gossip. They have the same port number.
@@ -101,7 +101,7 @@ func (t *transport) accept() {
 			}
 			select {
 			case <-t.ctx.Done():
-			case <-time.After(acceptPause):
+			case <-time.After(acceptBackoff):
 			}
 			continue
 		}
@@ -139,7 +139,7 @@ func (t *transport) receive() {
 	}
 }
 
-// FinalAdvertiseAddr returns the address that others are told.
+// FinalAdvertiseAddr returns the advertised address.
 func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return t.advertise.Addr().Unmap().AsSlice(), int(t.advertise.Port()), nil
 }
@@ -164,7 +164,7 @@ func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // DialTimeout opens a stream.
 func (t *transport) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
-	d := net.Dialer{Timeout: min(timeout, dialTime)}
+	d := net.Dialer{Timeout: min(timeout, dialTimeout)}
 	if at, ok := t.sockets.udp.LocalAddr().(*net.UDPAddr); ok && at.IP.IsLoopback() {
 		d.LocalAddr = &net.TCPAddr{IP: at.IP} // the address that packets are sent from, too
 	}

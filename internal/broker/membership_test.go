@@ -240,7 +240,7 @@ func TestCluster_who_is_refused(t *testing.T) {
 		c.mustStart(nil, 1)
 		c.stop(1)
 		err := start(10*time.Second, map[string]string{"node-id": "7"})
-		if err == nil || !strings.Contains(err.Error(), "the data are node 2's, this is to be node 7") {
+		if err == nil || !strings.Contains(err.Error(), "the data belongs to node 2, not 7") {
 			t.Errorf("%v", err)
 		}
 	})
@@ -250,7 +250,7 @@ func TestCluster_who_is_refused(t *testing.T) {
 		id := alone.current.Load().node.Image().ClusterID
 		testkit.Check(t, alone.Stop())
 		err := start(30*time.Second, map[string]string{"data-dir": other})
-		if err == nil || !strings.Contains(err.Error(), "the data are cluster "+id+"'s") {
+		if err == nil || !strings.Contains(err.Error(), "the data belongs to cluster "+id) {
 			t.Errorf("%v", err)
 		}
 	})

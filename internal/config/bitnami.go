@@ -31,12 +31,12 @@ func isBitnamiLogin(name string) bool {
 	return false
 }
 
-// ImageUsers returns the users that the variables of Bitnami's image name, with their passwords. They log in by PLAIN,
-// and are made users of SCRAM at the start. There are none unless a listener asks for logins. The map must not be
+// ImageUsers returns the users that the variables of Bitnami's image name, with their passwords. They can use PLAIN,
+// and get SCRAM credentials at startup. There are none unless a listener requires SASL. The map must not be
 // changed.
 func (c *Config) ImageUsers() map[string]Secret { return c.imageUsers }
 
-// bitnamiUsers reads the users. Bitnami's default password isn't taken over: everybody knows it.
+// bitnamiUsers reads the users. Bitnami's default password is not used, because it is public.
 func bitnamiUsers(environ map[string]string) (map[string]Secret, error) {
 	list := func(s string) []string {
 		return strings.FieldsFunc(unquote(s), func(r rune) bool { return strings.ContainsRune(",; \t\r\n", r) })
@@ -50,10 +50,10 @@ func bitnamiUsers(environ map[string]string) (map[string]Secret, error) {
 		case i > 0: // a single user, whose password may have commas
 			users, passwords = []string{unquote(cmp.Or(environ[l.users], bitnamiUser))}, []string{unquote(environ[l.passwords])}
 		case len(users) != len(passwords):
-			return nil, fmt.Errorf("environment %s: it has %d passwords for %d users (allowed: one for each of %s, divided by "+
-				"commas)", l.passwords, len(passwords), len(users), l.users)
+			return nil, fmt.Errorf("environment %s: it has %d passwords for %d users. Give one for each of %s, separated by "+
+				"commas", l.passwords, len(passwords), len(users), l.users)
 		case len(users) > maxUsers:
-			return nil, fmt.Errorf("environment %s: there are more than %d users (allowed: more with kafka-configs)", l.users,
+			return nil, fmt.Errorf("environment %s: there are more than %d users. Add further ones with kafka-configs", l.users,
 				maxUsers)
 		}
 		for j, user := range users {

@@ -32,32 +32,32 @@ const (
 // clusterSettings lists the settings for clusters, in the order of the usage text.
 var clusterSettings = []ownSetting{
 	{name: ownJoin, argument: "HOST:PORT[,HOST:PORT]...", repeatable: true, separator: ",",
-		doc: "Gossip addresses of brokers of the cluster; a name stands for all its addresses and may have none yet. " +
+		doc: "Gossip addresses of brokers in the cluster. A DNS name may resolve to several, or to none yet. " +
 			"Repeatable."},
 	{name: ownGossip, argument: "HOST:PORT",
-		doc: "Where brokers hear of one another, TCP and UDP; in a cluster " + defaultGossip + " by default."},
+		doc: "Address for discovery between brokers, TCP and UDP. The default in a cluster is " + defaultGossip + "."},
 	{name: ownInternal, argument: "HOST:PORT",
-		doc: "Where brokers talk to one another; in a cluster " + defaultInternal + " by default."},
+		doc: "Address for replication and metadata traffic. The default in a cluster is " + defaultInternal + "."},
 	{name: ownClusterAdvertise, argument: "auto|HOST", fallback: "auto",
-		doc: "The host at which other brokers reach this one, and clients that came in at another broker; auto is the " +
-			"address it listens on, or the machine's."},
+		doc: "Host at which other brokers reach this one; also the default for clients. auto is the listen address, " +
+			"or else the machine's address."},
 	{name: ownClusterKey, argument: "KEY", secret: true,
-		doc: "The cluster's secret, of 16 characters or more: what brokers tell one another is authenticated and " +
-			"encrypted with it."},
-	{name: ownClusterKeyFile, argument: "FILE", doc: "A file that has the cluster's secret."},
+		doc: "Shared secret, of at least 16 characters, that authenticates and encrypts traffic between brokers."},
+	{name: ownClusterKeyFile, argument: "FILE", doc: "Read the cluster key from this file."},
 	{name: ownBootstrapExpect, argument: "N",
-		doc: "How many new brokers form a new cluster together. Without it, and without data, a broker waits for a " +
-			"cluster that it can join."},
+		doc: "Number of new brokers that bootstrap a cluster. Without it, a broker with no data waits for a cluster " +
+			"to join."},
 	{name: ownInternalCert, argument: "FILE",
-		doc: "A certificate for the internal port, in PEM, in place of those that are made of the cluster's key."},
-	{name: ownInternalCertKey, argument: "FILE", doc: "That certificate's private key, in PEM."},
+		doc: "PEM certificate for the internal port, instead of the one derived from the cluster key."},
+	{name: ownInternalCertKey, argument: "FILE", doc: "PEM private key of --internal-cert."},
 	{name: ownInternalCA, argument: "FILE",
-		doc: "The certificates, in PEM, of the authorities that other brokers' certificates must be signed by."},
+		doc: "PEM certificates of the CAs that must have signed other brokers' certificates."},
 	{name: ownInternalNames, argument: "NAME[,NAME]...", repeatable: true, separator: ",",
-		doc: "The names in brokers' certificates: hosts, addresses or common names; * stands for any text without a dot. " +
-			"Other certificates of those authorities are refused. Repeatable."},
+		doc: "Hosts, addresses or common names in brokers' certificates; * matches any text without a dot. " +
+			"Other certificates of those CAs are rejected. Repeatable."},
 	{name: ownInsecureCluster, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Lets a cluster without a key listen beyond loopback: whoever reaches its ports is one of it."},
+		doc: "Allow a cluster without a key to listen beyond loopback. Anyone who can reach the cluster ports can " +
+			"join the cluster."},
 	{name: ownAutoRebalance, argument: "off|on|SIZE", fallback: "off",
 		doc: "Rebalance partitions whenever a broker joins the cluster. SIZE is the most that each broker copies per " +
 			"second; on means 50MiB. Set it on all brokers."},
@@ -75,13 +75,13 @@ const (
 	// MaxBootstrapExpect is the largest number of brokers that can form a new cluster. More can join it later.
 	MaxBootstrapExpect = 9
 	maxJoinNames       = 64
-	// maxAdvertisedHost bounds the length of the host that other brokers are told. Gossip messages have little room.
+	// maxAdvertisedHost bounds the length of the advertised host, which must fit into a gossip message.
 	maxAdvertisedHost = 128
 	// maxCertificateName is the length of the longest name of a host.
 	maxCertificateName = 253
 )
 
-// Secret is a text that is never shown. If it is printed, logged or marshalled, a placeholder appears instead.
+// Secret is a string that is never shown. If it is printed, logged or marshalled, a placeholder appears instead.
 type Secret string
 
 const hiddenSecret = "[hidden]"
@@ -99,7 +99,7 @@ func (s Secret) GoString() string { return strconv.Quote(s.String()) }
 // MarshalText returns the placeholder, for JSON and slog.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Cluster says how a node finds and reaches the other nodes of its cluster.
+// Cluster is how a node finds and reaches the other nodes of its cluster.
 type Cluster struct {
 	// Join holds gossip addresses of other nodes as HOST:PORT. A host may have several addresses.
 	Join []string
@@ -110,7 +110,7 @@ type Cluster struct {
 	Advertise string
 	// Key authenticates and encrypts the traffic between nodes; empty for none.
 	Key Secret
-	// KeyNote says what may be wrong with the key's file, for the log; empty where nothing is.
+	// KeyNote is a warning about the key, for the log; empty if there is none.
 	KeyNote string
 	// CertFile, KeyFile and CAFile are PEM files for the internal port. Either all are set or none is.
 	CertFile, KeyFile, CAFile string
@@ -118,7 +118,7 @@ type Cluster struct {
 	BrokerNames []string
 	// BootstrapExpect is how many new nodes form a new cluster together; 0 if this node forms none.
 	BootstrapExpect int
-	// AllotNodeID says that the node was given no number, so the cluster assigns one.
+	// AllotNodeID is true if the node was given no ID, so the cluster assigns one.
 	AllotNodeID bool
 	// AutoRebalance rebalances partitions when a broker joins, at AutoRebalanceThrottle bytes per second and broker.
 	AutoRebalance         bool
@@ -141,7 +141,7 @@ func (b *builder) clusterOf() (*Cluster, error) {
 			ownInternalNames} {
 			if v, given := b.own[name]; given && v.origin.Kind == FromFlag {
 				return nil, v.problem(name,
-					"it has no meaning for a broker alone (allowed: together with --%s, --%s, --%s or --%s)", ownJoin, ownGossip,
+					"it has no effect on a single broker. Use it with --%s, --%s, --%s or --%s", ownJoin, ownGossip,
 					ownInternal, ownBootstrapExpect)
 			}
 		}
@@ -161,7 +161,7 @@ func (b *builder) clusterOf() (*Cluster, error) {
 		return nil, err
 	}
 	if c.Gossip == c.Internal && !strings.HasSuffix(c.Gossip, ":0") {
-		return nil, b.own[ownInternal].problem(ownInternal, "%s is --%s's address too (allowed: another port)", c.Internal,
+		return nil, b.own[ownInternal].problem(ownInternal, "%s is also the address of --%s. Use another port", c.Internal,
 			ownGossip)
 	}
 	if c.Join, err = b.own[ownJoin].joinNames(); err != nil {
@@ -179,7 +179,7 @@ func (b *builder) clusterOf() (*Cluster, error) {
 	if v, given := b.own[ownBootstrapExpect]; given {
 		n, err := strconv.Atoi(strings.TrimSpace(v.joined()))
 		if err != nil || n < 1 || n > MaxBootstrapExpect {
-			return nil, v.problem(ownBootstrapExpect, "%q is not a number of brokers (allowed: 1 to %d)", v.joined(),
+			return nil, v.problem(ownBootstrapExpect, "%q must be a number of brokers from 1 to %d", v.joined(),
 				MaxBootstrapExpect)
 		}
 		c.BootstrapExpect = n
@@ -224,25 +224,25 @@ func (b *builder) certificates(c *Cluster) error {
 	c.BrokerNames = names.values
 	for _, name := range names.values {
 		if !isName(name, maxCertificateName, "._-:* ") {
-			return names.problem(ownInternalNames, "%q is no name (allowed: such as kafka-*.example.com or 10.0.0.1)", name)
+			return names.problem(ownInternalNames, "%q must be a name such as kafka-*.example.com or 10.0.0.1", name)
 		}
 	}
 	if given == 0 && len(names.values) > 0 {
-		return names.problem(ownInternalNames, "there are no certificates (allowed: together with --%s)", ownInternalCA)
+		return names.problem(ownInternalNames, "no certificates are set. Use it together with --%s", ownInternalCA)
 	}
 	if given == 0 || given == 3 {
 		return nil
 	}
 	for _, name := range []string{ownInternalCert, ownInternalCertKey, ownInternalCA} {
 		if v := b.own[name]; v.joined() != "" {
-			return v.problem(name, "the others are missing (allowed: --%s, --%s and --%s together)", ownInternalCert,
+			return v.problem(name, "--%s, --%s and --%s must be set together", ownInternalCert,
 				ownInternalCertKey, ownInternalCA)
 		}
 	}
 	return nil
 }
 
-// keyless refuses to listen for other nodes beyond loopback without a key, unless that is explicitly allowed.
+// keyless rejects listening for other nodes beyond loopback without a key, unless that is explicitly allowed.
 func (b *builder) keyless(c *Cluster) error {
 	insecure, err := strconv.ParseBool(b.own[ownInsecureCluster].joined())
 	if err != nil {
@@ -254,20 +254,20 @@ func (b *builder) keyless(c *Cluster) error {
 	}
 	for _, l := range []struct{ name, address string }{{ownGossip, c.Gossip}, {ownInternal, c.Internal}} {
 		if l.name == ownInternal && c.CertFile != "" {
-			continue // the certificates keep strangers out
+			continue // the certificates authenticate the peers
 		}
 		host, port, _ := net.SplitHostPort(l.address)
 		if !IsLoopback(host) {
 			return b.own[l.name].problem(l.name,
-				"%s can be reached from other machines and there is no --%s (allowed: a loopback address such as 127.0.0.1:%s, "+
-					"--%s, or --%s)",
+				"%s is reachable from other machines, and no --%s is set. Use a loopback address such as 127.0.0.1:%s, "+
+					"--%s, or --%s",
 				l.address, ownClusterKey, port, ownClusterKey, ownInsecureCluster)
 		}
 	}
 	return nil
 }
 
-// IsLoopback says whether only programs on the same machine can reach a host.
+// IsLoopback reports whether only programs on the same machine can reach a host.
 func IsLoopback(host string) bool {
 	if host == "localhost" {
 		return true
@@ -279,7 +279,7 @@ func IsLoopback(host string) bool {
 func (v ownValue) listenAddress(name string) (string, error) {
 	address := v.joined()
 	if err := checkAddress(address); err != nil {
-		return "", v.problem(name, "%v (allowed: HOST:PORT)", err)
+		return "", v.problem(name, "%v; it must be HOST:PORT", err)
 	}
 	if host, port, _ := net.SplitHostPort(address); host == "localhost" {
 		address = net.JoinHostPort("127.0.0.1", port)
@@ -289,7 +289,7 @@ func (v ownValue) listenAddress(name string) (string, error) {
 
 func (v ownValue) joinNames() ([]string, error) {
 	if len(v.values) > maxJoinNames {
-		return nil, v.problem(ownJoin, "%d addresses (allowed: at most %d)", len(v.values), maxJoinNames)
+		return nil, v.problem(ownJoin, "it has %d addresses, but at most %d are supported", len(v.values), maxJoinNames)
 	}
 	var names []string
 	for _, address := range v.values {
@@ -313,7 +313,7 @@ func (v ownValue) advertisedHost() (string, error) {
 	if a, err := netip.ParseAddr(host); strings.ContainsAny(host, " /@") || err != nil && strings.Contains(host, ":") ||
 		err == nil && a.IsUnspecified() || len(host) > maxAdvertisedHost {
 		return "", v.problem(ownClusterAdvertise,
-			"%q is not a host that others reach (allowed: auto, a name or an address, without a port)", v.joined())
+			"%q must be auto, or a name or address that other brokers can reach, without a port", v.joined())
 	}
 	return host, nil
 }
@@ -325,7 +325,7 @@ func (b *builder) clusterKey() (secret Secret, note string, err error) {
 	if f, given := b.own[ownClusterKeyFile]; given && f.joined() != "" {
 		if key != "" && v.origin.Kind >= f.origin.Kind {
 			if v.origin.Kind == f.origin.Kind {
-				return "", "", f.problem(ownClusterKeyFile, "there is --%s too (allowed: one of them)", ownClusterKey)
+				return "", "", f.problem(ownClusterKeyFile, "--%s is also set. Use only one of them", ownClusterKey)
 			}
 		} else {
 			content, fileNote, err := readKeyFile(f.joined())
@@ -336,16 +336,16 @@ func (b *builder) clusterKey() (secret Secret, note string, err error) {
 		}
 	}
 	if key != "" && len(key) < minClusterKey {
-		return "", "", v.problem(name, "the key has %d characters (allowed: %d or more)", len(key), minClusterKey)
+		return "", "", v.problem(name, "the key has %d characters, but needs at least %d", len(key), minClusterKey)
 	}
 	if key == "" && len(v.values) > 0 {
-		return "", "", v.problem(name, "the key is empty (allowed: %d characters or more)", minClusterKey)
+		return "", "", v.problem(name, "the key is empty, but needs at least %d characters", minClusterKey)
 	}
 	return Secret(key), note, nil
 }
 
-// readKeyFile gives the key and, where the file's encoding is a part of it, a note that says so. The bytes count as
-// they stand there: a file that was saved in another encoding has another key, and brokers that run with it go on.
+// readKeyFile returns the key, and a warning if the file's encoding is part of it. The bytes are not decoded, so that
+// brokers that already run with such a file keep their key.
 func readKeyFile(path string) (key, note string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -366,7 +366,7 @@ func readKeyFile(path string) (key, note string, err error) {
 	return key, note, nil
 }
 
-// WithNodeID returns a copy of the configuration with the node's number, once the cluster has assigned it.
+// WithNodeID returns a copy of the configuration with the node ID, once the cluster has assigned it.
 func (c *Config) WithNodeID(id int32) (*Config, error) {
 	next := *c
 	next.NodeID = id
@@ -383,7 +383,7 @@ func (c *Config) WithNodeID(id int32) (*Config, error) {
 }
 
 // sizeDefault describes the default of a setting that depends on the number of brokers. ok is false for other settings,
-// for settings that are set, and for a broker without a cluster.
+// for settings that are set, and for a single broker.
 func (c *Config) sizeDefault(name string) (text string, ok bool) {
 	if c.Cluster == nil || c.Static.IsSet(name) {
 		return "", false

@@ -2,7 +2,7 @@ package config
 
 import "slices"
 
-// ControllerOnly says that process.roles makes the node a controller that is no broker: it votes in the metadata
+// ControllerOnly reports whether process.roles makes the node a dedicated controller: it votes in the metadata
 // quorum, and has neither partitions nor clients.
 func (s *Static) ControllerOnly() bool {
 	value, _ := s.Get("process.roles")

@@ -32,30 +32,30 @@ func TestWarnings_name_the_setting_and_what_was_meant(t *testing.T) {
 		"did you mean the variable KBROKER_DATA_DIR?":          variables("KAFKA_DATA_DIR=/data"),
 		"did you mean KAFKA_LISTENER_NAME_SASL__SSL_SSL_KEY_PASSWORD?": variables("KAFKA_LISTENERS=SASL_SSL://:1",
 			"KAFKA_LISTENER_NAME_SASL_SSL_SSL_KEY_PASSWORD=xyzzy"),
-		`line 2: Kafka has no broker property "cruise.control.metrics.topic"`: serverProperties(
+		`line 2: ignoring unknown broker property "cruise.control.metrics.topic"`: serverProperties(
 			"cruise.control.metrics.topic=xyzzy"),
 		"did you mean log.retention.ms?":      serverProperties("retention.ms=1"),
 		"did you mean num.partitions?":        serverProperties("KAFKA_NUM_PARTITIONS=1"),
 		"did you mean log.retention.hours?":   arguments("--override", "log.retention.huors=1"),
-		"kafka-configs sets it":               serverProperties("leader.replication.throttled.rate=1"),
-		"line 2: the line is no property":     serverProperties(strings.Repeat("xyzzy", 12)),
+		"with kafka-configs":                  serverProperties("leader.replication.throttled.rate=1"),
+		"line 2: ignoring a line":             serverProperties(strings.Repeat("xyzzy", 12)),
 		"line 2: the file isn't UTF-8":        serverProperties("broker.rack=Z\xfcrich"),
-		"is taken for " + standardAuthorizer:  serverProperties("authorizer.class.name=" + oldAuthorizers[0]),
-		"there is no ZooKeeper":               serverProperties("zookeeper.connect=zookeeper:2181"),
+		"is treated as " + standardAuthorizer: serverProperties("authorizer.class.name=" + oldAuthorizers[0]),
+		"ZooKeeper is not supported":          serverProperties("zookeeper.connect=zookeeper:2181"),
 		"there is no listener OUTSIDE":        serverProperties("listener.name.outside.ssl.client.auth=required"),
 		"principal.builder.class has no":      serverProperties("principal.builder.class=org.example.Builder"),
-		"counts as it stands":                 serverProperties("ssl.key.password=${xyzzy:a}"),
+		"is used literally":                   serverProperties("ssl.key.password=${xyzzy:a}"),
 		"listener.name.sasl_ssl.ssl.client":   serverProperties(secured, "ssl.client.auth=required"),
-		"aren't encrypted all the same: PLAI": arguments("--tls", "--set", secured),
-		"no password all the same: PLAINTEXT": arguments("--user=a:xyzzy", "--set", secured),
-		"KBROKER_LISTEN: it is ignored": variables("KBROKER_LISTEN=0.0.0.0:9092",
+		"remain unencrypted: PLAINTEXT":       arguments("--tls", "--set", secured),
+		"without a password: PLAINTEXT":       arguments("--user=a:xyzzy", "--set", secured),
+		"KBROKER_LISTEN: ignored": variables("KBROKER_LISTEN=0.0.0.0:9092",
 			"KAFKA_LISTENERS=PLAINTEXT://localhost:9092"),
-		"KBROKER_ADVERTISE: it is ignored": variables("KBROKER_ADVERTISE=a:1", "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://b:1"),
-		"has an entry twice":               serverProperties("log.cleanup.policy=delete, delete"),
-		"nothing has filled":               variables("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://_{HOSTNAME_COMMAND}:9092"),
-		"log.dirs is ignored":              variables("KAFKA_LOG_DIRS=/a", "KBROKER_DATA_DIR=/b"),
-		"metadata.log.dir is ignored":      variables("KAFKA_METADATA_LOG_DIR=/a", "KBROKER_DATA_DIR=memory:"),
-		"tiered storage":                   variables("KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true"),
+		"KBROKER_ADVERTISE: ignored":  variables("KBROKER_ADVERTISE=a:1", "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://b:1"),
+		"a duplicate entry":           serverProperties("log.cleanup.policy=delete, delete"),
+		"was not expanded":            variables("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://_{HOSTNAME_COMMAND}:9092"),
+		"log.dirs is ignored":         variables("KAFKA_LOG_DIRS=/a", "KBROKER_DATA_DIR=/b"),
+		"metadata.log.dir is ignored": variables("KAFKA_METADATA_LOG_DIR=/a", "KBROKER_DATA_DIR=memory:"),
+		"tiered storage":              variables("KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true"),
 	} {
 		t.Run(want, func(t *testing.T) {
 			got := mustLoad(t, g).Warnings
@@ -88,7 +88,7 @@ func TestWarnings_are_bounded(t *testing.T) {
 		lines[i] = fmt.Sprintf("plugin.setting.%d=1", i)
 	}
 	if got := mustLoad(t, serverProperties(lines...)).Warnings; len(got) != maxWarnings+1 ||
-		!strings.Contains(got[maxWarnings].Text, "left out") {
+		!strings.Contains(got[maxWarnings].Text, "omitted") {
 		t.Errorf("%d warnings", len(got))
 	}
 }
@@ -101,13 +101,13 @@ func TestLoad_refuses_what_would_be_less_safe_than_asked_for(t *testing.T) {
 			"KAFKA_CONTROLLER_LISTENER_NAMES=C", "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,C:"+protocol)
 	}
 	for want, g := range map[string]given{
-		"KBROKER_TLS: nothing would be encrypted": packaged,
-		"--tls-cert: nothing would be encrypted":  arguments("--tls-cert=a", "--tls-key=b", "--listen=PLAINTEXT://:1"),
-		"tls is kbroker's own setting":            serverProperties("tls=true"),
-		`no broker property "bootstrap.servers"`:  {file: map[string]string{"client.properties": "bootstrap.servers=a:1"}},
-		"listener C uses SSL":                     controllers("1@a:9093,2@b:9093", "SSL"),
-		"listener C uses SASL_PLAINTEXT":          controllers("1@localhost:9093,2@localhost:9094", "SASL_PLAINTEXT"),
-		"there are no certificates":               arguments("--gossip=localhost:1", "--internal-names=a"),
+		"KBROKER_TLS: nothing would be encrypted":     packaged,
+		"--tls-cert: nothing would be encrypted":      arguments("--tls-cert=a", "--tls-key=b", "--listen=PLAINTEXT://:1"),
+		"tls is a kbroker flag":                       serverProperties("tls=true"),
+		`unknown broker property "bootstrap.servers"`: {file: map[string]string{"client.properties": "bootstrap.servers=a:1"}},
+		"listener C uses SSL":                         controllers("1@a:9093,2@b:9093", "SSL"),
+		"listener C uses SASL_PLAINTEXT":              controllers("1@localhost:9093,2@localhost:9094", "SASL_PLAINTEXT"),
+		"no certificates are set":                     arguments("--gossip=localhost:1", "--internal-names=a"),
 		"1 passwords for 2 users": variables("KAFKA_LISTENERS=SASL_PLAINTEXT://:1", "KAFKA_CLIENT_USERS=a,b",
 			"KAFKA_CLIENT_PASSWORDS=xyzzy"),
 		"0 passwords for 1 users": variables("KAFKA_LISTENERS=SASL_PLAINTEXT://:1", "KAFKA_CLIENT_USERS=a"),
