@@ -21,15 +21,15 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// maxStatusBytes bounds a broker's answer about the cluster's status.
+// maxStatusBytes bounds a broker's response with the cluster's status.
 const maxStatusBytes = 16 << 20
 
-// partitionsShown bounds how many troubled partitions the text output lists. JSON output has all that the broker lists.
+// partitionsShown bounds how many unhealthy partitions the text output lists. JSON output has all that the broker lists.
 const partitionsShown = 20
 
 func (p program) clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "cluster", Short: "Look at the cluster that a running broker belongs to, and spread its topics",
+		Use: "cluster", Short: "Check, rebalance and shrink a running cluster",
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(p.clusterStatusCommand(), p.clusterRebalanceCommand(), p.clusterDecommissionCommand(),
@@ -42,13 +42,12 @@ func (p program) clusterStatusCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status [HOST:PORT]",
-		Short: "Show brokers, controller and partitions in trouble; exit with 0 if all is well, else with 1",
+		Short: "Show the brokers, the controller and unhealthy partitions",
 		Args:  oneAddress,
-		Long: "Shows the cluster's brokers, its controller and the metadata quorum, and the partitions that are " +
-			"under-replicated, under min.insync.replicas or offline,\n" +
-			"as the broker knows them that answers at HOST:PORT or --http. How far the quorum's nodes are behind it asks the " +
-			"controller.\n\n" +
-			"The exit code is 0 if all is well, else 1, and one line on standard error says what is wrong.",
+		Long: "Shows the brokers, the controller, the metadata quorum, and the partitions that are under-replicated, " +
+			"under min.insync.replicas or offline, as seen by the broker at the HTTP address HOST:PORT or --http.\n\n" +
+			"The exit code is 0 if the cluster is healthy. Otherwise it is 1, and standard error names the problems.",
+		Example: "  kbroker cluster status\n  kbroker cluster status broker-2:9644 --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())
 			if err != nil {
@@ -70,17 +69,17 @@ func (p program) clusterStatusCommand() *cobra.Command {
 				err = printCluster(p.out, status)
 			}
 			if err == nil && !status.Healthy {
-				err = errors.New("the cluster isn't well: " + strings.Join(status.Problems, ", "))
+				err = errors.New("the cluster is unhealthy: " + strings.Join(status.Problems, ", "))
 			}
 			return err
 		},
 	}
-	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Second, "how long to wait for the answer")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().Var(text.NewDurationFlag(&timeout, 2*time.Second), "timeout", "How long to wait for the response.")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
 	return cmd
 }
 
-// askCluster asks a broker for the status of its cluster. It also returns the answer's JSON.
+// askCluster requests the status of a broker's cluster. It also returns the response's JSON.
 func askCluster(ctx context.Context, cfg *config.Config, broker string) (status httpapi.ClusterStatus, raw []byte,
 	err error) {
 	url := broker + "/cluster"
@@ -89,10 +88,10 @@ func askCluster(ctx context.Context, cfg *config.Config, broker string) (status 
 		return status, nil, err
 	}
 	if code != http.StatusOK {
-		return status, nil, fmt.Errorf("%s answers %d: %.200s", url, code, strings.TrimSpace(string(raw)))
+		return status, nil, fmt.Errorf("%s responded with %d: %.200s", url, code, strings.TrimSpace(string(raw)))
 	}
 	if err := json.Unmarshal(raw, &status); err != nil {
-		return status, nil, fmt.Errorf("%s is no kbroker: %w", url, err)
+		return status, nil, fmt.Errorf("%s is not a kbroker: %w", url, err)
 	}
 	return status, raw, nil
 }
@@ -106,7 +105,7 @@ func get(ctx context.Context, cfg *config.Config, url string, limit int64) (stat
 	return send(cfg, request, limit)
 }
 
-// send returns the answer to a request, with at most limit bytes of its body.
+// send returns the response to a request, with at most limit bytes of its body.
 func send(cfg *config.Config, request *http.Request, limit int64) (status int, body []byte, err error) {
 	// No proxy: the broker is on this machine or in its network.
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
@@ -114,15 +113,14 @@ func send(cfg *config.Config, request *http.Request, limit int64) (status int, b
 	response, err := client.Do(request)
 	if errors.Is(err, io.EOF) {
 		return 0, nil, fmt.Errorf(
-			"what listens on %s doesn't speak HTTP; clients of Kafka connect to one port, and HTTP is on another, 9644 by "+
-				"default", request.URL.Host)
+			"%s does not speak HTTP. Use the broker's HTTP port, 9644 by default, not its Kafka port", request.URL.Host)
 	}
 	if err != nil {
-		return 0, nil, fmt.Errorf("the broker doesn't answer: %w", err)
+		return 0, nil, fmt.Errorf("no response from the broker: %w", err)
 	}
 	defer response.Body.Close()
 	if body, err = io.ReadAll(io.LimitReader(response.Body, limit)); err != nil {
-		return 0, nil, fmt.Errorf("the broker doesn't answer: %w", err)
+		return 0, nil, fmt.Errorf("no response from the broker: %w", err)
 	}
 	return response.StatusCode, body, nil
 }
@@ -131,14 +129,20 @@ func send(cfg *config.Config, request *http.Request, limit int64) (status int, b
 func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "cluster\t%s\n", text.Printable(s.ClusterID))
-	controller, asOf := "none", " (as it was when there was a controller)"
+	controller, asOf := "none", " (last known state)"
 	if s.Controller >= 0 {
 		controller, asOf = nodeName(s, s.Controller), ""
 	}
-	fmt.Fprintf(w, "controller\t%s, epoch %d, metadata committed up to offset %d (%s, which answers, is at %d)\n",
+	fmt.Fprintf(w, "controller\t%s, epoch %d, metadata committed up to offset %d (as seen by %s, at offset %d)\n",
 		controller, s.Quorum.LeaderEpoch, s.Quorum.HighWatermark, nodeName(s, s.Node), s.Quorum.AppliedOffset)
 	fmt.Fprintf(w, "partitions\t%d, under-replicated %d, under min.insync.replicas %d, offline %d%s\n",
 		s.Partitions.Total, s.Partitions.UnderReplicated, s.Partitions.UnderMinISR, s.Partitions.Offline, asOf)
+	if !s.LastBackup.IsZero() {
+		fmt.Fprintf(w, "backup\t%s\n", s.LastBackup.Format(time.RFC3339))
+	}
+	for _, warning := range s.Warnings {
+		fmt.Fprintf(w, "warning\t%s\n", text.Printable(warning))
+	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
@@ -176,7 +180,7 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	}
 
 	fmt.Fprintln(w)
-	fmt.Fprintln(w, "TOPIC\tPARTITION\tLEADER\tREPLICAS\tIN SYNC\tTROUBLE")
+	fmt.Fprintln(w, "TOPIC\tPARTITION\tLEADER\tREPLICAS\tIN SYNC\tPROBLEM")
 	shown := s.Troubled[:min(len(s.Troubled), partitionsShown)]
 	for _, p := range shown {
 		leader := "none"
@@ -184,7 +188,7 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 			leader = strconv.Itoa(int(p.Leader))
 		}
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", text.Printable(p.Topic), p.Partition, leader, kafkaclient.IDs(p.Replicas),
-			orDash(kafkaclient.IDs(p.ISR)), trouble(p))
+			orDash(kafkaclient.IDs(p.ISR)), partitionProblems(p))
 	}
 	if left := len(s.Troubled) - len(shown) + s.TroubledLeftOut; left > 0 {
 		fmt.Fprintf(w, "and %d more\n", left)
@@ -192,7 +196,7 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	return w.Flush()
 }
 
-// nodeName returns what to call a node: a controller that is no broker is just a node.
+// nodeName returns what to call a node: a dedicated controller is not a broker.
 func nodeName(s httpapi.ClusterStatus, id int32) string {
 	if slices.ContainsFunc(s.Nodes, func(n httpapi.NodeStatus) bool { return n.ID == id && n.ControllerOnly }) {
 		return "node " + strconv.Itoa(int(id))
@@ -200,7 +204,7 @@ func nodeName(s httpapi.ClusterStatus, id int32) string {
 	return "broker " + strconv.Itoa(int(id))
 }
 
-func trouble(p httpapi.PartitionStatus) string {
+func partitionProblems(p httpapi.PartitionStatus) string {
 	var all []string
 	if p.Offline {
 		all = append(all, "offline")

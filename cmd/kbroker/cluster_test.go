@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
@@ -60,13 +61,13 @@ func TestClusterStatus_shows_a_cluster_that_is_well(t *testing.T) {
 	}
 	wantLines(t, r.out,
 		"cluster abc",
-		"controller broker 1, epoch 4, metadata committed up to offset 30 (broker 1, which answers, is at 29)",
+		"controller broker 1, epoch 4, metadata committed up to offset 30 (as seen by broker 1, at offset 29)",
 		"partitions 3, under-replicated 0, under min.insync.replicas 0, offline 0",
 		"1 active controller 0 2 3 - 1.2.3 A://h:1 i:1",
 		"2 active voter - 1 3 r - - -",
 		"7 not registered observer - 0 0 - - - -",
 	)
-	if strings.Contains(r.out, "TROUBLE") {
+	if strings.Contains(r.out, "PROBLEM") {
 		t.Errorf("there is no trouble, but\n%s", r.out)
 	}
 }
@@ -78,8 +79,18 @@ func TestClusterStatus_shows_controllers_that_are_no_brokers(t *testing.T) {
 		Internal: "i:5"})
 	r := execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, s))
 	wantLines(t, r.out,
-		"controller node 5, epoch 4, metadata committed up to offset 30 (node 5, which answers, is at 29)",
+		"controller node 5, epoch 4, metadata committed up to offset 30 (as seen by node 5, at offset 29)",
 		"5 active controller - - - - - - i:5")
+}
+
+func TestClusterStatus_shows_warnings_and_the_backup_without_failing(t *testing.T) {
+	s := wellCluster()
+	s.Warnings, s.LastBackup = []string{"a risk"}, time.Date(2026, 3, 1, 3, 0, 4, 0, time.UTC)
+	r := execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, s))
+	wantLines(t, r.out, "warning a risk", "backup 2026-03-01T03:00:04Z")
+	if r.code != 0 {
+		t.Errorf("exit code %d", r.code)
+	}
 }
 
 func TestClusterStatus_says_what_is_wrong_and_fails(t *testing.T) {
@@ -93,12 +104,12 @@ func TestClusterStatus_says_what_is_wrong_and_fails(t *testing.T) {
 	s.TroubledLeftOut = 5
 	address := serveCluster(t, http.StatusOK, s)
 	r := execute(t, nil, "cluster", "status", address)
-	if want := "kbroker: the cluster isn't well: broker 2 is fenced, there is no controller\n"; r.code != 1 ||
+	if want := "kbroker: the cluster is unhealthy: broker 2 is fenced, there is no controller\n"; r.code != 1 ||
 		r.errOut != want {
 		t.Errorf("exit code %d, %q, want %q", r.code, r.errOut, want)
 	}
-	wantLines(t, r.out, "controller none, epoch 4, metadata committed up to offset 30 (broker 1, which answers, is at 29)",
-		"partitions 3, under-replicated 0, under min.insync.replicas 0, offline 0 (as it was when there was a controller)",
+	wantLines(t, r.out, "controller none, epoch 4, metadata committed up to offset 30 (as seen by broker 1, at offset 29)",
+		"partitions 3, under-replicated 0, under min.insync.replicas 0, offline 0 (last known state)",
 		"t 0 none 1,2 - offline, under min.insync.replicas, under-replicated", "t 1 1 1,2 1 under-replicated", "and 6 more")
 
 	r = execute(t, nil, "cluster", "status", "--json", address)
@@ -124,10 +135,10 @@ func TestClusterStatus_refusals(t *testing.T) {
 		code                  int
 	}{
 		{"the port of Kafka's clients", kafka.Listener.Addr().String(), "9644 by default", 1},
-		{"not up yet", serveCluster(t, http.StatusServiceUnavailable, httpapi.ClusterStatus{}), "answers 503", 1},
-		{"nobody there", gone, "doesn't answer", 1},
-		{"something else", "--http=" + other.Listener.Addr().String(), "is no kbroker", 1},
-		{"an argument", strings.TrimPrefix(gone, "--http="), "doesn't answer", 1},
+		{"not up yet", serveCluster(t, http.StatusServiceUnavailable, httpapi.ClusterStatus{}), "responded with 503", 1},
+		{"nobody there", gone, "no response", 1},
+		{"something else", "--http=" + other.Listener.Addr().String(), "is not a kbroker", 1},
+		{"an argument", strings.TrimPrefix(gone, "--http="), "no response", 1},
 		{"not an address", "here", `unknown command "here"`, 2},
 		{"HTTP is disabled", "--http=off", "HTTP is disabled", 1},
 		{"an unknown flag", "--xml", "unknown flag", 2},

@@ -22,20 +22,20 @@ import (
 const (
 	// statusLines is the most that kbroker status prints.
 	statusLines = 10
-	// nearlyFull is the share of a disk or budget, in percent, from which on it is a problem.
+	// nearlyFull is the usage of a disk or budget, in percent, that counts as a problem.
 	nearlyFull = 90
-	// endsSoon is how long before its end a certificate is a problem. The broker's log warns from then on, too.
-	endsSoon = 14 * 24 * time.Hour
+	// expiryWarning is how long before its expiry a certificate is a problem. The broker's log warns then too.
+	expiryWarning = 14 * 24 * time.Hour
 )
 
 func (p program) statusCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "status [HOST:PORT]", Short: "Say whether all is well, and what to do if not; exit with 0 or 1",
-		Args: oneAddress,
-		Long: "Says in ten lines at most how the broker is that answers at HOST:PORT or --http: its clients, its cluster, " +
-			"its room for records and its certificates.\nWithout flags it asks this machine's service, if the package is " +
-			"installed.\n\nThe exit code is 0 if all is well, else 1.",
+		Use: "status [HOST:PORT]", Short: "Check a broker's health and suggest remedies", Args: oneAddress,
+		Long: "Summarizes the broker at the HTTP address HOST:PORT or --http in at most ten lines: its clients, cluster, " +
+			"disk usage, last backup and certificates. Without flags, it checks this machine's service if the package is " +
+			"installed.\n\nThe exit code is 0 if the broker is healthy, and 1 otherwise.",
+		Example: "  kbroker status\n  kbroker status broker-2:9644",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())
 			if err != nil {
@@ -48,7 +48,7 @@ func (p program) statusCommand() *cobra.Command {
 				if ofService, err := serviceConfig(); err == nil {
 					cfg = ofService
 				} else if !errors.Is(err, fs.ErrPermission) {
-					r.problem("the service wouldn't start with its files", oneLine(err))
+					r.problem("the service's configuration is invalid", oneLine(err))
 				}
 			}
 			address, err := addressToAsk(cfg, args)
@@ -57,17 +57,17 @@ func (p program) statusCommand() *cobra.Command {
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			r.ask(ctx, cfg, address)
+			r.collect(ctx, cfg, address)
 			return r.print(p.out)
 		},
 	}
-	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "how long to wait for the answer")
+	cmd.Flags().Var(text.NewDurationFlag(&timeout, 5*time.Second), "timeout", "How long to wait for the response.")
 	return cmd
 }
 
 // report is what kbroker status has found.
 type report struct {
-	// log says where the broker's log is.
+	// log is where the broker's log is.
 	log string
 	// facts and problems are lines. The most serious problem comes first.
 	facts, problems []string
@@ -79,20 +79,24 @@ func (r *report) fact(name, format string, args ...any) {
 
 func (r *report) problem(what, advice string) { r.problems = append(r.problems, "! "+what+": "+advice) }
 
-func (r *report) ask(ctx context.Context, cfg *config.Config, address string) {
+func (r *report) collect(ctx context.Context, cfg *config.Config, address string) {
 	code, body, err := get(ctx, cfg, address+"/status", maxStatusBytes)
 	if err != nil {
-		r.problem(oneLine(err), "if it should run, "+r.log+" says why it ended; else give its HTTP address")
+		r.problem(oneLine(err), "if the broker has exited, see "+r.log+"; otherwise pass its HTTP address")
 		return
 	}
 	var self httpapi.BrokerStatus
 	known := code == http.StatusOK && json.Unmarshal(body, &self) == nil && !self.Started.IsZero()
 	if known && !self.Ready {
-		r.ofBroker(self, "it")
+		r.ofBroker(self, "broker")
 		if self.Waiting == "" {
-			r.problem("it is still starting", "after a crash it reads its logs first; see "+r.log)
+			r.problem("the broker is still starting", "after a crash it recovers its logs first; see "+r.log)
 		} else {
-			r.problem("it isn't ready, "+self.Waiting, "start the other nodes, and check --join and the key; see "+r.log)
+			advice := "start the other nodes, and check --join and the cluster key; see "
+			if strings.Contains(self.Waiting, "stalled") {
+				advice = "check the disk; see "
+			}
+			r.problem("the broker is not ready, "+self.Waiting, advice+r.log)
 		}
 		return
 	}
@@ -105,33 +109,41 @@ func (r *report) ask(ctx context.Context, cfg *config.Config, address string) {
 		return
 	}
 	r.ofCluster(cluster)
-	r.ofRooms(self.Rooms)
+	r.ofDisks(self.Rooms)
+	if !cluster.LastBackup.IsZero() && known {
+		r.fact("backup", "%s ago (%s)", roughly(max(self.Now.Sub(cluster.LastBackup), 0)),
+			cluster.LastBackup.Format(time.RFC3339))
+	} else if self.Profile == string(config.ProfileProduction) {
+		r.fact("backup", "none recorded")
+	}
 	r.ofCertificates(self)
 }
 
 func (r *report) ofBroker(s httpapi.BrokerStatus, name string) {
 	warnings := ""
 	if s.Warnings > 0 {
-		warnings = fmt.Sprintf("; kbroker config --running shows %s about settings", text.Counted(s.Warnings, "warning"))
+		warnings = fmt.Sprintf("; kbroker config --running shows %s about its settings", text.Counted(s.Warnings, "warning"))
 	}
-	r.fact("process", "%s runs for %s, version %s, profile %s%s", name, roughly(s.Now.Sub(s.Started)), s.Version,
+	r.fact("process", "%s, up %s, version %s, profile %s%s", name, roughly(s.Now.Sub(s.Started)), s.Version,
 		s.Profile, warnings)
 	if len(s.Listeners) > 0 {
 		r.fact("clients", "%s at %s", text.Counted(s.Connections, "connection"), strings.Join(s.Listeners, ", "))
 	}
 }
 
-// clusterAdvice says what to do about a cluster's problem that has these words.
+// clusterAdvice has the remedy for each cluster problem that contains these words.
 var clusterAdvice = []struct{ words, advice string }{
-	{"no controller", "start more than half of the voters; kbroker cluster status names them"},
-	{"is fenced", "start it, or read its log if it runs"},
-	{"is missing", "start it, or read its log if it runs"},
-	{"silent", "start it, or check the network to it"},
-	{"disk of", "producers are refused; make room, or delete topics or shorten their retention.ms"},
-	{"memory budget", "producers are refused; delete topics, or start it with a larger --memory-budget"},
-	{"offline", "nobody can read or write there; bring back a broker or disk that kbroker cluster status lists for them"},
-	{"min.insync", "producers with acks=all are refused there until a missing broker is back"},
-	{"under-replicated", "that passes when all brokers run and have caught up"},
+	{"no controller", "start a majority of the voters; kbroker cluster status lists them"},
+	{"not a member", "keep the data of one node, and restart the others with empty directories"},
+	{"stalled", "check its disk; the broker recovers when the disk responds"},
+	{"is fenced", "start it, or check its log if it is running"},
+	{"is missing", "start it, or check its log if it is running"},
+	{"unresponsive", "start it, or check the network"},
+	{"disk of", "producers are rejected; free disk space, delete topics or lower their retention.ms"},
+	{"memory budget", "producers are rejected; delete topics, or restart with a larger --memory-budget"},
+	{"offline", "they cannot be read or written; bring back a broker or disk that kbroker cluster status lists for them"},
+	{"min.insync", "producers with acks=all are rejected until a missing broker is back"},
+	{"under-replicated", "this resolves when all brokers are running and have caught up"},
 }
 
 func (r *report) ofCluster(s httpapi.ClusterStatus) {
@@ -152,7 +164,10 @@ func (r *report) ofCluster(s httpapi.ClusterStatus) {
 	}
 	r.fact("partitions", "%d, under-replicated %d, offline %d", s.Partitions.Total, s.Partitions.UnderReplicated,
 		s.Partitions.Offline)
-	// What has to be done about a node comes before what follows from it.
+	for _, warning := range s.Warnings {
+		r.fact("warning", "%s", warning)
+	}
+	// Causes come before their consequences.
 	problems := slices.Clone(s.Problems)
 	rank := func(problem string) int {
 		for i, a := range clusterAdvice {
@@ -172,25 +187,25 @@ func (r *report) ofCluster(s httpapi.ClusterStatus) {
 	}
 }
 
-func (r *report) ofRooms(rooms []httpapi.Room) {
+func (r *report) ofDisks(rooms []httpapi.Room) {
 	var fullest *httpapi.Room
 	used := func(room *httpapi.Room) int { return int(100 - 100*float64(room.FreeBytes)/float64(room.TotalBytes)) }
 	for i := range rooms {
 		switch room := &rooms[i]; {
 		case room.Failed:
-			r.problem("the data directory "+room.Name+" has failed", r.log+" says why; mend or replace its disk, and restart")
+			r.problem("the data directory "+room.Name+" has failed", "see "+r.log+"; repair or replace its disk, and restart")
 		case room.TotalBytes > 0 && room.FreeBytes >= 0:
 			if fullest == nil || used(room) > used(fullest) {
 				fullest = room
 			}
 			if used(room) >= nearlyFull {
 				r.problem(fmt.Sprintf("%s is %d%% full", room.Name, used(room)),
-					"give it more room, or delete topics or shorten their retention.ms")
+					"add capacity, delete topics or lower their retention.ms")
 			}
 		}
 	}
 	if fullest != nil {
-		r.fact("room", "%s is %d%% full, %s are free", fullest.Name, used(fullest), inUnits(fullest.FreeBytes))
+		r.fact("disk", "%s: %d%% used, %s free", fullest.Name, used(fullest), inUnits(fullest.FreeBytes))
 	}
 }
 
@@ -200,24 +215,24 @@ func (r *report) ofCertificates(s httpapi.BrokerStatus) {
 	}
 	for _, c := range s.Certificates {
 		if left := c.Ends.Sub(s.Now); left <= 0 {
-			r.problem("the certificate of "+c.Listener+" has ended", "replace its file, which is read without a restart")
-		} else if left < endsSoon {
-			r.problem("the certificate of "+c.Listener+" ends in "+roughly(left),
-				"replace its file, which is read without a restart")
+			r.problem("the certificate of "+c.Listener+" has expired", "replace its file; no restart is needed")
+		} else if left < expiryWarning {
+			r.problem("the certificate of "+c.Listener+" expires in "+roughly(left),
+				"replace its file; no restart is needed")
 		}
 	}
 	first := slices.MinFunc(s.Certificates, func(a, b httpapi.Certificate) int { return a.Ends.Compare(b.Ends) })
-	r.fact("certificates", "good until %s (%s)", first.Ends.UTC().Format(time.DateOnly), first.Listener)
+	r.fact("certificates", "valid until %s (%s)", first.Ends.UTC().Format(time.DateOnly), first.Listener)
 }
 
 // print prints the report, and returns an error if there are problems. With it, there are statusLines at most.
 func (r *report) print(out io.Writer) (verdict error) {
 	lines := slices.Concat(r.facts, r.problems)
 	if len(r.problems) == 0 {
-		lines = append(lines, "All is well.")
+		lines = append(lines, "Healthy.")
 	} else {
-		verdict = errors.New("not well: " + text.Counted(len(r.problems), "problem"))
-		// Facts make room for problems, all but the first.
+		verdict = errors.New("unhealthy: " + text.Counted(len(r.problems), "problem"))
+		// Problems displace all facts but the first.
 		facts := r.facts[:min(len(r.facts), max(1, statusLines-1-len(r.problems)))]
 		if lines = slices.Concat(facts, r.problems); len(lines) >= statusLines {
 			lines = lines[:statusLines-1]
@@ -232,7 +247,7 @@ func (r *report) print(out io.Writer) (verdict error) {
 	return verdict
 }
 
-// roughly writes a duration in its largest unit of which it has two.
+// roughly formats a duration in the largest unit that fits twice.
 func roughly(d time.Duration) string {
 	for _, unit := range []struct {
 		size time.Duration

@@ -17,22 +17,24 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 	type cluster = httpapi.ClusterStatus
 	type broker = httpapi.BrokerStatus
 	for want, change := range map[string]func(*broker, *cluster){
-		"All is well.":                          func(*broker, *cluster) {},
-		"/data is 50% full, 2.0 GiB are free":   func(*broker, *cluster) {},
-		"runs for 3 days":                       func(*broker, *cluster) {},
-		"shows 2 warnings":                      func(b *broker, _ *cluster) { b.Warnings = 2 },
-		"partitions   ":                         func(b *broker, _ *cluster) { *b = broker{} }, // an older version
-		"! /data is 95% full: give it":          func(b *broker, _ *cluster) { b.Rooms[0].FreeBytes = 200 << 20 },
-		"! the data directory /data has failed": func(b *broker, _ *cluster) { b.Rooms[0].Failed = true },
-		"! the certificate of SSL ends in 3 days: replace": func(b *broker, _ *cluster) {
+		"Healthy.":                      func(*broker, *cluster) {},
+		"/data: 50% used, 2.0 GiB free": func(*broker, *cluster) {},
+		"backup       3 hours ago (2029-12-31T21:00:00Z)": func(_ *broker, c *cluster) { c.LastBackup = now.Add(-3 * time.Hour) },
+		"backup       none recorded":                      func(b *broker, _ *cluster) { b.Profile = "production" },
+		"up 3 days":                                       func(*broker, *cluster) {},
+		"shows 2 warnings":                                func(b *broker, _ *cluster) { b.Warnings = 2 },
+		"partitions   ":                                   func(b *broker, _ *cluster) { *b = broker{} }, // an older version
+		"! /data is 95% full: add capacity":               func(b *broker, _ *cluster) { b.Rooms[0].FreeBytes = 200 << 20 },
+		"! the data directory /data has failed":           func(b *broker, _ *cluster) { b.Rooms[0].Failed = true },
+		"! the certificate of SSL expires in 3 days: replace": func(b *broker, _ *cluster) {
 			b.Certificates[0].Ends = now.AddDate(0, 0, 3)
 		},
-		"! the certificate of SSL has ended": func(b *broker, _ *cluster) { b.Certificates[0].Ends = now },
-		"! it isn't ready, there is no controller: start": func(b *broker, _ *cluster) {
+		"! the certificate of SSL has expired": func(b *broker, _ *cluster) { b.Certificates[0].Ends = now },
+		"! the broker is not ready, there is no controller: start": func(b *broker, _ *cluster) {
 			b.Ready, b.Waiting = false, "there is no controller"
 		},
 		`! \x1b[2J: kbroker cluster status`: func(_ *broker, c *cluster) { c.Problems = []string{"\x1b[2J"} },
-		"! there is no controller: start more": func(_ *broker, c *cluster) {
+		"! there is no controller: start a majority": func(_ *broker, c *cluster) {
 			for i := range 20 {
 				c.Problems = append(c.Problems, fmt.Sprintf("broker %d is missing", i))
 			}

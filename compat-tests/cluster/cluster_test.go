@@ -203,7 +203,7 @@ func TestStatus_REPL_05_REPL_10_a_broker_that_is_killed_and_comes_back(t *testin
 		return nil
 	})
 	for _, b := range c.Nodes[:2] {
-		wantStatus(t, b, 1, "3 fenced", "the cluster isn't well: broker 3 is fenced", "6 partitions are under-replicated",
+		wantStatus(t, b, 1, "3 fenced", "the cluster is unhealthy: broker 3 is fenced", "6 partitions are under-replicated",
 			"t 0")
 	}
 	brokers, err := adm.ListBrokers(t.Context())

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -9,12 +10,13 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// quorumSilence is how long a node of the metadata quorum may be silent before it is reported as a problem.
-const quorumSilence = 5 * time.Second
+// maxUnresponsive is how long a node of the metadata quorum may be unresponsive before it is reported as a problem.
+const maxUnresponsive = 5 * time.Second
 
 // statusMaker describes a cluster from its metadata.
 type statusMaker struct {
@@ -22,18 +24,18 @@ type statusMaker struct {
 	quorum quorum.Quorum
 	static *config.Static
 	self   int32
-	// full says that this broker's disk is full. The metadata say that only of brokers that can hand over their
+	// full is true if this broker's disk is full. The metadata records that only for brokers that can hand over their
 	// partitions.
 	full bool
-	// memorySpent says the same of its memory budget, if it keeps records in memory.
+	// memorySpent is the same for its memory budget, if it keeps records in memory.
 	memorySpent bool
 	nowMillis   int64
-	// most is how many troubled partitions are listed.
+	// most is how many unhealthy partitions are listed.
 	most     int
 	versions map[int32]string // of the other nodes that are up; nil if unknown
 }
 
-// partitionState says what is wrong with a partition.
+// partitionState is what is wrong with a partition.
 type partitionState struct{ underReplicated, underMinISR, offline bool }
 
 // each calls fn for every partition, sorted by topic and number.
@@ -115,10 +117,27 @@ func (m statusMaker) status() httpapi.ClusterStatus {
 		if _, there := m.versions[c.ID]; m.versions != nil && !there && c.ID != m.self {
 			n.State = httpapi.NodeMissing
 		}
+		n.Rack = c.Rack
 		s.Nodes = append(s.Nodes, n)
 	}
 	s.Problems = append(s.Problems, m.problems(&s)...)
-	s.Healthy = len(s.Problems) == 0
+	for _, id := range m.nonMembers() {
+		// Beside a single node, it was most likely meant to be in one cluster with it.
+		finding := fmt.Sprintf("node %d is running with this cluster's ID, but is not a member", id)
+		if len(s.Nodes) == 1 {
+			s.Problems = append(s.Problems, finding+": it has separate data")
+		} else {
+			s.Warnings = append(s.Warnings, finding+"; stop it if it was decommissioned")
+		}
+	}
+	s.Healthy, s.LastBackup = len(s.Problems) == 0, m.lastBackup()
+	if rack, avoidable := quorum.MajorityRack(m.img, m.quorum.Voters); rack != "" && m.hasSeveralRacks() {
+		remedy := "the voters need nodes in three racks"
+		if avoidable {
+			remedy = "the controller replaces voters once the nodes of the other racks are up"
+		}
+		s.Warnings = append(s.Warnings, fmt.Sprintf("losing rack %s would stop the metadata quorum; %s", rack, remedy))
+	}
 	return s
 }
 
@@ -133,14 +152,17 @@ func (m statusMaker) problems(s *httpapi.ClusterStatus) (all []string) {
 		case httpapi.NodeFull:
 			problem := "the disk of broker %d is full"
 			if m.memorySpent && n.ID == m.self {
-				problem = "the memory budget of broker %d is spent"
+				problem = "the memory budget of broker %d is exhausted"
 			}
 			all = append(all, fmt.Sprintf(problem, n.ID))
 		}
 	}
+	for _, id := range m.quorum.StalledDisks {
+		all = append(all, fmt.Sprintf("a disk of node %d is stalled", id))
+	}
 	for _, r := range slices.Concat(s.Quorum.Voters, s.Quorum.Observers) {
-		if r.SilentMillis != nil && *r.SilentMillis > quorumSilence.Milliseconds() {
-			all = append(all, fmt.Sprintf("node %d of the quorum has been silent for %s", r.ID,
+		if r.SilentMillis != nil && *r.SilentMillis > maxUnresponsive.Milliseconds() {
+			all = append(all, fmt.Sprintf("node %d of the quorum has been unresponsive for %s", r.ID,
 				(time.Duration(*r.SilentMillis)*time.Millisecond).Round(time.Second)))
 		}
 	}
@@ -156,14 +178,62 @@ func (m statusMaker) problems(s *httpapi.ClusterStatus) (all []string) {
 			all = append(all, fmt.Sprintf("%d partitions are %s", p.n, p.what))
 		}
 	}
-	if n := len(m.quorum.Voters); n < wantedVoters(s.Nodes) {
-		all = append(all, fmt.Sprintf("the metadata quorum has %d of the %d voters that it is to have", n,
-			wantedVoters(s.Nodes)))
+	if wanted := m.wantedVoters(s.Nodes); len(m.quorum.Voters) < wanted {
+		all = append(all, fmt.Sprintf("the metadata quorum has %d of %d voters", len(m.quorum.Voters), wanted))
 	}
 	if s.Controller < 0 {
 		all = append(all, noController)
 	}
 	return all
+}
+
+// behind returns why this node has not caught up, or "" if it has: every replica that it should have is in sync, and it
+// votes unless the quorum is complete without it. A replica that a reassignment adds or removes does not count.
+func (m statusMaker) behind() string {
+	if m.quorum.LeaderID < 0 {
+		return noController
+	}
+	if b := m.img.Broker(m.self); b != nil && !b.Active() || b == nil && m.img.Controller(m.self) == nil {
+		return "this node is fenced, shutting down or not registered"
+	}
+	outOfSync := 0
+	for t := range m.img.Topics() {
+		for _, p := range t.Partitions {
+			outOfSync += one(slices.Contains(p.Replicas, m.self) && !slices.Contains(p.ISR, m.self) &&
+				!slices.Contains(p.Adding, m.self) && !slices.Contains(p.Removing, m.self))
+		}
+	}
+	if outOfSync > 0 {
+		return "out of sync in " + text.Counted(outOfSync, "partition")
+	}
+	var nodes []int32
+	for _, b := range m.img.Brokers() {
+		if !b.Fenced {
+			nodes = append(nodes, b.ID)
+		}
+	}
+	for _, c := range m.img.Controllers() {
+		nodes = append(nodes, c.ID)
+	}
+	if !slices.Contains(m.quorum.Voters, m.self) && len(m.quorum.Voters) < quorum.WantedVotersOf(m.img, nodes) {
+		return "the metadata quorum is missing a voter"
+	}
+	return ""
+}
+
+// nonMembers returns the nodes that gossip reports, but that are neither registered nor in the quorum.
+func (m statusMaker) nonMembers() []int32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.versions)), func(id int32) bool {
+		return m.img.Broker(id) != nil || m.img.Controller(id) != nil || m.role(id) != httpapi.RoleNone
+	})
+}
+
+// lastBackup returns the consistent point of the latest backup, or the zero time.
+func (m statusMaker) lastBackup() time.Time {
+	if millis, ok := m.img.LastBackupMillis(); ok {
+		return time.UnixMilli(millis).UTC()
+	}
+	return time.Time{}
 }
 
 func kindOf(n httpapi.NodeStatus) string {
@@ -175,14 +245,14 @@ func kindOf(n httpapi.NodeStatus) string {
 
 // wantedVoters returns how many voters the nodes that are up should have. A node that came back without its data
 // becomes a voter again only after a while. Until then, the loss of one more may cost the quorum its majority.
-func wantedVoters(nodes []httpapi.NodeStatus) int {
-	there, controllers := 0, 0
+func (m statusMaker) wantedVoters(nodes []httpapi.NodeStatus) int {
+	var up []int32
 	for _, n := range nodes {
-		up := n.State != httpapi.NodeFenced && (!n.ControllerOnly || n.State != httpapi.NodeMissing)
-		there += one(up)
-		controllers += one(up && n.ControllerOnly)
+		if n.State != httpapi.NodeFenced && (!n.ControllerOnly || n.State != httpapi.NodeMissing) {
+			up = append(up, n.ID)
+		}
 	}
-	return max(1, quorum.WantedVoters(there, controllers))
+	return max(1, quorum.WantedVotersOf(m.img, up))
 }
 
 func (m statusMaker) role(id int32) string {
@@ -240,6 +310,10 @@ func (m statusMaker) stats() httpapi.ClusterStats {
 		s.Fenced += one(b.Fenced)
 		s.Active += one(!b.Fenced)
 	}
+	if m.hasSeveralRacks() {
+		s.MajorityRack, s.MajorityAvoidable = quorum.MajorityRack(m.img, m.quorum.Voters)
+	}
+	s.LastBackup = m.lastBackup()
 	if s.ActiveController {
 		s.VoterLag = map[int32]int64{}
 		for id, p := range m.quorum.Progress {
@@ -247,6 +321,18 @@ func (m statusMaker) stats() httpapi.ClusterStats {
 		}
 	}
 	return s
+}
+
+// hasSeveralRacks reports whether the brokers are in more than one rack. Otherwise no choice of voters would help them
+// survive the loss of one.
+func (m statusMaker) hasSeveralRacks() bool {
+	racks := map[string]bool{}
+	for _, b := range m.img.Brokers() {
+		if b.Rack != nil {
+			racks[*b.Rack] = true
+		}
+	}
+	return len(racks) > 1
 }
 
 func one(b bool) int {

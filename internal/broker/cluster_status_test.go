@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -73,6 +74,8 @@ func TestClusterStatus_says_what_is_wrong(t *testing.T) {
 		partitions httpapi.PartitionsStatus
 	}{
 		{"nothing", nil, nil, []string{}, httpapi.PartitionsStatus{Total: 3}},
+		{"a disk is stalled", nil, func(q *quorum.Quorum) { q.StalledDisks = []int32{2} },
+			[]string{"a disk of node 2 is stalled"}, httpapi.PartitionsStatus{Total: 3}},
 		{"a broker is fenced", func(b []metadata.BrokerInfo, p []metadata.PartitionInfo) {
 			b[2].Fenced = true
 			for i := range p {
@@ -102,10 +105,10 @@ func TestClusterStatus_says_what_is_wrong(t *testing.T) {
 		{"nobody leads the quorum, and broker 3 isn't heard of", nil, func(q *quorum.Quorum) { q.LeaderID = -1 },
 			[]string{"broker 3 is missing", "there is no controller"}, httpapi.PartitionsStatus{Total: 3}},
 		{"a broker has no vote yet", nil, func(q *quorum.Quorum) { q.Voters, q.Learners = []int32{1, 2}, []int32{3} },
-			[]string{"the metadata quorum has 2 of the 3 voters that it is to have"}, httpapi.PartitionsStatus{Total: 3}},
+			[]string{"the metadata quorum has 2 of 3 voters"}, httpapi.PartitionsStatus{Total: 3}},
 		{"a voter is silent", nil,
 			func(q *quorum.Quorum) { q.Progress[3] = quorum.ReplicaProgress{LastContactMillis: 88_000} },
-			[]string{"node 3 of the quorum has been silent for 12s"}, httpapi.PartitionsStatus{Total: 3}},
+			[]string{"node 3 of the quorum has been unresponsive for 12s"}, httpapi.PartitionsStatus{Total: 3}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			q := goodQuorum()
@@ -202,20 +205,71 @@ func TestClusterStats_adds_up_how_far_followers_are_behind(t *testing.T) {
 }
 
 func TestClusterStatus_knows_how_many_are_to_vote(t *testing.T) {
-	var nodes []httpapi.NodeStatus
-	for there, want := range []int{1, 1, 1, 3, 3, 5, 5, 5} {
-		if got := wantedVoters(append(nodes, httpapi.NodeStatus{State: httpapi.NodeFenced})); got != want {
-			t.Errorf("%d of %d brokers are to vote, want %d", got, there, want)
+	m := statusOf(t, madeImage(t, nil), goodQuorum())
+	nodes := m.status().Nodes
+	for fenced, want := range []int{3, 1, 1} {
+		if got := m.wantedVoters(nodes); got != want {
+			t.Errorf("with %d of 3 brokers fenced, %d should vote, want %d", fenced, got, want)
 		}
-		nodes = append(nodes, httpapi.NodeStatus{State: httpapi.NodeActive})
+		nodes[fenced].State = httpapi.NodeFenced
 	}
 }
 
-func TestClusterStatus_a_broker_alone_says_that_its_disk_is_full(t *testing.T) {
+func TestClusterStatus_reports_running_nodes_that_are_not_members(t *testing.T) {
 	m := statusOf(t, madeImage(t, nil), goodQuorum())
-	m.full = true
-	if s := m.status(); s.Healthy || !slices.Equal(s.Problems, []string{"the disk of broker 1 is full"}) ||
-		s.Nodes[0].State != httpapi.NodeFull || s.Nodes[1].State != httpapi.NodeActive {
-		t.Errorf("%+v", s)
+	m.versions = map[int32]string{2: "", 4: "", 7: ""} // 4 is an observer that is about to register
+	if s := m.status(); !s.Healthy || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "node 7 ") {
+		t.Errorf("problems %q, warnings %q", s.Problems, s.Warnings)
+	}
+	alone, _, err := (&metadata.Image{}).Apply(1, []metadata.Record{metadata.ClusterRecord{ClusterID: "c"},
+		metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 1}}})
+	testkit.Check(t, err)
+	if s := statusOf(t, alone, quorum.Quorum{LeaderID: 1, Voters: []int32{1}}).status(); s.Healthy {
+		t.Error("a broker that runs beside another cluster with its ID is healthy")
+	}
+}
+
+func TestClusterStatus_whether_this_broker_has_caught_up(t *testing.T) {
+	type edit = func([]metadata.BrokerInfo, []metadata.PartitionInfo)
+	inSync := func(ids ...int32) edit {
+		return func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) { p[1].ISR = ids }
+	}
+	for name, c := range map[string]struct {
+		edit   edit
+		quorum func(*quorum.Quorum)
+		want   string
+	}{
+		"all is in sync":         {},
+		"another broker is late": {edit: inSync(1, 2)},
+		"this broker is late":    {edit: inSync(2, 3), want: "out of sync in 1 partition"},
+		"a reassignment adds it": {edit: func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) {
+			p[1].ISR, p[1].Adding = []int32{2, 3}, []int32{1}
+		}},
+		"it is fenced": {edit: func(b []metadata.BrokerInfo, _ []metadata.PartitionInfo) { b[0].Fenced = true },
+			want: "this node is fenced, shutting down or not registered"},
+		"no controller": {quorum: func(q *quorum.Quorum) { q.LeaderID = -1 }, want: noController},
+		"it does not vote yet": {quorum: func(q *quorum.Quorum) { q.LeaderID, q.Voters = 2, []int32{2, 3} },
+			want: "the metadata quorum is missing a voter"},
+	} {
+		q := goodQuorum()
+		if c.quorum != nil {
+			c.quorum(&q)
+		}
+		if got := statusOf(t, madeImage(t, c.edit), q).behind(); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestClusterStatus_warns_of_a_rack_with_a_majority_of_the_voters(t *testing.T) {
+	for racks, want := range map[string]string{"aaa": "", "abc": "", "abb": "b"} {
+		m := statusOf(t, madeImage(t, func(b []metadata.BrokerInfo, _ []metadata.PartitionInfo) {
+			for i := range b {
+				b[i].Rack = new(racks[i : i+1])
+			}
+		}), goodQuorum())
+		if s := m.status(); !s.Healthy || len(s.Warnings) != len(want) || m.stats().MajorityRack != want {
+			t.Errorf("racks %s: warnings %q, stats %+v", racks, s.Warnings, m.stats())
+		}
 	}
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 // knows itself.
 const quorumTime = time.Second
 
-// clusterView is what HTTP shows of the cluster, from the newest metadata and from the controller.
+// clusterView is what HTTP shows of the cluster, from the latest metadata and from the controller.
 type clusterView struct {
 	cfg  *config.Config
 	node atomic.Pointer[cluster.Node] // nil until the node is created
@@ -29,7 +30,7 @@ type clusterView struct {
 	formation atomic.Pointer[formation.Formation]
 }
 
-// Waiting says what a broker that isn't ready waits for in the cluster; empty if it doesn't wait for the cluster.
+// Waiting returns what a broker that is not ready is waiting for in the cluster, or "" if it is not the cluster.
 func (v *clusterView) Waiting() string {
 	if f := v.formation.Load(); f != nil {
 		if what := f.Waiting(); what != "" {
@@ -39,8 +40,24 @@ func (v *clusterView) Waiting() string {
 	if n := v.node.Load(); n != nil && n.Quorum().LeaderID < 0 {
 		return noController
 	}
+	if wait := v.diskStall(); wait > 0 {
+		return "a disk has been stalled for " + wait.Round(time.Second).String()
+	}
 	return ""
 }
+
+// diskStall returns how long a disk of this node has been stalled, or 0 if none is.
+func (v *clusterView) diskStall() time.Duration {
+	if n, ok := v.known(); ok {
+		if wait, stalled := n.DiskStall(); stalled {
+			return wait
+		}
+	}
+	return 0
+}
+
+// serving reports whether the broker has started and its disks respond, which is what GET /ready means.
+func (b *Broker) serving() bool { return b.ready.Load() && b.view.diskStall() == 0 }
 
 const noController = "there is no controller"
 
@@ -48,6 +65,15 @@ const noController = "there is no controller"
 func (v *clusterView) known() (*cluster.Node, bool) {
 	n := v.node.Load()
 	return n, n != nil && n.Image().ClusterID != ""
+}
+
+// Behind returns why this broker has not caught up with its cluster, or "" if it has.
+func (v *clusterView) Behind() string {
+	n, ok := v.known()
+	if !ok {
+		return noController
+	}
+	return statusMaker{img: n.Image(), quorum: n.Quorum(), self: n.NodeID()}.behind()
 }
 
 // hasPeers reports whether more than one broker is registered.
@@ -70,6 +96,9 @@ func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStat
 		if q, err := n.DescribeQuorum(ctx); err == nil {
 			s.quorum = q
 		}
+	}
+	if v.diskStall() > 0 && !slices.Contains(s.quorum.StalledDisks, s.self) { // a single broker reports to no controller
+		s.quorum.StalledDisks = append(slices.Clone(s.quorum.StalledDisks), s.self)
 	}
 	s.img = n.Image() // read after the quorum, so that it is at least as new
 	if versions := v.versions.Load(); versions != nil {
@@ -102,7 +131,7 @@ func (v *clusterView) Stats(ctx context.Context) (httpapi.ClusterStats, bool) {
 	c := n.ControllerCounts()
 	stats.ISRShrinks, stats.ISRExpands, stats.Elections, stats.UncleanElections = c.ISRShrinks, c.ISRExpands,
 		c.LeaderElections, c.UncleanElections
-	stats.ControllerElections = c.ControllerElections
+	stats.ControllerElections, stats.DiskStall = c.ControllerElections, v.diskStall()
 	stats.Lag = map[int32]httpapi.FollowerLag{}
 	n.Partitions(func(p *replica.Partition) bool {
 		addLags(stats.Lag, p.FollowerLags())

@@ -4,28 +4,31 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"time"
 )
 
 // Cluster describes the cluster as this broker knows it. Status and Stats return false until the broker knows its
 // cluster.
 type Cluster interface {
-	// Status describes the cluster. It lists at most mostPartitions troubled partitions.
-	Status(ctx context.Context, mostPartitions int) (ClusterStatus, bool)
+	// Status describes the cluster. It lists at most maxPartitions unhealthy partitions.
+	Status(ctx context.Context, maxPartitions int) (ClusterStatus, bool)
 	// Stats returns the cluster's metrics.
 	Stats(ctx context.Context) (ClusterStats, bool)
-	// Waiting says what a broker that isn't ready waits for in the cluster; empty if it doesn't wait for the cluster.
+	// Waiting returns what a broker that is not ready is waiting for in the cluster, or "" if it is not the cluster.
 	Waiting() string
+	// Behind returns why a ready broker has not caught up with its cluster, or "" if it has.
+	Behind() string
 }
 
-// maxPartitionsTold bounds how many troubled partitions an answer of /cluster lists.
-const maxPartitionsTold = 1000
+// maxPartitionsListed bounds how many unhealthy partitions a response to /cluster lists.
+const maxPartitionsListed = 1000
 
-// ClusterStatus is the answer of GET /cluster. kbroker cluster status shows it.
+// ClusterStatus is the response to GET /cluster. kbroker cluster status shows it.
 type ClusterStatus struct {
 	ClusterID string `json:"clusterId"`
-	// Node is the broker that answers. The answer is as recent as this broker's metadata.
+	// Node is the broker that responds. The response is as recent as this broker's metadata.
 	Node int32 `json:"node"`
-	// Healthy says that there are no Problems: there is a controller, all brokers are up, and all replicas are in sync.
+	// Healthy is true if there are no Problems: there is a controller, all brokers are up, and all replicas are in sync.
 	Healthy  bool     `json:"healthy"`
 	Problems []string `json:"problems"`
 	// Controller is the id of the active controller; -1 if there is none.
@@ -34,8 +37,12 @@ type ClusterStatus struct {
 	Nodes      []NodeStatus      `json:"nodes"`
 	Partitions PartitionsStatus  `json:"partitions"`
 	Troubled   []PartitionStatus `json:"troubledPartitions"`
-	// TroubledLeftOut is the number of troubled partitions that Troubled doesn't list.
+	// TroubledLeftOut is the number of unhealthy partitions that Troubled doesn't list.
 	TroubledLeftOut int `json:"troubledPartitionsLeftOut"`
+	// Warnings are risks that do not make the cluster unhealthy.
+	Warnings []string `json:"warnings,omitempty"`
+	// LastBackup is the consistent point of the latest complete backup. It is absent if none is recorded.
+	LastBackup time.Time `json:"lastBackup,omitzero"`
 }
 
 // QuorumStatus is the state of the metadata log.
@@ -43,7 +50,7 @@ type QuorumStatus struct {
 	LeaderEpoch   int32 `json:"leaderEpoch"`
 	HighWatermark int64 `json:"highWatermark"`
 	LogEndOffset  int64 `json:"logEndOffset"`
-	// AppliedOffset is the offset of the metadata that the answering broker currently uses.
+	// AppliedOffset is the offset of the metadata that the responding broker currently uses.
 	AppliedOffset int64           `json:"appliedOffset"`
 	Voters        []QuorumReplica `json:"voters"`
 	Observers     []QuorumReplica `json:"observers"`
@@ -59,10 +66,10 @@ type QuorumReplica struct {
 	SilentMillis *int64 `json:"silentMillis,omitempty"`
 }
 
-// NodeStatus is a registered broker, or a controller that is none.
+// NodeStatus is a registered broker, or a dedicated controller.
 type NodeStatus struct {
 	ID int32 `json:"id"`
-	// ControllerOnly says that the node is no broker.
+	// ControllerOnly is true for a dedicated controller.
 	ControllerOnly bool   `json:"controllerOnly,omitempty"`
 	Rack           string `json:"rack,omitempty"`
 	// State is active, full, draining, fenced or missing.
@@ -87,8 +94,8 @@ const (
 	NodeFull     = "full" // its disk is full
 	NodeDraining = "draining"
 	NodeFenced   = "fenced"
-	// NodeMissing means that the answering broker doesn't hear from this one, and that there is no controller to fence
-	// it. A controller that is no broker is never fenced: it is missing as soon as nobody hears from it.
+	// NodeMissing means that the responding broker doesn't hear from this one, and that there is no controller to fence
+	// it. A dedicated controller is never fenced: it is missing as soon as it is unreachable.
 	NodeMissing = "missing"
 
 	RoleController = "controller"
@@ -105,18 +112,18 @@ type PartitionsStatus struct {
 	Offline         int `json:"offline"`
 }
 
-// PartitionStatus is a troubled partition.
+// PartitionStatus is an unhealthy partition.
 type PartitionStatus struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
 	Leader    int32   `json:"leader"` // -1 if there is none
 	Replicas  []int32 `json:"replicas"`
 	ISR       []int32 `json:"isr"`
-	// UnderReplicated says that a replica isn't in sync.
+	// UnderReplicated is true if a replica isn't in sync.
 	UnderReplicated bool `json:"underReplicated"`
-	// UnderMinISR says that producers with acks=all are refused.
+	// UnderMinISR is true if producers with acks=all are rejected.
 	UnderMinISR bool `json:"underMinIsr"`
-	// Offline says that the partition has no active leader.
+	// Offline is true if the partition has no active leader.
 	Offline bool `json:"offline"`
 }
 
@@ -127,7 +134,7 @@ type ClusterStats struct {
 	Leaders, Replicas, UnderReplicated, UnderMinISR int
 	// Offline counts the cluster's partitions without an active leader. Fenced and Active count its brokers.
 	Offline, Fenced, Active int
-	// ActiveController says that this broker is the controller.
+	// ActiveController is true if this broker is the controller.
 	ActiveController bool
 	// ISRShrinks and ISRExpands count changes of the ISR in partitions that this broker leads. Elections counts
 	// elections of partition leaders in the cluster; UncleanElections are those that chose a leader outside the ISR.
@@ -144,6 +151,13 @@ type ClusterStats struct {
 	Voters, Observers              int
 	// VoterLag is how many entries the quorum's other nodes are behind. Only the controller has it.
 	VoterLag map[int32]int64
+	// MajorityRack is the rack whose loss would leave the voters without a majority, or "" if there is none.
+	// MajorityAvoidable is true if the racks of the registered nodes allow a better choice of voters.
+	MajorityRack      string
+	MajorityAvoidable bool
+	// DiskStall is how long an operation on this broker's disks has been hanging, or 0.
+	DiskStall  time.Duration
+	LastBackup time.Time // zero if none is recorded
 }
 
 // FollowerLag is how many records a follower is behind.
@@ -154,15 +168,15 @@ type FollowerLag struct {
 	OutOfSync int
 }
 
-// cluster answers GET /cluster.
+// cluster serves GET /cluster.
 func (s *Server) cluster(w http.ResponseWriter, r *http.Request) {
 	if s.deps.Cluster == nil {
 		answer(w, http.StatusNotFound, "there is no cluster")
 		return
 	}
-	status, ok := s.deps.Cluster.Status(r.Context(), maxPartitionsTold)
+	status, ok := s.deps.Cluster.Status(r.Context(), maxPartitionsListed)
 	if !ok {
-		answer(w, http.StatusServiceUnavailable, "the broker knows nothing of the cluster yet"+s.waiting())
+		answer(w, http.StatusServiceUnavailable, "the broker has not joined its cluster yet"+s.waiting())
 		return
 	}
 	document, err := json.MarshalIndent(status, "", "  ")

@@ -29,6 +29,28 @@ func (f *fakeCluster) Stats(context.Context) (ClusterStats, bool) { return f.sta
 
 func (f *fakeCluster) Waiting() string { return f.waits }
 
+func (f *fakeCluster) Behind() string { return f.waits }
+
+func TestServer_caught_up(t *testing.T) {
+	for want, c := range map[string]struct {
+		ready  bool
+		reason string
+		status int
+	}{
+		"caught up\n":             {true, "", http.StatusOK},
+		"not caught up: behind\n": {true, "behind", http.StatusServiceUnavailable},
+		"not ready\n":             {false, "", http.StatusServiceUnavailable},
+	} {
+		s := newServer(t, Deps{Ready: func() bool { return c.ready }, Cluster: &fakeCluster{waits: c.reason}})
+		if status, body := ask(t, s, http.MethodGet, "/caught-up", ""); status != c.status || body != want {
+			t.Errorf("got %d %q, want %d %q", status, body, c.status, want)
+		}
+		if status, _ := ask(t, s, http.MethodGet, "/ready", ""); (status == http.StatusOK) != c.ready {
+			t.Errorf("%q: /ready responds with %d", want, status)
+		}
+	}
+}
+
 func TestServer_says_what_it_waits_for(t *testing.T) {
 	f := &fakeCluster{waits: "2 of 3 are there"}
 	s := newServer(t, Deps{Cluster: f, Ready: func() bool { return false }})
@@ -70,7 +92,7 @@ func TestServer_cluster(t *testing.T) {
 		!reflect.DeepEqual(got, *f.status) {
 		t.Errorf("/cluster answers %d %s, %v", code, body, err)
 	}
-	if f.most != maxPartitionsTold {
+	if f.most != maxPartitionsListed {
 		t.Errorf("%d partitions were asked for", f.most)
 	}
 	if code, _ := ask(t, s, http.MethodPost, "/cluster", ""); code != http.StatusMethodNotAllowed {

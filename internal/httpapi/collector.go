@@ -6,10 +6,11 @@ import (
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
 
-// maxPartitionsShown bounds how many partitions an answer of /metrics contains, and how many committed offsets.
+// maxPartitionsShown bounds how many partitions a response to /metrics contains, and how many committed offsets.
 const maxPartitionsShown = 100_000
 
 // stateCollector exports the current state of topics, partitions, groups, connections and memory. It uses the names of
@@ -32,7 +33,7 @@ func (c *stateCollector) collect(page *prom.Page) {
 	if c.deps.Groups != nil {
 		var groups []Group
 		c.deps.Groups.EachGroup(func(g Group) { groups = append(groups, g) })
-		c.askElsewhere(groups, ends)
+		c.addRemoteEnds(groups, ends)
 		left += c.collectGroups(m, groups, ends)
 	}
 	if c.deps.Connections != nil {
@@ -48,17 +49,17 @@ func (c *stateCollector) collect(page *prom.Page) {
 		c.deps.Transactions.Transactions().collect(m)
 	}
 	collectBudgets(m, c.deps.Budgets)
-	m.gauge("kbroker_metrics_left_out", "Partitions, groups and offsets that this answer has no room for.", float64(left))
+	m.gauge("kbroker_metrics_left_out", "Partitions, groups and offsets that were omitted from this response because of its size limit.", float64(left))
 }
 
 func (s ConnectionStats) collect(m sheet) {
 	m.gauge("kbroker_connections", "Open Kafka connections.", float64(s.Open))
-	m.gauge("kbroker_parked_requests", "Requests that wait for their answers.", float64(s.ParkedRequests))
+	m.gauge("kbroker_parked_requests", "Requests that are waiting for data or for a commit.", float64(s.ParkedRequests))
 	m.counter("kbroker_connections_accepted_total", "Kafka connections that were accepted.", float64(s.Accepted))
-	m.counter("kbroker_connections_refused_total", "Kafka connections that were refused because there were too many.",
+	m.counter("kbroker_connections_refused_total", "Kafka connections that were rejected because of a connection limit.",
 		float64(s.Refused))
 	logins := m.counters("kbroker_logins_total",
-		"Logins of clients; expired: connections whose client didn't log in again in time.", "listener", "result")
+		"Client authentications. result is succeeded, failed, or expired for a client that did not reauthenticate in time.", "listener", "result")
 	for listener, l := range s.Logins {
 		logins(float64(l.Succeeded), listener, "succeeded")
 		logins(float64(l.Failed), listener, "failed")
@@ -68,43 +69,43 @@ func (s ConnectionStats) collect(m sheet) {
 
 func (s DiskStats) collect(m sheet) {
 	m.gauge("kbroker_disk_used_bytes",
-		"Bytes of this broker's logs: batches, indexes, and deleted files that are still there.", float64(s.UsedBytes))
-	m.gauge("kbroker_disk_budget_bytes", "Bytes that the logs may have, 0 without a budget.", float64(s.BudgetBytes))
+		"Bytes of this broker's logs: batches, indexes, and deleted files that still exist.", float64(s.UsedBytes))
+	m.gauge("kbroker_disk_budget_bytes", "Value of --disk-budget; 0 if it is not set.", float64(s.BudgetBytes))
 	m.counter("kbroker_disk_early_dropped_bytes_total",
-		"Bytes that were dropped before their time to stay within the budget.", float64(s.EarlyDroppedBytes))
-	m.counter("kbroker_disk_refused_writes_total", "Writes that found no room on the disk or in its budget.",
+		"Bytes that were deleted before their retention time to stay within the budget.", float64(s.EarlyDroppedBytes))
+	m.counter("kbroker_disk_refused_writes_total", "Writes that were rejected because the disk or its budget was full.",
 		float64(s.RefusedWrites))
 	m.gauge("kbroker_disk_offline_directories",
-		"Data directories that have failed; their partitions are offline until the next start.", float64(s.OfflineDirs))
-	m.gauge("kbroker_disk_full", "1 while producers are refused because the disk or its budget has no room.",
+		"Data directories that have failed; their partitions are offline until the next restart.", float64(s.OfflineDirs))
+	m.gauge("kbroker_disk_full", "1 while produce requests are rejected because the disk or its budget is full.",
 		truth(s.Full))
 }
 
 func (s CleanerStats) collect(m sheet) {
-	m.counter("kbroker_log_cleaner_runs_total", "Cleanings of compacted logs that were made.", float64(s.Runs))
-	m.counter("kbroker_log_cleaner_read_bytes_total", "Bytes that cleanings read.", float64(s.BytesRead))
-	m.counter("kbroker_log_cleaner_written_bytes_total", "Bytes that cleanings wrote.", float64(s.BytesWritten))
-	m.gauge("kbroker_log_cleaner_last_run_timestamp_seconds", "When the last cleaning ended, 0 where there was none.",
+	m.counter("kbroker_log_cleaner_runs_total", "Completed log compaction runs.", float64(s.Runs))
+	m.counter("kbroker_log_cleaner_read_bytes_total", "Bytes read by log compaction.", float64(s.BytesRead))
+	m.counter("kbroker_log_cleaner_written_bytes_total", "Bytes written by log compaction.", float64(s.BytesWritten))
+	m.gauge("kbroker_log_cleaner_last_run_timestamp_seconds", "End time of the last compaction run; 0 if there was none.",
 		float64(s.LastRunMillis)/1000)
-	m.gauge("kbroker_log_cleaner_max_dirty_ratio", "Share of the dirtiest compacted log that isn't cleaned, from 0 to 1.",
+	m.gauge("kbroker_log_cleaner_max_dirty_ratio", "Dirty ratio of the dirtiest compacted log, from 0 to 1.",
 		s.MaxDirtyRatio)
 	m.gauge("kbroker_log_cleaner_uncleanable_partitions",
-		"Compacted partitions that are damaged and not cleaned any more.", float64(s.UncleanablePartitions))
+		"Compacted partitions that are corrupt and no longer compacted.", float64(s.UncleanablePartitions))
 }
 
 func (s TransactionStats) collect(m sheet) {
-	ids := m.gauges("kbroker_transactional_ids", "Transactional ids that this broker coordinates, by state.", "state")
+	ids := m.gauges("kbroker_transactional_ids", "Transactional IDs that this broker coordinates, by state.", "state")
 	for state, n := range s.IDs {
 		ids(float64(n), state)
 	}
-	m.gauge("kbroker_transactions_open", "Transactions that are open or being ended.", float64(s.Open))
+	m.gauge("kbroker_transactions_open", "Transactions that are open or completing.", float64(s.Open))
 	m.gauge("kbroker_transaction_oldest_open_seconds",
-		"Age of the oldest transaction that is open or being ended, 0 where there is none.", s.OldestOpenSeconds)
+		"Age of the oldest transaction that is open or completing; 0 if there is none.", s.OldestOpenSeconds)
 }
 
 func collectBudgets(m sheet, budgets []Budget) {
-	inUse := m.gauges("kbroker_memory_budget_used_bytes", "Memory in use out of a budget.", "budget")
-	size := m.gauges("kbroker_memory_budget_bytes", "Memory that a budget has.", "budget")
+	inUse := m.gauges("kbroker_memory_budget_used_bytes", "Used part of a memory budget.", "budget")
+	size := m.gauges("kbroker_memory_budget_bytes", "Size of a memory budget.", "budget")
 	for _, b := range budgets {
 		used, limit := b.State()
 		inUse(float64(used), b.Name)
@@ -120,8 +121,8 @@ func truth(b bool) float64 {
 }
 
 func collectBrokers(m sheet, brokers []Broker) {
-	m.gauge("kafka_brokers", "Brokers of the cluster that are there.", float64(len(brokers)))
-	info := m.gauges("kafka_broker_info", "A broker of the cluster that is there.", "id", "address")
+	m.gauge("kafka_brokers", "Active brokers in the cluster.", float64(len(brokers)))
+	info := m.gauges("kafka_broker_info", "1 for each active broker in the cluster.", "id", "address")
 	for _, b := range brokers {
 		info(1, strconv.Itoa(int(b.ID)), b.Address)
 	}
@@ -163,14 +164,14 @@ func (c *stateCollector) collectPartitions(m sheet, ends map[PartitionID]int64) 
 	gauges := func(name, help string) sample { return m.gauges(name, help, "topic", "partition") }
 	logEnd := gauges("kbroker_log_end_offset", "Offset after the last record of a partition's log on this broker.")
 	logSize := gauges("kbroker_log_size_bytes", "Size of a partition's log on this broker.")
-	leader := gauges("kafka_topic_partition_leader", "Leader of a partition, -1 without.")
+	leader := gauges("kafka_topic_partition_leader", "Leader of a partition; -1 if it has none.")
 	replicas := gauges("kafka_topic_partition_replicas", "Replicas of a partition.")
 	inSync := gauges("kafka_topic_partition_in_sync_replica", "In-sync replicas of a partition.")
-	preferred := gauges("kafka_topic_partition_leader_is_preferred", "1 where the leader is the preferred one.")
-	underReplicated := gauges("kafka_topic_partition_under_replicated_partition", "1 where a replica is not in sync.")
+	preferred := gauges("kafka_topic_partition_leader_is_preferred", "1 if the leader is the preferred replica.")
+	underReplicated := gauges("kafka_topic_partition_under_replicated_partition", "1 if a replica is out of sync.")
 	current := gauges("kafka_topic_partition_current_offset",
 		"High watermark of a partition: the end of what consumers can read.")
-	oldest := gauges("kafka_topic_partition_oldest_offset", "First offset that is still there.")
+	oldest := gauges("kafka_topic_partition_oldest_offset", "Log start offset of a partition.")
 	shown := 0
 	c.deps.Topics.EachPartition(func(p Partition) {
 		if p.Hosted {
@@ -204,9 +205,9 @@ func (c *stateCollector) collectPartitions(m sheet, ends map[PartitionID]int64) 
 	return left
 }
 
-// askElsewhere adds to ends the high watermarks of partitions that groups have offsets for, but that this broker
+// addRemoteEnds adds to ends the high watermarks of partitions that groups have offsets for, but that this broker
 // doesn't host.
-func (c *stateCollector) askElsewhere(groups []Group, ends map[PartitionID]int64) {
+func (c *stateCollector) addRemoteEnds(groups []Group, ends map[PartitionID]int64) {
 	if c.deps.EndsElsewhere == nil {
 		return
 	}
@@ -235,7 +236,7 @@ func (c *stateCollector) collectGroups(m sheet, groups []Group, ends map[Partiti
 	offsetSum := m.gauges("kafka_consumergroup_current_offset_sum", "Sum of a group's committed offsets of a topic.",
 		"consumergroup", "topic")
 	lag := m.gauges("kafka_consumergroup_lag",
-		"How far a group's committed offset is behind the high watermark; without one, the start of the log.",
+		"Records from a group's committed offset, or else the log start offset, to the high watermark; -1 if unknown.",
 		"consumergroup", "topic", "partition")
 	lagSum := m.gauges("kafka_consumergroup_lag_sum", "Sum of a group's lag in a topic.", "consumergroup", "topic")
 	states, labels := map[string]int{}, map[string]bool{}
@@ -259,15 +260,12 @@ func (c *stateCollector) collectGroups(m sheet, groups []Group, ends map[Partiti
 			offset(float64(o.Offset), name, o.Topic, number)
 			end, known := ends[PartitionID{o.Topic, o.Partition}]
 			sums[o.Topic] += max(o.Offset, 0)
-			from := o.Offset
-			if start, known := g.LogStarts[PartitionID{o.Topic, o.Partition}]; known && from < 0 {
-				from = start
-			}
-			if !known || from < 0 {
+			start, hasStart := g.LogStarts[PartitionID{o.Topic, o.Partition}]
+			if !known || !hasStart && o.Offset < 0 {
 				lag(-1, name, o.Topic, number)
 				continue
 			}
-			behind := max(0, end-from)
+			behind := offsets.Range{Start: start, End: end}.Lag(o.Offset)
 			lags[o.Topic] += behind
 			lag(float64(behind), name, o.Topic, number)
 		}

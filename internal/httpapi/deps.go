@@ -17,7 +17,7 @@ type Topics interface {
 type Topic struct {
 	Name       string
 	Partitions int
-	// Elsewhere says that another broker exports Partitions. Exactly one broker of the cluster does, so that sums over
+	// Elsewhere is true if another broker exports Partitions. Exactly one broker of the cluster does, so that sums over
 	// all brokers are right.
 	Elsewhere bool
 	// Stats is nil if this broker hosts none of the topic's partitions.
@@ -28,13 +28,13 @@ type Topic struct {
 type Partition struct {
 	Topic     string
 	Partition int32
-	// Elsewhere says that another broker exports the partition: its leader or, if it has none, the first active broker.
+	// Elsewhere is true if another broker exports the partition: its leader or, if it has none, the first active broker.
 	// So sums over all brokers are right. This broker still exports the metrics of its own log.
 	Elsewhere        bool
 	Leader           int32 // -1 if there is none
 	PreferredLeader  int32
 	Replicas, InSync int
-	// Hosted says that this broker has the partition's log. Otherwise the fields below are not set.
+	// Hosted is true if this broker has the partition's log. Otherwise the fields below are not set.
 	Hosted                                   bool
 	LogStartOffset, HighWatermark, LogEndOff int64
 	SizeBytes                                int64
@@ -57,7 +57,7 @@ type Group struct {
 	State   string
 	Members int
 	Offsets []CommittedOffset
-	// LogStarts has the first offsets of partitions without a committed offset, whose lag counts from there.
+	// LogStarts has the log start offsets of the partitions in Offsets, as far as they are known.
 	LogStarts map[PartitionID]int64
 }
 
@@ -96,19 +96,19 @@ type Connections interface {
 type ConnectionStats struct {
 	Open              int
 	Accepted, Refused uint64
-	// ParkedRequests is the number of requests that wait for something before they are answered.
+	// ParkedRequests is the number of requests that are waiting for data or for a commit.
 	ParkedRequests int
-	// Logins are those of the listeners that ask for one, by listener.
+	// Logins counts authentications on the SASL listeners, by listener.
 	Logins map[string]LoginStats
 }
 
-// LoginStats counts the logins of a listener. Expired are connections that ended because the client didn't log in
-// again.
+// LoginStats counts the authentications of a listener. Expired are connections that were closed because the client
+// did not reauthenticate.
 type LoginStats struct{ Succeeded, Failed, Expired uint64 }
 
 // Budget is a limit on memory.
 type Budget struct {
-	// Name says what the memory is for: requests or records.
+	// Name is what the memory is for: requests or records.
 	Name string
 	// State returns how many bytes are in use, and the limit.
 	State func() (used, limit int64)
@@ -122,14 +122,14 @@ type DiskStats struct {
 	// UsedBytes are the bytes of batches, indexes and deleted files that still exist. BudgetBytes is 0 if there is no
 	// budget.
 	UsedBytes, BudgetBytes int64
-	// EarlyDroppedBytes counts bytes that were deleted early to make room. RefusedWrites counts writes that found no
-	// room. Both count since the start of the process.
+	// EarlyDroppedBytes counts bytes that were deleted early to free space. RefusedWrites counts writes rejected for
+	// lack of space. Both count since the start of the process.
 	EarlyDroppedBytes, RefusedWrites int64
 	// OfflineDirs is the number of data directories that have failed.
 	OfflineDirs int
-	// Full says that producers are refused because there is no room.
+	// Full is true if produce requests are rejected for lack of space.
 	Full bool
-	// InMemory says that the room is the memory budget.
+	// InMemory is true if the limit is the memory budget.
 	InMemory bool
 }
 
@@ -140,7 +140,7 @@ type Cleaner interface{ Cleaner() CleanerStats }
 type CleanerStats struct {
 	Runs                    int64
 	BytesRead, BytesWritten int64
-	// UncleanablePartitions is the number of damaged partitions, which aren't compacted.
+	// UncleanablePartitions is the number of corrupt partitions, which aren't compacted.
 	UncleanablePartitions int64
 	// LastRunMillis is when the last cleaning ended, in ms since 1970; 0 if there was none.
 	LastRunMillis int64
@@ -148,7 +148,7 @@ type CleanerStats struct {
 	MaxDirtyRatio float64
 }
 
-// Advertised reads and changes the addresses that clients are told to connect to.
+// Advertised reads and changes the addresses that are advertised to clients.
 type Advertised interface {
 	// Listeners names the listeners.
 	Listeners() []string

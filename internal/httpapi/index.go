@@ -7,26 +7,27 @@ import (
 	"strings"
 )
 
-// page is a path and a line about what it answers.
+// page is a path and a description of what it serves.
 type page struct{ path, text string }
 
 var pages = []page{
-	{"/live", "liveness: whether the process is running"},
-	{"/ready", "readiness: whether a produce would succeed"},
+	{"/live", "whether the process is running"},
+	{"/ready", "whether a produce request would succeed"},
+	{"/caught-up", "whether all replicas of this broker are in sync, for rolling restarts"},
 	{"/metrics", "metrics for Prometheus"},
 	{"/status", "this broker's listeners, disk usage and certificates, as JSON"},
 	{"/config", "its effective settings and their sources, as JSON"},
 	{"/cluster", "brokers, controller and unhealthy partitions, as JSON"},
 	{"/ui", "the console: topics, records, groups and requests in a browser"},
-	{"/v1/openapi.json", "the control API for tests: reset, wait, inject faults, move the clock"},
-	{"/advertised", "the address advertised to clients; PUT changes it in the dev profile"},
+	{"/v1/openapi.json", "the control API for tests: reset, wait, inject faults, advance time"},
+	{"/advertised", "the advertised addresses; PUT changes them in the dev profile"},
 }
 
 const intro = "Kafka clients connect to another port, 9092 by default. This port serves:"
 
 // index lists the paths as text. Browsers get the console, which has the list at its foot, or else the list as HTML.
-// Whoever doesn't say what they accept gets it with a 404: that is how testcontainers-go sees that Redpanda runs, whose
-// place a broker can take.
+// A request without an Accept header gets status 404: that is how testcontainers-go detects a running Redpanda, which
+// kbroker can replace.
 func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Vary", "Accept")

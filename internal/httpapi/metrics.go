@@ -9,20 +9,20 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
 
-// maxScrapes is how many requests for /metrics are answered at the same time. Others are refused.
+// maxScrapes is how many requests for /metrics are served concurrently. Further ones are rejected.
 const maxScrapes = 4
 
-// metrics answers with everything that the broker counts, in Prometheus' text format.
+// metrics serves all metrics, in Prometheus' text format.
 func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 	select {
 	case s.scrapes <- struct{}{}:
 		defer func() { <-s.scrapes }()
 	default:
-		answer(w, http.StatusServiceUnavailable, "too many requests for metrics at the same time, try again later")
+		answer(w, http.StatusServiceUnavailable, "too many concurrent requests for metrics; try again later")
 		return
 	}
 	page := &prom.Page{}
-	page.Gauge(prom.New("kbroker_build_info", "The version of the broker.", "version"), 1, s.deps.Version)
+	page.Gauge(prom.New("kbroker_build_info", "1, with the version of the broker as a label.", "version"), 1, s.deps.Version)
 	page.AddGo()
 	page.AddProcess()
 	s.requests.collect(page)
@@ -49,7 +49,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 	_ = page.Write(to)
 }
 
-// acceptsGzip says whether the client can read a compressed answer.
+// acceptsGzip reports whether the client accepts a compressed response.
 func acceptsGzip(r *http.Request) bool {
 	for encoding := range strings.SplitSeq(strings.Join(r.Header.Values("Accept-Encoding"), ","), ",") {
 		name, quality, _ := strings.Cut(strings.ReplaceAll(encoding, " ", ""), ";")

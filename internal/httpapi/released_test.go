@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -43,5 +44,12 @@ func TestReleased_cluster_status(t *testing.T) {
 	testkit.Check(t, json.Unmarshal(released.Form(t, "controller-only.json", document), &node))
 	released.Same(t, "controller-only.json", node, only)
 	want.Nodes = append(want.Nodes, only)
-	released.Filled(t, want)
+
+	later := ClusterStatus{Warnings: []string{"a risk"}, LastBackup: time.Date(2026, 3, 1, 3, 0, 4, 0, time.UTC)}
+	document, err = json.Marshal(later)
+	testkit.Check(t, err)
+	got = ClusterStatus{}
+	testkit.Check(t, json.Unmarshal(released.Form(t, "cluster-warnings.json", document), &got))
+	released.Same(t, "cluster-warnings.json", got, later)
+	released.Filled(t, want, later)
 }

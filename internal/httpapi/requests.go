@@ -66,11 +66,11 @@ func (s *requestStats) observe(key, result int16, took time.Duration, in, out in
 }
 
 func (s *requestStats) collect(page *prom.Page) {
-	requests := prom.New("kbroker_requests_total", "Requests that were answered, by API and result.", "api", "result")
+	requests := prom.New("kbroker_requests_total", "Completed requests, by API and error code.", "api", "result")
 	duration := prom.New("kbroker_request_duration_seconds",
-		"Time from a request's last byte to its answer being ready, by API.", "api")
+		"Time from a request's last byte until its response is ready, by API.", "api")
 	bytesIn := prom.New("kbroker_request_bytes_total", "Bytes of requests, by API.", "api")
-	bytesOut := prom.New("kbroker_response_bytes_total", "Bytes of answers, by API.", "api")
+	bytesOut := prom.New("kbroker_response_bytes_total", "Bytes of responses, by API.", "api")
 	for key := range s.apis {
 		a := s.apis[key].Load()
 		if a == nil {

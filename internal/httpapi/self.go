@@ -9,18 +9,18 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
 
-// Self tells what the process that answers is like.
+// Self describes this broker process.
 type Self interface {
-	// Status returns what only the broker knows; the Server adds what its other sources say.
+	// Status returns what only the broker knows; the Server adds what its other sources report.
 	Status() BrokerStatus
-	// Certificates returns those that the broker shows.
+	// Certificates returns the certificates that the broker presents.
 	Certificates() []Certificate
-	// Settings returns the effective settings, without secrets; with defaults, all of Kafka's. ok is false if nobody may
-	// see them by HTTP.
+	// Settings returns the effective settings, without secrets; with defaults, all of Kafka's. ok is false if they
+	// must not be served over HTTP.
 	Settings(defaults bool) (s Settings, ok bool)
 }
 
-// BrokerStatus is the answer of GET /status. Like the metrics, it has nothing that needs a login.
+// BrokerStatus is the response to GET /status. Like the metrics, it needs no authentication.
 type BrokerStatus struct {
 	Version string    `json:"version"`
 	Profile string    `json:"profile"`
@@ -28,15 +28,15 @@ type BrokerStatus struct {
 	// Now is the time of the broker's machine.
 	Now   time.Time `json:"now"`
 	Ready bool      `json:"ready"`
-	// Waiting says what a broker that isn't ready waits for in its cluster.
+	// Waiting is what a broker that is not ready is waiting for in its cluster.
 	Waiting string `json:"waiting,omitempty"`
 	// Listeners are NAME://HOST:PORT.
 	Listeners   []string `json:"listeners"`
 	Connections int      `json:"connections"`
-	// Rooms are the places that records need room in.
+	// Rooms are the disks and budgets that limit the stored records.
 	Rooms        []Room        `json:"rooms"`
 	Certificates []Certificate `json:"certificates"`
-	// Warnings counts those about settings.
+	// Warnings counts the warnings about settings.
 	Warnings int `json:"settingsWarnings"`
 }
 
@@ -47,40 +47,41 @@ type Room struct {
 	// TotalBytes and FreeBytes are -1 if they aren't known.
 	TotalBytes int64 `json:"totalBytes"`
 	FreeBytes  int64 `json:"freeBytes"`
-	// Failed says that the directory isn't used any more.
+	// Failed is true if the directory has been taken offline.
 	Failed bool `json:"failed,omitempty"`
 }
 
-// The rooms that are no directories.
+// The names of the budgets.
 const (
 	RoomDiskBudget   = "--disk-budget"
 	RoomMemoryBudget = "--memory-budget"
 )
 
-// Certificate is one that the broker shows.
+// Certificate is a certificate that the broker presents.
 type Certificate struct {
 	// Listener is a listener's name, "http", or "internal" for the port between brokers.
 	Listener string    `json:"listener"`
 	Ends     time.Time `json:"ends"`
 }
 
-// Settings is the answer of GET /config.
+// Settings is the response to GET /config.
 type Settings struct {
 	Settings []config.EffectiveSetting `json:"settings"`
 	Warnings []string                  `json:"warnings"`
 }
 
-// handleSelf serves /status, and /config to those who may change the cluster.
+// handleSelf serves /status and /caught-up, and /config to administrators.
 func (s *Server) handleSelf(mux *http.ServeMux) {
 	status, settings := off(noSelf), off(noSelf)
 	if s.deps.Self != nil {
 		status, settings = http.HandlerFunc(s.status), s.deps.Door.Admin(http.HandlerFunc(s.settings), answer)
 	}
 	mux.Handle("GET /status", status)
+	mux.HandleFunc("GET /caught-up", s.caughtUp)
 	mux.Handle("GET /config", settings)
 }
 
-const noSelf = "there is no broker to tell of"
+const noSelf = "there is no broker to describe"
 
 func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 	status := s.deps.Self.Status()
@@ -98,14 +99,14 @@ func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 func (s *Server) settings(w http.ResponseWriter, r *http.Request) {
 	settings, ok := s.deps.Self.Settings(r.URL.Query().Get("all") == "true")
 	if !ok {
-		answer(w, http.StatusForbidden, "clients need logins or rights, and there is no user of --user who could log in here")
+		answer(w, http.StatusForbidden, "clients must authenticate or are subject to ACLs, and no --user is set for HTTP")
 		return
 	}
 	document, err := json.MarshalIndent(settings, "", "  ")
 	answerJSON(w, document, err)
 }
 
-// collectSelf exports the room of the data directories, and when the certificates end.
+// collectSelf exports the capacity of the data directories and the expiry of the certificates.
 func (s *Server) collectSelf(page *prom.Page) {
 	if s.deps.Self == nil {
 		return
@@ -118,7 +119,7 @@ func (s *Server) collectSelf(page *prom.Page) {
 			page.Gauge(free, float64(r.FreeBytes), r.Name)
 		}
 	}
-	ends := prom.New("kbroker_certificate_end_timestamp_seconds", "When a certificate that this broker shows ends.",
+	ends := prom.New("kbroker_certificate_end_timestamp_seconds", "Expiry time of a certificate that this broker presents.",
 		"listener")
 	for _, c := range s.deps.Self.Certificates() {
 		page.Gauge(ends, float64(c.Ends.Unix()), c.Listener)

@@ -198,6 +198,18 @@ func (cluster) Disk() DiskStats {
 		Full: true}
 }
 
+// emptied has a group whose committed offset is below the log start offset.
+type emptied struct{}
+
+func (emptied) EachGroup(fn func(Group)) {
+	fn(Group{Name: "g", Offsets: []CommittedOffset{{"orders", 0, 0}}, LogStarts: map[PartitionID]int64{{"orders", 0}: 50}})
+}
+
+func TestMetrics_lag_does_not_count_deleted_records(t *testing.T) {
+	wantMetrics(t, newServer(t, Deps{Topics: cluster{}, Groups: emptied{}}),
+		`kafka_consumergroup_lag{consumergroup="g",partition="0",topic="orders"} 0`)
+}
+
 func TestMetrics_of_the_disk(t *testing.T) {
 	wantMetrics(t, newServer(t, Deps{Disk: cluster{}}),
 		`kbroker_disk_used_bytes 4000`,

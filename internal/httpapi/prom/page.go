@@ -1,7 +1,7 @@
 // Package prom writes metrics in Prometheus' text format: those that its caller adds to a Page, and those that any
 // program has (AddGo, AddProcess). It has no registry and no state: a page is built for each request and written once.
 //
-// It takes the place of Prometheus' client library, whose packages need a tenth of the time in which the broker starts.
+// docs/contributing/adr/0005-metrics-are-written-without-client-golang.md explains why it replaces that library.
 package prom
 
 import (
@@ -35,7 +35,7 @@ func New(name, help string, labels ...string) *Metric {
 	return m
 }
 
-// Page is one answer with metrics. The zero value has none. Its methods may not be called concurrently.
+// Page is one response with metrics. The zero value has none. Its methods may not be called concurrently.
 type Page struct {
 	families map[*Metric]*family
 
@@ -148,7 +148,7 @@ func (p *Page) join(m *Metric, values []string) string {
 }
 
 // Write writes the page, sorted by names and labels. Of samples with the same labels it writes the first: Prometheus
-// would refuse the whole page for another.
+// would reject the whole page for another.
 func (p *Page) Write(to io.Writer) error {
 	families := make([]*family, 0, len(p.families))
 	for _, f := range p.families {
