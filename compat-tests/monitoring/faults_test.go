@@ -179,9 +179,9 @@ func lagGrows(t *testing.T, m *monitor) {
 	cl.commit("billing", "orders", 0)
 	cl.commit("console-consumer-1", "orders", 0)
 	w := m.watch(t, b)
-	w.quiet(6) // large lag that stays is no fault
+	w.expect("KbrokerConsumerStalled")
 	stop := repeat(t, func() { _ = cl.try("orders", 10, 1) })
-	w.expect("KbrokerLagGrows")
+	w.expect("KbrokerConsumerStalled", "KbrokerLagGrows")
 	w.says("KbrokerLagGrows", "Group billing")
 	if len(w.now(`ALERTS{consumergroup="console-consumer-1"}`)) > 0 {
 		t.Error("what a console consumer has left behind counts")
@@ -244,7 +244,7 @@ func certificateEnds(t *testing.T, m *monitor) {
 	w := m.watch(t, proc.Start(t, "--tls", "--tls-cert", dir+"/cert.pem", "--tls-key", dir+"/key.pem"))
 	issue(13)
 	w.expect("KbrokerCertificateEnds")
-	w.says("KbrokerCertificateEnds", "ends in 12d 23h")
+	w.says("KbrokerCertificateEnds", "expires in 12d 23h")
 }
 
 func follow(t *testing.T, b *proc.Broker, line string) {

@@ -46,3 +46,101 @@ tests:
         exp_samples:
           - {labels: '{alertname="KbrokerDataDirOffline"}', value: 1}
           - {labels: '{alertname="KbrokerUncleanElection"}', value: 1}
+
+  - name: consumers that have lag and commit nothing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x40}
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="rare-input", topic="t", partition="0"}
+        values: 50x9 100x9 150x9 200x10
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="rare-input", topic="t", partition="0"}
+        values: 7x40
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="constant-lag", topic="t", partition="0"}
+        values: 5000000x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="constant-lag", topic="t", partition="0"}
+        values: 7x40
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="never-committed", topic="t", partition="0"}
+        values: 9x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="never-committed", topic="t", partition="0"}
+        values: -1x40
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="one-partition", topic="t", partition="0"}
+        values: 20+5x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="one-partition", topic="t", partition="0"}
+        values: 7x40
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="one-partition", topic="t", partition="1"}
+        values: 3x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="one-partition", topic="t", partition="1"}
+        values: 7+5x40
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="moved", topic="t", partition="0", instance="a"}
+        values: 9x7 stale
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="moved", topic="t", partition="0", instance="a"}
+        values: 7x7 stale
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="moved", topic="t", partition="0", instance="b"}
+        values: _x8 9x32
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="moved", topic="t", partition="0", instance="b"}
+        values: _x8 7x32
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: []}
+      - expr: count by (consumergroup) (ALERTS{alertstate="firing", alertname="KbrokerConsumerStalled"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{consumergroup="rare-input"}', value: 1}
+          - {labels: '{consumergroup="constant-lag"}', value: 1}
+          - {labels: '{consumergroup="never-committed"}', value: 1}
+          - {labels: '{consumergroup="one-partition"}', value: 1}
+          - {labels: '{consumergroup="moved"}', value: 1}
+
+  - name: consumers that are idle, slow or far behind, but commit
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x40}
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="idle", topic="t", partition="0"}
+        values: 0x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="idle", topic="t", partition="0"}
+        values: 7x40
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="transaction-marker", topic="t", partition="0"}
+        values: 1x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="transaction-marker", topic="t", partition="0"}
+        values: 7x40
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="far-behind", topic="t", partition="0"}
+        values: 5000000x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="far-behind", topic="t", partition="0"}
+        values: 7+1000x40
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="commits-every-ten-minutes", topic="t", partition="0"}
+        values: 9x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="commits-every-ten-minutes", topic="t", partition="0"}
+        values: 0x9 9x9 18x9 27x10
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="rare-input", topic="t", partition="0"}
+        values: 0x8 50 0x8 50 0x8 50 0x10
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="rare-input", topic="t", partition="0"}
+        values: 0x9 50x9 100x9 150x10
+      - series: kafka_consumergroup_lag{job="kbroker", consumergroup="console-consumer-1", topic="t", partition="0"}
+        values: 9x40
+      - series: kafka_consumergroup_current_offset{job="kbroker", consumergroup="console-consumer-1", topic="t", partition="0"}
+        values: 7x40
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 40m, exp_samples: []}
+
+  - name: a disk hangs, and one rack has most of the voters
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x20}
+      - {series: 'kbroker_disk_stalled_seconds{job="kbroker"}', values: 0x5 20+60x15}
+      - {series: 'kbroker_raft_majority_rack{job="kbroker", rack="a", avoidable="true"}', values: 1x20}
+      - {series: 'kbroker_raft_majority_rack{job="kbroker-repaired", rack="a", avoidable="true"}', values: 1x3 stale}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="KbrokerDiskStalled"}', value: 1}
+          - {labels: '{alertname="KbrokerRackHoldsMajority"}', value: 1}
+
+  - name: a nightly backup is missed
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x20}
+      - {series: 'kbroker_backup_last_success_timestamp_seconds{job="kbroker"}', values: -93300x20} # 26 h less 5 min
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 4m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertstate="firing", alertname="KbrokerBackupTooOld"})', eval_time: 12m, exp_samples: [{value: 1}]}

@@ -36,8 +36,8 @@ func produceTime(quantile string) string {
 }
 
 var numbers = []number{
-	{"Nodes that answer", "sum(up" + job + ")", "red", "green"},
-	{"Missing brokers", "max(kbroker_fenced_brokers" + job + ")", "green", "orange"},
+	{"Reachable nodes", "sum(up" + job + ")", "red", "green"},
+	{"Fenced brokers", "max(kbroker_fenced_brokers" + job + ")", "green", "orange"},
 	{"Controllers", "sum(kbroker_active_controller" + job + ")", "red", "green"},
 	{"Offline partitions", "max(kbroker_offline_partitions" + job + ")", "green", "red"},
 	{"Under min ISR", "sum(kbroker_under_min_isr_partitions" + job + ")", "green", "red"},
@@ -52,11 +52,11 @@ var rows = []row{
 		{"Requests", "reqps", "By API.", []line{{"{{api}}", "sum by (api) (" + rate("kbroker_requests_total") + ") > 0"}}},
 		{"Errors", "reqps", "Some are normal while leaders move or groups rebalance.", []line{{"{{api}} {{result}}",
 			`sum by (api, result) (rate(kbroker_requests_total{job="$job", result!="NONE"}[$__rate_interval]))`}}},
-		{"Time to answer a producer", "s", "With the wait for replicas and for the disk.",
+		{"Produce latency", "s", "Including the wait for replicas and for the disk.",
 			[]line{{"median", produceTime("0.5")}, {"99 %", produceTime("0.99")}}},
 	}},
 	{"Consumers and transactions", []graph{
-		{"Lag", "short", "Records behind the committed offsets, of the 20 groups and topics with the most.",
+		{"Lag", "short", "Records after the committed offsets, for the 20 groups and topics with the largest lag.",
 			[]line{{"{{consumergroup}} {{topic}}",
 				largest("max by (consumergroup, topic) (kafka_consumergroup_lag_sum" + job + ")")}}},
 		{"Groups", "short", "By state.", []line{{"{{state}}", "sum by (state) (kbroker_consumergroups" + job + ")"}}},
@@ -64,7 +64,7 @@ var rows = []row{
 			byBroker("kbroker_transaction_oldest_open_seconds" + job)},
 	}},
 	{"Disks", []graph{
-		{"Disk in use", "percentunit", "The file system of each data directory, with what others keep there.",
+		{"Disk usage", "percentunit", "The file system of each data directory, including other files on it.",
 			[]line{{"{{instance}} {{dir}}",
 				"1 - kbroker_data_dir_free_bytes" + job + " / (kbroker_data_dir_size_bytes" + job + " > 0)"}}},
 		{"Logs and their budget", "bytes", "A broker without --disk-budget has no line for it.", []line{
@@ -75,9 +75,9 @@ var rows = []row{
 	}},
 	{"Replication", []graph{
 		{"Leaders", "short", "Partitions that each broker leads.", byBroker("kbroker_partition_leaders" + job)},
-		{"Followers behind", "short", "Records that a broker lacks in its worst partition.",
+		{"Follower lag", "short", "The largest lag of each follower, in records.",
 			[]line{{"broker {{follower}}", "max by (follower) (kbroker_follower_lag_max" + job + ")"}}},
-		{"Changes", "cps", "If the ISR keeps shrinking and expanding, a follower is too slow.", []line{
+		{"ISR and leader changes", "cps", "If the ISR keeps shrinking and expanding, a follower is too slow.", []line{
 			{"ISR shrinks", "sum(" + rate("kbroker_isr_shrinks_total") + ")"},
 			{"ISR expands", "sum(" + rate("kbroker_isr_expands_total") + ")"},
 			{"leader elections", "max(" + rate("kbroker_leader_elections_total") + ")"}}},
@@ -85,20 +85,20 @@ var rows = []row{
 	{"Processes", []graph{
 		{"CPU", "percentunit", "100 % is one core.", byBroker(rate("process_cpu_seconds_total"))},
 		{"Memory", "bytes", "Resident, without the page cache.", byBroker("process_resident_memory_bytes" + job)},
-		{"Open files", "percentunit", "Files and connections, of those that the process may have.",
+		{"Open files", "percentunit", "Open files and connections, as a share of the limit.",
 			byBroker("process_open_fds" + job + " / (process_max_fds" + job + " > 0)")},
-		{"Connections", "short", "Of Kafka's clients.", byBroker("kbroker_connections" + job)},
-		{"Memory budgets in use", "percentunit", "How much of each budget is taken.", []line{{"{{instance}} {{budget}}",
+		{"Connections", "short", "Kafka client connections.", byBroker("kbroker_connections" + job)},
+		{"Memory budgets in use", "percentunit", "The used share of each budget.", []line{{"{{instance}} {{budget}}",
 			"kbroker_memory_budget_used_bytes" + job + " / (kbroker_memory_budget_bytes" + job + " > 0)"}}},
-		{"Certificates end in", "s", "Empty without TLS.",
+		{"Time to certificate expiry", "s", "Empty without TLS.",
 			[]line{{"{{instance}} {{listener}}", "kbroker_certificate_end_timestamp_seconds" + job + " - time()"}}},
 	}},
 	{"Links to other clusters", []graph{
-		{"Records behind", "short", "What the source has more.", []line{{"{{link}} {{topic}}",
+		{"Records behind", "short", "Records that the source has and the mirror does not.", []line{{"{{link}} {{topic}}",
 			largest("sum by (link, topic) (kbroker_follow_records_behind" + job + ")")}}},
-		{"Time behind", "s", "Since the copy last had everything.", []line{{"{{link}} {{topic}}",
+		{"Time behind", "s", "Time since the mirror was last caught up.", []line{{"{{link}} {{topic}}",
 			largest("max by (link, topic) (kbroker_follow_seconds_behind" + job + ")")}}},
-		{"Topics of links", "short", "By state.",
+		{"Mirrored topics", "short", "By state.",
 			[]line{{"{{link}} {{state}}", "sum by (link, state) (kbroker_follow_topic_state" + job + ")"}}},
 	}},
 }

@@ -1,4 +1,4 @@
-# Alert rules for kbroker; docs/running/monitoring.md explains them. A cluster is one job, whose name begins with "kbroker".
+# Alert rules for kbroker; docs/running/monitoring.md explains them. A cluster is one job, whose name starts with "kbroker".
 groups:
   - name: kbroker-brokers
     rules:
@@ -7,37 +7,51 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Prometheus knows no broker, so no other alert can fire.
+          summary: Prometheus has no kbroker targets, so no other alert can fire.
           action: Check the targets and the job's name.
       - alert: KbrokerDown
         expr: up{job=~"kbroker.*"} == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} doesn't answer Prometheus."
-          action: Run kbroker status there, and read its log. If it runs, check that --http can be reached.
+          summary: "{{ $labels.instance }} does not respond to Prometheus."
+          action: Run kbroker status on that node and check its log. If it is running, check that --http is reachable.
       - alert: KbrokerFenced
         expr: max by (job) (kbroker_fenced_brokers{job=~"kbroker.*"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} misses {{ $value }} of its brokers."
-          action: kbroker cluster status names them. Start them, or unregister those that are gone for good.
+          summary: "{{ $labels.job }} has fenced {{ $value }} of its brokers."
+          action: kbroker cluster status lists them. Start them, or run kbroker cluster decommission for lost ones.
       - alert: KbrokerNoController
         expr: max by (job) (kbroker_active_controller{job=~"kbroker.*"}) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No node of {{ $labels.job }} that answers is the controller."
-          action: More than half of the voters must run and reach one another. kbroker cluster status names the missing.
+          summary: "No reachable node of {{ $labels.job }} is the active controller."
+          action: A majority of the voters must be running and connected. kbroker cluster status lists the missing ones.
+      - alert: KbrokerRackHoldsMajority
+        expr: max by (job, rack) (kbroker_raft_majority_rack{job=~"kbroker.*"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Losing rack {{ $labels.rack }} would leave the metadata quorum of {{ $labels.job }} without a majority."
+          action: Run nodes in three racks. kbroker cluster status shows the voters.
+      - alert: KbrokerBackupTooOld
+        expr: time() - max by (job) (kbroker_backup_last_success_timestamp_seconds{job=~"kbroker.*"}) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The latest backup of {{ $labels.job }} is {{ humanizeDuration $value }} old."
+          action: Check the log of the job that runs kbroker backup.
       - alert: KbrokerCertificateEnds
         expr: kbroker_certificate_end_timestamp_seconds{job=~"kbroker.*"} - time() < 14 * 86400
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: >-
-            The certificate of {{ $labels.listener }} at {{ $labels.instance }} ends in {{ humanizeDuration $value }}.
-          action: Replace its file. The broker reads it without a restart.
+            The certificate of {{ $labels.listener }} at {{ $labels.instance }} expires in {{ humanizeDuration $value }}.
+          action: Replace its file. The broker reloads it without a restart.
 
   - name: kbroker-partitions
     rules:
@@ -46,28 +60,28 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.job }} have no leader, and can't be read or written."
+          summary: "{{ $value }} partitions of {{ $labels.job }} have no leader and cannot be read or written."
           action: kbroker cluster status lists them. Start a broker that has their replicas.
       - alert: KbrokerUnderMinISR
         expr: sum by (job) (kbroker_under_min_isr_partitions{job=~"kbroker.*"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.job }} refuse producers with acks=all."
+          summary: "{{ $value }} partitions of {{ $labels.job }} reject producers with acks=all."
           action: kbroker cluster status lists them. Bring their replicas back, or lower min.insync.replicas.
       - alert: KbrokerUnderReplicated
         expr: sum by (job) (kbroker_under_replicated_partitions{job=~"kbroker.*"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.job }} have a replica that isn't in sync."
-          action: kbroker cluster status shows whether a broker is missing or full. Don't stop another one meanwhile.
+          summary: "{{ $value }} partitions of {{ $labels.job }} are under-replicated."
+          action: kbroker cluster status shows whether a broker is missing or full. Do not stop another one until then.
       - alert: KbrokerUncleanElection
         expr: max by (job) (increase(kbroker_unclean_leader_elections_total{job=~"kbroker.*"}[5m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "A replica of {{ $labels.job }} that wasn't in sync became a leader. Records may be lost."
-          action: Tell those who write to topics with unclean.leader.election.enable.
+          summary: "An out-of-sync replica of {{ $labels.job }} became a leader. Records may have been lost."
+          action: Notify the owners of topics with unclean.leader.election.enable.
 
   - name: kbroker-disks
     rules:
@@ -92,19 +106,26 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no room for records."
-          action: Delete topics or records, lower retention, or enlarge the disk. It goes on without a restart.
+          summary: "{{ $labels.instance }} is rejecting records because its disk is full."
+          action: Delete topics or records, lower retention, or enlarge the disk. The broker recovers without a restart.
+      - alert: KbrokerDiskStalled
+        expr: kbroker_disk_stalled_seconds{job=~"kbroker.*"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} has not responded for {{ humanizeDuration $value }}."
+          action: Check the disk and the kernel log. The broker recovers without a restart when the disk responds.
       - alert: KbrokerDataDirOffline
         expr: kbroker_disk_offline_directories{job=~"kbroker.*"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} can't use {{ $value }} of its data directories."
-          action: The broker's log names the directory and the error. Mend or replace the disk, and restart the broker.
+          summary: "{{ $labels.instance }} cannot use {{ $value }} of its data directories."
+          action: The broker's log names the directory and the error. Repair or replace the disk, and restart the broker.
 
   - name: kbroker-clients
     rules:
-      # Without the instance, so that a group's history goes on when another broker coordinates it.
+      # Without the instance, so that a group's history continues when its coordinator changes.
       - record: consumergroup_topic:kbroker_lag:max
         expr: max by (job, consumergroup, topic) (kafka_consumergroup_lag_sum{job=~"kbroker.*"})
       # Compares the lowest points: lag that rises and falls with each commit or burst doesn't count.
@@ -117,9 +138,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            Group {{ $labels.consumergroup }} is {{ humanize $value }} records behind in {{ $labels.topic }}, and falls
-            further behind.
-          action: kbroker group show tells more. Start or add consumers, or delete a group that isn't used.
+            Group {{ $labels.consumergroup }} is {{ humanize $value }} records behind in {{ $labels.topic }}, and its lag
+            is growing.
+          action: Check kbroker group describe. Start or add consumers, or delete the group if it is unused.
+      # For each partition, so that one that is stuck counts while others advance. A lag of 1 does not count: it is the
+      # marker at the end of a transaction, which many consumers never commit.
+      - alert: KbrokerConsumerStalled
+        expr: >-
+          sum by (job, consumergroup, topic) (
+            min by (job, consumergroup, topic, partition) (
+              min_over_time(kafka_consumergroup_lag{job=~"kbroker.*", consumergroup!~"console-consumer-.*"}[5m])
+            ) > 1
+            and
+            max by (job, consumergroup, topic, partition) (kafka_consumergroup_current_offset{job=~"kbroker.*"})
+            == max by (job, consumergroup, topic, partition) (kafka_consumergroup_current_offset{job=~"kbroker.*"} offset 5m)
+          )
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Group {{ $labels.consumergroup }} is {{ humanize $value }} records behind in {{ $labels.topic }}, and is not
+            committing offsets.
+          action: Check kbroker group describe. Start or restart its consumers, or delete the group if it is unused.
       - alert: KbrokerTransactionOpen
         expr: kbroker_transaction_oldest_open_seconds{job=~"kbroker.*"} > 5 * 60
         for: 1m
@@ -128,7 +168,7 @@ groups:
           summary: >-
             A transaction at {{ $labels.instance }} has been open for {{ humanizeDuration $value }}. Consumers with
             read_committed wait for it.
-          action: kafka-transactions list names it. Restart its producer, which aborts it.
+          action: kafka-transactions list shows it. Restart its producer, which aborts it.
 
   - name: kbroker-links
     rules:
@@ -140,17 +180,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Link {{ $labels.link }} is {{ humanizeDuration $value }} behind in {{ $labels.topic }}."
-          action: kbroker follow status says why. The source may be away, or --rate too low.
+          action: kbroker follow status shows the cause. The source may be down, or --rate too low.
       - alert: KbrokerLinkStopped
         expr: max by (job, link, topic) (kbroker_follow_topic_state{job=~"kbroker.*", state="stopped"}) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Link {{ $labels.link }} has stopped copying {{ $labels.topic }}."
-          action: kbroker follow status says why, and kbroker follow resume tries again.
+          action: kbroker follow status shows the cause, and kbroker follow resume retries.
       - alert: KbrokerLinkLateRecords
         expr: max by (job, link, topic) (kbroker_follow_late_records{job=~"kbroker.*"}) == 1
         labels: {severity: critical}
         annotations:
-          summary: "The source of link {{ $labels.link }} has got records in {{ $labels.topic }} after the promotion."
-          action: A producer still writes there. Move it; kbroker follow status has the offsets that lack here.
+          summary: "The source of link {{ $labels.link }} has received records in {{ $labels.topic }} after the promotion."
+          action: A producer still writes there. Move it; kbroker follow status shows the offsets that are missing here.
