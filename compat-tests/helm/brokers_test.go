@@ -9,7 +9,10 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,43 +47,66 @@ func pods(t *testing.T) (all []pod) {
 	return all
 }
 
-// begin starts the pod with this index of a release.
-func (p pod) begin(r release, index int) {
-	t, root, c := p.t, p.root, r.pod.Containers[0]
-	write := func(path, text string) {
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
+// unverified matches the loopback addresses for which commands skip the check of certificates. Pods are reached by
+// verifiedHost instead, which resolves to the same address, so that a missing CA fails here as it does in Kubernetes.
+const unverified, verifiedHost = "127.0.0.1:", "LocalHost:"
+
+func verified(address string) string { return strings.Replace(address, unverified, verifiedHost, 1) }
+
+func write(t *testing.T, path, text string) {
+	testkit.Check(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	testkit.Check(t, os.WriteFile(path, []byte(text), 0o700))
+}
+
+// environment writes the Secrets that a pod mounts below root, and returns shell lines that export its variables.
+// replace has pairs of a text in them and its local counterpart.
+func (r release) environment(t *testing.T, spec podSpec, index int, root string, replace ...string) (script string) {
+	c := spec.Containers[0]
 	for _, mount := range c.Mounts {
-		for _, volume := range r.pod.Volumes {
+		for _, volume := range spec.Volumes {
 			for key, text := range r.secrets[volume.Secret.Name] {
-				if volume.Name == mount.Name {
-					write(filepath.Join(root, mount.Path, key), text)
+				items := volume.Secret.Items
+				if volume.Name == mount.Name && (items == nil || slices.Contains(items, struct{ Key string }{key})) {
+					write(t, filepath.Join(root, mount.Path, key), text)
 				}
 			}
 		}
 	}
-	name := fmt.Sprint(r.name, "-", index)
-	fields := map[string]string{"metadata.name": name,
+	fields := map[string]string{"metadata.name": fmt.Sprint(r.name, "-", index),
 		"metadata.labels['apps.kubernetes.io/pod-index']": fmt.Sprint(index)}
-	here := strings.NewReplacer("/etc/kbroker/", root+"/etc/kbroker/", "$(POD_NAME).kbroker.shop.svc:9092", p.Addr,
-		"kbroker.shop.svc:7946", p.GossipAddr())
+	here := strings.NewReplacer(append(replace, "/etc/kbroker/", root+"/etc/kbroker/")...)
+	for _, e := range c.Env {
+		value := here.Replace(e.Value) + fields[e.From.Field.Path] + r.secrets[e.From.Secret.Name][e.From.Secret.Key] +
+			r.configs[e.From.Config.Name][e.From.Config.Key]
+		script += fmt.Sprintf("export %s='%s'\n", e.Name, strings.ReplaceAll(value, "'", `'\''`))
+	}
+	return script
+}
+
+// begin starts the pod with this index of a release.
+func (p pod) begin(r release, index int) {
 	// The image sets these, to its own addresses.
 	script := fmt.Sprintf("#!/bin/sh\nexport KBROKER_LISTEN=%s KBROKER_HTTP=%s KBROKER_REGISTRY_LISTEN=%s\n", p.Addr,
 		p.HTTP, p.registry)
-	for _, e := range c.Env {
-		value := here.Replace(e.Value) + fields[e.From.Field.Path] + r.secrets[e.From.Secret.Name][e.From.Secret.Key]
-		script += fmt.Sprintf("export %s='%s'\n", e.Name, strings.ReplaceAll(value, "'", `'\''`))
+	script += r.environment(p.t, r.pod, index, p.root, "$(POD_NAME).kbroker.shop.svc:9092", verified(p.Addr),
+		"kbroker.shop.svc:7946", p.GossipAddr())
+	write(p.t, p.root+"/kbroker", script+fmt.Sprintf("exec '%s' \"$@\"\n", proc.Binary(p.t)))
+	p.Use(p.root + "/kbroker")
+	testkit.Check(p.t, p.Begin())
+}
+
+// runJob runs the container of a job. replace has pairs of a text in its arguments and the local counterpart.
+func (r release) runJob(t *testing.T, job podSpec, replace ...string) string {
+	t.Helper()
+	args := []string{"-c", r.environment(t, job, 0, t.TempDir()) + `exec "$@"`, "sh", proc.Binary(t)}
+	for _, arg := range job.Containers[0].Args {
+		args = append(args, strings.NewReplacer(replace...).Replace(arg))
 	}
-	write(root+"/kbroker", script+fmt.Sprintf("exec '%s' \"$@\"\n", proc.Binary(t)))
-	p.Use(root + "/kbroker")
-	if err := p.Begin(); err != nil {
-		t.Fatal(err)
+	out, err := exec.CommandContext(t.Context(), "/bin/sh", args...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s", args[4:], err, out)
 	}
+	return string(out)
 }
 
 // exec runs a command as kubectl exec would, until it succeeds and prints all of these texts.
@@ -117,9 +143,12 @@ func get(t *testing.T, address string, trust *tls.Config) int {
 func (p pod) checkProbes(r release, trust *tls.Config) {
 	for _, probe := range []probe{r.pod.Containers[0].Liveness, r.pod.Containers[0].Readiness} {
 		address := strings.ToLower(probe.Get.Scheme) + "://" + p.HTTP + probe.Get.Path
-		if status := get(p.t, address, trust); status != http.StatusOK {
-			p.t.Errorf("%s: %d", address, status)
-		}
+		testkit.Eventually(p.t, patience, func() error {
+			if status := get(p.t, address, trust); status != http.StatusOK {
+				return fmt.Errorf("%s: %d", address, status)
+			}
+			return nil
+		})
 	}
 }
 
@@ -135,8 +164,9 @@ func TestBrokers_one_becomes_three_by_an_upgrade(t *testing.T) {
 	all[1].begin(three, 1)
 	all[2].begin(three, 2)
 	all[2].exec("cluster status", "partitions 3,", " 0 active", " 1 active", " 2 active")
-	all[0].Stop() // its turn in the update
-	all[0].begin(three, 0)
+	if !reflect.DeepEqual(one.pod, three.pod) {
+		t.Error("scaling changes the pod template, which restarts the other pods")
+	}
 	all[0].exec("cluster status")
 	all[0].exec("cluster spread", "done")
 	all[0].Stop()

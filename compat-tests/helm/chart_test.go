@@ -1,4 +1,4 @@
-// Package helm tries the chart of packaging/helm: Helm renders it, and real brokers start with what it gives them.
+// Package helm tests the chart in packaging/helm: Helm renders it, and real brokers start with its settings.
 // packaging/kubernetes checks the same output against Kubernetes' types.
 package helm
 
@@ -20,6 +20,8 @@ import (
 const (
 	chart      = "../../packaging/helm/kbroker"
 	production = "../../packaging/helm/production.yaml"
+	// realUser replaces the placeholder of production.yaml.
+	realUser = "--set=users[0].name=admin,users[0].password=xyzzy"
 )
 
 // helm runs Helm, which knows no Kubernetes cluster of the machine's user. An error has what it printed.
@@ -37,13 +39,15 @@ func helm(t *testing.T, args ...string) ([]byte, error) {
 }
 
 type container struct {
-	Env []struct {
+	Args []string
+	Env  []struct {
 		Name, Value string
 		From        struct {
 			Field struct {
 				Path string `yaml:"fieldPath"`
 			} `yaml:"fieldRef"`
 			Secret struct{ Name, Key string } `yaml:"secretKeyRef"`
+			Config struct{ Name, Key string } `yaml:"configMapKeyRef"`
 		} `yaml:"valueFrom"`
 	}
 	Mounts []struct {
@@ -63,16 +67,22 @@ type podSpec struct {
 	Volumes    []struct {
 		Name   string
 		Secret struct {
-			Name string `yaml:"secretName"`
+			Name  string `yaml:"secretName"`
+			Items []struct{ Key string }
 		}
 	}
 }
 
 // release is what a pod gets of the chart's output.
 type release struct {
-	name    string
-	pod     podSpec
-	secrets map[string]map[string]string
+	name     string
+	pod      podSpec
+	replicas int
+	// backup and restores are the pods of the CronJob and of the Jobs.
+	backup   podSpec
+	restores []podSpec
+	// secrets and configs have the data of the Secrets and ConfigMaps, by name.
+	secrets, configs map[string]map[string]string
 }
 
 // render renders the release kbroker in the namespace shop.
@@ -82,13 +92,19 @@ func render(t *testing.T, args ...string) release {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := release{secrets: map[string]map[string]string{}}
+	r := release{secrets: map[string]map[string]string{}, configs: map[string]map[string]string{}}
 	for documents := yaml.NewDecoder(bytes.NewReader(out)); ; {
 		var d struct {
 			Kind     string
 			Metadata struct{ Name string }
 			Data     map[string]string
-			Spec     struct{ Template struct{ Spec podSpec } }
+			Spec     struct {
+				Replicas int
+				Template struct{ Spec podSpec }
+				Job      struct {
+					Spec struct{ Template struct{ Spec podSpec } }
+				} `yaml:"jobTemplate"`
+			}
 		}
 		if err := documents.Decode(&d); errors.Is(err, io.EOF) {
 			return r
@@ -97,7 +113,13 @@ func render(t *testing.T, args ...string) release {
 		}
 		switch d.Kind {
 		case "StatefulSet":
-			r.name, r.pod = d.Metadata.Name, d.Spec.Template.Spec
+			r.name, r.pod, r.replicas = d.Metadata.Name, d.Spec.Template.Spec, d.Spec.Replicas
+		case "CronJob":
+			r.backup = d.Spec.Job.Spec.Template.Spec
+		case "Job":
+			r.restores = append(r.restores, d.Spec.Template.Spec)
+		case "ConfigMap":
+			r.configs[d.Metadata.Name] = d.Data
 		case "Secret":
 			for key, value := range d.Data {
 				d.Data[key] = string(testkit.Must(base64.StdEncoding.DecodeString(value)))
@@ -109,7 +131,7 @@ func render(t *testing.T, args ...string) release {
 
 func TestChart_passes_lint(t *testing.T) {
 	for _, values := range []string{chart + "/values.yaml", production} {
-		if _, err := helm(t, "lint", "--strict", chart, "-f", values); err != nil {
+		if _, err := helm(t, "lint", "--strict", chart, "-f", values, realUser); err != nil {
 			t.Error(err)
 		}
 	}
@@ -126,13 +148,33 @@ func TestChart_refuses_values_that_cannot_work(t *testing.T) {
 		"users[0].name=a:b,users[0].password=c":    "name",
 		"users[0].name=a,users[0].password=b\nc:d": "password",
 		"users[0].name=a,users[0].password=b,existingUsersSecret=s": "both set",
-		"tls.existingSecret=s":           "nothing would be encrypted",
-		"prometheusRule.enabled=true":    "serviceMonitor.enabled",
-		"settings.log.retention.hours=1": "settings", // Helm makes maps of dots that aren't escaped
+		"users[0].name=a,users[0].password=put a password here":     "placeholder",
+		"external.enabled=true,external.domain=example.com":         "without TLS or authentication",
+		"external.enabled=true,external.insecure=true":              "external.domain",
+		"backup.enabled=true":                         "backup.location",
+		"restore.enabled=true,backup.location=s3://b": "restore.backup",
+		"tls.existingSecret=s":                        "nothing would be encrypted",
+		"prometheusRule.enabled=true":                 "serviceMonitor.enabled",
+		"settings.log.retention.hours=1":              "settings", // Helm makes maps of dots that aren't escaped
 	} {
 		if _, err := helm(t, "template", chart, "--set", values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want an error with %q", values, err, want)
 		}
+	}
+}
+
+func TestChart_rejects_production_yaml_as_it_is(t *testing.T) {
+	if _, err := helm(t, "template", chart, "-f", production); err == nil || !strings.Contains(err.Error(), "placeholder") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// helm upgrade --reuse-values does not add the defaults of values that the installed chart did not have.
+func TestChart_renders_without_the_values_of_later_versions(t *testing.T) {
+	r := render(t, "-f", production, realUser, "--set", "external=null,backup=null,restore=null,readinessPath=null,"+
+		"podLabels=null,topologySpreadConstraints=null,extraVolumes=null,extraVolumeMounts=null")
+	if path := r.pod.Containers[0].Readiness.Get.Path; path != "/caught-up" || r.replicas != 3 {
+		t.Errorf("%d replicas, readiness probe at %q", r.replicas, path)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	monitoringv1 "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,6 +23,7 @@ type release struct {
 	kinds    []string
 	set      appsv1.StatefulSet
 	services []corev1.Service
+	jobs     []corev1.PodTemplateSpec
 	secrets  map[string]corev1.Secret
 	budget   policyv1.PodDisruptionBudget
 	monitor  monitoringv1.ServiceMonitor
@@ -45,7 +47,7 @@ func render(t *testing.T, name string, args ...string) release {
 		if err := yaml.Unmarshal([]byte(document), &head); err != nil {
 			t.Fatal(err)
 		}
-		if wrong := validation.IsDNS1035Label(head.Name); wrong != nil {
+		if wrong := validation.IsDNS1035Label(head.Name); wrong != nil && head.Kind != "PersistentVolumeClaim" {
 			t.Errorf("%s %s: %v", head.Kind, head.Name, wrong)
 		}
 		r.kinds = append(r.kinds, head.Kind)
@@ -58,6 +60,21 @@ func render(t *testing.T, name string, args ...string) release {
 			var s corev1.Secret
 			decode(t, document, &s)
 			r.secrets[s.Name] = s
+		case "v1 ConfigMap":
+			decode(t, document, &corev1.ConfigMap{})
+		case "v1 PersistentVolumeClaim":
+			decode(t, document, &corev1.PersistentVolumeClaim{})
+		case "batch/v1 CronJob":
+			var j batchv1.CronJob
+			decode(t, document, &j)
+			r.jobs = append(r.jobs, j.Spec.JobTemplate.Spec.Template)
+			if len(j.Name) > 52 {
+				t.Errorf("the CronJob's name %s is too long", j.Name)
+			}
+		case "batch/v1 Job":
+			var j batchv1.Job
+			decode(t, document, &j)
+			r.jobs = append(r.jobs, j.Spec.Template)
 		case "policy/v1 PodDisruptionBudget":
 			decode(t, document, &r.budget)
 		case "apps/v1 StatefulSet":
@@ -71,19 +88,24 @@ func render(t *testing.T, name string, args ...string) release {
 		}
 	}
 	slices.Sort(r.kinds)
+	r.kinds = slices.Compact(r.kinds)
 	return r
 }
 
 func TestChart_makes_what_Kubernetes_takes(t *testing.T) {
-	const all = "PodDisruptionBudget PrometheusRule Secret Secret Secret Service Service ServiceMonitor StatefulSet"
+	const (
+		production = "-f ../helm/production.yaml --set users[0].name=a,users[0].password=b -f testdata/jobs.yaml"
+		all        = "ConfigMap CronJob Job PersistentVolumeClaim PodDisruptionBudget PrometheusRule Secret Service " +
+			"ServiceMonitor StatefulSet"
+	)
 	for _, c := range []struct{ name, release, args, kinds string }{
-		{"one broker", "kbroker", "", "Secret Service StatefulSet"},
-		{"three brokers", "shop", "--set replicas=3", "PodDisruptionBudget Secret Service StatefulSet"},
-		{"everything", "kbroker", "-f ../helm/production.yaml -n shop", all},
-		{"the longest name", strings.Repeat("n", 53), "-f ../helm/production.yaml", all},
-		{"a name that begins with a digit", "1.0", "", "Secret Service StatefulSet"},
+		{"one broker", "kbroker", "", "ConfigMap Secret Service StatefulSet"},
+		{"three brokers", "shop", "--set replicas=3", "ConfigMap PodDisruptionBudget Secret Service StatefulSet"},
+		{"everything", "kbroker", production + " -n shop", all},
+		{"the longest name", strings.Repeat("n", 53), production, all},
+		{"a name that begins with a digit", "1.0", "", "ConfigMap Secret Service StatefulSet"},
 		{"secrets and places of one's own", "kbroker", "-f testdata/own.yaml",
-			"PrometheusRule Service ServiceMonitor StatefulSet"},
+			"ConfigMap PrometheusRule Service ServiceMonitor StatefulSet"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := render(t, c.release, strings.Fields(c.args)...)
@@ -94,6 +116,16 @@ func TestChart_makes_what_Kubernetes_takes(t *testing.T) {
 			r.checkSecrets(t)
 			r.checkSelectors(t)
 		})
+	}
+}
+
+func TestChart_passes_pod_settings_on(t *testing.T) {
+	pod := render(t, "kbroker", "-f", "testdata/own.yaml").set.Spec.Template
+	if s := pod.Spec; pod.Labels["team"] != "shop" || pod.Labels["app.kubernetes.io/name"] != "kbroker" ||
+		s.ServiceAccountName != "brokers" || s.PriorityClassName != "high" || len(s.TopologySpreadConstraints) != 2 ||
+		s.TopologySpreadConstraints[0].LabelSelector.MatchLabels["app.kubernetes.io/name"] != "kbroker" ||
+		len(s.TopologySpreadConstraints[1].LabelSelector.MatchLabels) != 1 || s.Volumes[len(s.Volumes)-1].Name != "jaas" {
+		t.Errorf("%+v", pod)
 	}
 }
 
@@ -110,8 +142,19 @@ func (r release) checkSecrets(t *testing.T) {
 			has(e.ValueFrom.SecretKeyRef.Name, e.ValueFrom.SecretKeyRef.Key)
 		}
 	}
-	for _, v := range pod.Volumes {
-		has(v.Secret.SecretName, "")
+	for _, template := range append(r.jobs, r.set.Spec.Template) {
+		volumes := map[string]bool{"data": true}
+		for _, v := range template.Spec.Volumes {
+			volumes[v.Name] = true
+			if v.Secret != nil {
+				has(v.Secret.SecretName, "")
+			}
+		}
+		for _, m := range template.Spec.Containers[0].VolumeMounts {
+			if !volumes[m.Name] {
+				t.Errorf("there is no volume %s to mount", m.Name)
+			}
+		}
 	}
 	for _, e := range r.monitor.Spec.Endpoints {
 		if e.TLSConfig != nil {
@@ -129,8 +172,14 @@ func (r release) checkSelectors(t *testing.T) {
 		t.Error("the disruption budget is for other pods")
 	}
 	for i, s := range r.services {
-		if !selects(s.Spec.Selector, pods) {
+		// Kubernetes adds this label. The Service of one broker has the name of its pod.
+		if !selects(s.Spec.Selector, labels.Merge(pods, labels.Set{appsv1.StatefulSetPodNameLabel: s.Name})) {
 			t.Errorf("service %s is for other pods", s.Name)
+		}
+		for _, job := range r.jobs {
+			if selects(s.Spec.Selector, job.Labels) {
+				t.Errorf("service %s selects a job's pod", s.Name)
+			}
 		}
 		if r.monitor.Name != "" && selects(r.monitor.Spec.Selector.MatchLabels, s.Labels) != (i == 0) {
 			t.Errorf("only the brokers' service is to be scraped; see %s", s.Name)

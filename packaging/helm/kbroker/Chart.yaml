@@ -1,8 +1,8 @@
 apiVersion: v2
 name: kbroker
-description: A small, fast broker that speaks Kafka's protocol
+description: A small, fast Kafka-compatible broker
 type: application
-version: 0.1.0
+version: 0.2.0
 appVersion: latest
 kubeVersion: ">=1.28.0-0" # pods have their index as a label
 home: https://github.com/kbroker/kbroker

@@ -1,4 +1,4 @@
-# 1, or 3 and more. Two brokers stop when either of them fails.
+# 1, or at least 3. Two brokers stop when either of them fails.
 replicas: 1
 
 image:
@@ -7,24 +7,24 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets
 
-# Each broker's volume. Kubernetes doesn't let an upgrade change these.
+# Each broker's volume. Kubernetes does not allow an upgrade to change these.
 storage:
   size: 10Gi
   className: "" # the cluster's default
 
-# Encrypts Kafka's port, HTTP and the registry.
+# Encrypts the Kafka port, HTTP and the registry.
 tls:
   enabled: false
-  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it. Without one, the chart makes an authority and
-  # a certificate for ten years.
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it. Without one, the chart creates a CA and a
+  # certificate that are valid for ten years.
   existingSecret: ""
 
-# With users, clients have to log in: [{name: alice, password: secret}].
+# With users, clients must authenticate: [{name: alice, password: secret}].
 users: []
-# In their place, a Secret whose key "users" has one NAME:PASSWORD a line.
+# Alternatively, a Secret whose key "users" has one NAME:PASSWORD per line.
 existingUsersSecret: ""
 
-# A Secret whose key "key" is the cluster's key. Without one, the chart makes a key, and keeps it in upgrades.
+# A Secret whose key "key" is the cluster key. Without one, the chart generates a key and keeps it across upgrades.
 existingClusterKeySecret: ""
 
 # The schema registry, at port 8081 of the service NAME-registry.
@@ -33,10 +33,45 @@ registry:
 
 # Kafka's broker properties: {log.retention.hours: 72}.
 settings: {}
-# More variables, as in a container: [{name: KBROKER_DISK_BUDGET, value: 8GiB}].
+# Additional environment variables, as in a container: [{name: KBROKER_DISK_BUDGET, value: 8GiB}].
 env: []
 
-# Lets Kubernetes evict one broker at a time. A single broker has none: it would block the draining of its node.
+# Access from outside Kubernetes: one Service for each broker. Broker N advertises NAME-N.DOMAIN, which must resolve to
+# the address of its Service. external-dns does that by itself.
+external:
+  enabled: false
+  domain: ""
+  type: LoadBalancer # or ClusterIP, behind a gateway that routes by SNI
+  port: 9094
+  annotations: {}
+  loadBalancerSourceRanges: []
+  insecure: false # allows external access without TLS or users
+
+# A CronJob that runs kbroker backup.
+backup:
+  enabled: false
+  location: "" # s3://BUCKET/PATH, or a path in one of extraVolumeMounts
+  schedule: "0 3 * * *"
+  keep: 7
+  extraArgs: []
+  # The restore Jobs use the location and these settings too.
+  existingSecret: "" # a Secret with environment variables, such as AWS_ACCESS_KEY_ID
+  serviceAccountName: "" # by default the brokers'
+  extraVolumes: []
+  extraVolumeMounts: []
+  resources: {}
+
+# Stops all brokers, and restores a backup into their volumes, which must be empty. Set enabled to false again when the
+# Jobs have completed.
+restore:
+  enabled: false
+  backup: "" # the name of a backup
+  extraArgs: []
+
+# A rolling update and the disruption budget wait for this probe. /ready does not wait for replicas to catch up.
+readinessPath: /caught-up
+
+# Lets Kubernetes evict one broker at a time. A single broker has no budget, which would block draining its node.
 disruptionBudget:
   enabled: true
 
@@ -54,7 +89,13 @@ resources: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
+topologySpreadConstraints: [] # without a labelSelector, a constraint selects the brokers
+priorityClassName: ""
+serviceAccountName: ""
 podAnnotations: {}
+podLabels: {}
+extraVolumes: []
+extraVolumeMounts: []
 # runAsUser is the image's user, and fsGroup lets it write to the volume.
 podSecurityContext:
   runAsNonRoot: true

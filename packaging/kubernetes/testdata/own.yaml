@@ -16,3 +16,11 @@ affinity:
       - {topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: {app.kubernetes.io/name: kbroker}}}
 podAnnotations: {team: "shop: orders"}
 podSecurityContext: {runAsUser: null, fsGroup: null}
+podLabels: {team: shop, app.kubernetes.io/name: ignored}
+serviceAccountName: brokers
+priorityClassName: high
+topologySpreadConstraints:
+  - {maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}
+  - {maxSkew: 1, topologyKey: host, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {team: shop}}}
+extraVolumes: [{name: jaas, configMap: {name: jaas}}]
+extraVolumeMounts: [{name: jaas, mountPath: /etc/jaas}]

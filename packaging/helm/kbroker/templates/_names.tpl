@@ -30,7 +30,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "kbroker.name" .)) }}
 {{- end }}
 
-{{/* Empty if clients don't log in. */}}
+{{/* Empty if clients do not authenticate. */}}
 {{- define "kbroker.usersSecret" -}}
 {{ if .Values.users }}{{ include "kbroker.name" . }}-users{{ else }}{{ .Values.existingUsersSecret }}{{ end }}
+{{- end }}
+
+{{/* The domain of the brokers' names outside Kubernetes. Empty without external access. */}}
+{{- define "kbroker.externalDomain" -}}
+{{ if (.Values.external).enabled }}{{ required "external.enabled needs external.domain, the DNS domain of the brokers' names" .Values.external.domain }}{{ end }}
 {{- end }}

@@ -1,18 +1,32 @@
-{{- /* Values that the schema allows one by one, but that can't work. */ -}}
+{{- /* Values that the schema allows individually, but that cannot work. */ -}}
 {{- if eq (int .Values.replicas) 2 }}
-{{- fail "replicas is 2: two brokers stop when either of them fails, so take 1, or 3 and more" }}
+{{- fail "replicas is 2, but two brokers stop when either of them fails. Use 1, or at least 3" }}
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kbroker.name" .) }}
 {{- if lt (int $.Values.replicas) (sub .spec.replicas 1) }}
-{{- fail (printf "replicas would go from %d to %d: remove one broker at a time, after moving its partitions" (int .spec.replicas) (int $.Values.replicas)) }}
+{{- fail (printf "replicas would go from %d to %d. Remove one broker at a time, after kbroker cluster decommission" (int .spec.replicas) (int $.Values.replicas)) }}
 {{- end }}
 {{- end }}
 {{- if and .Values.users .Values.existingUsersSecret }}
-{{- fail "users and existingUsersSecret are both set: take one of them" }}
+{{- fail "users and existingUsersSecret are both set. Use only one of them" }}
 {{- end }}
 {{- if and .Values.tls.existingSecret (not .Values.tls.enabled) }}
-{{- fail "tls.existingSecret is set, but nothing would be encrypted: set tls.enabled, too" }}
+{{- fail "tls.existingSecret is set, but nothing would be encrypted. Set tls.enabled too" }}
 {{- end }}
 {{- if and .Values.prometheusRule.enabled (not .Values.serviceMonitor.enabled) }}
-{{- fail "prometheusRule needs serviceMonitor.enabled, which names the job that the rules look at" }}
+{{- fail "prometheusRule needs serviceMonitor.enabled, which names the job that the rules select" }}
+{{- end }}
+{{- range .Values.users }}
+{{- if eq .password "put a password here" }}
+{{- fail (printf "the password of the user %s is the placeholder of production.yaml. Set a real one" .name) }}
+{{- end }}
+{{- end }}
+{{- if and (.Values.external).enabled (not .Values.external.insecure) (not (and .Values.tls.enabled (include "kbroker.usersSecret" .))) }}
+{{- fail "external.enabled would expose the brokers without TLS or authentication. Set tls.enabled and users, or external.insecure" }}
+{{- end }}
+{{- if and (or (.Values.backup).enabled (.Values.restore).enabled) (not (.Values.backup).location) }}
+{{- fail "backup.location is empty. Set it to s3://BUCKET/PATH, or to a path in one of backup.extraVolumeMounts" }}
+{{- end }}
+{{- if and (.Values.restore).enabled (not .Values.restore.backup) }}
+{{- fail "restore.backup is empty, but all brokers must restore the same backup. kbroker backup list shows the names" }}
 {{- end }}

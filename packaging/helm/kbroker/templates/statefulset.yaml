@@ -1,5 +1,6 @@
 {{- $name := include "kbroker.name" . }}
 {{- $users := include "kbroker.usersSecret" . }}
+{{- $domain := include "kbroker.externalDomain" . }}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -8,34 +9,32 @@ metadata:
   labels: {{- include "kbroker.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}
-  replicas: {{ .Values.replicas }}
-  podManagementPolicy: Parallel # none is ready until all are there
-  minReadySeconds: 15 # an update takes the next one when the last one's replicas are in sync again
+  replicas: {{ if (.Values.restore).enabled }}0{{ else }}{{ .Values.replicas }}{{ end }}
+  podManagementPolicy: Parallel # no pod is ready until all have started
+  minReadySeconds: 5 # clients reconnect to a broker before the next one stops
   selector:
     matchLabels: {{- include "kbroker.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "kbroker.selector" . | nindent 8 }}
+      labels: {{- include "kbroker.selector" . | fromYaml | mergeOverwrite (dict) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
-        # Brokers read their users at the start, so other users need new pods.
+        # Brokers read their users at startup, so a change must restart them.
         checksum/users: {{ toJson .Values.users | print .Release.Namespace $name | sha256sum | trunc 8 | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      terminationGracePeriodSeconds: 30 # time to hand leaders over
-      enableServiceLinks: false
-      automountServiceAccountToken: false
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
+      terminationGracePeriodSeconds: 30 # time to hand over leaderships
+      {{- include "kbroker.podSettings" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
         {{- range . }}
-        - name: {{ quote . }}
+        - {{- merge (dict) . (ternary (dict) (dict "labelSelector" (dict "matchLabels" (include "kbroker.selector" $ | fromYaml))) (hasKey . "labelSelector")) | toYaml | nindent 10 }}
         {{- end }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
       affinity:
       {{- with .Values.affinity }}
@@ -51,42 +50,43 @@ spec:
       {{- end }}
       containers:
         - name: kbroker
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          {{- include "kbroker.container" . | nindent 10 }}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             # A single broker is a cluster of one, so that an upgrade can add more.
-            - name: KBROKER_NODE_ID # pod 0 is broker 0, also when its volume was lost
+            - name: KBROKER_NODE_ID # pod 0 is broker 0, even if its volume is lost
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - name: KBROKER_CLUSTER_KEY
               valueFrom:
                 secretKeyRef: {name: {{ .Values.existingClusterKeySecret | default (print $name "-key") | quote }}, key: key}
             - {name: KBROKER_JOIN, value: "{{ include "kbroker.host" . }}:7946"}
-            - {name: KBROKER_BOOTSTRAP_EXPECT, value: "{{ .Values.replicas }}"}
-            - {name: KBROKER_PROFILE, value: production} # dev would let other pods reset the broker by HTTP
+            - name: KBROKER_BOOTSTRAP_EXPECT # not in the pod template, so that scaling restarts no pod
+              valueFrom: {configMapKeyRef: {name: {{ $name }}, key: bootstrap-expect}}
+            - {name: KBROKER_PROFILE, value: production} # dev would let other pods reset the broker over HTTP
+            {{- if $domain }}
+            {{- $protocol := print (ternary "SASL_" "" (ne $users "")) (ternary "SSL" "PLAINTEXT" .Values.tls.enabled) }}
+            - {name: KBROKER_LISTEN, value: "{{ $protocol }}://0.0.0.0:9092,EXTERNAL://0.0.0.0:9094"}
+            - {name: KAFKA_LISTENER_SECURITY_PROTOCOL_MAP, value: "{{ $protocol }}:{{ $protocol }},EXTERNAL:{{ $protocol }}"}
+            - name: KAFKA_ADVERTISED_LISTENERS
+              value: "{{ $protocol }}://$(POD_NAME).{{ include "kbroker.host" . }}:9092,EXTERNAL://$(POD_NAME).{{ $domain }}:{{ .Values.external.port | default 9094 }}"
+            {{- else }}
             - {name: KBROKER_ADVERTISE, value: "$(POD_NAME).{{ include "kbroker.host" . }}:9092"}
+            {{- end }}
             {{- if .Values.tls.enabled }}
             - {name: KBROKER_TLS, value: "true"}
             - {name: KBROKER_HTTP_TLS, value: "true"}
             - {name: KBROKER_TLS_CERT, value: /etc/kbroker/tls/tls.crt}
             - {name: KBROKER_TLS_KEY, value: /etc/kbroker/tls/tls.key}
             {{- end }}
-            {{- if $users }}
-            - {name: KBROKER_USER_FILE, value: /etc/kbroker/users/users}
+            {{- include "kbroker.accessEnv" . | nindent 12 }}
+            {{- if (.Values.backup).enabled }}
+            - {name: KBROKER_BACKUPS, value: "on"}
             {{- end }}
             {{- if .Values.registry.enabled }}
             - {name: KBROKER_REGISTRY, value: "on"} # the image gives it port 8081
             {{- end }}
-            {{- range $property, $value := .Values.settings }}
-            - name: KAFKA_{{ $property | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
-              {{- /* As JSON, because Helm would print 604800000 as 6.048e+08. */}}
-              value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
-            {{- end }}
+            {{- include "kbroker.settings" . | nindent 12 }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: kafka, containerPort: 9092}
@@ -97,8 +97,11 @@ spec:
             {{- if .Values.registry.enabled }}
             - {name: registry, containerPort: 8081}
             {{- end }}
+            {{- if $domain }}
+            - {name: external, containerPort: 9094}
+            {{- end }}
           readinessProbe:
-            httpGet: {path: /ready, port: http, scheme: {{ $scheme }}}
+            httpGet: {path: {{ .Values.readinessPath | default "/caught-up" }}, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
           livenessProbe:
             httpGet: {path: /live, port: http, scheme: {{ $scheme }}}
@@ -111,23 +114,14 @@ spec:
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /etc/kbroker/tls, readOnly: true}
             {{- end }}
-            {{- if $users }}
-            - {name: users, mountPath: /etc/kbroker/users, readOnly: true}
-            {{- end }}
-      {{- if or .Values.tls.enabled $users }}
+            {{- include "kbroker.accessMounts" . | nindent 12 }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         {{- if .Values.tls.enabled }}
         - {name: tls, secret: {secretName: {{ include "kbroker.tlsSecret" . | quote }}}}
         {{- end }}
-        {{- if $users }}
-        - {name: users, secret: {secretName: {{ quote $users }}}}
-        {{- end }}
-      {{- end }}
+        {{- include "kbroker.accessVolumes" . | nindent 8 }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources: {requests: {storage: {{ .Values.storage.size }}}}
+      spec: {{- include "kbroker.volumeClaim" . | nindent 8 }}

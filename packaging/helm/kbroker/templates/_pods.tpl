@@ -1,0 +1,89 @@
+{{/* Where a pod runs, and as whom. Brokers and jobs share it. */}}
+{{- define "kbroker.podSettings" -}}
+enableServiceLinks: false
+automountServiceAccountToken: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "kbroker.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The Kafka properties of .Values.settings, as environment variables. */}}
+{{- define "kbroker.settings" -}}
+{{- range $property, $value := .Values.settings }}
+- name: KAFKA_{{ $property | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
+  {{- /* As JSON, because Helm would print 604800000 as 6.048e+08. */}}
+  value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
+{{- end }}
+{{- end }}
+
+{{/* What commands need to reach the brokers: the CA, in addition to the image's public ones, and a user. */}}
+{{- define "kbroker.accessEnv" -}}
+{{- if .Values.tls.enabled }}
+- {name: SSL_CERT_DIR, value: /etc/kbroker/ca}
+{{- end }}
+{{- if include "kbroker.usersSecret" . }}
+- {name: KBROKER_USER_FILE, value: /etc/kbroker/users/users}
+{{- end }}
+{{- end }}
+
+{{- define "kbroker.accessMounts" -}}
+{{- if .Values.tls.enabled }}
+- {name: ca, mountPath: /etc/kbroker/ca, readOnly: true}
+{{- end }}
+{{- if include "kbroker.usersSecret" . }}
+- {name: users, mountPath: /etc/kbroker/users, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{- define "kbroker.accessVolumes" -}}
+{{- if .Values.tls.enabled }}
+- name: ca # optional: a certificate of a public CA comes without ca.crt
+  secret: {secretName: {{ include "kbroker.tlsSecret" . | quote }}, optional: true, items: [{key: ca.crt, path: ca.crt}]}
+{{- end }}
+{{- with include "kbroker.usersSecret" . }}
+- {name: users, secret: {secretName: {{ quote . }}}}
+{{- end }}
+{{- end }}
+
+{{- define "kbroker.volumeClaim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources: {requests: {storage: {{ .Values.storage.size }}}}
+{{- end }}
+
+{{/* The labels of a job's pod. They differ from the brokers', so that no Service or disruption budget selects it. */}}
+{{- define "kbroker.jobLabels" -}}
+{{ dict "app.kubernetes.io/name" "kbroker-job" "app.kubernetes.io/instance" .Release.Name | mergeOverwrite (dict) (.Values.podLabels | default dict) | toYaml }}
+{{- end }}
+
+{{/* What the backup and restore containers share: access to the backup's location. */}}
+{{- define "kbroker.backupContainer" -}}
+{{ include "kbroker.container" . }}
+{{- with (.Values.backup).existingSecret }}
+envFrom: [{secretRef: {name: {{ quote . }}}}]
+{{- end }}
+{{- with (.Values.backup).resources }}
+resources: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,63 @@
+{{- /* While restore.enabled is set, the StatefulSet has no pods, and one Job fills the volume of each broker. */ -}}
+{{- if (.Values.restore).enabled }}
+{{- $name := include "kbroker.name" . }}
+{{- $args := concat (list "restore" .Values.backup.location "--backup" .Values.restore.backup "--data-dir" "/data" "--profile" "production") (.Values.restore.extraArgs | default list) }}
+{{- range $index := until (int .Values.replicas) }}
+{{- $claim := printf "data-%s-%d" $name $index }}
+{{- if not (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim) }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $claim }}
+  labels: {{- include "kbroker.labels" $ | nindent 4 }}
+  annotations: {helm.sh/resource-policy: keep} # the StatefulSet takes it over
+spec: {{- include "kbroker.volumeClaim" $ | nindent 2 }}
+{{- end }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # A Job cannot be changed, so different values give it a different name.
+  name: {{ $name | trunc 44 | trimSuffix "-" }}-restore-{{ toJson $.Values | sha256sum | trunc 6 }}-{{ $index }}
+  labels:
+    {{- include "kbroker.labels" $ | nindent 4 }}
+    app.kubernetes.io/component: restore
+spec:
+  backoffLimit: 2
+  template:
+    metadata:
+      labels: {{- include "kbroker.jobLabels" $ | nindent 8 }}
+    spec:
+      restartPolicy: Never
+      {{- include "kbroker.podSettings" $ | nindent 6 }}
+      {{- with $.Values.backup.serviceAccountName | default $.Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      affinity: # a local volume stays on the node of the first pod that uses it
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "kbroker.jobLabels" $ | nindent 20 }}
+      {{- with $.Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{- set (deepCopy .) "labelSelector" (dict "matchLabels" (include "kbroker.jobLabels" $ | fromYaml)) | toYaml | nindent 10 }}
+        {{- end }}
+      {{- end }}
+      containers:
+        - name: restore
+          {{- include "kbroker.backupContainer" $ | nindent 10 }}
+          args: {{ concat $args (list "--node-id" (toString $index)) | toJson }}
+          env: {{- include "kbroker.settings" $ | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            {{- with $.Values.backup.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - {name: data, persistentVolumeClaim: {claimName: {{ $claim }}}}
+        {{- with $.Values.backup.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+{{- end }}
+{{- end }}
