@@ -20,7 +20,7 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/proc"
 )
 
-// chromium installs what the walks need, and returns the browser's path.
+// chromium installs what the browser tests need, and returns the browser's path.
 func chromium(t *testing.T) string {
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Skip("no Node.js on this machine")
@@ -43,7 +43,7 @@ func chromium(t *testing.T) string {
 	return find()
 }
 
-// TestBrowser runs walks.js. The walks ask a server here for what happens outside of the browser.
+// TestBrowser runs walks.js. The scripts call a server in this test to trigger events outside the browser.
 func TestBrowser(t *testing.T) {
 	browser := chromium(t)
 	shop := openShop(t)

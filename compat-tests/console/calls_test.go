@@ -16,12 +16,12 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/proc"
 )
 
-// patience is how long anything may take on a loaded machine.
+// patience is the timeout for anything on a loaded machine.
 const patience = 60 * time.Second
 
 type object = map[string]any
 
-// caller calls a broker by HTTP, as the page does.
+// caller calls a broker over HTTP, as the page does.
 type caller struct {
 	t    *testing.T
 	base string
@@ -29,12 +29,12 @@ type caller struct {
 
 func callerOf(t *testing.T, b *proc.Broker) caller { return caller{t, "http://" + b.HTTP} }
 
-// as returns a caller who logs in. All passwords are "secret".
+// as returns an authenticated caller. All passwords are "secret".
 func (c caller) as(user string) caller {
 	return caller{c.t, strings.Replace(c.base, "//", "//"+user+":secret@", 1)}
 }
 
-// try makes a call such as "GET topics?q=a". Paths without a slash in front are below /ui/api. headers are pairs.
+// try makes a call such as "GET topics?q=a". Paths without a leading slash are under /ui/api. headers are pairs.
 func (c caller) try(call string, body any, headers ...string) (int, []byte) {
 	c.t.Helper()
 	method, path, _ := strings.Cut(call, " ")
@@ -59,7 +59,7 @@ func (c caller) try(call string, body any, headers ...string) (int, []byte) {
 	return answer.StatusCode, got
 }
 
-// must makes a call that has to succeed.
+// must makes a call that must succeed.
 func (c caller) must(call string, body any) []byte {
 	c.t.Helper()
 	status, got := c.try(call, body)
@@ -69,7 +69,7 @@ func (c caller) must(call string, body any) []byte {
 	return got
 }
 
-// await repeats a call until its answer has all of these texts.
+// await repeats a call until its response contains all of these texts.
 func (c caller) await(call string, body any, texts ...string) []byte {
 	c.t.Helper()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
@@ -87,7 +87,7 @@ func (c caller) await(call string, body any, texts ...string) []byte {
 	}
 }
 
-// refused makes a call that has to fail with this status and text.
+// refused makes a call that must fail with this status and text.
 func (c caller) refused(call string, body any, status int, text string) {
 	c.t.Helper()
 	if is, got := c.try(call, body); is != status || !bytes.Contains(got, []byte(text)) {
@@ -126,7 +126,7 @@ func (c caller) search(query string) (rows []recordRow) {
 	}
 }
 
-// values returns the values that a search finds, with what became of their transactions.
+// values returns the values that a search finds, with the states of their transactions.
 func (c caller) values(query string) string {
 	c.t.Helper()
 	var all []string
@@ -159,5 +159,5 @@ func produce(t *testing.T, cl *kgo.Client, records ...*kgo.Record) {
 	check(t, cl.ProduceSync(ctx, records...).FirstErr())
 }
 
-// inPartitions lets records say where they go.
+// inPartitions lets records choose their partitions.
 func inPartitions() kgo.Opt { return kgo.RecordPartitioner(kgo.ManualPartitioner()) }

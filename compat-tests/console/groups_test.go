@@ -26,7 +26,7 @@ func quickGroups() (args []string) {
 	return append(args, "--set", "group.streams.initial.rebalance.delay.ms=0")
 }
 
-// joinStreams makes a member of a streams group that has all tasks of a topic, and then says nothing more.
+// joinStreams makes a member of a streams group that has all tasks of a topic, and then stays idle.
 func joinStreams(t *testing.T, addr, group, topic string) {
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.RebalanceTimeoutMillis, req.ProcessID = group, "streamer", 300_000, new("process")
@@ -44,7 +44,7 @@ func joinStreams(t *testing.T, addr, group, topic string) {
 	}
 }
 
-// The console of one broker sees and changes what lives in the other processes.
+// The console of one broker sees and changes state on the other brokers.
 func TestCluster(t *testing.T) {
 	cluster := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Key: "a key for the console's test",
 		Args: append(quickGroups(), "--profile", "production", "--ui", "write", "--set", "group.initial.rebalance.delay.ms=0",
@@ -108,7 +108,7 @@ func TestCluster(t *testing.T) {
 		callerOf(t, node).await("GET topic/readers?topic=orders", nil, `"total":4`)
 	}
 
-	// A topic without copies loses a partition with its broker. The rest is shown, and the loss is said.
+	// A topic with one replica loses a partition with its broker. The rest is shown, and the loss is reported.
 	c.must("POST topics", object{"name": "single", "partitions": 3, "replicas": 1})
 	cluster.Nodes[2].Kill()
 	c.await("POST records/search?topic=single", object{}, "Records are missing here")
@@ -117,7 +117,7 @@ func TestCluster(t *testing.T) {
 }
 
 // These members commit far more often than they send heartbeats, so it is a commit that learns of the eviction.
-func TestGroups_that_are_cooperative_go_on_at_the_new_offsets(t *testing.T) {
+func TestGroups_that_are_cooperative_resume_at_the_new_offsets(t *testing.T) {
 	for _, members := range []int{1, 3} {
 		t.Run(fmt.Sprint(members, " members"), func(t *testing.T) {
 			t.Parallel()

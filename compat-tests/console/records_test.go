@@ -65,7 +65,7 @@ func TestRecords(t *testing.T) {
 		c.refused("GET record?topic=txn&partition=0&offset=1", nil, 404, "ends a transaction")
 		check(t, cl.EndTransaction(t.Context(), kgo.TryAbort))
 		c.must("POST /v1/groups/done/offsets", object{"topic": "txn", "offset": "5"})
-		c.await("GET groups?q=done", nil, `"lag":0`) // what is left is markers, and a record that was aborted
+		c.await("GET groups?q=done", nil, `"lag":0`) // only markers and an aborted record remain
 	})
 
 	t.Run("sent again, a record has the same bytes", func(t *testing.T) {

@@ -66,7 +66,7 @@ func TestProduction_read_changes_nothing(t *testing.T) {
 	}
 }
 
-func TestProduction_callers_have_their_own_rights(t *testing.T) {
+func TestProduction_callers_have_their_own_ACLs(t *testing.T) {
 	b := guarded(t, "--ui", "write", "--control", "on")
 	c := callerOf(t, b)
 	admin, alice, bob := c.as("admin"), c.as("alice"), c.as("bob")
@@ -87,7 +87,7 @@ func TestProduction_callers_have_their_own_rights(t *testing.T) {
 		"GET request?number=1", "GET clients", "GET disks", "GET users", "GET rights"} {
 		alice.refused(call, object{}, 403, "User:alice does not have the")
 	}
-	alice.await("GET /ui", nil, `"user":"alice"`, `"total":1`) // the answers that the page comes with
+	alice.await("GET /ui", nil, `"user":"alice"`, `"total":1`) // the responses inlined in the page
 	for _, call := range []string{"GET topics?internal=1", "GET groups", "GET group?group=billing",
 		"GET group/plan?group=billing&to=end", "GET topic/readers?topic=orders"} {
 		got := alice.must(call, nil)
@@ -102,7 +102,7 @@ func TestProduction_callers_have_their_own_rights(t *testing.T) {
 	bob.await("GET topics", nil, `"total":0`)
 	admin.await("GET rights?q=alice+topic", nil, `"total":1`, `"operation":"READ"`)
 
-	// Who may write to a topic can't copy into it what they may not read.
+	// A user who may write to a topic cannot copy records into it that they may not read.
 	cl := client(t, b.Addr, kgo.SASL(plain.Auth{User: "admin", Pass: "secret"}.AsMechanism()))
 	_, err := kadm.NewClient(cl).CreateACLs(t.Context(),
 		kadm.NewACLs().Allow("User:alice").AllowHosts("*").Topics("orders").

@@ -21,12 +21,12 @@ const (
 	manyTopics = 10_000
 	manyGroups = 2_000
 	hugeBytes  = 20 << 20
-	// poison was written by a service with German numbers.
+	// poison was written by a service that uses decimal commas.
 	poison = `{"order":"A-1042","customer":"Jürgen Müller","sum":12,50,"currency":"EUR","items":[{"sku":"TEA-001","count":2}]}`
 	markup = `<img src=x onerror="document.title='run'"><script>document.title='run'</script>`
 )
 
-// shop is a developer's broker: orders come all the time, and the service billing stands still at one of them.
+// shop is a developer's broker: orders arrive continuously, and the service billing is stalled at one of them.
 type shop struct {
 	*proc.Broker
 	// fixed makes billing read decimal commas. billed has the sums that it has read, by order.
@@ -116,7 +116,7 @@ func order(random *rand.Rand, i int, at time.Time) *kgo.Record {
 
 type startOffsets = map[string]map[int32]kgo.Offset
 
-// billing returns the loop of a consumer that doesn't get past an order that it can't read.
+// billing returns the loop of a consumer that is stuck at an order that it cannot parse.
 func (s *shop) billing(t *testing.T) func() {
 	var stuck sync.Map // by partition
 	decimalComma := regexp.MustCompile(`(\d),(\d)`)

@@ -30,7 +30,7 @@ func TestNode(t *testing.T) {
 	}
 }
 
-// Confluent's Java client isn't on Maven Central, but Apache Flink's format for the registry has it inside.
+// Confluent's Java client is not on Maven Central, but Apache Flink's format for the registry bundles it.
 func TestJava(t *testing.T) {
 	t.Parallel()
 	proc.NeedKafka(t)

@@ -88,7 +88,7 @@ func TestCluster_gives_no_id_or_version_twice_when_its_leader_dies(t *testing.T)
 	t.Logf("%d registrations were acknowledged", count.Load())
 }
 
-// checkRecords fails if the topic has a version, an id or a schema twice. The registry would hide some of that.
+// checkRecords fails if the topic has a version, an ID or a schema twice. The registry would hide some of that.
 func checkRecords(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	ctx := testkit.Within(t, time.Minute)

@@ -46,7 +46,7 @@ func installed(t *testing.T, files []string, commands ...[]string) string {
 	})
 }
 
-// run runs a client's program, which fails if anything isn't as it expects.
+// run runs a client program, which fails on any unexpected result.
 func run(t *testing.T, b *proc.Broker, env []string, command ...string) {
 	t.Helper()
 	ctx := testkit.Within(t, clientTime)

@@ -51,7 +51,7 @@ func TestScale(t *testing.T) {
 	t.Logf("empty: a registration takes %v of CPU", cost(registered, register))
 	producer := must(kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.DefaultProduceTopic("_schemas"),
 		kgo.ProducerBatchCompression(kgo.NoCompression())))(t)
-	var records []*kgo.Record // the others come as a copy would bring them
+	var records []*kgo.Record // the others are written as a mirror would write them
 	bytes := 0
 	for i := registered; i < subjects*versions; i++ {
 		text := orderSchema(i/versions, i%versions)

@@ -32,7 +32,7 @@ func (l *logs) scan(_ context.Context, id partitionID, s span, each func(*record
 	return nil
 }
 
-// pages returns the first pages of a search, each made by a new merge from what the last has left.
+// pages returns the first pages of a search, each from a new merge that continues the previous one.
 func (l *logs) pages(t *testing.T, m merge, left []span, deadline time.Time, most int) (rows []*recordRow) {
 	for range most {
 		m.scan, m.lanes = l.scan, nil

@@ -72,17 +72,17 @@ func (r *NewRecord) check() error {
 type Production struct {
 	Topic   string      `json:"topic"`
 	Records []NewRecord `json:"records" rest:"body"`
-	// Schemas are for records that name none.
+	// Schemas apply to records that specify none.
 	Schemas
 }
 
-// Written is where a record is.
+// Written is the position of a written record.
 type Written struct {
 	Partition int32 `json:"partition"`
 	Offset    int64 `json:"offset"`
 }
 
-// Produce writes records, and returns when they are committed. It makes the topic if there is none.
+// Produce writes records and returns once they are committed. It creates the topic if needed.
 func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) {
 	if len(p.Records) == 0 {
 		return nil, rest.Refuse(`the request has no records: send {"value": "text"} or a list of such objects`)
@@ -152,7 +152,7 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 	return written, nil
 }
 
-// partitionOf returns where a record goes: the partition that it names, or that Kafka's clients choose for its key.
+// partitionOf returns a record's explicit partition, or the one that Kafka's Java client chooses for its key.
 func (c *Control) partitionOf(t *metadata.TopicInfo, r *NewRecord) (int32, error) {
 	n := int32(len(t.Partitions))
 	switch {
@@ -227,7 +227,7 @@ func (c *Control) appendBatch(ctx context.Context, broker Broker, p *replica.Par
 	return n, nil
 }
 
-// refusedBatch makes a Problem of an error that the records are to blame for.
+// refusedBatch converts an error that the records caused into a Problem.
 func refusedBatch(err error) error {
 	var why *storage.AppendError
 	switch {
@@ -245,8 +245,8 @@ func refusedBatch(err error) error {
 	return err
 }
 
-// awaitCommitted waits until a batch is committed, also while too few replicas are in sync, or the leader changes. kept
-// is false if the next leader doesn't have it.
+// awaitCommitted waits until a batch is committed, even while too few replicas are in sync or the leader changes. kept
+// is false if the next leader does not have the batch.
 func (c *Control) awaitCommitted(ctx context.Context, p *replica.Partition, info storage.AppendInfo) (kept bool,
 	err error) {
 	if p.Committed(info.LastOffset, info.LeaderEpoch) {
@@ -261,7 +261,7 @@ func (c *Control) awaitCommitted(ctx context.Context, p *replica.Partition, info
 			return false, err
 		}
 		w.watch(leader)
-		epoch := leader.LeaderEpoch() // if the leadership ends from now on, Committed is false
+		epoch := leader.LeaderEpoch() // if leadership is lost after this point, Committed is false
 		end := leader.EndOffsetForEpoch(info.LeaderEpoch)
 		kept = end.Epoch == info.LeaderEpoch && end.EndOffset > info.LastOffset
 		return !kept || leader.Committed(info.LastOffset, epoch), nil

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Decoded is a key or value that names a schema of the registry.
+// Decoded is a key or value that has a schema ID.
 type Decoded struct {
 	JSON     json.RawMessage `json:"json,omitempty" jsonschema:"the decoded data; if there is an error, the part that could be read, if any"`
 	SchemaID int             `json:"schemaId,omitempty"`
@@ -26,7 +26,7 @@ type Decoded struct {
 	Error    string          `json:"error,omitempty" jsonschema:"why the data does not match the schema"`
 }
 
-// Unmarshal reads the JSON into v. It may be called on nil, which a record without a schema has.
+// Unmarshal reads the JSON into v. It may be called on nil, as for a record without a schema.
 func (d *Decoded) Unmarshal(v any) error {
 	switch {
 	case d == nil:
@@ -44,7 +44,7 @@ func (d *Decoded) document() []byte {
 	return d.JSON
 }
 
-// is reports whether the JSON is the wanted one, or is text and has the wanted one between its quotes.
+// is reports whether the JSON equals the wanted text, or is a string with that content.
 func (d *Decoded) is(wanted Data) bool {
 	if d.document() == nil {
 		return false
@@ -54,8 +54,8 @@ func (d *Decoded) is(wanted Data) bool {
 		d.JSON[0] == '"' && json.Unmarshal(d.JSON, &text) == nil && string(text) == string(wanted)
 }
 
-// codecOf returns what decodes and encodes by the brokers' registry; nil if they have none. It remembers schemas by
-// their ids, so it must not outlive a reset.
+// codecOf returns a codec for the brokers' registry, or nil if it is disabled. The codec caches schemas by ID, so it
+// must not outlive a reset.
 func codecOf(brokers []Broker) *serde.Codec {
 	for _, b := range slices.Concat([]Broker{newestOf(brokers)}, brokers) {
 		if source := b.Schemas(); source != nil {
@@ -65,7 +65,7 @@ func codecOf(brokers []Broker) *serde.Codec {
 	return nil
 }
 
-// decode returns nil for a key or value that names no schema.
+// decode returns nil for a key or value without a schema ID.
 func decode(ctx context.Context, codec *serde.Codec, topic string, part serde.Part, r *batch.Record) *Decoded {
 	if codec == nil {
 		return nil
@@ -90,7 +90,7 @@ func decode(ctx context.Context, codec *serde.Codec, topic string, part serde.Pa
 	return out
 }
 
-// Schemas says by which schemas of the registry keys and values are encoded. They are given as JSON then.
+// Schemas selects the schemas that encode keys and values, which are then given as JSON.
 type Schemas struct {
 	KeySchema    string `json:"keySchema,omitempty" jsonschema:"subject whose latest schema encodes the key, such as orders-key"`
 	ValueSchema  string `json:"valueSchema,omitempty" jsonschema:"subject whose latest schema encodes the value, such as orders-value"`
@@ -105,7 +105,7 @@ type encoders struct {
 	known map[serde.Target]*serde.Encoder
 }
 
-// encoded returns the records with the bytes that they are written with. If one doesn't fit, there are none.
+// encoded returns the records with their encoded bytes. It fails if any of them does not match its schema.
 func (p *Production) encoded(ctx context.Context, brokers []Broker) ([]NewRecord, error) {
 	e := encoders{ctx, codecOf(brokers), map[serde.Target]*serde.Encoder{}}
 	records := slices.Clone(p.Records)

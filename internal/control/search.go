@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// defaultLimit and maxLimit are how many records an answer has at most.
+	// defaultLimit and maxLimit bound the number of records in a response.
 	defaultLimit, maxLimit = 1000, 10_000
-	// maxAnswerBytes is how much the keys, values and headers of an answer may take.
+	// maxAnswerBytes bounds the keys, values and headers in a response.
 	maxAnswerBytes = 32 << 20
 )
 
@@ -44,18 +44,18 @@ type Record struct {
 	Key       Data      `json:"key"`
 	Value     Data      `json:"value"`
 	Headers   []Header  `json:"headers,omitempty"`
-	// DecodedKey and DecodedValue are nil unless the bytes name a schema.
+	// DecodedKey and DecodedValue are nil unless the bytes have a schema ID.
 	DecodedKey   *Decoded `json:"decodedKey,omitempty" jsonschema:"the decoded key, if it has a schema ID"`
 	DecodedValue *Decoded `json:"decodedValue,omitempty" jsonschema:"the decoded value, if it has a schema ID"`
 }
 
-// Records returns committed records, those of a partition in their order, and all by their timestamps as far as that
-// allows. If Count is given, it waits for so many, and may return more. A topic that doesn't exist yet has none.
+// Records returns committed records, in offset order within a partition and otherwise in timestamp order. If Count is
+// set, it waits for that many, and may return more. A topic that does not exist yet has no records.
 func (c *Control) Records(ctx context.Context, f RecordFilter) ([]Record, error) {
 	return c.find(ctx, f, nil)
 }
 
-// typedRecords is Records for a key that was typed into a query. It may be meant as JSON: as a body would have it.
+// typedRecords is Records for a key from a query parameter, which may be JSON as in a request body.
 func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, error) {
 	var meant Data
 	if f.Key == nil {
@@ -67,7 +67,7 @@ func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, e
 	})
 }
 
-// find is Records. similar, unless nil, says which keys will do while no record has the filter's.
+// find implements Records. similar, if not nil, selects the keys that match as long as no record has the exact key.
 func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []byte) bool) ([]Record, error) {
 	s, err := newSearch(f)
 	if err != nil {
@@ -99,18 +99,20 @@ func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []b
 	return found, nil
 }
 
-// search collects records that a filter selects. Each batch is looked at once.
+// search collects records that a filter selects. Each batch is read once.
 type search struct {
 	filter RecordFilter
 	from   position
-	// similar, unless nil, says which other keys will do. exact says that a record has the very key; then none does.
+	// similar, if not nil, selects other keys that match. exact is set once a record has the exact key, which disables
+	// similar.
 	similar func(key []byte) bool
 	exact   bool
 	places  map[int32]*place
 	lists   map[int32][]Record
 	found   int
 	bytes   int
-	// partitions is how many the topic had at first; -1 before that. All records of later ones are new.
+	// partitions is the topic's initial partition count, or -1 until it is known. All records of later partitions are
+	// new.
 	partitions int32
 }
 
@@ -134,7 +136,7 @@ func newSearch(f RecordFilter) (*search, error) {
 	return &search{filter: f, from: from, places: map[int32]*place{}, lists: map[int32][]Record{}, partitions: -1}, nil
 }
 
-// look adds the records that are new since it was last called. w, if not nil, is woken when there are more.
+// look adds the records that arrived since the last call. w, if not nil, is woken when there are more.
 func (s *search) look(ctx context.Context, brokers []Broker, w *waiter) error {
 	if len(brokers) == 0 {
 		return nil
@@ -172,7 +174,7 @@ func (s *search) look(ctx context.Context, brokers []Broker, w *waiter) error {
 	return nil
 }
 
-// placeIn returns where to go on in a partition. On another leader, or after a reset, it is read again.
+// placeIn returns where to continue in a partition. After a leader change or a reset, the partition is read again.
 func (s *search) placeIn(p *replica.Partition) (at *place, err error) {
 	partition := p.Name().Partition
 	before := s.places[partition]
@@ -223,7 +225,7 @@ func (s *search) read(ctx context.Context, p *replica.Partition, codec *serde.Co
 	return err
 }
 
-// selects returns a copy of a record if the filter wants it.
+// selects returns a copy of a record if it matches the filter.
 func (s *search) selects(r *batch.Record, decoded func(serde.Part) *Decoded) (found Record, selected bool) {
 	f := &s.filter
 	found.DecodedKey = decoded(serde.Key)
@@ -267,7 +269,7 @@ func (s *search) forget(partition int32) {
 	delete(s.lists, partition)
 }
 
-// size is what a record counts towards maxAnswerBytes. Of bytes and their JSON, the larger counts.
+// size is what a record counts towards maxAnswerBytes: the larger of its bytes and their JSON.
 func (r *Record) size() int {
 	n := max(len(r.Key), len(r.DecodedKey.document())) + max(len(r.Value), len(r.DecodedValue.document()))
 	for _, h := range r.Headers {
@@ -276,7 +278,7 @@ func (r *Record) size() int {
 	return n
 }
 
-// merged returns the records found, up to the limit: always the earliest of those that are next in their partitions.
+// merged returns the records found, up to the limit, merging the partitions by timestamp.
 func (s *search) merged() []Record {
 	all, at := []Record{}, map[int32]int{}
 	for len(all) < s.filter.Limit {

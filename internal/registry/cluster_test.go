@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// A leader that is cut off believes for a while that it leads. It must acknowledge nothing, and what it has appended
-// must not count later.
+// A partitioned leader believes for a while that it still leads. It must acknowledge nothing, and what it has appended
+// must not take effect later.
 func TestCluster_leader_that_is_cut_off(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, withHTTP()...)
@@ -25,7 +25,7 @@ func TestCluster_leader_that_is_cut_off(t *testing.T) {
 	register(2, "a", 3).expect(t, 200, `{"id":2,"version":2}`)
 	send(t, "GET", urlOf(c.Broker(1))+"/schemas/ids/1", "").expect(t, 200, `{"subject":"a"}`)
 	c.Connect(1)
-	if r := <-alone; r.status != 500 { // on a slow machine its time is over by now
+	if r := <-alone; r.status != 500 { // on a slow machine it has timed out by now
 		r.expect(t, 200, `{"id":3}`)
 	}
 	for broker := 1; broker <= 3; broker++ {

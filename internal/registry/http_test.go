@@ -67,7 +67,7 @@ func TestHTTP_types_methods_and_bodies(t *testing.T) {
 	}
 }
 
-func TestHTTP_refuses_what_is_too_large_until_the_topic_takes_it(t *testing.T) {
+func TestHTTP_rejects_what_is_too_large_until_the_topic_allows_it(t *testing.T) {
 	b := kbrokertest.Start(t, withHTTP()...)
 	large := func(bytes int) response {
 		return send(t, "POST", urlOf(b)+"/subjects/a/versions", draft(`{"type":"int","x":"`+strings.Repeat("x", bytes)+`"}`))
@@ -137,7 +137,7 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-func TestOff_in_production_and_where_it_would_get_past_rights(t *testing.T) {
+func TestOff_in_production_and_where_it_would_bypass_ACLs(t *testing.T) {
 	for _, option := range []kbrokertest.Option{kbrokertest.Flag("profile", "production"), authorizer,
 		kbrokertest.Flag("registry", "off")} {
 		own := testkit.FreeAddr(t)
@@ -152,7 +152,7 @@ func TestOff_in_production_and_where_it_would_get_past_rights(t *testing.T) {
 
 var authorizer = kbrokertest.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 
-func TestRights(t *testing.T) {
+func TestACLs(t *testing.T) {
 	b := kbrokertest.Start(t, withHTTP(authorizer, kbrokertest.Set("super.users", "User:root"),
 		kbrokertest.Flag("user", "root:secret", "shop:secret", "steward:secret", "reader:secret"))...)
 	cl := testkit.ClientOf(t, b.Addr(), kgo.SASL(plain.Auth{User: "root", Pass: "secret"}.AsMechanism()))

@@ -43,7 +43,7 @@ func send(t testing.TB, method, url, body string, headers ...string) response {
 	return response{resp.StatusCode, resp.Header, string(answer)}
 }
 
-// expect checks the status, and that the body has what the JSON in want says; see fits.
+// expect checks the status, and that the body matches the JSON in want; see fits.
 func (r response) expect(t testing.TB, status int, want string) {
 	t.Helper()
 	if !r.is(status, want) {

@@ -39,7 +39,7 @@ func TestScripts(t *testing.T) {
 				s := &stage{Cluster: kbrokertest.StartCluster(t, brokers, withHTTP()...), brokers: brokers}
 				return func(line string) []string {
 					s.do(t, line)
-					return nil // a line has its own answer
+					return nil // each line has its own response
 				}
 			})
 		})
@@ -94,7 +94,7 @@ var (
 	texts   = regexp.MustCompile("`.*?`")
 )
 
-// do carries out a line of a script.
+// do executes a line of a script.
 func (s *stage) do(t *testing.T, line string) {
 	line = names.Replace(texts.ReplaceAllStringFunc(line, func(s string) string { return quoted(s[1 : len(s)-1]) }))
 	words := strings.SplitN(line, " ", 3)

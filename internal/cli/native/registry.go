@@ -25,8 +25,8 @@ func (a *access) addRegistryFlag(f *pflag.FlagSet) {
 		"(default: $"+registryVariable+", or the registry of the local broker).")
 }
 
-// registry returns the schema registry. Without a URL it is the local broker's; if the session has brokers, only if it
-// is theirs. It must be closed.
+// registry returns a registry client, which must be closed. Without a URL it uses the local broker's registry, but if
+// the session has brokers, only if it belongs to their cluster.
 func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	settings, err := s.access.settings()
 	if err != nil {
@@ -37,7 +37,7 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 		return nil, fmt.Errorf("client-config: %w", err)
 	}
 	url := cmp.Or(s.registryURL, os.Getenv(registryVariable), settings.Properties["schema.registry.url"])
-	// The brokers' password isn't for another's registry.
+	// The brokers' password must not be sent to another registry.
 	if login, err := settings.Password(); err == nil && o.User == "" && (url == "" || s.admin == nil) {
 		o.User, o.Password = login.User, login.Password
 	}
@@ -59,14 +59,14 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	return client.New(url, o)
 }
 
-// decoding decodes records by the schemas that they name. It looks for the registry when the first one does.
+// decoding decodes records by their schema IDs. It looks for the registry at the first record that has one.
 type decoding struct {
 	session *Session
-	codec   *serde.Codec   // nil if records aren't decoded
-	found   *client.Client // nil until then
+	codec   *serde.Codec   // nil if records are not decoded
+	found   *client.Client // nil until it is needed
 }
 
-// errNoRegistry says that there is nobody to ask for schemas.
+// errNoRegistry means that no registry was found.
 var errNoRegistry = errors.New("there is no registry")
 
 func (s *Session) decoding() *decoding {
@@ -75,7 +75,7 @@ func (s *Session) decoding() *decoding {
 	return d
 }
 
-// source returns the registry. If there is none, it says so once, and records are shown as they are from then on.
+// source returns the registry. If there is none, it reports that once, and records are shown undecoded from then on.
 func (d *decoding) source(ctx context.Context) (_ *client.Client, err error) {
 	if d.found == nil {
 		if d.found, err = d.session.registry(ctx); err != nil {
@@ -104,7 +104,7 @@ func (d *decoding) SchemaByGUID(ctx context.Context, guid string) (serde.Registe
 }
 
 func (d *decoding) Newest(context.Context, string) (serde.Registered, error) {
-	return serde.Registered{}, errors.ErrUnsupported // only encoding asks for it
+	return serde.Registered{}, errors.ErrUnsupported // only encoding needs it
 }
 
 func (d *decoding) close() {
@@ -113,7 +113,7 @@ func (d *decoding) close() {
 	}
 }
 
-// decode returns what a key or value is by its schema; nil if it has none.
+// decode decodes a key or value. It returns nil if there is no schema ID.
 func (d *decoding) decode(ctx context.Context, r *kgo.Record, part serde.Part, data []byte) *decoded {
 	if d.codec == nil {
 		return nil
@@ -133,7 +133,7 @@ func (d *decoding) decode(ctx context.Context, r *kgo.Record, part serde.Part, d
 	return shown
 }
 
-// encoding says by which subjects' newest schemas records are written.
+// encoding holds the subjects whose latest schemas encode records.
 type encoding struct {
 	valueSubject, keySubject, message string
 	value, key                        *serde.Encoder // nil without a subject
@@ -185,12 +185,12 @@ func (e *encoding) encode(r *kgo.Record) (err error) {
 	return nil
 }
 
-// explainSubject adds the subject that was probably meant to the error for one that doesn't exist.
+// explainSubject adds a suggestion to the error for an unknown subject.
 func explainSubject(ctx context.Context, registry *client.Client, subject string, err error) error {
 	if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Code != client.CodeSubjectNotFound {
 		return err
 	}
-	there, _ := registry.Subjects(ctx) // they only make the error better
+	there, _ := registry.Subjects(ctx) // they only improve the error
 	if ofTopic := serde.Value.Subject(subject); slices.Contains(there, ofTopic) {
 		return fmt.Errorf("subject %s does not exist; did you mean %s?", subject, ofTopic)
 	}

@@ -63,7 +63,7 @@ func (s *Session) schemaCommand() *cobra.Command {
 	return cmd
 }
 
-// withRegistry does something with the registry.
+// withRegistry runs a function with a registry client.
 func (s *Session) withRegistry(do func(context.Context, *client.Client, []string) error) func(*cobra.Command,
 	[]string) error {
 	return func(cmd *cobra.Command, args []string) error {
@@ -76,7 +76,7 @@ func (s *Session) withRegistry(do func(context.Context, *client.Client, []string
 	}
 }
 
-// subjectsAtOnce is how many subjects a registry is asked for at the same time.
+// subjectsAtOnce bounds the concurrent requests for subjects.
 const subjectsAtOnce = 2
 
 func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ []string) error {
@@ -118,7 +118,7 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 	return s.show(all, rows)
 }
 
-// showSchema prints the schema alone, so that it can go into a file. What else there is to say goes beside it.
+// showSchema prints only the schema to standard output, so that it can be redirected to a file.
 func (s *Session) showSchema(ctx context.Context, registry *client.Client, args []string, version, id int) (err error) {
 	var v client.Version
 	switch {
@@ -156,7 +156,7 @@ func (s *Session) showSchema(ctx context.Context, registry *client.Client, args 
 	return nil
 }
 
-// schemaFile has the flags that say what a file with a schema is.
+// schemaFile has the flags that describe a schema file.
 type schemaFile struct {
 	kind       string
 	references []string
@@ -211,7 +211,7 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	return d, nil
 }
 
-// typeOf says in which language a schema is. Avro's are often saved as .json, too.
+// typeOf detects a schema's language. Avro schemas are often saved as .json too.
 func typeOf(path, content string) schema.Type {
 	content = strings.TrimSpace(content)
 	switch extension := strings.ToLower(filepath.Ext(path)); {
@@ -221,7 +221,7 @@ func typeOf(path, content string) schema.Type {
 		return schema.Protobuf
 	}
 	var top map[string]any
-	_ = json.Unmarshal([]byte(content), &top) // the registry says what is wrong with it
+	_ = json.Unmarshal([]byte(content), &top) // the registry reports the error
 	kind, _ := top["type"].(string)
 	if top["fields"] != nil || top["logicalType"] != nil ||
 		slices.Contains([]string{"record", "enum", "fixed", "map", "int", "long", "float", "double", "bytes"}, kind) {
@@ -241,7 +241,7 @@ func hasNoKeywords(content string) bool {
 	return !slices.ContainsFunc(keywords, func(keyword string) bool { return top[keyword] != nil })
 }
 
-// reference reads NAME=SUBJECT:VERSION. Without a version it is the subject's newest.
+// reference reads NAME=SUBJECT:VERSION. Without a version it is the subject's latest.
 func reference(ctx context.Context, registry *client.Client, given string) (r client.Reference, err error) {
 	if r.Name, r.Subject, _ = strings.Cut(given, "="); r.Name == "" || r.Subject == "" {
 		return r, fmt.Errorf("%q must be NAME=SUBJECT or NAME=SUBJECT:VERSION", given)
@@ -309,7 +309,7 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 	return nil
 }
 
-// incompatible prints why a subject doesn't take a schema, and returns the error.
+// incompatible prints why a subject rejects a schema, and returns the error.
 func (s *Session) incompatible(ctx context.Context, registry *client.Client, subject string, v client.Verdict) error {
 	// Registries add the whole old schema and their settings to the reasons.
 	reasons := slices.DeleteFunc(append([]string{}, v.Reasons...), func(reason string) bool {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// randomChange returns one of few enough changes that they often meet.
+// randomChange draws from a set of changes that is small enough for them to interact often.
 func randomChange(r *rand.Rand) Change {
 	subject := func() string { return []string{"a", "b", "c", ":.x:a"}[r.IntN(4)] }
 	c := Change{Kind: Register, Subject: subject(), Version: int32(r.IntN(5)), Permanent: r.IntN(2) == 0}
@@ -66,8 +66,8 @@ func (c *Catalog) dump() string {
 		compact(c.settings), c.modes, c.Contexts(""), c.HighestID(""), c.HighestID(":.x:"))
 }
 
-// Whatever is changed: an ID never gets a second meaning, an answer is what the records say, no reference dangles, and
-// a compacted topic says the same as the whole one.
+// For any sequence of changes: an ID never gets a second meaning, results agree with the records, no reference dangles,
+// and a compacted topic is equivalent to the whole one.
 func TestRandomChanges(t *testing.T) {
 	for seed := range uint64(100) {
 		r, c, meanings := rand.New(rand.NewPCG(seed, 0)), New(""), map[string]string{}
@@ -122,7 +122,7 @@ func TestKey_in_two_spellings_is_removed_in_both(t *testing.T) {
 	}
 }
 
-func TestFull_registry_takes_only_deletes(t *testing.T) {
+func TestFull_registry_accepts_only_deletes(t *testing.T) {
 	c := replayed(t, []Record{{Key: versionKey("a", 1).bytes(), Value: []byte(`{"id":1,"schema":"\"int\""}`)}})
 	c.storedBytes = maxStoredBytes
 	_, err := c.Decide(Change{Kind: Register, Subject: "b", Draft: Draft{Content: Content{Text: `"long"`}}})
@@ -134,7 +134,7 @@ func TestFull_registry_takes_only_deletes(t *testing.T) {
 	}
 }
 
-// No record and no change makes the catalog panic, and it takes every record that it has asked for.
+// No record and no change makes the catalog panic, and it accepts every record that it has produced.
 func FuzzRecordsAndChanges(f *testing.F) {
 	f.Add(`{"keytype":"SCHEMA","subject":"a","version":2}`, `{"id":1,"guid":"x","schema":"\"int\"","references":[{"subject":"a","version":1}]}`,
 		`{"kind":"register","subject":"a","draft":{"schema":"\"long\"","version":3,"metadata":{"properties":{"a":1}}}}`)
@@ -161,7 +161,7 @@ func FuzzRecordsAndChanges(f *testing.F) {
 	})
 }
 
-// decodeSchema takes only JSON, and reads what encoding/json reads.
+// decodeSchema accepts only JSON, and reads what encoding/json reads.
 func FuzzDecodeSchema(f *testing.F) {
 	f.Add(`{"subject":"a","version":1,"id":7,"schemaType":"AVRO","schema":"\"a\\\\b\n\"","deleted":true}`)
 	f.Add(` { "id" : -0, "schema" : "\u00e4\t", "deleted": null, "x": [{"}": "]"}], "metadata": {"y": 1} } `)

@@ -152,7 +152,7 @@ func (c *Catalog) matching(n *candidate, among Filter, sameSchema func(*version)
 	return nil
 }
 
-// inherit gives a candidate the metadata and rules of the newest version unless it has its own, and those of the
+// inherit gives a candidate the metadata and rules of the latest version unless it has its own, and those of the
 // settings.
 func (c *Catalog) inherit(n *candidate) {
 	if latest := c.subjects[n.subject].latest(Live); latest != nil {

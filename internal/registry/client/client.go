@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// defaultTimeout is how long a request may take unless Options says otherwise.
+	// defaultTimeout is the default for Options.Timeout.
 	defaultTimeout = 15 * time.Second
 	// maxResponseBytes is enough for the largest schema, or for a million subjects.
 	maxResponseBytes = 64 << 20

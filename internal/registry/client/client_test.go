@@ -34,7 +34,7 @@ func connect(t testing.TB, urls string, handler http.HandlerFunc) *Client {
 	return c
 }
 
-// answering has answers by method, path and query, with single quotes for double ones. All else isn't found.
+// answering serves responses by method, path and query, with single quotes for double ones. Anything else is a 404.
 func answering(answers map[string]string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		answer, ok := answers[r.Method+" "+r.URL.RequestURI()]
@@ -53,7 +53,7 @@ func wantError(t *testing.T, err error, part string) {
 	}
 }
 
-func TestNew_TakesURLsAsPeopleWriteThem(t *testing.T) {
+func TestNew_AcceptsURLsAsPeopleWriteThem(t *testing.T) {
 	for urls, want := range map[string]string{
 		"registry.test:8081":                         "http://registry.test:8081  ",
 		" https://me:s%2Fcret@registry.test/a/b/ ":   "https://registry.test/a/b me s/cret",
@@ -90,7 +90,7 @@ func TestClient_SendsTheLoginAndEscapesSubjects(t *testing.T) {
 	}
 }
 
-func TestClient_WorksWithARegistryThatAnswersLittle(t *testing.T) {
+func TestClient_WorksWithARegistryThatHasFewRoutes(t *testing.T) {
 	c := connect(t, "registry.test", answering(map[string]string{
 		"POST /subjects/s/versions": "{'id':7}",
 		"POST /subjects/s":          `{'subject':'s','version':2,'id':7,'schema':'\'int\''}`,
@@ -133,7 +133,7 @@ func TestClient_FollowsReferencesInTheirContext(t *testing.T) {
 	}
 }
 
-func TestClient_ReferencesWithoutEndAreRefused(t *testing.T) {
+func TestClient_EndlessReferencesAreRejected(t *testing.T) {
 	for step, part := range []string{"form a cycle", "more than 2000 schemas"} {
 		version := 1
 		_, err := connect(t, "registry.test", func(w http.ResponseWriter, _ *http.Request) {
@@ -144,7 +144,7 @@ func TestClient_ReferencesWithoutEndAreRefused(t *testing.T) {
 	}
 }
 
-func TestClient_SaysWhatIsWrongWithAnAnswer(t *testing.T) {
+func TestClient_ReportsWhatIsWrongWithAResponse(t *testing.T) {
 	for _, c := range []struct {
 		status               int
 		location, body, part string
@@ -176,7 +176,7 @@ type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
 
-func TestClient_AnAnswerWithoutEndIsRefused(t *testing.T) {
+func TestClient_AnEndlessResponseIsRejected(t *testing.T) {
 	c := connect(t, "registry.test", nil)
 	c.http.Transport = boundedTransport{transport(func(*http.Request) (*http.Response, error) {
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(endless{})}, nil

@@ -45,7 +45,7 @@ func (c *Client) Newest(ctx context.Context, subject string) (serde.Registered, 
 	return c.resolve(ctx, v)
 }
 
-// resolve fetches what a registered schema refers to, and parses it.
+// resolve fetches a registered schema's references, and parses it.
 func (c *Client) resolve(ctx context.Context, v Version) (serde.Registered, error) {
 	r := resolution{client: c, parsed: map[place]*schema.Schema{}}
 	s, err := r.parse(ctx, v.Subject, v.Definition, schema.ParseStored)
@@ -55,13 +55,13 @@ func (c *Client) resolve(ctx context.Context, v Version) (serde.Registered, erro
 	return serde.Registered{ID: v.ID, GUID: v.GUID, Schema: s}, nil
 }
 
-// Parse fetches what a schema for this subject refers to, and parses it with all checks. It registers nothing.
+// Parse fetches the references of a schema for this subject, and parses it with all checks. It registers nothing.
 func (c *Client) Parse(ctx context.Context, subject string, d Definition) (*schema.Schema, error) {
 	r := resolution{client: c, parsed: map[place]*schema.Schema{}}
 	return r.parse(ctx, subject, d, schema.Parse)
 }
 
-// contextOf returns the ":.context:" that a subject begins with, or "".
+// contextOf returns the ":.context:" that a subject starts with, or "".
 func contextOf(subject string) string {
 	if name, _, ok := strings.Cut(strings.TrimPrefix(subject, ":"), ":"); ok && strings.HasPrefix(subject, ":.") {
 		return ":" + name + ":"

@@ -41,7 +41,7 @@ func TestAvro_OwnAttributesInAnotherOrderAreTheSameSchema(t *testing.T) {
 	}
 }
 
-func TestAvro_RefusesInvalidSchemas(t *testing.T) {
+func TestAvro_RejectsInvalidSchemas(t *testing.T) {
 	refused(t, schema.Avro, map[string]string{
 		"'int' 'int'":                            "line 1, column 7",
 		"5":                                      "is not a type",
@@ -183,7 +183,7 @@ func TestAvro_ADecimalWithTooManyDigitsIsNotShownAsAnotherNumber(t *testing.T) {
 	}
 }
 
-func TestAvro_TakesJSONAsPeopleWriteIt(t *testing.T) {
+func TestAvro_AcceptsJSONAsPeopleWriteIt(t *testing.T) {
 	s := parse(t, schema.Avro, record(`{'name':'id','type':'long'},{'name':'note','type':['string','null']},
 		{'name':'state','type':{'type':'enum','name':'x.S','symbols':['NEW','PAID']},'default':'NEW'},
 		{'name':'was','type':['null','string','x.S'],'default':null},
@@ -222,7 +222,7 @@ func TestAvro_ReadsBlocksThatTellTheirSize(t *testing.T) {
 	wantText(t, string(got), "[1,2,3]")
 }
 
-func TestAvro_SaysWhereARecordDoesNotFit(t *testing.T) {
+func TestAvro_ReportsWhereARecordDoesNotMatch(t *testing.T) {
 	for _, c := range []struct{ typ, data, part string }{
 		{record("{'name':'a','type':{'type':'array','items':'string'}}"), "04000a78", "at /a/1: the data is truncated"},
 		{"'int'", "0000", "1 bytes are left"},

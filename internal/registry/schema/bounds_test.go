@@ -15,7 +15,7 @@ func nested(n int, before, inner, after string) string {
 	return strings.Repeat(before, n) + inner + strings.Repeat(after, n)
 }
 
-func TestBounds_HostileSchemasAreRefused(t *testing.T) {
+func TestBounds_HostileSchemasAreRejected(t *testing.T) {
 	long := strings.Repeat("n", 5000)
 	for _, c := range []struct {
 		what       string
@@ -121,7 +121,7 @@ func TestBounds_OnlyTheFirstReasonsAreTold(t *testing.T) {
 	}
 }
 
-func TestBounds_HostileJSONIsRefused(t *testing.T) {
+func TestBounds_HostileJSONIsRejected(t *testing.T) {
 	twins := "{'type':'record','name':'A','fields':[{'name':'a','type':['A',{'type':'record','name':'B','fields':[{'name':'a','type':['A','B']}]}]}]}"
 	defaults := "[{'type':'record','name':'R0','fields':[{'name':'s','type':'string','default':'" + strings.Repeat("x", 1000) + "'}]}," +
 		repeat(15, "{'type':'record','name':'R%[2]d','fields':[{'name':'a','type':'R%[1]d','default':{}},{'name':'b','type':'R%[1]d','default':{}}]}", ",") + "]"
@@ -144,7 +144,7 @@ func TestBounds_HostileJSONIsRefused(t *testing.T) {
 	}
 }
 
-func TestBounds_HostileProtobufRecordsAreRefused(t *testing.T) {
+func TestBounds_HostileProtobufRecordsAreRejected(t *testing.T) {
 	field := func(number protowire.Number, content []byte) []byte {
 		return protowire.AppendBytes(protowire.AppendTag(nil, number, protowire.BytesType), content)
 	}

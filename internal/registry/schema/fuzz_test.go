@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// fuzzSchema takes a schema and what may be a record of it, in its own encoding or as JSON.
+// fuzzSchema gets a schema and what may be a record of it, in its own encoding or as JSON.
 func fuzzSchema(f *testing.F, typ schema.Type, more ...string) {
 	for seed := range uint64(12) {
 		g := newGenerator(seed, 1)

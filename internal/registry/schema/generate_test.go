@@ -8,10 +8,10 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// generator makes schemas and records at random. With the same seed and another twist it makes a similar schema.
+// generator creates random schemas and records. The same seed with another twist gives a similar schema.
 type generator struct {
 	random, twist *rand.Rand
-	// names are the Avro types so far, count the names given out.
+	// names are the Avro types so far. count is the number of generated names.
 	names []string
 	count int
 }
@@ -22,7 +22,7 @@ func newGenerator(seed, twist uint64) *generator {
 
 func (g *generator) pick(choices ...string) string { return choices[g.random.IntN(len(choices))] }
 
-// vary is pick, but differs now and then with the twist.
+// vary is pick, but occasionally differs depending on the twist.
 func (g *generator) vary(choices ...string) string {
 	usual := g.pick(choices...)
 	if g.twist.IntN(6) == 0 {
@@ -105,7 +105,7 @@ func (g *generator) message(depth int) string {
 	}) + "}"
 }
 
-// jsonSchema uses the keywords that comparisons leave out only if all is set.
+// jsonSchema uses the keywords that comparisons ignore only if all is set.
 func (g *generator) jsonSchema(depth int, start string, all bool) string {
 	sub := func() string {
 		if depth == 0 {
@@ -161,7 +161,7 @@ func (g *generator) jsonSchema(depth int, start string, all bool) string {
 	return "{" + start + "'type':'" + typ + "'}"
 }
 
-// json makes a value of the kind that the generated JSON Schemas speak of.
+// json creates a value of the kind that the generated JSON Schemas describe.
 func (g *generator) json(depth int) string {
 	switch choice := g.random.IntN(4); {
 	case choice == 0 && depth > 0:
@@ -172,7 +172,7 @@ func (g *generator) json(depth int) string {
 	return js(g.pick("null", "true", "-1", "0", "1", "1.5", "2", "''", "'a'", "'ab'", "'bbb'"))
 }
 
-// data makes bytes that are often a record of a generated schema.
+// data creates bytes that are often a record of a generated schema.
 func (g *generator) data() []byte {
 	data := make([]byte, g.random.IntN(12))
 	for i := range data {

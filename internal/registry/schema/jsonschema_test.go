@@ -21,7 +21,7 @@ func TestJSON_PrintsWithoutSpacesAndSortsOnRequest(t *testing.T) {
 	wantText(t, s.Name(nil), "a <b> é")
 }
 
-func TestJSON_RefusesInvalidSchemas(t *testing.T) {
+func TestJSON_RejectsInvalidSchemas(t *testing.T) {
 	refused(t, schema.JSON, map[string]string{
 		"{'type':'string'":                     "is not valid JSON",
 		"[]":                                   "an array is not a schema",

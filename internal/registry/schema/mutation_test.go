@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// Words out of place reach more than changes of single bytes do, which seldom leave a text valid.
-// KBROKER_SCHEMA_MUTATIONS=1000000 makes a campaign of it.
+// Misplaced tokens reach more code than single-byte changes, which seldom leave a text valid. Set
+// KBROKER_SCHEMA_MUTATIONS=1000000 for a long run.
 func TestProperty_SchemasWithWordsOutOfPlace(t *testing.T) {
 	rounds, err := strconv.Atoi(os.Getenv("KBROKER_SCHEMA_MUTATIONS"))
 	if err != nil {

@@ -52,7 +52,7 @@ func checkPrints(t testing.TB, s *schema.Schema) {
 	}
 }
 
-// checkRecord checks that data, if it is a record at all, is the same record after it was JSON.
+// checkRecord checks that a valid record survives a round trip through JSON.
 func checkRecord(t testing.TB, s *schema.Schema, data []byte) (isRecord bool) {
 	t.Helper()
 	for _, style := range []schema.Style{schema.Readable, schema.Confluent} {

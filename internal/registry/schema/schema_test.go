@@ -87,7 +87,7 @@ func repeat(n int, format, between string) string {
 	return strings.Join(parts, between)
 }
 
-func TestParse_RefusesWhatIsNoSchemaOfAnyLanguage(t *testing.T) {
+func TestParse_RejectsUnknownTypesAndMixedReferences(t *testing.T) {
 	_, err := schema.Parse("XML", "<a/>", nil)
 	wantError(t, err, "must be AVRO, PROTOBUF or JSON")
 	_, err = schema.Parse(schema.JSON, " \n", nil)
@@ -98,7 +98,7 @@ func TestParse_RefusesWhatIsNoSchemaOfAnyLanguage(t *testing.T) {
 	wantError(t, err, "has no schema")
 }
 
-func TestParse_TakesFilesAsEditorsSaveThem(t *testing.T) {
+func TestParse_AcceptsFilesAsEditorsSaveThem(t *testing.T) {
 	for typ, text := range map[schema.Type]string{
 		schema.Avro: "{'type':\n'array','items':'int'}\n", schema.JSON: "{'type':\n'string'}\n",
 		schema.Protobuf: "syntax = 'proto3'; // note\nmessage M {\n}\n",

@@ -143,7 +143,7 @@ func TestDecode_GivesAReason(t *testing.T) {
 	}
 }
 
-func TestEncoder_RefusesWhatItCannotFind(t *testing.T) {
+func TestEncoder_RejectsWhatItCannotFind(t *testing.T) {
 	codec := New(newRegistry(t), schema.Readable)
 	if _, err := codec.Encoder(t.Context(), Target{Subject: "none"}); !errors.Is(err, ErrNotFound) {
 		t.Error(err)
@@ -153,7 +153,7 @@ func TestEncoder_RefusesWhatItCannotFind(t *testing.T) {
 	}
 }
 
-func TestCache_AsksAgainOnlyAfterAFailureHasExpired(t *testing.T) {
+func TestCache_RequestsAgainOnlyAfterAFailureHasExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegistry(t)
 		codec := New(r, schema.Readable)
