@@ -79,7 +79,8 @@ func (c *Console) serveJSON(f func(*call) (any, error)) http.Handler {
 		if s := c.currentSession(); s != nil {
 			result, err = f(&call{session: s, cfg: &c.cfg, readers: c.readers, ctx: ctx, caller: door.CallerOf(ctx),
 				query: r.URL.Query(), w: w, r: r, codec: c.newCodec()})
-			if err != nil && statusOf(err) == http.StatusBadGateway && s.Context().Err() != nil { // the broker was reset or stopped
+			if err != nil && statusOf(err) == http.StatusBadGateway && s.Context().Err() != nil {
+				// the broker was reset or stopped
 				err = fmt.Errorf("%w: %w", errNotReady, err)
 			}
 		}
@@ -144,7 +145,8 @@ func (c *call) body(into any) error {
 	d.DisallowUnknownFields()
 	err := d.Decode(into)
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
-		return refuse(http.StatusRequestEntityTooLarge, "the request is larger than the console's limit of %d MiB", maxBodyBytes>>20)
+		return refuse(http.StatusRequestEntityTooLarge, "the request is larger than the console's limit of %d MiB",
+			maxBodyBytes>>20)
 	}
 	if err != nil {
 		return invalid("invalid request: %v", err)
@@ -215,7 +217,8 @@ func (c *call) needOnCluster(op kmsg.ACLOperation) error {
 	if c.caller.MayOnCluster(op) {
 		return nil
 	}
-	return refuse(http.StatusForbidden, "%s does not have the %s permission on the cluster", c.caller.Session.Principal, op)
+	return refuse(http.StatusForbidden, "%s does not have the %s permission on the cluster",
+		c.caller.Session.Principal, op)
 }
 
 // sees reports whether the caller may describe a topic or group.
@@ -254,7 +257,8 @@ func (c *call) partitions(t *metadata.TopicInfo) ([]partitionID, error) {
 
 func partitionOf(t *metadata.TopicInfo, n int32) (partitionID, error) {
 	if n < 0 || int(n) >= len(t.Partitions) {
-		return partitionID{}, refuse(http.StatusNotFound, "topic %s has no partition %d; its partitions are 0 to %d", t.Name, n,
+		return partitionID{}, refuse(http.StatusNotFound, "topic %s has no partition %d; its partitions are 0 to %d",
+			t.Name, n,
 			len(t.Partitions)-1)
 	}
 	return partitionID{t.Name, n}, nil

@@ -90,7 +90,8 @@ type patientWriter struct{ w http.ResponseWriter }
 
 func (p patientWriter) Write(b []byte) (sent int, err error) {
 	for sent < len(b) && err == nil {
-		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadPause)) // not every server supports deadlines
+		// not every server supports deadlines
+		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadPause))
 		var n int
 		n, err = p.w.Write(b[sent:min(len(b), sent+downloadChunk)])
 		sent += n

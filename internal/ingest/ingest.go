@@ -1,7 +1,7 @@
 // Package ingest is the one path by which a client's records enter a topic, whether they arrive in a Produce request,
-// through the control API or as a change to the schema registry. It applies the rules that depend on the topic: internal
-// topics are closed to clients, and topics can require registered schemas. The rules for the batch itself (format,
-// size, timestamps, sequence numbers) belong to the log, and those for leadership to the partition.
+// through the control API or as a change to the schema registry. It applies the rules that depend on the topic:
+// internal topics are closed to clients, and topics can require registered schemas. The rules for the batch itself
+// (format, size, timestamps, sequence numbers) belong to the log, and those for leadership to the partition.
 //
 // The package has no state. It reads a topic's settings from the metadata image that it is given.
 package ingest

@@ -27,8 +27,8 @@ func (h *IDHistory) add(c *catalog.Catalog) {
 }
 
 // KeepIDs calls replace, which resets the brokers of these registries or restores a snapshot. Subjects and settings go
-// with the topic, but IDs keep their meaning, because clients cache them: an old ID still resolves, the same schema gets
-// it again, and no other schema does. IDs in a restored snapshot take precedence.
+// with the topic, but IDs keep their meaning, because clients cache them: an old ID still resolves, the same schema
+// gets it again, and no other schema does. IDs in a restored snapshot take precedence.
 //
 // If the topic's leader is down, the IDs that the running brokers have read are kept.
 func KeepIDs(ctx context.Context, all []*Registry, replace func() error) error {

@@ -42,7 +42,8 @@ func TestValidation(t *testing.T) {
 		"keys":     {"redpanda.key.schema.id.validation": "true"},
 		"payloads": {"kbroker.value.schema.payload.validation": "true"},
 		"json":     {"kbroker.value.schema.payload.validation": "true"},
-		"names":    {"redpanda.value.schema.id.validation": "true", "redpanda.value.subject.name.strategy": "RecordNameStrategy"},
+		"names": {"redpanda.value.schema.id.validation": "true",
+			"redpanda.value.subject.name.strategy": "RecordNameStrategy"},
 		"both": {"confluent.value.schema.validation": "true",
 			"confluent.value.subject.name.strategy": "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy"},
 	} {
@@ -125,7 +126,8 @@ func TestControlAPI_applies_the_rules_of_Produce(t *testing.T) {
 		post(topic, `{"key":"k","value":"v"}`).expect(t, 400, `{"error":"...internal topic..."}`)
 	}
 	const valid = `{"partition":0,"value":{"a":1},"valueSchema":"t-value"}`
-	post("t", `[`+valid+`,{"partition":1,"value":"text"}]`).expect(t, 400, `{"error":"record 2 failed schema validation..."}`)
+	post("t", `[`+valid+`,{"partition":1,"value":"text"}]`).expect(t, 400,
+		`{"error":"record 2 failed schema validation..."}`)
 	post("t", valid).expect(t, 200, `[{"partition":0,"offset":0}]`)
 }
 

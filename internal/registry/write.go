@@ -116,8 +116,8 @@ func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights
 }
 
 // changeAsLeader applies a change on the topic's leader.
-func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.Change, earlier plan) (o catalog.Outcome,
-	err error) {
+func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.Change,
+	earlier plan) (o catalog.Outcome, err error) {
 	if err := r.writeLock.lock(ctx); err != nil {
 		return o, err
 	}

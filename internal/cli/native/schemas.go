@@ -163,17 +163,24 @@ type schemaFile struct {
 	normalize  bool
 }
 
+func readSchema(in io.Reader) (string, error) {
+	content, err := io.ReadAll(io.LimitReader(in, schema.MaxBytes+1))
+	if err != nil {
+		return "", err
+	}
+	if len(content) > schema.MaxBytes {
+		return "", schema.ErrTooLarge
+	}
+	return text.Decode(content)
+}
+
 // definition reads a schema from a file, or from the input.
 func (s *Session) definition(ctx context.Context, registry *client.Client, path string, f schemaFile) (
 	d client.Definition, err error) {
 	if path != "-" {
 		d.Text, err = kafkaclient.ReadText(path, schema.MaxBytes)
-	} else if content, unread := io.ReadAll(io.LimitReader(kafkaclient.Input(ctx, s.In), schema.MaxBytes+1)); unread != nil {
-		err = unread
-	} else if len(content) > schema.MaxBytes {
-		err = schema.ErrTooLarge
 	} else {
-		d.Text, err = text.Decode(content)
+		d.Text, err = readSchema(kafkaclient.Input(ctx, s.In))
 	}
 	if err != nil {
 		return d, err

@@ -15,11 +15,14 @@ func TestDeletes(t *testing.T) {
 	f.mode("a", ReadWrite, false)
 	f.want([]any{f.drop("b", 0, false), f.drop("a", 9, false), f.drop("a", 0, true), f.drop("a", 1, true)},
 		[]Code{SubjectNotFound, VersionNotFound, SubjectNotSoftDeleted, VersionNotSoftDeleted})
-	f.want([]any{f.drop("a", Latest, false), f.drop("a", Latest, false), f.drop("a", 3, false)}, []any{"[3]", "[2]", VersionSoftDeleted})
-	f.want([]any{brief(f.Versions("a", Live)), brief(f.Versions("a", OnlyDeleted)), one(f.Version("a", 2, Live)), one(f.ByID(3, ""))},
+	f.want([]any{f.drop("a", Latest, false), f.drop("a", Latest, false), f.drop("a", 3, false)},
+		[]any{"[3]", "[2]", VersionSoftDeleted})
+	f.want([]any{brief(f.Versions("a", Live)), brief(f.Versions("a", OnlyDeleted)), one(f.Version("a", 2, Live)),
+		one(f.ByID(3, ""))},
 		[]any{"a/1#1", "a/2#2 a/3#3", VersionNotFound, "a/3#3"})
 	f.want(f.Counts(), "{1 1 map[AVRO:3 JSON:0 PROTOBUF:0]}")
-	f.want([]any{f.drop("a", Latest, true), one(f.ByID(3, "")), f.EffectiveSettings("a").Normalize != nil}, []any{"[3]", SchemaNotFound, true})
+	f.want([]any{f.drop("a", Latest, true), one(f.ByID(3, "")), f.EffectiveSettings("a").Normalize != nil},
+		[]any{"[3]", SchemaNotFound, true})
 	f.want(f.add("a", v2), "a/3#2") // it replaces its deleted version
 	f.want(brief(f.Versions("a", All)), "a/1#1 a/3#2")
 	f.drop("a", 1, false)
@@ -34,14 +37,17 @@ func TestDeletes(t *testing.T) {
 
 func TestContexts(t *testing.T) {
 	f := newFixture(t)
-	for name, want := range map[string]string{"a": ":.x:a", ":.:a": "a", ":.y:a": ":.y:a", ":.::.y:a": ":.y:a", "": ":.x:"} {
+	for name, want := range map[string]string{"a": ":.x:a", ":.:a": "a", ":.y:a": ":.y:a", ":.::.y:a": ":.y:a",
+		"": ":.x:"} {
 		f.want(Qualify(".x", name), want)
 	}
 	f.add("ab", v1)
 	f.add(":.x:ac", v2)
 	f.add(":.x:b", v3)
-	f.want([]any{f.Subjects("a", Live), f.Subjects(":.x:", Live), f.Subjects(":*:a", Live)}, "[[ab] [:.x:ac :.x:b] [:.x:ac ab]]")
-	f.want([]any{one(f.ByID(1, "")), one(f.ByID(1, ":.x:")), one(f.ByID(1, "ac")), one(f.ByID(1, "other")), one(f.ByID(2, "")),
+	f.want([]any{f.Subjects("a", Live), f.Subjects(":.x:", Live), f.Subjects(":*:a", Live)},
+		"[[ab] [:.x:ac :.x:b] [:.x:ac ab]]")
+	f.want([]any{one(f.ByID(1, "")), one(f.ByID(1, ":.x:")), one(f.ByID(1, "ac")), one(f.ByID(1, "other")),
+		one(f.ByID(2, "")),
 		one(f.ByID(1, ":.y:ac"))}, []any{"ab/1#1", ":.x:ac/1#1", ":.x:ac/1#1", "ab/1#1", SchemaNotFound, SchemaNotFound})
 	f.want([]any{f.Contexts(""), f.Contexts(".x"), f.HighestID(":.x:b"), f.HighestID(":.y:")}, "[[. .x] [.x] 2 0]")
 	remove := func(name string) any { return or(f.change(Change{Kind: DeleteContext, Subject: name})) }
@@ -68,8 +74,10 @@ func TestSearchAndUses(t *testing.T) {
 	search := func(q Search) any { return brief(f.Search(q), nil) }
 	f.want(search(Search{Limit: 9}), "a/1#2 a/2#1 b/2#2")
 	f.want(search(Search{Limit: 2, Offset: 1, Filter: All}), "a/2#1 b/1#1")
-	f.want([]any{search(Search{Limit: 9, LatestOnly: true}), search(Search{Limit: 9, Prefix: "b"})}, []any{"a/2#1 b/2#2", "b/2#2"})
-	f.want([]any{brief(f.Uses(1, "", Live)), brief(f.Uses(1, "", All)), brief(f.Uses(9, "", All))}, []any{"a/2#1", "a/2#1 b/1#1", SchemaNotFound})
+	f.want([]any{search(Search{Limit: 9, LatestOnly: true}), search(Search{Limit: 9, Prefix: "b"})},
+		[]any{"a/2#1 b/2#2", "b/2#2"})
+	f.want([]any{brief(f.Uses(1, "", Live)), brief(f.Uses(1, "", All)), brief(f.Uses(9, "", All))},
+		[]any{"a/2#1", "a/2#1 b/1#1", SchemaNotFound})
 	f.want([]any{one(f.ByID(1, "")), one(f.ByID(1, "b")), one(f.ByID(2, "a"))}, "[a/2#1 b/1#1 a/1#2]")
 	guid := GUID(md5.Sum([]byte(v1)))
 	f.want([]any{brief(f.ByGUID(guid)), brief(f.ByGUID(GUID{1}))}, []any{"a/2#1", SchemaNotFound})
@@ -77,7 +85,8 @@ func TestSearchAndUses(t *testing.T) {
 		_, ok := f.IsRegistered(subject, id, guid)
 		return ok
 	}
-	f.want([]bool{registered("b", 1, GUID{}), registered("b", 0, guid), registered("c", 1, GUID{}), registered("c", 0, guid),
+	f.want([]bool{registered("b", 1, GUID{}), registered("b", 0, guid), registered("c", 1, GUID{}),
+		registered("c", 0, guid),
 		registered("b", 3, GUID{}), registered("b", 1, GUID{1})}, "[true true false false false false]")
 	f.add("p", "syntax = \"proto3\"; message M { int32 n = 1 [(o) = 1]; }", `"schemaType":"PROTOBUF"`)
 	for format, same := range map[string]bool{"serialized": false, "ignore_extensions": false, "resolved": true} {
@@ -96,10 +105,12 @@ func TestGUID_is_the_MD5_of_all_parts(t *testing.T) {
 	var parsed GUID
 	text, _ := GUID{0: 0x12, 4: 0x34, 6: 0x56, 8: 0x78, 10: 0x9a}.MarshalText()
 	f.want(string(text), "12000000-3400-5600-7800-9a0000000000")
-	f.want([]any{parsed.UnmarshalText([]byte(guid.String())), parsed, or(0, parsed.UnmarshalText([]byte("12")))}, []any{nil, guid, SchemaNotFound})
+	f.want([]any{parsed.UnmarshalText([]byte(guid.String())), parsed, or(0, parsed.UnmarshalText([]byte("12")))},
+		[]any{nil, guid, SchemaNotFound})
 	f.want([]any{Incompatible.Status(), InvalidSchema.Status(), len(shortened(strings.Repeat("x", maxQuotedBytes))),
 		len(shortened(strings.Repeat("x", maxQuotedBytes+9)))}, []any{409, 422, maxQuotedBytes, maxQuotedBytes + 3})
-	f.want([]bool{Register.Repeatable(), SetSettings.Repeatable(), SetMode.Repeatable(), Replay.Repeatable(), DeleteVersion.Repeatable()},
+	f.want([]bool{Register.Repeatable(), SetSettings.Repeatable(), SetMode.Repeatable(), Replay.Repeatable(),
+		DeleteVersion.Repeatable()},
 		"[true true true true false]")
 }
 
@@ -111,7 +122,8 @@ func TestApply_records_of_other_writers(t *testing.T) {
 		f.write(config, `{"compatibilityLevel":"SOME"}`), f.write(mode, "[]"), f.write(mode, `{"mode":"SOME"}`),
 		f.write(`{"keytype":"DELETE_SUBJECT","subject":"a"}`, "[]")}, make([]bool, 11))
 	f.want([]bool{f.write(`{"keytype":"ASSOC"}`, "{}"), f.store("zero", 1, 0, v3, ""), f.store("a", 1, 7, " "+v1, `,"md5":"x"`),
-		f.store("thief", 1, 7, v2, ""), f.write(string(versionKey("none", 1).bytes()), "null")}, "[true true true false true]")
+		f.store("thief", 1, 7, v2, ""), f.write(string(versionKey("none", 1).bytes()), "null")},
+		"[true true true false true]")
 	f.want([]any{f.add("b", v1), f.add("c", v2)}, "[b/1#7 c/1#8]")
 	f.drop("a", 1, false)
 	f.want(strings.Contains(f.last(), `"deleted":true,"id":7,"md5":"x","schema":" {`), true)
@@ -137,8 +149,10 @@ func TestApply_skips_what_lost_a_race_in_Redpanda(t *testing.T) {
 	key := func(subject, seq string) string {
 		return `{"keytype":"SCHEMA","subject":"` + subject + `","version":1,"magic":1,"seq":` + seq + `,"node":0}`
 	}
-	f.want([]bool{f.write(key("a-value", "0"), `{"id":1,"schema":"\"long\""}`), f.write(key("b-value", "0"), `{"id":2,"schema":"\"int\""}`),
-		f.write(key("c-value", "2"), `{"id":2,"schema":"\"string\""}`), f.store("seq", 1, 3, v1, "")}, "[true false true true]")
+	f.want([]bool{f.write(key("a-value", "0"), `{"id":1,"schema":"\"long\""}`),
+		f.write(key("b-value", "0"), `{"id":2,"schema":"\"int\""}`),
+		f.write(key("c-value", "2"), `{"id":2,"schema":"\"string\""}`), f.store("seq", 1, 3, v1, "")},
+		"[true false true true]")
 	f.want([]any{f.Subjects("", All), f.latest("c-value").Text}, `[[a-value c-value seq] "string"]`)
 	f.want([]any{f.drop("a-value", 1, false), f.Subjects("", Live)}, "[[1] [c-value seq]]") // our own record counts
 	f.write(key("c-value", "2"), "null")
@@ -170,7 +184,8 @@ func TestArchive_keeps_IDs_across_resets(t *testing.T) {
 	f.store("dangling", 1, 4, " "+outer, ","+refersTo("nowhere", 1))
 	reset()
 	reset()
-	f.want([]any{f.Subjects(AllContexts, All), one(f.ByID(1, "r")), one(f.ByID(1, ":.x:")), one(f.ByID(3, "")), one(f.ByID(4, ""))},
+	f.want([]any{f.Subjects(AllContexts, All), one(f.ByID(1, "r")), one(f.ByID(1, ":.x:")), one(f.ByID(3, "")),
+		one(f.ByID(4, ""))},
 		[]any{"[]", "r/1#1", ":.x:c/1#1", SchemaNotFound, SchemaNotFound})
 	f.want(brief(f.ByGUID(md5.Sum([]byte(v1)))), "r/1#1")
 	f.want([]any{f.add("r", strict), f.add("o", outer, refersTo("r", 1)), f.add("l", `"long"`)}, "[r/1#5 o/1#6 l/1#7]")
@@ -203,8 +218,9 @@ func TestArchive_keeps_IDs_across_resets(t *testing.T) {
 func TestParseRequestBody(t *testing.T) {
 	f := newFixture(t)
 	for text, want := range map[string]string{`{"schema":"\"int\""}`: `true {"schema":"\"int\""}`, `"int"`: "false {}",
-		`{"schema":{"a":1},"schemaType":"json"}`: `true {"schemaType":"JSON","schema":"{\"a\":1}"}`, `{"title":"t"}`: "false {}",
-		`{"schema":"s","type":"object"}`: "false {}"} {
+		`{"schema":{"a":1},"schemaType":"json"}`: `true {"schemaType":"JSON","schema":"{\"a\":1}"}`,
+		`{"title":"t"}`:                          "false {}",
+		`{"schema":"s","type":"object"}`:         "false {}"} {
 		content, ok := ParseRequestBody(text)
 		f.want([]any{ok, string(compact(content))}, "["+want+"]")
 	}

@@ -96,7 +96,8 @@ func TestRegister_checks_compatibility_by_the_level(t *testing.T) {
 	f.add("a", v2)
 	f.want(check("a", 1, needsB), "[{oldSchemaVersion: 1} {oldSchema: '"+v1+"'} {compatibility: 'BACKWARD'}]")
 	f.want([]any{check("a", 2, needsB), check("a", Latest, needsB), check("new", Latest, v1)}, "[[] [] []]")
-	f.want([]any{check("a", 3, v1), check("new", 1, v1), check("a", 1, "{")}, []Code{VersionNotFound, VersionNotFound, InvalidSchema})
+	f.want([]any{check("a", 3, v1), check("new", 1, v1), check("a", 1, "{")},
+		[]Code{VersionNotFound, VersionNotFound, InvalidSchema})
 	f.drop("a", 2, false)
 	f.want(f.add("a", needsB), Incompatible)
 	f.want(f.registerWith(Change{Subject: "a", Draft: draftOf(needsB), Force: true}), "a/3#3")
@@ -151,7 +152,8 @@ func TestRegister_with_references(t *testing.T) {
 	f.want(f.add("o", strings.Replace(outer, `"R"`, v1, 1)), "o/1#3")
 	f.want(or(f.Formatted(f.latest("o"), "RESOLVED")), strings.Replace(outer, `"R"`, v2, 1))
 	f.want(or(f.Formatted(f.latest("o"), "serialized")), outer)
-	f.want([]any{or(f.Referrers("r", 1, Live)), or(f.Referrers("r", 2, Live)), or(f.Referrers("r", 3, Live))}, "[[3] [4] 40402]")
+	f.want([]any{or(f.Referrers("r", 1, Live)), or(f.Referrers("r", 2, Live)), or(f.Referrers("r", 3, Live))},
+		"[[3] [4] 40402]")
 	f.want([]any{f.drop("r", 1, false), f.drop("r", 0, false)}, []Code{Referenced, Referenced})
 	f.drop("o", 1, false)
 	f.want([]any{or(f.Referrers("r", 1, Live)), or(f.Referrers("r", 1, All))}, "[[] [3]]")
@@ -193,11 +195,13 @@ func TestRegister_with_metadata_and_rules(t *testing.T) {
 	f.want(contract(), `{"metadata":{"properties":{"confluent:version":"5"}}}`)
 	f.want(f.add("a", v3), "a/5#5")
 	f.want(f.add("a", v3, `"version":6`), "a/6#6")
-	f.want(one(f.LookUp("a", draftOf(v3, `"metadata":{"properties":{"confluent:version":"5"}}`, `"version":6`), false, Live)), "a/5#5")
+	f.want(one(f.LookUp("a", draftOf(v3, `"metadata":{"properties":{"confluent:version":"5"}}`, `"version":6`), false,
+		Live)), "a/5#5")
 	f.configure("a", `{"defaultMetadata":{"properties":{"d":"d","n":"d"}},"overrideMetadata":{"properties":{"o":"o"}},
 		"defaultRuleSet":{"migrationRules":[{"name":"m","type":"D"}],"enableAt":"ALL"},
 		"overrideRuleSet":{"encodingRules":[{"name":"e","type":"O"}]}}`)
-	f.add("a", v1, `"metadata":{"properties":{"n":"own","o":"own"}}`, `"ruleSet":{"encodingRules":[{"name":"e","type":"own"}]}`)
+	f.add("a", v1, `"metadata":{"properties":{"n":"own","o":"own"}}`,
+		`"ruleSet":{"encodingRules":[{"name":"e","type":"own"}]}`)
 	f.want(contract(), `{"metadata":{"properties":{"d":"d","n":"own","o":"o"}},"ruleSet":{"migrationRules":[{"name":"m",`+
 		`"type":"D","disabled":false}],"encodingRules":[{"name":"e","type":"O","disabled":false}],"enableAt":"ALL"}}`)
 	f.want(one(f.WithProperties("a", Properties{"n": "1"}, Live)), "a/2#2")
@@ -206,7 +210,8 @@ func TestRegister_with_metadata_and_rules(t *testing.T) {
 	f.want(brief(f.Search(Search{RuleType: "CEL", Limit: 9}), nil), "a/1#1 a/2#2 a/3#3")
 	for _, rules := range []string{`"domainRules":[{"type":"T"}]`, `"domainRules":[{"name":"r"}]`,
 		`"encodingRules":[{"name":"r","type":"T"},{"name":"r","type":"T"}]`, `"domainRules":[{"name":"r","type":"T","kind":"K"}]`,
-		`"domainRules":[{"name":"r","type":"T","mode":"UPGRADE"}]`, `"migrationRules":[{"name":"r","type":"T","mode":"READ"}]`} {
+		`"domainRules":[{"name":"r","type":"T","mode":"UPGRADE"}]`,
+		`"migrationRules":[{"name":"r","type":"T","mode":"READ"}]`} {
 		f.want([]any{f.add("b", v1, `"ruleSet":{`+rules+"}"), f.configure("b", `{"defaultRuleSet":{`+rules+"}}")},
 			[]Code{InvalidRules, InvalidRules})
 	}
@@ -230,18 +235,21 @@ func TestImport(t *testing.T) {
 	f.want(f.mode("a", Import, false), Import)
 	f.want(f.mode("", Import, true), Import)
 	f.store("spaced", 1, 9, " "+v2, "")
-	f.want([]any{f.add("b", v1, `"id":7`), f.add("c", v2, `"id":9`), f.latest("c").Text}, []any{"b/1#7", "c/1#9", " " + v2})
+	f.want([]any{f.add("b", v1, `"id":7`), f.add("c", v2, `"id":9`), f.latest("c").Text},
+		[]any{"b/1#7", "c/1#9", " " + v2})
 }
 
 func TestLegacySchemas_are_found_and_imported_but_not_new(t *testing.T) {
 	f := newFixture(t)
-	indented, next := strings.ReplaceAll(legacy, ",", ",\n  "), strings.Replace(legacy, "]", `,{"name":"b","type":"int","default":0}]`, 1)
+	indented, next := strings.ReplaceAll(legacy, ",", ",\n  "),
+		strings.Replace(legacy, "]", `,{"name":"b","type":"int","default":0}]`, 1)
 	f.store("a", 1, 1, legacy, "")
 	f.want([]any{f.add("a", indented), one(f.LookUp("a", draftOf(indented), false, Live))}, "[a/1#1 a/1#1]")
 	f.want(or(f.Incompatibilities("a", ByLevel, draftOf(indented), false)), "[]")
 	f.want([]any{one(f.LookUp("a", draftOf(next), false, Live)), one(f.LookUp("b", draftOf(next), false, Live)),
 		one(f.LookUp("a", draftOf("{"), false, Live))}, []Code{SchemaNotFound, SubjectNotFound, InvalidSchema})
-	f.want([]any{f.add("a", next), or(f.Incompatibilities("a", ByLevel, draftOf(next), false))}, []Code{InvalidSchema, InvalidSchema})
+	f.want([]any{f.add("a", next), or(f.Incompatibilities("a", ByLevel, draftOf(next), false))},
+		[]Code{InvalidSchema, InvalidSchema})
 	f.configure("", `{"validateNewSchemas":false}`)
 	f.want([]any{f.add("a", next), f.add("a", "{")}, []any{"a/2#2", InvalidSchema})
 	f.configure("b", `{"validateNewSchemas":true}`)

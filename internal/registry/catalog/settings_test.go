@@ -16,7 +16,8 @@ func TestSettings_come_from_the_nearest_scope(t *testing.T) {
 	f.want([]any{own(""), own("a"), remove("a"), remove(""), len(f.log)},
 		[]any{`{"compatibilityLevel":"BACKWARD"}`, NoOwnLevel, SubjectNotFound, `{"compatibilityLevel":"BACKWARD"}`, 0})
 	f.want(f.configure(aboveContexts, `{"validateRules":true,"unknown":1}`), `{"validateRules":true}`)
-	f.want(f.configure("", `{"compatibility":"full","validateFields":true}`), `{"compatibility":"full","validateFields":true}`)
+	f.want(f.configure("", `{"compatibility":"full","validateFields":true}`),
+		`{"compatibility":"full","validateFields":true}`)
 	f.want(f.last(), `{"keytype":"CONFIG","magic":0} {"compatibilityLevel":"FULL","validateFields":true}`)
 	f.configure(":.x:", `{"compatibility":"NONE","normalize":true}`)
 	f.configure(":.x:a", `{"normalize":false}`)
@@ -27,9 +28,11 @@ func TestSettings_come_from_the_nearest_scope(t *testing.T) {
 	f.configure("", `{"validateFields":null}`)
 	f.want(effective("a"), `{"validateRules":true,"compatibilityLevel":"FULL"}`)
 	f.configure(":.x:a", `{"normalize":null}`)
-	f.want([]any{remove(":.x:"), own(":.x:"), own(":.x:a")}, []any{`{"normalize":true,"compatibilityLevel":"NONE"}`, NoOwnLevel, NoOwnLevel})
+	f.want([]any{remove(":.x:"), own(":.x:"), own(":.x:a")},
+		[]any{`{"normalize":true,"compatibilityLevel":"NONE"}`, NoOwnLevel, NoOwnLevel})
 	written := len(f.log)
-	for request, code := range map[string]Code{`{"compatibility":"SOME"}`: InvalidLevel, `{"compatibility":""}`: InvalidLevel,
+	for request, code := range map[string]Code{`{"compatibility":"SOME"}`: InvalidLevel,
+		`{"compatibility":""}`:           InvalidLevel,
 		`{"compatibilityPolicy":"SOME"}`: InvalidLevel, `{"normalize":"yes"}`: 400, `{"alias":"__GLOBAL"}`: InvalidSubject} {
 		f.want(f.configure("a", request), code)
 	}
@@ -48,7 +51,8 @@ func TestAlias_redirects_requests(t *testing.T) {
 		[]any{":.x:real", "", "real", ""})
 	f.want(f.add("nick", v1), "real/1#1")
 	found := f.Search(Search{Prefix: "ni", Aliases: true, Limit: 9})
-	f.want([]any{brief(found, nil), found[0].Aliases, len(f.Search(Search{Prefix: "ni", Limit: 9}))}, "[real/1#1 [nick] 0]")
+	f.want([]any{brief(found, nil), found[0].Aliases, len(f.Search(Search{Prefix: "ni", Limit: 9}))},
+		"[real/1#1 [nick] 0]")
 	_, registered := f.IsRegistered("nick", 1, GUID{})
 	f.want([]any{registered, f.drop("nick", 1, false), f.drop("nick", 0, true)}, "[true [1] [1]]")
 }
@@ -82,5 +86,6 @@ func TestModes(t *testing.T) {
 	f.add("o", outer, refersTo("r", 1))
 	f.drop("o", 0, false)
 	f.drop("r", 0, false)
-	f.want([]any{f.mode("r", Import, false), f.mode("", Import, false), f.Subjects("", All)}, []any{Referenced, Import, "[]"})
+	f.want([]any{f.mode("r", Import, false), f.mode("", Import, false), f.Subjects("", All)},
+		[]any{Referenced, Import, "[]"})
 }

@@ -1,5 +1,5 @@
-// Package client adapts franz-go's schema registry client, package sr, for kbroker's commands. It adds what sr leaves to
-// its callers: URLs as people write them, limits on the size and time of responses, failover after server errors,
+// Package client adapts franz-go's schema registry client, package sr, for kbroker's commands. It adds what sr leaves
+// to its callers: URLs as people write them, limits on the size and time of responses, failover after server errors,
 // messages for users, and the resolution of references that makes it a serde.Source.
 package client
 

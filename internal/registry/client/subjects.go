@@ -60,7 +60,9 @@ func (c *Client) Subjects(ctx context.Context) ([]string, error) {
 
 // Versions returns a subject's version numbers.
 func (c *Client) Versions(ctx context.Context, subject string) ([]int, error) {
-	return call(ctx, c, func(ctx context.Context, cl *sr.Client) ([]int, error) { return cl.SubjectVersions(ctx, subject) })
+	return call(ctx, c, func(ctx context.Context, cl *sr.Client) ([]int, error) {
+		return cl.SubjectVersions(ctx, subject)
+	})
 }
 
 // Version returns a version of a subject, which may be Latest.

@@ -83,7 +83,8 @@ func explain(base string, err error) error {
 	if transport, ok := errors.AsType[*url.Error](err); ok {
 		return fmt.Errorf("cannot reach the registry at %s: %w", base, transport.Err)
 	}
-	if cause := errors.Unwrap(err); cause != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, context.Canceled) {
+	if cause := errors.Unwrap(err); cause != nil && !errors.Is(err, io.ErrUnexpectedEOF) &&
+		!errors.Is(err, context.Canceled) {
 		return fmt.Errorf("%s does not respond like a schema registry: %w", base, cause)
 	}
 	return err

@@ -71,7 +71,8 @@ func TestProperty_AValueIsReadBackAsTypedOrRejectedByName(t *testing.T) {
 	var schemas []*schema.Schema
 	const decimal = "'logicalType':'decimal','precision':18,'scale':2}"
 	for _, typ := range []string{"'int'", "'long'", "'float'", "'double'", "'string'", "'bytes'", "'boolean'",
-		"{'type':'bytes'," + decimal, "{'type':'fixed','name':'D','size':8," + decimal, "['null',{'type':'bytes'," + decimal + "]",
+		"{'type':'bytes'," + decimal, "{'type':'fixed','name':'D','size':8," + decimal,
+		"['null',{'type':'bytes'," + decimal + "]",
 		"{'type':'fixed','name':'U','size':16,'logicalType':'uuid'}", "['null','float','double']", "['float','long']",
 		"['int','double','string']", "{'type':'long','logicalType':'timestamp-millis'}",
 	} {
@@ -172,7 +173,8 @@ func TestRecords_WhatCanBeReadIsShown(t *testing.T) {
 		{event, "0805" + "1a060a0179120107", "{'event_id':'5','more':{'@type':'y','value':'Bw=='},'parts':[]}", `Any holds "y"`, true},
 		{event, "0805" + "1a06", "{'event_id':'5'}", "wire-format", false},
 		{event, "0805" + "120a08ffffffffffffffff7f", "{'event_id':'5'}", "shop.Event.at is out of range", false},
-		{parse(t, schema.JSON, "{'required':['a']}"), hex.EncodeToString([]byte(`{"b": "\uc8fc"}`)), "{'b':'주'}", `"a"`, false},
+		{parse(t, schema.JSON, "{'required':['a']}"), hex.EncodeToString([]byte(`{"b": "\uc8fc"}`)), "{'b':'주'}",
+			`"a"`, false},
 	} {
 		data := testkit.Must(hex.DecodeString(c.data))
 		got, err := c.s.ToJSON(data, nil, schema.Readable)

@@ -63,7 +63,8 @@ func (c *Codec) find(ctx context.Context, key lookup) (Registered, error) {
 	} else {
 		a.err, a.expires = fmt.Errorf("%s: %w", key, a.err), time.Now().Add(failureLifetime)
 	}
-	if a.err == nil || ctx.Err() == nil || errors.Is(a.err, ErrNotFound) { // one caller's cancellation must not fail other callers
+	if a.err == nil || ctx.Err() == nil || errors.Is(a.err, ErrNotFound) {
+		// one caller's cancellation must not fail other callers
 		c.cache.put(a)
 	}
 	return a.found, a.err

@@ -16,7 +16,8 @@ const (
 	encodeStepsPerByte = 32
 )
 
-// FromJSON converts JSON to Avro's binary encoding. A field that is omitted gets its default, or null if it is nullable.
+// FromJSON converts JSON to Avro's binary encoding. A field that is omitted gets its default, or null if it is
+// nullable.
 //
 // In the Readable style a value is stored exactly or rejected. The Standard style behaves like Java's JSON decoder: it
 // rounds floats, and takes a string for the raw bytes of a decimal or UUID. Both accept each other's unions and times.

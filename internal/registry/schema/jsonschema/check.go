@@ -21,8 +21,8 @@ const (
 	maxCheckDepth     = 10 * jsontree.MaxDepth
 )
 
-// ToJSON returns a record's JSON without spaces, and the first rule of the schema that it breaks. Valid JSON is returned
-// even then.
+// ToJSON returns a record's JSON without spaces, and the first rule of the schema that it breaks. Valid JSON is
+// returned even then.
 func (s *Schema) ToJSON(text []byte) ([]byte, error) {
 	v, err := jsontree.Parse(string(text))
 	if err != nil {

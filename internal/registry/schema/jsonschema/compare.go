@@ -172,8 +172,8 @@ func (j *judgement) aBranchAccepts(r, w *shape) bool {
 }
 
 // productToUnion compares a writer that has several conditions, such as a type and an enum, with a reader that has
-// several branches. Confluent's registry pairs the conditions with the branches, so it rejects even a union that has the
-// whole writer as a branch.
+// several branches. Confluent's registry pairs the conditions with the branches, so it rejects even a union that has
+// the whole writer as a branch.
 func (j *judgement) productToUnion(r, w *shape, at *verdict.Path) {
 	for _, p := range w.parts {
 		if union := j.shapes.ofPart(p); union.isUnion() && j.accepts(r, union) {

@@ -18,7 +18,8 @@ import (
 const (
 	// maxPatternBytes is the length of the longest pattern that can be evaluated.
 	maxPatternBytes = 16 << 10
-	// maxFoldingPatternBytes is the same for a case-insensitive pattern with non-ASCII characters, which is slow to compile.
+	// maxFoldingPatternBytes is the same for a case-insensitive pattern with non-ASCII characters, which is slow to
+	// compile.
 	maxFoldingPatternBytes = 256
 	// maxPatternSize bounds all compiled patterns of a schema, in instructions of about 40 bytes.
 	maxPatternSize = 1 << 20

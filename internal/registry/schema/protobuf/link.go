@@ -34,8 +34,8 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 		return nil, err
 	}
 	s.outside.types, err = resolveNames(file, imports, from.strict)
-	if missing := slices.IndexFunc(s.imports, func(path string) bool { return s.outside.files[path] == nil }); err != nil &&
-		missing >= 0 {
+	missing := slices.IndexFunc(s.imports, func(path string) bool { return s.outside.files[path] == nil })
+	if err != nil && missing >= 0 {
 		return nil, fmt.Errorf("%w; the import %.200q is neither among its references nor built in", err, s.imports[missing])
 	}
 	if err != nil {
