@@ -8,9 +8,18 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota"
 )
 
-// createFor creates topics that a client needs but didn't ask for, within its quota of changes (QUOTA-09). A topic for
-// which it has no credit left is refused. As in Kafka, the client doesn't have to pause: it asks again anyway.
+// createFor auto-creates topics for a client, except for those whose names a cluster link owns.
 func (h *Handlers) createFor(client quota.Client, timeout time.Duration, op metadata.CreateTopics) (any, error) {
+	if op.Topics = h.withoutLinkedTopics(op.Topics); len(op.Topics) == 0 {
+		return []metadata.CreatedTopic(nil), nil
+	}
+	return h.createWithinQuota(client, timeout, op)
+}
+
+// createWithinQuota creates topics that a client needs but did not request, within its mutation quota (QUOTA-09). A
+// topic for which it has no credit left is rejected. As in Kafka, the client is not throttled: it retries anyway.
+func (h *Handlers) createWithinQuota(client quota.Client, timeout time.Duration,
+	op metadata.CreateTopics) (any, error) {
 	do := func(op metadata.CreateTopics) (any, error) { return h.decideWithin(timeout, op) }
 	if !h.quotas.Limits(quota.Mutations) {
 		return do(op)

@@ -37,24 +37,28 @@ func (h *Handlers) hasLinks() bool { return h.Links != nil && h.Metadata.Image()
 
 func (h *Handlers) holdsJoin(group string) bool { return h.hasLinks() && h.Links.HoldsJoin(group) }
 
-// withoutLinkedTopics returns the names that may be auto-created: a cluster link owns the names that it selects.
-func (h *Handlers) withoutLinkedTopics(names []string) []string {
+// withoutLinkedTopics returns the topics that may be auto-created: a cluster link owns the names that it selects.
+func (h *Handlers) withoutLinkedTopics(topics []metadata.NewTopic) []metadata.NewTopic {
 	if !h.hasLinks() {
-		return names
+		return topics
 	}
-	return h.Links.ClaimTopics(h.Context, names, true)
+	free := h.Links.ClaimTopics(h.Context, newTopicNames(topics), true)
+	return slices.DeleteFunc(topics, func(t metadata.NewTopic) bool { return !slices.Contains(free, t.Name) })
 }
 
 // mirrorBeforeCreating mirrors those of the topics that a source has, so that creating them fails as it would there.
 func (h *Handlers) mirrorBeforeCreating(topics []metadata.NewTopic) {
-	if !h.hasLinks() {
-		return
+	if h.hasLinks() {
+		h.Links.ClaimTopics(h.Context, newTopicNames(topics), false)
 	}
+}
+
+func newTopicNames(topics []metadata.NewTopic) []string {
 	names := make([]string, len(topics))
 	for i, t := range topics {
 		names[i] = t.Name
 	}
-	h.Links.ClaimTopics(h.Context, names, false)
+	return names
 }
 
 // rejoinIfMoved replaces GROUP_ID_NOT_FOUND, which is fatal to a member that arrives from a link's source, with the

@@ -90,7 +90,7 @@ func (h *Handlers) createStreamsTopics(client quota.Client, topics []metadata.Ne
 		topics[i].ClampReplicas = h.ClampReplicas
 	}
 	h.mirrorBeforeCreating(topics)
-	result, err := h.createFor(client, internalTopicTimeout, metadata.CreateTopics{Topics: topics})
+	result, err := h.createWithinQuota(client, internalTopicTimeout, metadata.CreateTopics{Topics: topics})
 	failed := map[string]string{}
 	if err != nil {
 		h.Log.Warn("topics of a streams application could not be created", "topics", len(topics), "error", err)

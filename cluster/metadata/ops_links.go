@@ -120,8 +120,8 @@ type SourceTopic struct {
 	Name string
 	// ID is zero if the source has no topic IDs.
 	ID TopicID
-	// LeaderEpochs has an epoch for each partition. The mirror's is never below it: clients hang on a record whose epoch is
-	// above that of the metadata.
+	// LeaderEpochs has an epoch for each partition. The mirror's is never below it: clients hang on a record whose epoch
+	// is above that of the metadata.
 	LeaderEpochs []int32
 	// Configs are the settings that the mirror is to have; nil leaves them as they are.
 	Configs map[string]string

@@ -29,7 +29,8 @@ func BenchmarkForward(b *testing.B) {
 	const producers, partitions, roundsPerTurn = 16, 24, 20
 	source := behindProxy(b, proc.Start(b, "--topic", "load:24").Addr, 10*time.Millisecond)
 	here := proc.Start(b)
-	if out, err := here.Command(b, "follow", "start", "prod", "--from", source, "--forward", "--http", here.HTTP); err != nil {
+	if out, err := here.Command(b, "follow", "start", "prod", "--from", source, "--forward",
+		"--http", here.HTTP); err != nil {
 		b.Fatal(err, out)
 	}
 	// connect returns a function that times some rounds of all producers.

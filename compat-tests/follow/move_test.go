@@ -381,7 +381,8 @@ func rightsAreTaken(t *testing.T, s source) {
 	testkit.Eventually(t, patience, acls(5))
 
 	testkit.Must(from.DeleteACLs(ctx, cluster))
-	b.awaitStatus("prod", "acls the link's user is not authorized", "quotas the link's user is not authorized", "settings ok")
+	b.awaitStatus("prod", "acls the link's user is not authorized", "quotas the link's user is not authorized",
+		"settings ok")
 	testkit.Must(from.DeleteACLs(ctx, settings))
 	b.awaitStatus("prod", "settings guarded: the link's user is not authorized")
 	from.write("guarded", 0, 3)

@@ -79,7 +79,9 @@ func TestMigration_between_secured_clusters(t *testing.T) {
 	source.admin.write("orders", 0, 5)
 	var consumed kadm.Offsets
 	consumed.AddOffset("orders", 0, 3, -1)
-	testkit.Eventually(t, patience, func() error { return source.admin.CommitAllOffsets(t.Context(), "billing", consumed) })
+	testkit.Eventually(t, patience, func() error {
+		return source.admin.CommitAllOffsets(t.Context(), "billing", consumed)
+	})
 	source.setPassword("link", "first")
 	source.setPassword("alice", "secret")
 	source.allow("alice", kadm.NewACLs().Topics("orders"), kadm.OpWrite)
@@ -98,8 +100,8 @@ func TestMigration_between_secured_clusters(t *testing.T) {
 
 	source.setPassword("link", "second")
 	here.run(false, "update prod --from-config "+source.properties("typo"), "SASL_AUTHENTICATION_FAILED")
-	here.run(true, "update prod --rate 10MiB --from-config "+source.properties("second"), "at most 10.0 MiB/s", "groups ok",
-		"acls ok", "billing synced")
+	here.run(true, "update prod --rate 10MiB --from-config "+source.properties("second"), "at most 10.0 MiB/s",
+		"groups ok", "acls ok", "billing synced")
 	here.setPassword("alice", "secret")
 	at(t, here.Addr, here.as("alice", "secret")...).write("orders", 1, 2)
 	testkit.Check(t, same(source.admin.ends("orders")[1], 2))
@@ -141,7 +143,8 @@ func TestSource_with_OAuth(t *testing.T) {
 		"sasl.jaas.config="+module), 0o600))
 	b, here := linked(t, addr, "orders", "--from-config", file)
 	awaitSame(at(t, plain), here, "orders")
-	if out, err := b.Command(t, "kafka-topics", "--bootstrap-server", addr, "--command-config", file, "--list"); err != nil ||
+	if out, err := b.Command(t, "kafka-topics", "--bootstrap-server", addr, "--command-config", file,
+		"--list"); err != nil ||
 		!strings.Contains(out, "orders") {
 		t.Errorf("kafka-topics: %v\n%s", err, out)
 	}

@@ -42,7 +42,8 @@ const (
 // newLinks creates the cluster link service. It connects only once there is a link.
 func (b *state) newLinks(ctx context.Context) {
 	own := sync.OnceValues(func() (*memnet.Network, error) { return b.serveOwnLinks(ctx) })
-	brokers := interbroker.New(interbroker.Config{ClientID: "follow", Timeout: linkRequestTimeout, Connections: linkConnections,
+	brokers := interbroker.New(interbroker.Config{ClientID: "follow", Timeout: linkRequestTimeout,
+		Connections: linkConnections,
 		Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 			if node != b.cfg.NodeID && b.dial != nil {
 				return b.dial(ctx, node)
@@ -55,7 +56,8 @@ func (b *state) newLinks(ctx context.Context) {
 		}})
 	b.clients = append(b.clients, brokers)
 	b.links = clusterlink.New(clusterlink.Deps{Node: b.node, Static: b.cfg.Static, Log: b.loggers.Logger("cluster"),
-		Coordinator: b.coordinatorOf, Adopt: b.adoptProducer, SchemasTopic: b.cfg.Registry.Topic, Schemas: linkSchemas{b.Broker},
+		Coordinator: b.coordinatorOf, Adopt: b.adoptProducer,
+		SchemasTopic: b.cfg.Registry.Topic, Schemas: linkSchemas{b.Broker},
 		Ask: func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
 			type outcome struct {
 				resp kmsg.Response

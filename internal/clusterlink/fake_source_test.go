@@ -494,7 +494,8 @@ func (s *fakeSource) describeConfigs(r *kmsg.DescribeConfigsRequest) kmsg.Respon
 	return resp
 }
 
-func configEntries(from kmsg.ConfigSource, values map[string]string) (all []kmsg.DescribeConfigsResponseResourceConfig) {
+func configEntries(from kmsg.ConfigSource,
+	values map[string]string) (all []kmsg.DescribeConfigsResponseResourceConfig) {
 	for name, value := range values {
 		all = append(all, kmsg.DescribeConfigsResponseResourceConfig{Name: name, Value: &value, Source: from})
 	}

@@ -280,7 +280,8 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 
 // prepareForced returns the topics with their local end offsets, and what they are missing as far as the source still
 // responds. Only a transaction that may be split needs more than Force.
-func (l *link) prepareForced(ctx context.Context, a *attempt, topics []string) ([]metadata.MovedTopic, []string, error) {
+func (l *link) prepareForced(ctx context.Context, a *attempt,
+	topics []string) ([]metadata.MovedTopic, []string, error) {
 	partitions := partitionsOf(l.Node.Image(), topics)
 	local := l.listLocal(ctx, partitions, latest)
 	if err := firstError(local, "in this cluster"); err != nil {

@@ -48,19 +48,29 @@ func TestPromote_waits_for_quiet_and_for_the_mirror(t *testing.T) {
 // Each case makes the clusters differ after the link's only sync.
 func TestPromote_names_differences_and_needs_accept_loss(t *testing.T) {
 	for want, differ := range map[string]func(w *world, s *fakeSource){
-		"group billing: the link's user is not authorized": func(_ *world, s *fakeSource) { s.groups["billing"].denied = true },
-		"cannot list all groups":                           func(_ *world, s *fakeSource) { s.denyCluster, s.denyOtherGroups = true, true },
-		"ACLs are not copied":                              func(_ *world, s *fakeSource) { s.denyCluster = true },
+		"group billing: the link's user is not authorized": func(_ *world, s *fakeSource) {
+			s.groups["billing"].denied = true
+		},
+		"cannot list all groups": func(_ *world, s *fakeSource) {
+			s.denyCluster, s.denyOtherGroups = true, true
+		},
+		"ACLs are not copied": func(_ *world, s *fakeSource) { s.denyCluster = true },
 		"quotas are not copied (--no-rights skips them): the source does not support": func(_ *world, s *fakeSource) {
 			s.missing = []kmsg.Key{kmsg.DescribeClientQuotas}
 		},
 		"was rejected here": func(_ *world, s *fakeSource) { s.quotas = map[string]float64{"unheard_of": 1} },
-		"settings of orders: the link's user is not authorized": func(_ *world, s *fakeSource) { s.denyConfigs = true },
+		"settings of orders: the link's user is not authorized": func(_ *world, s *fakeSource) {
+			s.denyConfigs = true
+		},
 		"settings of orders: not supported here: segment.bytes=14": func(_ *world, s *fakeSource) {
 			s.topics["orders"].own["segment.bytes"] = "14"
 		},
-		"topic local is not mirrored":                                  func(_ *world, s *fakeSource) { s.createLocked("local", 1) },
-		"topic audit is stopped: the topic was deleted and re-created": func(_ *world, s *fakeSource) { s.createLocked("audit", 1) },
+		"topic local is not mirrored": func(_ *world, s *fakeSource) {
+			s.createLocked("local", 1)
+		},
+		"topic audit is stopped: the topic was deleted and re-created": func(_ *world, s *fakeSource) {
+			s.createLocked("audit", 1)
+		},
 		"its offset in orders-0 is 2 here and 1 at the source": func(_ *world, s *fakeSource) {
 			s.groups["billing"].offsets[partition{Topic: "orders"}] = 1
 		},
@@ -85,7 +95,8 @@ func TestPromote_names_differences_and_needs_accept_loss(t *testing.T) {
 						apply()
 					}
 					err := w.promote(Promote{})
-					if !errors.Is(err, errNotPromoted) || time.Since(began) > 11*time.Second || !during && time.Since(began) > time.Second {
+					if !errors.Is(err, errNotPromoted) || time.Since(began) > 11*time.Second ||
+						!during && time.Since(began) > time.Second {
 						t.Fatalf("after %v: %v", time.Since(began), err)
 					}
 					w.want(w.state("orders"), "following")
@@ -237,7 +248,8 @@ func TestForce_names_what_is_missing(t *testing.T) {
 }
 
 func TestForce_does_not_silently_split_a_transaction(t *testing.T) {
-	for want, written := range map[string]bool{"is unfinished in orders-1": true, "may have records missing in orders-1": false} {
+	for want, written := range map[string]bool{"is unfinished in orders-1": true,
+		"may have records missing in orders-1": false} {
 		inWorld(t, func(t *testing.T, w *world) {
 			p := w.source.topics["orders"].partitions
 			p[0].writeInTransaction(7, "debit")

@@ -92,7 +92,8 @@ func TestScenarios(t *testing.T) {
 			case "force":
 				var producers []producerState
 				for _, tp := range sortedPartitions(a.offsets("open")) {
-					producers = append(producers, producerState{tp, 7, a.offsets("markers")[tp].offset > 0, a.offsets("open")[tp].offset})
+					producers = append(producers, producerState{tp, 7, a.offsets("markers")[tp].offset > 0,
+						a.offsets("open")[tp].offset})
 				}
 				local, source := a.offsets("local"), a.offsets("source")
 				return append(splitTransactions(producers, local, source),
@@ -142,7 +143,8 @@ func TestRateLimiter(t *testing.T) {
 	now := time.Unix(1, 0)
 	unlimited := fmt.Sprint(r.take(now, 100), r.fetchBytes())
 	r.set(1000)
-	limited := fmt.Sprint(r.take(now, 500), r.take(now, 0), r.take(now, 1000), r.take(now.Add(time.Hour), 100), r.fetchBytes())
+	limited := fmt.Sprint(r.take(now, 500), r.take(now, 0), r.take(now, 1000),
+		r.take(now.Add(time.Hour), 100), r.fetchBytes())
 	if unlimited != "0s 8388608" || limited != "500ms 0s 1.5s 100ms 250" {
 		t.Errorf("unlimited: %s, limited: %s", unlimited, limited)
 	}

@@ -35,7 +35,8 @@ func (w *world) schemaVersions() (all []string) {
 	w.locked(func() {
 		for _, subject := range w.schemas.Subjects("", catalog.All) {
 			for _, v := range testkit.Must(w.schemas.Versions(subject, catalog.All)) {
-				all = append(all, fmt.Sprintf("%s/%d=%d%s", v.Subject, v.Version, v.ID, map[bool]string{true: "(deleted)"}[v.Deleted]))
+				all = append(all, fmt.Sprintf("%s/%d=%d%s", v.Subject, v.Version, v.ID,
+					map[bool]string{true: "(deleted)"}[v.Deleted]))
 			}
 		}
 	})

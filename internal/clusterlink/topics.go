@@ -101,7 +101,8 @@ var errSelf = errors.New("the source is this cluster itself: it has the same clu
 func isSelf(img *metadata.Image, link string, m sourceMetadata) bool {
 	for name, t := range m.topics {
 		local := img.Topic(name)
-		if _, owner := img.FollowState(name); owner == link || local == nil || local.ID != t.id && t.id != (metadata.TopicID{}) {
+		_, owner := img.FollowState(name)
+		if owner == link || local == nil || local.ID != t.id && t.id != (metadata.TopicID{}) {
 			return false
 		}
 	}

@@ -198,7 +198,8 @@ func TestACLs_and_quotas_are_reconciled(t *testing.T) {
 func (s *fakeSource) compact(topic string, offsets ...int64) {
 	s.change(func() {
 		p := s.topics[topic].partitions[0]
-		p.log = slices.DeleteFunc(slices.Clone(p.log), func(b storedBatch) bool { return slices.Contains(offsets, b.BaseOffset) })
+		removed := func(b storedBatch) bool { return slices.Contains(offsets, b.BaseOffset) }
+		p.log = slices.DeleteFunc(slices.Clone(p.log), removed)
 	})
 }
 

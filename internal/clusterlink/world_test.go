@@ -250,7 +250,8 @@ func (w *world) ask(_ context.Context, _ int32, request kmsg.Request) (kmsg.Resp
 		if _, known := w.adopted[r.TransactionalIDs[0]]; !known {
 			row.ErrorCode = kerr.TransactionalIDNotFound.Code
 		}
-		response.(*kmsg.DescribeTransactionsResponse).TransactionStates = []kmsg.DescribeTransactionsResponseTransactionState{row}
+		resp := response.(*kmsg.DescribeTransactionsResponse)
+		resp.TransactionStates = append(resp.TransactionStates, row)
 	default:
 		return w.coordinate(request), nil
 	}
@@ -347,7 +348,8 @@ func (w *world) wantStatus(healthy bool, texts ...string) {
 		lines = append(lines, "accepted "+difference)
 	}
 	all := strings.Join(lines, "\n") + "\n"
-	if st.Healthy != healthy || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(all, text) }) {
+	if st.Healthy != healthy ||
+		slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(all, text) }) {
 		w.t.Fatalf("want healthy=%t and %q, got healthy=%t:\n%s", healthy, texts, st.Healthy, all)
 	}
 }

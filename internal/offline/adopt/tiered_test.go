@@ -16,11 +16,12 @@ func TestRun_does_not_silently_leave_tiered_records_behind(t *testing.T) {
 		described                   map[string]map[string]string
 		remoteMetadata, expired, ok bool
 	}{
-		"a tiered topic":                        {described: tiered},
-		"unknown settings in a tiered cluster":  {remoteMetadata: true},
-		"unknown settings in another cluster":   {ok: true},
-		"remote records that have expired":      {described: tiered, expired: true, ok: true},
-		"an ordinary topic in a tiered cluster": {described: map[string]map[string]string{"orders": {}}, remoteMetadata: true, ok: true},
+		"a tiered topic":                       {described: tiered},
+		"unknown settings in a tiered cluster": {remoteMetadata: true},
+		"unknown settings in another cluster":  {ok: true},
+		"remote records that have expired":     {described: tiered, expired: true, ok: true},
+		"an ordinary topic in a tiered cluster": {described: map[string]map[string]string{"orders": {}},
+			remoteMetadata: true, ok: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{})
