@@ -79,7 +79,7 @@ race: ## the unit tests under the race detector
 sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link and of a cluster (SIMSEEDS), from SIMSEED on
 	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
 	$(GO) test -count=1 -timeout 60m ./internal/sim/sharing -run 'TestSharing$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/clusterlink -run 'TestCopy' -seeds $(SIMSEEDS)
+	$(GO) test -count=1 -timeout 60m ./internal/clusterlink -run 'TestCopy|TestSimulation' -seeds $(SIMSEEDS)
 	$(GO) test -count=1 -timeout 60m ./internal/sim/disks -run 'TestDisks$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
 	@half=$$(( $(SIMSEEDS) / 2 )); \
 	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$half -seed $(SIMSEED) -v & first=$$!; \
@@ -103,6 +103,7 @@ bench: build ## Go benchmarks, then kperf against this broker beside the floor, 
 	bench/growth.sh
 	bench/clean.sh
 	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/registry -run '^$$' -bench SchemaValidation -benchtime 20x
+	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/follow -run '^$$' -bench Forward -benchtime 200x
 
 bench-tls: build ## produce and fetch over TLS, beside Apache Kafka and a plain Go server (docs/reference/performance.md)
 	bench/tls.sh
