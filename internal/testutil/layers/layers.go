@@ -25,9 +25,10 @@ const (
 	coordinators = node + " internal/coord/... groupcoord/... internal/txncoord/... internal/share/..."
 	protocol     = coordinators + " internal/auth/... internal/ingest wire/... handlers/..."
 	clients      = "internal/config/... internal/auth/... internal/kafkaclient/... internal/registry/client " +
-		"internal/registry/schema/... internal/registry/serde"
+		"internal/registry/schema/... internal/registry/serde internal/registry/catalog"
 	services = protocol + " " + clients + " internal/registry/... internal/control/... internal/httpapi/... " +
-		"internal/console/... internal/clusterlink/... internal/offline/... internal/backup/..."
+		"internal/console/... internal/clusterlink/... internal/offline/... internal/backup/... " +
+		"internal/reassign/... internal/redpanda/... internal/reset/..."
 	brokers = services + " internal/broker/... internal/localcluster/... internal/testutil/memnet"
 )
 
@@ -70,13 +71,18 @@ var rules = []rule{
 	{"internal/clusterlink/...", []string{node, clients}},
 	{"internal/backup/...", []string{node, "internal/objectstore/..."}},
 	{"internal/offline/...", []string{node, "internal/coord/schema"}},
-	{"internal/httpapi/...", []string{node, "internal/auth/... wire"}},
+	{"internal/reassign/...", []string{"cluster/interbroker"}},
+	{"internal/reassign/balance", nil},
+	{"internal/redpanda", nil},
+	{"internal/redpanda/admin", []string{metadata, "internal/redpanda internal/httpapi/..."}},
+	{"internal/httpapi/...", []string{node, "internal/auth/... wire internal/redpanda"}},
 	{"internal/control/...", []string{coordinators, "internal/auth/... internal/ingest wire internal/registry/..."}},
 	{"internal/console/...", []string{coordinators, "internal/control/... internal/httpapi/... internal/registry/..."}},
 
+	{"internal/reset/...", []string{protocol, "internal/control/... internal/registry/..."}},
 	{"internal/broker/...", []string{services, "internal/testutil/memnet"}},
 	{"internal/localcluster/...", []string{brokers}},
-	{"internal/cli/...", []string{clients}},
+	{"internal/cli/...", []string{clients, "internal/redpanda"}},
 	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/..."}},
 	{"kbrokertest", []string{brokers}},
 	{"control/...", []string{"kbrokertest"}},
