@@ -95,7 +95,6 @@ func TestControllers_that_are_no_brokers(t *testing.T) {
 		awaitWell(t, c.all)
 	}
 	l.check(t, c.brokers)
-	awaitWell(t, c.all) // the load went on after the last look
 	wantStatus(t, c.controllers.Nodes[0], 0, "controller node", "1 active", "11 active observer")
 	if out, err := c.controllers.Nodes[0].Command(t, "healthcheck", c.controllers.Nodes[0].HTTP); err != nil {
 		t.Errorf("%v: %s", err, out)
