@@ -56,7 +56,8 @@ if [ "${KPERF_KAFKA:-}" = 1 ]; then
   kafka=127.0.0.1:$kafka_port,127.0.0.1:$((kafka_port + 1)),127.0.0.1:$((kafka_port + 2))
   kafka_pids=$(cat "$work"/kafka/node*/pid 2>/dev/null | paste -sd, || true)
   [ -n "$kafka_pids" ] || kafka_pids=$(pgrep -f "$work/kafka" | paste -sd,)
-  "$work/kperf" produce -brokers "$kafka" -replicas 3 -topic warm -records 5000000 >/dev/null # the virtual machine wants to be warm
+  # The JIT compiler is still at work after 500 MB, which would be charged to Kafka's batches.
+  for _ in 1 2 3 4; do "$work/kperf" produce -brokers "$kafka" -replicas 3 -topic warm -records 5000000 >/dev/null; done
 fi
 # settle has what was written before reach the disk, so that nobody is measured while the system writes what another one left.
 settle() { sync; sleep 3; }
