@@ -94,7 +94,7 @@ func (b *brokerLife) run(ctx context.Context) error {
 		b.mu.Unlock()
 		had := b.leaseEnd.Swap(leaseEnd)
 		if had != 0 && leaseEnd == 0 && state == quorum.BrokerUnfenced {
-			b.log.Warn("the controller doesn't answer: this broker stops to lead until it does")
+			b.log.Warn("lease expired; rejecting clients until the controller responds")
 		}
 		// A lease that was over before it was renewed begins anew, though this loop didn't see its end.
 		if lost, got := had != 0 && leaseEnd == 0, leaseEnd > had && had <= b.now(); (lost || got) &&
@@ -102,7 +102,7 @@ func (b *brokerLife) run(ctx context.Context) error {
 			b.link.leaseChanged(got)
 		}
 		if err != nil {
-			return fmt.Errorf("this broker can't register: %w", err)
+			return fmt.Errorf("cannot register broker: %w", err)
 		}
 		if step.Register {
 			b.requests.Go(func() { b.register(ctx, step.Again) })
@@ -129,7 +129,7 @@ func (b *brokerLife) register(ctx context.Context, again bool) {
 	epoch, err := b.link.register(ctx, again)
 	if err != nil && ctx.Err() == nil && err.Error() != b.refusal {
 		b.refusal = err.Error() // no lock needed: registrations don't overlap
-		b.log.Warn("this broker can't register yet", "error", err)
+		b.log.Warn("cannot register broker; retrying", "error", err)
 	}
 	b.tell(func(now int64, core *quorum.Lifecycle) { core.Registered(now, epoch, err) })
 }
@@ -161,7 +161,7 @@ func (b *brokerLife) await(ctx context.Context, want quorum.BrokerState) error {
 		b.mu.Unlock()
 		switch {
 		case err != nil:
-			return fmt.Errorf("this broker can't register: %w", err)
+			return fmt.Errorf("cannot register broker: %w", err)
 		case state >= want:
 			return nil
 		}

@@ -57,9 +57,9 @@ func (n *Node) enrol(ctx context.Context, fatal chan<- error) {
 			refusedSince = time.Time{}
 		case refusedSince.IsZero():
 			refusedSince = time.Now()
-			n.log.Warn("this controller can't register yet", "error", err)
+			n.log.Warn("cannot register controller; retrying", "error", err)
 		case time.Since(refusedSince) >= quorum.RegisterRefusedMillis*time.Millisecond:
-			fail(fatal, fmt.Errorf("the cluster doesn't take this controller in: %w", err))
+			fail(fatal, fmt.Errorf("the cluster rejected this controller: %w", err))
 			return
 		}
 		wake.Sleep(ctx, enrolPause)
@@ -80,7 +80,7 @@ func (n *Node) stepDown(ctx context.Context) error {
 		if err := n.inLoop(ctx, func(m *quorum.Member) { change = m.Heir() }); err != nil || change == nil {
 			return err
 		}
-		n.log.Info("this controller hands over", "node", change.Node)
+		n.log.Info("handing over as active controller", "node", change.Node)
 		try, end := context.WithTimeout(ctx, stepDownPause)
 		_ = n.decide(quorum.NewChange(try, change)) // if it wasn't asked, the next try asks again
 		select {

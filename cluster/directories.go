@@ -22,7 +22,7 @@ type dirFailure struct {
 
 // errMetadataDir ends the node when the directory of the metadata log has failed. Kafka's broker ends then, too
 // (ReplicaManager.handleLogDirFailure).
-var errMetadataDir = errors.New("the directory of the metadata has failed")
+var errMetadataDir = errors.New("the metadata directory has failed")
 
 // watchDirs makes the Manager report directories that fail. Each does so once at most, so the channel always has room.
 func (n *Node) watchDirs() error {
@@ -71,9 +71,10 @@ func (n *Node) takeOffline(ctx context.Context, fatal chan<- error) {
 		if len(op.Partitions) == 0 {
 			continue
 		}
-		n.log.Warn("partitions are offline because their data directory is", "dir", f.path, "partitions", len(op.Partitions))
+		n.log.Warn("partitions are offline because their data directory failed", "dir", f.path,
+			"partitions", len(op.Partitions))
 		if _, err := n.Do(ctx, op); err != nil && ctx.Err() == nil {
-			fatal <- fmt.Errorf("the controller can't be told of the failed directory %s: %w", f.path, err)
+			fatal <- fmt.Errorf("cannot report the failed directory %s to the controller: %w", f.path, err)
 			return
 		}
 	}

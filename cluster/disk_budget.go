@@ -105,7 +105,7 @@ func (d *diskBudget) tight(used int64) bool {
 	return used > line-d.reserve
 }
 
-var errBudgetSpent = errors.New("the disk budget is spent")
+var errBudgetSpent = errors.New("the disk budget is exhausted")
 
 // NoRoom notes that the file system refused a write for lack of room.
 func (d *diskBudget) NoRoom(err error) {
@@ -238,7 +238,7 @@ func (n *Node) relieveDisk(ctx context.Context, used int64) (freed bool) {
 // removeDeletedNow removes the files of deleted logs without waiting for file.delete.delay.ms.
 func (n *Node) removeDeletedNow() {
 	if err := n.cfg.Manager.RemoveDeleted(math.MaxInt64); err != nil {
-		n.log.Error("files of deleted logs can't be removed", "error", err)
+		n.log.Error("cannot remove the files of deleted logs", "error", err)
 	}
 }
 
@@ -272,7 +272,7 @@ type earlyCandidate struct {
 func (c *earlyCandidate) next(n *Node) bool {
 	newest, bytes, ok, err := c.l.ClosedSegment(c.taken, c.p.HighWatermark())
 	if err != nil {
-		n.log.Warn("the age of a segment can't be read; it stays", "partition", c.p.Name().String(), "error", err)
+		n.log.Warn("cannot read the age of a segment; keeping it", "partition", c.p.Name().String(), "error", err)
 	}
 	if err != nil || !ok {
 		return false

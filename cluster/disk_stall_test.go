@@ -176,7 +176,8 @@ func TestLease_without_one_a_leader_rejects_producers_and_serves_followers(t *te
 			leader.Standing() != quorum.StandingLeaseExpired {
 			t.Errorf("append: %v, standing %v", err, leader.Standing())
 		}
-		r, err := p.ReadAsReplica(replica.ReplicaRead{ReplicaID: 2, ReplicaEpoch: -1, MaxBytes: 1 << 20, LastFetchedEpoch: -1})
+		r, err := p.ReadAsReplica(replica.ReplicaRead{ReplicaID: 2, ReplicaEpoch: -1, MaxBytes: 1 << 20,
+			LastFetchedEpoch: -1})
 		testkit.Check(t, err)
 		defer r.Records.Release()
 		if r.Records.Next != 1 {

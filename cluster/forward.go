@@ -200,7 +200,7 @@ func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 	}
 	b, err := json.Marshal(a)
 	if err != nil {
-		n.log.Error("an answer for another node can't be encoded", "node", from, "error", err)
+		n.log.Error("cannot encode the response to another node", "node", from, "error", err)
 		b, _ = json.Marshal(controllerAnswer{Error: newRemoteError(err)})
 	}
 	return b
@@ -353,7 +353,7 @@ func (n *Node) joinHere(ctx context.Context, r JoinRequest) (JoinAnswer, error) 
 				return a, err
 			}
 		}
-		n.log.Info("a node joins", "node", change.Node, "address", r.Internal)
+		n.log.Info("node is joining the cluster", "node", change.Node, "address", r.Internal)
 		if err := n.decide(quorum.NewChange(ctx, change)); err != nil {
 			return a, err
 		}
@@ -382,9 +382,9 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 		case !errors.Is(err, ErrNodeIDTaken): // no voter could say
 		case takenSince.IsZero():
 			takenSince = time.Now()
-			n.log.Error("this node isn't let into its cluster", "error", err)
+			n.log.Error("the cluster rejected this node", "error", err)
 		case time.Since(takenSince) >= quorum.RegisterRefusedMillis*time.Millisecond:
-			fail(fatal, fmt.Errorf("this node isn't let into its cluster: %w", err))
+			fail(fatal, fmt.Errorf("the cluster rejected this node: %w", err))
 			return
 		}
 	}

@@ -155,7 +155,7 @@ func (n *Node) change(d metadata.Delta, img *metadata.Image, isNew bool) (added 
 func (n *Node) remove(p *replica.Partition, err error) {
 	p.Stop(err)
 	if err := n.cfg.Manager.Delete(p.Name()); err != nil {
-		n.log.Error("the log of a deleted partition can't be removed", "partition", p.Name().String(), "error", err)
+		n.log.Error("cannot remove the log of a deleted partition", "partition", p.Name().String(), "error", err)
 	}
 }
 
@@ -267,7 +267,8 @@ func (n *Node) openFailed(p *replica.Partition, err error) {
 	if errors.Is(err, dirs.ErrDirOffline) {
 		return // already logged once for the whole directory
 	}
-	n.log.Error("a log can't be opened and is offline until the next start", "partition", p.Name().String(), "error", err)
+	n.log.Error("cannot open log; the partition is offline until the next start", "partition", p.Name().String(),
+		"error", err)
 }
 
 // stopPartitions stops all partitions.
@@ -295,7 +296,7 @@ func (n *Node) moveStrays(img *metadata.Image) {
 			continue
 		}
 		if err := n.cfg.Manager.SetAside(stored.TP, stored.Dir); err != nil {
-			n.log.Error("a folder that the metadata don't know can't be set aside", "partition", stored.TP.String(), "dir",
+			n.log.Error("cannot rename a stray partition directory", "partition", stored.TP.String(), "dir",
 				stored.Dir, "error", err)
 		}
 	}

@@ -53,7 +53,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 			retain.Over(n.retain(ctx) > 0)
 		case <-checkpoint.timer.C:
 			if err := n.cfg.Manager.Checkpoint(); err != nil {
-				n.log.Error("recovery points can't be written; a start after a crash will take longer", "error", err)
+				n.log.Error("cannot write recovery points; recovery after a crash will take longer", "error", err)
 			}
 			checkpoint.again()
 		case <-producers.C:
@@ -64,14 +64,14 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 		case <-committed.timer.C:
 			if n.host.Replicated() { // a sole replica needs no checkpoint to know it
 				if err := n.cfg.Manager.CheckpointHighWatermarks(); err != nil {
-					n.log.Error("high watermarks can't be written", "error", err)
+					n.log.Error("cannot write high watermarks", "error", err)
 				}
 			}
 			committed.again()
 		case <-deleted.C:
 			err := n.cfg.Manager.RemoveDeleted(n.cfg.Clock.NowMillis())
 			if err != nil {
-				n.log.Error("files of deleted logs can't be removed", "error", err)
+				n.log.Error("cannot remove the files of deleted logs", "error", err)
 			}
 			deleted.Over(err == nil)
 		case <-n.flushes.changed:

@@ -64,26 +64,26 @@ func (n *Node) moveReplicas(ctx context.Context) {
 // move copies one partition.
 func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) {
 	name, to := mv.Partition().String(), mv.To()
-	n.log.Info("a partition moves to another data directory", "partition", name, "to", to)
+	n.log.Info("moving partition to another data directory", "partition", name, "to", to)
 	warned := false
 	for throttle.wait(ctx) {
 		copied, ended, idle, err := mv.Step(throttle.step())
 		throttle.took(copied)
 		switch {
 		case err != nil && ended:
-			n.log.Error("a partition can't be moved and stays where it is", "partition", name, "to", to, "error", err)
+			n.log.Error("cannot move partition; it stays in its data directory", "partition", name, "to", to, "error", err)
 			return
 		case ended && mv.Made():
 			n.log.Info("a partition has moved to another data directory", "partition", name, "to", to)
 			return
 		case ended:
-			n.log.Info("a partition's move was given up", "partition", name, "to", to)
+			n.log.Info("partition move cancelled", "partition", name, "to", to)
 			return
 		case errors.Is(err, storage.ErrClosed):
 			return
 		case err != nil && !warned:
 			warned = true
-			n.log.Warn("a partition's move waits", "partition", name, "to", to, "error", err)
+			n.log.Warn("partition move is waiting", "partition", name, "to", to, "error", err)
 		}
 		if (err != nil || idle) && !wake.Sleep(ctx, moveRetry) {
 			return

@@ -32,7 +32,7 @@ func (n *Node) NextProducerID(ctx context.Context) (int64, error) {
 	if p.left == 0 {
 		result, err := n.Do(ctx, metadata.AllocateProducerIDs{})
 		if err != nil {
-			return -1, fmt.Errorf("no producer ids: %w", err)
+			return -1, fmt.Errorf("cannot allocate producer IDs: %w", err)
 		}
 		n.cfg.Manager.Settle() // the metadata log is synced, but its directory may be new
 		p.next, p.left = result.(int64), metadata.ProducerIDBlock

@@ -184,7 +184,7 @@ func (f *Fetcher) Follow(p *replica.Partition, at replica.FollowerPosition, thro
 // String describes the state of each partition.
 func (f *Fetcher) String() string {
 	var s strings.Builder
-	fmt.Fprintf(&s, "session %d, %d under way", f.session, len(f.inFlight))
+	fmt.Fprintf(&s, "session %d, %d in flight", f.session, len(f.inFlight))
 	for _, p := range f.sorted() {
 		fmt.Fprintf(&s, "; %v: state %d at %d of epoch %d", p.tp, p.state, p.at.offset, p.at.leaderEpoch)
 	}
@@ -413,13 +413,13 @@ func (f *Fetcher) Answered(now int64, body []byte, work []Work) ([]Work, error) 
 		resp := kmsg.NewPtrListOffsetsResponse()
 		resp.SetVersion(listOffsetsVersion)
 		if err := resp.ReadFrom(body); err != nil {
-			return work, fmt.Errorf("a ListOffsets answer: %w", err)
+			return work, fmt.Errorf("decoding a ListOffsets response: %w", err)
 		}
 		return f.answeredLookup(now, resp, work)
 	}
 	f.response.SetVersion(fetchVersion)
 	if err := f.response.ReadFrom(body); err != nil {
-		return work, fmt.Errorf("a Fetch answer: %w", err)
+		return work, fmt.Errorf("decoding a Fetch response: %w", err)
 	}
 	return f.answeredFetch(now, &f.response, work)
 }
@@ -465,8 +465,8 @@ func (f *Fetcher) answeredFetch(now int64, resp *kmsg.FetchResponse, work []Work
 }
 
 var (
-	errWrongAnswer = errors.New("the leader sent an answer that nobody had asked for")
-	errNoSession   = errors.New("the leader gives no fetch session")
+	errWrongAnswer = errors.New("the leader sent an unexpected response")
+	errNoSession   = errors.New("the leader did not create a fetch session")
 )
 
 // oldest removes and returns the oldest request in flight.

@@ -14,12 +14,12 @@ import (
 
 var (
 	// ErrBusy says that too many requests to a broker are under way.
-	ErrBusy = errors.New("too many requests to the broker are under way")
+	ErrBusy = errors.New("too many requests in flight to the broker")
 	// errTimeout says that a broker didn't answer in time. It may have carried out the request or not.
-	errTimeout = errors.New("the broker didn't answer in time")
+	errTimeout = errors.New("timed out waiting for the broker's response")
 	// ErrNotServed says that a broker doesn't serve the version of a request, for example because it runs an earlier
 	// release. The request wasn't sent.
-	ErrNotServed = errors.New("the broker doesn't serve this version of the request")
+	ErrNotServed = errors.New("the broker does not support this version of the request")
 	// errClosed says that the client was closed.
 	errClosed = errors.New("the client is closed")
 )

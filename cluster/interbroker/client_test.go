@@ -159,7 +159,7 @@ func TestRequest_that_fails(t *testing.T) {
 			&peer{answer: func(int32, []byte) ([]byte, error) { return []byte{0, 0, 0, 2, 0, 0}, nil }}, "a: failed", 0},
 		{"an answer of a negative size",
 			&peer{answer: func(int32, []byte) ([]byte, error) { return []byte{255, 0, 0, 2}, nil }}, "a: failed", 0},
-		{"an answer that can't be read",
+		{"malformed response",
 			&peer{answer: func(c int32, _ []byte) ([]byte, error) {
 				return []byte{0, 0, 0, 7, 0, 0, 0, byte(c), 0, 9, 9},
 					nil

@@ -158,13 +158,13 @@ func (l *link) read(conn *Conn) error {
 		l.mu.Lock()
 		if l.written == 0 {
 			l.mu.Unlock()
-			return errors.New("an answer that nobody asked for")
+			return errors.New("unexpected response")
 		}
 		x := l.calls[0]
 		l.mu.Unlock()
 		resp := x.request.ResponseKind()
 		if err := resp.ReadFrom(slices.Clone(body)); err != nil { // the answer may keep parts of its bytes
-			return fmt.Errorf("an answer to %s: %w", kmsg.NameForKey(x.request.Key()), err)
+			return fmt.Errorf("decoding the %s response: %w", kmsg.NameForKey(x.request.Key()), err)
 		}
 		l.mu.Lock()
 		l.calls[0] = call{} // the array stays in memory

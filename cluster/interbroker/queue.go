@@ -26,7 +26,7 @@ func (NoPeers) Request(_ int32, _ kmsg.Request, done func(kmsg.Response, error))
 }
 
 // ErrQueueFull says that too many questions already wait for a broker.
-var ErrQueueFull = errors.New("too much waits for the broker")
+var ErrQueueFull = errors.New("the queue for the broker is full")
 
 // Lane is a sequence of requests to a broker, one at a time. Lanes don't wait for each other.
 type Lane struct {

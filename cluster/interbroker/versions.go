@@ -25,7 +25,7 @@ func (l *link) askVersions(conn *Conn) error {
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
 	// This answer's header never has tags. What Next took for them is the first byte of the error code.
 	if err := resp.ReadFrom(append([]byte{0}, body...)); err != nil {
-		return fmt.Errorf("an answer to ApiVersions: %w", err)
+		return fmt.Errorf("decoding the ApiVersions response: %w", err)
 	}
 	l.served = map[int16]kmsg.ApiVersionsResponseApiKey{}
 	for _, k := range resp.ApiKeys {

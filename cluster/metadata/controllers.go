@@ -133,7 +133,7 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 	case old != nil && old.Incarnation == c.Incarnation && old.Internal == c.Internal && old.Directory == c.Directory:
 		return Decision{}, nil
 	case old == nil && len(img.controllers) >= maxControllers:
-		return Decision{}, Refuse(kerr.InvalidRegistration, "There are %d controllers already (allowed: at most %d).",
+		return Decision{}, Refuse(kerr.InvalidRegistration, "The cluster already has %d controllers; the limit is %d.",
 			len(img.controllers), maxControllers)
 	}
 	d := Decision{Records: []Record{c.record()}}
@@ -146,8 +146,8 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 	}
 	for range img.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, c.ID) }) {
 		return Decision{}, Refuse(kerr.InvalidRegistration,
-			"Node %d has been a broker, and still has replicas (allowed: process.roles=broker,controller, or no replicas: "+
-				"kafka-reassign-partitions moves them).", c.ID)
+			"Node %d was a broker and still has replicas. Set process.roles=broker,controller, or move them with "+
+				"kafka-reassign-partitions.", c.ID)
 	}
 	d.Records = append(d.Records, RemoveBrokerRecord{c.ID})
 	return d, nil

@@ -112,7 +112,7 @@ func (e *imageEdit) apply(r Record) error {
 		e.setConfig(r)
 	case ProducerIDsRecord:
 		if r.Next < e.nextProducerID {
-			return fmt.Errorf("producer ids from %d on are given out already, %d is behind", e.nextProducerID, r.Next)
+			return fmt.Errorf("the next producer ID would fall from %d to %d", e.nextProducerID, r.Next)
 		}
 		e.nextProducerID = r.Next
 	case BrokerRecord:

@@ -39,7 +39,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	for _, t := range op.Topics {
 		known, r := t.check(img)
 		if r == nil && names[t.Name] {
-			r = Refuse(kerr.InvalidRequest, "Topic '%s' is there twice.", t.Name)
+			r = Refuse(kerr.InvalidRequest, "Topic '%s' is listed twice.", t.Name)
 		}
 		if key, ok := collisionKey(t.Name); ok && r == nil {
 			if other, taken := collisions[key]; taken {
@@ -86,7 +86,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 // check reports whether the topic exists already, or why it can't be adopted.
 func (t AdoptedTopic) check(img *Image) (known bool, r *Refusal) {
 	if t.Name == ClusterMetadataTopic {
-		return false, Refuse(kerr.InvalidRequest, "%s is no topic.", t.Name)
+		return false, Refuse(kerr.InvalidRequest, "%s is not a topic.", t.Name)
 	}
 	if r := CheckTopicName(t.Name); r != nil {
 		return false, r

@@ -115,17 +115,17 @@ func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *Part
 	for i, m := range a.ISR {
 		twice := slices.ContainsFunc(a.ISR[:i], func(other ISRMember) bool { return other.BrokerID == m.BrokerID })
 		if twice || !slices.Contains(p.Replicas, m.BrokerID) {
-			return nil, nil, Refuse(kerr.InvalidRequest, "The ISR of %s-%d has %d twice, or it is no replica", t.Name,
-				a.Partition, m.BrokerID)
+			return nil, nil, Refuse(kerr.InvalidRequest,
+				"The ISR of %s-%d contains %d, which is a duplicate or not a replica", t.Name, a.Partition, m.BrokerID)
 		}
 		leads = leads || m.BrokerID == p.Leader
 	}
 	switch {
 	case !leads:
-		return nil, nil, Refuse(kerr.InvalidRequest, "The ISR of %s-%d lacks its leader", t.Name, a.Partition)
+		return nil, nil, Refuse(kerr.InvalidRequest, "The ISR of %s-%d does not contain its leader", t.Name, a.Partition)
 	case p.Recovering && !a.Recovered && len(a.ISR) > 1:
-		return nil, nil, Refuse(kerr.InvalidRequest, "Nobody else is in sync of %s-%d while its leader recovers", t.Name,
-			a.Partition)
+		return nil, nil, Refuse(kerr.InvalidRequest, "The ISR of %s-%d must contain only the leader while it recovers",
+			t.Name, a.Partition)
 	}
 	for _, m := range a.ISR {
 		switch b := img.Broker(m.BrokerID); {

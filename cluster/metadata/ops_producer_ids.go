@@ -11,7 +11,7 @@ const ProducerIDBlock = 1000
 // maxBlockMillis keeps a clock that is far ahead from using up all ids.
 const maxBlockMillis = 1 << 52 / ProducerIDBlock
 
-var errNoProducerIDs = errors.New("all producer ids are given out")
+var errNoProducerIDs = errors.New("producer IDs are exhausted")
 
 // AllocateProducerIDs reserves the next block of producer ids. Its result is the block's first id.
 //

@@ -25,7 +25,7 @@ const (
 
 var (
 	errStranger = errors.New("it is a public certificate for another domain")
-	errRefused  = errors.New("the other broker refuses this one's certificate")
+	errRefused  = errors.New("the other broker rejects this broker's certificate")
 )
 
 // verifyPeer checks the certificate of another node. It has to lead to the roots; its names aren't checked. Its usage
@@ -91,10 +91,10 @@ func certificateProblem(err error) string {
 	case errors.Is(err, errStranger):
 		return errStranger.Error()
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Sprintf("it is valid from %s to %s: has it to be renewed, or is a clock wrong?",
+		return fmt.Sprintf("it is valid from %s to %s; renew it, or check the clocks",
 			invalid.Cert.NotBefore.UTC().Format(time.DateTime), invalid.Cert.NotAfter.UTC().Format(time.DateTime))
 	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
-		return "its extended key usage allows neither servers nor clients of TLS"
+		return "its extended key usage allows neither TLS servers nor TLS clients"
 	case errors.As(err, &invalid):
 		return invalid.Error()
 	}
@@ -112,10 +112,10 @@ func (p *Peers) watchCertificates() {
 			now.Sub(warned) >= certificateWarnEvery {
 			warned = now
 			if left := leaf.NotAfter.Sub(now); left <= 0 {
-				p.log.Error("the certificate between brokers has ended: other brokers refuse this one", "file", p.cfg.CertFile,
+				p.log.Error("inter-broker certificate has expired; other brokers reject this one", "file", p.cfg.CertFile,
 					"ended", leaf.NotAfter.UTC())
 			} else {
-				p.log.Warn("the certificate between brokers ends soon; a new one is read without a restart", "file", p.cfg.CertFile,
+				p.log.Warn("inter-broker certificate expires soon; a new one is loaded without a restart", "file", p.cfg.CertFile,
 					"ends", leaf.NotAfter.UTC())
 			}
 		}
@@ -129,12 +129,12 @@ func (p *Peers) watchCertificates() {
 		files = changed
 		next, err := newCredentials(p.cfg)
 		if err != nil {
-			p.log.Warn("changed certificates between brokers can't be used; the old ones stay", "error", err)
+			p.log.Warn("cannot load the changed inter-broker certificates; keeping the old ones", "error", err)
 			continue
 		}
 		p.creds.Store(next)
 		warned = time.Time{}
-		p.log.Info("certificates between brokers were read again", "ends", p.creds.Load().own.NotAfter.UTC())
+		p.log.Info("reloaded inter-broker certificates", "ends", p.creds.Load().own.NotAfter.UTC())
 	}
 }
 

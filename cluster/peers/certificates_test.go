@@ -80,7 +80,7 @@ func TestCertificates_renewed_files_are_read_and_an_end_is_announced(t *testing.
 		}
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
-		if !strings.Contains(log.String(), "ends soon") {
+		if !strings.Contains(log.String(), "expires soon") {
 			t.Errorf("14 days before the end: %s", &log)
 		}
 		second := save(time.Now().Add(300 * 24 * time.Hour))

@@ -17,17 +17,17 @@ import (
 )
 
 var (
-	errSilent   = errors.New("nothing has come for too long")
+	errSilent   = errors.New("idle timeout")
 	errForgot   = errors.New("the node is no longer known")
-	errNoFrame  = errors.New("it sent what no frame is")
-	errReplaced = errors.New("the node has made newer ones")
+	errNoFrame  = errors.New("it sent a malformed frame")
+	errReplaced = errors.New("superseded by newer connections from the node")
 	errCrowded  = errors.New("too many connections")
 )
 
 func errTwoProcesses(id int32) error { return fmt.Errorf("two processes have the node id %d", id) }
 
 func errReplacedNode(id int32) error {
-	return fmt.Errorf("another broker has taken the node id %d over", id)
+	return fmt.Errorf("another broker has taken over node id %d", id)
 }
 
 func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
@@ -163,7 +163,7 @@ func (c *conn) end(cause error, byUs bool) {
 		c.calls.fail()
 	}
 	c.stop()
-	p.log.Debug("a connection between brokers ended", "node", c.node, "service", c.service.String(), "dialed", c.dialed,
+	p.log.Debug("inter-broker connection closed", "node", c.node, "service", c.service.String(), "dialed", c.dialed,
 		"reason", cause)
 	if !byUs && c.node >= 0 {
 		p.ended(c.node)

@@ -109,7 +109,7 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 		return nil, &refusedError{answer: a}
 	}
 	if to >= 0 && a.Node != to {
-		return nil, fmt.Errorf("node %d is there, and not node %d", a.Node, to)
+		return nil, fmt.Errorf("reached node %d instead of node %d", a.Node, to)
 	}
 	if a.Node >= 0 && p.cfg.Replaced(a.Node, a.Directory) {
 		if to >= 0 {
@@ -133,10 +133,10 @@ func explain(err error) error {
 	k, ok := kindOf(err)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("it ended the connection instead of answering (a broker with a cluster key, or one without?): %w",
+		return fmt.Errorf("it closed the connection without responding; check that both have the same cluster key: %w",
 			err)
 	case ok && k == kindNoTLS:
-		return fmt.Errorf("it doesn't speak TLS, as it would with a cluster key: %w", err)
+		return fmt.Errorf("it does not use TLS, so it has no cluster key: %w", err)
 	case ok && k == kindRefused:
 		return fmt.Errorf("%w: has it ended, is it of another authority, or is there another cluster key? %w", errRefused,
 			err)

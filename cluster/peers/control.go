@@ -13,7 +13,7 @@ import (
 )
 
 // errEnded is an errNotSent: the connection had ended before the request was sent. A new connection may work.
-var errEnded = fmt.Errorf("%w: the connection has ended", errNotSent)
+var errEnded = fmt.Errorf("%w: the connection is closed", errNotSent)
 
 // caller sends Control requests to one node, over a connection that it opens when it is needed and again after it has
 // ended.
@@ -282,7 +282,8 @@ func (p *Peers) readRequests(c *conn) {
 func (p *Peers) serveCall(c *conn, b []byte) {
 	defer func() {
 		if r := recover(); r != nil {
-			p.log.Error("answering another broker failed", "node", c.node, "panic", r, "stack", string(debug.Stack()))
+			p.log.Error("panic while handling a request from another broker", "node", c.node, "panic", r,
+				"stack", string(debug.Stack()))
 			c.end(fmt.Errorf("panic: %v", r), true)
 		}
 	}()
@@ -291,7 +292,7 @@ func (p *Peers) serveCall(c *conn, b []byte) {
 	defer cancel()
 	answer := (*p.handler.Load()).Call(ctx, c.node, b[requestHead:])
 	if len(answer) > maxControlMessage-answerHead {
-		p.log.Error("an answer to another broker is too large", "node", c.node, "bytes", len(answer))
+		p.log.Error("response to another broker is too large", "node", c.node, "bytes", len(answer))
 		c.end(errTooLarge, true)
 		return
 	}

@@ -36,15 +36,15 @@ func newCredentials(cfg Config) (*credentials, error) {
 	switch {
 	case given:
 		if cfg.CertFile == "" || cfg.KeyFile == "" || cfg.CAFile == "" {
-			return nil, errors.New("certificates between brokers need all three: certificate, its key, and the CA's certificate")
+			return nil, errors.New("inter-broker TLS needs all three of a certificate, its key and the CA certificate")
 		}
 		certificate, err := loadKeyPair(cfg.CertFile, cfg.KeyFile)
 		if err != nil {
-			return nil, fmt.Errorf("the certificate between brokers: %w", err)
+			return nil, fmt.Errorf("inter-broker certificate: %w", err)
 		}
 		pem, err := readPEM(cfg.CAFile)
 		if err != nil {
-			return nil, fmt.Errorf("the CA of the certificates between brokers: %w", err)
+			return nil, fmt.Errorf("inter-broker CA: %w", err)
 		}
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(pem) {
@@ -88,7 +88,7 @@ func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 // of nodes may differ, and a certificate lives only as long as its process.
 func mint(key []byte) (tls.Certificate, *x509.CertPool, error) {
 	if len(key) < minKeyBytes {
-		return tls.Certificate{}, nil, fmt.Errorf("a cluster key has %d bytes at least, this one has %d", minKeyBytes,
+		return tls.Certificate{}, nil, fmt.Errorf("the cluster key must have at least %d bytes, but has %d", minKeyBytes,
 			len(key))
 	}
 	seed, err := hkdf.Key(sha256.New, key, nil, "kbroker internal port: CA", ed25519.SeedSize)

@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-var errFrameSize = errors.New("a frame is larger than any may be")
+var errFrameSize = errors.New("frame exceeds the size limit")
 
 // frame is a frame to send: its length, a header for requests and answers, and the body, which isn't copied.
 type frame struct {

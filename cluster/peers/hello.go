@@ -75,9 +75,9 @@ type answer struct {
 }
 
 var (
-	errNoMagic = errors.New("it doesn't speak the protocol of kbroker's internal port")
+	errNoMagic = errors.New("it does not use kbroker's inter-broker protocol")
 	errHello   = errors.New("malformed hello")
-	errVersion = errors.New("it speaks another version of the internal port's protocol")
+	errVersion = errors.New("it uses another version of the inter-broker protocol")
 )
 
 func withPrefix(body []byte) []byte {

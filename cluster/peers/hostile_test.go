@@ -76,14 +76,14 @@ func TestHostile_strangers_are_told_nothing_and_logged_once_a_minute(t *testing.
 			}
 			unmoved(t, a, b)
 		}
-		if n := a.log.count("refused a connection"); n < 1 || n > 3 { // one for each kind of refusal
+		if n := a.log.count("rejected a connection"); n < 1 || n > 3 { // one for each kind of refusal
 			t.Errorf("logged %d times: %v", n, a.log)
 		}
-		before := a.log.count("refused a connection")
+		before := a.log.count("rejected a connection")
 		time.Sleep(refusalEvery)
 		knock(t, c, a, says["HTTP"])
 		synctest.Wait()
-		if n := a.log.count("refused a connection"); n != before+1 || a.log.count("more=") != 1 {
+		if n := a.log.count("rejected a connection"); n != before+1 || a.log.count("more=") != 1 {
 			t.Errorf("a minute later: %v", a.log)
 		}
 	})
@@ -118,7 +118,7 @@ func TestHostile_another_key_or_none_is_no_node_of_the_cluster(t *testing.T) {
 				if got := stranger.got.happened(); got != nil {
 					t.Errorf("%q", got)
 				}
-				if n := a.log.count("refused a connection"); n < 1 || n > 2 {
+				if n := a.log.count("rejected a connection"); n < 1 || n > 2 {
 					t.Errorf("logged %d times: %v", n, a.log)
 				}
 			})
@@ -185,7 +185,7 @@ func TestHostile_nodes_in_the_wrong_place(t *testing.T) {
 				t.Errorf("%v: logged %d times", k, n)
 			}
 		}
-		if n := b.log.count("a broker's address doesn't lead to it"); n != 1 {
+		if n := b.log.count("another node responds at a broker's address"); n != 1 {
 			t.Errorf("logged %d times: %v", n, b.log)
 		}
 	})
@@ -259,7 +259,7 @@ func TestHostile_frames_that_are_none_end_their_connection_only(t *testing.T) {
 			_ = nc.Close()
 			unmoved(t, a, b)
 		}
-		if n := a.log.count("refused a connection"); n != 1 {
+		if n := a.log.count("rejected a connection"); n != 1 {
 			t.Errorf("logged %d times: %v", n, a.log)
 		}
 	})

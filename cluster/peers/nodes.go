@@ -100,7 +100,7 @@ func (p *Peers) reached(id int32, instance uint64, address string) {
 
 // refusedAt records that nobody listens at a node's address.
 func (p *Peers) refusedAt(id int32, address string) {
-	p.gone(id, address, 0, "its port refuses connections")
+	p.gone(id, address, 0, "connection refused")
 }
 
 // goneFrom records that another process answered at a node's address.
@@ -126,7 +126,7 @@ func (p *Peers) gone(id int32, address string, instance uint64, reason string) {
 }
 
 func (p *Peers) reportLost(exit Exit, reason string) {
-	p.log.Info("a broker's process is gone", "node", exit.Node, "reason", reason)
+	p.log.Info("broker process has exited", "node", exit.Node, "reason", reason)
 	if h := p.handler.Load(); h != nil && p.ctx.Err() == nil {
 		(*h).Lost(exit)
 	}

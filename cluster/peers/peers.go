@@ -82,17 +82,17 @@ var (
 	// package can look for an error in the chain with the method NotSent() bool.
 	errNotSent error = notSent{}
 	// errInterrupted means that the request may have been carried out, or may still be.
-	errInterrupted = errors.New("the connection ended before the answer")
+	errInterrupted = errors.New("the connection closed before the response")
 	// errUnknownAddress is an errNotSent: nobody knows where the node is.
 	errUnknownAddress = fmt.Errorf("%w: the node's address isn't known", errNotSent)
 	// errSelf is an errNotSent: the address is this process's own.
 	errSelf = fmt.Errorf("%w: that is this node itself", errNotSent)
 	// errClosed is an errNotSent: this node is stopping.
-	errClosed = fmt.Errorf("%w: this node stops", errNotSent)
+	errClosed = fmt.Errorf("%w: this node is stopping", errNotSent)
 	// errTooLarge is an errNotSent: the request is larger than maxControlMessage.
 	errTooLarge = fmt.Errorf("%w: larger than %d bytes", errNotSent, maxControlMessage)
 	// errBusy is an errNotSent: too many requests wait for that node already.
-	errBusy = fmt.Errorf("%w: too many requests wait for that node", errNotSent)
+	errBusy = fmt.Errorf("%w: too many requests are waiting for that node", errNotSent)
 )
 
 // Peers connects this node to the other nodes of the cluster.

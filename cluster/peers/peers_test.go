@@ -87,7 +87,7 @@ func TestRaft_connects_again_with_bounded_pauses(t *testing.T) {
 		a.Send(2, []byte("nobody is there"))
 		settle(time.Minute)
 		a.Send(2, []byte("nobody is there yet"))
-		if n := a.log.count("can't reach a broker"); n < 1 || n > 3 {
+		if n := a.log.count("cannot connect to broker"); n < 1 || n > 3 {
 			t.Errorf("logged %d times in a minute", n)
 		}
 		b := c.start(2)

@@ -133,9 +133,9 @@ func (l *link) connect(address string) (*conn, error) {
 		return nil, err
 	}
 	if again {
-		l.p.log.Info("reached a broker again", "node", l.to, "address", address)
+		l.p.log.Info("reconnected to broker", "node", l.to, "address", address)
 	} else {
-		l.p.log.Debug("reached a broker", "node", l.to, "address", address)
+		l.p.log.Debug("connected to broker", "node", l.to, "address", address)
 	}
 	return c, nil
 }
@@ -169,10 +169,10 @@ func (l *link) say(address string, err error) {
 		return
 	}
 	if refused := (*refusedError)(nil); errors.As(err, &refused) && refused.answer.Status != notReady {
-		l.p.log.Warn("a broker's address doesn't lead to it", "node", l.to, "address", address, "error", err)
+		l.p.log.Warn("another node responds at a broker's address", "node", l.to, "address", address, "error", err)
 		return
 	}
-	l.p.log.Info("can't reach a broker", "node", l.to, "address", address, "error", err)
+	l.p.log.Info("cannot connect to broker", "node", l.to, "address", address, "error", err)
 }
 
 // readRaft passes a node's messages to the handler, in order.

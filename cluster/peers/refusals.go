@@ -33,12 +33,13 @@ const (
 
 func (k kind) String() string {
 	return [...]string{
-		"it doesn't speak TLS, which the cluster key asks for",
-		"its certificate can't be accepted", "it refuses this broker's certificate", "its TLS handshake failed",
-		"it doesn't speak the protocol of kbroker's internal port", "its hello is malformed",
-		"it speaks another version of the internal port's protocol",
-		"it belongs to another cluster", "it means another node", "it has the node id of another process", "it took too long",
-		"there are too many connections", "it sent what no frame is",
+		"it does not use TLS, which the cluster key requires",
+		"its certificate can't be accepted", "it rejects this broker's certificate", "its TLS handshake failed",
+		"it does not use kbroker's inter-broker protocol", "its hello is malformed",
+		"it uses another version of the inter-broker protocol",
+		"it belongs to another cluster", "it expects another node at this address",
+		"it has the node id of another process", "its handshake timed out",
+		"there are too many connections", "it sent a malformed frame",
 	}[k]
 }
 
@@ -72,7 +73,7 @@ func (r *refusals) note(k kind, remote net.Addr, detail error) {
 	if more > 0 {
 		args = append(args, "more", more)
 	}
-	r.log.Warn("refused a connection at the internal port", args...)
+	r.log.Warn("rejected a connection on the internal port", args...)
 }
 
 // kindOf returns the kind for an error in TLS or before the hello; ok is false if the other side only went away.

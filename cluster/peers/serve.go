@@ -14,7 +14,7 @@ import (
 type handshake struct{ raw net.Conn }
 
 // errServed is returned by Serve when it is called again.
-var errServed = errors.New("the internal port is served already, or was")
+var errServed = errors.New("Serve has already been called")
 
 // Serve accepts connections from other nodes. When ctx ends, it closes everything, as Close does, and returns nil. If
 // the listener fails, it returns that error. It closes the listener first, so that new connections are refused at once.
@@ -52,7 +52,7 @@ func (p *Peers) accept(l net.Listener) error {
 				return err
 			}
 			if pause == 0 {
-				p.log.Warn("can't accept connections of other brokers", "error", err)
+				p.log.Warn("cannot accept connections from other brokers", "error", err)
 			}
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			if !p.pause(pause, nil) {
@@ -120,7 +120,7 @@ func (p *Peers) shake(h *handshake) (serve func()) {
 	hi, err := readHello(nc)
 	if errors.Is(err, errVersion) {
 		p.stranger(raw, err)
-		p.tell(nc, otherVersion, fmt.Sprintf("version %d of the internal port's protocol is spoken here", version))
+		p.tell(nc, otherVersion, fmt.Sprintf("this node uses version %d of the inter-broker protocol", version))
 		return nil
 	}
 	if err != nil {
@@ -154,7 +154,7 @@ func (p *Peers) shake(h *handshake) (serve func()) {
 			return nil
 		}
 		if !p.tell(nc, accepted, "") {
-			c.end(errors.New("the answer to its hello couldn't be sent"), true)
+			c.end(errors.New("cannot send the response to its hello"), true)
 			return nil
 		}
 		_ = raw.SetDeadline(time.Time{})
@@ -191,11 +191,11 @@ func (p *Peers) judge(h hello) (status, kind, string) {
 	case (h.Service == raft || h.Service == kafka) && p.cfg.Replaced(h.From, h.Directory):
 		return sameNode, kindSameNode, errReplacedNode(h.From).Error()
 	case h.Service == kafka && !p.kafka.open():
-		return notReady, -1, "no Kafka connections are taken"
+		return notReady, -1, "this node does not accept Kafka connections yet"
 	case (h.Service == raft || h.Service == control) && p.handler.Load() == nil:
 		return notReady, -1, "this node is starting"
 	case p.ctx.Err() != nil:
-		return notReady, -1, "this node stops"
+		return notReady, -1, "this node is stopping"
 	default:
 		return accepted, -1, ""
 	}
@@ -213,6 +213,6 @@ func (p *Peers) stranger(raw net.Conn, err error) {
 	if k, ok := kindOf(err); ok && p.ctx.Err() == nil {
 		p.refusals.note(k, raw.RemoteAddr(), err)
 	} else {
-		p.log.Debug("a connection ended before its hello", "remote", raw.RemoteAddr(), "error", err)
+		p.log.Debug("connection closed before its hello", "remote", raw.RemoteAddr(), "error", err)
 	}
 }

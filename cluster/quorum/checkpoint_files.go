@@ -63,7 +63,7 @@ func (m *MetadataLog) newestSnapshot() (_ *raftpb.Snapshot, damaged snapshotPoin
 		if damaged.Index == 0 {
 			damaged, _ = parseCheckpointName(name)
 		}
-		m.out.Warn("a metadata snapshot can't be used", "file", name, "error", err)
+		m.out.Warn("cannot use metadata snapshot", "file", name, "error", err)
 	}
 	return nil, damaged, nil
 }
@@ -74,8 +74,8 @@ func (m *MetadataLog) replaces(damaged snapshotPoint) error {
 		m.log.LogStartOffset() <= int64(m.checkpoint) && m.log.LogEndOffset() >= int64(damaged.Index) {
 		return nil
 	}
-	return fmt.Errorf("%w: %s can't be read, and neither an older checkpoint nor the log has what it held (allowed: "+
-		waysOn+", or saves its records with kbroker adopt --from DATA_DIR --data-dir NEW_DIR)", ErrMetadataDamaged,
+	return fmt.Errorf("%w: %s cannot be read, and neither an older checkpoint nor the log has its contents. To recover: "+
+		waysOn+", or can save its records with kbroker adopt --from DATA_DIR --data-dir NEW_DIR", ErrMetadataDamaged,
 		checkpointName(damaged.Index, damaged.term), m.dir)
 }
 

@@ -35,12 +35,12 @@ var (
 	// ErrLogBehind says that this node's metadata log has lost entries that the node had acknowledged.
 	ErrLogBehind = errors.New("this node's metadata log has lost entries")
 	// ErrProposalTooBig refuses an operation whose records exceed maxProposalBytes.
-	ErrProposalTooBig = fmt.Errorf("the operation makes more than %d bytes of metadata", maxProposalBytes)
+	ErrProposalTooBig = fmt.Errorf("the operation produces more than %d bytes of metadata", maxProposalBytes)
 )
 
 // controller is the core of the metadata quorum: etcd's Raft, and the image that results from the committed entries. It
-// has no goroutine, clock or I/O. Its shell passes it events (campaign, Tick, step, submit) and calls work while hasWork
-// is true. Writes are asynchronous: the shell makes them durable in order, and passes each to written afterwards.
+// has no goroutine, clock or I/O. Its shell passes it events (campaign, Tick, step, submit) and calls work while
+// hasWork is true. Writes are asynchronous: the shell makes them durable in order, and then passes each to written.
 //
 // Only one operation is in flight at a time, so each is decided on an image that includes all earlier ones.
 type controller struct {
@@ -152,7 +152,8 @@ func newController(nodeID int32, s controllerState, electionTicks int, log *slog
 		ID: c.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: c.storage, Applied: c.applied,
 		MaxSizePerMsg: 1 << 20, MaxUncommittedEntriesSize: maxUncommittedBytes, MaxInflightMsgs: 256,
 		AsyncStorageWrites: true,
-		CheckQuorum:        true, PreVote: true, StepDownOnRemoval: true, DisableProposalForwarding: true, Logger: raftLogger{log},
+		CheckQuorum:        true, PreVote: true, StepDownOnRemoval: true, DisableProposalForwarding: true,
+		Logger: raftLogger{log},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
@@ -517,7 +518,7 @@ func (c *controller) apply(e *raftpb.Entry) (b appliedBatch, ok bool, err error)
 		c.conf = c.raft.ApplyConfChange(change)
 		return appliedBatch{Own: own != nil}, own != nil, nil
 	default:
-		return appliedBatch{}, false, fmt.Errorf("metadata entry %d has type %v, which this program doesn't know",
+		return appliedBatch{}, false, fmt.Errorf("metadata entry %d has the unknown type %v",
 			e.GetIndex(), e.GetType())
 	}
 }

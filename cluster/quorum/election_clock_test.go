@@ -15,7 +15,8 @@ func TestElectionClock(t *testing.T) {
 		// want is after how many milliseconds Raft reaches its timeout; 0: never.
 		want int64
 	}{
-		{"a follower times out after half the fetch timeout at the earliest", nil, clockState{term: 5, leaderKnown: true}, 1000},
+		{"a follower times out after half the fetch timeout at the earliest", nil,
+			clockState{term: 5, leaderKnown: true}, 1000},
 		{"the fetch timeout can be set", []string{fetch, "10000"}, clockState{term: 5, leaderKnown: true}, 5000},
 		{"the election timeout can be longer", []string{election, "7000"}, clockState{term: 6}, 7000},
 		{"or shorter", []string{fetch, "10000", election, "500"}, clockState{term: 6}, 500},

@@ -216,7 +216,7 @@ func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) 
 			m.core.quorum().Voters)
 	}
 	if id := m.core.Image().ClusterID; id != "" && m.cfg.ClusterID != "" && id != m.cfg.ClusterID {
-		return fmt.Errorf("%w: the metadata belong to cluster %s, this is to be cluster %s", dirs.ErrForeignCluster, id,
+		return fmt.Errorf("%w: the metadata belong to cluster %s, but cluster %s is configured", dirs.ErrForeignCluster, id,
 			m.cfg.ClusterID)
 	}
 	op, err := register(m.core.Image())
@@ -229,10 +229,10 @@ func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) 
 		return err
 	}
 	if m.current != nil {
-		return fmt.Errorf("this node can't register: %w", ErrNotController)
+		return fmt.Errorf("cannot register node: %w", ErrNotController)
 	}
 	if p.err != nil {
-		return fmt.Errorf("this node can't register: %w", p.err)
+		return fmt.Errorf("cannot register node: %w", p.err)
 	}
 	return m.takeUp()
 }
@@ -256,18 +256,18 @@ func (m *Member) Receive(from int32, b []byte) {
 	message := &raftpb.Message{}
 	if err := proto.Unmarshal(b, message); err != nil || message.GetFrom() != raftID(from) ||
 		message.GetTo() != raftID(m.cfg.NodeID) {
-		m.cfg.Logger.Warn("a message of the metadata quorum makes no sense and is left out", "node", from, "error", err)
+		m.cfg.Logger.Warn("dropping a malformed Raft message", "node", from, "error", err)
 		return
 	}
 	if raft.IsLocalMsg(message.GetType()) || message.GetType() == raftpb.MsgProp {
-		m.cfg.Logger.Warn("a message of the metadata quorum isn't one that nodes send each other", "node", from, "type",
+		m.cfg.Logger.Warn("dropping a Raft message of a local type", "node", from, "type",
 			message.GetType().String())
 		return
 	}
 	if m.core.Leads() && !m.core.Member(from) { // a leader knows all members; it must not vote in another cluster
 		if m.secondCluster(message) {
-			m.failed = fmt.Errorf("%w: node %d is of an earlier one, whose votes this node has lost with its data (allowed: "+
-				"this node's former directory, or an empty one while the other nodes run)", ErrSecondCluster, from)
+			m.failed = fmt.Errorf("%w: node %d belongs to an earlier one, whose votes this node lost with its data. Start with "+
+				"this node's former directory, or with an empty one while the other nodes are running", ErrSecondCluster, from)
 		}
 		return
 	}
@@ -283,13 +283,13 @@ func (m *Member) Receive(from int32, b []byte) {
 	err := m.core.step(message)
 	if errors.Is(err, ErrLogBehind) {
 		m.failed = fmt.Errorf(
-			"%w; its disk lost what was synced, or an older copy of the directory was put back (allowed: have the others "+
-				"forget the node with kafka-cluster unregister --id %d, and start it again once kbroker cluster status "+
-				"doesn't list it)", err, m.cfg.NodeID)
+			"%w; its disk lost synced data, or an older copy of the directory was restored. Remove "+
+				"the node with kafka-cluster unregister --id %d, and start it again once kbroker cluster status "+
+				"no longer lists it", err, m.cfg.NodeID)
 		return
 	}
 	if err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) && !errors.Is(err, raft.ErrProposalDropped) {
-		m.cfg.Logger.Debug("raft refuses a message", "node", from, "error", err)
+		m.cfg.Logger.Debug("Raft rejected a message", "node", from, "error", err)
 	}
 }
 
@@ -440,7 +440,7 @@ func (m *Member) send(messages []*raftpb.Message) {
 		}
 		b, err := proto.Marshal(message)
 		if err != nil {
-			m.cfg.Logger.Error("a message of the metadata quorum can't be encoded", "error", err)
+			m.cfg.Logger.Error("cannot encode a Raft message", "error", err)
 			continue
 		}
 		if message.GetType() == raftpb.MsgSnap {
@@ -481,7 +481,7 @@ func (m *Member) SnapshotStored(s StoredSnapshot) error {
 	m.snapshotting = false
 	if s.err != nil {
 		// The log still has all entries, and the next snapshot may succeed.
-		m.cfg.Logger.Error("a metadata snapshot can't be stored", "index", s.point.Index, "error", s.err)
+		m.cfg.Logger.Error("cannot store metadata snapshot", "index", s.point.Index, "error", s.err)
 		return nil
 	}
 	trim, err := m.core.snapshotStored(s.point)

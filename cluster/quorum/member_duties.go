@@ -84,12 +84,12 @@ func (m *Member) hurry(step HasteStep) {
 	m.hasteAt = step.WakeAt
 	if step.Forget {
 		if err := m.core.forgetLeader(); err != nil {
-			m.cfg.Logger.Debug("raft keeps its leader", "error", err)
+			m.cfg.Logger.Debug("Raft did not forget its leader", "error", err)
 		}
 	}
 	if step.Campaign {
 		if err := m.core.campaign(); err != nil {
-			m.cfg.Logger.Debug("raft doesn't campaign", "error", err)
+			m.cfg.Logger.Debug("Raft did not start an election", "error", err)
 		}
 	}
 }
@@ -143,7 +143,7 @@ func (m *Member) Attend(ctx context.Context) error {
 	}
 	if !m.core.Leads() {
 		if m.sup != nil {
-			m.cfg.Logger.Info("this node isn't the controller any more")
+			m.cfg.Logger.Info("this node is no longer the controller")
 			m.sup = nil
 		}
 		return nil
@@ -187,7 +187,7 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 		return nil
 	}
 	if id := m.cfg.ClusterID; id != "" && id != img.ClusterID {
-		return fmt.Errorf("%w: the metadata belong to cluster %s, this is to be cluster %s", dirs.ErrForeignCluster,
+		return fmt.Errorf("%w: the metadata belong to cluster %s, but cluster %s is configured", dirs.ErrForeignCluster,
 			img.ClusterID, id)
 	}
 	if err := m.takeUp(); err != nil {
@@ -275,7 +275,7 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 	if f := img.Formation(); f != "" && r.Formation != "" && f != r.Formation {
 		return nil, a, fmt.Errorf(
 			"%w: the data of node %d are of an earlier cluster with the id %s, whose controllers have lost "+
-				"theirs (allowed: the former controllers' data, or an empty data directory)", ErrNodeIDTaken, r.NodeID,
+				"theirs. Restore the former controllers' data, or start with an empty data directory", ErrNodeIDTaken, r.NodeID,
 			img.ClusterID)
 	}
 	allotted, known := m.allotted[r.Directory]

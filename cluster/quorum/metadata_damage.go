@@ -29,8 +29,8 @@ import (
 var ErrMetadataDamaged = errors.New("the metadata are damaged")
 
 // waysOn is what an operator can do about any damage.
-const waysOn = "in a cluster, move the folder %s away and start again: the other nodes have the metadata. A broker alone " +
-	"needs its backup"
+const waysOn = "in a cluster, move the directory %s away and restart; the other nodes have the metadata. " +
+	"A standalone broker needs its backup"
 
 // sectorBytes is the least that a disk writes or loses.
 const sectorBytes = 512
@@ -184,7 +184,7 @@ func neverWritten(b []byte, from, to int) bool {
 // beginAt drops the log before an offset, and searches the rest. rest are the batches from there to the end of their
 // segment; nil: a segment begins there. If a crash interrupts it, the next start does the same.
 func (s *damageSearch) beginAt(offset int64, rest []byte) error {
-	s.out.Warn("the metadata log is damaged where a checkpoint has its entries; that part is dropped", "dir", s.dir,
+	s.out.Warn("dropping a corrupt part of the metadata log that a checkpoint covers", "dir", s.dir,
 		"entry", s.next+1)
 	if rest != nil {
 		if err := vfs.ReplaceFile(s.fs, s.dir, path.Base(s.segment(offset)), rest); err != nil {
@@ -210,8 +210,9 @@ func (s *damageSearch) refuse(i, pos int, why string) error {
 	} else if len(later) > 0 {
 		cut += " && rm" + s.segments(later)
 	}
-	return fmt.Errorf("%w: entry %d, at byte %d of %s, is bad, and %s; nothing was changed (allowed: "+waysOn+
-		", or gives up all changes from that entry on, which sets later topics aside: %s)", ErrMetadataDamaged, s.next+1,
+	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+waysOn+
+		", or can discard all changes from that entry on, which turns later topics into stray directories: %s",
+		ErrMetadataDamaged, s.next+1,
 		pos, file, why, s.dir, cut)
 }
 

@@ -15,9 +15,10 @@ import (
 
 // errVoteLost means that quorum-state is missing or damaged, and with it this node's vote. If the node voted a second
 // time in a term, the cluster could have two controllers.
-var errVoteLost = errors.New("what this node has voted is lost, and its log doesn't show that it was the only voter " +
-	"(allowed: put the file back as it was when the node ended, or start with an empty data directory and --join: the " +
-	"others take the broker in anew)")
+var errVoteLost = errors.New(
+	"what this node has voted is lost, and its log does not show that it was the only voter. " +
+		"Restore the file as it was when the node stopped, or start with an empty data directory and --join to " +
+		"rejoin the cluster")
 
 // onlyVoter reports whether the metadata log proves that self has been the only voter since the newest snapshot, or
 // always if there is none. The log doesn't contain the first voters, but every other node is added by an entry before

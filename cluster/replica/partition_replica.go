@@ -86,7 +86,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	defer p.mu.Unlock()
 	member := p.leader.member(r.ReplicaID)
 	if member == nil {
-		return ReadResult{}, fmt.Errorf("%w: broker %d is no replica of %v as far as is known here", ErrUnknownLeaderEpoch,
+		return ReadResult{}, fmt.Errorf("%w: broker %d is not a known replica of %v", ErrUnknownLeaderEpoch,
 			r.ReplicaID, p.tp)
 	}
 	if result.Diverging = diverging; diverging == nil {

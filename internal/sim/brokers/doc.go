@@ -1,4 +1,5 @@
-// Package brokers simulates a cluster of three to five brokers from one seed. The brokers' own cores run with simulated
+// Package brokers simulates a cluster from one seed: three to five brokers, or a Topology with racks and up to seven
+// brokers or dedicated controllers. The brokers' own cores run with simulated
 // clients, network, disks and clocks. Package history checks what the clients saw; this package checks invariants
 // inside the brokers.
 //
@@ -24,6 +25,7 @@
 //
 //   - Nodes are killed, between two events or in a disk operation. They lose power, if acknowledged means synced.
 //   - They stand still, are cut off, can't reach or hear one other node, have full disks, or stop in good order.
+//   - Disks are slow or hang, links are narrow, and whole racks fail.
 //   - Clocks differ in speed and jump.
 //   - Messages are late, lost, or arrive twice. Requests still arrive after their client has given up the connection.
 //   - A node is reported dead although it isn't.
@@ -31,6 +33,9 @@
 // Meanwhile, partitions are reassigned and leaders elected. In some runs, an operator changes the cluster's members,
 // when the metadata already have snapshots: brokers join, are replaced under the same id with an empty disk, are
 // unregistered, or leave for good. A broker that was let in must become ready.
+//
+// With Config.Incident a single scripted fault replaces all of these, and the run also checks how soon writes resume,
+// or that no running broker is fenced or leaves an ISR.
 //
 // # Invariants
 //
