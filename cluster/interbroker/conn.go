@@ -17,6 +17,10 @@ type Conn struct {
 	nc             net.Conn
 	clientID       string
 	maxAnswerBytes int
+	// KeepLargeBuffer is for how many consecutive small responses a large read buffer is kept. Growing it again for each
+	// large response costs more than copying the records. Set it only where responses keep coming.
+	KeepLargeBuffer int
+	smallResponses  int
 
 	out  []byte // added requests
 	sent int32  // correlation id of the last request
@@ -37,8 +41,8 @@ const (
 )
 
 var (
-	errFrame       = errors.New("an answer that can't be read")
-	errCorrelation = errors.New("an answer to another request than the one it is due for")
+	errFrame       = errors.New("malformed response")
+	errCorrelation = errors.New("response has an unexpected correlation ID")
 )
 
 // NewConn wraps a connection. Its deadlines for reading are the caller's.
@@ -85,14 +89,14 @@ func (c *Conn) Flush(timeout time.Duration) error {
 func (c *Conn) Next() ([]byte, error) {
 	c.drop()
 	if err := c.fill(4); err != nil {
-		return nil, fmt.Errorf("waiting for an answer: %w", err)
+		return nil, fmt.Errorf("waiting for a response: %w", err)
 	}
 	size := int(int32(binary.BigEndian.Uint32(c.in)))
 	if size < 5 || size > c.maxAnswerBytes {
 		return nil, fmt.Errorf("%w: %d bytes", errFrame, size)
 	}
 	if err := c.fill(4 + size); err != nil {
-		return nil, fmt.Errorf("reading an answer: %w", err)
+		return nil, fmt.Errorf("reading a response: %w", err)
 	}
 	if id := int32(binary.BigEndian.Uint32(c.in[4:])); id != c.received+1 {
 		return nil, errCorrelation
@@ -108,8 +112,13 @@ func (c *Conn) Next() ([]byte, error) {
 // drop removes the last answer, and its buffer if that is too large to keep.
 func (c *Conn) drop() {
 	left := c.in[c.used:]
+	if c.used > keptBytes {
+		c.smallResponses = 0
+	} else {
+		c.smallResponses++
+	}
 	c.used = 0
-	if cap(c.in) > keptBytes && len(left) <= keptBytes {
+	if cap(c.in) > keptBytes && len(left) <= keptBytes && c.smallResponses >= c.KeepLargeBuffer {
 		c.in = append(make([]byte, 0, max(len(left), droppedBytes)), left...)
 		return
 	}

@@ -74,6 +74,8 @@ const (
 	replicaLinger = 3 * time.Second
 	// replicaSyncs is how many logs of followers are synced at once.
 	replicaSyncs = 16
+	// keepBufferResponses is after how many small responses a fetcher frees its large read buffer: 16 s when idle.
+	keepBufferResponses = 32
 	// replicaRowsBytes is the most that an answer may have besides its records.
 	replicaRowsBytes = 32 << 20
 )
@@ -312,7 +314,7 @@ func (f *leaderFetcher) run(ctx context.Context) {
 		f.mu.Unlock()
 		if !f.lost && !idle {
 			f.lost = true
-			f.r.cfg.Log.Info("a leader can't be reached by its followers here; they try again", "leader", f.leader, "error", err)
+			f.r.cfg.Log.Info("cannot fetch from leader; retrying", "leader", f.leader, "error", err)
 		}
 		wake.Sleep(ctx, time.Duration(wait)*time.Millisecond)
 	}
@@ -330,6 +332,7 @@ func (f *leaderFetcher) connect(ctx context.Context) error {
 	polls := &pollConn{Conn: nc, patience: f.patience()}
 	c := interbroker.NewConn(polls, "broker-"+strconv.Itoa(int(cfg.Self))+"-fetcher",
 		int(cfg.Fetcher.ResponseMaxBytes)+cfg.MaxRequestBytes+replicaRowsBytes)
+	c.KeepLargeBuffer = keepBufferResponses
 	defer context.AfterFunc(ctx, c.Close)()
 	f.mu.Lock()
 	f.conn = c
@@ -366,7 +369,7 @@ func (f *leaderFetcher) serve(c *interbroker.Conn, polls *pollConn) error {
 		}
 		if f.lost {
 			f.lost = false
-			f.r.cfg.Log.Info("a leader is reached again by its followers here", "leader", f.leader)
+			f.r.cfg.Log.Info("fetching from leader again", "leader", f.leader)
 		}
 		for i := range f.work {
 			f.do(&f.work[i])
@@ -423,7 +426,7 @@ func (f *leaderFetcher) done(w *fetcher.Work, p *replica.Partition, err error) {
 	err = f.core.Report(f.r.cfg.Now(), w, at, following, err)
 	f.mu.Unlock()
 	if err != nil && !errors.Is(err, replica.ErrShuttingDown) {
-		f.r.cfg.Log.Warn("a follower can't take over what its leader sent", "partition", p.Name().String(), "leader",
+		f.r.cfg.Log.Warn("follower cannot apply the leader's response", "partition", p.Name().String(), "leader",
 			f.leader, "error", err)
 	}
 }
