@@ -72,3 +72,26 @@ func TestConn_buffers_are_given_back(t *testing.T) {
 		t.Errorf("%d bytes are kept", cap(conn.in))
 	}
 }
+
+func TestConn_keeps_a_large_buffer_while_large_responses_recur(t *testing.T) {
+	const large, small = 1 << 20, 6
+	near, far := net.Pipe()
+	defer func() { _ = near.Close() }()
+	sizes := []uint32{large, small, large, small, small, small}
+	go func() {
+		for i, size := range sizes {
+			frame := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, size), uint32(i+1))
+			_, _ = far.Write(append(frame, make([]byte, size-4)...))
+		}
+	}()
+	conn := NewConn(near, "test", large)
+	conn.KeepLargeBuffer = 2
+	for i := range sizes {
+		if _, err := conn.Next(); err != nil {
+			t.Fatal(err)
+		}
+		if kept, want := cap(conn.in) > keptBytes, i < len(sizes)-1; kept != want {
+			t.Errorf("after response %d the buffer has %d bytes", i, cap(conn.in))
+		}
+	}
+}
