@@ -50,8 +50,8 @@ func (q *applyQueue) full() bool {
 	return len(q.items) >= maxUnapplied
 }
 
-// carry queues a committed change to be carried out. newest has it at once.
-func (n *Node) carry(item quorum.Committed) {
+// enqueueChange queues a committed change to be carried out. newest has it at once.
+func (n *Node) enqueueChange(item quorum.Committed) {
 	n.newest.Store(item.Image)
 	n.applyQueue.add(item)
 }

@@ -15,23 +15,23 @@ import (
 // no heartbeats and no lease. It registers, so that it keeps its place in the quorum and others know its address.
 
 const (
-	// enrolPause is the pause after a registration that failed.
-	enrolPause = 500 * time.Millisecond
-	// stepDownTime is how long a controller that stops waits at most for the next one. stepDownPause is how long it waits
+	// controllerRegisterBackoff is the pause after a registration that failed.
+	controllerRegisterBackoff = 500 * time.Millisecond
+	// stepDownTime is how long a controller that stops waits at most for the next one. stepDownRetry is how long it waits
 	// for the node that it has asked: that one may end, too.
 	stepDownTime  = 2 * time.Second
-	stepDownPause = 200 * time.Millisecond
+	stepDownRetry = 200 * time.Millisecond
 )
 
-// enrol keeps this controller registered until ctx ends. If the cluster refuses it for good, the node ends.
-func (n *Node) enrol(ctx context.Context, fatal chan<- error) {
+// keepRegistered keeps this controller registered until ctx ends. If the cluster refuses it for good, the node ends.
+func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 	self := metadata.ControllerInfo{ID: n.cfg.NodeID, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
 		Incarnation: n.newIncarnation()}
 	if n.cfg.Rack != nil {
 		self.Rack = *n.cfg.Rack
 	}
 	var refusedSince time.Time
-	for enrolled := false; ; {
+	for registered := false; ; {
 		err := n.AwaitImage(ctx, func(img *metadata.Image) bool {
 			c := img.Controller(self.ID)
 			return c == nil || c.Incarnation != self.Incarnation
@@ -48,8 +48,8 @@ func (n *Node) enrol(ctx context.Context, fatal chan<- error) {
 			return
 		case err == nil:
 			refusedSince = time.Time{}
-			if !enrolled {
-				enrolled = true
+			if !registered {
+				registered = true
 				close(n.ready)
 			}
 			continue
@@ -62,7 +62,7 @@ func (n *Node) enrol(ctx context.Context, fatal chan<- error) {
 			fail(fatal, fmt.Errorf("the cluster rejected this controller: %w", err))
 			return
 		}
-		wake.Sleep(ctx, enrolPause)
+		wake.Sleep(ctx, controllerRegisterBackoff)
 	}
 }
 
@@ -77,11 +77,11 @@ func (n *Node) stepDown(ctx context.Context) error {
 			return nil
 		}
 		var change *quorum.VoterChange
-		if err := n.inLoop(ctx, func(m *quorum.Member) { change = m.Heir() }); err != nil || change == nil {
+		if err := n.inLoop(ctx, func(m *quorum.Member) { change = m.Successor() }); err != nil || change == nil {
 			return err
 		}
 		n.log.Info("handing over as active controller", "node", change.Node)
-		try, end := context.WithTimeout(ctx, stepDownPause)
+		try, end := context.WithTimeout(ctx, stepDownRetry)
 		_ = n.decide(quorum.NewChange(try, change)) // if it wasn't asked, the next try asks again
 		select {
 		case <-changed:

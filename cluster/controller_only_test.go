@@ -26,8 +26,8 @@ func (n *testNet) controllersBelow(t testing.TB, limit int32) {
 	}
 }
 
-// enrolled waits until controllers that are no brokers are part of the cluster.
-func enrolled(t testing.TB, nodes ...*testNode) {
+// registered waits until controllers that are no brokers are part of the cluster.
+func registered(t testing.TB, nodes ...*testNode) {
 	t.Helper()
 	for _, n := range nodes {
 		select {
@@ -54,7 +54,7 @@ func apart(t testing.TB, net *testNet) (controllers []*testNode, a, b *testNode)
 	for id := int32(1); id <= 3; id++ {
 		controllers = append(controllers, net.start(t, id, newMem(), 1, 2, 3))
 	}
-	enrolled(t, controllers...)
+	registered(t, controllers...)
 	a, b = net.join(t, controllers[0], 11), net.join(t, controllers[1], 12)
 	up(t, a, b)
 	return controllers, a, b
@@ -100,7 +100,7 @@ func TestControllerOnly_any_node_may_end(t *testing.T) {
 			}
 			back := net.start(t, id, fs, 1, 2, 3)
 			if id < 10 {
-				enrolled(t, back)
+				registered(t, back)
 			} else {
 				up(t, back)
 			}
@@ -130,7 +130,7 @@ func TestControllerOnly_the_only_one_may_end(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.controllersBelow(t, 10)
 		one := net.start(t, 1, newMem(), 1)
-		enrolled(t, one)
+		registered(t, one)
 		brokers := []*testNode{net.join(t, one, 11), net.join(t, one, 12), net.join(t, one, 13)}
 		up(t, brokers...)
 		awaitQuorum(t, brokers[2], "of three", func(q quorum.Quorum) bool { return len(q.Voters) == 3 })
@@ -144,7 +144,7 @@ func TestControllerOnly_the_only_one_may_end(t *testing.T) {
 				t.Errorf("broker %d has no lease", b.NodeID())
 			}
 		}
-		enrolled(t, net.start(t, 1, fs, 1))
+		registered(t, net.start(t, 1, fs, 1))
 	})
 }
 
@@ -176,7 +176,7 @@ func TestControllerOnly_is_replaced_by_an_empty_one(t *testing.T) {
 			config(c)
 			c.Newcomer, c.Directory = true, fresh
 		}
-		enrolled(t, net.start(t, 3, newMem(), voters...))
+		registered(t, net.start(t, 3, newMem(), voters...))
 		awaitQuorum(t, a, "of three", func(q quorum.Quorum) bool { return slices.Equal(q.Voters, []int32{1, 2, 3}) })
 		net.kill(3)
 		net.config = config
@@ -213,7 +213,7 @@ func TestControllerOnly_was_a_broker(t *testing.T) {
 		}
 		net.lose(3)
 		a.do(metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: new("t")}}})
-		enrolled(t, restart(refused.fs.(*vfs.Mem).Clone()))
+		registered(t, restart(refused.fs.(*vfs.Mem).Clone()))
 		awaitImage(t, a, "without broker 3", func(img *metadata.Image) bool {
 			return img.Broker(3) == nil && img.Controller(3) != nil
 		})
@@ -241,7 +241,7 @@ func TestControllerOnly_a_new_cluster_has_the_id_of_the_former_one(t *testing.T)
 		for id := int32(1); id <= 3; id++ {
 			controllers = append(controllers, net.start(t, id, newMem(), 1, 2, 3))
 		}
-		enrolled(t, controllers...)
+		registered(t, controllers...)
 		old := net.start(t, 11, disk)
 		err := <-old.done
 		if old.stopped = true; !errors.Is(err, ErrNodeIDTaken) || !strings.Contains(err.Error(), "earlier cluster") {

@@ -189,7 +189,7 @@ func (n *Node) keepDisk(ctx context.Context) {
 		if full || !quiet {
 			full = !quiet && !freed || d.tight(used) || n.littleFree()
 			if n.life != nil { // a node alone has nobody to hand over to
-				n.life.tell(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, full) })
+				n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, full) })
 			}
 		}
 		if spent := d.spent.Load(); !quiet && !spent {

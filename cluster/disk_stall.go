@@ -59,7 +59,7 @@ func (n *Node) reportStall(ctx context.Context, stalled bool, millis int64, log 
 	} else {
 		n.log.Info("disk is responding again")
 	}
-	n.life.tell(func(now int64, core *quorum.Lifecycle) { core.SetStalled(now, stalled) })
+	n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetStalled(now, stalled) })
 	_ = n.inLoop(ctx, func(m *quorum.Member) { m.SetDiskStalled(stalled) }) // fails only if the node is stopping
 }
 

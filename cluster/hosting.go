@@ -45,8 +45,8 @@ func (n *Node) adopt(img *metadata.Image) {
 	}
 }
 
-// carryOut makes this node match the new image. Calls must not overlap.
-func (n *Node) carryOut(d metadata.Delta, img *metadata.Image) {
+// applyChange makes this node match the new image. Calls must not overlap.
+func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 	n.applying.Store(img)
 	for _, t := range d.DeletedTopics {
 		n.forget(t)

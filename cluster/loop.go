@@ -29,7 +29,7 @@ func (n *Node) memberConfig() quorum.MemberConfig {
 		Directory: n.cfg.Directory, Internal: n.cfg.Internal, FS: n.cfg.FS, MetadataDir: n.cfg.MetadataDir,
 		Sync: n.host.Fsync, Static: n.cfg.Static, Logger: n.log, Random: n.cfg.Random,
 		NowMillis: n.monotonicMillis, WallMillis: n.cfg.Clock.NowMillis,
-		TakeUp: n.takeUp, Carry: func(c quorum.Committed) { n.committed(c) }, Changed: n.quorumChanged,
+		LoadImage: n.loadImage, Apply: func(c quorum.Committed) { n.committed(c) }, Changed: n.quorumChanged,
 		Background: n.background.Go, Disk: n.runDiskJob, Reads: n.newestReads,
 		Former: n.cfg.Succession.Former, Together: n.cfg.Succession.Together,
 	}
@@ -76,8 +76,8 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 	return op, nil
 }
 
-// takeUp takes up the partitions that an image gives the node.
-func (n *Node) takeUp(img *metadata.Image) error {
+// loadImage takes up the partitions that an image gives the node.
+func (n *Node) loadImage(img *metadata.Image) error {
 	if err := n.cfg.Manager.SetClusterID(img.ClusterID); err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 		if n.cfg.Transport == nil {
 			continue
 		}
-		if err := m.Attend(ctx); err != nil {
+		if err := m.Poll(ctx); err != nil {
 			return err
 		}
 	}

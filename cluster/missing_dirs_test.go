@@ -79,7 +79,7 @@ func TestControllerOnly_that_has_formed_a_second_cluster_gives_no_vote_and_ends(
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.controllersBelow(t, 10)
 		first := net.start(t, 1, newMem(), 1)
-		enrolled(t, first)
+		registered(t, first)
 		a, b := net.join(t, first, 11), net.join(t, first, 12)
 		up(t, a, b)
 		time.Sleep(time.Minute) // until the brokers vote
@@ -87,7 +87,7 @@ func TestControllerOnly_that_has_formed_a_second_cluster_gives_no_vote_and_ends(
 			n.stop()
 		}
 		second := net.start(t, 1, newMem(), 1)
-		enrolled(t, second)
+		registered(t, second)
 		net.start(t, 11, a.fs)
 		select {
 		case err := <-second.done:

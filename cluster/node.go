@@ -150,7 +150,7 @@ type Node struct {
 	cleaner     *cleaner
 	isr         *replica.ISRChanges
 	contacts    replica.BrokerContacts
-	life        *brokerLife // nil: the node is alone, or no broker
+	life        *brokerLifecycle // nil: the node is alone, or no broker
 	leaseEnded  atomic.Pointer[func()]
 	onServing   servingWatchers
 	// unclean says that acknowledged records may have been lost before this start. It is only set in a cluster.
@@ -189,7 +189,7 @@ func New(cfg Config) *Node {
 		producerIDs: newProducerIDs(), newestReads: quorum.NewNewestReads(),
 		controllerOnly: cfg.Static.ControllerOnly(), awaited: map[storage.TopicPartition]bool{},
 	}
-	n.committed = n.carry
+	n.committed = n.enqueueChange
 	n.image.Store(&metadata.Image{})
 	n.quorum.Store(&quorum.Quorum{LeaderID: -1})
 	n.newest.Store(&metadata.Image{})
@@ -225,7 +225,7 @@ func New(cfg Config) *Node {
 	}
 	n.counts.nodeID = cfg.NodeID
 	n.Subscribe(n.counts.note)
-	if n.life = n.newLife(); n.life != nil {
+	if n.life = n.newLifecycle(); n.life != nil {
 		n.host.HasLease = n.life.mayLead
 	}
 	if n.replication = n.newReplication(); n.replication != nil {
@@ -331,7 +331,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return err
 	}
 	fatal := make(chan error, 1)
-	n.background.Go(func() { n.applyQueue.run(ctx.Done(), n.carryOut) })
+	n.background.Go(func() { n.applyQueue.run(ctx.Done(), n.applyChange) })
 	if n.cfg.Transport == nil {
 		if err := m.StartAlone(ctx, n.registration); err != nil {
 			return err
@@ -350,7 +350,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 				return
 			}
 			if n.controllerOnly {
-				n.enrol(ctx, fatal)
+				n.keepRegistered(ctx, fatal)
 				return
 			}
 			close(n.ready)
@@ -371,8 +371,8 @@ func (n *Node) startParts(ctx context.Context, fatal chan<- error) {
 	n.background.Go(func() { n.moveReplicas(ctx) })
 	n.background.Go(func() { n.openAll(ctx) })
 	n.background.Go(func() {
-		wake.Sleep(ctx, replica.RecoveryPatience)
-		n.host.EndPatience()
+		wake.Sleep(ctx, replica.RecoveryWait)
+		n.host.EndRecoveryWait()
 	})
 	maintaining, cleaning := n.cfg.Clock.Hold(), n.cfg.Clock.Hold()
 	close(n.working)
@@ -404,7 +404,7 @@ func (n *Node) Raft(from int32, message []byte) {
 // Lost handles the exit of another node's process.
 func (n *Node) Lost(exit quorum.ProcessExit) {
 	if n.life != nil && exit.Concerns(n.newest.Load()) {
-		n.life.tell(func(_ int64, core *quorum.Lifecycle) { core.OtherGone(exit.Node) })
+		n.life.update(func(_ int64, core *quorum.Lifecycle) { core.OtherGone(exit.Node) })
 	}
 	select {
 	case n.lost <- exit:

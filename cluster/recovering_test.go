@@ -108,7 +108,7 @@ func TestNode_a_log_that_is_being_recovered_holds_up_no_clients_for_long(t *test
 			"a fetch":  func() error { _, err := p.Read(fetch(0)); return err },
 			"anything": p.Serving,
 		}
-		const enough = replica.RecoveryPatience / 2
+		const enough = replica.RecoveryWait / 2
 		answers := make(chan error, len(ask))
 		for _, f := range ask {
 			go func() { answers <- f() }()

@@ -100,13 +100,13 @@ type position struct {
 type followedState int8
 
 const (
-	followedIdle    followedState = iota // between two steps
-	followedChanged                      // to be named in the next request
-	followedTold                         // named: the leader may answer
-	followedBusy                         // its answer is being processed
-	followedWaiting                      // to be tried again later
-	followedLookup                       // the leader's range has to be asked for, or was
-	followedFailed                       // failed for good, until follow is called again
+	followedIdle      followedState = iota // between two steps
+	followedChanged                        // to be named in the next request
+	followedRequested                      // named: the leader may answer
+	followedBusy                           // its answer is being processed
+	followedWaiting                        // to be tried again later
+	followedLookup                         // the leader's range has to be asked for, or was
+	followedFailed                         // failed for good, until follow is called again
 )
 
 // followedPartition is a partition that this node follows.
@@ -121,10 +121,10 @@ type followedPartition struct {
 	named     int64 // number of the fetch that named the current position
 	since     int64 // number of the first fetch in this leader epoch; 0: none yet
 	// generation is incremented to invalidate the answers and work in progress.
-	generation int64
-	retryAt    int64
-	failures   int
-	told       bool // its error was reported; reset by the next success
+	generation  int64
+	retryAt     int64
+	failures    int
+	errorLogged bool // its error was reported; reset by the next success
 
 	// The range of the leader's log, as the leader answered.
 	leaderStart, leaderEnd int64
@@ -242,7 +242,7 @@ func (f *Fetcher) take(p *followedPartition) {
 		f.waiting = without(f.waiting, p)
 	case followedLookup:
 		f.lookups = without(f.lookups, p)
-	case followedIdle, followedTold, followedBusy, followedFailed:
+	case followedIdle, followedRequested, followedBusy, followedFailed:
 	}
 	p.state = followedIdle
 }
@@ -311,7 +311,7 @@ func (f *Fetcher) resetSession() {
 	f.forgotten = f.forgotten[:0]
 	for _, p := range f.sorted() {
 		p.inSession = false
-		if p.state == followedTold {
+		if p.state == followedRequested {
 			f.change(p)
 		}
 	}
@@ -501,7 +501,7 @@ func (f *Fetcher) answeredRow(now, serial int64, p *followedPartition, row *kmsg
 	work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: row.HighWatermark,
 		logStart: row.LogStartOffset}
-	if p.state != followedTold || serial < p.named { // the answer is about an outdated position
+	if p.state != followedRequested || serial < p.named { // the answer is about an outdated position
 		if p.since == 0 || serial < p.since || row.ErrorCode != 0 || len(row.RecordBatches) > 0 ||
 			row.DivergingEpoch.EndOffset >= 0 {
 			return work
@@ -555,10 +555,10 @@ func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) b
 	case err != nil:
 		f.wait(now, p)
 	case p.state == followedBusy:
-		p.at, p.failures, p.told = at, 0, false
+		p.at, p.failures, p.errorLogged = at, 0, false
 		f.change(p)
 	// While records are being deleted, the leader waits for the new log start.
-	case p.state == followedTold && at.logStart != p.at.logStart:
+	case p.state == followedRequested && at.logStart != p.at.logStart:
 		p.at = at
 		f.change(p)
 	}

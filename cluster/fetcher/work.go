@@ -39,8 +39,8 @@ func (w *Work) Done() Work {
 	return done
 }
 
-// CarryOut does the work on its partition, without syncing.
-func (w *Work) CarryOut(p *replica.Partition) error {
+// Apply does the work on its partition, without syncing.
+func (w *Work) Apply(p *replica.Partition) error {
 	switch w.kind {
 	case fetchedDiverging:
 		return p.Diverged(w.leaderEpoch, w.diverging)
@@ -70,10 +70,10 @@ func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, follow
 		return nil
 	}
 	p := f.partitions[w.key]
-	if p.told && !final {
+	if p.errorLogged && !final {
 		return nil
 	}
-	p.told = true
+	p.errorLogged = true
 	return err
 }
 

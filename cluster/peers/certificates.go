@@ -24,8 +24,8 @@ const (
 )
 
 var (
-	errStranger = errors.New("it is a public certificate for another domain")
-	errRefused  = errors.New("the other broker rejects this broker's certificate")
+	errForeignProtocol = errors.New("it is a public certificate for another domain")
+	errRefused         = errors.New("the other broker rejects this broker's certificate")
 )
 
 // verifyPeer checks the certificate of another node. It has to lead to the roots; its names aren't checked. Its usage
@@ -45,7 +45,7 @@ func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.Ce
 	if invalid := (x509.CertificateInvalidError{}); errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage {
 		options.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 		if _, err = leaf.Verify(options); err == nil && !sameOwner(own, leaf) {
-			err = errStranger
+			err = errForeignProtocol
 		}
 	}
 	if err == nil && state.NegotiatedProtocol != alpn {
@@ -88,8 +88,8 @@ func certificateProblem(err error) string {
 		return "its authority isn't this cluster's: another cluster key, or another --internal-ca?"
 	case errors.As(err, &notABrokerError{}):
 		return "it isn't a broker's"
-	case errors.Is(err, errStranger):
-		return errStranger.Error()
+	case errors.Is(err, errForeignProtocol):
+		return errForeignProtocol.Error()
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Sprintf("it is valid from %s to %s; renew it, or check the clocks",
 			invalid.Cert.NotBefore.UTC().Format(time.DateTime), invalid.Cert.NotAfter.UTC().Format(time.DateTime))

@@ -122,7 +122,7 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 	}
 	_ = raw.SetDeadline(time.Time{})
 	if a.Node >= 0 {
-		p.meet(a.Node, a.Instance)
+		p.recordInstance(a.Node, a.Instance)
 		p.reached(a.Node, a.Instance, address)
 	}
 	return &connected{raw: raw, nc: nc, node: a.Node, instance: a.Instance, directory: a.Directory, address: address}, nil

@@ -48,10 +48,10 @@ func (p *Peers) nodeLocked(id int32) *node {
 	return n
 }
 
-// meet records that a node's process is alive. If it is a new process, the old one is gone. Its connections get
+// recordInstance records that a node's process is alive. If it is a new process, the old one is gone. Its connections get
 // replacedWait to end; then the handler is told, before anything of the new process is accepted. If connections of the
 // old process remain, two processes have the same id, and both go on. meet returns false if there are too many nodes.
-func (p *Peers) meet(id int32, instance uint64) bool {
+func (p *Peers) recordInstance(id int32, instance uint64) bool {
 	for waited := time.Duration(0); ; waited += time.Millisecond {
 		p.mu.Lock()
 		n := p.nodeLocked(id)

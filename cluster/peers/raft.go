@@ -91,7 +91,7 @@ func (l *link) run() {
 		c, err := l.connect(address)
 		if err != nil {
 			l.drop()
-			l.say(address, err)
+			l.logFailure(address, err)
 			pause = min(max(2*pause, minBackoff), maxBackoff)
 			continue
 		}
@@ -153,8 +153,8 @@ func (l *link) open() {
 	l.paused = false
 }
 
-// say logs why a node can't be reached; the same reason at most once in refusalEvery.
-func (l *link) say(address string, err error) {
+// logFailure logs why a node can't be reached; the same reason at most once in refusalEvery.
+func (l *link) logFailure(address string, err error) {
 	if errors.Is(err, errClosed) {
 		return
 	}

@@ -71,7 +71,7 @@ func (p *Peers) accept(l net.Listener) error {
 			p.refusals.note(kindTooMany, oldest.raw.RemoteAddr(), nil)
 			p.mu.Lock()
 		}
-		ok := p.backgroundLocked(func() { p.welcome(h) })
+		ok := p.backgroundLocked(func() { p.handleIncoming(h) })
 		if ok {
 			p.handshakes = append(p.handshakes, h)
 		}
@@ -92,9 +92,9 @@ func temporary(err error) bool {
 	return false
 }
 
-// welcome does the handshake of an incoming connection, then serves or closes it.
-func (p *Peers) welcome(h *handshake) {
-	serve := p.shake(h)
+// handleIncoming does the handshake of an incoming connection, then serves or closes it.
+func (p *Peers) handleIncoming(h *handshake) {
+	serve := p.acceptHandshake(h)
 	p.mu.Lock()
 	if i := slices.Index(p.handshakes, h); i >= 0 {
 		p.handshakes = slices.Delete(p.handshakes, i, i+1)
@@ -107,38 +107,38 @@ func (p *Peers) welcome(h *handshake) {
 	go serve() // not in background: it ends with the connection, and Close must not wait for the handler
 }
 
-// shake does the handshake of an incoming connection. It returns the function that serves the connection, nil if it was
+// acceptHandshake does the handshake of an incoming connection. It returns the function that serves the connection, nil if it was
 // refused or needs no more.
-func (p *Peers) shake(h *handshake) (serve func()) {
+func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 	raw := h.raw
 	_ = raw.SetDeadline(time.Now().Add(handshakeTime))
 	nc, err := p.secureServer(p.ctx, raw)
 	if err != nil {
-		p.stranger(raw, err)
+		p.logFailedHandshake(raw, err)
 		return nil
 	}
 	hi, err := readHello(nc)
 	if errors.Is(err, errVersion) {
-		p.stranger(raw, err)
-		p.tell(nc, otherVersion, fmt.Sprintf("this node uses version %d of the inter-broker protocol", version))
+		p.logFailedHandshake(raw, err)
+		p.respond(nc, otherVersion, fmt.Sprintf("this node uses version %d of the inter-broker protocol", version))
 		return nil
 	}
 	if err != nil {
-		p.stranger(raw, err)
+		p.logFailedHandshake(raw, err)
 		return nil
 	}
-	st, k, text := p.judge(hi)
+	st, k, text := p.checkHello(hi)
 	if st == accepted && hi.From >= 0 && p.cfg.Replaced(hi.From, hi.Directory) {
 		hi.From = -1
 	}
-	if st == accepted && hi.From >= 0 && !p.meet(hi.From, hi.Instance) {
+	if st == accepted && hi.From >= 0 && !p.recordInstance(hi.From, hi.Instance) {
 		st, k, text = tooMany, kindTooMany, "too many nodes"
 	}
 	if st != accepted {
 		if k >= 0 {
 			p.refusals.note(k, raw.RemoteAddr(), fmt.Errorf("node %d: %s", hi.From, text))
 		}
-		p.tell(nc, st, text)
+		p.respond(nc, st, text)
 		return nil
 	}
 	made := &connected{raw: raw, nc: nc, node: hi.From, instance: hi.Instance, directory: hi.Directory}
@@ -150,10 +150,10 @@ func (p *Peers) shake(h *handshake) (serve func()) {
 			serve = func() { p.readRequests(c) }
 		}
 		if err := p.adopt(c, nil); err != nil {
-			p.tell(nc, tooMany, err.Error())
+			p.respond(nc, tooMany, err.Error())
 			return nil
 		}
-		if !p.tell(nc, accepted, "") {
+		if !p.respond(nc, accepted, "") {
 			c.end(errors.New("cannot send the response to its hello"), true)
 			return nil
 		}
@@ -162,19 +162,19 @@ func (p *Peers) shake(h *handshake) (serve func()) {
 		p.kickLink(hi.From)
 		return serve
 	case kafka:
-		if !p.tell(nc, accepted, "") {
+		if !p.respond(nc, accepted, "") {
 			return nil
 		}
 		_ = raw.SetDeadline(time.Time{})
 		return func() { p.kafka.hand(p.ctx, nc) }
 	default: // a probe wants only the answer
-		p.tell(nc, accepted, "")
+		p.respond(nc, accepted, "")
 		return nil
 	}
 }
 
-// judge decides whether to accept a hello. The kind is -1 for a refusal that isn't logged.
-func (p *Peers) judge(h hello) (status, kind, string) {
+// checkHello decides whether to accept a hello. The kind is -1 for a refusal that isn't logged.
+func (p *Peers) checkHello(h hello) (status, kind, string) {
 	own, cluster := p.cfg.NodeID(), p.cfg.ClusterID()
 	switch {
 	case h.Instance == p.instance:
@@ -201,15 +201,15 @@ func (p *Peers) judge(h hello) (status, kind, string) {
 	}
 }
 
-// tell answers a hello and reports whether the answer was sent.
-func (p *Peers) tell(nc net.Conn, st status, text string) bool {
+// respond answers a hello and reports whether the answer was sent.
+func (p *Peers) respond(nc net.Conn, st status, text string) bool {
 	_, err := nc.Write(answer{Status: st, Node: p.cfg.NodeID(), Instance: p.instance, Directory: p.cfg.Directory,
 		Text: text}.append())
 	return err == nil
 }
 
-// stranger logs a connection that failed before its hello.
-func (p *Peers) stranger(raw net.Conn, err error) {
+// logFailedHandshake logs a connection that failed before its hello.
+func (p *Peers) logFailedHandshake(raw net.Conn, err error) {
 	if k, ok := kindOf(err); ok && p.ctx.Err() == nil {
 		p.refusals.note(k, raw.RemoteAddr(), err)
 	} else {

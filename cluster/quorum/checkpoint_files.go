@@ -75,7 +75,7 @@ func (m *MetadataLog) replaces(damaged snapshotPoint) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s cannot be read, and neither an older checkpoint nor the log has its contents. To recover: "+
-		waysOn+", or can save its records with kbroker adopt --from DATA_DIR --data-dir NEW_DIR", ErrMetadataDamaged,
+		recoveryAdvice+", or can save its records with kbroker adopt --from DATA_DIR --data-dir NEW_DIR", ErrMetadataDamaged,
 		checkpointName(damaged.Index, damaged.term), m.dir)
 }
 

@@ -140,7 +140,7 @@ func (m *Member) completeDiskJob(job *runningJob) error {
 	now := m.cfg.NowMillis()
 	for _, j := range job.jobs {
 		if j.write.isVote {
-			m.news.voteStored(now, now-job.startMillis)
+			m.peers.voteStored(now, now-job.startMillis)
 		}
 		out, err := m.core.written(j.write)
 		m.emit(out)
@@ -156,7 +156,7 @@ func (m *Member) completeDiskJob(job *runningJob) error {
 func (m *Member) store(stop <-chan struct{}, w logWrite) error {
 	for warned := false; ; warned = true {
 		err := m.log.Write(&w)
-		if !roomless(err) {
+		if !isOutOfSpace(err) {
 			return err
 		}
 		if !warned {

@@ -11,11 +11,11 @@ const (
 	// balanceSettleMillis is how long all brokers must have been stable before leaders return early. For a broker that was
 	// recently fenced several times it doubles with each further time.
 	balanceSettleMillis = 2_000
-	// balanceLookMillis is how often all partitions are checked while leaders are waiting to return.
-	balanceLookMillis = 1_000
-	// balancePatienceMillis is how long leaders that could return wait for others whose preferred replica isn't
+	// balanceCheckMillis is how often all partitions are checked while leaders are waiting to return.
+	balanceCheckMillis = 1_000
+	// balanceMaxWaitMillis is how long leaders that could return wait for others whose preferred replica isn't
 	// in sync yet.
-	balancePatienceMillis = 30_000
+	balanceMaxWaitMillis = 30_000
 )
 
 // leaderBalance decides when leadership returns to the preferred replicas by itself. Kafka does that every
@@ -54,18 +54,18 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 		b := s.brokers[info.ID]
 		if info.Draining && !info.Fenced || !info.Fenced &&
 			s.at-b.since < doubled(balanceSettleMillis, b.fencings.recent(s.at), l.interval) {
-			l.lookAt = s.at + balanceLookMillis
+			l.lookAt = s.at + balanceCheckMillis
 			return false
 		}
 	}
-	l.lookAt = s.at + balanceLookMillis
+	l.lookAt = s.at + balanceCheckMillis
 	ready, waiting := strayLeaders(img)
 	if ready == 0 && waiting == 0 {
 		l.pending = false
 		return false
 	}
 	// Return all leaders together if that is possible soon, else those that can return now.
-	return ready > 0 && (waiting == 0 || s.at-l.since >= balancePatienceMillis)
+	return ready > 0 && (waiting == 0 || s.at-l.since >= balanceMaxWaitMillis)
 }
 
 // doubled returns millis, doubled for each of times after the first, up to most. It is how long a broker must be stable

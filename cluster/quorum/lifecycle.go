@@ -255,7 +255,7 @@ func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	if err == nil {
 		l.epoch, l.again, l.registerGap, l.refusedAt = epoch, true, registerAgainMillis, 0
 		l.heard, l.waiting, l.leaseEnd, l.unfenced, l.nextAt = false, false, 0, false, now
-		l.CarriedOut(now, l.applied, l.info) // the image may have the registration already
+		l.MetadataApplied(now, l.applied, l.info) // the image may have the registration already
 		return
 	}
 	l.registerAt = now + l.registerGap
@@ -326,9 +326,9 @@ func (l *Lifecycle) ControllerMoved(now int64) {
 	}
 }
 
-// CarriedOut says that this node has carried out the metadata up to index. info is this broker in them; nil: it
+// MetadataApplied says that this node has carried out the metadata up to index. info is this broker in them; nil: it
 // isn't registered.
-func (l *Lifecycle) CarriedOut(now int64, index uint64, info *metadata.BrokerInfo) {
+func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.BrokerInfo) {
 	fresh := l.epoch >= 0 && l.applied < uint64(l.epoch) && index >= uint64(l.epoch)
 	l.applied, l.info = max(l.applied, index), info
 	own := info != nil && info.Epoch == l.epoch

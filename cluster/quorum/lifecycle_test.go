@@ -19,7 +19,7 @@ func aliveBroker(t *testing.T) *Lifecycle {
 	}
 	l.Registered(1010, 7, nil)
 	l.SetReady(1010)
-	l.CarriedOut(1020, 7, &metadata.BrokerInfo{ID: 2, Epoch: 7, Fenced: true})
+	l.MetadataApplied(1020, 7, &metadata.BrokerInfo{ID: 2, Epoch: 7, Fenced: true})
 	s := l.Next(1030)
 	if h := s.Heartbeat; h == nil ||
 		*h != (Heartbeat{BrokerID: 2, BrokerEpoch: 7, Applied: 7, Ready: true, HeardMillis: -1}) {
@@ -29,7 +29,7 @@ func aliveBroker(t *testing.T) *Lifecycle {
 	if l.MayLead(1040) || l.State() != BrokerFenced {
 		t.Fatal("a fenced broker leads")
 	}
-	l.CarriedOut(1050, 8, &metadata.BrokerInfo{ID: 2, Epoch: 7})
+	l.MetadataApplied(1050, 8, &metadata.BrokerInfo{ID: 2, Epoch: 7})
 	s = l.Next(1050)
 	if s.Heartbeat == nil || s.Heartbeat.HeardMillis != 20 {
 		t.Fatal("it doesn't ask for a lease as soon as it is unfenced", s)
@@ -57,7 +57,7 @@ func TestLifecycle_lease(t *testing.T) {
 		{"ends with the news that the broker is fenced",
 			func(l *Lifecycle) { l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{Fenced: true}) }, 1400},
 		{"ends with the metadata that say so",
-			func(l *Lifecycle) { l.CarriedOut(1400, 9, &metadata.BrokerInfo{ID: 2, Epoch: 7, Fenced: true}) }, 1400},
+			func(l *Lifecycle) { l.MetadataApplied(1400, 9, &metadata.BrokerInfo{ID: 2, Epoch: 7, Fenced: true}) }, 1400},
 		{"ends when the broker isn't known", func(l *Lifecycle) {
 			l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{Status: HeartbeatUnknownBroker, Fenced: true})
 		}, 1400},
@@ -174,7 +174,7 @@ func TestLifecycle_registers_again(t *testing.T) {
 func TestLifecycle_goes_on_with_a_registration(t *testing.T) {
 	l := NewLifecycle(2, 250, 2500)
 	l.Next(1000)
-	l.CarriedOut(1010, 20, &metadata.BrokerInfo{ID: 2, Epoch: 7})
+	l.MetadataApplied(1010, 20, &metadata.BrokerInfo{ID: 2, Epoch: 7})
 	l.Registered(1020, 7, nil)
 	if l.State() != BrokerUnfenced {
 		t.Error(l.State())

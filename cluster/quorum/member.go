@@ -28,8 +28,8 @@ const (
 	supervisionPause = 100 * time.Millisecond
 	// readIndexRetry is how long an unanswered question for the commit index waits until it is repeated.
 	readIndexRetry = 200 * time.Millisecond
-	// snapshotPatience is how long a snapshot for a follower may go unanswered until it counts as lost.
-	snapshotPatience = 10 * time.Second
+	// snapshotTimeout is how long a snapshot for a follower may go unanswered until it counts as lost.
+	snapshotTimeout = 10 * time.Second
 )
 
 // Member is a node's part in the metadata quorum: Raft, the metadata log, and, while this node is the controller, the
@@ -88,9 +88,9 @@ type MemberConfig struct {
 	NowMillis, WallMillis func() int64
 	// Send sends a Raft message to another node, without waiting; nil: the node is alone.
 	Send func(to int32, message []byte)
-	// TakeUp takes up what an image gives this node, once at the start. Carry has each later change carried out, in order.
-	TakeUp func(*metadata.Image) error
-	Carry  func(Committed)
+	// LoadImage takes up what an image gives this node, once at the start. Carry has each later change carried out, in order.
+	LoadImage func(*metadata.Image) error
+	Apply     func(Committed)
 	// Changed is called with the quorum's state whenever it may have changed.
 	Changed func(Quorum)
 	// Background runs a function concurrently with the Member's owner.
@@ -125,14 +125,14 @@ type clusterState struct {
 	// heard is when each node was last heard of.
 	heard       map[int32]int64
 	snapshotsTo map[uint64]int64 // when a snapshot was sent, by Raft id
-	// news is what this node knows of the others, to elect a new controller without delay.
-	news *peerNews
-	// hasteAt is when to call news.Due next; 0: not before there is more news.
-	hasteAt int64
+	// peers is what this node knows of the others, to elect a new controller without delay.
+	peers *peerTracker
+	// fastElectionAt is when to call news.Due next; 0: not before there is more news.
+	fastElectionAt int64
 	// leader is the node that leads the quorum; -1: none is known.
-	leader   int32
-	question newestQuestion
-	clock    electionClock
+	leader    int32
+	readIndex readIndexRequest
+	clock     electionClock
 	// seenTerm is the term at the last check for failed elections.
 	seenTerm uint64
 	// contestedTerm is the last term in which another node requested a vote or denied one.
@@ -158,7 +158,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	m := &Member{cfg: cfg, snapshots: make(chan StoredSnapshot, 1), replaying: true,
 		env: metadata.Env{NodeID: cfg.NodeID, NewUUID: metadata.RandomUUIDs(cfg.Random), Static: cfg.Static,
 			Former: cfg.Former}}
-	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{}, news: newPeerNews(cfg.NodeID),
+	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{}, peers: newPeerTracker(cfg.NodeID),
 		leader: -1, allotted: map[metadata.TopicID]allotment{}, asked: -readIndexRetry.Milliseconds()}
 	var voters []uint64
 	for _, v := range cfg.Voters {
@@ -176,7 +176,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 		m.core.SnapshotEntries, m.core.KeptEntries = cfg.SnapshotEntries, cfg.KeptEntries
 	}
 	if cfg.Together {
-		m.hasteAt = m.news.onStart(cfg.NowMillis(), m.core.Image(), m.core.quorum())
+		m.fastElectionAt = m.peers.onStart(cfg.NowMillis(), m.core.Image(), m.core.quorum())
 	}
 	m.log, m.disk.closing = log, make(chan struct{})
 	m.clock, m.seenTerm = newElectionClock(cfg.Static, state.term), state.term
@@ -234,11 +234,11 @@ func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) 
 	if p.err != nil {
 		return fmt.Errorf("cannot register node: %w", p.err)
 	}
-	return m.takeUp()
+	return m.finishReplay()
 }
 
-// takeUp ends the replay and takes up the partitions that the image gives this node.
-func (m *Member) takeUp() error {
+// finishReplay ends the replay and takes up the partitions that the image gives this node.
+func (m *Member) finishReplay() error {
 	m.replaying = false
 	m.core.settled()
 	m.sessions.observe(m.cfg.NowMillis(), m.core.Image())
@@ -248,7 +248,7 @@ func (m *Member) takeUp() error {
 		}
 		return nil
 	}})
-	return m.cfg.TakeUp(m.core.Image())
+	return m.cfg.LoadImage(m.core.Image())
 }
 
 // Receive passes another node's message to Raft, unless it is malformed.
@@ -279,7 +279,7 @@ func (m *Member) Receive(from int32, b []byte) {
 	if t := message.GetType(); t == raftpb.MsgVote || t == raftpb.MsgVoteResp && message.GetReject() {
 		m.contestedTerm = max(m.contestedTerm, message.GetTerm())
 	}
-	defer func() { m.news.heard(now, from, m.core.Leader() == raftID(from)) }()
+	defer func() { m.peers.heard(now, from, m.core.Leader() == raftID(from)) }()
 	err := m.core.step(message)
 	if errors.Is(err, ErrLogBehind) {
 		m.failed = fmt.Errorf(
@@ -354,8 +354,8 @@ func (m *Member) Propose(p *Proposal) {
 	})
 }
 
-// lastingOperation is an operation whose records are fsynced before it returns, whatever the durability.
-type lastingOperation interface {
+// durableOperation is an operation whose records are fsynced before it returns, whatever the durability.
+type durableOperation interface {
 	metadata.Operation
 	Lasting() bool
 }
@@ -392,7 +392,7 @@ func (m *Member) emit(out controllerOutput) {
 	m.send(out.messages)
 	if w := out.write; w != nil {
 		if m.current != nil {
-			op, ok := m.current.op.(lastingOperation)
+			op, ok := m.current.op.(durableOperation)
 			w.durable = ok && op.Lasting()
 		}
 		m.disk.queued = append(m.disk.queued, diskJob{write: w})
@@ -429,7 +429,7 @@ func (m *Member) committed(b appliedBatch) {
 			p.Finish(m.result, nil)
 		}
 	default:
-		m.cfg.Carry(Committed{Delta: b.Delta, Image: b.Image, Proposal: p, Result: m.result})
+		m.cfg.Apply(Committed{Delta: b.Delta, Image: b.Image, Proposal: p, Result: m.result})
 	}
 }
 

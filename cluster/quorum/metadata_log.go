@@ -55,8 +55,8 @@ type MetadataLog struct {
 	fs  vfs.FS
 	dir string
 	log *storage.Log
-	// room keeps disk space for metadata.
-	room *metadataRoom
+	// space keeps disk space for metadata.
+	space *metadataSpace
 	// sync says that entries are fsynced before Write returns.
 	sync bool
 	now  func() int64
@@ -110,23 +110,23 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 			return err
 		}
 		m.checkpoint = state.Snapshot.GetMetadata().GetIndex()
-		if err := findDamage(m.fs, dir, int64(m.checkpoint), out); err != nil {
+		if err := findCorruption(m.fs, dir, int64(m.checkpoint), out); err != nil {
 			return err
 		}
 		m.log, err = storage.OpenLog(m.fs, dir, storage.TopicPartition{Topic: MetadataTopic}, metadataTopicID, cfg,
 			storage.OpenOptions{NowMillis: now(), Logger: out})
 		return err
 	}
-	m.room = newMetadataRoom(fsys, dir)
+	m.space = newMetadataSpace(fsys, dir)
 	err := open()
-	if roomless(err) && m.room.give() { // the disk is full: open the log in the room of the reserve
+	if isOutOfSpace(err) && m.space.releaseReserve() { // the disk is full: open the log in the room of the reserve
 		err = open()
 	}
 	if err != nil {
 		return nil, controllerState{}, fmt.Errorf("metadata log: %w", err)
 	}
-	m.room.fs = m.fs
-	m.room.settle()
+	m.space.fs = m.fs
+	m.space.ensureReserve()
 	if err = m.replaces(damaged); err == nil {
 		err = m.load(&state, voters)
 	}
@@ -247,18 +247,18 @@ func (m *MetadataLog) Voters() []int32 { return nodesOfRaftIDs(m.voters) }
 
 // Admit returns an error if the disk has no space for a change with so many bytes of records and new partitions.
 func (m *MetadataLog) Admit(bytes, newPartitions int) error {
-	return m.room.admit(bytes, newPartitions)
+	return m.space.admit(bytes, newPartitions)
 }
 
 // Write stores w, using the reserve if the disk is full. It removes from w what it has stored, so after an error it may
 // be called again with the same w.
 func (m *MetadataLog) Write(w *logWrite) error {
 	err := m.write(w)
-	if roomless(err) && m.room.give() {
+	if isOutOfSpace(err) && m.space.releaseReserve() {
 		err = m.write(w)
 	}
-	if !roomless(err) {
-		m.room.settle()
+	if !isOutOfSpace(err) {
+		m.space.ensureReserve()
 	}
 	return err
 }
@@ -287,7 +287,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 	}
 	for len(w.entries) > 0 {
 		b := m.encode(w.entries[0])
-		if m.log.ActiveBytes()+int64(len(b)) > metadataSegmentBytes { // findDamage relies on whole earlier segments
+		if m.log.ActiveBytes()+int64(len(b)) > metadataSegmentBytes { // findCorruption relies on whole earlier segments
 			if err := m.log.Sync(); err != nil {
 				return err
 			}
@@ -418,7 +418,7 @@ func (m *MetadataLog) trim(index, snapshot uint64) error {
 	older := m.checkpoint
 	m.checkpoint = snapshot
 	if err := m.log.Sync(); err != nil { // the entries stand in for the snapshot only if they are as durable
-		return ignoreNoRoom(err)
+		return ignoreOutOfSpace(err)
 	}
 	if start := int64(min(index, older)); start > m.log.LogStartOffset() && start <= m.log.LogEndOffset() {
 		if err := m.log.AdvanceLogStart(start); err != nil {
@@ -442,9 +442,9 @@ func (m *MetadataLog) trim(index, snapshot uint64) error {
 	return nil
 }
 
-// ignoreNoRoom is for work that the next snapshot does as well.
-func ignoreNoRoom(err error) error {
-	if roomless(err) {
+// ignoreOutOfSpace is for work that the next snapshot does as well.
+func ignoreOutOfSpace(err error) error {
+	if isOutOfSpace(err) {
 		return nil
 	}
 	return err
@@ -452,7 +452,7 @@ func ignoreNoRoom(err error) error {
 
 // Close closes the log, and makes QuorumStateFile if it was left out.
 func (m *MetadataLog) Close() error {
-	// findDamage takes the files of a closed log as proof that its entries were durable. Closing reports the error.
+	// findCorruption takes the files of a closed log as proof that its entries were durable. Closing reports the error.
 	_ = m.log.Sync()
 	err := m.log.Close(m.now())
 	if term := m.log.LatestEpoch(); err == nil && m.stored.Version == 0 && m.leavesState() && term > 0 {

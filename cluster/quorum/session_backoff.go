@@ -18,7 +18,7 @@ const (
 // broker moves its partitions and so adds to the load, which gets the next one fenced.
 //
 // A fencing was premature if the same process came back soon, or came back after others were fenced at the same time.
-// From the second one within troubleMemoryMillis, each doubles the session. Every node derives this from the metadata
+// From the second one within recentWindowMillis, each doubles the session. Every node derives this from the metadata
 // log, so a new controller continues with the same session. A session that the operator has set is never extended.
 type sessionBackoff struct {
 	baseMillis, maxMillis int64

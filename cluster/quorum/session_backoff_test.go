@@ -30,7 +30,7 @@ func TestSessionBackoff(t *testing.T) {
 		{"one premature fencing changes nothing", nil, flaps(1, 500), 60_000, 2000},
 		{"the second doubles the session", nil, flaps(2, 500), 60_000, 4000},
 		{"it has a limit", nil, flaps(8, 500), 200_000, maxSessionMillis},
-		{"it returns to normal", nil, flaps(8, 500), 200_000 + troubleMemoryMillis, 2000},
+		{"it returns to normal", nil, flaps(8, 500), 200_000 + recentWindowMillis, 2000},
 		{"a long absence was no mistake", nil, flaps(8, 6000), 200_000, 2000},
 		{"a configured session is fixed", []string{"broker.session.timeout.ms", "2000"}, flaps(8, 500), 200_000, 2000},
 		{"restarts do not count", nil,

@@ -11,7 +11,7 @@ const (
 	// stallSessions is for how many sessions one disk operation must hang before the disk counts as stalled.
 	stallSessions = 3
 	// stallSettleMillis is how long a disk must have worked again before its broker is unfenced. It doubles with each
-	// further stall within troubleMemoryMillis, up to maxStallSettleMillis.
+	// further stall within recentWindowMillis, up to maxStallSettleMillis.
 	stallSettleMillis    = 1_000
 	maxStallSettleMillis = 60_000
 )

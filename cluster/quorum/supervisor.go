@@ -11,11 +11,11 @@ import (
 const (
 	// minSessionMillis is the shortest session that applies, whatever broker.session.timeout.ms says.
 	minSessionMillis = 500
-	// attentionMillis is the most that the time between two looks counts. If more time passed, this controller itself
+	// maxClockStepMillis is the most that the time between two looks counts. If more time passed, this controller itself
 	// stood still and heard nobody meanwhile.
-	attentionMillis = 500
-	// lookMillis is the longest time between two looks at the brokers.
-	lookMillis = 250
+	maxClockStepMillis = 500
+	// checkIntervalMillis is the longest time between two looks at the brokers.
+	checkIntervalMillis = 250
 	// takeoverGraceMillis is how long a new controller waits at least for a broker that was silent before: maybe only its
 	// connection to the old controller was cut.
 	takeoverGraceMillis = 500
@@ -23,22 +23,22 @@ const (
 	// before its end.
 	lostGuardMillis = 100
 	// After falseAlarms false alarms within falseAlarmMillis, the news that a broker's process is gone doesn't fence it
-	// any more. It only shortens the broker's session to doubtedSessionMillis.
+	// any more. It only shortens the broker's session to suspectSessionMillis.
 	falseAlarms          = 3
 	falseAlarmMillis     = 60_000
-	doubtedSessionMillis = 700
-	// askAgainMillis is how long the supervisor waits for a change to take effect before it asks for the change again.
-	askAgainMillis = 250
-	// drainPatienceMillis is how long a draining broker waits at most until it leads nothing and all other
+	suspectSessionMillis = 700
+	// proposalRetryMillis is how long the supervisor waits for a change to take effect before it asks for the change again.
+	proposalRetryMillis = 250
+	// drainTimeoutMillis is how long a draining broker waits at most until it leads nothing and all other
 	// brokers know that.
-	drainPatienceMillis = 5_000
+	drainTimeoutMillis = 5_000
 	// growSettleMillis is how long no further broker must have become able to lead before internal topics grow.
 	growSettleMillis = 2_000
 	// growAgainMillis is how often the supervisor checks whether they can grow.
 	growAgainMillis = 5_000
-	// roomSettleMillis is how long a broker whose disk was full must have room before it leads again. It doubles with each
-	// further time that the disk became full within troubleMemoryMillis.
-	roomSettleMillis = 30_000
+	// freeSpaceSettleMillis is how long a broker whose disk was full must have room before it leads again. It doubles with each
+	// further time that the disk became full within recentWindowMillis.
+	freeSpaceSettleMillis = 30_000
 )
 
 // supervisorConfig is what a supervisor needs to know at its start.
@@ -144,7 +144,7 @@ type brokerSession struct {
 	stalledAt int64
 	stalls    recentTimes // when its disk stalled
 
-	saysFull bool
+	reportsFull bool
 	// fullAt is when it last said that its disk is full, or when this controller first saw it.
 	fullAt int64
 
@@ -157,11 +157,11 @@ type brokerSession struct {
 // newSupervisor returns a supervisor for the brokers of img.
 func newSupervisor(cfg supervisorConfig, now int64, img *metadata.Image) *supervisor {
 	s := &supervisor{cfg: cfg, at: now, lastNow: now, startedAt: now, quorumSeen: now,
-		brokers: map[int32]*brokerSession{}, askedAt: now - askAgainMillis}
+		brokers: map[int32]*brokerSession{}, askedAt: now - proposalRetryMillis}
 	s.balance.begin(now, cfg.BalanceMillis)
 	s.voters.begin(now)
 	s.growAt = now + growSettleMillis
-	s.look(img)
+	s.syncBrokers(img)
 	for _, silence := range cfg.Silent {
 		if b := s.brokers[silence.BrokerID]; b != nil && (silence.BrokerEpoch == 0 || silence.BrokerEpoch == b.epoch) {
 			b.contact = max(now-silence.Millis, now-cfg.SessionMillis+min(takeoverGraceMillis, cfg.SessionMillis))
@@ -173,19 +173,19 @@ func newSupervisor(cfg supervisorConfig, now int64, img *metadata.Image) *superv
 	return s
 }
 
-// advance moves the time on to now, of which at most attentionMillis count.
+// advance moves the time on to now, of which at most maxClockStepMillis count.
 func (s *supervisor) advance(now int64) {
-	s.at += min(max(now-s.lastNow, 0), attentionMillis)
+	s.at += min(max(now-s.lastNow, 0), maxClockStepMillis)
 	s.lastNow = now
 }
 
-// look compares the brokers with their state at the last look.
-func (s *supervisor) look(img *metadata.Image) {
+// syncBrokers compares the brokers with their state at the last look.
+func (s *supervisor) syncBrokers(img *metadata.Image) {
 	for _, info := range img.Brokers() {
 		b := s.brokers[info.ID]
 		if b == nil || b.epoch != info.Epoch {
 			fresh := &brokerSession{epoch: info.Epoch, fenced: info.Fenced, since: s.at, contact: s.at, fullAt: s.at,
-				askedAt: s.at - askAgainMillis}
+				askedAt: s.at - proposalRetryMillis}
 			if b != nil {
 				fresh.fencings, fresh.fillings, fresh.alarms = b.fencings, b.fillings, b.alarms
 				if !b.fenced && info.Fenced && b.drainFrom == 0 {
@@ -231,27 +231,27 @@ func (s *supervisor) returned() {
 	s.growAt = s.at + growSettleMillis
 }
 
-// maxTroubles bounds how many times of one kind of trouble are remembered for a broker.
+// maxRecentEvents bounds how many times of one kind of trouble are remembered for a broker.
 const (
-	maxTroubles = 8
-	// troubleMemoryMillis is how long a trouble counts as recent.
-	troubleMemoryMillis = 600_000
+	maxRecentEvents = 8
+	// recentWindowMillis is how long a trouble counts as recent.
+	recentWindowMillis = 600_000
 )
 
-// recentTimes are the times at which a broker had one kind of trouble, at most the newest maxTroubles.
+// recentTimes are the times at which a broker had one kind of trouble, at most the newest maxRecentEvents.
 type recentTimes []int64
 
 func (r *recentTimes) note(at int64) {
 	*r = append(*r, at)
-	if len(*r) > maxTroubles {
+	if len(*r) > maxRecentEvents {
 		*r = slices.Delete(*r, 0, 1)
 	}
 }
 
-// recent returns how many of the times lie within troubleMemoryMillis.
+// recent returns how many of the times lie within recentWindowMillis.
 func (r recentTimes) recent(at int64) (n int) {
 	for _, t := range r {
-		if at-t < troubleMemoryMillis {
+		if at-t < recentWindowMillis {
 			n++
 		}
 	}
@@ -279,7 +279,7 @@ func (s *supervisor) gone(node int32) {
 		}
 	}
 	if recent >= falseAlarms {
-		b.contact -= max(s.expiry(b)-s.at-doubtedSessionMillis, 0)
+		b.contact -= max(s.expiry(b)-s.at-suspectSessionMillis, 0)
 		return
 	}
 	b.lost, b.lostAt = true, s.at
@@ -288,7 +288,7 @@ func (s *supervisor) gone(node int32) {
 // heartbeat takes a broker's heartbeat and returns the answer. img is the newest image.
 func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) HeartbeatAnswer {
 	s.advance(now)
-	s.look(img)
+	s.syncBrokers(img)
 	info := img.Broker(h.BrokerID)
 	switch {
 	case info == nil:
@@ -314,7 +314,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 			a.LeaseMillis = max(s.cfg.SessionMillis-s.quorumAge(now), 0)
 		}
 	}
-	b.heard, b.applied, b.ready, b.wantDrain, b.saysFull = true, h.Applied, h.Ready, h.WantDrain, h.Full
+	b.heard, b.applied, b.ready, b.wantDrain, b.reportsFull = true, h.Applied, h.Ready, h.WantDrain, h.Full
 	if h.Stalled {
 		if !b.stalled {
 			b.stalls.note(s.at)
@@ -374,7 +374,7 @@ func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *
 	if !info.Draining {
 		return false
 	}
-	if s.at-b.drainFrom >= drainPatienceMillis {
+	if s.at-b.drainFrom >= drainTimeoutMillis {
 		return true
 	}
 	if !s.drained(img, info.ID, b) {
@@ -423,16 +423,16 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 	wakeAt int64) {
 	s.advance(now)
 	if img.ClusterID == "" {
-		if s.cfg.Format != nil && s.at-s.askedAt >= askAgainMillis {
+		if s.cfg.Format != nil && s.at-s.askedAt >= proposalRetryMillis {
 			s.askedAt = s.at
 			return s.cfg.Format, nil, now
 		}
-		return nil, nil, now + lookMillis
+		return nil, nil, now + checkIntervalMillis
 	}
-	s.look(img)
+	s.syncBrokers(img)
 	s.seeQuorum(now, q)
-	s.voters.look(s, now, img, q)
-	wake := s.at + lookMillis
+	s.voters.update(s, now, img, q)
+	wake := s.at + checkIntervalMillis
 	for _, info := range img.Brokers() {
 		op, at := s.forBroker(img, info)
 		if op != nil {
@@ -459,7 +459,7 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (op metadata.Operation, wake int64) {
 	b := s.brokers[info.ID]
 	expires := s.expiry(b)
-	wake = s.at + lookMillis
+	wake = s.at + checkIntervalMillis
 	switch {
 	case !info.Fenced && (b.lost || s.at >= expires || s.fencesStall(img, info.ID)):
 		op = metadata.FenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
@@ -468,17 +468,17 @@ func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (
 	case info.Fenced && b.heard && b.ready && !b.wantDrain && !b.lost && s.at < expires &&
 		b.applied >= uint64(info.Epoch) && s.diskRecovered(img, info.ID):
 		op = metadata.UnfenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
-	case b.saysFull && (!info.Full || s.at >= b.askedAt+askAgainMillis && metadata.OthersHaveRoom(img, info.ID)):
+	case b.reportsFull && (!info.Full || s.at >= b.askedAt+proposalRetryMillis && metadata.OthersHaveRoom(img, info.ID)):
 		op = metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch, Full: true}
-	case info.Full && b.heard && !b.saysFull && s.at-b.fullAt >= doubled(roomSettleMillis, b.fillings.recent(s.at),
-		troubleMemoryMillis):
+	case info.Full && b.heard && !b.reportsFull && s.at-b.fullAt >= doubled(freeSpaceSettleMillis, b.fillings.recent(s.at),
+		recentWindowMillis):
 		op = metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch}
 	case !info.Fenced:
 		return nil, min(wake, expires)
 	default:
 		return nil, wake
 	}
-	if again := b.askedAt + askAgainMillis; op == b.asked && s.at < again {
+	if again := b.askedAt + proposalRetryMillis; op == b.asked && s.at < again {
 		return nil, min(wake, again)
 	}
 	b.asked, b.askedAt = op, s.at

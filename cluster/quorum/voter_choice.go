@@ -51,7 +51,7 @@ func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (Voter
 		return change, true
 	}
 	// Only this node's own vote could go to a dedicated controller that is waiting, so another voter has to lead.
-	if next, ok := c.bestLearner(); ok && !next.stopgap && w.member(s, img, q, s.cfg.NodeID).stopgap {
+	if next, ok := c.bestLearner(); ok && !next.standIn && w.member(s, img, q, s.cfg.NodeID).standIn {
 		if successor := w.successor(s, img, q); successor >= 0 && img.Broker(successor) == nil {
 			return VoterChange{Kind: handOver, Node: successor}, true
 		}
@@ -121,7 +121,7 @@ func (c voterChoice) improve() (VoterChange, bool) {
 		}
 	}
 	switch {
-	case ok && (c.canGrow(next) || c.downFor(deadVoterMillis) > 0 || c.replacesStopgap(next) || c.spreadsBetter(next)):
+	case ok && (c.canGrow(next) || c.downFor(deadVoterMillis) > 0 || c.replacesStandIn(next) || c.spreadsBetter(next)):
 		return c.promote(next)
 	case len(c.voters) >= maxVoters && c.downFor(deadVotersMillis) > 1:
 		return c.demote(isDead)
@@ -149,10 +149,10 @@ func (c voterChoice) canGrow(next quorumMember) bool {
 	return len(c.voters) < c.wanted && ok && (c.exposure() > 0 || grown.with(second).exposure() == 0)
 }
 
-// replacesStopgap reports whether next is a dedicated controller that can take a broker's vote.
-func (c voterChoice) replacesStopgap(next quorumMember) bool {
-	return !next.stopgap &&
-		slices.ContainsFunc(c.voters, func(m quorumMember) bool { return m.stopgap && !m.self && isUnpinned(m) })
+// replacesStandIn reports whether next is a dedicated controller that can take a broker's vote.
+func (c voterChoice) replacesStandIn(next quorumMember) bool {
+	return !next.standIn &&
+		slices.ContainsFunc(c.voters, func(m quorumMember) bool { return m.standIn && !m.self && isUnpinned(m) })
 }
 
 // spreadsBetter reports whether swapping a voter for next takes a vote from a rack that holds a majority.
@@ -216,7 +216,7 @@ func (c voterChoice) bestLearner() (quorumMember, bool) {
 	}
 	votes := rackCounts(c.img, staying)
 	return slices.MinFunc(c.ready, func(a, b quorumMember) int {
-		return cmp.Or(compareBools(a.stopgap, b.stopgap), cmp.Compare(votes[a.rack], votes[b.rack]),
+		return cmp.Or(compareBools(a.standIn, b.standIn), cmp.Compare(votes[a.rack], votes[b.rack]),
 			cmp.Compare(b.match, a.match), cmp.Compare(a.id, b.id))
 	}), true
 }
@@ -241,7 +241,7 @@ func (c voterChoice) demote(allowed func(quorumMember) bool) (VoterChange, bool)
 			return cmp.Or(cmp.Compare(b.silence, a.silence), cmp.Compare(b.id, a.id))
 		}
 		return cmp.Or(compareBools(a.live, b.live), compareBools(b.draining, a.draining), compareBools(a.serves, b.serves),
-			compareBools(b.stopgap, a.stopgap), cmp.Compare(votes[b.rack], votes[a.rack]), cmp.Compare(a.match, b.match),
+			compareBools(b.standIn, a.standIn), cmp.Compare(votes[b.rack], votes[a.rack]), cmp.Compare(a.match, b.match),
 			cmp.Compare(b.id, a.id))
 	})
 	return VoterChange{Kind: demoteVoter, Node: m.id}, true

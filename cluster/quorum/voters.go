@@ -58,8 +58,8 @@ func (w *voterWatch) begin(at int64) {
 	w.members, w.askedAt = map[int32]*memberWatch{}, at-changeAgainMillis
 }
 
-// look updates what is known of the members.
-func (w *voterWatch) look(s *supervisor, now int64, img *metadata.Image, q Quorum) {
+// update updates what is known of the members.
+func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quorum) {
 	present := map[int32]bool{}
 	for _, id := range slices.Concat(q.Voters, q.Learners) {
 		present[id] = true
@@ -128,8 +128,8 @@ type quorumMember struct {
 	silence  int64
 	match    uint64
 	draining bool
-	// stopgap says that it is a broker, while there are controllers that are none: they come first.
-	stopgap bool
+	// standIn says that it is a broker, while there are controllers that are none: they come first.
+	standIn bool
 	rack    string
 	pin     metadata.VoterPin
 }
@@ -173,7 +173,7 @@ func (w *voterWatch) member(s *supervisor, img *metadata.Image, q Quorum, id int
 	r.steady = m.steadySince != 0 && s.at-m.steadySince >= steadyMillis
 	if b := img.Broker(id); b != nil {
 		r.serves, r.draining = !b.Fenced && !b.Draining, b.Draining
-		r.stopgap = len(img.Controllers()) > 0
+		r.standIn = len(img.Controllers()) > 0
 	} else {
 		r.serves = img.Controller(id) != nil
 	}
@@ -191,9 +191,9 @@ func (w *voterWatch) successor(s *supervisor, img *metadata.Image, q Quorum) int
 			continue
 		}
 		switch {
-		case best.id < 0, best.stopgap && !m.stopgap:
+		case best.id < 0, best.standIn && !m.standIn:
 			best = m
-		case best.stopgap == m.stopgap && (m.match > best.match || m.match == best.match && m.id < best.id):
+		case best.standIn == m.standIn && (m.match > best.match || m.match == best.match && m.id < best.id):
 			best = m
 		}
 	}

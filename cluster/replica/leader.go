@@ -212,15 +212,15 @@ func (l *leader) committable() int64 {
 	return l.shared(l.end)
 }
 
-// owes reports whether syncing this log would commit records below offset that were acknowledged before they were
+// needsSyncBelow reports whether syncing this log would commit records below offset that were acknowledged before they were
 // synced.
-func (l *leader) owes(offset int64) bool {
+func (l *leader) needsSyncBelow(offset int64) bool {
 	return l.fsync && l.highWatermark < offset && l.highWatermark < l.shared(l.end)
 }
 
 // shared is committable, if this node's own log counts up to low.
 func (l *leader) shared(low int64) int64 {
-	if l.short() {
+	if l.belowMinISR() {
 		return l.highWatermark
 	}
 	for i := range l.members {
@@ -254,8 +254,8 @@ func (l *leader) advance() (readable int64) {
 // unsynced reports whether there are records to sync.
 func (l *leader) unsynced() bool { return l.durable < l.end }
 
-// short reports whether too few replicas are in sync: then nothing is committed.
-func (l *leader) short() bool { return l.isrSize < l.minISR }
+// belowMinISR reports whether too few replicas are in sync: then nothing is committed.
+func (l *leader) belowMinISR() bool { return l.isrSize < l.minISR }
 
 // behind reports whether the high watermark may still be below the one that an earlier leader announced (KIP-207).
 func (l *leader) behind() bool { return l.highWatermark < l.epochStart }

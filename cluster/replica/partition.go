@@ -49,9 +49,9 @@ type Partition struct {
 
 	// highWatermark is the leader core's while this node leads, else what this follower knows. Written with mu held.
 	highWatermark atomic.Int64
-	// told is the end offset of the records that were acknowledged before they were synced (acks 0 and 1 with fsync
+	// acknowledgedEnd is the end offset of the records that were acknowledged before they were synced (acks 0 and 1 with fsync
 	// durability). Written with mu held.
-	told atomic.Int64
+	acknowledgedEnd atomic.Int64
 
 	mu sync.Mutex
 	// leads is true while the log is open and this node leads: then the leader's core is in use.

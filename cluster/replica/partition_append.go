@@ -86,7 +86,7 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	}
 	if info.Bytes == 0 {
 		p.mu.Lock()
-		p.tell(r, told)
+		p.recordAcknowledged(r, told)
 		p.mu.Unlock()
 		return
 	}
@@ -141,7 +141,7 @@ func sum(done []storage.Appended) (info storage.AppendInfo, told int64) {
 func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.AppendInfo, w *wakeups) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tell(r, info.LastOffset)
+	p.recordAcknowledged(r, info.LastOffset)
 	before := p.leader.highWatermark
 	bytes := int64(info.Bytes)
 	rolled := info.FirstOffset > info.LogStartOffset && l.SegmentBaseOf(info.LastOffset) >= info.FirstOffset

@@ -22,7 +22,7 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 	if err != nil {
 		return DeletedRecords{}, err
 	}
-	p.syncTold(l)
+	p.syncAcknowledged(l)
 	d, moved, err := p.advanceLogStart(l, before)
 	if err != nil {
 		return DeletedRecords{}, p.Reason(l, err)

@@ -27,8 +27,8 @@ func (h *Host) Recover(parallel int) {
 		opened: wake.NewBroadcaster()}
 }
 
-// EndPatience ends the time in which requests of clients wait for logs that are being recovered; see RecoveryPatience.
-func (h *Host) EndPatience() {
+// EndRecoveryWait ends the time in which requests of clients wait for logs that are being recovered; see RecoveryWait.
+func (h *Host) EndRecoveryWait() {
 	if h.recovery != nil {
 		close(h.recovery.clientsGone)
 	}
@@ -101,12 +101,12 @@ func (p *Partition) logSoon() (*storage.Log, error) {
 	return nil, told
 }
 
-// RecoveryPatience is how long after a node's start the requests of clients wait for logs that are being recovered.
+// RecoveryWait is how long after a node's start the requests of clients wait for logs that are being recovered.
 // Most are open by then, and clients notice nothing. After that a request gets an error for such a partition, and the
 // client tries again, so that its other partitions aren't held up.
-const RecoveryPatience = 5 * time.Second
+const RecoveryWait = 5 * time.Second
 
-// logInTime is Log for requests of clients: it waits for a recovery no longer than RecoveryPatience allows.
+// logInTime is Log for requests of clients: it waits for a recovery no longer than RecoveryWait allows.
 func (p *Partition) logInTime() (*storage.Log, error) {
 	l, err := p.logSoon()
 	for errors.Is(err, ErrRecovering) {
@@ -150,7 +150,7 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 	if err := p.state.Load().err; err != nil {
 		return nil, err
 	}
-	l, err := p.bringUp(w)
+	l, err := p.openAndActivate(w)
 	if err != nil {
 		if gone := p.state.Load().err; gone != nil {
 			return nil, gone
@@ -173,8 +173,8 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 	return l, nil
 }
 
-// bringUp opens the log, however long that takes, and puts it to use. openMu is held.
-func (p *Partition) bringUp(w *wakeups) (*storage.Log, error) {
+// openAndActivate opens the log, however long that takes, and puts it to use. openMu is held.
+func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	p.upMu.Lock()
 	p.late = nil // Host.Open uses the newest settings
 	p.upMu.Unlock()
@@ -191,11 +191,11 @@ func (p *Partition) bringUp(w *wakeups) (*storage.Log, error) {
 			return nil, err
 		}
 	}
-	return l, p.takeUp(l, w)
+	return l, p.activate(l, w)
 }
 
-// takeUp applies the newest metadata and settings to the opened log and puts it to use.
-func (p *Partition) takeUp(l *storage.Log, w *wakeups) error {
+// activate applies the newest metadata and settings to the opened log and puts it to use.
+func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	p.upMu.Lock()
 	defer p.upMu.Unlock()
 	s := p.state.Load()

@@ -85,7 +85,7 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 		return ReadResult{}, err
 	}
 	if r.Acknowledged {
-		p.syncTold(l)
+		p.syncAcknowledged(l)
 	}
 	v := p.view(l)
 	result := ReadResult{Records: noRecords(r.Offset), HighWatermark: v.highWatermark, LastStableOffset: v.lastStable,
@@ -134,7 +134,7 @@ func (p *Partition) CountSent(bytes int64) { p.stats.BytesOut.Add(bytes) }
 // acknowledged before the call is below the high watermark, unless other replicas still lack it.
 func (p *Partition) Offsets() (logStart, highWatermark, lastStable int64) {
 	if l, err := p.Log(); err == nil {
-		p.syncTold(l)
+		p.syncAcknowledged(l)
 	}
 	return p.Marks()
 }
@@ -206,7 +206,7 @@ func (p *Partition) lookUp(find func(*storage.Log, view) (storage.TimestampOffse
 	if err := p.state.Load().err; err != nil {
 		return noTimestampOffset, err
 	}
-	p.syncTold(l)
+	p.syncAcknowledged(l)
 	found, err := find(l, p.view(l))
 	if err != nil {
 		return noTimestampOffset, p.Reason(l, err)

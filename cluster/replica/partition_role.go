@@ -78,7 +78,7 @@ func (p *Partition) assume(l *storage.Log, s *partitionState, w *wakeups) {
 		if p.leads {
 			p.leads = false
 			p.leader.resign()
-			p.told.Store(0)
+			p.acknowledgedEnd.Store(0)
 		}
 		return
 	case !p.leads || s.info.LeaderEpoch != p.leader.epoch:
@@ -90,7 +90,7 @@ func (p *Partition) assume(l *storage.Log, s *partitionState, w *wakeups) {
 	}
 	p.startSync(l)
 	p.settle(l, p.highWatermark.Load(), w)
-	if p.leader.short() {
+	if p.leader.belowMinISR() {
 		w.waiters = p.waiters.takeAll(w.waiters) // wake says why
 	}
 }

@@ -61,24 +61,24 @@ func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	return p.leader.unsynced()
 }
 
-// tell updates told if a batch that ends at offset last is acknowledged before it is synced, such as the marker of a
+// recordAcknowledged updates told if a batch that ends at offset last is acknowledged before it is synced, such as the marker of a
 // transaction whose end the client learns of at once. mu is held.
-func (p *Partition) tell(r *AppendRequest, last int64) {
+func (p *Partition) recordAcknowledged(r *AppendRequest, last int64) {
 	held.Check(&p.mu)
 	if p.host.Fsync && (r.Lazy && r.Batch.IsControl() || r.Acks != -1 && r.Origin == storage.OriginClient) {
-		p.told.Store(max(p.told.Load(), last+1))
+		p.acknowledgedEnd.Store(max(p.acknowledgedEnd.Load(), last+1))
 	}
 }
 
-// syncTold makes those records readable that were acknowledged before they were synced, if only a sync is missing and
+// syncAcknowledged makes those records readable that were acknowledged before they were synced, if only a sync is missing and
 // not other replicas. It waits for a sync that is running, and makes another if that one began too early.
-func (p *Partition) syncTold(l *storage.Log) {
-	told := p.told.Load()
+func (p *Partition) syncAcknowledged(l *storage.Log) {
+	told := p.acknowledgedEnd.Load()
 	if told <= p.highWatermark.Load() {
 		return
 	}
 	p.mu.Lock()
-	owes := p.leads && p.leader.owes(told)
+	owes := p.leads && p.leader.needsSyncBelow(told)
 	p.mu.Unlock()
 	if !owes {
 		return

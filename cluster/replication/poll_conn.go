@@ -9,13 +9,13 @@ import (
 // do: the leader holds a long poll back, and many records may take long on a slow network.
 type pollConn struct {
 	net.Conn
-	patience time.Duration
+	timeout time.Duration
 	// poll is added to the patience until the first byte of an answer comes.
 	poll time.Duration
 }
 
 func (c *pollConn) Read(b []byte) (int, error) {
-	if err := c.SetReadDeadline(time.Now().Add(c.poll + c.patience)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(c.poll + c.timeout)); err != nil {
 		return 0, err
 	}
 	n, err := c.Conn.Read(b)

@@ -14,7 +14,7 @@ import (
 func TestPollConn_limits_silence_only(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		c := &pollConn{Conn: near, patience: 5 * time.Second, poll: 2 * time.Second}
+		c := &pollConn{Conn: near, timeout: 5 * time.Second, poll: 2 * time.Second}
 		go func() {
 			for _, pause := range []time.Duration{6, 4, 4, 4} {
 				time.Sleep(pause * time.Second)

@@ -59,7 +59,7 @@ type Config struct {
 	Throttled func(tp storage.TopicPartition) bool
 	// Fetcher has the settings of all fetchers.
 	Fetcher fetcher.Config
-	// SocketTimeout is how long a leader may be silent, at most replicaPatience. MaxRequestBytes is
+	// SocketTimeout is how long a leader may be silent, at most maxResponseDelay. MaxRequestBytes is
 	// socket.request.max.bytes.
 	SocketTimeout   time.Duration
 	MaxRequestBytes int
@@ -68,8 +68,8 @@ type Config struct {
 const (
 	// replicaDialTimeout is how long connecting to a leader may take.
 	replicaDialTimeout = 3 * time.Second
-	// replicaPatience is the most that an answer may take beyond its long poll.
-	replicaPatience = 5 * time.Second
+	// maxResponseDelay is the most that an answer may take beyond its long poll.
+	maxResponseDelay = 5 * time.Second
 	// replicaLinger is how long a fetcher without partitions keeps its connection.
 	replicaLinger = 3 * time.Second
 	// replicaSyncs is how many logs of followers are synced at once.
@@ -329,7 +329,7 @@ func (f *leaderFetcher) connect(ctx context.Context) error {
 		return err
 	}
 	cfg := &f.r.cfg
-	polls := &pollConn{Conn: nc, patience: f.patience()}
+	polls := &pollConn{Conn: nc, timeout: f.responseTimeout()}
 	c := interbroker.NewConn(polls, "broker-"+strconv.Itoa(int(cfg.Self))+"-fetcher",
 		int(cfg.Fetcher.ResponseMaxBytes)+cfg.MaxRequestBytes+replicaRowsBytes)
 	c.KeepLargeBuffer = keepBufferResponses
@@ -349,8 +349,10 @@ func (f *leaderFetcher) connect(ctx context.Context) error {
 	return err
 }
 
-// patience is how long the leader may be silent while an answer is due, or take to accept a request.
-func (f *leaderFetcher) patience() time.Duration { return min(f.r.cfg.SocketTimeout, replicaPatience) }
+// responseTimeout is how long the leader may be silent while an answer is due, or take to accept a request.
+func (f *leaderFetcher) responseTimeout() time.Duration {
+	return min(f.r.cfg.SocketTimeout, maxResponseDelay)
+}
 
 // serve sends requests and processes answers until the connection ends.
 func (f *leaderFetcher) serve(c *interbroker.Conn, polls *pollConn) error {
@@ -404,7 +406,7 @@ func (f *leaderFetcher) do(w *fetcher.Work) {
 		f.truncateInBackground(*w, p)
 		return
 	}
-	err := w.CarryOut(p)
+	err := w.Apply(p)
 	if err == nil && w.Moves() && f.r.cfg.Fsync {
 		done := w.Done()
 		f.r.running.Go(func() {
@@ -449,7 +451,7 @@ func (f *leaderFetcher) send() {
 		c := f.conn
 		f.mu.Unlock()
 		c.Add(req)
-		err := c.Flush(f.patience())
+		err := c.Flush(f.responseTimeout())
 		if err != nil {
 			c.Close() // the reader notices and connects again
 		}

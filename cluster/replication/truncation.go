@@ -22,7 +22,7 @@ func (f *leaderFetcher) truncateInBackground(w fetcher.Work, p *replica.Partitio
 	r.mu.Unlock()
 	r.running.Go(func() {
 		r.syncs <- struct{}{}
-		err := w.CarryOut(p)
+		err := w.Apply(p)
 		if err == nil && r.cfg.Fsync {
 			err = p.SyncFollower()
 		}

@@ -185,7 +185,7 @@ func (k *link) do(w *fetcher.Work) {
 	if p == nil {
 		return
 	}
-	err := w.CarryOut(p)
+	err := w.Apply(p)
 	if err != nil || !w.Moves() || !k.l.syncsFollowers() {
 		k.report(w, p, err)
 		return

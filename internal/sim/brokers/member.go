@@ -67,11 +67,11 @@ func startMember(cfg memberConfig) (*member, error) {
 		Sync: cfg.fsync, Static: cfg.static, Logger: cfg.logger, Random: cfg.random,
 		NowMillis: cfg.monotonic, WallMillis: cfg.wall, Send: cfg.send, Reads: m.reads,
 		Changed: func(q quorum.Quorum) { m.leader = q.LeaderID },
-		TakeUp: func(img *metadata.Image) error {
+		LoadImage: func(img *metadata.Image) error {
 			m.show(img.Everything(), img)
 			return nil
 		},
-		Carry: func(c quorum.Committed) {
+		Apply: func(c quorum.Committed) {
 			m.show(c.Delta, c.Image)
 			if c.Proposal != nil {
 				c.Proposal.Finish(c.Result, nil)
@@ -89,7 +89,7 @@ func startMember(cfg memberConfig) (*member, error) {
 
 func (m *member) show(delta metadata.Delta, img *metadata.Image) {
 	m.cfg.applied(delta, img)
-	m.life.CarriedOut(m.cfg.monotonic(), img.Index, img.Broker(m.cfg.nodeID))
+	m.life.MetadataApplied(m.cfg.monotonic(), img.Index, img.Broker(m.cfg.nodeID))
 }
 
 // close finishes pending work and closes the metadata log. A crash doesn't call it.
@@ -130,7 +130,7 @@ func (m *member) turn() (withinMillis int64, err error) {
 	default:
 	}
 	m.q.TakeSnapshot()
-	if err := m.q.Attend(m.ctx); err != nil {
+	if err := m.q.Poll(m.ctx); err != nil {
 		return 0, err
 	}
 	if m.leader != before {

@@ -143,7 +143,7 @@ func (l *life) terminate() {
 		l.stop(l.w.Now + 6*events.Second)
 		return
 	}
-	if change := l.member.q.Heir(); change != nil && !l.member.q.Busy() {
+	if change := l.member.q.Successor(); change != nil && !l.member.q.Busy() {
 		l.member.q.Propose(quorum.NewChange(context.Background(), change))
 		l.turn()
 	}

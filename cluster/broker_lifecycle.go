@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// lifecycleLink is what brokerLife needs of its node.
+// lifecycleLink is what brokerLifecycle needs of its node.
 type lifecycleLink struct {
 	// register registers the broker; again says that this process has registered it before.
 	register func(ctx context.Context, again bool) (epoch int64, err error)
@@ -28,9 +28,9 @@ type lifecycleLink struct {
 	leaseChanged func(held bool)
 }
 
-// brokerLife is the shell of quorum.Lifecycle. One goroutine does what the core says. Each request has its own
+// brokerLifecycle is the shell of quorum.Lifecycle. One goroutine does what the core says. Each request has its own
 // goroutine, and there are few of them: a heartbeat times out after half a session.
-type brokerLife struct {
+type brokerLifecycle struct {
 	link  lifecycleLink
 	log   *slog.Logger
 	start time.Time // times are counted from start, on a clock that never jumps
@@ -51,19 +51,19 @@ type brokerLife struct {
 	requests sync.WaitGroup
 }
 
-func newBrokerLife(nodeID int32, heartbeatMillis, sessionMillis int64, link lifecycleLink,
-	log *slog.Logger) *brokerLife {
-	return &brokerLife{
+func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, link lifecycleLink,
+	log *slog.Logger) *brokerLifecycle {
+	return &brokerLifecycle{
 		link: link, log: log, start: time.Now(), core: quorum.NewLifecycle(nodeID, heartbeatMillis, sessionMillis),
 		changed: make(chan struct{}), wake: make(chan struct{}, 1),
 	}
 }
 
 // now returns the milliseconds since start, plus one: 0 means no time.
-func (b *brokerLife) now() int64 { return time.Since(b.start).Milliseconds() + 1 }
+func (b *brokerLifecycle) now() int64 { return time.Since(b.start).Milliseconds() + 1 }
 
-// tell passes news to the core, and makes the goroutine do what follows from it.
-func (b *brokerLife) tell(fn func(now int64, core *quorum.Lifecycle)) {
+// update passes news to the core, and makes the goroutine do what follows from it.
+func (b *brokerLifecycle) update(fn func(now int64, core *quorum.Lifecycle)) {
 	b.mu.Lock()
 	fn(b.now(), b.core)
 	b.mu.Unlock()
@@ -72,7 +72,7 @@ func (b *brokerLife) tell(fn func(now int64, core *quorum.Lifecycle)) {
 
 // run keeps the broker registered and sends heartbeats until ctx ends, or until the cluster refuses the
 // broker for good.
-func (b *brokerLife) run(ctx context.Context) error {
+func (b *brokerLifecycle) run(ctx context.Context) error {
 	defer b.requests.Wait()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -108,7 +108,7 @@ func (b *brokerLife) run(ctx context.Context) error {
 			b.requests.Go(func() { b.register(ctx, step.Again) })
 		}
 		if step.Heartbeat != nil {
-			b.requests.Go(func() { b.beat(ctx, *step.Heartbeat, step.Sent, step.TimeoutMillis) })
+			b.requests.Go(func() { b.sendHeartbeat(ctx, *step.Heartbeat, step.Sent, step.TimeoutMillis) })
 		}
 		timer.Reset(time.Duration(max(step.WakeAt-b.now(), 1)) * time.Millisecond)
 		select {
@@ -118,12 +118,12 @@ func (b *brokerLife) run(ctx context.Context) error {
 		case <-timer.C:
 		case <-moved:
 			moved = nil
-			b.tell(func(now int64, core *quorum.Lifecycle) { core.ControllerMoved(now) })
+			b.update(func(now int64, core *quorum.Lifecycle) { core.ControllerMoved(now) })
 		}
 	}
 }
 
-func (b *brokerLife) register(ctx context.Context, again bool) {
+func (b *brokerLifecycle) register(ctx context.Context, again bool) {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	epoch, err := b.link.register(ctx, again)
@@ -131,17 +131,17 @@ func (b *brokerLife) register(ctx context.Context, again bool) {
 		b.refusal = err.Error() // no lock needed: registrations don't overlap
 		b.log.Warn("cannot register broker; retrying", "error", err)
 	}
-	b.tell(func(now int64, core *quorum.Lifecycle) { core.Registered(now, epoch, err) })
+	b.update(func(now int64, core *quorum.Lifecycle) { core.Registered(now, epoch, err) })
 }
 
 // registerTimeout is how long one registration may take.
 const registerTimeout = 5 * time.Second
 
-func (b *brokerLife) beat(ctx context.Context, h quorum.Heartbeat, sent, timeoutMillis int64) {
+func (b *brokerLifecycle) sendHeartbeat(ctx context.Context, h quorum.Heartbeat, sent, timeoutMillis int64) {
 	ctx, cancel := context.WithTimeout(ctx, replica.SaturatedMillis(timeoutMillis))
 	defer cancel()
 	a, err := b.link.heartbeat(ctx, h)
-	b.tell(func(now int64, core *quorum.Lifecycle) {
+	b.update(func(now int64, core *quorum.Lifecycle) {
 		if err != nil {
 			core.Failed(now, sent)
 		} else {
@@ -151,10 +151,10 @@ func (b *brokerLife) beat(ctx context.Context, h quorum.Heartbeat, sent, timeout
 }
 
 // mayLead reports whether the broker has a lease now. It costs no more than reading the clock.
-func (b *brokerLife) mayLead() bool { return b.now() < b.leaseEnd.Load() }
+func (b *brokerLifecycle) mayLead() bool { return b.now() < b.leaseEnd.Load() }
 
 // await waits until the broker is in a state or beyond it.
-func (b *brokerLife) await(ctx context.Context, want quorum.BrokerState) error {
+func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) error {
 	for {
 		b.mu.Lock()
 		state, err, changed := b.core.State(), b.core.Err(), b.changed
@@ -176,7 +176,7 @@ func (b *brokerLife) await(ctx context.Context, want quorum.BrokerState) error {
 // SetReady tells the controller that this broker can serve, so that it may lead. AwaitUnfenced does so, too.
 func (n *Node) SetReady() {
 	if n.life != nil {
-		n.life.tell(func(now int64, core *quorum.Lifecycle) { core.SetReady(now) })
+		n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetReady(now) })
 	}
 }
 
@@ -211,25 +211,25 @@ func (n *Node) Drain(ctx context.Context) error {
 	if n.life == nil || !n.cfg.Static.Bool("controlled.shutdown.enable") {
 		return nil
 	}
-	n.life.tell(func(now int64, core *quorum.Lifecycle) { core.Stop(now) })
+	n.life.update(func(now int64, core *quorum.Lifecycle) { core.Stop(now) })
 	told, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	var calls sync.WaitGroup
 	for _, other := range n.Image().Brokers() {
 		// Also those that are stopping already: they may have asked this one too early, and get no newer metadata.
 		if other.ID != n.cfg.NodeID {
-			calls.Go(func() { n.tellStopping(told, other.ID) })
+			calls.Go(func() { n.notifyStopping(told, other.ID) })
 		}
 	}
 	err := n.life.await(ctx, quorum.BrokerMayStop)
 	// Whoever stops with this broker has to hear of it: else it waits for this one.
-	defer time.AfterFunc(tellingPatience, giveUp).Stop()
+	defer time.AfterFunc(stopNoticeTimeout, giveUp).Stop()
 	calls.Wait()
 	return err
 }
 
-// tellingPatience is how long a broker that may stop goes on telling those that don't answer.
-const tellingPatience = 200 * time.Millisecond
+// stopNoticeTimeout is how long a broker that may stop goes on telling those that don't answer.
+const stopNoticeTimeout = 200 * time.Millisecond
 
 // stoppingBroker says that a broker is about to stop, or, if the epoch is -1, that it isn't.
 type stoppingBroker struct {
@@ -260,12 +260,12 @@ func (n *Node) StopsAlone() bool {
 
 // otherStops notes that another broker is about to stop.
 func (n *Node) otherStops(other stoppingBroker) {
-	n.life.tell(func(_ int64, core *quorum.Lifecycle) { core.OtherStops(other.BrokerID, other.BrokerEpoch) })
+	n.life.update(func(_ int64, core *quorum.Lifecycle) { core.OtherStops(other.BrokerID, other.BrokerEpoch) })
 }
 
-// tellStopping tells another broker that this one is about to stop, and learns whether the other one is, too. A broker
+// notifyStopping tells another broker that this one is about to stop, and learns whether the other one is, too. A broker
 // that is gone, or whose version doesn't know the question, tells nothing.
-func (n *Node) tellStopping(ctx context.Context, other int32) {
+func (n *Node) notifyStopping(ctx context.Context, other int32) {
 	a, err := n.call(ctx, other, callStopping, n.stopping())
 	if err != nil {
 		return
@@ -298,15 +298,15 @@ func (n *Node) newIncarnation() metadata.TopicID {
 	return metadata.RandomUUIDs(n.cfg.Random)()
 }
 
-// newLife returns the broker's life; nil for a node that is alone or no broker.
-func (n *Node) newLife() *brokerLife {
+// newLifecycle returns the broker's life; nil for a node that is alone or no broker.
+func (n *Node) newLifecycle() *brokerLifecycle {
 	if n.cfg.Transport == nil || n.controllerOnly {
 		return nil
 	}
 	incarnation := n.newIncarnation()
 	link := lifecycleLink{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
 	link.register = func(ctx context.Context, again bool) (int64, error) { return n.register(ctx, incarnation, again) }
-	return newBrokerLife(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), link,
+	return newBrokerLifecycle(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), link,
 		n.log)
 }
 
@@ -320,9 +320,9 @@ func (n *Node) live(ctx context.Context, fatal chan<- error) {
 				others[b.ID] = b.Epoch
 			}
 		}
-		n.life.tell(func(now int64, core *quorum.Lifecycle) {
+		n.life.update(func(now int64, core *quorum.Lifecycle) {
 			core.OthersAre(others)
-			core.CarriedOut(now, img.Index, img.Broker(n.cfg.NodeID))
+			core.MetadataApplied(now, img.Index, img.Broker(n.cfg.NodeID))
 			if draining {
 				core.Awaited(now)
 			}

@@ -11,7 +11,7 @@ import (
 
 // Every node gets the false news that the controller is gone. The controller continues in the same term, and no
 // broker is fenced.
-func TestRaftHaste_a_false_alarm_changes_nothing(t *testing.T) {
+func TestFastElection_a_false_alarm_changes_nothing(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		three(t, net)
 		c := net.controller(t)

@@ -42,7 +42,7 @@ func (m *Member) Tick() {
 	}
 	now := m.cfg.NowMillis()
 	for id, since := range m.snapshotsTo {
-		if now-since > snapshotPatience.Milliseconds() {
+		if now-since > snapshotTimeout.Milliseconds() {
 			delete(m.snapshotsTo, id)
 			m.core.unreachable(id) // does no harm if the snapshot arrived: the follower's next answer says so
 		}
@@ -76,12 +76,12 @@ func (m *Member) Lost(exit ProcessExit) {
 		m.sup.lost(now, node)
 		m.wakeAt = 0
 	}
-	m.hurry(m.news.onLost(now, exit, m.core.Image(), m.core.quorum()))
+	m.applyElectionStep(m.peers.onLost(now, exit, m.core.Image(), m.core.quorum()))
 }
 
-// hurry tells Raft what the news of other nodes calls for.
-func (m *Member) hurry(step HasteStep) {
-	m.hasteAt = step.WakeAt
+// applyElectionStep tells Raft what the news of other nodes calls for.
+func (m *Member) applyElectionStep(step electionStep) {
+	m.fastElectionAt = step.WakeAt
 	if step.Forget {
 		if err := m.core.forgetLeader(); err != nil {
 			m.cfg.Logger.Debug("Raft did not forget its leader", "error", err)
@@ -109,11 +109,11 @@ func (m *Member) UntilWake() time.Duration {
 	if m.sup != nil && m.current == nil {
 		sooner(max(m.wakeAt, m.pausedTo))
 	}
-	if m.hasteAt > 0 && !m.votesPending() {
-		sooner(m.hasteAt)
+	if m.fastElectionAt > 0 && !m.votesPending() {
+		sooner(m.fastElectionAt)
 	}
-	if len(m.question.askers) > 0 {
-		sooner(m.question.askedAt + readIndexRetry.Milliseconds())
+	if len(m.readIndex.waiters) > 0 {
+		sooner(m.readIndex.askedAt + readIndexRetry.Milliseconds())
 	}
 	if at < 0 {
 		return never
@@ -121,11 +121,11 @@ func (m *Member) UntilWake() time.Duration {
 	return min(never, max(time.Millisecond, time.Duration(at-now)*time.Millisecond))
 }
 
-// Attend does what a node in a cluster has to do by itself: elections, catching up, questions for the newest metadata,
+// Poll does what a node in a cluster has to do by itself: elections, catching up, questions for the newest metadata,
 // and supervision if it is the controller.
-func (m *Member) Attend(ctx context.Context) error {
+func (m *Member) Poll(ctx context.Context) error {
 	now := m.cfg.NowMillis()
-	if err := m.speedUpElection(ctx, now); err != nil {
+	if err := m.advanceFastElection(ctx, now); err != nil {
 		return err
 	}
 	if m.resignIfStalled(now) {
@@ -157,18 +157,18 @@ func (m *Member) votesPending() bool {
 	return m.disk.storesVote() || m.core.candidate() && m.contestedTerm != m.core.currentTerm()
 }
 
-// speedUpElection continues a fast election.
-func (m *Member) speedUpElection(ctx context.Context, now int64) error {
+// advanceFastElection continues a fast election.
+func (m *Member) advanceFastElection(ctx context.Context, now int64) error {
 	if m.votesPending() {
 		return nil
 	}
-	if m.hasteAt == 0 && m.leader < 0 && m.core.candidate() && m.clock.failedElections(m.core.currentTerm()) == 0 {
-		m.hurry(m.news.onStands(now, m.core.Image(), m.core.quorum()))
+	if m.fastElectionAt == 0 && m.leader < 0 && m.core.candidate() && m.clock.failedElections(m.core.currentTerm()) == 0 {
+		m.applyElectionStep(m.peers.onCandidacy(now, m.core.Image(), m.core.quorum()))
 	}
-	if m.hasteAt == 0 {
+	if m.fastElectionAt == 0 {
 		return nil
 	}
-	m.hurry(m.news.Due(now, m.core.quorum(), m.core.candidate()))
+	m.applyElectionStep(m.peers.Due(now, m.core.quorum(), m.core.candidate()))
 	return m.Drive(ctx)
 }
 
@@ -190,7 +190,7 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 		return fmt.Errorf("%w: the metadata belong to cluster %s, but cluster %s is configured", dirs.ErrForeignCluster,
 			img.ClusterID, id)
 	}
-	if err := m.takeUp(); err != nil {
+	if err := m.finishReplay(); err != nil {
 		return err
 	}
 	return m.Drive(ctx)
@@ -210,7 +210,7 @@ func (m *Member) supervise(ctx context.Context) error {
 		cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
 			MinInSyncReplicas: strconv.Itoa(metadata.InitialMinISR(brokers, m.cfg.Static)),
 			Formation:         fmt.Sprintf("%x %d", m.cfg.Directory, m.cfg.WallMillis())}
-		cfg.Silent, cfg.Lost = m.news.takeover(now, m.core.Image())
+		cfg.Silent, cfg.Lost = m.peers.takeover(now, m.core.Image())
 		m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
 	}
 	if session := m.sessions.sessionMillis(m.cfg.NowMillis()); session != m.sup.cfg.SessionMillis {
@@ -362,9 +362,9 @@ func (m *Member) Formation() string {
 	return m.core.firstFormation()
 }
 
-// Heir returns the change of the quorum that makes another voter the controller in this node's place; nil: this node
+// Successor returns the change of the quorum that makes another voter the controller in this node's place; nil: this node
 // isn't the controller, or no other voter can be.
-func (m *Member) Heir() *VoterChange {
+func (m *Member) Successor() *VoterChange {
 	if !m.core.Leads() || m.sup == nil {
 		return nil
 	}
@@ -372,9 +372,9 @@ func (m *Member) Heir() *VoterChange {
 	q.Progress = m.core.progress(m.heard)
 	now, img := m.cfg.NowMillis(), m.core.Image()
 	m.sup.advance(now)
-	m.sup.look(img)
-	m.sup.voters.look(m.sup, now, img, q)
-	q.Voters = slices.DeleteFunc(q.Voters, func(id int32) bool { return m.news.gone(id, img) })
+	m.sup.syncBrokers(img)
+	m.sup.voters.update(m.sup, now, img, q)
+	q.Voters = slices.DeleteFunc(q.Voters, func(id int32) bool { return m.peers.gone(id, img) })
 	if heir := m.sup.voters.successor(m.sup, img, q); heir >= 0 {
 		return &VoterChange{Kind: handOver, Node: heir}
 	}
@@ -397,7 +397,7 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatAnswer {
 }
 
 // Misses notes which brokers the controller misses, from its answer to a heartbeat.
-func (m *Member) Misses(silent []Silence) { m.news.misses(m.cfg.NowMillis(), silent) }
+func (m *Member) Misses(silent []Silence) { m.peers.misses(m.cfg.NowMillis(), silent) }
 
 // Described returns the state of the quorum with each node's progress, which only the controller knows. Times are in ms
 // since 1970.

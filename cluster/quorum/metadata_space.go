@@ -25,10 +25,10 @@ const (
 	partitionFiles = 16 << 10
 )
 
-// metadataRoom makes sure that there is room for whatever is proposed: the controller's core can't take a proposal
+// metadataSpace makes sure that there is room for whatever is proposed: the controller's core can't take a proposal
 // back. It admits a change only if there is room, and finds that out by writing a file, since what a quota leaves
 // can't be queried. Changes that create no partitions may use a reserve. The Member owns it.
-type metadataRoom struct {
+type metadataSpace struct {
 	fs  vfs.FS
 	dir string
 	// reserved says that the reserve exists.
@@ -36,24 +36,24 @@ type metadataRoom struct {
 	filler   []byte // incompressible, since some file systems store zeros without taking room
 }
 
-// newMetadataRoom looks for the reserve that an earlier process may have left.
-func newMetadataRoom(fsys vfs.FS, dir string) *metadataRoom {
-	r := &metadataRoom{fs: fsys, dir: dir}
+// newMetadataSpace looks for the reserve that an earlier process may have left.
+func newMetadataSpace(fsys vfs.FS, dir string) *metadataSpace {
+	r := &metadataSpace{fs: fsys, dir: dir}
 	if info, err := fsys.Stat(path.Join(dir, MetadataReserveFile)); err == nil && info.Size() == metadataReserve {
 		r.reserved = true
 	}
 	return r
 }
 
-// roomless reports whether an error means that there is no room.
-func roomless(err error) bool {
+// isOutOfSpace reports whether an error means that there is no room.
+func isOutOfSpace(err error) bool {
 	return errors.Is(err, storage.ErrMemoryBudget) || errors.Is(err, storage.ErrNoSpace) ||
 		errors.Is(err, vfs.ErrBudget) || vfs.NoSpace(err)
 }
 
 // admit returns ErrNoSpace if there is no room for a change, and ErrStorage if that can't be found out.
-func (r *metadataRoom) admit(bytes, newPartitions int) error {
-	r.settle()
+func (r *metadataSpace) admit(bytes, newPartitions int) error {
+	r.ensureReserve()
 	if newPartitions == 0 && r.reserved && bytes+metadataSlack <= metadataReserve {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (r *metadataRoom) admit(bytes, newPartitions int) error {
 	if rerr := r.fs.Remove(probe); err == nil {
 		err = rerr
 	}
-	if roomless(err) {
+	if isOutOfSpace(err) {
 		return fmt.Errorf("%w: for a change of the metadata with %d new partitions: %w", storage.ErrNoSpace, newPartitions,
 			err)
 	}
@@ -72,8 +72,8 @@ func (r *metadataRoom) admit(bytes, newPartitions int) error {
 	return nil
 }
 
-// give deletes the reserve to free its room. It returns false if there was none.
-func (r *metadataRoom) give() bool {
+// releaseReserve deletes the reserve to free its room. It returns false if there was none.
+func (r *metadataSpace) releaseReserve() bool {
 	if !r.reserved {
 		return false
 	}
@@ -81,8 +81,8 @@ func (r *metadataRoom) give() bool {
 	return r.fs.Remove(path.Join(r.dir, MetadataReserveFile)) == nil
 }
 
-// settle creates the reserve if it is missing and there is room.
-func (r *metadataRoom) settle() {
+// ensureReserve creates the reserve if it is missing and there is room.
+func (r *metadataSpace) ensureReserve() {
 	if r.reserved {
 		return
 	}
@@ -95,7 +95,7 @@ func (r *metadataRoom) settle() {
 }
 
 // fill makes a file that takes n bytes. On a disk, it writes bytes that can't be compressed.
-func (r *metadataRoom) fill(name string, n int) error {
+func (r *metadataSpace) fill(name string, n int) error {
 	f, err := r.fs.Open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return err

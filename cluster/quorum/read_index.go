@@ -10,9 +10,9 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// newestPatience is how long AwaitNewest waits for an answer, in milliseconds: about as long as a lease lasts without
+// readIndexTimeoutMillis is how long AwaitNewest waits for an answer, in milliseconds: about as long as a lease lasts without
 // a controller.
-const newestPatience = 2_000
+const readIndexTimeoutMillis = 2_000
 
 // NewestReads has the callers of AwaitNewest for whom no question has been sent yet. It is safe for concurrent use.
 type NewestReads struct {
@@ -28,11 +28,11 @@ func NewNewestReads() *NewestReads { return &NewestReads{came: make(chan struct{
 // Came has a signal when there are new callers: the Member's owner then calls Drive and Attend.
 func (r *NewestReads) Came() <-chan struct{} { return r.came }
 
-// newestQuestion is the question that is under way. The Member owns it.
-type newestQuestion struct {
-	askers []func(error) // who waits for the answer; empty: there is no question
-	name   []byte        // differs from that of any other question, also of other processes
-	serial uint64
+// readIndexRequest is the question that is under way. The Member owns it.
+type readIndexRequest struct {
+	waiters []func(error) // who waits for the answer; empty: there is no question
+	name    []byte        // differs from that of any other question, also of other processes
+	serial  uint64
 	// since is when the question was first asked, askedAt when it was last repeated.
 	since, askedAt int64
 	leader         int32 // the leader that was asked last
@@ -70,15 +70,15 @@ func (m *Member) endReads(ended error) {
 	r.mu.Lock()
 	r.ended = ended
 	r.mu.Unlock()
-	m.question.askers = append(m.question.askers, r.take()...)
+	m.readIndex.waiters = append(m.readIndex.waiters, r.take()...)
 	m.answerReads(ended)
 }
 
 // answerReads answers the callers that wait for the current question. They run in the background: the Member must not
 // wait for what they do.
 func (m *Member) answerReads(err error) {
-	askers := m.question.askers
-	m.question.askers = nil
+	askers := m.readIndex.waiters
+	m.readIndex.waiters = nil
 	if len(askers) == 0 {
 		return
 	}
@@ -92,10 +92,10 @@ func (m *Member) answerReads(err error) {
 // read sends the question for waiting callers, and answers them once this node has the newest metadata. It repeats the
 // question after readIndexRetry, since messages may be lost, and at once if there is a new leader.
 func (m *Member) read(ctx context.Context, now int64) error {
-	for q := &m.question; ; {
+	for q := &m.readIndex; ; {
 		switch {
-		case len(q.askers) == 0:
-			if q.askers = m.cfg.Reads.take(); len(q.askers) == 0 {
+		case len(q.waiters) == 0:
+			if q.waiters = m.cfg.Reads.take(); len(q.waiters) == 0 {
 				return nil
 			}
 			if err := q.rename(m.cfg.Random); err != nil {
@@ -105,7 +105,7 @@ func (m *Member) read(ctx context.Context, now int64) error {
 		case m.core.knows(q.name):
 			m.answerReads(nil)
 			continue
-		case now-q.since >= newestPatience:
+		case now-q.since >= readIndexTimeoutMillis:
 			m.answerReads(ErrNoController)
 			continue
 		case q.leader == m.leader && now-q.askedAt < readIndexRetry.Milliseconds():
@@ -120,7 +120,7 @@ func (m *Member) read(ctx context.Context, now int64) error {
 }
 
 // rename gives the next question a new name: a random part for this process, then a serial number.
-func (q *newestQuestion) rename(random io.Reader) error {
+func (q *readIndexRequest) rename(random io.Reader) error {
 	const life = 16
 	if q.name == nil {
 		q.name = make([]byte, life)

@@ -9,24 +9,24 @@ import (
 
 // Times of an election that doesn't wait for Raft's own timers, in milliseconds.
 const (
-	// hasteFirstMillis is how long the first voter in line waits, so that the others hear the news, too.
-	hasteFirstMillis = 10
-	// hasteTurnMillis is how long each further voter waits for the one before it.
-	hasteTurnMillis = 60
-	// hasteAgainMillis is how long after one try a voter tries again.
-	hasteAgainMillis = 150
-	// maxHasteTries is how often a voter tries. After that it leaves the election to Raft's own timers.
-	maxHasteTries = 8
-	// hasteRestMillis is how long, after such tries failed, the next elections are left to Raft's own timers.
-	hasteRestMillis = 2_000
-	// hasteDoubtMillis is how long after the news that the leader is gone a message may still arrive that it sent before.
-	hasteDoubtMillis = 100
-	// lostMemoryMillis is how long the news that a process is gone matters to a new controller: the last controller has
+	// fastElectionDelayMillis is how long the first voter in line waits, so that the others hear the news, too.
+	fastElectionDelayMillis = 10
+	// electionTurnMillis is how long each further voter waits for the one before it.
+	electionTurnMillis = 60
+	// electionRetryMillis is how long after one try a voter tries again.
+	electionRetryMillis = 150
+	// maxFastElectionTries is how often a voter tries. After that it leaves the election to Raft's own timers.
+	maxFastElectionTries = 8
+	// fastElectionCooldownMillis is how long, after such tries failed, the next elections are left to Raft's own timers.
+	fastElectionCooldownMillis = 2_000
+	// staleMessageMillis is how long after the news that the leader is gone a message may still arrive that it sent before.
+	staleMessageMillis = 100
+	// exitMemoryMillis is how long the news that a process is gone matters to a new controller: the last controller has
 	// acted on older news.
-	lostMemoryMillis = 2_000
+	exitMemoryMillis = 2_000
 )
 
-// peerNews is what a node knows of the others whether it leads or not: whose process is gone, and whom the controller
+// peerTracker is what a node knows of the others whether it leads or not: whose process is gone, and whom the controller
 // misses. With it a voter stands for election at once when the controller's process is gone, rather than after Raft's
 // election timeout, and a new controller knows for whom not to wait.
 //
@@ -34,7 +34,7 @@ const (
 // and the term stays as it is. Every voter forgets the leader when it hears the news, since a voter that knows a leader
 // refuses its vote for an election timeout. The leader's next message makes it follow again. Voters stand one after the
 // other, by id, so that they don't split the votes.
-type peerNews struct {
+type peerTracker struct {
 	self int32
 	// leader is the node that this node followed last; -1: none yet.
 	leader      int32
@@ -42,8 +42,8 @@ type peerNews struct {
 	// losses has the nodes whose process is gone, by id.
 	losses map[int32]loss
 	// silent has the brokers that the controller misses, each with the time of its last sign.
-	silent map[int32]lastContact
-	haste  *haste // nil: none
+	silent   map[int32]lastContact
+	election *fastElection // nil: none
 	// holdUntil is the earliest time to campaign again, after a vote took long to store.
 	holdUntil int64
 	leftAt    int64 // when such an election was last left to Raft's own timers
@@ -60,7 +60,7 @@ type loss struct {
 }
 
 // haste is an election that doesn't wait for Raft's timers.
-type haste struct {
+type fastElection struct {
 	lost  int32 // the controller that is gone; -1: none is known to be gone
 	since int64
 	turn  int64 // how many voters stand before this one
@@ -71,8 +71,8 @@ type haste struct {
 	forgotAt int64 // when Raft was last told to forget the leader; 0: not yet
 }
 
-// HasteStep says what the shell has to tell Raft, in this order.
-type HasteStep struct {
+// electionStep says what the shell has to tell Raft, in this order.
+type electionStep struct {
 	// Forget: call RawNode.ForgetLeader.
 	Forget bool
 	// Campaign: call RawNode.Campaign.
@@ -81,27 +81,27 @@ type HasteStep struct {
 	WakeAt int64
 }
 
-func newPeerNews(self int32) *peerNews {
-	return &peerNews{self: self, leader: -1, losses: map[int32]loss{}, silent: map[int32]lastContact{},
-		leftAt: -hasteRestMillis}
+func newPeerTracker(self int32) *peerTracker {
+	return &peerTracker{self: self, leader: -1, losses: map[int32]loss{}, silent: map[int32]lastContact{},
+		leftAt: -fastElectionCooldownMillis}
 }
 
 // heard says that a message of any kind arrived from another node. leads says that the node leads the quorum, as far as
 // this node knows.
-func (p *peerNews) heard(now int64, node int32, leads bool) {
+func (p *peerTracker) heard(now int64, node int32, leads bool) {
 	if leads {
 		p.leader, p.leaderHeard = node, now
 	}
-	if l, lost := p.losses[node]; lost && now-l.at >= hasteDoubtMillis {
+	if l, lost := p.losses[node]; lost && now-l.at >= staleMessageMillis {
 		delete(p.losses, node)
-		if p.haste != nil && p.haste.lost == node {
-			p.haste = nil // a false alarm
+		if p.election != nil && p.election.lost == node {
+			p.election = nil // a false alarm
 		}
 	}
 }
 
 // misses takes the brokers that the controller misses from its answer to a heartbeat.
-func (p *peerNews) misses(now int64, list []Silence) {
+func (p *peerTracker) misses(now int64, list []Silence) {
 	clear(p.silent)
 	for _, s := range list {
 		p.silent[s.BrokerID] = lastContact{now - s.Millis, s.BrokerEpoch}
@@ -109,7 +109,7 @@ func (p *peerNews) misses(now int64, list []Silence) {
 }
 
 // gone reports whether a node's process is gone and, as img shows, no new one has registered since.
-func (p *peerNews) gone(node int32, img *metadata.Image) bool {
+func (p *peerTracker) gone(node int32, img *metadata.Image) bool {
 	l, lost := p.losses[node]
 	b := img.Broker(node)
 	return lost && l.exit.Concerns(img) && (b == nil || uint64(b.Epoch) <= l.index)
@@ -117,21 +117,21 @@ func (p *peerNews) gone(node int32, img *metadata.Image) bool {
 
 // onLost takes the news that a node's process is gone. img and q are the metadata and the quorum as this
 // node knows them.
-func (p *peerNews) onLost(now int64, exit ProcessExit, img *metadata.Image, q Quorum) HasteStep {
+func (p *peerTracker) onLost(now int64, exit ProcessExit, img *metadata.Image, q Quorum) electionStep {
 	node := exit.Node
 	if node == p.self {
-		return HasteStep{}
+		return electionStep{}
 	}
 	p.losses[node] = loss{exit: exit, at: now, index: img.Index}
-	if node == q.LeaderID && slices.Contains(q.Voters, p.self) && (p.haste == nil || p.haste.lost != node) {
+	if node == q.LeaderID && slices.Contains(q.Voters, p.self) && (p.election == nil || p.election.lost != node) {
 		turn := p.turn(img, q)
-		p.haste = &haste{lost: node, since: now, turn: turn, next: now + hasteFirstMillis + turn*hasteTurnMillis}
+		p.election = &fastElection{lost: node, since: now, turn: turn, next: now + fastElectionDelayMillis + turn*electionTurnMillis}
 	}
 	return p.Due(now, q, false)
 }
 
 // turn returns how many voters stand for election before this one.
-func (p *peerNews) turn(img *metadata.Image, q Quorum) (turn int64) {
+func (p *peerTracker) turn(img *metadata.Image, q Quorum) (turn int64) {
 	for _, id := range q.Voters {
 		if id < p.self && !p.gone(id, img) {
 			turn++
@@ -140,66 +140,66 @@ func (p *peerNews) turn(img *metadata.Image, q Quorum) (turn int64) {
 	return turn
 }
 
-// onStands says that this node stands for election because it hears no leader, without any news. Another voter may do
+// onCandidacy says that this node stands for election because it hears no leader, without any news. Another voter may do
 // so at the same moment, which splits the votes. Then each stands once more in its turn, rather than after another
 // election timeout.
-func (p *peerNews) onStands(now int64, img *metadata.Image, q Quorum) HasteStep {
-	if p.haste != nil || now-p.leftAt < hasteRestMillis {
-		return HasteStep{}
+func (p *peerTracker) onCandidacy(now int64, img *metadata.Image, q Quorum) electionStep {
+	if p.election != nil || now-p.leftAt < fastElectionCooldownMillis {
+		return electionStep{}
 	}
 	turn := p.turn(img, q)
-	p.haste = &haste{lost: -1, since: now, turn: turn, split: true, tries: maxHasteTries - 1,
-		next: now + hasteAgainMillis + turn*hasteTurnMillis}
-	return HasteStep{WakeAt: p.haste.next}
+	p.election = &fastElection{lost: -1, since: now, turn: turn, split: true, tries: maxFastElectionTries - 1,
+		next: now + electionRetryMillis + turn*electionTurnMillis}
+	return electionStep{WakeAt: p.election.next}
 }
 
 // voteStored reports that storing a term or vote took so many milliseconds. If that is long, the other voters probably
 // need as long, and the next attempt waits for them.
-func (p *peerNews) voteStored(now, took int64) {
-	if took >= hasteTurnMillis {
+func (p *peerTracker) voteStored(now, took int64) {
+	if took >= electionTurnMillis {
 		p.holdUntil = now + took
 	}
 }
 
 // onStart says that all voters start at this moment. It returns when to call Due.
-func (p *peerNews) onStart(now int64, img *metadata.Image, q Quorum) (at int64) {
+func (p *peerTracker) onStart(now int64, img *metadata.Image, q Quorum) (at int64) {
 	turn := p.turn(img, q)
-	p.haste = &haste{lost: -1, since: now, turn: turn, next: now + turn*hasteTurnMillis}
-	return max(p.haste.next, 1)
+	p.election = &fastElection{lost: -1, since: now, turn: turn, next: now + turn*electionTurnMillis}
+	return max(p.election.next, 1)
 }
 
 // Due returns what Raft has to do now. candidate says that this node already stands for election and has won the
 // pre-vote (raft.StateCandidate). The first time it is left alone, since votes may be on their way. If it is still a
 // candidate at the next try, the votes are split, and it campaigns once more in its turn. With more tries than that, a
 // slow disk would never get its vote in.
-func (p *peerNews) Due(now int64, q Quorum, candidate bool) HasteStep {
-	h := p.haste
+func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
+	h := p.election
 	if h == nil {
-		return HasteStep{}
+		return electionStep{}
 	}
 	led := q.LeaderID >= 0
 	if led && q.LeaderID != h.lost || !slices.Contains(q.Voters, p.self) {
-		p.haste = nil
-		return HasteStep{}
+		p.election = nil
+		return electionStep{}
 	}
 	// A message that the lost leader sent before its end makes Raft follow it again. So forget the leader again, until no
 	// such message can arrive any more.
-	step := HasteStep{Forget: led && (h.forgotAt == 0 || now-h.since <= hasteDoubtMillis || now >= h.next)}
+	step := electionStep{Forget: led && (h.forgotAt == 0 || now-h.since <= staleMessageMillis || now >= h.next)}
 	if step.Forget {
 		h.forgotAt = max(now, 1)
 	}
 	if p.holdUntil > h.since {
-		h.next = max(h.next, p.holdUntil+h.turn*hasteTurnMillis)
+		h.next = max(h.next, p.holdUntil+h.turn*electionTurnMillis)
 	}
 	if now >= h.next {
 		step.Campaign = !candidate || h.split
-		if h.tries++; h.tries >= maxHasteTries || candidate && h.split {
-			p.haste, p.leftAt = nil, now
+		if h.tries++; h.tries >= maxFastElectionTries || candidate && h.split {
+			p.election, p.leftAt = nil, now
 			return step
 		}
-		h.next = now + hasteAgainMillis
+		h.next = now + electionRetryMillis
 		if candidate {
-			h.split, h.next = true, now+(h.turn+1)*hasteTurnMillis
+			h.split, h.next = true, now+(h.turn+1)*electionTurnMillis
 		}
 	}
 	step.WakeAt = h.next
@@ -208,7 +208,7 @@ func (p *peerNews) Due(now int64, q Quorum, candidate bool) HasteStep {
 
 // takeover returns what a new supervisor on this node begins with: who was silent, and whose process is gone. img is
 // the newest image.
-func (p *peerNews) takeover(now int64, img *metadata.Image) (silent []Silence, lost []int32) {
+func (p *peerTracker) takeover(now int64, img *metadata.Image) (silent []Silence, lost []int32) {
 	for _, id := range slices.Sorted(maps.Keys(p.silent)) {
 		if last := p.silent[id]; id != p.leader {
 			silent = append(silent, Silence{BrokerID: id, BrokerEpoch: last.epoch, Millis: max(now-last.at, 0)})
@@ -218,7 +218,7 @@ func (p *peerNews) takeover(now int64, img *metadata.Image) (silent []Silence, l
 		silent = append(silent, Silence{BrokerID: p.leader, Millis: max(now-p.leaderHeard, 0)})
 	}
 	for _, id := range slices.Sorted(maps.Keys(p.losses)) {
-		if p.gone(id, img) && now-p.losses[id].at < lostMemoryMillis {
+		if p.gone(id, img) && now-p.losses[id].at < exitMemoryMillis {
 			lost = append(lost, id)
 		}
 	}

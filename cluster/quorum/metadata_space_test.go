@@ -22,7 +22,7 @@ func TestMetadataRoom_why_there_is_none(t *testing.T) {
 			}
 			return nil
 		})
-		if err := newMetadataRoom(files, "/data").admit(100, 1); !errors.Is(err, c.want) {
+		if err := newMetadataSpace(files, "/data").admit(100, 1); !errors.Is(err, c.want) {
 			t.Errorf("%v: %v, want %v", c.cause, err, c.want)
 		}
 	}

@@ -28,15 +28,15 @@ import (
 // ErrMetadataDamaged says that a start would lose metadata. The text says where, and what is allowed.
 var ErrMetadataDamaged = errors.New("the metadata are damaged")
 
-// waysOn is what an operator can do about any damage.
-const waysOn = "in a cluster, move the directory %s away and restart; the other nodes have the metadata. " +
+// recoveryAdvice is what an operator can do about any damage.
+const recoveryAdvice = "in a cluster, move the directory %s away and restart; the other nodes have the metadata. " +
 	"A standalone broker needs its backup"
 
 // sectorBytes is the least that a disk writes or loses.
 const sectorBytes = 512
 
-// damageSearch reads the segments of a metadata log that isn't open.
-type damageSearch struct {
+// corruptionSearch reads the segments of a metadata log that isn't open.
+type corruptionSearch struct {
 	fs  vfs.FS
 	dir string
 	out *slog.Logger
@@ -57,13 +57,13 @@ func FindDamage(fsys vfs.FS, dir string, out *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	return findDamage(fsys, dir, int64(s.GetMetadata().GetIndex()), out)
+	return findCorruption(fsys, dir, int64(s.GetMetadata().GetIndex()), out)
 }
 
-// findDamage returns ErrMetadataDamaged if opening the log would lose entries from offset covered on that were once
+// findCorruption returns ErrMetadataDamaged if opening the log would lose entries from offset covered on that were once
 // written whole. It removes damage below that offset.
-func findDamage(fsys vfs.FS, dir string, covered int64, out *slog.Logger) error {
-	s := &damageSearch{fs: fsys, dir: dir, covered: covered, out: out}
+func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) error {
+	s := &corruptionSearch{fs: fsys, dir: dir, covered: covered, out: out}
 	if err := s.list(); err != nil || len(s.bases) == 0 {
 		return err
 	}
@@ -86,12 +86,12 @@ func findDamage(fsys vfs.FS, dir string, covered int64, out *slog.Logger) error 
 	return nil
 }
 
-func (s *damageSearch) segment(base int64) string {
+func (s *corruptionSearch) segment(base int64) string {
 	return path.Join(s.dir, storage.SegmentFileName(base, storage.FileLog))
 }
 
 // list finds the segments, and the last clean stop: closing a log leaves a producer snapshot at its end.
-func (s *damageSearch) list() error {
+func (s *corruptionSearch) list() error {
 	files, err := s.fs.ReadDir(s.dir)
 	for _, f := range files {
 		switch name, ok := storage.ParseFileName(f.Name()); {
@@ -107,7 +107,7 @@ func (s *damageSearch) list() error {
 
 // skipGood returns the position of a segment's first batch that isn't the next entry. The checksum covers neither a
 // batch's offset nor its term.
-func (s *damageSearch) skipGood(b []byte) (pos int) {
+func (s *corruptionSearch) skipGood(b []byte) (pos int) {
 	for {
 		h, ok := wholeBatch(b[pos:])
 		if !ok || h.BaseOffset != s.next || h.LeaderEpoch < s.term {
@@ -125,7 +125,7 @@ func wholeBatch(b []byte) (batch.Header, bool) {
 }
 
 // nextGood returns the position and offset of the first later entry behind position bad; len(b) if there is none.
-func (s *damageSearch) nextGood(b []byte, bad int) (pos int, offset int64) {
+func (s *corruptionSearch) nextGood(b []byte, bad int) (pos int, offset int64) {
 	for pos = bad + 1; pos+batch.HeaderSize <= len(b); pos++ {
 		if h, err := batch.ParseHeader(b[pos:]); err != nil || h.BaseOffset <= s.next ||
 			h.BaseOffset > s.next+int64(len(b)) {
@@ -139,7 +139,7 @@ func (s *damageSearch) nextGood(b []byte, bad int) (pos int, offset int64) {
 }
 
 // judge applies the table above to segment i, whose batch at position bad isn't the next entry.
-func (s *damageSearch) judge(i int, b []byte, bad int) error {
+func (s *corruptionSearch) judge(i int, b []byte, bad int) error {
 	good, offset := s.nextGood(b, bad)
 	last := i == len(s.bases)-1
 	_, whole := wholeBatch(b[bad:])
@@ -183,7 +183,7 @@ func neverWritten(b []byte, from, to int) bool {
 
 // beginAt drops the log before an offset, and searches the rest. rest are the batches from there to the end of their
 // segment; nil: a segment begins there. If a crash interrupts it, the next start does the same.
-func (s *damageSearch) beginAt(offset int64, rest []byte) error {
+func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
 	s.out.Warn("dropping a corrupt part of the metadata log that a checkpoint covers", "dir", s.dir,
 		"entry", s.next+1)
 	if rest != nil {
@@ -199,10 +199,10 @@ func (s *damageSearch) beginAt(offset int64, rest []byte) error {
 			return err
 		}
 	}
-	return findDamage(s.fs, s.dir, s.covered, s.out)
+	return findCorruption(s.fs, s.dir, s.covered, s.out)
 }
 
-func (s *damageSearch) refuse(i, pos int, why string) error {
+func (s *corruptionSearch) refuse(i, pos int, why string) error {
 	file := s.segment(s.bases[i])
 	cut := fmt.Sprintf("truncate -s %d %s", pos, file)
 	if later := slices.Clone(s.bases[i+1:]); pos == 0 && s.bases[i] != s.next {
@@ -210,14 +210,14 @@ func (s *damageSearch) refuse(i, pos int, why string) error {
 	} else if len(later) > 0 {
 		cut += " && rm" + s.segments(later)
 	}
-	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+waysOn+
+	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+recoveryAdvice+
 		", or can discard all changes from that entry on, which turns later topics into stray directories: %s",
 		ErrMetadataDamaged, s.next+1,
 		pos, file, why, s.dir, cut)
 }
 
 // segments returns the segments' paths, each after a space.
-func (s *damageSearch) segments(bases []int64) (list string) {
+func (s *corruptionSearch) segments(bases []int64) (list string) {
 	for _, base := range bases {
 		list += " " + s.segment(base)
 	}

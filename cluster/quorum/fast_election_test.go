@@ -8,12 +8,12 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// hasteOf runs a voter's peerNews from 1000 to 4000, after the loss of its controller, 3, at 1000. It returns when the
+// runFastElection runs a voter's peerTracker from 1000 to 4000, after the loss of its controller, 3, at 1000. It returns when the
 // voter campaigns, and how often it forgets its leader. events are called at the times that are their keys.
-func hasteOf(self int32, q Quorum, events map[int64]func(p *peerNews, q *Quorum)) (campaigns []int64, forgets int) {
-	p := newPeerNews(self)
+func runFastElection(self int32, q Quorum, events map[int64]func(p *peerTracker, q *Quorum)) (campaigns []int64, forgets int) {
+	p := newPeerTracker(self)
 	p.heard(900, 3, true)
-	note := func(now int64, step HasteStep) {
+	note := func(now int64, step electionStep) {
 		if step.Forget {
 			forgets++
 			if q.LeaderID == 3 {
@@ -36,9 +36,9 @@ func hasteOf(self int32, q Quorum, events map[int64]func(p *peerNews, q *Quorum)
 	return campaigns, forgets
 }
 
-func TestRaftHaste(t *testing.T) {
+func TestFastElection(t *testing.T) {
 	following := Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}, Learners: []int32{4}}
-	type events = map[int64]func(p *peerNews, q *Quorum)
+	type events = map[int64]func(p *peerTracker, q *Quorum)
 	for _, c := range []struct {
 		name      string
 		self      int32
@@ -49,24 +49,24 @@ func TestRaftHaste(t *testing.T) {
 	}{
 		{"the first in line stands at once, and again, but not for ever", 1, following, nil,
 			[]int64{1010, 1160, 1310, 1460, 1610, 1760, 1910, 2060}, true},
-		{"the next one waits for its turn", 2, following, events{1050: func(_ *peerNews, q *Quorum) { q.LeaderID = 1 }}, nil,
+		{"the next one waits for its turn", 2, following, events{1050: func(_ *peerTracker, q *Quorum) { q.LeaderID = 1 }}, nil,
 			true},
 		{"and stands where nothing came of the first", 2, following,
-			events{1100: func(_ *peerNews, q *Quorum) { q.LeaderID = 1 }}, []int64{1070}, true},
+			events{1100: func(_ *peerTracker, q *Quorum) { q.LeaderID = 1 }}, []int64{1070}, true},
 		{"a voter that is gone too has no turn", 2, following,
-			events{1000: func(p *peerNews, q *Quorum) { p.onLost(1000, ProcessExit{Node: 1}, &metadata.Image{}, *q) }},
+			events{1000: func(p *peerTracker, q *Quorum) { p.onLost(1000, ProcessExit{Node: 1}, &metadata.Image{}, *q) }},
 			[]int64{1070, 1220, 1370, 1520, 1670, 1820, 1970, 2120}, true},
 		{"a learner does nothing", 4, following, nil, nil, false},
 		{"a leader that is lost to nobody's surprise is another node", 1, Quorum{LeaderID: 2, Voters: []int32{1, 2, 3}}, nil,
 			nil, false},
 		{"a message that was on its way is no sign of life", 1, following,
-			events{1050: func(p *peerNews, q *Quorum) { p.heard(1050, 3, true); q.LeaderID = 3 }},
+			events{1050: func(p *peerTracker, q *Quorum) { p.heard(1050, 3, true); q.LeaderID = 3 }},
 			[]int64{1010, 1160, 1310, 1460, 1610, 1760, 1910, 2060}, true},
 		{"a later one is", 1, following,
-			events{1150: func(p *peerNews, q *Quorum) { p.heard(1150, 3, true); q.LeaderID = 3 }}, []int64{1010}, true},
+			events{1150: func(p *peerTracker, q *Quorum) { p.heard(1150, 3, true); q.LeaderID = 3 }}, []int64{1010}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			campaigns, forgets := hasteOf(c.self, c.q, c.events)
+			campaigns, forgets := runFastElection(c.self, c.q, c.events)
 			if !slices.Equal(campaigns, c.campaigns) || forgets > 0 != c.forgets {
 				t.Errorf("it stood at %v and forgot its leader %d times", campaigns, forgets)
 			}
@@ -75,7 +75,7 @@ func TestRaftHaste(t *testing.T) {
 	t.Run("who stands for election already is let be, until the votes must be split", func(t *testing.T) {
 		var first []int64
 		for _, self := range []int32{1, 2} {
-			p := newPeerNews(self)
+			p := newPeerTracker(self)
 			p.onLost(1000, ProcessExit{Node: 3}, &metadata.Image{}, following)
 			var campaigns []int64
 			for now := int64(1000); now < 4000; now++ {
@@ -83,54 +83,54 @@ func TestRaftHaste(t *testing.T) {
 					campaigns = append(campaigns, now)
 				}
 			}
-			if len(campaigns) != 2 || campaigns[1]-campaigns[0] < hasteAgainMillis {
+			if len(campaigns) != 2 || campaigns[1]-campaigns[0] < electionRetryMillis {
 				t.Fatalf("%d stood at %v", self, campaigns)
 			}
 			first = append(first, campaigns[1])
 		}
-		if first[1]-first[0] < hasteTurnMillis {
+		if first[1]-first[0] < electionTurnMillis {
 			t.Errorf("they stand again at %v: as much at once as before", first)
 		}
 	})
 	t.Run("voters that stand at once of themselves stand once more in turn, and then not for a while", func(t *testing.T) {
 		none := Quorum{LeaderID: -1, Voters: following.Voters}
-		stands := func(p *peerNews, from, to int64) (campaigns []int64) {
+		stands := func(p *peerTracker, from, to int64) (campaigns []int64) {
 			for now := from; now < to; now++ {
-				p.onStands(now, &metadata.Image{}, none)
+				p.onCandidacy(now, &metadata.Image{}, none)
 				if p.Due(now, none, true).Campaign {
 					campaigns = append(campaigns, now)
 				}
 			}
 			return campaigns
 		}
-		first, second := newPeerNews(1), newPeerNews(2)
+		first, second := newPeerTracker(1), newPeerTracker(2)
 		a, b := stands(first, 0, 2000), stands(second, 0, 2000)
-		if len(a) != 1 || len(b) != 1 || b[0]-a[0] < hasteTurnMillis {
+		if len(a) != 1 || len(b) != 1 || b[0]-a[0] < electionTurnMillis {
 			t.Fatalf("they stood at %v and %v", a, b)
 		}
-		if again := stands(first, 2000, 4000); len(again) != 1 || again[0]-a[0] < hasteRestMillis {
+		if again := stands(first, 2000, 4000); len(again) != 1 || again[0]-a[0] < fastElectionCooldownMillis {
 			t.Errorf("after %v at %v", a, again)
 		}
-		second.onStands(5000, &metadata.Image{}, none)
-		if step := second.Due(6000, Quorum{LeaderID: 1, Voters: none.Voters}, false); step != (HasteStep{}) ||
-			second.haste != nil {
+		second.onCandidacy(5000, &metadata.Image{}, none)
+		if step := second.Due(6000, Quorum{LeaderID: 1, Voters: none.Voters}, false); step != (electionStep{}) ||
+			second.election != nil {
 			t.Errorf("with a leader there is %+v to do", step)
 		}
 	})
 	t.Run("a voter that was gone and is back has its turn", func(t *testing.T) {
-		p := newPeerNews(2)
+		p := newPeerTracker(2)
 		p.onLost(500, ProcessExit{Node: 1}, &metadata.Image{Index: 6}, following)
 		back, _, err := (&metadata.Image{}).Apply(7,
 			[]metadata.Record{metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 1, Epoch: 7}}})
 		testkit.Check(t, err)
-		if s := p.onLost(1000, ProcessExit{Node: 3}, back, following); s.WakeAt != 1000+hasteFirstMillis+hasteTurnMillis {
+		if s := p.onLost(1000, ProcessExit{Node: 3}, back, following); s.WakeAt != 1000+fastElectionDelayMillis+electionTurnMillis {
 			t.Errorf("it stands at %d, with the other", s.WakeAt)
 		}
 	})
 }
 
-func TestRaftHaste_what_the_next_controller_is_told(t *testing.T) {
-	p := newPeerNews(1)
+func TestFastElection_what_the_next_controller_is_told(t *testing.T) {
+	p := newPeerTracker(1)
 	p.heard(5000, 3, true)
 	p.misses(5000, []Silence{{BrokerID: 2, Millis: 700}, {BrokerID: 3, Millis: 5}})
 	// Older news, which the last controller has acted on.
@@ -155,10 +155,10 @@ func TestRaftHaste_what_the_next_controller_is_told(t *testing.T) {
 }
 
 // Voters that start together stand for election in their turn, without waiting for a sign of a leader.
-func TestRaftHaste_of_voters_that_start_together(t *testing.T) {
+func TestFastElection_of_voters_that_start_together(t *testing.T) {
 	q := Quorum{LeaderID: -1, Voters: []int32{1, 2, 3}}
-	for self, want := range map[int32]int64{1: 1000, 2: 1000 + hasteTurnMillis, 3: 1000 + 2*hasteTurnMillis} {
-		p := newPeerNews(self)
+	for self, want := range map[int32]int64{1: 1000, 2: 1000 + electionTurnMillis, 3: 1000 + 2*electionTurnMillis} {
+		p := newPeerTracker(self)
 		if at := p.onStart(1000, &metadata.Image{}, q); at != want || p.Due(at-1, q, false).Campaign ||
 			!p.Due(at, q, false).Campaign {
 			t.Errorf("voter %d stands at %d, want %d", self, at, want)
