@@ -25,16 +25,16 @@ const (
 )
 
 var (
-	// ErrNotController says that this node is not the Raft leader, or not ready to lead yet.
+	// ErrNotController means that this node is not the Raft leader, or not ready to lead yet.
 	ErrNotController = errors.New("not the active controller")
-	// ErrControllerMoved says that this node lost the leadership while an operation was under way: the operation may or
-	// may not take effect.
+	// ErrControllerMoved means that this node lost the leadership with an operation in flight, which may or may not take
+	// effect.
 	ErrControllerMoved = errors.New("the controller moved; the operation may or may not have taken effect")
-	// ErrNoController says that no controller could be reached in time: the operation didn't take effect.
+	// ErrNoController means that no controller could be reached in time. The operation did not take effect.
 	ErrNoController = errors.New("no controller can be reached")
-	// ErrLogBehind says that this node's metadata log has lost entries that the node had acknowledged.
+	// ErrLogBehind means that this node's metadata log has lost entries that the node had acknowledged.
 	ErrLogBehind = errors.New("this node's metadata log has lost entries")
-	// ErrProposalTooBig refuses an operation whose records exceed maxProposalBytes.
+	// ErrProposalTooBig rejects an operation whose records exceed maxProposalBytes.
 	ErrProposalTooBig = fmt.Errorf("the operation produces more than %d bytes of metadata", maxProposalBytes)
 )
 
@@ -57,23 +57,23 @@ type controller struct {
 	votedTerm, votedFor uint64
 	// electionTicks is Raft's election timeout.
 	electionTicks int
-	// readIndex is the highest commit index that the leader has answered to askReadIndex or ask. Once it is applied,
-	// this node has all that was committed when it asked. 0: no answer yet.
+	// readIndex is the highest commit index that the leader has returned for askReadIndex or ask; 0 before the first. Once
+	// it is applied, this node has everything that was committed at the time of the request.
 	readIndex uint64
-	// answered is the newest answer to askReadIndex or ask.
+	// answered is the latest response to askReadIndex or ask.
 	answered raft.ReadState
 
-	// newcomer says that the node joined an existing cluster and hasn't caught up yet. It neither votes nor stands for
-	// election: a former node with the same id may have voted, and acknowledged entries that this node lacks. The log
-	// may even begin with that former node as the only voter.
+	// newcomer is set while a node that joined an existing cluster catches up. It neither votes nor campaigns: a former
+	// node with the same ID may have voted, and acknowledged entries that this node is missing. The log may even start
+	// with that former node as the only voter.
 	newcomer bool
 	// silentTicks counts the ticks since a leader last sent a heartbeat, entries or a snapshot.
 	silentTicks int
-	// unheard has the nodes that joined the quorum and haven't answered this leader yet, by Raft id, each with the
+	// unheard has the nodes that joined the quorum and have not responded to this leader yet, by Raft ID, each with the
 	// index of the entry that added it.
 	unheard map[uint64]uint64
 
-	// inFlight is the operation under way; nil: none.
+	// inFlight is the proposed operation, or nil.
 	inFlight *inFlight
 
 	// What was logged since the last snapshot, and the size of that snapshot.
@@ -175,8 +175,8 @@ func committedChange(entries []*raftpb.Entry) (index uint64) {
 	return index
 }
 
-// campaign makes this node a candidate at once, unless it is a newcomer. A sole voter leads as soon as the resulting
-// work is written.
+// campaign starts an election, unless this node is a newcomer. A sole voter leads as soon as the resulting writes are
+// durable.
 func (c *controller) campaign() error {
 	if c.newcomer {
 		return nil
@@ -184,7 +184,7 @@ func (c *controller) campaign() error {
 	return c.raft.Campaign()
 }
 
-// Image returns the newest metadata, which have all that this node knows to be committed.
+// Image returns the latest metadata, with everything that this node knows to be committed.
 func (c *controller) Image() *metadata.Image { return c.image }
 
 // firstFormation returns the formation that the log's first entries have, empty if they have none.
@@ -211,19 +211,19 @@ func (c *controller) firstFormation() string {
 	return ""
 }
 
-// formationEntries is among how many entries firstFormation looks: a cluster is formatted before anything else.
+// formationEntries is how many entries firstFormation searches: a cluster is formatted before anything else.
 const formationEntries = 16
 
-// settled says that the node has caught up with the cluster: it isn't a newcomer any more.
+// settled records that the node has caught up with the cluster and may vote.
 func (c *controller) settled() { c.newcomer = false }
 
-// Tick advances time by one tick. A newcomer's Raft needs no ticks: followers use them only to stand for election.
+// Tick advances time by one tick. A newcomer's Raft needs no ticks: followers use them only to start elections.
 func (c *controller) Tick() {
 	if !c.newcomer {
 		c.raft.Tick()
 	}
 	// A learner's Raft never gives up its leader. But the leader may have removed this node from the quorum, and then
-	// sends nothing more. So forget a silent leader: without one the node asks to join again.
+	// sends nothing more. So forget an unresponsive leader: without one the node requests to join again.
 	if c.silentTicks++; c.silentTicks >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
 	}
@@ -233,7 +233,7 @@ func (c *controller) Tick() {
 // entries that it has lost.
 func (c *controller) step(m *raftpb.Message) error {
 	switch m.GetType() {
-	// Not its answers to questions: a leader also answers nodes that it has removed.
+	// ReadIndex responses do not count: a leader also responds to nodes that it has removed.
 	case raftpb.MsgHeartbeat, raftpb.MsgApp, raftpb.MsgSnap:
 		c.silentTicks = 0
 	}
@@ -269,10 +269,10 @@ func (c *controller) step(m *raftpb.Message) error {
 	return c.raft.Step(m)
 }
 
-// isLate reports whether an answer was sent late by a former node with its sender's id. Counting it would credit the
-// new node with entries that it lacks. The leader first sends a new node its newest entries. The new node rejects them,
-// since it lacks earlier ones, or has everything up to its own admission. So an answer that accepts less is the former
-// node's.
+// isLate reports whether a response comes from a former node with its sender's ID. Counting it would credit the new
+// node with entries that it is missing. The leader first sends a new node its latest entries. The new node either
+// rejects them, since it is missing earlier ones, or has everything up to its own admission. So a response that accepts
+// less is the former node's.
 func (c *controller) isLate(m *raftpb.Message) bool {
 	entry, unheard := c.unheard[m.GetFrom()]
 	if !unheard {
@@ -294,19 +294,20 @@ func (c *controller) joinSnapshot(conf *raftpb.ConfState) {
 	}
 }
 
-// unreachable says that messages to a node were lost, including any part of a snapshot that was being sent.
+// unreachable reports that messages to a node were lost, including any part of a snapshot that was being sent.
 func (c *controller) unreachable(id uint64) {
 	c.raft.ReportUnreachable(id)
 	c.raft.ReportSnapshot(id, raft.SnapshotFailure)
 }
 
-// forgetLeader makes this node follow nobody, so that it may vote for another leader at once.
+// forgetLeader clears this node's leader, so that it may vote for another one immediately.
 func (c *controller) forgetLeader() error { return c.raft.ForgetLeader() }
 
-// askReadIndex asks the leader for its commit index, for CaughtUp. The answer may never come.
+// askReadIndex requests the leader's commit index, for CaughtUp. The response may never arrive.
 func (c *controller) askReadIndex() { c.ask([]byte{1}) }
 
-// ask asks the leader for its current commit index, for knows. name identifies the question. The answer may never come.
+// ask requests the leader's current commit index, for knows. name identifies the request. The response may never
+// arrive.
 func (c *controller) ask(name []byte) {
 	if !c.commitIndexIsStale() {
 		c.raft.ReadIndex(name)
@@ -319,14 +320,14 @@ func (c *controller) commitIndexIsStale() bool {
 	return len(c.conf.GetVoters()) == 1 && c.Leader() == c.id && !c.Leads()
 }
 
-// knows reports whether this node has applied all that was committed when the question called name was asked. Only the
-// newest answer counts.
+// knows reports whether this node has applied everything that was committed when the request called name was sent. Only
+// the latest response counts.
 func (c *controller) knows(name []byte) bool {
 	return bytes.Equal(c.answered.RequestCtx, name) && c.applied >= c.answered.Index
 }
 
-// CaughtUp reports whether this node has applied all that was committed when askReadIndex was answered or, on the
-// leader, when it was elected.
+// CaughtUp reports whether this node has applied everything that was committed when askReadIndex got its response or,
+// on the leader, when it was elected.
 func (c *controller) CaughtUp() bool {
 	return c.Leads() || c.readIndex > 0 && c.applied >= c.readIndex
 }
@@ -334,7 +335,7 @@ func (c *controller) CaughtUp() bool {
 // currentTerm returns Raft's term.
 func (c *controller) currentTerm() uint64 { return c.raft.BasicStatus().GetTerm() }
 
-// candidate reports whether this node stands for election and has won the pre-vote.
+// candidate reports whether this node is campaigning and has won the pre-vote.
 func (c *controller) candidate() bool { return c.raft.BasicStatus().RaftState == raft.StateCandidate }
 
 // Leader returns the Raft id of the leader that this node follows, which may be this node; 0: it knows none.
@@ -488,7 +489,7 @@ func (c *controller) apply(e *raftpb.Entry) (b appliedBatch, ok bool, err error)
 	}
 	switch e.GetType() {
 	case raftpb.EntryNormal:
-		if len(e.GetData()) == 0 { // a new leader's first entry, or a change of the quorum that Raft refused
+		if len(e.GetData()) == 0 { // a new leader's first entry, or a voter change that Raft rejected
 			return appliedBatch{Own: own != nil}, own != nil, nil
 		}
 		if own != nil {

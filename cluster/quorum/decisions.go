@@ -19,7 +19,7 @@ type inFlight struct {
 	change bool
 }
 
-// busy reports whether an operation is under way.
+// busy reports whether an operation is in flight.
 func (c *controller) busy() bool { return c.inFlight != nil }
 
 // decision is an operation that has been decided and not yet submitted to Raft.
@@ -97,8 +97,8 @@ func (c *controller) proposeChange(v VoterChange) error {
 	return nil
 }
 
-// notProposed translates the error of a proposal that Raft didn't take. Raft drops proposals while the leadership is
-// being handed over: ErrNotController tells the caller to try again at whoever leads then.
+// notProposed translates the error of a proposal that Raft did not accept. Raft drops proposals during a leadership
+// transfer: ErrNotController makes the caller retry at the next leader.
 func notProposed(err error) error {
 	if errors.Is(err, raft.ErrProposalDropped) {
 		return ErrNotController

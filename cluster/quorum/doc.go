@@ -1,42 +1,42 @@
-// Package quorum is the controller: it decides the metadata's log together with the other voters, and looks after the
-// brokers. Everything here is a core without goroutines, except that MetadataLog stores, and that a Member waits while
-// a full disk has no room for that. Nodes (package cluster) and simulations drive a Member.
+// Package quorum is the controller: it replicates the metadata log with the other voters and supervises the brokers.
+// Everything here is a core without goroutines, except for MetadataLog, which does I/O. Nodes (package cluster) and
+// simulations drive a Member. docs/running/failure-detection.md describes the timeouts for operators.
 //
-//	Member        a node's part in the quorum: it runs the following three
-//	controller    etcd's Raft and the newest metadata.Image: proposals in; messages, entries to store and images out
-//	MetadataLog   the log, the quorum's state and snapshots on disk; its documentation has the formats
-//	supervisor    the active controller's view of the brokers: fences who is silent, drains who stops, balances leaders,
-//	              chooses voters
-//	Lifecycle     a broker's view of the controller: it registers, sends heartbeats, holds a lease, drains before a stop
+//	Member        a node's part in the quorum; it runs the next three
+//	controller    etcd's Raft and the latest metadata.Image: takes proposals, returns messages, writes and images
+//	MetadataLog   the log, the quorum state and snapshots on disk; its documentation has the formats
+//	supervisor    the active controller's view of the brokers: fencing, controlled shutdown, leader balance, voters
+//	Lifecycle     a broker's view of the controller: registration, heartbeats, its lease, controlled shutdown
 //
-// # Storing
+// # Storage
 //
-// Among several nodes votes and entries are synced before the node answers for them, whatever the durability of the
-// data: the others count on them. A node alone syncs only what a start can't do without.
+// In a cluster, votes and entries are fsynced before the node acknowledges them, whatever the durability of the data.
+// That happens in the background (diskQueue), so heartbeats never wait for the disk. A standalone node fsyncs only what
+// it needs to restart.
 //
-// # Who is alive
+// # Failure detection
 //
-// Brokers send a heartbeat every broker.heartbeat.interval.ms; heartbeats aren't committed. A silent broker is fenced
-// after broker.session.timeout.ms, one whose process is gone at once, since the port between brokers notices that. Only
-// time counts in which the controller itself was running. After a false alarm a broker is unfenced with its next
-// heartbeat; after three within a minute such news only shortens its session.
+// Brokers send a heartbeat every broker.heartbeat.interval.ms; heartbeats are not committed. A broker is fenced
 //
-// An answered heartbeat is a lease: as long as it holds nobody else leads what this broker leads. Without one the
-// broker turns its clients away. Partitions that are given away on purpose, or because the process seemed to be gone,
-// are led by others at once, lease or not; what that costs is said in docs/running/operations.md.
+//   - immediately when the inter-broker port reports that its registered process has exited (ProcessExit). After a false
+//     report it is unfenced with its next heartbeat; after three in a minute, a report only shortens its session;
+//   - after a session without a heartbeat. Time in which the controller itself was paused does not count, and the
+//     session grows while fencings prove premature (sessionBackoff);
+//   - when it reports a stalled disk.
 //
-// # Elections of the controller
+// A heartbeat response grants a lease, during which no other broker takes over this one's partitions because of missing
+// heartbeats. A broker without a lease rejects clients. Partitions that are moved deliberately, or after a reported
+// exit, get a new leader regardless of the lease; docs/running/operations.md describes the consequences.
 //
-// When the controller's process is gone the voters forget it and stand for election one after the other, each after a
-// pre-vote, so that who still hears the controller goes on following it. A silent controller is replaced after Raft's
-// election timeout. Heartbeat answers name the brokers that the controller misses, so the next one goes on counting.
+// # Controller elections
+//
+// When the controller's process exits, the voters forget it and campaign one after the other (peerTracker). Each starts
+// with a pre-vote, so a voter that still hears from the controller keeps following it. An unresponsive controller is
+// replaced after Raft's election timeout, which adapts to slow disks (electionClock). Heartbeat responses list the
+// brokers whose heartbeats are overdue, so that the next controller does not restart their sessions.
 //
 // # Voters
 //
-// Voters are an odd number, five at most, or one of two. A learner gets its vote when it has caught up and the number
-// stays odd. A voter that is silent for 30 s gives its place to a learner, one whose broker was unregistered is
-// removed. There is one change at a time, and none that leaves fewer live voters than a majority.
-//
-// Controllers that are no brokers vote first. Where there are fewer than three of them, brokers vote, too, so that the
-// end of one node doesn't stop the cluster.
+// The number of voters is odd and at most five, spread so that no rack holds a majority. Dedicated controllers vote
+// first; if there are fewer than three, brokers vote too. voterWatch.choose has all rules.
 package quorum

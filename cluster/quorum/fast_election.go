@@ -7,71 +7,70 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Times of an election that doesn't wait for Raft's own timers, in milliseconds.
+// Timing of a fast election, which does not wait for Raft's timers, in milliseconds.
 const (
-	// fastElectionDelayMillis is how long the first voter in line waits, so that the others hear the news, too.
+	// fastElectionDelayMillis is how long the first voter in line waits for the others to notice the exit, too.
 	fastElectionDelayMillis = 10
 	// electionTurnMillis is how long each further voter waits for the one before it.
 	electionTurnMillis = 60
-	// electionRetryMillis is how long after one try a voter tries again.
+	// electionRetryMillis is the interval between a voter's attempts.
 	electionRetryMillis = 150
-	// maxFastElectionTries is how often a voter tries. After that it leaves the election to Raft's own timers.
+	// maxFastElectionTries is how many attempts a voter makes before it leaves the election to Raft's timers.
 	maxFastElectionTries = 8
-	// fastElectionCooldownMillis is how long, after such tries failed, the next elections are left to Raft's own timers.
+	// fastElectionCooldownMillis is how long after a failed fast election no other one starts.
 	fastElectionCooldownMillis = 2_000
-	// staleMessageMillis is how long after the news that the leader is gone a message may still arrive that it sent before.
+	// staleMessageMillis is how long after the report of an exit a message that the process sent earlier may still arrive.
 	staleMessageMillis = 100
-	// exitMemoryMillis is how long the news that a process is gone matters to a new controller: the last controller has
-	// acted on older news.
+	// exitMemoryMillis is how long an exit matters to a new controller. The previous one has handled older exits.
 	exitMemoryMillis = 2_000
 )
 
-// peerTracker is what a node knows of the others whether it leads or not: whose process is gone, and whom the controller
-// misses. With it a voter stands for election at once when the controller's process is gone, rather than after Raft's
-// election timeout, and a new controller knows for whom not to wait.
+// peerTracker is what every node knows about the others: whose process has exited, and whose heartbeats are overdue at
+// the controller. It lets a voter campaign immediately when the controller's process exits, rather than after Raft's
+// election timeout, and tells a new controller which brokers not to wait for.
 //
-// Standing for election does no harm if the news is false: a voter that still hears its leader refuses the pre-vote,
-// and the term stays as it is. Every voter forgets the leader when it hears the news, since a voter that knows a leader
-// refuses its vote for an election timeout. The leader's next message makes it follow again. Voters stand one after the
-// other, by id, so that they don't split the votes.
+// Campaigning is harmless if the report is false: a voter that still hears from its leader rejects the pre-vote, and
+// the term stays the same. Every voter forgets the leader on the report, since a voter that knows a leader withholds
+// its vote for an election timeout. The leader's next message makes it follow again. Voters campaign in the order of
+// their IDs, to avoid a split vote.
 type peerTracker struct {
 	self int32
 	// leader is the node that this node followed last; -1: none yet.
 	leader      int32
-	leaderHeard int64 // when leader was last heard of
-	// losses has the nodes whose process is gone, by id.
+	leaderHeard int64 // time of leader's last message
+	// losses has the nodes whose process has exited, by ID.
 	losses map[int32]loss
-	// silent has the brokers that the controller misses, each with the time of its last sign.
+	// silent has the brokers whose heartbeats are overdue at the controller.
 	silent   map[int32]lastContact
 	election *fastElection // nil: none
 	// holdUntil is the earliest time to campaign again, after a vote took long to store.
 	holdUntil int64
-	leftAt    int64 // when such an election was last left to Raft's own timers
+	leftAt    int64 // when a fast election was last abandoned
 }
 
 // lastContact is when the active controller last heard from a broker that was registered with epoch (0: unknown).
 type lastContact struct{ at, epoch int64 }
 
-// loss is the news that a node's process is gone.
+// loss is a reported exit.
 type loss struct {
 	exit  ProcessExit
 	at    int64
 	index uint64 // the metadata's index at that time: a broker that registered later is a new process
 }
 
-// haste is an election that doesn't wait for Raft's timers.
+// fastElection is an election that does not wait for Raft's timers.
 type fastElection struct {
-	lost  int32 // the controller that is gone; -1: none is known to be gone
+	lost  int32 // the controller that has exited; -1 if none is known to
 	since int64
-	turn  int64 // how many voters stand before this one
+	turn  int64 // how many voters campaign before this one
 	tries int
 	// next is when to try again.
 	next     int64
-	split    bool  // a try was due while this node was still a candidate, so the votes seem to be split
+	split    bool  // an attempt was due while this node was still a candidate, so the vote seems to be split
 	forgotAt int64 // when Raft was last told to forget the leader; 0: not yet
 }
 
-// electionStep says what the shell has to tell Raft, in this order.
+// electionStep is what the shell has to tell Raft, in this order.
 type electionStep struct {
 	// Forget: call RawNode.ForgetLeader.
 	Forget bool
@@ -86,8 +85,7 @@ func newPeerTracker(self int32) *peerTracker {
 		leftAt: -fastElectionCooldownMillis}
 }
 
-// heard says that a message of any kind arrived from another node. leads says that the node leads the quorum, as far as
-// this node knows.
+// heard records a message from another node. leads is set if that node leads the quorum, as far as this node knows.
 func (p *peerTracker) heard(now int64, node int32, leads bool) {
 	if leads {
 		p.leader, p.leaderHeard = node, now
@@ -100,7 +98,7 @@ func (p *peerTracker) heard(now int64, node int32, leads bool) {
 	}
 }
 
-// misses takes the brokers that the controller misses from its answer to a heartbeat.
+// misses records the overdue brokers from a heartbeat response.
 func (p *peerTracker) misses(now int64, list []Silence) {
 	clear(p.silent)
 	for _, s := range list {
@@ -108,15 +106,14 @@ func (p *peerTracker) misses(now int64, list []Silence) {
 	}
 }
 
-// gone reports whether a node's process is gone and, as img shows, no new one has registered since.
+// gone reports whether a node's process has exited and no new one has registered in img since.
 func (p *peerTracker) gone(node int32, img *metadata.Image) bool {
 	l, lost := p.losses[node]
 	b := img.Broker(node)
 	return lost && l.exit.Concerns(img) && (b == nil || uint64(b.Epoch) <= l.index)
 }
 
-// onLost takes the news that a node's process is gone. img and q are the metadata and the quorum as this
-// node knows them.
+// onLost handles the exit of a node's process. img and q are this node's view of the metadata and the quorum.
 func (p *peerTracker) onLost(now int64, exit ProcessExit, img *metadata.Image, q Quorum) electionStep {
 	node := exit.Node
 	if node == p.self {
@@ -130,7 +127,7 @@ func (p *peerTracker) onLost(now int64, exit ProcessExit, img *metadata.Image, q
 	return p.Due(now, q, false)
 }
 
-// turn returns how many voters stand for election before this one.
+// turn returns how many voters campaign before this one.
 func (p *peerTracker) turn(img *metadata.Image, q Quorum) (turn int64) {
 	for _, id := range q.Voters {
 		if id < p.self && !p.gone(id, img) {
@@ -140,9 +137,8 @@ func (p *peerTracker) turn(img *metadata.Image, q Quorum) (turn int64) {
 	return turn
 }
 
-// onCandidacy says that this node stands for election because it hears no leader, without any news. Another voter may do
-// so at the same moment, which splits the votes. Then each stands once more in its turn, rather than after another
-// election timeout.
+// onCandidacy is called when this node has become a candidate through Raft's timeout and has a rival. Each then
+// campaigns once more in its turn, rather than after another election timeout.
 func (p *peerTracker) onCandidacy(now int64, img *metadata.Image, q Quorum) electionStep {
 	if p.election != nil || now-p.leftAt < fastElectionCooldownMillis {
 		return electionStep{}
@@ -161,17 +157,16 @@ func (p *peerTracker) voteStored(now, took int64) {
 	}
 }
 
-// onStart says that all voters start at this moment. It returns when to call Due.
+// onStart is called when all voters start at the same moment. It returns when to call Due.
 func (p *peerTracker) onStart(now int64, img *metadata.Image, q Quorum) (at int64) {
 	turn := p.turn(img, q)
 	p.election = &fastElection{lost: -1, since: now, turn: turn, next: now + turn*electionTurnMillis}
 	return max(p.election.next, 1)
 }
 
-// Due returns what Raft has to do now. candidate says that this node already stands for election and has won the
-// pre-vote (raft.StateCandidate). The first time it is left alone, since votes may be on their way. If it is still a
-// candidate at the next try, the votes are split, and it campaigns once more in its turn. With more tries than that, a
-// slow disk would never get its vote in.
+// Due returns what Raft has to do now. candidate is set if this node has already won the pre-vote
+// (raft.StateCandidate). The first attempt is then skipped, since votes may be in flight. If it is still a candidate at
+// the next attempt, the vote is split, and it campaigns one last time in its turn.
 func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 	h := p.election
 	if h == nil {
@@ -182,7 +177,7 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 		p.election = nil
 		return electionStep{}
 	}
-	// A message that the lost leader sent before its end makes Raft follow it again. So forget the leader again, until no
+	// A message that the leader sent before it exited makes Raft follow it again. So keep forgetting the leader until no
 	// such message can arrive any more.
 	step := electionStep{Forget: led && (h.forgotAt == 0 || now-h.since <= staleMessageMillis || now >= h.next)}
 	if step.Forget {
@@ -206,8 +201,8 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 	return step
 }
 
-// takeover returns what a new supervisor on this node begins with: who was silent, and whose process is gone. img is
-// the newest image.
+// takeover returns what a new supervisor on this node starts with: the overdue brokers, and those whose process has
+// exited. img is the latest image.
 func (p *peerTracker) takeover(now int64, img *metadata.Image) (silent []Silence, lost []int32) {
 	for _, id := range slices.Sorted(maps.Keys(p.silent)) {
 		if last := p.silent[id]; id != p.leader {

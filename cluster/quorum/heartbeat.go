@@ -5,22 +5,22 @@ package quorum
 type Heartbeat struct {
 	BrokerID    int32
 	BrokerEpoch int64
-	// Applied is the index of the last metadata entry that the broker has carried out.
+	// Applied is the index of the last metadata entry that the broker has applied.
 	Applied uint64
-	// Ready says that the broker can serve.
+	// Ready is set once the broker can serve clients.
 	Ready bool
-	// WantDrain says that the broker is about to stop.
+	// WantDrain requests a controlled shutdown.
 	WantDrain bool
-	// Full says that the broker's disk has no room for what the broker leads.
+	// Full is set while the broker's disk has no space for the partitions that it leads.
 	Full bool
-	// HeardMillis is the age of the newest heartbeat that the controller has answered, -1 if there is none in this epoch.
-	// It tells a controller whether its answers arrive.
+	// HeardMillis is the age of the latest heartbeat that got a response, or -1 if none has in this epoch. It shows the
+	// controller whether its responses arrive.
 	HeardMillis int64
 	// Stalled is set while an operation on one of the broker's disks hangs. Older controllers ignore it.
 	Stalled bool `json:",omitempty"`
 }
 
-// HeartbeatStatus says whether a heartbeat was accepted.
+// HeartbeatStatus is the outcome of a heartbeat.
 type HeartbeatStatus int8
 
 const (
@@ -34,21 +34,20 @@ const (
 	HeartbeatStaleEpoch
 )
 
-// HeartbeatAnswer is the active controller's answer.
+// HeartbeatAnswer is the active controller's response to a Heartbeat.
 type HeartbeatAnswer struct {
 	Status HeartbeatStatus
-	// Fenced says that the broker is fenced.
+	// Fenced is set if the broker is fenced.
 	Fenced bool
-	// LeaseMillis is how long after the broker sent the heartbeat the controller gives nobody else what the broker leads
-	// because of its silence; 0: no promise.
+	// LeaseMillis is how long after the heartbeat was sent the broker's session is guaranteed to last; 0 for no lease.
 	LeaseMillis int64
-	// MayStop tells a broker that wants to stop that it isn't needed any more.
+	// MayStop is set when a controlled shutdown is complete.
 	MayStop bool
-	// Silent are the brokers that the controller misses, so that the next controller knows them at once.
+	// Silent are the brokers whose heartbeats are overdue, for the next controller to continue their sessions.
 	Silent []Silence
 }
 
-// Silence says how long nothing has been heard of a broker.
+// Silence is the time since a broker's last heartbeat.
 type Silence struct {
 	BrokerID int32
 	Millis   int64

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Times of the leaders' balance, in milliseconds.
+// Timing of preferred leader election, in milliseconds.
 const (
 	// balanceSettleMillis is how long all brokers must have been stable before leaders return early. For a broker that was
 	// recently fenced several times it doubles with each further time.
@@ -18,14 +18,14 @@ const (
 	balanceMaxWaitMillis = 30_000
 )
 
-// leaderBalance decides when leadership returns to the preferred replicas by itself. Kafka does that every
-// leader.imbalance.check.interval.seconds. Here this is the latest moment. After a restart there is nothing to wait for
-// once all brokers are back and in sync for a moment, so a rolling restart ends with the leaders where they were. A
-// broker that comes and goes must be stable for longer each time.
+// leaderBalance decides when leadership returns to the preferred replicas automatically. Kafka does that every
+// leader.imbalance.check.interval.seconds; here that is the upper bound. Leaders return as soon as all brokers are back
+// and have been in sync for a moment, so a rolling restart ends with the leaders where they were. A flapping broker
+// must be stable for longer each time.
 type leaderBalance struct {
 	interval int64
 	at       int64 // when the interval next ends
-	pending  bool  // brokers have come back since all leaders were last in their places
+	pending  bool  // brokers have come back since leadership was last balanced
 	since    int64 // since when pending is set
 	// lookAt is when to check the partitions next.
 	lookAt int64
@@ -33,15 +33,15 @@ type leaderBalance struct {
 
 func (l *leaderBalance) begin(at, interval int64) {
 	l.interval, l.at = interval, at+interval
-	l.returned(at) // it isn't known what the last controller still had to do
+	l.returned(at) // the previous controller may have left work undone
 }
 
-// returned says that a broker may lead again.
+// returned records that a broker may lead again.
 func (l *leaderBalance) returned(at int64) {
 	l.pending, l.since, l.lookAt = true, at, at+balanceSettleMillis
 }
 
-// due reports whether it is time to balance. The caller then does so at once.
+// due reports whether it is time to balance. The caller must then do so.
 func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 	if s.at >= l.at {
 		l.at = s.at + l.interval
@@ -68,8 +68,7 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 	return ready > 0 && (waiting == 0 || s.at-l.since >= balanceMaxWaitMillis)
 }
 
-// doubled returns millis, doubled for each of times after the first, up to most. It is how long a broker must be stable
-// that was recently in trouble that many times.
+// doubled returns millis, doubled times-1 times, up to most.
 func doubled(millis int64, times int, most int64) int64 {
 	for range times - 1 {
 		millis = min(2*millis, most)

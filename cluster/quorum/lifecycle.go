@@ -6,28 +6,28 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Times of a broker's life, in milliseconds.
+// Timeouts and intervals of a broker's lifecycle, in milliseconds.
 const (
-	// HeartbeatTimeoutMillis is how long a heartbeat may go unanswered until the next is sent.
+	// HeartbeatTimeoutMillis is how long a broker waits for a response before it sends the next heartbeat.
 	HeartbeatTimeoutMillis = 500
 	// heartbeatAgainMillis is how long after a failed heartbeat, or one that found no controller, the next one is sent.
 	heartbeatAgainMillis = 100
-	// drainHeartbeatMillis is how often a broker that wants to stop asks whether it may.
+	// drainHeartbeatMillis is the heartbeat interval during a controlled shutdown.
 	drainHeartbeatMillis = 50
-	// registerAgainMillis is the pause after a registration that failed. It doubles up to maxRegisterAgainMillis.
+	// registerAgainMillis is the backoff after a failed registration. It doubles up to maxRegisterAgainMillis.
 	registerAgainMillis    = 100
 	maxRegisterAgainMillis = 2_000
-	// RegisterRefusedMillis is how long a broker keeps trying while the controller refuses its registration: the reason
-	// may be the broker that it replaces, until that one is fenced.
+	// RegisterRefusedMillis is how long a broker retries a rejected registration: the broker that it replaces may not be
+	// fenced yet.
 	RegisterRefusedMillis = 15_000
 	// drainMillis is how long a drain takes at most.
 	drainMillis = 8_000
-	// drainSilenceMillis is how long a draining broker waits for a controller that doesn't answer: maybe the whole cluster
-	// is being stopped.
+	// drainSilenceMillis is how long a draining broker waits for an unresponsive controller: the whole cluster may be
+	// stopping.
 	drainSilenceMillis = 3_000
 )
 
-// BrokerState is a stage in a broker's life.
+// BrokerState is a stage of a broker's lifecycle.
 type BrokerState int8
 
 const (
@@ -37,9 +37,9 @@ const (
 	BrokerFenced
 	// BrokerUnfenced: the broker may lead.
 	BrokerUnfenced
-	// BrokerDraining: the broker has asked to stop, and others take over what it leads.
+	// BrokerDraining: the broker has requested a controlled shutdown, and others are taking over its partitions.
 	BrokerDraining
-	// BrokerMayStop: the broker isn't needed any more, or has waited long enough.
+	// BrokerMayStop: the controlled shutdown is complete, or has timed out.
 	BrokerMayStop
 )
 
@@ -60,20 +60,19 @@ func (s BrokerState) String() string {
 	}
 }
 
-// Lifecycle is the core of a broker's relation to the controller: the broker registers, sends heartbeats, and stops in
-// good order. It has no goroutine, clock or I/O: its shell tells it what happened and does what Next returns.
+// Lifecycle is the core of a broker's relation to the controller: registration, heartbeats and controlled shutdown. It
+// has no goroutine, clock or I/O: its shell reports events and does what Next returns.
 //
-// The lease: an answered heartbeat promises that for LeaseMillis after the heartbeat was sent, the controller gives
-// nobody else what this broker leads because of its silence. Without a lease a broker must not act as a leader: the
-// controller may have given its partitions away, and this broker may be the last to hear of it. So a broker that is cut
-// off turns its clients away, rather than keep them waiting for acknowledgements that can't come. The lease runs on the
-// broker's own clock, which includes pauses of the process. It is no promise for partitions that are given away on
-// purpose, or because the broker's process seemed to be gone: see AwaitNewest.
+// A heartbeat response grants a lease: for LeaseMillis after the heartbeat was sent, the controller does not fence this
+// broker for missing heartbeats. Without a lease a broker must not act as a leader for clients: its partitions may have
+// new leaders, and it may be the last to learn that. So an isolated broker rejects its clients rather than keep them
+// waiting for acknowledgements that cannot come. The lease runs on the broker's own clock, which includes pauses of the
+// process. It does not cover partitions that are moved deliberately or after a reported exit: see AwaitNewest.
 type Lifecycle struct {
 	nodeID int32
 	// heartbeat is the interval between heartbeats.
 	heartbeat int64
-	// session is how long a broker may be silent.
+	// session is the configured session timeout.
 	session int64
 
 	// epoch is the epoch of the registration; -1: not registered.
@@ -82,13 +81,13 @@ type Lifecycle struct {
 	registering bool
 	registerAt  int64 // when to register next
 	registerGap int64
-	refusedAt   int64 // since when the controller refuses the registration; 0: it doesn't
+	refusedAt   int64 // since when the controller has been rejecting the registration; 0 if it is not
 	err         error // why the broker has given up; nil: it hasn't
 
-	sent     int64 // when the newest heartbeat was sent
-	waiting  bool  // the newest heartbeat has no answer yet
+	sent     int64 // when the latest heartbeat was sent
+	waiting  bool  // the latest heartbeat has no response yet
 	nextAt   int64 // when to send the next one
-	heardAt  int64 // when the newest answered heartbeat was sent
+	heardAt  int64 // when the latest heartbeat with a response was sent
 	heard    bool
 	leaseEnd int64 // 0: there is no lease
 	applied  uint64
@@ -99,24 +98,24 @@ type Lifecycle struct {
 	// reported the broker as fenced since.
 	leased     int64
 	toldFenced bool
-	// info is this broker in the image that this node has carried out; nil: it isn't registered there. unfenced: it may
-	// lead by this.
+	// info is this broker in the applied image; nil if it is not registered there. unfenced is set if it may lead
+	// according to that.
 	info     *metadata.BrokerInfo
 	unfenced bool
 	mayStop  bool
 	drainAt  int64 // when the broker was told to stop
 	drain    bool
-	answerAt int64 // when the newest answer arrived
-	// others are the other brokers that may lead, as this node's metadata say. stopping are brokers that have said that
-	// they are about to stop. Both map ids to epochs.
+	answerAt int64 // when the latest response arrived
+	// others are the other active brokers according to this node's metadata. stopping are the brokers that have announced
+	// their shutdown. Both map IDs to epochs.
 	others, stopping map[int32]int64
-	toldIndex        uint64 // the newest value of applied that a heartbeat has reported
+	toldIndex        uint64 // the value of applied in the latest heartbeat
 }
 
-// lifecycleStep says what the shell has to do.
+// lifecycleStep is what the shell has to do.
 type lifecycleStep struct {
-	// Register: register this broker (RegisterBroker), then call Registered. Again says that this process has
-	// registered it before.
+	// Register asks for a RegisterBroker operation, followed by a call of Registered. Again is set if this process has
+	// registered before.
 	Register, Again bool
 	// Heartbeat is to be sent to the controller; nil: none. Then call Answered or Failed with Sent.
 	Heartbeat *Heartbeat
@@ -235,7 +234,7 @@ func (l *Lifecycle) interval() int64 {
 	return l.heartbeat
 }
 
-// beat makes the next heartbeat.
+// beat returns the next heartbeat.
 func (l *Lifecycle) beat(now int64) *Heartbeat {
 	h := &Heartbeat{BrokerID: l.nodeID, BrokerEpoch: l.epoch, Applied: l.applied, Ready: l.ready, WantDrain: l.drain,
 		Full: l.full, Stalled: l.stalled, HeardMillis: -1}
@@ -246,7 +245,7 @@ func (l *Lifecycle) beat(now int64) *Heartbeat {
 	return h
 }
 
-// soon makes the next heartbeat due at once; if one is under way, as soon as that has ended.
+// soon makes the next heartbeat due immediately, or as soon as the one in flight completes.
 func (l *Lifecycle) soon(now int64) { l.nextAt = min(l.nextAt, now) }
 
 // Registered takes the outcome of a registration.
@@ -272,10 +271,10 @@ func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	}
 }
 
-// Answered takes the controller's answer to the heartbeat that was sent at the time sent, in the given epoch.
+// Answered handles the response to the heartbeat that was sent at the time sent, in the given epoch.
 func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 	if epoch != l.epoch {
-		return // the answer belongs to an earlier registration
+		return // the response belongs to an earlier registration
 	}
 	if sent == l.sent {
 		l.waiting = false
@@ -294,9 +293,9 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 		l.mayStop = true
 	}
 	if l.heard && sent < l.heardAt {
-		return // a newer heartbeat was answered before this one
+		return // a later heartbeat got its response first
 	}
-	// The controller didn't count a heartbeat that reports such an old answer, so send it another one.
+	// The controller ignores a heartbeat that reports such an old response, so send another one.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
 	l.toldFenced = a.Fenced && l.leased > 0
@@ -310,7 +309,7 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 	}
 }
 
-// Failed says that the heartbeat that was sent at the time sent got no answer.
+// Failed reports that the heartbeat sent at the time sent got no response.
 func (l *Lifecycle) Failed(now, sent int64) {
 	if sent == l.sent && l.waiting {
 		l.waiting = false
@@ -318,7 +317,7 @@ func (l *Lifecycle) Failed(now, sent int64) {
 	}
 }
 
-// ControllerMoved says that there is a new controller. It is sent a heartbeat or a registration at once.
+// ControllerMoved reports a new controller, which gets a heartbeat or a registration immediately.
 func (l *Lifecycle) ControllerMoved(now int64) {
 	l.waiting, l.nextAt = false, now
 	if l.epoch < 0 && !l.registering {
@@ -326,8 +325,8 @@ func (l *Lifecycle) ControllerMoved(now int64) {
 	}
 }
 
-// MetadataApplied says that this node has carried out the metadata up to index. info is this broker in them; nil: it
-// isn't registered.
+// MetadataApplied reports that this node has applied the metadata up to index. info is this broker in them; nil if it
+// is not registered.
 func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.BrokerInfo) {
 	fresh := l.epoch >= 0 && l.applied < uint64(l.epoch) && index >= uint64(l.epoch)
 	l.applied, l.info = max(l.applied, index), info
@@ -342,11 +341,10 @@ func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.Brok
 	}
 }
 
-// Awaited says that another broker is about to stop, and waits until all others have reported which metadata they have
-// carried out.
+// Awaited reports that another broker's controlled shutdown waits for this one to report its applied index.
 func (l *Lifecycle) Awaited(now int64) { l.soon(now) }
 
-// SetReady says that the broker can serve.
+// SetReady reports that the broker can serve clients.
 func (l *Lifecycle) SetReady(now int64) {
 	if !l.ready {
 		l.ready = true
@@ -354,7 +352,7 @@ func (l *Lifecycle) SetReady(now int64) {
 	}
 }
 
-// SetFull says whether the broker's disk lacks room for what the broker leads.
+// SetFull reports whether the broker's disk is out of space for the partitions that it leads.
 func (l *Lifecycle) SetFull(now int64, full bool) {
 	if l.full != full {
 		l.full = full
@@ -370,10 +368,10 @@ func (l *Lifecycle) SetStalled(now int64, stalled bool) {
 	}
 }
 
-// OthersAre says which other brokers may lead: their ids and epochs.
+// OthersAre sets the IDs and epochs of the other active brokers.
 func (l *Lifecycle) OthersAre(others map[int32]int64) { l.others = others }
 
-// OtherStops says that another broker, registered with the given epoch, is about to stop.
+// OtherStops records that another broker, registered with the given epoch, is shutting down.
 func (l *Lifecycle) OtherStops(id int32, epoch int64) {
 	if epoch < 0 {
 		return
@@ -386,7 +384,7 @@ func (l *Lifecycle) OtherStops(id int32, epoch int64) {
 	}
 }
 
-// OtherGone says that another broker's process has ended. It comes back with another epoch.
+// OtherGone records that another broker's process has exited. It comes back with another epoch.
 func (l *Lifecycle) OtherGone(id int32) {
 	if epoch, ok := l.others[id]; ok {
 		l.OtherStops(id, epoch)
@@ -396,8 +394,8 @@ func (l *Lifecycle) OtherGone(id int32) {
 // maxStopping bounds how many stopping brokers are remembered that this node's metadata don't list.
 const maxStopping = 1024
 
-// Alone reports whether all other brokers are gone or about to stop, too, so that nobody is left to hand over to. Where
-// a whole cluster is stopped, the last brokers have no majority that could let them go.
+// Alone reports whether all other brokers have exited or are shutting down too, so that none can take over. When a
+// whole cluster is stopped, the last brokers have no majority that could approve their shutdown.
 func (l *Lifecycle) Alone() bool {
 	for id, epoch := range l.others {
 		if said, stops := l.stopping[id]; !stops || said != epoch {
@@ -407,10 +405,10 @@ func (l *Lifecycle) Alone() bool {
 	return l.others != nil
 }
 
-// Stop tells the broker to stop.
+// Stop starts the controlled shutdown.
 func (l *Lifecycle) Stop(now int64) {
 	if !l.drain {
 		l.drain, l.drainAt, l.answerAt = true, now, now
-		l.waiting, l.nextAt = false, now // the heartbeat under way doesn't ask to stop yet
+		l.waiting, l.nextAt = false, now // the heartbeat in flight does not request the shutdown yet
 	}
 }

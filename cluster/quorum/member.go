@@ -21,37 +21,37 @@ import (
 )
 
 const (
-	// RaftTick is one tick of Raft's clock. A leader sends a heartbeat every heartbeatTicks. Followers give up a silent
-	// leader after electionTicks to twice as many.
+	// RaftTick is one tick of Raft's clock. A leader sends a heartbeat every heartbeatTicks. For the election timeout see
+	// electionClock.
 	RaftTick = 100 * time.Millisecond
-	// supervisionPause is how long the supervisor pauses after one of its operations was refused.
+	// supervisionPause is the supervisor's backoff after one of its operations has failed.
 	supervisionPause = 100 * time.Millisecond
-	// readIndexRetry is how long an unanswered question for the commit index waits until it is repeated.
+	// readIndexRetry is the interval at which a ReadIndex request is repeated.
 	readIndexRetry = 200 * time.Millisecond
-	// snapshotTimeout is how long a snapshot for a follower may go unanswered until it counts as lost.
+	// snapshotTimeout is after how long without a response a snapshot for a follower counts as lost.
 	snapshotTimeout = 10 * time.Second
 )
 
 // Member is a node's part in the metadata quorum: Raft, the metadata log, and, while this node is the controller, the
 // supervision of the brokers. Its owner passes it messages, proposals and the time, and calls Drive after each of them.
-// Only Reads may be used concurrently. After an error of any method the node must end.
+// Only Reads may be used concurrently. An error of any method is fatal for the node.
 type Member struct {
 	cfg  MemberConfig
 	core *controller
 	log  *MetadataLog
 	env  metadata.Env
-	// current is the proposal under way; nil: none. result is what it returns once it is committed.
+	// current is the proposal in flight, or nil. result is what it returns once it is committed.
 	current *Proposal
 	result  any
-	// failed is why nothing can be decided any more; nil: nothing failed. The next call of Drive returns it.
+	// failed is a fatal error for the next call of Drive to return.
 	failed error
 	// stopped is set once Drive has returned an error. Nothing more is written then.
 	stopped bool
 	disk    diskQueue
-	// replaying is set while the node starts: committed changes are then only applied to the image, and not carried out.
+	// replaying is set while the node starts. Committed changes then update only the image, not the partitions.
 	replaying bool
 
-	// snapshotting says that a snapshot is being stored; snapshots reports the outcome.
+	// snapshotting is set while a snapshot is being stored; snapshots receives the outcome.
 	snapshotting bool
 	snapshots    chan StoredSnapshot
 
@@ -63,18 +63,18 @@ type MemberConfig struct {
 	NodeID int32
 	// ClusterID is the id that a new cluster gets, and that an existing one must have; empty: any.
 	ClusterID string
-	// Voters are the voters that a new metadata log begins with; nil: this node alone.
+	// Voters are the initial voters of a new metadata log; nil for this node alone.
 	Voters []int32
-	// Newcomer says that the node was let into an existing cluster. It has no vote until it has caught up.
+	// Newcomer is set if the node has joined an existing cluster. It does not vote until it has caught up.
 	Newcomer bool
 	// Directory is the id of the node's metadata directory. Internal is the address at which other nodes reach it.
 	Directory metadata.TopicID
 	Internal  string
-	// FS and MetadataDir say where the metadata log lies.
+	// FS and MetadataDir locate the metadata log.
 	FS          vfs.FS
 	MetadataDir string
-	// Sync says that what is stored is fsynced. Among other nodes it always is: a voter must not forget its votes and what
-	// it has acknowledged.
+	// Sync makes a standalone node fsync what it stores. In a cluster that always happens: a voter must not forget its
+	// votes or what it has acknowledged.
 	Sync   bool
 	Static *config.Static
 	Logger *slog.Logger
@@ -82,13 +82,13 @@ type MemberConfig struct {
 	Random io.Reader
 	// Former is what clients remember of metadata that these replace; nil: nothing.
 	Former *metadata.Former
-	// Together says that all voters start at the same moment, so that none will hear of a leader.
+	// Together is set if all voters start at the same moment, so that none will find an existing leader.
 	Together bool
 	// NowMillis is a clock that never jumps. WallMillis is the time of day, in ms since 1970.
 	NowMillis, WallMillis func() int64
-	// Send sends a Raft message to another node, without waiting; nil: the node is alone.
+	// Send sends a Raft message to another node without blocking; nil for a standalone node.
 	Send func(to int32, message []byte)
-	// LoadImage takes up what an image gives this node, once at the start. Carry has each later change carried out, in order.
+	// LoadImage receives the first image, once the node has caught up. Apply receives each later change, in order.
 	LoadImage func(*metadata.Image) error
 	Apply     func(Committed)
 	// Changed is called with the quorum's state whenever it may have changed.
@@ -104,7 +104,7 @@ type MemberConfig struct {
 	SnapshotEntries, KeptEntries int
 }
 
-// Committed is a committed change that the node has to carry out.
+// Committed is a committed change that the node has to apply.
 type Committed struct {
 	Delta metadata.Delta
 	Image *metadata.Image
@@ -113,8 +113,7 @@ type Committed struct {
 	Result   any
 }
 
-// clusterState is the part of a Member's state that only a node among others needs. Times are on the clock that never
-// jumps.
+// clusterState is the part of a Member's state that a standalone node does not need. Times are on the monotonic clock.
 type clusterState struct {
 	sup    *supervisor // nil unless this node is the controller
 	wakeAt int64       // when to call the supervisor next, at the latest
@@ -122,12 +121,12 @@ type clusterState struct {
 	supervised *Proposal
 	pausedTo   int64 // the supervisor isn't called before this time
 	asked      int64 // when a starting node last asked for the commit index
-	// heard is when each node was last heard of.
+	// heard has the time of each node's last message.
 	heard       map[int32]int64
 	snapshotsTo map[uint64]int64 // when a snapshot was sent, by Raft id
 	// peers is what this node knows of the others, to elect a new controller without delay.
 	peers *peerTracker
-	// fastElectionAt is when to call news.Due next; 0: not before there is more news.
+	// fastElectionAt is when to call peers.Due next; 0 if no fast election is in progress.
 	fastElectionAt int64
 	// leader is the node that leads the quorum; -1: none is known.
 	leader    int32
@@ -186,7 +185,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	return m, nil
 }
 
-// Close ends the proposal under way, answers the callers of Reads with ended, and closes the metadata log.
+// Close fails the proposal in flight and the callers of Reads, the latter with ended, and closes the metadata log.
 func (m *Member) Close(ended error) error {
 	m.endReads(ended)
 	if m.current != nil {
@@ -199,8 +198,8 @@ func (m *Member) Close(ended error) error {
 	return m.log.Close()
 }
 
-// StartAlone leads the quorum, replays what is committed, proposes to register the node, and takes up what the metadata
-// give it. register returns the operation, or why the node can't start with these metadata.
+// StartAlone starts a standalone node: it wins the election, replays the log, registers the node and loads the image.
+// register returns the operation, or why the node cannot start with these metadata.
 func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) (metadata.Operation, error)) error {
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
 		return err
@@ -237,7 +236,7 @@ func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) 
 	return m.finishReplay()
 }
 
-// finishReplay ends the replay and takes up the partitions that the image gives this node.
+// finishReplay ends the replay and passes the image to the node.
 func (m *Member) finishReplay() error {
 	m.replaying = false
 	m.core.settled()
@@ -298,10 +297,10 @@ func needsDisk(t raftpb.MessageType) bool {
 	return t == raftpb.MsgApp || t == raftpb.MsgSnap || t == raftpb.MsgVote || t == raftpb.MsgPreVote
 }
 
-// ErrSecondCluster ends a controller that has formed a cluster while all other nodes of its former one were down.
+// ErrSecondCluster stops a controller that has formed a cluster while all other nodes of its former one were down.
 var ErrSecondCluster = errors.New("this node has formed a second cluster with the same id")
 
-// secondCluster reports whether a stranger counts on this node's vote, while the cluster here has nothing to lose.
+// secondCluster reports whether an unknown node counts on this node's vote while this cluster is still empty.
 func (m *Member) secondCluster(message *raftpb.Message) bool {
 	img := m.core.Image()
 	asks := []raftpb.MessageType{raftpb.MsgPreVote, raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat}
@@ -309,10 +308,10 @@ func (m *Member) secondCluster(message *raftpb.Message) bool {
 		len(m.core.quorum().Voters) == 1
 }
 
-// Busy says that a proposal is under way. Until it is finished or committed, Propose must not be called.
+// Busy reports whether a proposal is in flight. Propose must not be called until it is finished or committed.
 func (m *Member) Busy() bool { return m.current != nil }
 
-// Propose starts to decide p. p is finished at once if nothing has to be committed.
+// Propose starts to decide p. p is finished immediately if nothing has to be committed.
 func (m *Member) Propose(p *Proposal) {
 	if err := p.ctx.Err(); err != nil {
 		p.Finish(nil, err)
@@ -408,7 +407,7 @@ func (m *Member) emit(out controllerOutput) {
 	}
 }
 
-// committed passes on a committed change. Its proposal is finished once the change is carried out.
+// committed passes on a committed change. Its proposal is finished once the node has applied the change.
 func (m *Member) committed(b appliedBatch) {
 	var p *Proposal
 	if b.Own {

@@ -19,8 +19,8 @@ const maxSupervisedPerTurn = 16
 // firstAllottedID is the lowest node id that is allotted to a joining node.
 const firstAllottedID int32 = 1
 
-// StartAmongOthers starts a node in a cluster. The only voter of a quorum campaigns at once, and so does the first of a
-// new quorum's voters.
+// StartAmongOthers starts a node in a cluster. The only voter of a quorum campaigns immediately, and so does the first
+// voter of a new quorum.
 func (m *Member) StartAmongOthers(ctx context.Context) error {
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
 		return err
@@ -44,7 +44,7 @@ func (m *Member) Tick() {
 	for id, since := range m.snapshotsTo {
 		if now-since > snapshotTimeout.Milliseconds() {
 			delete(m.snapshotsTo, id)
-			m.core.unreachable(id) // does no harm if the snapshot arrived: the follower's next answer says so
+			m.core.unreachable(id) // harmless if the snapshot arrived: the follower's next response shows that
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (m *Member) Lost(exit ProcessExit) {
 	m.applyElectionStep(m.peers.onLost(now, exit, m.core.Image(), m.core.quorum()))
 }
 
-// applyElectionStep tells Raft what the news of other nodes calls for.
+// applyElectionStep passes a step of a fast election to Raft.
 func (m *Member) applyElectionStep(step electionStep) {
 	m.fastElectionAt = step.WakeAt
 	if step.Forget {
@@ -94,7 +94,7 @@ func (m *Member) applyElectionStep(step electionStep) {
 	}
 }
 
-// UntilWake returns how long the owner may wait for events until it calls Drive and Attend again.
+// UntilWake returns how long the owner may wait for events before it calls Drive and Poll again.
 func (m *Member) UntilWake() time.Duration {
 	const never = time.Hour
 	now, at := m.cfg.NowMillis(), int64(-1)
@@ -121,8 +121,8 @@ func (m *Member) UntilWake() time.Duration {
 	return min(never, max(time.Millisecond, time.Duration(at-now)*time.Millisecond))
 }
 
-// Poll does what a node in a cluster has to do by itself: elections, catching up, questions for the newest metadata,
-// and supervision if it is the controller.
+// Poll does the time-driven work of a node in a cluster: elections, catching up, ReadIndex requests, and supervision if
+// it is the controller.
 func (m *Member) Poll(ctx context.Context) error {
 	now := m.cfg.NowMillis()
 	if err := m.advanceFastElection(ctx, now); err != nil {
@@ -196,7 +196,7 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 	return m.Drive(ctx)
 }
 
-// supervise commits the operations that the supervisor asks for.
+// supervise commits the supervisor's operations.
 func (m *Member) supervise(ctx context.Context) error {
 	if m.sup == nil {
 		now := m.cfg.NowMillis()
@@ -234,7 +234,7 @@ func (m *Member) supervise(ctx context.Context) error {
 		}
 		m.wakeAt = 0
 		m.sup.logAction(m.cfg.Logger, op, change)
-		p := NewProposal(context.Background(), op) // nobody cancels it
+		p := NewProposal(context.Background(), op) // never cancelled
 		p.change, m.supervised = change, p
 		m.Propose(p)
 		if err := m.Drive(ctx); err != nil {
@@ -265,8 +265,7 @@ func (m *Member) checkSupervised(now int64) {
 	m.pausedTo = now + supervisionPause.Milliseconds()
 }
 
-// JoinStep returns the next change of the quorum that is needed to let a node join, or, once none is, the answer
-// to the node.
+// JoinStep returns the next voter change that is needed for a node to join, or, once none is, the response to the node.
 func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err error) {
 	img := m.core.Image()
 	if !m.core.Leads() || img.ClusterID == "" {
@@ -299,8 +298,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 	if other && running {
 		return nil, a, fmt.Errorf("%w: node id %d belongs to a broker that is running at %s", ErrNodeIDTaken, id, at)
 	}
-	// A node without metadata isn't the voter that had its id, even in the same directory. What it was allotted is its own
-	// until it registers: it may ask again.
+	// A node without metadata is not the voter that had its ID, even in the same directory. It keeps the ID that it was
+	// allotted until it registers, since it may repeat its request.
 	other = (other || r.New) && (!known || allotted != allotment{id, epoch})
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the asking node has been replaced
@@ -381,7 +380,7 @@ func (m *Member) Successor() *VoterChange {
 	return nil
 }
 
-// Heartbeat takes a broker's heartbeat, and returns the answer of this node as the controller.
+// Heartbeat handles a broker's heartbeat and returns the controller's response.
 func (m *Member) Heartbeat(h Heartbeat) HeartbeatAnswer {
 	if !m.core.Leads() || m.sup == nil {
 		return HeartbeatAnswer{Status: HeartbeatNotController}
@@ -396,7 +395,7 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatAnswer {
 	return m.sup.heartbeat(now, m.core.Image(), h)
 }
 
-// Misses notes which brokers the controller misses, from its answer to a heartbeat.
+// Misses records the overdue brokers from a heartbeat response.
 func (m *Member) Misses(silent []Silence) { m.peers.misses(m.cfg.NowMillis(), silent) }
 
 // Described returns the state of the quorum with each node's progress, which only the controller knows. Times are in ms
@@ -419,5 +418,5 @@ func (m *Member) Described() (Quorum, error) {
 	return q, nil
 }
 
-// CaughtUp says that the node has all metadata that were committed when it started.
+// CaughtUp reports whether the node has all metadata that were committed when it started.
 func (m *Member) CaughtUp() bool { return !m.replaying }

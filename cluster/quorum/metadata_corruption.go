@@ -13,22 +13,22 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Opening a log cuts it at its first bad batch. That is right for the end that a crash leaves, but after damage it
-// would drop topics, users and rights without a word. So the metadata log is read before it is opened:
+// Opening a log truncates it at its first bad batch. That is right for the tail that a crash leaves, but after
+// corruption it would silently drop topics, users and ACLs. So the metadata log is checked before it is opened:
 //
 //	the bad batch                                    the start
-//	-----------------------------------------------  --------------------------------------------
+//	-----------------------------------------------  --------------------------------------------------
 //	is followed by all entries after the checkpoint  drops the log's beginning, and loses nothing
-//	was there at a clean stop                        is refused
-//	is in a segment before the last                  is refused: those were synced
-//	has zeros where a write didn't reach the disk    cuts it: the power was lost
-//	has a right checksum, or good batches behind it  is refused
-//	is the last one                                  cuts it: its write may have been interrupted
+//	was there at a clean stop                        fails
+//	is in a segment before the last                  fails: those were synced
+//	has zeros where a write didn't reach the disk    truncates there: the power was lost
+//	has a right checksum, or good batches behind it  fails
+//	is the last one                                  truncates there: its write may have been interrupted
 
-// ErrMetadataDamaged says that a start would lose metadata. The text says where, and what is allowed.
+// ErrMetadataDamaged means that starting would lose metadata. The message has the location and the remedies.
 var ErrMetadataDamaged = errors.New("the metadata are damaged")
 
-// recoveryAdvice is what an operator can do about any damage.
+// recoveryAdvice is what an operator can do about any corruption.
 const recoveryAdvice = "in a cluster, move the directory %s away and restart; the other nodes have the metadata. " +
 	"A standalone broker needs its backup"
 
@@ -61,7 +61,7 @@ func FindDamage(fsys vfs.FS, dir string, out *slog.Logger) error {
 }
 
 // findCorruption returns ErrMetadataDamaged if opening the log would lose entries from offset covered on that were once
-// written whole. It removes damage below that offset.
+// written completely. It removes corrupt data below that offset.
 func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) error {
 	s := &corruptionSearch{fs: fsys, dir: dir, covered: covered, out: out}
 	if err := s.list(); err != nil || len(s.bases) == 0 {
@@ -149,7 +149,7 @@ func (s *corruptionSearch) judge(i int, b []byte, bad int) error {
 	case !last && s.bases[i+1] <= s.covered:
 		return s.beginAt(s.bases[i+1], nil)
 	case last && good == len(b) && s.next < s.covered && s.closed <= s.covered:
-		return nil // the log goes on after the checkpoint
+		return nil // the log continues after the checkpoint
 	case s.next < s.closed:
 		return s.refuse(i, bad, "it was on the disk as a whole")
 	case !last:

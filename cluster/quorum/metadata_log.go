@@ -18,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// MetadataTopic is Kafka's name for the metadata log. The log's folder begins with it.
+// MetadataTopic is Kafka's name for the metadata log, and the prefix of its directory's name.
 const MetadataTopic = "__cluster_metadata"
 
 // metadataTopicID is the id that Kafka reserves for the metadata topic.
@@ -29,7 +29,7 @@ const (
 	QuorumStateFile = "quorum-state"
 	// CheckpointSuffix ends the names of snapshots.
 	CheckpointSuffix = ".checkpoint"
-	// metadataReadBytes is how much of the log is read at once.
+	// metadataReadBytes is the size of one read from the log.
 	metadataReadBytes = 1 << 20
 	// metadataSegmentBytes is small, since only whole segments are removed after a snapshot.
 	metadataSegmentBytes = 8 << 20
@@ -55,9 +55,9 @@ type MetadataLog struct {
 	fs  vfs.FS
 	dir string
 	log *storage.Log
-	// space keeps disk space for metadata.
+	// space reserves disk space for metadata.
 	space *metadataSpace
-	// sync says that entries are fsynced before Write returns.
+	// sync is set if entries are fsynced before Write returns.
 	sync bool
 	now  func() int64
 	out  *slog.Logger
@@ -65,14 +65,14 @@ type MetadataLog struct {
 	self uint64 // this node's Raft id
 	// checkpoint is the index of the newest snapshot that is known to be intact; 0: there is none.
 	checkpoint uint64
-	// fresh says that the log was begun by this process, for this node alone.
+	// fresh is set if this process created the log, for a standalone node.
 	fresh bool
-	// found says that the log may hold entries that an earlier process wrote and didn't fsync.
+	// found is set while the log may hold entries that an earlier process wrote and did not fsync.
 	found  bool
 	stored quorumState // the contents of QuorumStateFile
-	// voters are the voters that the log begins with, as Raft ids.
+	// voters are the log's initial voters, as Raft IDs.
 	voters []uint64
-	// newcomer says that the node joined an existing cluster and hasn't caught up yet, as controller.newcomer.
+	// newcomer is controller.newcomer.
 	newcomer bool
 	builder  *batch.Builder
 	value    []byte
@@ -85,13 +85,13 @@ type quorumState struct {
 	Voters  []uint64 `json:"voters"`
 	// Committed is the Raft index of the newest change of the voters that is known to be committed.
 	Committed uint64 `json:"committed,omitempty"`
-	// Newcomer says that the node joined an existing cluster and hasn't caught up yet.
+	// Newcomer is set while a node that joined an existing cluster catches up.
 	Newcomer bool `json:"newcomer,omitempty"`
 }
 
-// openMetadataLog opens the folder, creating it if necessary, and returns the state that the controller starts from.
-// self is this node's Raft id. voters and newcomer matter only for a new log: voters are those that it begins with,
-// none meaning self alone, and newcomer says that the node joins an existing cluster.
+// openMetadataLog opens the directory, creating it if necessary, and returns the state that the controller starts from.
+// self is this node's Raft ID. voters and newcomer matter only for a new log: voters are its initial voters, none
+// meaning self alone, and newcomer is set if the node joins an existing cluster.
 func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newcomer, sync bool, now func() int64,
 	out *slog.Logger) (*MetadataLog, controllerState, error) {
 	cfg := storage.DefaultLogConfig()
@@ -119,7 +119,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	}
 	m.space = newMetadataSpace(fsys, dir)
 	err := open()
-	if isOutOfSpace(err) && m.space.releaseReserve() { // the disk is full: open the log in the room of the reserve
+	if isOutOfSpace(err) && m.space.releaseReserve() { // the disk is full: use the reserve's space to open the log
 		err = open()
 	}
 	if err != nil {
@@ -136,10 +136,11 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	return m, state, nil
 }
 
-// makeFolder makes the folder if necessary, and keeps other users out of it: the metadata have keys and secrets.
+// makeFolder creates the directory if necessary, and keeps other users out of it: the metadata contain keys and
+// secrets.
 func (m *MetadataLog) makeFolder() error {
 	err := errors.Join(vfs.MakeDurableDir(m.fs, path.Dir(m.dir)), m.fs.MkdirAll(m.dir))
-	if err == nil && m.sync { // votes are found after a crash only if the folder is; the log syncs it for its entries
+	if err == nil && m.sync { // votes survive a crash only if the directory does; the log syncs it for its entries
 		err = m.fs.SyncDir(path.Dir(m.dir))
 	}
 	if err != nil {
@@ -216,9 +217,9 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	return nil
 }
 
-// leavesState reports whether QuorumStateFile can stay as it is, or missing, although the term has changed. That is so
-// for a node alone that doesn't fsync: no other node has ever had a vote, so its own are of no account, and a start
-// takes the term from the last entry. The first process makes the file when it ends, a later one at its start.
+// leavesState reports whether QuorumStateFile can stay as it is, or missing, although the term has changed. That holds
+// for a standalone node that does not fsync: no other node has ever voted, so its own votes do not matter, and a start
+// takes the term from the last entry. The first process creates the file when it exits, a later one at its start.
 func (m *MetadataLog) leavesState() bool {
 	return !m.sync && (m.fresh || m.stored.Version != 0 && slices.Equal(m.stored.Voters, []uint64{m.self}) &&
 		m.stored.Committed == 0 && !m.stored.Newcomer)
@@ -242,7 +243,7 @@ func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
 	return nil
 }
 
-// Voters returns the voters that the log begins with.
+// Voters returns the log's initial voters.
 func (m *MetadataLog) Voters() []int32 { return nodesOfRaftIDs(m.voters) }
 
 // Admit returns an error if the disk has no space for a change with so many bytes of records and new partitions.
@@ -409,8 +410,8 @@ func decodeEntry(h batch.Header, b []byte) (*raftpb.Entry, error) {
 	return e, nil
 }
 
-// trim says that the snapshot at index snapshot is stored. It drops the entries up to index, inclusively, and older
-// snapshots, but keeps the last one and the entries that follow it.
+// trim is called once the snapshot at index snapshot is stored. It drops the entries up to and including index, and
+// older snapshots, but keeps the previous snapshot and the entries that follow it.
 func (m *MetadataLog) trim(index, snapshot uint64) error {
 	if snapshot <= m.checkpoint { // the leader has sent a newer one meanwhile
 		return nil
@@ -442,7 +443,7 @@ func (m *MetadataLog) trim(index, snapshot uint64) error {
 	return nil
 }
 
-// ignoreOutOfSpace is for work that the next snapshot does as well.
+// ignoreOutOfSpace is for work that is repeated after the next snapshot.
 func ignoreOutOfSpace(err error) error {
 	if isOutOfSpace(err) {
 		return nil
@@ -450,7 +451,7 @@ func ignoreOutOfSpace(err error) error {
 	return err
 }
 
-// Close closes the log, and makes QuorumStateFile if it was left out.
+// Close closes the log, and creates QuorumStateFile if it was omitted.
 func (m *MetadataLog) Close() error {
 	// findCorruption takes the files of a closed log as proof that its entries were durable. Closing reports the error.
 	_ = m.log.Sync()

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// MetadataReserveFile reserves room for metadata on a full disk.
+	// MetadataReserveFile reserves space for metadata on a full disk.
 	MetadataReserveFile = "reserve"
-	// ProbeFile is written to find out whether there is room.
+	// ProbeFile is written to test for free space.
 	ProbeFile = "probe.tmp"
 	// metadataReserve is the size of MetadataReserveFile in bytes. It is for the changes that free a full disk: deleting
 	// topics and lowering their retention takes a few hundred bytes each.
@@ -25,15 +25,15 @@ const (
 	partitionFiles = 16 << 10
 )
 
-// metadataSpace makes sure that there is room for whatever is proposed: the controller's core can't take a proposal
-// back. It admits a change only if there is room, and finds that out by writing a file, since what a quota leaves
-// can't be queried. Changes that create no partitions may use a reserve. The Member owns it.
+// metadataSpace ensures that there is space for whatever is proposed, since Raft cannot take a proposal back. It tests
+// for space by writing a file, because what a quota leaves cannot be queried. Changes that create no partitions may use
+// a reserve. Only jobs of the diskQueue use it.
 type metadataSpace struct {
 	fs  vfs.FS
 	dir string
-	// reserved says that the reserve exists.
+	// reserved is set if the reserve exists.
 	reserved bool
-	filler   []byte // incompressible, since some file systems store zeros without taking room
+	filler   []byte // incompressible, since some file systems store zeros without using space
 }
 
 // newMetadataSpace looks for the reserve that an earlier process may have left.
@@ -45,13 +45,13 @@ func newMetadataSpace(fsys vfs.FS, dir string) *metadataSpace {
 	return r
 }
 
-// isOutOfSpace reports whether an error means that there is no room.
+// isOutOfSpace reports whether an error means that the disk or the memory budget is full.
 func isOutOfSpace(err error) bool {
 	return errors.Is(err, storage.ErrMemoryBudget) || errors.Is(err, storage.ErrNoSpace) ||
 		errors.Is(err, vfs.ErrBudget) || vfs.NoSpace(err)
 }
 
-// admit returns ErrNoSpace if there is no room for a change, and ErrStorage if that can't be found out.
+// admit returns ErrNoSpace if there is no space for a change, and ErrStorage if the test fails.
 func (r *metadataSpace) admit(bytes, newPartitions int) error {
 	r.ensureReserve()
 	if newPartitions == 0 && r.reserved && bytes+metadataSlack <= metadataReserve {
@@ -72,7 +72,7 @@ func (r *metadataSpace) admit(bytes, newPartitions int) error {
 	return nil
 }
 
-// releaseReserve deletes the reserve to free its room. It returns false if there was none.
+// releaseReserve deletes the reserve. It returns false if there was none.
 func (r *metadataSpace) releaseReserve() bool {
 	if !r.reserved {
 		return false
@@ -81,7 +81,7 @@ func (r *metadataSpace) releaseReserve() bool {
 	return r.fs.Remove(path.Join(r.dir, MetadataReserveFile)) == nil
 }
 
-// ensureReserve creates the reserve if it is missing and there is room.
+// ensureReserve creates the reserve if it is missing and there is space.
 func (r *metadataSpace) ensureReserve() {
 	if r.reserved {
 		return
@@ -94,7 +94,7 @@ func (r *metadataSpace) ensureReserve() {
 	_ = r.fs.Remove(name)
 }
 
-// fill makes a file that takes n bytes. On a disk, it writes bytes that can't be compressed.
+// fill creates a file that occupies n bytes. On a disk, it writes incompressible bytes.
 func (r *metadataSpace) fill(name string, n int) error {
 	f, err := r.fs.Open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// errVoteLost means that quorum-state is missing or damaged, and with it this node's vote. If the node voted a second
+// errVoteLost means that quorum-state is missing or corrupt, and with it this node's vote. If the node voted a second
 // time in a term, the cluster could have two controllers.
 var errVoteLost = errors.New(
 	"what this node has voted is lost, and its log does not show that it was the only voter. " +
@@ -62,8 +62,8 @@ func onlyVoter(self uint64, s *controllerState) bool {
 	return registered
 }
 
-// barelyBegun reports whether nothing was decided yet when the last process ended, and that was no node of a cluster:
-// such a node stores first how its cluster was formed.
+// barelyBegun reports whether nothing had been committed when the previous process exited, and that was a standalone
+// node: a node of a cluster first stores how its cluster was formed.
 func (m *MetadataLog) barelyBegun(s *controllerState) bool {
 	_, err := m.fs.Stat(path.Join(path.Dir(m.dir), dirs.FormationFile))
 	return errors.Is(err, fs.ErrNotExist) && s.Snapshot == nil &&

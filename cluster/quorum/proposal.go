@@ -45,7 +45,7 @@ func (p *Proposal) Finish(result any, err error) {
 	}
 }
 
-// Context is the context of whoever proposed it.
+// Context returns the proposer's context.
 func (p *Proposal) Context() context.Context { return p.ctx }
 
 // Done is closed when the proposal is finished.

@@ -10,7 +10,7 @@ import (
 // Quorum is the state of the metadata quorum, as its leader sees it. Offsets are those of records in the metadata log:
 // the entry with Raft index i has offset i-1.
 type Quorum struct {
-	LeaderID      int32 // -1: nobody leads
+	LeaderID      int32 // -1 if there is no leader
 	LeaderEpoch   int32 // Raft's term
 	HighWatermark int64
 	LogEndOffset  int64
@@ -27,7 +27,7 @@ type Quorum struct {
 type ReplicaProgress struct {
 	// Match is the index of the last entry that the node is known to have.
 	Match uint64
-	// LastContactMillis is when the leader last heard of the node, on the leader's clock; 0: not since it leads.
+	// LastContactMillis is the time of the node's last message, on the leader's clock; 0 if there has been none.
 	LastContactMillis int64
 }
 
@@ -45,8 +45,8 @@ func (c *controller) quorum() Quorum {
 	return q
 }
 
-// progress returns how much of the log the other nodes have, if this node leads. lastContact is when each was
-// last heard of.
+// progress returns how much of the log the other nodes have, if this node leads. lastContact has the time of each
+// node's last message.
 func (c *controller) progress(lastContact map[int32]int64) map[int32]ReplicaProgress {
 	all := map[int32]ReplicaProgress{}
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {

@@ -10,11 +10,11 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// readIndexTimeoutMillis is how long AwaitNewest waits for an answer, in milliseconds: about as long as a lease lasts without
-// a controller.
+// readIndexTimeoutMillis is how long AwaitNewest waits for the controller: about as long as a lease lasts without one.
 const readIndexTimeoutMillis = 2_000
 
-// NewestReads has the callers of AwaitNewest for whom no question has been sent yet. It is safe for concurrent use.
+// NewestReads has the callers of AwaitNewest for which no ReadIndex request has been sent yet. It is safe for
+// concurrent use.
 type NewestReads struct {
 	mu      sync.Mutex
 	waiting []func(error)
@@ -22,25 +22,25 @@ type NewestReads struct {
 	came    chan struct{}
 }
 
-// NewNewestReads makes a NewestReads for a Member.
+// NewNewestReads returns a NewestReads for a Member.
 func NewNewestReads() *NewestReads { return &NewestReads{came: make(chan struct{}, 1)} }
 
-// Came has a signal when there are new callers: the Member's owner then calls Drive and Attend.
+// Came is signalled when there are new callers. The Member's owner then calls Drive and Poll.
 func (r *NewestReads) Came() <-chan struct{} { return r.came }
 
-// readIndexRequest is the question that is under way. The Member owns it.
+// readIndexRequest is the ReadIndex request in flight. The Member owns it.
 type readIndexRequest struct {
-	waiters []func(error) // who waits for the answer; empty: there is no question
-	name    []byte        // differs from that of any other question, also of other processes
+	waiters []func(error) // empty if there is no request
+	name    []byte        // unique among all requests, also those of other processes
 	serial  uint64
-	// since is when the question was first asked, askedAt when it was last repeated.
+	// since is when the request was first sent, askedAt when it was last repeated.
 	since, askedAt int64
 	leader         int32 // the leader that was asked last
 }
 
-// AwaitNewest calls done(nil) once this node's metadata are at least as new as when AwaitNewest was called: a leader
-// that still leads by them hadn't been replaced at the time of the call. done gets ErrNoController if no controller
-// answered in time.
+// AwaitNewest calls done(nil) once this node has applied everything that was committed at the time of the call. A
+// broker that still leads according to that had not been replaced by then. done gets ErrNoController if no controller
+// responds in time.
 func (r *NewestReads) AwaitNewest(done func(error)) {
 	r.mu.Lock()
 	ended := r.ended
@@ -64,7 +64,7 @@ func (r *NewestReads) take() []func(error) {
 	return taken
 }
 
-// endReads answers all waiting callers with ended, and makes later calls return it at once.
+// endReads fails all waiting and all later callers with ended.
 func (m *Member) endReads(ended error) {
 	r := m.cfg.Reads
 	r.mu.Lock()
@@ -74,8 +74,8 @@ func (m *Member) endReads(ended error) {
 	m.answerReads(ended)
 }
 
-// answerReads answers the callers that wait for the current question. They run in the background: the Member must not
-// wait for what they do.
+// answerReads completes the callers that wait for the current request. They run in the background: the Member must not
+// wait for them.
 func (m *Member) answerReads(err error) {
 	askers := m.readIndex.waiters
 	m.readIndex.waiters = nil
@@ -89,8 +89,8 @@ func (m *Member) answerReads(err error) {
 	})
 }
 
-// read sends the question for waiting callers, and answers them once this node has the newest metadata. It repeats the
-// question after readIndexRetry, since messages may be lost, and at once if there is a new leader.
+// read sends a request for the waiting callers, and completes them once this node has caught up. It repeats the request
+// after readIndexRetry, since messages may be lost, and immediately if there is a new leader.
 func (m *Member) read(ctx context.Context, now int64) error {
 	for q := &m.readIndex; ; {
 		switch {
@@ -119,7 +119,7 @@ func (m *Member) read(ctx context.Context, now int64) error {
 	}
 }
 
-// rename gives the next question a new name: a random part for this process, then a serial number.
+// rename gives the next request a new name: a random part for this process, then a serial number.
 func (q *readIndexRequest) rename(random io.Reader) error {
 	const life = 16
 	if q.name == nil {

@@ -43,8 +43,8 @@ func (c *controller) snapshot() snapshotPoint {
 	return snapshotPoint{image: c.image, Index: c.applied, term: c.term, conf: c.conf}
 }
 
-// snapshotStored says that a snapshot is stored durably. It returns the index of the last entry that the log may drop;
-// 0: none.
+// snapshotStored reports that a snapshot is durable. It returns the index of the last entry that the log may drop, or
+// 0.
 func (c *controller) snapshotStored(s snapshotPoint) (trim uint64, err error) {
 	c.lastSnapshotBytes = len(s.data)
 	if _, err := c.storage.CreateSnapshot(s.Index, s.conf, s.data); err != nil {

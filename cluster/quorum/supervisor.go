@@ -7,54 +7,53 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// Times of the active controller, in milliseconds.
+// Timeouts and intervals of the active controller, in milliseconds.
 const (
 	// minSessionMillis is the shortest session that applies, whatever broker.session.timeout.ms says.
 	minSessionMillis = 500
-	// maxClockStepMillis is the most that the time between two looks counts. If more time passed, this controller itself
-	// stood still and heard nobody meanwhile.
+	// maxClockStepMillis is the most that the time between two checks counts. If more has passed, this controller was
+	// paused and could not receive heartbeats.
 	maxClockStepMillis = 500
-	// checkIntervalMillis is the longest time between two looks at the brokers.
+	// checkIntervalMillis is the longest time between two checks of the brokers.
 	checkIntervalMillis = 250
-	// takeoverGraceMillis is how long a new controller waits at least for a broker that was silent before: maybe only its
-	// connection to the old controller was cut.
+	// takeoverGraceMillis is the least that a new controller waits for a broker whose heartbeats were already overdue: it
+	// may only have lost its connection to the previous controller.
 	takeoverGraceMillis = 500
-	// lostGuardMillis is how long after the news that a process is gone a heartbeat may still arrive that it sent
-	// before its end.
+	// lostGuardMillis is how long after the report of an exit a heartbeat that the process sent earlier may still arrive.
 	lostGuardMillis = 100
-	// After falseAlarms false alarms within falseAlarmMillis, the news that a broker's process is gone doesn't fence it
-	// any more. It only shortens the broker's session to suspectSessionMillis.
+	// After falseAlarms false reports within falseAlarmMillis, a reported exit no longer fences the broker. It only
+	// shortens the broker's session to suspectSessionMillis.
 	falseAlarms          = 3
 	falseAlarmMillis     = 60_000
 	suspectSessionMillis = 700
-	// proposalRetryMillis is how long the supervisor waits for a change to take effect before it asks for the change again.
+	// proposalRetryMillis is how long the supervisor waits for a change to take effect before it proposes it again.
 	proposalRetryMillis = 250
-	// drainTimeoutMillis is how long a draining broker waits at most until it leads nothing and all other
-	// brokers know that.
+	// drainTimeoutMillis is the longest that a draining broker waits until it leads nothing and all other brokers know
+	// that.
 	drainTimeoutMillis = 5_000
-	// growSettleMillis is how long no further broker must have become able to lead before internal topics grow.
+	// growSettleMillis is how long after the last broker became active internal topics get more replicas.
 	growSettleMillis = 2_000
 	// growAgainMillis is how often the supervisor checks whether they can grow.
 	growAgainMillis = 5_000
-	// freeSpaceSettleMillis is how long a broker whose disk was full must have room before it leads again. It doubles with each
-	// further time that the disk became full within recentWindowMillis.
+	// freeSpaceSettleMillis is how long a broker whose disk was full must have free space before it leads again. It
+	// doubles each further time that the disk fills up within recentWindowMillis.
 	freeSpaceSettleMillis = 30_000
 )
 
-// supervisorConfig is what a supervisor needs to know at its start.
+// supervisorConfig configures a supervisor.
 type supervisorConfig struct {
 	// NodeID is the controller's own node.
 	NodeID int32
-	// SessionMillis is how long a broker may be silent before it is fenced.
+	// SessionMillis is the time without a heartbeat after which a broker is fenced.
 	SessionMillis int64
-	// AutoBalance lets leadership return to the preferred replicas by itself, at the latest every BalanceMillis.
+	// AutoBalance enables automatic preferred leader election, at least every BalanceMillis.
 	AutoBalance   bool
 	BalanceMillis int64
-	// Format formats a new cluster, whose image is empty; nil: somebody else does.
+	// Format formats a new cluster, whose image is empty; nil if this supervisor does not.
 	Format metadata.Operation
-	// Silent are the brokers that the last controller missed.
+	// Silent are the brokers whose heartbeats were overdue at the previous controller.
 	Silent []Silence
-	// Lost are the nodes whose process this node knows to be gone.
+	// Lost are the nodes whose process is known to have exited.
 	Lost []int32
 }
 
@@ -68,7 +67,7 @@ func newSupervisorConfig(nodeID int32, static *config.Static) supervisorConfig {
 	}
 }
 
-// SessionMillis returns how long a broker may be silent before it is fenced.
+// SessionMillis returns the configured time without a heartbeat after which a broker is fenced.
 func SessionMillis(static *config.Static) int64 {
 	return max(int64(static.Int("broker.session.timeout.ms")), minSessionMillis)
 }
@@ -79,29 +78,30 @@ func HeartbeatMillis(static *config.Static) int64 {
 	return min(max(int64(static.Int("broker.heartbeat.interval.ms")), 10), SessionMillis(static)/4)
 }
 
-// supervisor is the core with which the active controller looks after the brokers: who is alive, who may lead, who
-// votes. Each time that this node becomes the controller it begins with a new one. It has no goroutine, clock or I/O:
-// it is given heartbeats, the news of lost processes and the time, and returns the next operation or change of the
-// quorum to commit. From the image it sees what was committed.
+// supervisor is the core with which the active controller decides which brokers are alive, which may lead and which
+// vote. A node creates a new one each time it becomes the controller. It has no goroutine, clock or I/O: it takes
+// heartbeats, process exits and the time, and returns the next operation or voter change to commit. It sees in the
+// image what was committed.
 //
-// Rules
-//   - A broker whose process is gone is fenced at once, a silent one after a session. Time in which this controller
-//     itself stood still doesn't count.
-//   - A heartbeat doesn't extend the session of a broker that gets no answers: without answers it has stopped leading.
-//   - A broker is unfenced once it is ready and has carried out its own registration.
+// Rules:
+//
+//   - A broker whose process has exited is fenced immediately, an unresponsive one after a session. Time in which this
+//     controller was paused does not count.
+//   - A heartbeat does not extend the session of a broker that receives no responses: its lease has expired.
+//   - A broker with a stalled disk is fenced until the disk has worked for a while.
+//   - A broker is unfenced once it is ready and has applied its own registration.
 //   - A broker that wants to stop is drained. It may stop once it leads nothing and all other brokers know that.
-//   - A broker whose disk is full hands over partitions for which other in-sync replicas have room. It leads again once
-//     it has had room for a while.
-//   - A false alarm costs a broker its leaderships until its next heartbeat, and nothing more.
+//   - A broker whose disk is full hands over the partitions for which other in-sync replicas have space. It leads
+//     again once it has had free space for a while.
+//   - A false report of an exit costs a broker its leaderships until its next heartbeat, and nothing more.
 type supervisor struct {
 	cfg supervisorConfig
-	// lastNow is the newest time on the caller's clock. at is the same without any time in which this controller stood
-	// still: sessions are measured by it. Both are in milliseconds.
+	// lastNow is the latest time on the caller's clock. at is the same without the time in which this controller was
+	// paused; sessions are measured by it. Both are in milliseconds.
 	at, lastNow int64
-	// startedAt is when this supervisor began, on the clock of at.
+	// startedAt is when this supervisor was created, on the clock of at.
 	startedAt int64
-	// quorumAgeMillis is how old the last sign of a majority was when this was measured, at quorumSeen on the
-	// caller's clock.
+	// quorumAgeMillis is the age of the last contact with a majority, measured at quorumSeen on the caller's clock.
 	quorumAgeMillis, quorumSeen int64
 
 	brokers map[int32]*brokerSession
@@ -117,27 +117,27 @@ type supervisor struct {
 // clock of supervisor.at.
 type brokerSession struct {
 	epoch int64
-	// fenced and full are the image's values at the last look.
+	// fenced and full are the image's values at the last check.
 	fenced bool
 	full   bool
 	since  int64 // since when fenced has its value
-	// contact is when the broker was last heard of.
+	// contact is the time of the broker's last valid heartbeat.
 	contact int64
 	// grantedMillis is the length of the session that began at contact.
 	grantedMillis int64
-	// applied is the index up to which it has carried out the metadata.
+	// applied is the index up to which it has applied the metadata.
 	applied uint64
 	ready   bool
-	// heard says that it sent a heartbeat to this controller in this epoch.
+	// heard is set once it has sent a heartbeat to this controller in this epoch.
 	heard bool
 
-	lost   bool // its process seems to be gone
+	lost   bool // its process is reported to have exited
 	lostAt int64
-	alarms []int64 // when the news that its process is gone proved false; the newest falseAlarms times
+	alarms []int64 // when a reported exit proved false; the last falseAlarms times
 
 	wantDrain bool
 	drainedAt uint64 // the image's index when it was first seen to lead nothing; 0: it still leads
-	drainFrom int64  // when its drain began; 0: it isn't draining
+	drainFrom int64  // when its drain started; 0 if it is not draining
 
 	// stalled is set while it reports a stalled disk. stalledAt is when it last did; 0 if never.
 	stalled   bool
@@ -145,10 +145,10 @@ type brokerSession struct {
 	stalls    recentTimes // when its disk stalled
 
 	reportsFull bool
-	// fullAt is when it last said that its disk is full, or when this controller first saw it.
+	// fullAt is when it last reported a full disk, or when this controller first saw it.
 	fullAt int64
 
-	fencings recentTimes // when it was fenced without having asked to stop
+	fencings recentTimes // when it was fenced outside of a controlled shutdown
 	fillings recentTimes // when its disk became full
 	askedAt  int64       // when the last operation for it was proposed
 	asked    metadata.Operation
@@ -173,13 +173,13 @@ func newSupervisor(cfg supervisorConfig, now int64, img *metadata.Image) *superv
 	return s
 }
 
-// advance moves the time on to now, of which at most maxClockStepMillis count.
+// advance moves the clock to now, by at most maxClockStepMillis.
 func (s *supervisor) advance(now int64) {
 	s.at += min(max(now-s.lastNow, 0), maxClockStepMillis)
 	s.lastNow = now
 }
 
-// syncBrokers compares the brokers with their state at the last look.
+// syncBrokers updates the sessions to the brokers of img.
 func (s *supervisor) syncBrokers(img *metadata.Image) {
 	for _, info := range img.Brokers() {
 		b := s.brokers[info.ID]
@@ -225,20 +225,21 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 	}
 }
 
-// returned notes that one more broker may lead, which delays balancing and growing until the brokers are stable.
+// returned records that another broker may lead, which delays balancing and the growth of internal topics until the
+// brokers are stable.
 func (s *supervisor) returned() {
 	s.balance.returned(s.at)
 	s.growAt = s.at + growSettleMillis
 }
 
-// maxRecentEvents bounds how many times of one kind of trouble are remembered for a broker.
+// maxRecentEvents limits the length of a recentTimes.
 const (
 	maxRecentEvents = 8
-	// recentWindowMillis is how long a trouble counts as recent.
+	// recentWindowMillis is how long an event counts as recent.
 	recentWindowMillis = 600_000
 )
 
-// recentTimes are the times at which a broker had one kind of trouble, at most the newest maxRecentEvents.
+// recentTimes are the times of the last maxRecentEvents events of one kind.
 type recentTimes []int64
 
 func (r *recentTimes) note(at int64) {
@@ -258,7 +259,7 @@ func (r recentTimes) recent(at int64) (n int) {
 	return n
 }
 
-// lost takes the news that a node's process is gone.
+// lost handles the exit of a node's process.
 func (s *supervisor) lost(now int64, node int32) {
 	s.advance(now)
 	if node != s.cfg.NodeID {
@@ -285,7 +286,7 @@ func (s *supervisor) gone(node int32) {
 	b.lost, b.lostAt = true, s.at
 }
 
-// heartbeat takes a broker's heartbeat and returns the answer. img is the newest image.
+// heartbeat handles a broker's heartbeat and returns the response. img is the latest image.
 func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) HeartbeatAnswer {
 	s.advance(now)
 	s.syncBrokers(img)
@@ -299,7 +300,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 	b := s.brokers[h.BrokerID]
 	a := HeartbeatAnswer{Fenced: info.Fenced, Silent: s.silent(h.BrokerID)}
 	if b.lost && s.at-b.lostAt < lostGuardMillis {
-		return a // the heartbeat may have been sent before the process ended
+		return a // the heartbeat may have been sent before the process exited
 	}
 	if b.lost {
 		b.lost = false
@@ -329,7 +330,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 	return a
 }
 
-// silent lists the brokers that the controller misses, without the one that asks.
+// silent lists the brokers other than asker whose heartbeats are overdue.
 func (s *supervisor) silent(asker int32) (list []Silence) {
 	for id, b := range s.brokers {
 		if age := s.at - b.contact; id != asker && !b.fenced && (b.lost || age > s.cfg.SessionMillis/4) {
@@ -340,13 +341,13 @@ func (s *supervisor) silent(asker int32) (list []Silence) {
 	return list
 }
 
-// quorumAge returns how long ago a majority of the voters was last known to follow this controller. Up to then nobody
-// else can have been the controller.
+// quorumAge returns how long ago a majority of the voters was last known to follow this controller. No other node can
+// have been the controller before then.
 func (s *supervisor) quorumAge(now int64) int64 {
 	return s.quorumAgeMillis + max(now-s.quorumSeen, 0)
 }
 
-// seeQuorum measures how old the newest sign of life of a majority is.
+// seeQuorum measures the age of the last contact with a majority.
 func (s *supervisor) seeQuorum(now int64, q Quorum) {
 	ages := make([]int64, 0, len(q.Voters))
 	for _, id := range q.Voters {
@@ -366,7 +367,7 @@ func (s *supervisor) seeQuorum(now int64, q Quorum) {
 	}
 }
 
-// mayStop reports whether a broker that wants to stop isn't needed any more.
+// mayStop reports whether a broker's controlled shutdown is complete.
 func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *brokerSession) bool {
 	if info.Fenced || !s.othersCanLead(img, info.ID) {
 		return true
@@ -416,9 +417,9 @@ func leadsAnything(img *metadata.Image, id int32) bool {
 	return false
 }
 
-// next returns what to commit next: an operation, a change of the quorum, or nothing. The caller proposes it at once
-// and then calls next again. Otherwise it calls next whenever something has changed, and by wakeAt, on the clock of
-// now, at the latest.
+// next returns what to commit next: an operation, a voter change, or nothing. The caller proposes it immediately and
+// then calls next again. Otherwise it calls next whenever something has changed, and at the latest by wakeAt, on the
+// clock of now.
 func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata.Operation, change *VoterChange,
 	wakeAt int64) {
 	s.advance(now)
@@ -455,7 +456,7 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 	return nil, nil, now + max(wake-s.at, 1)
 }
 
-// forBroker returns the operation that a broker needs now, if any, and when to look again.
+// forBroker returns the operation that a broker needs now, if any, and when to check again.
 func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (op metadata.Operation, wake int64) {
 	b := s.brokers[info.ID]
 	expires := s.expiry(b)

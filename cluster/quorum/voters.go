@@ -6,31 +6,30 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Bounds and times of the quorum's voters; times in milliseconds.
+// Limits and timeouts for the choice of voters; times are in milliseconds.
 const (
 	// maxVoters is how many nodes vote at most. All others follow the metadata log as learners.
 	maxVoters = 5
-	// votersBesideControllers is up to how many voters brokers join the controllers that are no brokers: one of three may
-	// fail, while a single controller would stop the cluster.
+	// votersBesideControllers is the number of voters up to which brokers complement the dedicated controllers: one of
+	// three may fail, while the loss of a single controller would stop the cluster.
 	votersBesideControllers = 3
-	// voterLiveMillis is how old the last sign of a voter or learner may be for it to count as live. Raft asks for one
+	// voterLiveMillis is how old the last message of a voter or learner may be for it to count as live. Raft requests one
 	// every 100 ms.
 	voterLiveMillis = 1_500
 	// caughtUpEntries is how far a learner may be behind to be promoted.
 	caughtUpEntries = 64
 	// steadyMillis is how long a learner must have been live and caught up before it is promoted.
 	steadyMillis = 2_000
-	// deadVoterMillis is how long a voter must be silent before a learner, if there is one, takes its place.
+	// deadVoterMillis is how long a voter must be unresponsive before a learner replaces it.
 	deadVoterMillis = 30_000
-	// deadVotersMillis is how long two of five voters must be silent before they lose their votes even without a
+	// deadVotersMillis is how long two of five voters must be unresponsive before they lose their votes even without a
 	// replacement.
 	deadVotersMillis = 120_000
 	// evenVotersMillis is how long an even number of voters waits for one more before it loses one.
 	evenVotersMillis = 10_000
 	// unregisteredMillis is how long a voter or learner stays in the quorum after its broker was unregistered.
 	unregisteredMillis = 10_000
-	// unknownMillis is the same for one whose broker hasn't been registered since this controller began: it may be about
-	// to register.
+	// unknownMillis is the same for a node that this controller has never seen registered: it may be about to register.
 	unknownMillis = 120_000
 	// changeAgainMillis is how long the controller waits for a change to take effect before it proposes the change again.
 	changeAgainMillis = 2_000
@@ -42,13 +41,13 @@ type voterWatch struct {
 	evenSince int64       // since when the number of voters is even; 0: it is odd
 	asked     VoterChange // the last change that was proposed, at askedAt
 	askedAt   int64
-	// canHandOver says that another voter could become the controller.
+	// canHandOver is set if another voter could become the controller.
 	canHandOver bool
 }
 
 // memberWatch is what was observed of a voter or learner.
 type memberWatch struct {
-	contact      int64 // when the member was last heard of
+	contact      int64 // time of the member's last message
 	steadySince  int64 // since when the member has been live and caught up; 0: it isn't
 	missingSince int64 // since when its broker hasn't been registered; 0: it is
 	seen         bool  // this controller has seen its broker registered
@@ -58,7 +57,7 @@ func (w *voterWatch) begin(at int64) {
 	w.members, w.askedAt = map[int32]*memberWatch{}, at-changeAgainMillis
 }
 
-// update updates what is known of the members.
+// update refreshes the state of all members.
 func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quorum) {
 	present := map[int32]bool{}
 	for _, id := range slices.Concat(q.Voters, q.Learners) {
@@ -103,7 +102,7 @@ func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quo
 	w.canHandOver = w.successor(s, img, q) >= 0
 }
 
-// next returns the change of the quorum to make now, if any, and when to look again; 0: no particular time. Changes are
+// next returns the voter change to make now, if any, and when to check again (0 for no particular time). Changes are
 // made one at a time.
 func (w *voterWatch) next(s *supervisor, img *metadata.Image, q Quorum) (change *VoterChange, wake int64) {
 	c, ok := w.choose(s, img, q)
@@ -120,21 +119,22 @@ func (w *voterWatch) next(s *supervisor, img *metadata.Image, q Quorum) (change 
 // quorumMember is a voter or learner with everything that the rules depend on.
 type quorumMember struct {
 	id int32
-	// self says that it is this node, the controller.
+	// self is set for this node, the active controller.
 	self     bool
 	live     bool
 	steady   bool // live and caught up for steadyMillis
-	serves   bool // its broker may lead and isn't about to stop, or it is no broker
+	serves   bool // it is an active broker or a dedicated controller
 	silence  int64
 	match    uint64
 	draining bool
-	// standIn says that it is a broker, while there are controllers that are none: they come first.
+	// standIn is set for a broker in a cluster with dedicated controllers, which take precedence.
 	standIn bool
 	rack    string
 	pin     metadata.VoterPin
 }
 
-// WantedVoters returns how many of a cluster's nodes should vote. controllers is how many of the nodes are no brokers.
+// WantedVoters returns how many of a cluster's nodes should vote, regardless of racks. controllers is how many of the
+// nodes are dedicated controllers.
 func WantedVoters(nodes, controllers int) int {
 	if controllers > 0 {
 		nodes = min(nodes, max(controllers, votersBesideControllers))
