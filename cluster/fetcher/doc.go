@@ -1,4 +1,4 @@
-// Package fetcher is the core of following. A Fetcher decides what this node asks another broker for, of all partitions
-// that the other one leads, and what is to be done with the answers. It has no goroutine, lock, clock or I/O: package
-// replication gives it a connection, the simulation of a cluster gives it events.
+// Package fetcher is the core of a replica fetcher. A Fetcher decides what this node requests from another broker, for
+// all partitions that the other one leads, and what to do with the responses. It has no goroutine, lock, clock or I/O:
+// package replication gives it a connection, and the cluster simulation gives it events.
 package fetcher

@@ -15,23 +15,23 @@ import (
 )
 
 // Fetcher is the core of replication from one leader. It knows which of the leader's partitions this node follows and
-// from which offset, what the leader's fetch session knows of them, and which have to wait before the next try. Its
-// methods must not be called concurrently.
+// from which offset, what the leader's fetch session knows of them, and which are backing off. Its methods must not be
+// called concurrently.
 //
-// It sends Kafka's Fetch requests in a session: a request names only the partitions whose position changed. A fetch
-// offset tells the leader that this node has everything below it. So a partition is named again only once the records
-// of its last answer are appended, and synced with fsync durability.
+// It sends Kafka's Fetch requests in a session: a request lists only the partitions whose position changed. A fetch
+// offset acknowledges everything below it. So a partition is listed again only once the records of its last response
+// are appended, and synced with fsync durability.
 //
-// One rule goes beyond Kafka's: until a partition is named again, the leader sends nothing more of it. So the
-// partitions of a session are independent: while one is busy the others go on. A second request ends the long poll of
-// the one that waits at the leader, so nothing is delayed by a long poll. Up to fetchesInFlight requests are in flight.
+// One rule goes beyond Kafka's: until a partition is listed again, the leader sends no more of it. So the partitions of
+// a session are independent: while one is busy the others continue. A second request completes the long poll of the one
+// that waits at the leader, so a long poll delays nothing. Up to fetchesInFlight requests are in flight.
 type Fetcher struct {
 	cfg Config
 
 	partitions map[Key]*followedPartition
-	changed    []*followedPartition // to be named in the next request, in this order
+	changed    []*followedPartition // to be listed in the next request, in this order
 	waiting    []*followedPartition // to be tried again later
-	lookups    []*followedPartition // their offset was out of range: the leader has to be asked for its range
+	lookups    []*followedPartition // their offset was out of range, so the leader's range must be looked up
 	forgotten  []Key                // still in the leader's session, but not followed any more
 
 	connected bool
@@ -39,8 +39,8 @@ type Fetcher struct {
 	failures  int   // in a row
 	session   int32 // 0: none
 	epoch     int32 // session epoch of the next request
-	opening   bool  // a request that begins a session is in flight
-	// urgent: send a fetch even if it names no partition. It ends the long poll at the leader, behind which a lookup
+	opening   bool  // a request that creates a session is in flight
+	// urgent forces a fetch even without partitions. It completes the long poll at the leader, behind which a lookup
 	// waits.
 	urgent bool
 
@@ -80,7 +80,7 @@ type Config struct {
 	Quota *replica.ReplicationQuota
 }
 
-// Key names a partition in a fetch session.
+// Key identifies a partition in a fetch session.
 type Key struct {
 	topic     metadata.TopicID
 	partition int32
@@ -96,17 +96,18 @@ type position struct {
 	lastFetchedEpoch int32 // -1: the log is empty
 }
 
-// followedState is the step that a partition is at: it is named in a request, answered, and its records are appended.
+// followedState is the step that a partition is at: it is listed in a request, gets a response, and its records are
+// appended.
 type followedState int8
 
 const (
 	followedIdle      followedState = iota // between two steps
-	followedChanged                        // to be named in the next request
-	followedRequested                      // named: the leader may answer
-	followedBusy                           // its answer is being processed
+	followedChanged                        // to be listed in the next request
+	followedRequested                      // listed: the leader may respond
+	followedBusy                           // its response is being processed
 	followedWaiting                        // to be tried again later
-	followedLookup                         // the leader's range has to be asked for, or was
-	followedFailed                         // failed for good, until follow is called again
+	followedLookup                         // the leader's range is being looked up
+	followedFailed                         // failed permanently, until follow is called again
 )
 
 // followedPartition is a partition that this node follows.
@@ -118,18 +119,18 @@ type followedPartition struct {
 
 	state     followedState
 	inSession bool  // it is in the leader's session
-	named     int64 // number of the fetch that named the current position
+	named     int64 // number of the fetch that listed the current position
 	since     int64 // number of the first fetch in this leader epoch; 0: none yet
-	// generation is incremented to invalidate the answers and work in progress.
+	// generation is incremented to invalidate the responses and work in progress.
 	generation  int64
 	retryAt     int64
 	failures    int
 	errorLogged bool // its error was reported; reset by the next success
 
-	// The range of the leader's log, as the leader answered.
+	// The range of the leader's log, from the lookups.
 	leaderStart, leaderEnd int64
 	leaderEndEpoch         int32
-	looked                 int // how many of the two lookups are answered; inverted (^) while one is in flight
+	looked                 int // how many of the two lookups are complete; inverted (^) while one is in flight
 }
 
 // sentRequest is a request in flight.
@@ -145,14 +146,14 @@ type lookupOf struct {
 	generation int64
 }
 
-// Work is what has to be done with one partition of an answer: CarryOut does it, and Report takes the result.
+// Work is what has to be done for one partition of a response: Apply does it, and Report takes the result.
 type Work struct {
 	kind        workKind
 	key         Key
 	generation  int64
 	leaderEpoch int32
 
-	records                 []byte // part of the answer's buffer; may be empty
+	records                 []byte // part of the response's buffer; may be empty
 	highWatermark, logStart int64
 	diverging               storage.EpochEnd
 	startAt                 int64
@@ -175,8 +176,8 @@ func New(cfg Config) *Fetcher {
 	return &Fetcher{cfg: cfg, partitions: map[Key]*followedPartition{}}
 }
 
-// Follow starts to follow a partition of the leader from at, which is where its log ends. If it is followed already, it
-// goes on undisturbed, unless the leader epoch changed or it failed.
+// Follow starts to follow a partition of the leader from at, the end of its log. If it is already followed, nothing
+// changes, unless the leader epoch changed or it failed.
 func (f *Fetcher) Follow(p *replica.Partition, at replica.FollowerPosition, throttled bool) {
 	f.follow(p.Name(), p.TopicID(), positionOf(at), throttled)
 }
@@ -284,8 +285,8 @@ func (f *Fetcher) Connect() {
 	f.forget()
 }
 
-// Disconnect notes that connecting failed or the connection ended: the answers in flight are lost. It returns when to
-// connect again.
+// Disconnect records that connecting failed or the connection closed: the responses in flight are lost. It returns when
+// to reconnect.
 func (f *Fetcher) Disconnect(now int64) (retryAt int64) {
 	f.forget()
 	f.connected = false
@@ -299,7 +300,7 @@ func (f *Fetcher) forget() {
 	f.inFlight, f.fetches, f.opening, f.urgent = f.inFlight[:0], 0, false, false
 	f.resetSession()
 	for _, p := range f.sorted() {
-		if p.state == followedLookup { // the answer won't come
+		if p.state == followedLookup { // its response is lost
 			f.change(p)
 		}
 	}
@@ -392,8 +393,8 @@ func (f *Fetcher) throttle(now int64) {
 	f.changed = left
 }
 
-// mayFetch reports whether to send a fetch now: one always waits at the leader; a second one is sent when there is
-// something to tell.
+// mayFetch reports whether to send a fetch now: one always waits at the leader, and a second one is sent when there is
+// something to report.
 func (f *Fetcher) mayFetch() bool {
 	switch {
 	case f.opening || f.fetches >= fetchesInFlight:
@@ -406,8 +407,8 @@ func (f *Fetcher) mayFetch() bool {
 	return len(f.changed) > 0 || len(f.forgotten) > 0 || f.urgent
 }
 
-// Answered processes the body of the answer to the oldest request in flight, and appends to work what has to be done.
-// The records in it are parts of body. After an error the connection has to be closed.
+// Answered processes the body of the response to the oldest request in flight, and appends to work what has to be done.
+// The records in it are parts of body. After an error the connection must be closed.
 func (f *Fetcher) Answered(now int64, body []byte, work []Work) ([]Work, error) {
 	if f.lookupDue() {
 		resp := kmsg.NewPtrListOffsetsResponse()
@@ -424,8 +425,7 @@ func (f *Fetcher) Answered(now int64, body []byte, work []Work) ([]Work, error) 
 	return f.answeredFetch(now, &f.response, work)
 }
 
-// answeredFetch processes the answer to the oldest request in flight, which has to be a fetch, and appends to work what
-// has to be done. The records in it are parts of resp. After an error the connection has to be closed.
+// answeredFetch is Answered for a decoded Fetch response. The records in work are parts of resp.
 func (f *Fetcher) answeredFetch(now int64, resp *kmsg.FetchResponse, work []Work) ([]Work, error) {
 	sent, err := f.oldest()
 	if err != nil {
@@ -479,8 +479,8 @@ func (f *Fetcher) oldest() (sentRequest, error) {
 	return sent, nil
 }
 
-// refused handles an error for a whole request: the next request begins a new session. If only the session was lost,
-// that happens at once, but not twice in a row; after any other error there is a wait.
+// refused handles an error for a whole request: the next request creates a new session. If only the session was lost,
+// that happens immediately, but not twice in a row; any other error causes a backoff.
 func (f *Fetcher) refused(now int64, sent sentRequest, code int16) {
 	if sent.session != f.session {
 		return // its session was given up already
@@ -496,12 +496,12 @@ func (f *Fetcher) refused(now int64, sent sentRequest, code int16) {
 	}
 }
 
-// answeredRow processes one partition of an answer.
+// answeredRow processes one partition of a response.
 func (f *Fetcher) answeredRow(now, serial int64, p *followedPartition, row *kmsg.FetchResponseTopicPartition,
 	work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: row.HighWatermark,
 		logStart: row.LogStartOffset}
-	if p.state != followedRequested || serial < p.named { // the answer is about an outdated position
+	if p.state != followedRequested || serial < p.named { // the response is for an outdated position
 		if p.since == 0 || serial < p.since || row.ErrorCode != 0 || len(row.RecordBatches) > 0 ||
 			row.DivergingEpoch.EndOffset >= 0 {
 			return work
@@ -538,8 +538,8 @@ func (f *Fetcher) answeredRow(now, serial int64, p *followedPartition, row *kmsg
 	return append(work, w)
 }
 
-// done records the result of a piece of work: the partition's new position, or an error. final means that it can never
-// succeed. It returns false if the work was outdated.
+// done records the result of a Work: the partition's new position, or an error. final means that it can never succeed.
+// It returns false if the work was outdated.
 func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) bool {
 	p := f.partitions[w.key]
 	if p == nil || p.generation != w.generation {

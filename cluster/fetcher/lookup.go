@@ -6,9 +6,9 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file is the part of a fetcher's core that asks for the range of the leader's log after a fetch was out of range.
+// This file is the part of a fetcher's core that looks up the range of the leader's log after a fetch was out of range.
 
-// lookupDue reports whether the next answer is to a lookup.
+// lookupDue reports whether the next response belongs to a lookup.
 func (f *Fetcher) lookupDue() bool { return len(f.inFlight) > 0 && f.inFlight[0].serial == 0 }
 
 // nextLookup returns a request for the leader's log start or log end, for all partitions that need it; nil for none.
@@ -54,7 +54,7 @@ func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
 // lookupTimestamps ask for the start of the leader's log, then for its end.
 var lookupTimestamps = [...]int64{-4, -1}
 
-// answeredLookup processes the answer to the oldest request in flight, which has to be a lookup.
+// answeredLookup processes the response to the oldest request in flight, which must be a lookup.
 func (f *Fetcher) answeredLookup(now int64, resp *kmsg.ListOffsetsResponse, work []Work) ([]Work, error) {
 	sent, err := f.oldest()
 	if err != nil {
@@ -98,9 +98,9 @@ func lookupRow(resp *kmsg.ListOffsetsResponse, tp storage.TopicPartition) *kmsg.
 	return nil
 }
 
-// meet decides how a partition goes on whose offset was out of the leader's range. If the leader's log begins later or
-// ends before the follower's start, the follower's log starts again there. If the leader's log ends earlier, the
-// follower's is truncated. If the offset is in range by now, the fetch is tried again.
+// meet decides how a partition continues whose offset was out of the leader's range. If the leader's log starts later,
+// or ends before the follower's start, the follower's log restarts there. If the leader's log ends earlier, the
+// follower's is truncated. If the offset is in range by now, the fetch is retried.
 func (f *Fetcher) meet(now int64, p *followedPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: -1, logStart: -1}
 	switch {

@@ -10,7 +10,7 @@ import (
 
 // This file is the part of a fetcher's core that builds its Fetch requests.
 
-// nextFetch builds the next fetch, with all partitions that are to be named.
+// nextFetch builds the next fetch, with all changed partitions.
 func (f *Fetcher) nextFetch() *kmsg.FetchRequest {
 	f.serial++
 	f.clearRequest()

@@ -20,19 +20,19 @@ func Settings(s *config.Static) Config {
 	}
 }
 
-// Key names the partition.
+// Key identifies the partition.
 func (w *Work) Key() Key { return w.key }
 
-// Diverging returns where the leader says that the follower's last epoch ended; ok is false unless the work cuts the
-// log back to there.
+// Diverging returns the end of the follower's last epoch in the leader's log; ok is false unless the work truncates the
+// log there.
 func (w *Work) Diverging() (end storage.EpochEnd, ok bool) {
 	return w.diverging, w.kind == fetchedDiverging
 }
 
-// StartAt returns the offset at which the follower's log begins anew; ok is false if it doesn't.
+// StartAt returns the offset at which the follower's log restarts; ok is false if it does not.
 func (w *Work) StartAt() (offset int64, ok bool) { return w.startAt, w.kind == fetchedStartAt }
 
-// Done returns what Report needs of the work. The records, which are part of the answer, can go then.
+// Done returns what Report needs of the work, without the records, so that the response's buffer can be reused.
 func (w *Work) Done() Work {
 	done := *w
 	done.records = nil
@@ -57,9 +57,9 @@ func (w *Work) Truncates() bool { return w.kind != fetchedRecords }
 // Moves reports whether the work moves the log's end.
 func (w *Work) Moves() bool { return w.kind != fetchedRecords || len(w.records) > 0 }
 
-// Report tells the core the result of a piece of work. at is the follower's position afterwards; following is false if
-// this node doesn't follow any more. It returns the error if it should be logged: only the first in a row, since the
-// work is tried again and again.
+// Report passes the result of a Work to the core. at is the follower's position afterwards; following is false if this
+// node no longer follows. It returns the error if it should be logged: only the first in a row, since the work is
+// retried.
 func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, following bool, err error) error {
 	if err == nil && !following {
 		err = replica.ErrFencedLeaderEpoch

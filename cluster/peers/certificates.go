@@ -18,7 +18,8 @@ import (
 const (
 	// certificatesEvery is how often the files of certificates are looked at for changes.
 	certificatesEvery = 10 * time.Second
-	// certificateWarning is how long before its end a certificate is warned of, and again every certificateWarnEvery.
+	// certificateWarning is how long before a certificate expires a warning is logged, and again every
+	// certificateWarnEvery.
 	certificateWarning   = 14 * 24 * time.Hour
 	certificateWarnEvery = 24 * time.Hour
 )
@@ -78,7 +79,7 @@ func sameOwner(own, peer *x509.Certificate) bool {
 	return len(public) == 0 || slices.ContainsFunc(domains(own), func(d string) bool { return slices.Contains(public, d) })
 }
 
-// certificateProblem says what is wrong with a certificate that couldn't be verified; "" if the error is about
+// certificateProblem describes what is wrong with a certificate that could not be verified; "" if the error is about
 // something else.
 func certificateProblem(err error) string {
 	var invalid x509.CertificateInvalidError
@@ -101,8 +102,8 @@ func certificateProblem(err error) string {
 	return ""
 }
 
-// watchCertificates reads the files of certificates again when they change, and warns before this node's certificate
-// ends, until Close. Connections that are open keep theirs.
+// watchCertificates reloads the certificate files when they change, and warns before this node's certificate expires,
+// until Close. Open connections keep their certificates.
 func (p *Peers) watchCertificates() {
 	files := certificateFiles(p.cfg)
 	var warned time.Time
@@ -152,7 +153,7 @@ func sameFile(a, b os.FileInfo) bool {
 	return a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && os.SameFile(a, b)
 }
 
-// isRefusal reports whether the other side has ended a handshake because of this node's certificate.
+// isRefusal reports whether the other side aborted a handshake because of this node's certificate.
 func isRefusal(err error) bool {
 	op := (*net.OpError)(nil)
 	return errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate")

@@ -41,9 +41,9 @@ type conn struct {
 	directory [16]byte
 	service   service
 	dialed    bool
-	kept      bool            // ends once its node has no address any more
+	kept      bool            // closed once its node no longer has an address
 	number    uint64          // in the order in which connections were made
-	calls     *pendingCalls   // calls that wait for an answer; only for a dialed Control connection
+	calls     *pendingCalls   // calls that wait for a response; only for a dialed Control connection
 	serving   context.Context // context of the requests that arrive on a Control connection; ends with it
 	stop      context.CancelFunc
 
@@ -60,7 +60,7 @@ type conn struct {
 	cause error
 }
 
-// busy is the value of lastRead while what was read is being handled: meanwhile the peer doesn't count as silent.
+// busy is the value of lastRead while a frame is being handled: meanwhile the peer does not count as idle.
 const busy = math.MaxInt64
 
 // newConn returns a conn, which has to be passed to adopt.
@@ -139,7 +139,7 @@ func (p *Peers) excessLocked(c *conn) (oldest *conn) {
 	return oldest
 }
 
-// end ends the connection. byUs says that this side ends it, not the peer or the network.
+// end closes the connection. byUs is set if this side closes it, not the peer or the network.
 func (c *conn) end(cause error, byUs bool) {
 	c.mu.Lock()
 	if c.done {
@@ -176,7 +176,7 @@ func (c *conn) isDone() bool {
 	return c.done
 }
 
-// put queues a frame. It returns false if there is no room or the connection has ended.
+// put queues a frame. It returns false if the queue is full or the connection is closed.
 func (c *conn) put(f frame) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -187,7 +187,7 @@ func (c *conn) put(f frame) bool {
 	return true
 }
 
-// putWait queues a frame once there is room. It returns false if the connection has ended.
+// putWait queues a frame once it fits. It returns false if the connection is closed.
 func (c *conn) putWait(f frame) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -203,8 +203,8 @@ func (c *conn) putWait(f frame) bool {
 
 func (c *conn) fits(f frame) bool { return fits(len(c.queue), c.bytes, f.size()) }
 
-// fits reports whether a queue has room for another message. One that is larger than the whole queue fits if the queue
-// is empty.
+// fits reports whether a queue has capacity for another message. One that is larger than the whole queue fits if the
+// queue is empty.
 func fits(queued, bytes, size int) bool {
 	return queued == 0 || queued < maxQueuedMessages && bytes+size <= maxQueuedBytes
 }
@@ -215,7 +215,7 @@ func (c *conn) putLocked(f frame) {
 	wake.Signal(c.wake)
 }
 
-// writeLoop sends the queued frames, all that there are at once.
+// writeLoop sends the queued frames in batches.
 func (c *conn) writeLoop() {
 	var spare []frame
 	for {
@@ -297,8 +297,8 @@ func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 	}
 }
 
-// sweep checks all connections until Close. It ends those that are silent, whose node was replaced or whose node isn't
-// known any more, and sends an empty frame where nothing else was sent lately.
+// sweep checks all connections until Close. It closes those that are idle or whose node was replaced or is no longer
+// known, and sends an empty frame where nothing else was sent lately.
 func (p *Peers) sweep() {
 	for p.pause(sweepEvery, nil) {
 		p.mu.Lock()

@@ -12,11 +12,10 @@ import (
 	"time"
 )
 
-// errEnded is an errNotSent: the connection had ended before the request was sent. A new connection may work.
+// errEnded is an errNotSent: the connection had closed before the request was sent. A new connection may work.
 var errEnded = fmt.Errorf("%w: the connection is closed", errNotSent)
 
-// caller sends Control requests to one node, over a connection that it opens when it is needed and again after it has
-// ended.
+// caller sends Control requests to one node, over a connection that it opens on demand.
 type caller struct {
 	p  *Peers
 	to int32
@@ -119,7 +118,7 @@ func (c *caller) connection(ctx context.Context) (*conn, error) {
 	return c.conn, nil
 }
 
-// connect makes an attempt and tells everyone who waits for it.
+// connect makes an attempt and notifies its waiters.
 func (c *caller) connect(a *attempt) {
 	conn, err := c.dial()
 	c.mu.Lock()
@@ -150,7 +149,7 @@ func (c *caller) dial() (*conn, error) {
 	return conn, nil
 }
 
-// pendingCalls are the calls on a connection that wait for their answers.
+// pendingCalls are the calls on a connection that wait for their responses.
 type pendingCalls struct {
 	mu      sync.Mutex
 	last    uint64
@@ -186,7 +185,7 @@ func (w *pendingCalls) remove(id uint64) {
 	delete(w.waiting, id)
 }
 
-// answer passes an answer to its call, unless that has stopped waiting.
+// answer passes a response to its call, unless that has stopped waiting.
 func (w *pendingCalls) answer(id uint64, b []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -206,7 +205,7 @@ func (w *pendingCalls) fail() {
 	}
 }
 
-// request sends a request and waits for its answer.
+// request sends a request and waits for its response.
 func (c *conn) request(ctx context.Context, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
@@ -232,7 +231,7 @@ func (c *conn) request(ctx context.Context, request []byte) ([]byte, error) {
 	}
 }
 
-// readAnswers passes the answers that arrive on a dialed connection to its calls.
+// readAnswers passes the responses that arrive on a dialed connection to its calls.
 func (p *Peers) readAnswers(c *conn) {
 	c.readFrames(maxControlMessage, func(b []byte) error {
 		if len(b) < answerHead {
@@ -246,7 +245,7 @@ func (p *Peers) readAnswers(c *conn) {
 // served counts the requests of a connection that are being handled.
 type served struct {
 	mu    sync.Mutex
-	room  sync.Cond // on mu: signals that a request was answered
+	room  sync.Cond // on mu: signals that a request has completed
 	calls int
 	bytes int
 }
@@ -278,7 +277,7 @@ func (p *Peers) readRequests(c *conn) {
 	})
 }
 
-// serveCall handles one request. If the handler panics, only the connection ends.
+// serveCall handles one request. If the handler panics, only the connection is closed.
 func (p *Peers) serveCall(c *conn, b []byte) {
 	defer func() {
 		if r := recover(); r != nil {

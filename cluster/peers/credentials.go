@@ -147,10 +147,10 @@ func mutual(certificate tls.Certificate, roots *x509.CertPool) *credentials {
 	return &credentials{server: server, client: client, own: own}
 }
 
-// notABrokerError says why a certificate of the right authority is refused.
+// notABrokerError is why a certificate of the right CA is rejected.
 type notABrokerError struct{ error }
 
-// onlyBrokers makes both sides refuse the certificates that isBroker refuses.
+// onlyBrokers makes both sides reject the certificates that isBroker rejects.
 func (c *credentials) onlyBrokers(isBroker func(own, peer *x509.Certificate) error) *credentials {
 	signed := c.server.VerifyConnection
 	c.server.VerifyConnection = func(state tls.ConnectionState) error {

@@ -34,7 +34,7 @@ func (s service) String() string {
 	}
 }
 
-// status says whether a hello was accepted, and if not, why.
+// status is the outcome of a hello.
 type status byte
 
 const (
@@ -65,7 +65,7 @@ type hello struct {
 	ClusterID string
 }
 
-// answer is the reply to a hello.
+// answer is the response to a hello.
 type answer struct {
 	Status    status
 	Node      int32
@@ -181,7 +181,7 @@ func readAnswer(r io.Reader) (answer, error) {
 	return a, nil
 }
 
-// printable reports whether a text from a stranger can be shown in one line.
+// printable reports whether untrusted text can be shown in one line.
 func printable(s string) bool {
 	for _, r := range s {
 		if r < ' ' || r == 0x7f || r == utf8.RuneError {

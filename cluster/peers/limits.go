@@ -7,10 +7,10 @@ const (
 	minKeyBytes = 16
 	// maxRaftMessage is the largest message that Send accepts. A snapshot has to fit into it.
 	maxRaftMessage = 256 << 20
-	// maxControlMessage is the largest request or answer of a Call.
+	// maxControlMessage is the largest request or response of a Call.
 	maxControlMessage = 64 << 20
 
-	// maxHelloBytes is the most that a hello or its answer may have after the length.
+	// maxHelloBytes is the most that a hello or its response may have after the length.
 	maxHelloBytes = 1 << 10
 	// maxClusterID is the longest cluster id, in bytes.
 	maxClusterID = 255
@@ -21,7 +21,7 @@ const (
 	// larger.
 	maxQueuedMessages = 4096
 	maxQueuedBytes    = 64 << 20
-	// maxCalls is how many calls on one connection may wait for answers.
+	// maxCalls is how many calls on one connection may wait for responses.
 	maxCalls = 4096
 	// maxServedCalls and maxServedBytes limit the requests of a connection that are being handled. At the limit,
 	// nothing more is read from it.
@@ -44,7 +44,7 @@ const (
 	handshakeTime = 3 * time.Second
 	// pingEvery is how long a side may send nothing before it sends an empty frame.
 	pingEvery = 500 * time.Millisecond
-	// silentAfter is how long a side may receive nothing before it ends the connection.
+	// silentAfter is the idle timeout of a connection.
 	silentAfter = 3 * time.Second
 	// sweepEvery is how often the connections are checked.
 	sweepEvery = 250 * time.Millisecond
@@ -59,7 +59,7 @@ const (
 	maxCallTime = time.Minute
 	// replacedWait is how long a node's new process waits for the connections of the old one to end.
 	replacedWait = 200 * time.Millisecond
-	// refusalEvery is how often refused strangers are logged, for each reason.
+	// refusalEvery is how often rejected connections are logged, for each reason.
 	refusalEvery = time.Minute
 
 	// chunkBytes is how much memory a frame gets at first; it gets more as its bytes arrive.
@@ -68,8 +68,8 @@ const (
 	bufferBytes = 32 << 10
 )
 
-// probePauses are the pauses before each probe of a node whose connection has ended. More than one may be needed: a
-// process that ends closes its connections one by one, and maybe its port last.
+// probePauses are the delays before each probe of a node whose connection has closed. More than one may be needed: an
+// exiting process closes its connections one by one, and maybe its port last.
 func probePauses() []time.Duration {
 	const ms = time.Millisecond
 	return []time.Duration{0, ms, 2 * ms, 5 * ms, 10 * ms, 20 * ms, 50 * ms, 100 * ms, 200 * ms}

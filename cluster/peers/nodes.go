@@ -10,10 +10,10 @@ import (
 type node struct {
 	instance  uint64
 	gone      bool   // the instance was reported lost
-	reachedAt string // address at which it last answered
+	reachedAt string // address at which it last responded
 	conns     map[*conn]struct{}
 	probing   bool // a probe is running
-	again     bool // another connection has ended since: probe again
+	again     bool // another connection has closed since: probe again
 }
 
 // living returns how many connections of an instance are left.
@@ -48,9 +48,10 @@ func (p *Peers) nodeLocked(id int32) *node {
 	return n
 }
 
-// recordInstance records that a node's process is alive. If it is a new process, the old one is gone. Its connections get
-// replacedWait to end; then the handler is told, before anything of the new process is accepted. If connections of the
-// old process remain, two processes have the same id, and both go on. meet returns false if there are too many nodes.
+// recordInstance records that a node's process is alive. If it is a new process, the old one has exited. Its
+// connections get replacedWait to close; then the handler is notified, before anything of the new process is accepted.
+// If connections of the old process remain, two processes have the same ID, and both continue. It returns false if
+// there are too many nodes.
 func (p *Peers) recordInstance(id int32, instance uint64) bool {
 	for waited := time.Duration(0); ; waited += time.Millisecond {
 		p.mu.Lock()
@@ -89,7 +90,7 @@ func (p *Peers) recordInstance(id int32, instance uint64) bool {
 	}
 }
 
-// reached records the address at which a node answered.
+// reached records the address at which a node responded.
 func (p *Peers) reached(id int32, instance uint64, address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,18 +99,18 @@ func (p *Peers) reached(id int32, instance uint64, address string) {
 	}
 }
 
-// refusedAt records that nobody listens at a node's address.
+// refusedAt records that a node's address refuses connections.
 func (p *Peers) refusedAt(id int32, address string) {
 	p.gone(id, address, 0, "connection refused")
 }
 
-// goneFrom records that another process answered at a node's address.
+// goneFrom records that another process responded at a node's address.
 func (p *Peers) goneFrom(id int32, address string, instance uint64) {
 	p.gone(id, address, instance, "another process is at its address")
 }
 
-// gone reports a node as lost because its address is empty or another instance has it. It does so only if the node last
-// answered at that address and has no connections left.
+// gone reports a node's exit because its address refuses connections or another instance has it. It does so only if the
+// node last responded at that address and has no connections left.
 func (p *Peers) gone(id int32, address string, instance uint64, reason string) {
 	p.mu.Lock()
 	n := p.nodes[id]
@@ -132,8 +133,8 @@ func (p *Peers) reportLost(exit Exit, reason string) {
 	}
 }
 
-// ended is called when a node's connection has ended and this side didn't end it. It finds out whether the process is
-// gone.
+// ended is called when a node's connection has closed and this side did not close it. It finds out whether the process
+// has exited.
 func (p *Peers) ended(id int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -148,7 +149,8 @@ func (p *Peers) ended(id int32) {
 	n.probing = p.backgroundLocked(func() { p.probe(id, n) })
 }
 
-// probe asks at a node's last address whether the node is still there. refusedAt, goneFrom and meet act on the result.
+// probe checks at a node's last address whether the node is still there. refusedAt, goneFrom and recordInstance act on
+// the result.
 func (p *Peers) probe(id int32, n *node) {
 	for {
 		p.mu.Lock()
@@ -175,8 +177,8 @@ func (p *Peers) probe(id int32, n *node) {
 	}
 }
 
-// inconclusive reports whether a probe failed as it does while a process is ending: the port accepted the connection,
-// and then nobody answered.
+// inconclusive reports whether a probe failed as it does while a process is exiting: the port accepted the connection,
+// and no response followed.
 func inconclusive(err error) bool {
 	var refused *refusedError
 	switch {

@@ -22,7 +22,7 @@ import (
 type Config struct {
 	// NodeID is this node's id, -1 while it has none.
 	NodeID func() int32
-	// ClusterID is this node's cluster, "" while that isn't known. Nodes refuse each other if both clusters are known
+	// ClusterID is this node's cluster, or "" while that is unknown. Nodes reject each other if both clusters are known
 	// and differ.
 	ClusterID func() string
 	// Directory is the id of this node's metadata directory. It distinguishes this node from another broker that took
@@ -32,8 +32,8 @@ type Config struct {
 	Instance uint64
 	// Replaced reports whether a node id belongs to a broker with another directory now; nil: never.
 	Replaced func(node int32, directory [16]byte) bool
-	// Key is the cluster key: at least minKeyBytes random bytes. Without key and certificates, connections are plain
-	// TCP and authenticate nobody.
+	// Key is the cluster key: at least minKeyBytes random bytes. Without a key or certificates, connections are plain,
+	// unauthenticated TCP.
 	Key []byte
 	// CertFile, KeyFile and CAFile are PEM files with this node's certificate, its private key, and the CA that signed
 	// all nodes' certificates. They take precedence over Key.
@@ -48,17 +48,17 @@ type Config struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Handler receives messages and requests. Its methods are called from many goroutines at once.
+// Handler receives messages and requests. Its methods are called concurrently.
 type Handler interface {
 	// Raft handles a message. Messages of one node arrive in order, one at a time: the next one waits until Raft
 	// returns. The handler may keep the message.
 	Raft(from int32, message []byte)
-	// Call answers a request; from is -1 for a node that has no id yet. The context ends with the connection, and when
-	// the other side stops waiting. The handler may keep the request. An answer beyond maxControlMessage ends the
-	// connection.
+	// Call handles a request; from is -1 for a node that has no ID yet. The context is cancelled when the connection
+	// closes or the other side stops waiting. The handler may keep the request. A response beyond maxControlMessage closes
+	// the connection.
 	Call(ctx context.Context, from int32, request []byte) []byte
-	// Lost says that a node's process is gone: its connections have ended, and its port is closed or belongs to another
-	// process. It is called once for each process, and before anything of the node's next process.
+	// Lost reports that a node's process has exited: its connections have closed, and its port is closed or belongs to
+	// another process. It is called once for each process, and before anything of the node's next process.
 	Lost(exit Exit)
 }
 
@@ -78,12 +78,12 @@ func (notSent) NotSent() bool { return true }
 
 // Errors of Call, CallAddress and Dial.
 var (
-	// errNotSent means that the request was certainly not carried out: it never left. Code that doesn't import this
-	// package can look for an error in the chain with the method NotSent() bool.
+	// errNotSent means that the request was certainly not executed: it never left. Code that does not import this package
+	// can look for an error in the chain with the method NotSent() bool.
 	errNotSent error = notSent{}
-	// errInterrupted means that the request may have been carried out, or may still be.
+	// errInterrupted means that the request may have been executed, or may still be.
 	errInterrupted = errors.New("the connection closed before the response")
-	// errUnknownAddress is an errNotSent: nobody knows where the node is.
+	// errUnknownAddress is an errNotSent: the node's address is unknown.
 	errUnknownAddress = fmt.Errorf("%w: the node's address isn't known", errNotSent)
 	// errSelf is an errNotSent: the address is this process's own.
 	errSelf = fmt.Errorf("%w: that is this node itself", errNotSent)
@@ -162,8 +162,8 @@ func New(cfg Config) (*Peers, error) {
 // Instance returns the number that distinguishes this process from other processes of the same node. It is never 0.
 func (p *Peers) Instance() uint64 { return p.instance }
 
-// SetHandler sets the receiver of messages and requests. Before that, connections for Raft and Control are refused, and
-// the other nodes try again.
+// SetHandler sets the receiver of messages and requests. Before that, connections for Raft and Control are rejected,
+// and the other nodes retry.
 func (p *Peers) SetHandler(h Handler) { p.handler.Store(&h) }
 
 // secure reports whether connections are authenticated and encrypted.
@@ -233,8 +233,8 @@ func (p *Peers) Send(to int32, message []byte) {
 	}
 }
 
-// Call sends a request to a node's Handler and returns the answer. It waits until ctx ends, at most maxCallTime. The
-// caller must not change the request before Call returns; after errInterrupted or an error of the context, never.
+// Call sends a request to a node's Handler and returns the response. It waits until ctx is done, at most maxCallTime.
+// The caller must not change the request before Call returns; after errInterrupted or an error of the context, never.
 func (p *Peers) Call(ctx context.Context, to int32, request []byte) ([]byte, error) {
 	if to < 0 || to == p.cfg.NodeID() {
 		return nil, errSelf

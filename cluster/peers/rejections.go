@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// kind is the reason why an incoming connection was refused, or why the node at an address isn't the expected one.
+// kind is the reason why an incoming connection was rejected, or why the node at an address is not the expected one.
 type kind int
 
 const (
@@ -43,7 +43,7 @@ func (k kind) String() string {
 	}[k]
 }
 
-// refusals logs refused connections, at most once in refusalEvery for each kind.
+// refusals logs rejected connections, at most once in refusalEvery for each kind.
 type refusals struct {
 	log  *slog.Logger
 	mu   sync.Mutex

@@ -16,8 +16,9 @@ type handshake struct{ raw net.Conn }
 // errServed is returned by Serve when it is called again.
 var errServed = errors.New("Serve has already been called")
 
-// Serve accepts connections from other nodes. When ctx ends, it closes everything, as Close does, and returns nil. If
-// the listener fails, it returns that error. It closes the listener first, so that new connections are refused at once.
+// Serve accepts connections from other nodes. When ctx is done, it closes everything, as Close does, and returns nil.
+// If the listener fails, it returns that error. It closes the listener first, so that new connections are refused
+// immediately.
 func (p *Peers) Serve(ctx context.Context, l net.Listener) error {
 	p.mu.Lock()
 	if p.served || p.closed {
@@ -42,7 +43,7 @@ func (p *Peers) Serve(ctx context.Context, l net.Listener) error {
 	return fmt.Errorf("the internal port: %w", err)
 }
 
-// accept accepts connections until the listener fails. If descriptors or memory run out, it waits and goes on.
+// accept accepts connections until the listener fails. If descriptors or memory run out, it backs off and continues.
 func (p *Peers) accept(l net.Listener) error {
 	pause := time.Duration(0)
 	for {
@@ -107,8 +108,8 @@ func (p *Peers) handleIncoming(h *handshake) {
 	go serve() // not in background: it ends with the connection, and Close must not wait for the handler
 }
 
-// acceptHandshake does the handshake of an incoming connection. It returns the function that serves the connection, nil if it was
-// refused or needs no more.
+// acceptHandshake does the handshake of an incoming connection. It returns the function that serves the connection, or
+// nil if it was rejected or is complete.
 func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 	raw := h.raw
 	_ = raw.SetDeadline(time.Now().Add(handshakeTime))
@@ -167,7 +168,7 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 		}
 		_ = raw.SetDeadline(time.Time{})
 		return func() { p.kafka.hand(p.ctx, nc) }
-	default: // a probe wants only the answer
+	default: // a probe needs only the response
 		p.respond(nc, accepted, "")
 		return nil
 	}
@@ -201,7 +202,7 @@ func (p *Peers) checkHello(h hello) (status, kind, string) {
 	}
 }
 
-// respond answers a hello and reports whether the answer was sent.
+// respond responds to a hello and reports whether that was sent.
 func (p *Peers) respond(nc net.Conn, st status, text string) bool {
 	_, err := nc.Write(answer{Status: st, Node: p.cfg.NodeID(), Instance: p.instance, Directory: p.cfg.Directory,
 		Text: text}.append())

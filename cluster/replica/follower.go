@@ -2,7 +2,7 @@ package replica
 
 import "github.com/kbroker/kbroker/storage"
 
-// This file is the core of a follower: how it reacts to its leader's answers. Its functions are pure.
+// This file is the core of a follower: how it reacts to its leader's responses. Its functions are pure.
 
 // truncationOffset returns where to truncate a follower's log after the leader reported a divergence. end is the
 // follower's log end. leaderEnd is the largest epoch in the leader's log that isn't above the follower's last one, with

@@ -21,7 +21,7 @@ type Host struct {
 	Background func(f func())
 	// FlushLater has Partition.Flush called after a delay.
 	FlushLater func(p *Partition, afterMillis int64)
-	// Disk says whether there is room for appends; nil: always.
+	// Disk reports whether there is space for appends; nil if there always is.
 	Disk DiskRoom
 	// OnOpen is called, without locks, for each log that was opened after a crash; may be nil.
 	OnOpen func(p *Partition)
@@ -33,10 +33,10 @@ type Host struct {
 	// UnreachableMillis is how long a broker may neither fetch nor confirm a probe before it counts as unreachable;
 	// 0: never.
 	UnreachableMillis int64
-	// Contacts tells which brokers are alive; nil: all are.
+	// Contacts tracks which brokers are alive; nil if all are.
 	Contacts Contacts
-	// Broker returns what the newest metadata say of a broker, nil for an unknown one. If Broker itself is nil, every
-	// broker counts as alive.
+	// Broker returns a broker from the latest metadata, or nil if it is unknown. If Broker itself is nil, every broker
+	// counts as alive.
 	Broker func(id int32) *metadata.BrokerInfo
 	// CheckpointedHighWatermark returns the high watermark that was last stored on disk; may be nil.
 	CheckpointedHighWatermark func(tp storage.TopicPartition) (int64, bool)
@@ -45,11 +45,11 @@ type Host struct {
 	// OnRoleChange is called, without locks, when this node may have begun or ceased to lead the partition, or to have
 	// followers for it; may be nil.
 	OnRoleChange func(p *Partition)
-	// HasLease reports whether the controller still guarantees that nobody else leads what this node leads; nil: the node
-	// is alone.
+	// HasLease reports whether the controller still guarantees that no other broker leads this node's partitions; nil for
+	// a standalone node.
 	HasLease func() bool
-	// Superseded reports whether newer metadata ended this epoch's leadership; nil: partitions get new metadata at
-	// once.
+	// Superseded reports whether newer metadata ended this epoch's leadership; nil if partitions get new metadata without
+	// delay.
 	Superseded func(p *Partition, leaderEpoch int32) bool
 	// FollowState is metadata.Image.FollowState of the metadata that partitions are being given; nil: there are no links.
 	FollowState func(topic string) (state metadata.FollowState, link string)
@@ -69,11 +69,11 @@ func (h *Host) wallMillis() int64 {
 // Replicated reports whether any partition has ever had more than one replica.
 func (h *Host) Replicated() bool { return h.replicated.Load() }
 
-// DiskRoom says whether records may be appended. Its methods may be called from any goroutine.
+// DiskRoom decides whether records may be appended. Its methods may be called from any goroutine.
 type DiskRoom interface {
-	// Admit returns storage.ErrNoSpace if there is no room for an append.
+	// Admit returns storage.ErrNoSpace if there is no space for an append.
 	Admit(origin storage.Origin, bytes int) error
-	// NoRoom records that the file system refused a write for lack of space.
+	// NoRoom records that a write failed because the file system is full.
 	NoRoom(err error)
 }
 
@@ -90,7 +90,7 @@ func (h *Host) noRoom(err error) {
 	}
 }
 
-// mayLead reports whether this node's lease lets it act as a leader. A node that is alone needs no lease.
+// mayLead reports whether this node's lease lets it act as a leader. A standalone node needs no lease.
 func (h *Host) mayLead() bool { return h.HasLease == nil || h.HasLease() }
 
 // alive reports whether the metadata know the broker and it isn't fenced.

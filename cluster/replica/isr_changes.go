@@ -17,7 +17,7 @@ import (
 const (
 	// isrTick is the longest interval between two calls of Partition.Tick.
 	isrTick = 250 * time.Millisecond
-	// isrTimeout is how long to wait for the controller's answer before a change is sent again.
+	// isrTimeout is how long to wait for the controller's response before a change is sent again.
 	isrTimeout = 3 * time.Second
 	// maxISRChanges is the largest number of partitions in one request.
 	maxISRChanges = 1000
@@ -28,7 +28,7 @@ const (
 type ISRChanges struct {
 	// Log receives the reasons for removals from the ISR; nil: they are not logged.
 	Log *slog.Logger
-	// send asks the controller. The answer has one row for each change, in the same order.
+	// send sends a request to the controller. The response has one row for each change, in the same order.
 	send      func(ctx context.Context, changes []metadata.AlterPartition) ([]metadata.AlteredPartition, error)
 	nowMillis func() int64
 	interval  time.Duration
@@ -61,7 +61,7 @@ func (c *ISRChanges) Add(p *Partition) {
 func (c *ISRChanges) Note(p *Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// The state is loaded under the lock, so that the last call sees the newest one.
+	// The state is loaded under the lock, so that the last call sees the latest one.
 	if s := p.state.Load(); s.err != nil || s.since < 0 || len(s.info.Replicas) < 2 {
 		delete(c.led, p)
 		return
@@ -71,10 +71,10 @@ func (c *ISRChanges) Note(p *Partition) {
 	}
 }
 
-// BrokersChanged makes every leader check at once who may be in sync.
+// BrokersChanged makes every leader check immediately which replicas may be in sync.
 func (c *ISRChanges) BrokersChanged() { wake.Signal(c.look) }
 
-// Tick calls Partition.Tick of all leaders, again and again, until ctx ends.
+// Tick periodically calls Partition.Tick of all leaders until ctx is done.
 func (c *ISRChanges) Tick(ctx context.Context) {
 	timer := time.NewTimer(c.interval)
 	defer timer.Stop()
@@ -117,7 +117,7 @@ func (c *ISRChanges) Run(ctx context.Context) {
 	}
 }
 
-// sendSome sends one request and processes its answer; false if there was nothing to send.
+// sendSome sends one request and processes its response. It returns false if there was nothing to send.
 func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	c.mu.Lock()
 	ps := c.changed
@@ -163,7 +163,7 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	return true
 }
 
-// changeAnswerOf translates a row of the controller's answer, nil if there is none, for the leader's core.
+// changeAnswerOf translates a row of the controller's response, nil if there is none, for the leader's core.
 func changeAnswerOf(row *metadata.AlteredPartition) changeAnswer {
 	if row == nil {
 		return changeUnknown
@@ -182,7 +182,7 @@ func changeAnswerOf(row *metadata.AlteredPartition) changeAnswer {
 	}
 }
 
-// Tick tells the leader the time, in milliseconds: replicas that lag for too long leave the ISR, and overdue changes
+// Tick passes the time in milliseconds to the leader: replicas that lag for too long leave the ISR, and overdue changes
 // are sent again.
 func (p *Partition) Tick(now int64) {
 	l := p.opened.Load()
@@ -230,8 +230,8 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	return a, true
 }
 
-// ISRAnswered tells the leader what became of a change. answer is nil if the controller's didn't come. If the change
-// was accepted, Update should come first.
+// ISRAnswered passes the outcome of a change to the leader. answer is nil if there was no response. If the change was
+// accepted, Update should be called first.
 func (p *Partition) ISRAnswered(now int64, a metadata.AlterPartition, answer *metadata.AlteredPartition) {
 	l := p.opened.Load()
 	if l == nil {

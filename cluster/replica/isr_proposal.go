@@ -8,16 +8,15 @@ import (
 )
 
 // isrChange is a leader's request to the controller: to change the ISR, or to record that the leader has recovered.
-// There is one at a time. Its outcome is known once the partition epoch advances. Until then, whatever the answer was,
+// There is one at a time. Its outcome is known once the partition epoch advances. Until then, whatever the response,
 // joining replicas count as in sync: the controller may have accepted an earlier copy of the request.
 type isrChange struct {
 	state changeState
 	// partitionEpoch is the partition epoch that the change is based on.
 	partitionEpoch int32
 	recovered      bool
-	// back: the controller refused the change for a reason that may pass, so the leader now asks to keep the ISR as it
-	// is. Once that is accepted, the controller refuses every other copy of the first request that may still be in
-	// flight.
+	// back is set once the controller has rejected the change for a transient reason. The leader then requests the
+	// unchanged ISR. Once that is accepted, the controller rejects any copy of the first request that is still in flight.
 	back bool
 	// retryMillis is when the change may be sent again. If there is none, it is when the next one may be proposed.
 	retryMillis int64
@@ -28,8 +27,8 @@ type changeState int8
 const (
 	changeNone    changeState = iota
 	changeDue                 // to be sent
-	changeSent                // sent, not answered
-	changeAwaited             // answered; the metadata will show the outcome
+	changeSent                // sent, no response yet
+	changeAwaited             // responded to; the metadata will show the outcome
 )
 
 func (c *isrChange) open() bool { return c.state != changeNone }
@@ -93,23 +92,23 @@ func (l *leader) take() (metadata.AlterPartition, bool) {
 	return a, true
 }
 
-// changeAnswer is the controller's answer to a change.
+// changeAnswer is the controller's response to a change.
 type changeAnswer int8
 
 const (
 	// changeTaken: accepted; this node's metadata include the change already.
 	changeTaken changeAnswer = iota
-	// changeStale: the controller has a newer leader epoch or partition epoch. It refuses this request, but may have
+	// changeStale: the controller has a newer leader epoch or partition epoch. It rejects this request, but may have
 	// accepted an earlier copy.
 	changeStale
-	// changeIneligible: the controller refuses one of the members now. It hasn't accepted an earlier copy of the
+	// changeIneligible: the controller currently rejects one of the members. It has not accepted an earlier copy of the
 	// request.
 	changeIneligible
-	// changeUnknown: no answer came, or one that doesn't tell the outcome.
+	// changeUnknown: there was no response, or it does not show the outcome.
 	changeUnknown
 )
 
-// answered processes the answer to the request that was based on partitionEpoch in leaderEpoch.
+// answered handles the response to the request that was based on partitionEpoch in leaderEpoch.
 func (l *leader) answered(now int64, leaderEpoch, partitionEpoch int32, a changeAnswer) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
 	if l.change.state != changeSent || leaderEpoch != l.epoch || partitionEpoch != l.change.partitionEpoch {

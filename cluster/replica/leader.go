@@ -7,19 +7,18 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// leader is the core of a partition's leader. It decides who is in sync, which change of the ISR to ask for, and the
-// high watermark. It has no I/O, lock or clock; its Partition owns it and passes the time with each input that needs
-// it.
+// leader is the core of a partition's leader. It decides which replicas are in sync, which ISR change to request, and
+// the high watermark. It has no I/O, lock or clock; its Partition owns it and passes the time with each input that
+// needs it.
 //
 // The leader's own log end counts once records are appended, or synced with fsync durability. Another member's log end
-// is the offset that it fetches from next. A member of the ISR that hasn't fetched yet keeps the high watermark where
-// it is.
+// is the offset that it fetches from next. A member of the ISR that has not fetched yet holds the high watermark back.
 //
-// The high watermark is the smallest log end of the maximal ISR: the ISR that the controller has, and the replicas that
-// the leader asked it to add. The leader may learn late that they were added. If it hadn't waited for them and one of
-// them became leader, acknowledged records would be lost (KIP-497). While the ISR is smaller than min.insync.replicas,
-// the high watermark stands still (KIP-966). The leader also waits for replicas that keep up without being in sync, or
-// they might never get into the ISR.
+// The high watermark is the smallest log end of the maximal ISR: the ISR that the controller has, and the replicas
+// whose addition the leader has requested. The leader may learn late that they were added. If it had not waited for
+// them and one of them became leader, acknowledged records would be lost (KIP-497). While the ISR is smaller than
+// min.insync.replicas, the high watermark does not advance (KIP-966). The leader also waits for replicas that keep up
+// without being in sync, or they might never get into the ISR.
 type leader struct {
 	self  int32
 	fsync bool
@@ -33,14 +32,13 @@ type leader struct {
 	epochStart int64
 	// isrSize is the size of the ISR, this node included. minISR is the effective min.insync.replicas.
 	isrSize, minISR int
-	// recovering: this is an unclean leader, and the controller has yet to be told that it has recovered and goes on
-	// with the log that it has (KIP-704).
+	// recovering is set for an uncleanly elected leader until the controller knows that it has recovered (KIP-704).
 	recovering bool
 	members    []member // the other replicas, in the metadata's order
 
 	end, durable  int64 // end and durable end of this node's log
 	highWatermark int64
-	nowMillis     int64 // the newest time passed in
+	nowMillis     int64 // the latest time passed in
 	checkedMillis int64 // time of the last checkContacts, 0 before the first
 
 	change isrChange
@@ -56,7 +54,7 @@ type appendedBytes struct{ end, bytes int64 }
 type member struct {
 	id    int32
 	inISR bool
-	// joining: the controller is asked to add it to the ISR. leaving: to remove it.
+	// joining and leaving are set while its addition to or removal from the ISR is requested.
 	joining, leaving bool
 	// eligible: the metadata allow it in the ISR: its broker isn't fenced or stopping and hasn't restarted since the
 	// fetch, and its data directory works. offline: its data directory has failed.
@@ -94,8 +92,8 @@ func (m *member) caughtUp(end, now, lag int64) bool {
 	return m.end == end || now-m.caughtUpMillis <= lag
 }
 
-// lead begins a leader epoch. The log ends at end and is synced up to durable; highWatermark is what this replica knows
-// of it.
+// lead starts a leader epoch. The log ends at end and is synced up to durable; highWatermark is the one that this
+// replica knows.
 func (l *leader) lead(now int64, info *metadata.PartitionInfo, minISR int, end, durable, highWatermark int64,
 	eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
@@ -113,7 +111,7 @@ func (l *leader) resign() {
 	l.recovering = false
 }
 
-// follow takes over changed metadata of the same leader epoch.
+// follow applies changed metadata of the same leader epoch.
 func (l *leader) follow(info *metadata.PartitionInfo, minISR int, eligible eligibility) (readable int64) {
 	if info.PartitionEpoch != l.partitionEpoch || info.LeaderEpoch != l.epoch {
 		l.settle(l.change.back) // the partition epoch advanced: the change was accepted, or can't be any more
@@ -153,7 +151,7 @@ func (l *leader) member(id int32) *member {
 	return nil
 }
 
-// fetched records a replica's fetch from offset, which says that the replica has everything before it.
+// fetched records a replica's fetch from offset, which acknowledges everything before it.
 func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
 	m := l.member(id)
@@ -260,8 +258,8 @@ func (l *leader) belowMinISR() bool { return l.isrSize < l.minISR }
 // behind reports whether the high watermark may still be below the one that an earlier leader announced (KIP-207).
 func (l *leader) behind() bool { return l.highWatermark < l.epochStart }
 
-// lowStart returns the smallest log start of this log, which begins at start, and of all live replicas (KIP-107); -1 if
-// one of them hasn't told its own. A replica whose data directory has failed doesn't count: it has nothing to delete.
+// lowStart returns the smallest log start offset of this log (start) and of all live replicas (KIP-107); -1 if one of
+// them has not reported its own. A replica whose data directory has failed does not count: it has nothing to delete.
 func (l *leader) lowStart(start int64, alive func(id int32) bool) int64 {
 	low := start
 	for i := range l.members {

@@ -44,13 +44,13 @@ type Partition struct {
 	late     *LogSettings // settings that arrived while the log was being opened
 	// offline is the failure of the data directory: nothing can be read or written until the next start.
 	offline atomic.Pointer[error]
-	// IsNew says that the partition was created while this process runs, so no data directory has a log of it.
+	// IsNew is set if the partition was created while this process runs, so no data directory has a log of it.
 	IsNew bool
 
 	// highWatermark is the leader core's while this node leads, else what this follower knows. Written with mu held.
 	highWatermark atomic.Int64
-	// acknowledgedEnd is the end offset of the records that were acknowledged before they were synced (acks 0 and 1 with fsync
-	// durability). Written with mu held.
+	// acknowledgedEnd is the end offset of the records that were acknowledged before they were synced (acks 0 and 1 with
+	// fsync durability). Written with mu held.
 	acknowledgedEnd atomic.Int64
 
 	mu sync.Mutex
@@ -80,10 +80,10 @@ type partitionState struct {
 	minISR int // effective
 	// since is the first leader epoch of this node's unbroken leadership, -1 while it doesn't lead.
 	since int32
-	// follow and link say whether the partition is a copy of another cluster's, and whose.
+	// follow and link are set if the partition is mirrored from another cluster.
 	follow metadata.FollowState
 	link   string
-	// err is set once the partition was stopped for good; all calls return it.
+	// err is set once the partition has been stopped permanently; all calls return it.
 	err error
 }
 
@@ -103,8 +103,8 @@ func (p *Partition) Name() storage.TopicPartition { return p.tp }
 // TopicID is the id of the topic that the partition belongs to.
 func (p *Partition) TopicID() metadata.TopicID { return p.topicID }
 
-// String describes the partition: its name and, if this node leads it, what the leader knows of the other replicas and
-// asks the controller for.
+// String describes the partition: its name and, if this node leads it, the state of the followers and of the pending
+// ISR change.
 func (p *Partition) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,7 +142,7 @@ func (p *Partition) leading(allowed bool) (*partitionState, error) {
 type wakeups struct {
 	readable int64 // by how many bytes the readable end moved; 0: watchers have to look
 	epoch    int32 // leader epoch of the append
-	propose  bool  // ask the controller to change the ISR
+	propose  bool  // request an ISR change
 	lone     bool  // no other partition is part of the same request
 	err      error // result for the waiters; nil: committed
 	waiters  []*commitWaiter
@@ -211,8 +211,8 @@ func (p *Partition) afterCommit() error {
 	return nil
 }
 
-// Reason returns the error to answer after a call failed with err: if the log was closed, the reason for that. The
-// first failure of a log ends all waiting for it.
+// Reason returns the error to respond with after a call failed with err: if the log was closed, the reason for that.
+// The first failure of a log fails all its waiters.
 func (p *Partition) Reason(l *storage.Log, err error) error {
 	if errors.Is(err, storage.ErrClosed) {
 		if s := p.state.Load(); s.err != nil {
@@ -231,7 +231,7 @@ func (p *Partition) Reason(l *storage.Log, err error) error {
 	return err
 }
 
-// fail ends all waiting after a failure of the log.
+// fail fails all waiters after a failure of the log.
 func (p *Partition) fail(l *storage.Log, err error) {
 	if s := p.state.Load(); s.err != nil {
 		err = s.err
@@ -246,7 +246,7 @@ func (p *Partition) fail(l *storage.Log, err error) {
 	p.end(err)
 }
 
-// end gives err to everyone who waits for a commit, and wakes all watchers.
+// end fails all commit waiters with err, and wakes all watchers.
 func (p *Partition) end(err error) {
 	p.mu.Lock()
 	waiters := p.waiters.takeAll(nil)
@@ -270,11 +270,11 @@ func (s *partitionState) ledSince(leaderEpoch int32) bool {
 	return s.since >= 0 && s.since <= leaderEpoch && leaderEpoch <= s.info.LeaderEpoch
 }
 
-// AwaitCommitted calls done once the high watermark is above offset, or with an error if that can't happen any more or
+// AwaitCommitted calls done once the high watermark is above offset, or with an error if that can no longer happen or
 // too few replicas are in sync by then. leaderEpoch is the epoch in which the record was appended or found in the log.
-// When the leadership ends, done gets ErrNotLeader at once, whatever becomes of the record.
+// When the leadership ends, done gets ErrNotLeader immediately, whatever becomes of the record.
 //
-// If the record is committed already, AwaitCommitted returns true and doesn't call done. Otherwise done may be called
+// If the record is already committed, AwaitCommitted returns true and does not call done. Otherwise done may be called
 // before AwaitCommitted returns. The returned function cancels the wait.
 func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func()) {
 	if p.Committed(offset, leaderEpoch) {
@@ -291,7 +291,7 @@ func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(er
 	} else if err == nil && (!s.ledSince(leaderEpoch) || !p.host.mayLead()) {
 		err = ErrNotLeader
 	} else if err == nil {
-		err = p.afterCommit() // the high watermark stands still then
+		err = p.afterCommit() // the high watermark does not advance then
 	}
 	if err == nil && p.highWatermark.Load() <= offset {
 		p.waiters.add(w)
@@ -334,5 +334,5 @@ func (p *Partition) WakeAll() {
 	p.wake(&w)
 }
 
-// maxFlushMillis stands for never, as Kafka's default of flush.ms does.
+// maxFlushMillis means never, as Kafka's default of flush.ms does.
 const maxFlushMillis = math.MaxInt64

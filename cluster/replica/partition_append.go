@@ -102,7 +102,7 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	p.flushLater()
 }
 
-// admit reports whether enough replicas are in sync, and whether there is room.
+// admit returns an error unless enough replicas are in sync and there is disk space.
 func (p *Partition) admit(s *partitionState, rs []AppendRequest) error {
 	if rs[0].Acks == -1 && len(s.info.ISR) < s.minISR {
 		return ErrNotEnoughReplicas
@@ -114,8 +114,8 @@ func (p *Partition) admit(s *partitionState, rs []AppendRequest) error {
 	return p.host.admit(rs[0].Origin, bytes)
 }
 
-// sum describes what was appended as if it were one batch: no other append came between. Its Bytes are 0 if nothing
-// was. told is the last offset that the senders are told, also of duplicates; -1 if there is none.
+// sum describes the appended batches as one, since no other append came between them. Its Bytes are 0 if nothing was
+// appended. told is the last offset returned to the producers, including duplicates; -1 if there is none.
 func sum(done []storage.Appended) (info storage.AppendInfo, told int64) {
 	told = -1
 	for i := range done {

@@ -20,8 +20,8 @@ type recovery struct {
 	opened      *wake.Broadcaster // announces each log that was opened, or couldn't be
 }
 
-// Recover says that the last process crashed, so opening one of its logs may take minutes. At most parallel logs are
-// opened in the background at a time.
+// Recover reports that the previous process crashed, so opening one of its logs may take minutes. At most parallel logs
+// are opened in the background at a time.
 func (h *Host) Recover(parallel int) {
 	h.recovery = &recovery{slots: make(chan struct{}, parallel), clientsGone: make(chan struct{}),
 		opened: wake.NewBroadcaster()}
@@ -176,7 +176,7 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 // openAndActivate opens the log, however long that takes, and puts it to use. openMu is held.
 func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	p.upMu.Lock()
-	p.late = nil // Host.Open uses the newest settings
+	p.late = nil // Host.Open uses the latest settings
 	p.upMu.Unlock()
 	if p.IsNew { // there is nothing to recover, so it should be quick
 		p.writes.Begin(p.host.NowMillis)
@@ -194,7 +194,7 @@ func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	return l, p.activate(l, w)
 }
 
-// activate applies the newest metadata and settings to the opened log and puts it to use.
+// activate applies the latest metadata and settings to the opened log and puts it to use.
 func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	p.upMu.Lock()
 	defer p.upMu.Unlock()

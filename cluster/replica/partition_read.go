@@ -17,8 +17,8 @@ func (p *Partition) CheckEpoch(currentLeaderEpoch int32) error {
 	}
 }
 
-// Serving returns nil if this node can answer for the partition as its leader. Else it returns the reason:
-// ErrNotLeader, why the partition was stopped, or why its log can't be opened.
+// Serving returns nil if this node can serve the partition as its leader. Otherwise it returns the reason:
+// ErrNotLeader, why the partition was stopped, or why its log cannot be opened.
 func (p *Partition) Serving() error {
 	if _, err := p.logInTime(); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (p *Partition) Offsets() (logStart, highWatermark, lastStable int64) {
 	return p.Marks()
 }
 
-// Marks is Offsets without the sync, for callers that were told of no record.
+// Marks is Offsets without the sync, for callers that have had no record acknowledged.
 func (p *Partition) Marks() (logStart, highWatermark, lastStable int64) {
 	l, err := p.Log()
 	if err != nil {
@@ -171,7 +171,7 @@ func (p *Partition) LogEndOffset() int64 {
 var noTimestampOffset = storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
 
 // OffsetsKnown returns ErrOffsetNotAvailable while a new leader's high watermark may be below the one that an earlier
-// leader announced. Requests for the latest offset and lookups by time are refused until then (KIP-207, LOFF-11).
+// leader announced. Requests for the latest offset and lookups by time are rejected until then (KIP-207, LOFF-11).
 func (p *Partition) OffsetsKnown() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -261,7 +261,7 @@ func (p *Partition) Size() int64 {
 	return l.Size()
 }
 
-// Dir returns the log's folder, "" if the log can't be opened, or not yet.
+// Dir returns the log's directory, or "" if the log cannot be opened (yet).
 func (p *Partition) Dir() string {
 	l, err := p.logInTime()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 // ReplicaRead is another replica's fetch.
 type ReplicaRead struct {
-	// ReplicaID is the broker that fetches, ReplicaEpoch its broker epoch, -1 if it doesn't tell (KIP-903).
+	// ReplicaID is the fetching broker, ReplicaEpoch its broker epoch or -1 (KIP-903).
 	ReplicaID    int32
 	ReplicaEpoch int64
 	// Offset is the replica's log end (the synced one with fsync durability), LogStart its log start.
@@ -21,10 +21,10 @@ type ReplicaRead struct {
 	// CurrentLeaderEpoch is the leader epoch that the replica knows. LastFetchedEpoch is that of its last record, -1 if
 	// it has none.
 	CurrentLeaderEpoch, LastFetchedEpoch int32
-	// Again says that the replica was already sent the records from Offset on and asks for them again: it couldn't
+	// Again is set if the replica was already sent the records from Offset on, and fetches them again because it could not
 	// append them.
 	Again bool
-	// Lone says that the fetch names no other partition: watchers may serve their readers within this call.
+	// Lone is set if the fetch has no other partition: watchers may serve their readers within this call.
 	Lone bool
 }
 
@@ -125,8 +125,8 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 	return nil, nil //nolint:nilnil // all is well
 }
 
-// WatchEnd wakes w, until UnwatchEnd, when another replica's fetch may get a new answer: the log has grown, the high
-// watermark has moved, or something else has changed. Watching twice is watching once.
+// WatchEnd wakes w, until UnwatchEnd, when another replica's fetch may get a new response: the log has grown, the high
+// watermark has moved, or something else has changed. Watching twice is the same as watching once.
 func (p *Partition) WatchEnd(w Watcher) {
 	p.mu.Lock()
 	p.endWatchers = p.endWatchers.with(w)
@@ -140,21 +140,21 @@ func (p *Partition) UnwatchEnd(w Watcher) {
 	p.mu.Unlock()
 }
 
-// FollowerPosition is where a follower goes on fetching, and from whom.
+// FollowerPosition is the leader and offset from which a follower continues to fetch.
 type FollowerPosition struct {
 	Leader, LeaderEpoch int32
 	// Offset is the log end, LogStart the log start.
 	Offset, LogStart int64
 	// LastFetchedEpoch is the leader epoch of the last record, -1 where there is none.
 	LastFetchedEpoch int32
-	// InSync says that this replica is in the ISR.
+	// InSync is set if this replica is in the ISR.
 	InSync bool
-	// Unsynced says that SyncFollower has to come before the next fetch, which tells the leader what is kept here.
+	// Unsynced is set if SyncFollower must precede the next fetch, which acknowledges the log to the leader.
 	Unsynced bool
 }
 
-// Following returns whom this replica follows, and from which offset on it needs records. ok is false if this node
-// leads the partition, if nobody does, and if the log can't be used, or not yet.
+// Following returns the leader and offset to fetch from. ok is false if this node leads the partition, if it has no
+// leader, or if the log cannot be used (yet).
 func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	l, err := p.logSoon()
 	if err != nil || l.Err() != nil {
@@ -200,10 +200,10 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 	return nil
 }
 
-// Replicated appends the records of a leader's answer to a fetch from this log's end, and takes over the leader's high
-// watermark and log start. records are whole batches with their offsets and epochs, maybe none; an incomplete last
-// batch is ignored, and so are batches that an earlier call of the same epoch appended. With ErrFencedLeaderEpoch this
-// node doesn't follow in leaderEpoch, and nothing was changed. Other errors are those of an append.
+// Replicated appends the records of a fetch response, and adopts the leader's high watermark and log start offset.
+// records are zero or more whole batches with their offsets and epochs; an incomplete last batch is ignored, and so are
+// batches that an earlier call in the same epoch appended. ErrFencedLeaderEpoch means that this node does not follow in
+// leaderEpoch, and nothing was changed. Other errors are those of an append.
 func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark, logStart int64) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
@@ -236,8 +236,8 @@ func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) erro
 	return l.Reset(h.BaseOffset)
 }
 
-// lacking returns records without the first batches if a log that ends at end has them. A follower is sent batches
-// again that it appended but couldn't sync.
+// lacking returns records without the leading batches that a log ending at end already has. A follower is sent batches
+// again that it appended but could not sync.
 func lacking(records []byte, end int64) []byte {
 	for len(records) > 0 {
 		b, more, ok, err := batch.Split(records)
@@ -252,7 +252,7 @@ func lacking(records []byte, end int64) []byte {
 	return records
 }
 
-// followed takes over a leader's high watermark and log start. leadership is held for reading.
+// followed adopts a leader's high watermark and log start offset. leadership is held for reading.
 func (p *Partition) followed(l *storage.Log, highWatermark, logStart int64, w *wakeups) error {
 	own := p.highWatermark.Load()
 	if hw := followedHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
@@ -280,10 +280,10 @@ func (p *Partition) setFollowed(l *storage.Log, highWatermark int64, w *wakeups)
 	p.watching(w)
 }
 
-// Diverged truncates the log to what it shares with the leader's. end is from the leader's answer to a fetch: the
-// largest epoch that the leader knows and that isn't above the last one in this log, with its end offset (KIP-595). If
-// the leader's log ends below this log's start, this log goes on at the leader's end, as in Kafka
-// (UnifiedLog.truncateTo): what the leader writes from there on belongs to it. Errors are those of Replicated.
+// Diverged truncates the log to what it shares with the leader's. end is from the fetch response: the largest epoch
+// that the leader knows and that is not above the last one in this log, with its end offset (KIP-595). If the leader's
+// log ends below this log's start, this log continues at the leader's end, as in Kafka (UnifiedLog.truncateTo). Errors
+// are those of Replicated.
 func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
@@ -295,7 +295,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	return err
 }
 
-// StartAt drops the whole log and lets it go on at offset, where the leader's begins or ends. Errors are those of
+// StartAt drops the whole log and restarts it at offset, the start or end of the leader's log. Errors are those of
 // Replicated.
 func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
 	var w wakeups
@@ -311,22 +311,21 @@ func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
 	return err
 }
 
-// loweredTo lowers the high watermark before the log is truncated below it: readers must not be told of records that
-// are gone. This only happens when committed records are lost anyway.
+// loweredTo lowers the high watermark before the log is truncated below it: readers must not see offsets of removed
+// records. This only happens when committed records are lost anyway.
 func (p *Partition) loweredTo(l *storage.Log, end int64, w *wakeups) {
 	if p.highWatermark.Load() > end {
 		p.setFollowed(l, end, w)
 	}
 }
 
-// unsynced reports whether the log has records that a follower has to sync before it tells its leader of them.
+// unsynced reports whether the log has records that a follower must sync before it acknowledges them.
 func (p *Partition) unsynced() bool {
 	l := p.opened.Load()
 	return p.host.Fsync && l != nil && l.DurableEndOffset() < l.LogEndOffset()
 }
 
-// SyncFollower syncs what was replicated, with fsync durability. It has to come before the fetch that tells the leader
-// of these records.
+// SyncFollower syncs the replicated records, with fsync durability. It must precede the fetch that acknowledges them.
 func (p *Partition) SyncFollower() error {
 	l, err := p.Log()
 	if err != nil || !p.unsynced() {

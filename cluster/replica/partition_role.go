@@ -25,9 +25,9 @@ func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 	return s
 }
 
-// Update applies new metadata of the partition: this node goes on leading it, begins to, or stops. If it stops,
-// everyone who waits for a commit gets an error at once, since another leader decides about it. If the log can't store
-// its new epoch, it has failed and takes no more appends.
+// Update applies new metadata of the partition: this node remains its leader, becomes it, or stops being it. In the
+// last case all commit waiters fail immediately, since another leader decides about their records. If the log cannot
+// store its new epoch, it has failed and accepts no more appends.
 func (p *Partition) Update(info *metadata.PartitionInfo, minInSyncReplicas int) {
 	var w wakeups
 	p.take(info, minInSyncReplicas, &w)
@@ -91,7 +91,7 @@ func (p *Partition) assume(l *storage.Log, s *partitionState, w *wakeups) {
 	p.startSync(l)
 	p.settle(l, p.highWatermark.Load(), w)
 	if p.leader.belowMinISR() {
-		w.waiters = p.waiters.takeAll(w.waiters) // wake says why
+		w.waiters = p.waiters.takeAll(w.waiters) // wake supplies the error
 	}
 }
 
@@ -118,7 +118,7 @@ func (p *Partition) Stop(err error) {
 		p.state.Store(&partitionState{info: old.info, minISR: old.minISR, since: old.since, err: err})
 	}
 	p.leadership.Unlock()
-	p.openMu.Lock()   // wait until nobody opens the log any more
+	p.openMu.Lock()   // wait for an opening in progress
 	p.openMu.Unlock() //nolint:staticcheck // waiting is all that is wanted
 	p.host.note(p)
 	p.end(err)

@@ -47,10 +47,10 @@ func (p *Partition) syncTracked(l *storage.Log) error {
 	return l.Sync()
 }
 
-// synced tells the leader's core how far the log is synced, and reports whether there is more to sync. mu is held.
+// synced passes the durable end offset to the leader's core, and reports whether there is more to sync. mu is held.
 func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	held.Check(&p.mu)
-	if !p.leads { // a follower syncs before it tells its leader
+	if !p.leads { // a follower syncs before its next fetch
 		return false
 	}
 	before := p.leader.highWatermark
@@ -61,8 +61,8 @@ func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	return p.leader.unsynced()
 }
 
-// recordAcknowledged updates told if a batch that ends at offset last is acknowledged before it is synced, such as the marker of a
-// transaction whose end the client learns of at once. mu is held.
+// recordAcknowledged updates acknowledgedEnd if a batch that ends at offset last is acknowledged before it is synced,
+// such as a transaction marker that the client does not wait for. mu is held.
 func (p *Partition) recordAcknowledged(r *AppendRequest, last int64) {
 	held.Check(&p.mu)
 	if p.host.Fsync && (r.Lazy && r.Batch.IsControl() || r.Acks != -1 && r.Origin == storage.OriginClient) {
@@ -70,8 +70,8 @@ func (p *Partition) recordAcknowledged(r *AppendRequest, last int64) {
 	}
 }
 
-// syncAcknowledged makes those records readable that were acknowledged before they were synced, if only a sync is missing and
-// not other replicas. It waits for a sync that is running, and makes another if that one began too early.
+// syncAcknowledged makes records readable that were acknowledged before they were synced, if only the sync is missing
+// and not other replicas. It waits for a running sync, and starts another if that one began too early.
 func (p *Partition) syncAcknowledged(l *storage.Log) {
 	told := p.acknowledgedEnd.Load()
 	if told <= p.highWatermark.Load() {
@@ -97,8 +97,8 @@ func (p *Partition) syncAcknowledged(l *storage.Log) {
 // SyncRetryMillis is how long to wait after a sync that failed for lack of space.
 const SyncRetryMillis = 1000
 
-// notSynced handles a failed sync: it ends all waiting. But if the log's small files found no space, the sync is tried
-// again later and the waiters go on waiting: records are readable and acknowledged once they are durable.
+// notSynced handles a failed sync by failing all waiters. But if there was no space for the log's small files, the sync
+// is retried later and the waiters keep waiting: records are readable and acknowledged once they are durable.
 func (p *Partition) notSynced(l *storage.Log, err error) {
 	if !errors.Is(err, storage.ErrNoSpace) {
 		p.fail(l, err)
@@ -128,7 +128,7 @@ func (p *Partition) Flush() {
 	}
 }
 
-// SetFlush takes over flush.ms, the one setting of the log that the partition itself obeys.
+// SetFlush applies flush.ms, the only log setting that the partition itself implements.
 func (p *Partition) SetFlush(cfg storage.LogConfig) { p.flushMillis.Store(cfg.FlushMillis) }
 
 // flushLater schedules a sync after flush.ms, unless that is never. (The log itself obeys flush.messages.)

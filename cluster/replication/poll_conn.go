@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// pollConn limits how long a leader may be silent, not how long its answer takes as the requests of interbroker.Client
-// do: the leader holds a long poll back, and many records may take long on a slow network.
+// pollConn limits how long a leader may send nothing, not how long a whole response takes as interbroker.Client does:
+// the leader holds a long poll back, and many records may take long on a slow network.
 type pollConn struct {
 	net.Conn
 	timeout time.Duration
-	// poll is added to the patience until the first byte of an answer comes.
+	// poll is added to the timeout until the first byte of a response arrives.
 	poll time.Duration
 }
 

@@ -23,7 +23,7 @@ import (
 // only queues a partition, so that applying metadata never waits for a log or a connection.
 type Replicator struct {
 	cfg    Config
-	syncs  chan struct{} // limits how many logs are synced at once
+	syncs  chan struct{} // limits how many logs are synced or truncated concurrently
 	looked chan struct{} // signals that partitions are queued
 	quota  replica.ReplicationQuota
 
@@ -52,14 +52,14 @@ type Config struct {
 	Log   *slog.Logger
 	Now   func() int64
 	Fsync bool
-	// BrokerEpoch is this broker's epoch in the newest image.
+	// BrokerEpoch returns this broker's epoch in the latest image.
 	BrokerEpoch func() int64
 	// Throttled reports whether the topic's settings throttle replication of this partition to this broker. It counts
 	// only while the replica isn't in sync.
 	Throttled func(tp storage.TopicPartition) bool
 	// Fetcher has the settings of all fetchers.
 	Fetcher fetcher.Config
-	// SocketTimeout is how long a leader may be silent, at most maxResponseDelay. MaxRequestBytes is
+	// SocketTimeout is how long a leader may be unresponsive, at most maxResponseDelay. MaxRequestBytes is
 	// socket.request.max.bytes.
 	SocketTimeout   time.Duration
 	MaxRequestBytes int
@@ -68,15 +68,15 @@ type Config struct {
 const (
 	// replicaDialTimeout is how long connecting to a leader may take.
 	replicaDialTimeout = 3 * time.Second
-	// maxResponseDelay is the most that an answer may take beyond its long poll.
+	// maxResponseDelay is the most that a response may take beyond its long poll.
 	maxResponseDelay = 5 * time.Second
 	// replicaLinger is how long a fetcher without partitions keeps its connection.
 	replicaLinger = 3 * time.Second
-	// replicaSyncs is how many logs of followers are synced at once.
+	// replicaSyncs is how many follower logs are synced concurrently.
 	replicaSyncs = 16
 	// keepBufferResponses is after how many small responses a fetcher frees its large read buffer: 16 s when idle.
 	keepBufferResponses = 32
-	// replicaRowsBytes is the most that an answer may have besides its records.
+	// replicaRowsBytes is the most that a response may have besides its records.
 	replicaRowsBytes = 32 << 20
 )
 
@@ -207,8 +207,8 @@ func (r *Replicator) follows(key fetcher.Key, p *replica.Partition, at replica.F
 	return known && old.p == p && old.f.leader == at.Leader && old.f.follows(key, at.LeaderEpoch)
 }
 
-// syncFirst syncs a log and then queues its partition again: to fetch from the log's end says that everything before it
-// is synced.
+// syncFirst syncs a log and then queues its partition again: a fetch from the log's end acknowledges everything before
+// it as synced.
 func (r *Replicator) syncFirst(ctx context.Context, key fetcher.Key, p *replica.Partition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -255,8 +255,8 @@ func (r *Replicator) newFetcher(ctx context.Context, leader int32) *leaderFetche
 	return f
 }
 
-// leaderFetcher is the shell of a fetcher: a goroutine that connects, reads answers and appends their records. Whoever
-// has something to tell the leader writes the requests.
+// leaderFetcher is the shell of a fetcher: a goroutine that connects, reads responses and appends their records. Any
+// goroutine that has something to report to the leader writes the requests.
 type leaderFetcher struct {
 	r      *Replicator
 	leader int32
@@ -300,7 +300,7 @@ func (f *leaderFetcher) unfollow(key fetcher.Key) {
 	f.core.Unfollow(key)
 }
 
-// run connects, and again whenever the connection ends, until ctx ends.
+// run connects, and reconnects whenever the connection closes, until ctx is done.
 func (f *leaderFetcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := f.connect(ctx)
@@ -349,12 +349,12 @@ func (f *leaderFetcher) connect(ctx context.Context) error {
 	return err
 }
 
-// responseTimeout is how long the leader may be silent while an answer is due, or take to accept a request.
+// responseTimeout is how long the leader may send nothing while a response is due, or take to accept a request.
 func (f *leaderFetcher) responseTimeout() time.Duration {
 	return min(f.r.cfg.SocketTimeout, maxResponseDelay)
 }
 
-// serve sends requests and processes answers until the connection ends.
+// serve sends requests and processes responses until the connection closes.
 func (f *leaderFetcher) serve(c *interbroker.Conn, polls *pollConn) error {
 	for {
 		f.send()
@@ -380,7 +380,7 @@ func (f *leaderFetcher) serve(c *interbroker.Conn, polls *pollConn) error {
 	}
 }
 
-// answered passes an answer to the core, which fills f.work.
+// answered passes a response to the core, which fills f.work.
 func (f *leaderFetcher) answered(body []byte) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -394,7 +394,7 @@ func (f *leaderFetcher) answersDue() bool {
 	return f.core.AnswersDue()
 }
 
-// do does a piece of work. With fsync durability, it syncs the log in the background.
+// do applies one Work. Truncations, and with fsync durability syncs, run in the background.
 func (f *leaderFetcher) do(w *fetcher.Work) {
 	f.mu.Lock()
 	p := f.partitions[w.Key()]
@@ -421,7 +421,7 @@ func (f *leaderFetcher) do(w *fetcher.Work) {
 	f.done(w, p, err)
 }
 
-// done tells the core the result of a piece of work.
+// done passes the result of a Work to the core.
 func (f *leaderFetcher) done(w *fetcher.Work, p *replica.Partition, err error) {
 	at, following := p.Following()
 	f.mu.Lock()
