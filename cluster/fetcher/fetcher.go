@@ -64,6 +64,9 @@ const (
 // fewFetched is how many topics of a request are searched one by one; later ones are found in a map.
 const fewFetched = 16
 
+// throttleCheckMillis is how often a throttled partition checks its quota, since the rate may be raised meanwhile.
+const throttleCheckMillis = 1000
+
 // minFetchBackoffMillis is the wait after a first failure. It doubles up to replica.fetch.backoff.ms.
 const minFetchBackoffMillis = 10
 
@@ -386,7 +389,7 @@ func (f *Fetcher) throttle(now int64) {
 			continue
 		}
 		p.generation++
-		p.state, p.retryAt = followedWaiting, until
+		p.state, p.retryAt = followedWaiting, min(until, now+throttleCheckMillis)
 		f.waiting = append(f.waiting, p)
 	}
 	clear(f.changed[len(left):])
