@@ -277,6 +277,10 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 				"theirs. Restore the former controllers' data, or start with an empty data directory", ErrNodeIDTaken, r.NodeID,
 			img.ClusterID)
 	}
+	if img.Decommissioned(r.NodeID, r.Directory) {
+		return nil, a, fmt.Errorf("%w: broker %d was decommissioned. To add it again, start it with empty data directories",
+			ErrNodeIDTaken, r.NodeID)
+	}
 	allotted, known := m.allotted[r.Directory]
 	id := allotted.id
 	if !known || r.NodeID >= 0 {
