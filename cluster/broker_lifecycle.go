@@ -263,8 +263,8 @@ func (n *Node) otherStops(other stoppingBroker) {
 	n.life.update(func(_ int64, core *quorum.Lifecycle) { core.OtherStops(other.BrokerID, other.BrokerEpoch) })
 }
 
-// notifyStopping tells another broker that this one is about to stop, and learns whether the other one is, too. A broker
-// that is gone, or whose version doesn't know the question, tells nothing.
+// notifyStopping tells another broker that this one is about to stop, and learns whether the other one is, too. A
+// broker that is gone, or whose version doesn't know the question, tells nothing.
 func (n *Node) notifyStopping(ctx context.Context, other int32) {
 	a, err := n.call(ctx, other, callStopping, n.stopping())
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// runFastElection runs a voter's peerTracker from 1000 to 4000, after the loss of its controller, 3, at 1000. It returns when the
-// voter campaigns, and how often it forgets its leader. events are called at the times that are their keys.
+// runFastElection runs a voter's peerTracker from 1000 to 4000, after the loss of its controller, 3, at 1000. It
+// returns when the voter campaigns, and how often it forgets its leader. events are called at the times that are their
+// keys.
 func runFastElection(self int32, q Quorum, events map[int64]func(p *peerTracker, q *Quorum)) (campaigns []int64, forgets int) {
 	p := newPeerTracker(self)
 	p.heard(900, 3, true)

@@ -365,8 +365,8 @@ func (m *Member) Formation() string {
 	return m.core.firstFormation()
 }
 
-// Successor returns the change of the quorum that makes another voter the controller in this node's place; nil: this node
-// isn't the controller, or no other voter can be.
+// Successor returns the change of the quorum that makes another voter the controller in this node's place; nil: this
+// node isn't the controller, or no other voter can be.
 func (m *Member) Successor() *VoterChange {
 	if !m.core.Leads() || m.sup == nil {
 		return nil

@@ -210,8 +210,8 @@ func (l *leader) committable() int64 {
 	return l.shared(l.end)
 }
 
-// needsSyncBelow reports whether syncing this log would commit records below offset that were acknowledged before they were
-// synced.
+// needsSyncBelow reports whether syncing this log would commit records below offset that were acknowledged before they
+// were synced.
 func (l *leader) needsSyncBelow(offset int64) bool {
 	return l.fsync && l.highWatermark < offset && l.highWatermark < l.shared(l.end)
 }
