@@ -97,7 +97,7 @@ CONF
   await expect source.payments "a b c"
   echo "MirrorMaker 2 passed"
 
-  pg=$(dirname "$(command -v initdb || find /usr/lib/postgresql -name initdb | head -1)")
+  pg=$(dirname "$(readlink -f "$(command -v initdb || find /usr/lib/postgresql -name initdb | head -1)")")
   install -d -m 777 "$work/pg"
   (cd "$work" && "${as_postgres[@]}" "$pg/initdb" -U postgres -A trust -D pg/data >initdb.log &&
     "${as_postgres[@]}" "$pg/pg_ctl" -D pg/data -l pg/log -w start \

@@ -73,7 +73,7 @@ var rules = []rule{
 	{"internal/offline/...", []string{node, "internal/coord/schema"}},
 	{"internal/reassign/...", []string{"cluster/interbroker"}},
 	{"internal/reassign/balance", nil},
-	{"internal/redpanda", nil},
+	{"internal/redpanda", []string{"internal/config"}},
 	{"internal/redpanda/admin", []string{metadata, "internal/redpanda internal/httpapi/..."}},
 	{"internal/httpapi/...", []string{node, "internal/auth/... wire internal/redpanda"}},
 	{"internal/control/...", []string{coordinators, "internal/auth/... internal/ingest wire internal/registry/..."}},
