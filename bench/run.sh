@@ -51,6 +51,7 @@ real() { # WHAT CMD ARGS...: what only a broker can do
   for p in "${peers[@]}"; do IFS='=' read -r name addr pid <<< "$p"; alone "$pid"; measure "$name" "$what" "$cmd" -brokers "$addr" ${with_pid:+-pid "$pid"} "$@"; done
 }
 
+bench/memory.sh >> "$out"
 alone none
 for dir in memory: disk; do
   for _ in $(seq "$rounds"); do
@@ -61,7 +62,6 @@ done
 start_ours "$work/data"
 start_floor
 sleep 1
-awk '/VmRSS/{printf "{\"broker\":\"kbroker\",\"what\":\"idle\",\"rss_mb\":%.1f}\n", $2/1024}' "/proc/$ours/status" >> "$out"
 for _ in $(seq "$rounds"); do
   direct=(-direct)
   each "produce 1 KB" produce -topic p1 -batch 10 -records 1000000
