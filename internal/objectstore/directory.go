@@ -1,0 +1,182 @@
+package objectstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// TempPrefix starts the name of a file that a Directory is still writing. A process that is killed leaves such files
+// behind. List returns them, so that callers can delete old ones.
+const TempPrefix = "unfinished-"
+
+// Directory is a Store in a directory, which the first write creates. Only their owner can read the files.
+type Directory string
+
+func (d Directory) path(name string) string {
+	return filepath.Join(string(d), filepath.FromSlash(name))
+}
+
+// Put implements Store.
+func (d Directory) Put(ctx context.Context, name string, data []byte) error {
+	return d.write(ctx, name, data, os.Rename)
+}
+
+// Create implements Store.
+func (d Directory) Create(ctx context.Context, name string, data []byte) error {
+	return d.write(ctx, name, data, func(temp, final string) error {
+		if os.Link(temp, final) == nil {
+			return os.Remove(temp)
+		}
+		if _, err := os.Lstat(final); errors.Is(err, fs.ErrNotExist) { // the file system has no hard links
+			return os.Rename(temp, final)
+		}
+		return errors.Join(compareExisting(ctx, d, name, data), os.Remove(temp))
+	})
+}
+
+// write writes a temporary file durably, and lets publish give it its final name.
+func (d Directory) write(ctx context.Context, name string, data []byte, publish func(temp, final string) error) error {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return err
+	}
+	dir := filepath.Dir(d.path(name))
+	file, err := os.CreateTemp(dir, TempPrefix)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = vfs.MakeDurableDir(vfs.OS(), filepath.ToSlash(dir)); err == nil {
+			file, err = os.CreateTemp(dir, TempPrefix)
+		}
+	}
+	if err != nil {
+		return fileError(err)
+	}
+	if _, err = file.Write(data); err == nil {
+		err = file.Sync()
+	}
+	if err = errors.Join(err, file.Close()); err == nil {
+		err = publish(file.Name(), d.path(name))
+	}
+	if err != nil {
+		_ = os.Remove(file.Name()) // if this fails, List shows the file
+		return fileError(err)
+	}
+	return fileError(vfs.OS().SyncDir(dir))
+}
+
+// fileError marks a full disk with ErrNoSpace.
+func fileError(err error) error {
+	if err != nil && vfs.NoSpace(err) {
+		return fmt.Errorf("%w: %w", ErrNoSpace, err)
+	}
+	return err
+}
+
+// open returns an object's file and size.
+func (d Directory) open(ctx context.Context, name string) (*os.File, int64, error) {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return nil, 0, err
+	}
+	file, err := os.Open(d.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, 0, fmt.Errorf("%s: %w", d.path(name), ErrNotFound)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return nil, 0, errors.Join(err, file.Close())
+	}
+	return file, info.Size(), nil
+}
+
+// Get implements Store.
+func (d Directory) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+	file, size, err := d.open(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	if size > maxBytes {
+		return nil, tooLarge(name, maxBytes)
+	}
+	data := make([]byte, size)
+	_, err = io.ReadFull(file, data)
+	return data, err
+}
+
+// GetRange implements Store.
+func (d Directory) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	if err := checkRange(name, offset, length); err != nil {
+		return nil, err
+	}
+	file, size, err := d.open(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	if offset+length > size {
+		return nil, rangeError(name, offset, length)
+	}
+	data := make([]byte, length)
+	_, err = file.ReadAt(data, offset)
+	return data, err
+}
+
+// List implements Store.
+func (d Directory) List(ctx context.Context, dir string) ([]Object, error) {
+	if err := errors.Join(ctx.Err(), checkName(dir)); err != nil {
+		return nil, err
+	}
+	objects, err := d.appendObjects(nil, dir, "")
+	return sortByName(objects), err
+}
+
+// appendObjects appends the files below dir/prefix.
+func (d Directory) appendObjects(objects []Object, dir, prefix string) ([]Object, error) {
+	entries, err := os.ReadDir(d.path(dir + "/" + prefix))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, e := range entries {
+		name := prefix + e.Name()
+		if e.IsDir() {
+			if objects, err = d.appendObjects(objects, dir, name+"/"); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		info, err := os.Stat(d.path(dir + "/" + name))
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
+		case err != nil:
+			return nil, err
+		case len(objects) == maxListed:
+			return nil, errTooManyObjects
+		default:
+			objects = append(objects, Object{Name: name, Bytes: info.Size(), Modified: info.ModTime()})
+		}
+	}
+	return objects, nil
+}
+
+// Delete implements Store.
+func (d Directory) Delete(ctx context.Context, name string) error {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return err
+	}
+	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	// Also if the file was missing: the process that removed it may not have synced yet.
+	if err := vfs.OS().SyncDir(filepath.Dir(d.path(name))); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

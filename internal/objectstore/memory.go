@@ -1,0 +1,138 @@
+package objectstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Memory is a Store in memory. The zero value is empty and ready to use. Don't change its fields during a call.
+type Memory struct {
+	// Now returns the modification time of new objects; nil means time.Now.
+	Now func() time.Time
+	// MaxBytes limits the total size of the objects; 0 means no limit.
+	MaxBytes int64
+
+	mu      sync.Mutex
+	objects map[string]memoryObject
+	bytes   int64
+}
+
+type memoryObject struct {
+	data     []byte
+	modified time.Time
+}
+
+// Bytes returns the total size of the objects.
+func (m *Memory) Bytes() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.bytes
+}
+
+// Put implements Store.
+func (m *Memory) Put(ctx context.Context, name string, data []byte) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.put(ctx, name, data)
+}
+
+// Create implements Store.
+func (m *Memory) Create(ctx context.Context, name string, data []byte) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if existing, ok := m.objects[name]; ok && !slices.Equal(existing.data, data) {
+		return fmt.Errorf("%s: %w", name, ErrExists)
+	}
+	return m.put(ctx, name, data)
+}
+
+func (m *Memory) put(ctx context.Context, name string, data []byte) error {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return err
+	}
+	growth := int64(len(data) - len(m.objects[name].data))
+	if m.MaxBytes > 0 && growth > 0 && m.bytes+growth > m.MaxBytes {
+		return fmt.Errorf("%s: %w", name, ErrNoSpace)
+	}
+	now := time.Now
+	if m.Now != nil {
+		now = m.Now
+	}
+	if m.objects == nil {
+		m.objects = map[string]memoryObject{}
+	}
+	m.objects[name] = memoryObject{data: slices.Clone(data), modified: now()}
+	m.bytes += growth
+	return nil
+}
+
+// contents returns an object's bytes, which the caller must not modify.
+func (m *Memory) contents(ctx context.Context, name string) ([]byte, error) {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	o, ok := m.objects[name]
+	if !ok {
+		return nil, fmt.Errorf("%s: %w", name, ErrNotFound)
+	}
+	return o.data, nil
+}
+
+// Get implements Store.
+func (m *Memory) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+	data, err := m.contents(ctx, name)
+	if int64(len(data)) > maxBytes {
+		return nil, tooLarge(name, maxBytes)
+	}
+	return slices.Clone(data), err
+}
+
+// GetRange implements Store.
+func (m *Memory) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	if err := checkRange(name, offset, length); err != nil {
+		return nil, err
+	}
+	data, err := m.contents(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if offset+length > int64(len(data)) {
+		return nil, rangeError(name, offset, length)
+	}
+	return slices.Clone(data[offset : offset+length]), nil
+}
+
+// List implements Store.
+func (m *Memory) List(ctx context.Context, dir string) ([]Object, error) {
+	if err := errors.Join(ctx.Err(), checkName(dir)); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var objects []Object
+	for name, o := range m.objects {
+		if relative, ok := strings.CutPrefix(name, dir+"/"); ok {
+			objects = append(objects, Object{Name: relative, Bytes: int64(len(o.data)), Modified: o.modified})
+		}
+	}
+	return sortByName(objects), nil
+}
+
+// Delete implements Store.
+func (m *Memory) Delete(ctx context.Context, name string) error {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.bytes -= int64(len(m.objects[name].data))
+	delete(m.objects, name)
+	return nil
+}

@@ -1,0 +1,213 @@
+package objectstore
+
+import (
+	"bytes"
+	"context"
+	"crypto/md5"
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+)
+
+// downloadAttempts is how often a download is started if its body breaks off. The SDK retries only until the headers
+// have arrived.
+const downloadAttempts = 3
+
+// S3 is a Store in a bucket of Amazon S3 or of a compatible server. It uses no multipart uploads, whose abandoned
+// parts are billed but not listed, so an object can have at most 5 GB.
+type S3 struct {
+	client         *s3.Client
+	bucket, prefix string
+	options        S3Options
+}
+
+func (s *S3) key(name string) string { return path.Join(s.prefix, name) }
+
+// Put implements Store.
+func (s *S3) Put(ctx context.Context, name string, data []byte) error {
+	return s.explain("writing", name, s.upload(ctx, name, data, nil))
+}
+
+// Create implements Store.
+func (s *S3) Create(ctx context.Context, name string, data []byte) error {
+	err := s.upload(ctx, name, data, new("*"))
+	switch statusOf(err) {
+	case http.StatusPreconditionFailed:
+		return compareExisting(ctx, s, name, data)
+	case http.StatusNotImplemented: // the server has no conditional writes
+		if err := compareExisting(ctx, s, name, data); !errors.Is(err, ErrNotFound) {
+			return err
+		}
+		return s.Put(ctx, name, data)
+	}
+	return s.explain("writing", name, err)
+}
+
+func (s *S3) upload(ctx context.Context, name string, data []byte, ifNoneMatch *string) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	sum := md5.Sum(data) // the server checks it, and buckets with Object Lock require it
+	in := &s3.PutObjectInput{Bucket: &s.bucket, Key: new(s.key(name)), Body: bytes.NewReader(data),
+		ContentMD5: new(base64.StdEncoding.EncodeToString(sum[:])), IfNoneMatch: ifNoneMatch,
+		ServerSideEncryption: types.ServerSideEncryption(s.options.Encryption)}
+	if s.options.KMSKeyID != "" {
+		in.SSEKMSKeyId = &s.options.KMSKeyID
+	}
+	_, err := s.client.PutObject(ctx, in)
+	return err
+}
+
+// Get implements Store.
+func (s *S3) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+	if err := checkName(name); err != nil {
+		return nil, err
+	}
+	return s.download(ctx, name, nil, maxBytes)
+}
+
+// GetRange implements Store.
+func (s *S3) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	if err := checkRange(name, offset, length); err != nil {
+		return nil, err
+	}
+	data, err := s.download(ctx, name, new(fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)), length)
+	if err == nil && int64(len(data)) < length {
+		return nil, rangeError(name, offset, length)
+	}
+	return data, err
+}
+
+func (s *S3) download(ctx context.Context, name string, byteRange *string, maxBytes int64) ([]byte, error) {
+	for attempt := 1; ; attempt++ {
+		out, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: new(s.key(name)), Range: byteRange})
+		if err != nil {
+			return nil, s.explain("reading", name, err)
+		}
+		var body bytes.Buffer
+		body.Grow(int(min(max(aws.ToInt64(out.ContentLength), 0), maxBytes)) + bytes.MinRead)
+		_, err = body.ReadFrom(io.LimitReader(out.Body, max(maxBytes, maxBytes+1)))
+		_ = out.Body.Close()
+		switch {
+		case byteRange != nil && out.ContentRange == nil:
+			return nil, s.explain("reading", name, errors.New("the server doesn't support range requests"))
+		case int64(body.Len()) > maxBytes:
+			return nil, tooLarge(name, maxBytes)
+		case err == nil:
+			return body.Bytes(), nil
+		case attempt == downloadAttempts:
+			return nil, s.explain("reading", name, err)
+		}
+	}
+}
+
+// List implements Store.
+func (s *S3) List(ctx context.Context, dir string) ([]Object, error) {
+	if err := checkName(dir); err != nil {
+		return nil, err
+	}
+	var objects []Object
+	in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: new(s.key(dir) + "/")}
+	for {
+		page, err := s.client.ListObjectsV2(ctx, in)
+		if err != nil {
+			return nil, s.explain("listing", dir, err)
+		}
+		if page.Name == nil && page.IsTruncated == nil && len(page.Contents) == 0 {
+			return nil, s.explain("listing", dir, errors.New("the response is not an S3 listing. Check AWS_ENDPOINT_URL"))
+		}
+		for _, o := range page.Contents {
+			name := strings.TrimPrefix(aws.ToString(o.Key), *in.Prefix)
+			if name != "" && !strings.HasSuffix(name, "/") { // consoles create such placeholders for directories
+				objects = append(objects, Object{Name: name, Bytes: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified)})
+			}
+		}
+		next := aws.ToString(page.NextContinuationToken)
+		switch {
+		case len(objects) > maxListed:
+			return nil, s.explain("listing", dir, errTooManyObjects)
+		case !aws.ToBool(page.IsTruncated):
+			return sortByName(objects), nil
+		case next == "" || next == aws.ToString(in.ContinuationToken):
+			return nil, s.explain("listing", dir, errors.New("the listing is truncated, but has no new continuation token"))
+		}
+		in.ContinuationToken = &next
+	}
+}
+
+// Delete implements Store.
+func (s *S3) Delete(ctx context.Context, name string) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: new(s.key(name))})
+	if err = s.explain("deleting", name, err); !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	return nil
+}
+
+// statusOf returns the HTTP status of an error, or 0 if there was no response.
+func statusOf(err error) int {
+	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && response.Response != nil {
+		return response.HTTPStatusCode()
+	}
+	return 0
+}
+
+// explain shortens an error of the SDK, and maps it to this package's errors. It returns nil for nil.
+func (s *S3) explain(action, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s s3://%s/%s: %w", action, s.bucket, s.key(name), s.cause(err))
+}
+
+func (s *S3) cause(err error) error {
+	if operation, ok := errors.AsType[*smithy.OperationError](err); ok {
+		err = operation.Err
+	}
+	if _, nested := errors.AsType[*smithy.OperationError](err); nested || strings.Contains(err.Error(), "get identity") {
+		return fmt.Errorf("no usable AWS credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, set AWS_PROFILE, "+
+			"or use an IAM role (%w)", err)
+	}
+	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return fmt.Errorf("%w. Set AWS_CA_BUNDLE to the server's CA", untrusted)
+	}
+	if unsent, ok := errors.AsType[*url.Error](err); ok {
+		return unsent.Err
+	}
+	api, ok := errors.AsType[smithy.APIError](err)
+	if !ok {
+		return err
+	}
+	code, status := api.ErrorCode(), statusOf(err)
+	cause := fmt.Errorf("%d %.100s: %.300s", status, code, api.ErrorMessage())
+	switch {
+	case code == "NoSuchKey":
+		return ErrNotFound
+	case status == http.StatusRequestedRangeNotSatisfiable:
+		return ErrRange
+	case status == http.StatusInsufficientStorage || strings.HasSuffix(code, "QuotaExceeded"):
+		return fmt.Errorf("%w: %w", ErrNoSpace, cause)
+	}
+	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && response.Response != nil {
+		region := response.Response.Header.Get("X-Amz-Bucket-Region")
+		if region != "" && region != s.client.Options().Region {
+			return fmt.Errorf("%w (the bucket is in another region: set AWS_REGION=%.40s)", cause, region)
+		}
+	}
+	return cause
+}

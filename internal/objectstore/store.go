@@ -1,0 +1,101 @@
+// Package objectstore stores immutable objects in a directory, in memory or in an S3 bucket, behind one interface.
+//
+// All stores guarantee that an object appears whole or not at all, that it is durable when the write returns, and that
+// reads and listings see every write and deletion that has returned. A call that failed may still have taken effect.
+// Stores don't detect corruption at rest, so callers keep checksums of their own.
+//
+// The AWS SDK adds 120 packages to a build. Users compile kbrokertest in their CI, so nothing that it imports may
+// import this package: a broker that needs a store has to be given one by cmd/kbroker, through an interface of its own.
+//
+// Package storetest has a store that injects faults.
+package objectstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Store is a set of named objects. Names are slash-separated paths, as fs.ValidPath defines them. A Store is safe for
+// concurrent use, also by several processes. It doesn't retain or modify the slices that it is given.
+type Store interface {
+	// Put stores an object, and replaces an existing one.
+	Put(ctx context.Context, name string, data []byte) error
+	// Create is like Put, but returns ErrExists if an object with other contents has that name. Some S3 servers and
+	// file systems can't guarantee that, so Create guards against accidents and must not be used as a lock.
+	Create(ctx context.Context, name string, data []byte) error
+	// Get returns an object. It returns ErrTooLarge if the object has more than maxBytes.
+	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
+	// GetRange returns exactly length bytes from offset on, or ErrRange. length must be positive.
+	GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error)
+	// List returns the objects below a directory, at any depth, sorted by name. A missing directory is empty. An
+	// object that exists during the whole call is always listed.
+	List(ctx context.Context, dir string) ([]Object, error)
+	// Delete removes an object durably. Deleting a missing object is not an error.
+	Delete(ctx context.Context, name string) error
+}
+
+// Object is an entry of a listing.
+type Object struct {
+	// Name is relative to the listed directory.
+	Name  string
+	Bytes int64
+	// Modified is by the store's clock.
+	Modified time.Time
+}
+
+// Errors of all stores. They are wrapped, so test for them with errors.Is.
+var (
+	ErrNotFound = errors.New("object not found")
+	ErrExists   = errors.New("object already exists")
+	ErrTooLarge = errors.New("object is larger than expected")
+	ErrRange    = errors.New("range is outside the object")
+	// ErrNoSpace means that the disk is full or that a quota is exhausted.
+	ErrNoSpace = errors.New("no space left")
+)
+
+// maxListed limits a listing. With objects of 16 MiB, that is 300 TiB.
+const maxListed = 20_000_000
+
+var errTooManyObjects = fmt.Errorf("the directory has more than %d objects", maxListed)
+
+func checkName(name string) error {
+	if !fs.ValidPath(name) || name == "." || strings.Contains(name, `\`) {
+		return fmt.Errorf("invalid object name %q", name)
+	}
+	return nil
+}
+
+func checkRange(name string, offset, length int64) error {
+	if offset < 0 || length <= 0 || offset+length < 0 {
+		return rangeError(name, offset, length)
+	}
+	return checkName(name)
+}
+
+func rangeError(name string, offset, length int64) error {
+	return fmt.Errorf("%s: %d bytes at offset %d: %w", name, length, offset, ErrRange)
+}
+
+func tooLarge(name string, maxBytes int64) error {
+	return fmt.Errorf("%s has more than %d bytes: %w", name, maxBytes, ErrTooLarge)
+}
+
+// compareExisting completes a Create that found its name taken. The object may be the caller's own, from an attempt
+// whose response was lost.
+func compareExisting(ctx context.Context, s Store, name string, data []byte) error {
+	existing, err := s.Get(ctx, name, int64(len(data)))
+	if errors.Is(err, ErrTooLarge) || err == nil && !slices.Equal(existing, data) {
+		return fmt.Errorf("%s: %w", name, ErrExists)
+	}
+	return err
+}
+
+func sortByName(objects []Object) []Object {
+	slices.SortFunc(objects, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
+	return objects
+}

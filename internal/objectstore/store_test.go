@@ -1,0 +1,64 @@
+package objectstore_test
+
+import (
+	"errors"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestDirectory(t *testing.T) {
+	storetest.CheckContract(t, objectstore.Directory(t.TempDir()+"/new"))
+}
+
+func TestMemory(t *testing.T) { storetest.CheckContract(t, &objectstore.Memory{}) }
+
+func TestMemoryRejectsWritesBeyondItsLimit(t *testing.T) {
+	m := &objectstore.Memory{MaxBytes: 4}
+	testkit.Check(t, m.Put(t.Context(), "a", []byte("123")))
+	testkit.Check(t, m.Put(t.Context(), "a", []byte("1234")))
+	if err := m.Put(t.Context(), "b", []byte("1")); !errors.Is(err, objectstore.ErrNoSpace) {
+		t.Fatalf("got %v, want ErrNoSpace", err)
+	}
+	testkit.Check(t, m.Delete(t.Context(), "a"))
+	testkit.Check(t, m.Put(t.Context(), "b", []byte("1")))
+	if m.Bytes() != 1 {
+		t.Fatalf("the store has %d bytes, want 1", m.Bytes())
+	}
+}
+
+func TestFaulty(t *testing.T) {
+	fault, ctx := storetest.None, t.Context()
+	before := func(storetest.Call) storetest.Fault { return fault }
+	storetest.CheckContract(t, storetest.Faulty{Store: &objectstore.Memory{}, Before: before})
+	for _, c := range []struct {
+		fault  storetest.Fault
+		err    error
+		stored string
+	}{
+		{storetest.Fail, storetest.ErrInjected, ""},
+		{storetest.LoseResponse, storetest.ErrInjected, "abc"},
+		{storetest.FlipBit, nil, "acc"},
+	} {
+		s := storetest.Faulty{Store: &objectstore.Memory{}, Before: before}
+		fault = c.fault
+		err := s.Put(ctx, "a", []byte("abc"))
+		if stored, _ := s.Store.Get(ctx, "a", 3); !errors.Is(err, c.err) || string(stored) != c.stored {
+			t.Errorf("fault %d: got %v and %q, want %v and %q", c.fault, err, stored, c.err, c.stored)
+		}
+	}
+}
+
+func TestKbrokertestDoesNotDependOnThisPackage(t *testing.T) {
+	packages := string(testkit.Must(exec.Command("go", "list", "-deps", "../../kbrokertest").Output()))
+	if !strings.Contains(packages, "internal/broker\n") {
+		t.Fatalf("unexpected output of go list:\n%s", packages)
+	}
+	if strings.Contains(packages, "internal/objectstore") || strings.Contains(packages, "aws-sdk-go-v2/service/s3") {
+		t.Fatal("kbrokertest imports the object store, so every user's CI would compile the AWS SDK")
+	}
+}

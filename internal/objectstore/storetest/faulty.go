@@ -1,0 +1,112 @@
+// Package storetest has an object store that injects faults, and the tests that every store must pass.
+package storetest
+
+import (
+	"context"
+	"errors"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+// ErrInjected is the error of an injected fault.
+var ErrInjected = errors.New("injected fault")
+
+// Fault is what happens to one call.
+type Fault int
+
+// The faults.
+const (
+	None Fault = iota
+	// Fail returns ErrInjected without any effect.
+	Fail
+	// LoseResponse executes the call, and then returns ErrInjected.
+	LoseResponse
+	// FlipBit changes one bit of the data that is read or written, and reports success.
+	FlipBit
+)
+
+// Call describes a call of a store.
+type Call struct {
+	// Method is put, create, get, list or delete.
+	Method string
+	Name   string
+}
+
+func (c Call) String() string { return c.Method + " " + c.Name }
+
+// Faulty is a store whose calls can be delayed, fail or corrupt data.
+type Faulty struct {
+	Store objectstore.Store
+	// Before is called before each call, and returns its fault. It may block, so that a simulation decides when the
+	// call happens.
+	Before func(Call) Fault
+}
+
+// run executes a call. f is told whether it has to flip a bit.
+func (s Faulty) run(method, name string, f func(flip bool) error) error {
+	fault := s.Before(Call{Method: method, Name: name})
+	if fault == Fail {
+		return ErrInjected
+	}
+	if err := f(fault == FlipBit); err != nil || fault != LoseResponse {
+		return err
+	}
+	return ErrInjected
+}
+
+func flipIf(flip bool, data []byte) []byte {
+	if flip && len(data) > 0 {
+		data = append([]byte(nil), data...)
+		data[len(data)/2] ^= 1
+	}
+	return data
+}
+
+// Put implements objectstore.Store.
+func (s Faulty) Put(ctx context.Context, name string, data []byte) error {
+	return s.run("put", name, func(flip bool) error { return s.Store.Put(ctx, name, flipIf(flip, data)) })
+}
+
+// Create implements objectstore.Store.
+func (s Faulty) Create(ctx context.Context, name string, data []byte) error {
+	return s.run("create", name, func(flip bool) error { return s.Store.Create(ctx, name, flipIf(flip, data)) })
+}
+
+func (s Faulty) read(name string, get func() ([]byte, error)) (data []byte, err error) {
+	err = s.run("get", name, func(flip bool) (err error) {
+		data, err = get()
+		data = flipIf(flip, data)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return data, nil
+}
+
+// Get implements objectstore.Store.
+func (s Faulty) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+	return s.read(name, func() ([]byte, error) { return s.Store.Get(ctx, name, maxBytes) })
+}
+
+// GetRange implements objectstore.Store.
+func (s Faulty) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	return s.read(name, func() ([]byte, error) { return s.Store.GetRange(ctx, name, offset, length) })
+}
+
+// List implements objectstore.Store.
+func (s Faulty) List(ctx context.Context, dir string) (objects []objectstore.Object, err error) {
+	err = s.run("list", dir, func(bool) (err error) {
+		objects, err = s.Store.List(ctx, dir)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return objects, nil
+}
+
+// Delete implements objectstore.Store.
+func (s Faulty) Delete(ctx context.Context, name string) error {
+	return s.run("delete", name, func(bool) error { return s.Store.Delete(ctx, name) })
+}
