@@ -27,7 +27,8 @@ type cleaner struct {
 	find  func(storage.TopicPartition) *storage.Log
 	clock *clock.Clock
 
-	pace pacer
+	pace   pacer
+	pauses cleanerPauses
 
 	mu      sync.Mutex
 	queue   cleanQueue
@@ -205,6 +206,9 @@ func (c *cleaner) leave(i, threads int) bool {
 
 // next returns the log to compact now.
 func (c *cleaner) next() (storage.TopicPartition, bool) {
+	if c.pauses.active(time.Now()) {
+		return storage.TopicPartition{}, false
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if tp, ok := c.queue.next(); ok {
@@ -231,6 +235,9 @@ func (c *cleaner) next() (storage.TopicPartition, bool) {
 
 // due reports whether a log has to be compacted at a time of day.
 func (c *cleaner) due(wallMillis int64) (due bool) {
+	if c.pauses.active(time.Now()) {
+		return false
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.logs(func(l *storage.Log) {

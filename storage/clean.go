@@ -83,6 +83,10 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	return c.result, err
 }
 
+// CompactionReach returns the offset below which a compaction, including a running or interrupted one, may have used
+// records to remove earlier ones. It rises before the log changes.
+func (l *Log) CompactionReach() int64 { return min(l.compactionReach.Load(), l.lastStable(l.view.Load())) }
+
 // cleaning is one run of Clean.
 type cleaning struct {
 	log     *Log
@@ -160,6 +164,7 @@ func (c *cleaning) run() error {
 	if reached <= from {
 		return nil
 	}
+	l.compactionReach.Store(max(reached, l.compactionReach.Load()))
 	c.filter.from, c.filter.to = from, reached
 	first := v.floor(v.start)
 	last := first // index after the last segment that has something to clean

@@ -61,6 +61,8 @@ type Log struct {
 	// firstDirty is the offset up to which the log is clean. If it is outside the log, compaction begins at the log
 	// start.
 	firstDirty atomic.Int64
+	// compactionReach is the value of CompactionReach.
+	compactionReach atomic.Int64
 	// rewound is incremented when a truncation starts and ends; it is odd while files that are still in the view are
 	// being removed.
 	rewound atomic.Int64

@@ -60,6 +60,7 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 		}
 		return nil, fmt.Errorf("opening the log of %v in %s: %w", tp, dir, err)
 	}
+	l.compactionReach.Store(l.SegmentBaseOf(l.LogEndOffset())) // how far the last process got is unknown
 	return l, nil
 }
 

@@ -7,7 +7,11 @@ import "github.com/twmb/franz-go/pkg/kerr"
 //
 //	certificate  the authority's certificate, in PEM
 //	key          its private key, which the brokers have encrypted with the cluster's key
-const resourceAuthority int8 = -8
+//	restored     set by a restore, until a broker has shared this authority or another one
+const (
+	resourceAuthority    int8 = -8
+	authorityRestoredKey      = "restored"
+)
 
 // maxAuthorityBytes bounds the authority's certificate and its key, each.
 const maxAuthorityBytes = 32767
@@ -18,8 +22,14 @@ func (i *Image) Authority() (certificate, sealedKey string) {
 	return settings["certificate"], settings["key"]
 }
 
-// ShareAuthority makes a certificate authority the cluster's, unless it has another one. For the one that it has, the
-// key is replaced: that is needed when the cluster's key has changed. It has no result.
+// AuthorityRestored reports whether the CA comes from a backup and no broker has used it yet. The restored cluster may
+// have another cluster key, with which the CA's key can't be decrypted.
+func (i *Image) AuthorityRestored() bool {
+	return i.Configs(ConfigResource{Type: resourceAuthority})[authorityRestoredKey] != ""
+}
+
+// ShareAuthority makes a CA the cluster's, unless the cluster has another one in use. If it is the cluster's CA already,
+// the encrypted key is replaced, which is needed after the cluster key has changed. It has no result.
 type ShareAuthority struct {
 	Certificate string `json:"Certificate"`
 	SealedKey   string `json:"SealedKey"`
@@ -32,9 +42,12 @@ func (op ShareAuthority) Decide(img *Image, _ Env) (d Decision, err error) {
 		return d, Refuse(kerr.InvalidRequest, "An authority has a certificate and a key of at most %d bytes.",
 			maxAuthorityBytes)
 	}
-	if stored, _ := img.Authority(); stored == "" || stored == op.Certificate {
-		r := ConfigResource{Type: resourceAuthority}
+	r := ConfigResource{Type: resourceAuthority}
+	if stored, _ := img.Authority(); stored == "" || stored == op.Certificate || img.AuthorityRestored() {
 		d.Records = []Record{ConfigRecord{r, "certificate", &op.Certificate}, ConfigRecord{r, "key", &op.SealedKey}}
+	}
+	if img.AuthorityRestored() {
+		d.Records = append(d.Records, ConfigRecord{Resource: r, Key: authorityRestoredKey})
 	}
 	return d, nil
 }

@@ -75,6 +75,24 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 			return err
 		}
 	}
+	if restored := stored(); node.Image().AuthorityRestored() {
+		// Keep the backup's CA if this broker can use it. Otherwise the first broker to get here replaces it.
+		certificate := restored.Certificate
+		replaced, err := e.made.Adopt(restored, clusterKey)
+		switch {
+		case replaced:
+			e.useAdoptedAuthority()
+		case errors.Is(err, tlskeys.ErrSealed) && !e.made.Has(restored):
+			e.log.Warn("the CA in the backup was encrypted with another cluster key, so the cluster gets a new CA; "+
+				"clients must trust it", "file", e.made.Authority)
+			certificate = ""
+		case err != nil && !errors.Is(err, tlskeys.ErrSealed):
+			return err
+		}
+		if err := offer(certificate); err != nil {
+			return err
+		}
+	}
 	shared := stored()
 	if shared == e.shared {
 		return nil
@@ -86,11 +104,17 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 	if err != nil {
 		return err
 	}
-	if e.shared = shared; replaced {
-		e.log.Info("took over the cluster's certificate authority", "file", e.made.Authority)
-		e.renewed = time.Time{}
-		e.renew(time.Now())
-		e.refresh(time.Now())
+	e.shared = shared
+	if replaced {
+		e.useAdoptedAuthority()
 	}
 	return nil
+}
+
+// useAdoptedAuthority replaces the broker's certificate with one of the CA that it has just adopted.
+func (e *encryption) useAdoptedAuthority() {
+	e.log.Info("took over the cluster's certificate authority", "file", e.made.Authority)
+	e.renewed = time.Time{}
+	e.renew(time.Now())
+	e.refresh(time.Now())
 }

@@ -12,20 +12,20 @@ const (
 
 var httpSettings = []ownSetting{
 	{name: ownHTTPHost, argument: "NAME", repeatable: true, separator: ",",
-		doc: "A name in the internet's DNS under which browsers reach --http, or *.DOMAIN. Addresses, names without a dot " +
-			"and those that listeners advertise need none. Repeatable."},
+		doc: "Public DNS name, or *.DOMAIN, under which browsers may reach --http. IP addresses, names without a dot and " +
+			"advertised listener hosts are always allowed. Repeatable."},
 	{name: ownBackups, argument: "on|off",
-		doc: "Whether kbroker backup may copy all records and metadata by HTTP. By default on where --control is on or " +
-			"there are users of --user."},
+		doc: "Allow kbroker backup to read all records and metadata over HTTP. On by default if --control is on or " +
+			"--user is set."},
 }
 
-// httpPaths decides what HTTP serves beside health and metrics. Where clients need logins or rights and nobody could
-// log in by HTTP, nothing is on that only the profile turns on: it would be a way around them.
+// httpPaths decides which HTTP APIs are enabled besides health checks and metrics. If Kafka clients are authenticated
+// or authorized but HTTP has no users, the profile enables none of them, because they would bypass those checks.
 func (b *builder) httpPaths(c *Config) (err error) {
 	hosts := b.own[ownHTTPHost]
 	for _, name := range hosts.values {
 		if !isName(strings.TrimPrefix(name, "*."), 253, ".-_") {
-			return hosts.problem(ownHTTPHost, "%q is not a host's name (allowed: NAME or *.DOMAIN, without a port)", name)
+			return hosts.problem(ownHTTPHost, "invalid host name %q: must be NAME or *.DOMAIN, without a port", name)
 		}
 	}
 	c.HTTPHosts = hosts.values
@@ -47,7 +47,7 @@ func (b *builder) httpPaths(c *Config) (err error) {
 	return err
 }
 
-// onOrOff reads a switch, which is fallback unless it is given.
+// onOrOff parses a boolean setting, and returns fallback if it isn't set.
 func (b *builder) onOrOff(name string, fallback bool) (bool, error) {
 	v, given := b.own[name]
 	switch choice := strings.ToLower(truth(v.joined())); {
@@ -56,10 +56,10 @@ func (b *builder) onOrOff(name string, fallback bool) (bool, error) {
 	case choice == "true", choice == "on", choice == "false", choice == "off":
 		return choice == "true" || choice == "on", nil
 	}
-	return false, v.problem(name, "%q is not allowed (allowed: on, off)", v.joined())
+	return false, v.problem(name, "invalid value %q: must be on or off", v.joined())
 }
 
-// restrictsClients says whether clients need rights, or on any listener a login or a certificate.
+// restrictsClients reports whether there is an authorizer, or any listener requires SASL or a client certificate.
 func (b *builder) restrictsClients(c *Config) bool {
 	if _, set := b.get("authorizer.class.name"); set {
 		return true

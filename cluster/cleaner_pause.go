@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"maps"
+	"sync"
+	"time"
+)
+
+// maxCleanerPauses is how many holders can pause compaction at the same time. Further requests are ignored.
+const maxCleanerPauses = 64
+
+// PauseCompaction keeps the cleaner from starting another compaction until the lease expires or the holder calls
+// ResumeCompaction. A running compaction continues. Backups use it to read compacted logs that don't change.
+func (n *Node) PauseCompaction(holder string, lease time.Duration) {
+	n.cleaner.pauses.add(holder, time.Now(), lease)
+}
+
+// ResumeCompaction ends a holder's pause.
+func (n *Node) ResumeCompaction(holder string) {
+	if n.cleaner.pauses.remove(holder) {
+		n.cleaner.settingsChanged() // wakes the workers, so that frequent backups can't starve them
+	}
+}
+
+// cleanerPauses are the leases that pause the cleaner.
+type cleanerPauses struct {
+	mu      sync.Mutex
+	expires map[string]time.Time
+	// delayed is set if the cleaner has found itself paused since the last remove.
+	delayed bool
+}
+
+func (p *cleanerPauses) add(holder string, now time.Time, lease time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expire(now)
+	if p.expires == nil {
+		p.expires = map[string]time.Time{}
+	}
+	if _, renewed := p.expires[holder]; renewed || len(p.expires) < maxCleanerPauses {
+		p.expires[holder] = now.Add(lease)
+	}
+}
+
+// remove ends a pause, and reports whether the cleaner was delayed.
+func (p *cleanerPauses) remove(holder string) (delayed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.expires, holder)
+	delayed, p.delayed = p.delayed, false
+	return delayed
+}
+
+// active reports whether the cleaner has to wait.
+func (p *cleanerPauses) active(now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expire(now)
+	p.delayed = p.delayed || len(p.expires) > 0
+	return len(p.expires) > 0
+}
+
+func (p *cleanerPauses) expire(now time.Time) {
+	maps.DeleteFunc(p.expires, func(_ string, expires time.Time) bool { return !now.Before(expires) })
+}
