@@ -1,135 +1,215 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/internal/backup"
 	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// streamPlace stands for standard output or input.
-const streamPlace = "-"
+// streamLocation stands for standard output or input.
+const streamLocation = "-"
+
+const s3Help = "For S3, credentials, region and endpoint are found as by the AWS CLI: in AWS_ACCESS_KEY_ID, " +
+	"AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, in a profile, or through an IAM role."
 
 // backupFlags are the flags of kbroker backup, in addition to the broker's.
 type backupFlags struct {
-	keep int
-	full bool
-	rate string
-	wait time.Duration
+	options backup.TakeOptions
+	rate    string
+	wait    time.Duration
+	s3      objectstore.S3Options
 }
 
 func (p program) backupCommand() *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
-		Use: "backup DIR|-|s3://BUCKET/PATH", Short: "Copy a running broker or its whole cluster", Args: onePlace,
-		Long: "Copies the broker that answers at --http, with all of its cluster, as of one moment: topics, settings, " +
-			"users, ACLs, quotas, records, groups' offsets and schemas.\n" +
-			"Records that earlier backups in the same place have aren't copied again. With -, a tar archive goes to " +
-			"standard output.\nA bucket's keys, region and server are in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, " +
-			"AWS_REGION and AWS_ENDPOINT_URL.\n" +
-			"The broker needs --backups on, or users of --user. kbroker restore reads the copy.",
-		Example: "  kbroker backup /var/backups/kbroker --keep 7\n  kbroker backup - | gzip > kbroker.tar.gz",
-		RunE:    func(cmd *cobra.Command, args []string) error { return p.backup(cmd, args[0], f) },
+		Use: "backup DIR|-|s3://BUCKET/PATH", Short: "Back up a running broker or cluster", Args: oneLocation,
+		Long: "Backs up the cluster of the broker at --http as of one consistent point: topics, configs, users, ACLs, " +
+			"quotas, records, committed offsets and schemas. The broker needs --backups on or --user.\n\n" +
+			"Backups in one location share files, so only new records are copied. With -, a tar archive is written to " +
+			"standard output. The exit code is 0 only if nothing is missing.\n\n" + s3Help,
+		Example: "  kbroker backup /var/backups/kbroker --keep 7\n" +
+			"  kbroker backup s3://my-bucket/kbroker --http broker-1:9644 --user-file users.txt\n" +
+			"  kbroker backup - | gzip > kbroker.tar.gz",
+		RunE: func(cmd *cobra.Command, args []string) error { return p.backup(cmd, args[0], f) },
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&f.keep, "keep", 0, "afterwards remove all backups there but the newest `N`; by default all stay")
-	flags.BoolVar(&f.full, "full", false, "copy all records again, also those that earlier backups have")
-	flags.StringVar(&f.rate, "rate", "", "the most that is copied in a second, as a `SIZE` such as 50MiB")
-	flags.DurationVar(&f.wait, "wait", 2*time.Minute, "how long to wait for a broker that restarts, or for a leader")
+	flags.IntVar(&f.options.Keep, "keep", 0, "Afterwards, delete all but the latest `N` backups. By default all are kept.")
+	flags.BoolVar(&f.options.Full, "full", false, "Copy all records, including those that earlier backups have.")
+	flags.BoolVar(&f.options.SkipVerify, "skip-verify", false, "Reuse the files of earlier backups without reading "+
+		"them. Faster, but corruption goes unnoticed until kbroker backup verify runs.")
+	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Store the backup even if some partitions are offline "+
+		"or corrupt.")
+	flags.StringVar(&f.rate, "rate", "", "Read at most this `SIZE` per second from the brokers, such as 50MiB.")
+	flags.Var(text.NewDurationFlag(&f.wait, 2*time.Minute), "wait", "How long to wait for a restarting broker or for a "+
+		"partition leader.")
+	addS3AddressingFlag(flags, &f.s3)
+	flags.StringVar(&f.s3.Encryption, "s3-sse", "", "Server-side encryption `TYPE`: AES256, aws:kms or aws:kms:dsse. By "+
+		"default the bucket's.")
+	flags.StringVar(&f.s3.KMSKeyID, "s3-sse-kms-key-id", "", "Encrypt with the KMS key that has this `ID`.")
+	cmd.AddCommand(p.verifyBackupCommand())
 	return cmd
 }
 
-// onePlace allows the one argument that says where backups are.
-func onePlace(cmd *cobra.Command, args []string) error {
+func addS3AddressingFlag(flags *pflag.FlagSet, o *objectstore.S3Options) {
+	flags.StringVar(&o.Addressing, "s3-addressing", "", "S3 URL `STYLE`: virtual or path. By default virtual for Amazon "+
+		"S3, and path with AWS_ENDPOINT_URL.")
+}
+
+// oneLocation accepts the one argument that says where backups are.
+func oneLocation(_ *cobra.Command, args []string) error {
 	if len(args) == 0 || strings.TrimSpace(args[0]) == "" {
-		return usageError{errors.New("the backups' place is missing (allowed: a folder, - for a stream, s3://BUCKET/PATH)")}
+		return usageError{errors.New("the backup location is missing. Pass a directory, s3://BUCKET/PATH, or - for a stream")}
 	}
-	return noArguments(cmd, args[1:])
-}
-
-// storeAt returns the folder or bucket that an argument names.
-func storeAt(place string) (backup.Store, error) {
-	if strings.HasPrefix(strings.ToLower(place), "s3://") {
-		bucket, err := backup.OpenBucket(place, os.Getenv)
-		if err != nil {
-			return nil, usageError{err}
-		}
-		return bucket, nil
-	}
-	if strings.Contains(place, "://") {
-		return nil, usageError{fmt.Errorf("%q is no place for backups (allowed: a folder, -, s3://BUCKET/PATH)", place)}
-	}
-	dir, err := config.Path(place)
-	if err != nil {
-		return nil, usageError{err}
-	}
-	return backup.Folder(dir), nil
-}
-
-func (p program) backup(cmd *cobra.Command, place string, f backupFlags) error {
-	cfg, err := config.Load(cmd.Flags())
-	if err != nil {
-		return err
-	}
-	o, report := backup.TakeOptions{Full: f.full}, p.out
-	if f.rate != "" {
-		if o.BytesPerSecond, err = config.ParseSize(f.rate); err != nil || o.BytesPerSecond <= 0 {
-			return usageError{fmt.Errorf("rate: %q is no size (allowed: such as 50MiB)", f.rate)}
-		}
-	}
-	switch {
-	case cmd.Flags().Changed("keep") && (f.keep < 1 || place == streamPlace):
-		return usageError{fmt.Errorf("keep: %d (allowed: 1 or more, for a folder or a bucket)", f.keep)}
-	case place == streamPlace && kafkaclient.IsTerminal(p.out):
-		return usageError{errors.New("a backup isn't written to a terminal (allowed: > FILE, or a pipe)")}
-	case place == streamPlace:
-		o.To, report = backup.NewStream(p.out), p.errOut
-	default:
-		if o.To, err = storeAt(place); err != nil {
-			return err
-		}
-	}
-	if o.From, err = backupSource(cfg, f.wait); err != nil {
-		return err
-	}
-	defer o.From.Client.CloseIdleConnections()
-	o.Meter = progress.Start(p.errOut, "backup", progress.Bytes)
-	m, written, err := backup.Take(cmd.Context(), o)
-	o.Meter.Close()
-	if stream, ok := o.To.(io.Closer); ok && err == nil {
-		err = stream.Close()
-	}
-	if err != nil {
-		return fmt.Errorf("no backup was made: %w", err)
-	}
-	fmt.Fprintf(report, "Backup %s: %d partitions, %s, of which %s are new.\n", m.Name(), len(m.Partitions),
-		progress.Bytes(m.Bytes()), progress.Bytes(min(written, m.Bytes())))
-	if place == streamPlace {
-		return nil
-	}
-	removed, err := backup.Prune(cmd.Context(), o.To, f.keep, m.Name(), time.Now())
-	if err != nil {
-		return fmt.Errorf("the backup is whole, but older ones can't be removed: %w", err)
-	}
-	if removed > 0 {
-		fmt.Fprintf(report, "Older backups removed: %d.\n", removed)
+	if len(args) > 1 {
+		return usageError{fmt.Errorf("unexpected argument %q after the backup location %q", args[1], args[0])}
 	}
 	return nil
 }
 
-// backupSource returns the broker at --http, with the first user of --user.
-func backupSource(cfg *config.Config, patience time.Duration) (*backup.Source, error) {
+// openStore returns the directory or bucket that an argument names.
+func openStore(ctx context.Context, location string, s3 objectstore.S3Options) (objectstore.Store, error) {
+	switch {
+	case objectstore.IsS3URL(location):
+		bucket, err := objectstore.OpenS3(ctx, location, s3)
+		if err != nil {
+			return nil, usageError{err}
+		}
+		return bucket, nil
+	case strings.Contains(location, "://"):
+		return nil, usageError{fmt.Errorf("unsupported backup location %q. Use a directory, s3://BUCKET/PATH or -", location)}
+	}
+	dir, err := config.Path(location)
+	if err = errors.Join(err, rejectS3Flags(s3)); err != nil {
+		return nil, usageError{err}
+	}
+	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+		return nil, usageError{fmt.Errorf("%s is not a directory. For an archive, use - with a redirection", dir)}
+	}
+	return objectstore.Directory(dir), nil
+}
+
+// rejectS3Flags keeps users from believing that a directory or a stream is encrypted.
+func rejectS3Flags(s3 objectstore.S3Options) error {
+	if s3 != (objectstore.S3Options{}) {
+		return errors.New("the --s3 flags apply only to a location s3://BUCKET/PATH")
+	}
+	return nil
+}
+
+// openBackups returns the store that an argument names, or nil for standard input.
+func openBackups(ctx context.Context, location string, s3 objectstore.S3Options) (objectstore.Store, error) {
+	if location != streamLocation {
+		return openStore(ctx, location, s3)
+	}
+	if kafkaclient.IsTerminal(os.Stdin) {
+		return nil, usageError{errors.New("standard input is a terminal. Redirect it from a file or a pipe")}
+	}
+	return nil, nil
+}
+
+func (p program) backup(cmd *cobra.Command, location string, f backupFlags) error {
+	cfg, err := config.Load(cmd.Flags())
+	if err != nil {
+		return err
+	}
+	o, report := f.options, p.out
+	if f.rate != "" {
+		if o.BytesPerSecond, err = config.ParseSize(f.rate); err != nil || o.BytesPerSecond <= 0 {
+			return usageError{fmt.Errorf("--rate must be a size such as 50MiB, not %q", f.rate)}
+		}
+	}
+	switch keep := cmd.Flags().Changed("keep"); {
+	case f.wait < 0:
+		return usageError{fmt.Errorf("--wait must not be negative, but is %v", f.wait)}
+	case keep && o.Keep < 1:
+		return usageError{fmt.Errorf("--keep must be at least 1, not %d", o.Keep)}
+	case location != streamLocation:
+		if o.To, err = openStore(cmd.Context(), location, f.s3); err != nil {
+			return err
+		}
+	case keep:
+		return usageError{errors.New("--keep needs a directory or a bucket, because a stream has only one backup")}
+	case rejectS3Flags(f.s3) != nil:
+		return usageError{rejectS3Flags(f.s3)}
+	case kafkaclient.IsTerminal(p.out):
+		return usageError{errors.New("standard output is a terminal. Redirect it to a file or a pipe")}
+	default:
+		o.To, report = backup.NewStream(p.out), p.errOut
+	}
+	client, err := newBackupClient(cfg, f.wait)
+	if err != nil {
+		return err
+	}
+	defer client.HTTP.CloseIdleConnections()
+	o.From, o.Meter = client, progress.Start(p.errOut, "backup", progress.Bytes)
+	taken, err := backup.Take(cmd.Context(), o)
+	o.Meter.Close()
+	return p.reportBackup(report, taken, err)
+}
+
+func (p program) reportBackup(out io.Writer, taken backup.Taken, err error) error {
+	m := taken.Backup
+	if m != nil {
+		fmt.Fprintf(out, "Backup %s: %s, %s, of which %s are new.\n", m.Name, text.Counted(len(m.Partitions), "partition"),
+			progress.Bytes(m.Bytes()), progress.Bytes(min(taken.WrittenBytes, m.Bytes())))
+		printList(p.errOut, "The backup is incomplete:", m.Missing())
+	}
+	if len(taken.Pruned) > 0 {
+		fmt.Fprintf(out, "Older backups removed: %d.\n", len(taken.Pruned))
+	}
+	if m != nil && slices.Contains(taken.Pruned, m.Name) {
+		fmt.Fprintln(out, "This backup is among them, because another command made a later one in the meantime.")
+	}
+	for _, warning := range taken.Warnings {
+		fmt.Fprintln(p.errOut, "warning:", text.Printable(warning))
+	}
+	p.printDifferences(err)
+	switch {
+	case err == nil:
+		return nil
+	case m == nil:
+		return fmt.Errorf("no backup was made: %w", err)
+	}
+	return fmt.Errorf("the backup was stored, but deleting older ones failed: %w", err)
+}
+
+// printDifferences prints the details of a *backup.LossError.
+func (p program) printDifferences(err error) {
+	if loss, ok := errors.AsType[*backup.LossError](err); ok {
+		printList(p.errOut, "The result would differ from what was requested:", loss.Differences)
+	}
+}
+
+// printList prints a heading and indented lines, unless there are none.
+func printList(out io.Writer, heading string, lines []string) {
+	if len(lines) > 0 {
+		fmt.Fprintln(out, heading)
+	}
+	for _, line := range lines {
+		fmt.Fprintln(out, " ", text.Printable(line))
+	}
+}
+
+// newBackupClient returns a client for the broker at --http, with the first user of --user.
+func newBackupClient(cfg *config.Config, wait time.Duration) (*backup.Client, error) {
 	address, err := addressToAsk(cfg, nil)
 	if err != nil {
 		return nil, err
@@ -139,8 +219,8 @@ func backupSource(cfg *config.Config, patience time.Duration) (*backup.Source, e
 		return nil, err
 	}
 	user, password := cfg.FirstUser()
-	// No proxy: the broker is on this machine or in its network.
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: askingTLS(cfg, parsed.Host),
-		MaxIdleConnsPerHost: backup.Workers}}
-	return &backup.Source{URL: address, Client: client, User: user, Password: string(password), Patience: patience}, nil
+	// No proxy is used, because the broker is on this machine or in its network.
+	transport := &http.Transport{TLSClientConfig: askingTLS(cfg, parsed.Host), MaxIdleConnsPerHost: backup.Workers + 1}
+	return &backup.Client{URL: address, HTTP: &http.Client{Transport: transport}, User: user, Password: string(password),
+		Wait: wait}, nil
 }

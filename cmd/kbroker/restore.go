@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -17,74 +18,96 @@ import (
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // restoreFlags are the flags of kbroker restore, in addition to the broker's.
 type restoreFlags struct {
-	name, until string
-	alone, list bool
+	options                        backup.RestoreOptions
+	until                          string
+	list, keepExpired, dropExpired bool
+	s3                             objectstore.S3Options
 }
 
 func (p program) restoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
-		Use: "restore DIR|-|s3://BUCKET/PATH", Short: "Make a broker's data directory of a backup", Args: onePlace,
-		Long: "Fills an empty --data-dir with the newest backup that kbroker backup has made in that place. Then start " +
-			"the broker on it.\nFor a cluster, stop all brokers, and restore the same backup for each, with its --node-id. " +
-			"A run that was interrupted is run again.",
-		Example: "  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker\n" +
+		Use: "restore DIR|-|s3://BUCKET/PATH", Short: "Create a broker's data directory from a backup", Args: oneLocation,
+		Long: "Fills an empty --data-dir from the latest backup in a location. Then start the broker on it. For a " +
+			"cluster, stop all brokers and restore each one with its --node-id, the same backup and the same options.\n\n" +
+			"If records would be missing, or would expire when the broker starts, the command lists them, restores nothing " +
+			"and exits with 1. An interrupted restore can be run again.\n\n" + s3Help,
+		Example: "  kbroker restore /var/backups/kbroker --list\n" +
+			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
+			"  kbroker restore /var/backups/kbroker --data-dir old --alone --only-topic orders --keep-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir before --until '2026-03-01 14:30'",
 		RunE: func(cmd *cobra.Command, args []string) error { return p.restore(cmd, args[0], f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.name, "backup", "", "the `NAME` of the backup; by default the newest, or the first after --until")
-	flags.StringVar(&f.until, "until", "", "leave out what came after a `TIME`, such as 2026-03-01T14:30:00Z; without a "+
-		"zone it is this machine's")
-	flags.BoolVar(&f.alone, "alone", false, "make one broker with all partitions of a cluster")
-	flags.BoolVar(&f.list, "list", false, "list the backups, and change nothing")
+	flags.BoolVar(&f.list, "list", false, "List the backups and change nothing.")
+	flags.StringVar(&f.options.Name, "backup", "", "Restore the backup with this `NAME`. By default the latest, or the "+
+		"first after --until.")
+	flags.StringVar(&f.until, "until", "", "Restore the state at this `TIME`, such as 2026-03-01T14:30:00Z. Without a "+
+		"zone, it is local time.")
+	flags.StringSliceVar(&f.options.Topics, "only-topic", nil, "Restore only the topic with this `NAME`. Repeatable.")
+	flags.BoolVar(&f.options.Alone, "alone", false, "Put all partitions of a cluster on a single broker.")
+	flags.BoolVar(&f.keepExpired, "keep-expired", false, "Keep records that are past retention.ms, by setting it to -1 "+
+		"on the restored topics.")
+	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Let retention delete records that are past retention.ms.")
+	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Restore even if some requested records are in no backup.")
+	addS3AddressingFlag(flags, &f.s3)
 	return cmd
 }
 
-// parseMoment reads a date with a time of day, and perhaps a zone.
-func parseMoment(s string) (time.Time, error) {
-	written := strings.Replace(strings.ToUpper(strings.TrimSpace(s)), " ", "T", 1)
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		if t, err := time.ParseInLocation(layout, written, time.Local); err == nil {
-			return t, nil
+// parse checks the flags, and returns the options that follow from them.
+func (f restoreFlags) parse(cmd *cobra.Command) (o backup.RestoreOptions, err error) {
+	o = f.options
+	if cmd.Flags().Changed("until") {
+		if o.Until, err = text.ParseTime(f.until, time.Local); err != nil {
+			return o, fmt.Errorf("--until: %w", err)
+		}
+		if o.Until.UnixMilli() <= 0 {
+			return o, fmt.Errorf("--until must be after 1970, but is %q", f.until)
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is no time (allowed: such as 2026-03-01T14:30:00Z or '2026-03-01 14:30')", s)
+	// An empty value usually comes from an unset variable, and must not select everything.
+	switch {
+	case cmd.Flags().Changed("only-topic") && (len(o.Topics) == 0 || slices.Contains(o.Topics, "")):
+		return o, errors.New("--only-topic must not be empty")
+	case f.keepExpired && f.dropExpired:
+		return o, errors.New("--keep-expired and --drop-expired can't be combined")
+	case f.keepExpired:
+		o.Expired = backup.KeepExpired
+	case f.dropExpired:
+		o.Expired = backup.DropExpired
+	}
+	return o, nil
 }
 
-func (p program) restore(cmd *cobra.Command, place string, f restoreFlags) error {
+func (p program) restore(cmd *cobra.Command, location string, f restoreFlags) error {
 	cfg, err := config.Load(cmd.Flags())
 	if err != nil {
 		return err
 	}
-	o := backup.RestoreOptions{Name: f.name, Alone: f.alone, NodeID: cfg.NodeID, Static: cfg.Static,
-		Logger: adoptLogger(cfg, p.errOut), Stream: os.Stdin}
-	if cmd.Flags().Changed("until") {
-		if o.Until, err = parseMoment(f.until); err != nil {
-			return usageError{fmt.Errorf("until: %w", err)}
-		}
+	o, err := f.parse(cmd)
+	if err != nil {
+		return usageError{err}
 	}
-	switch {
-	case place != streamPlace:
-		if o.From, err = storeAt(place); err != nil {
-			return err
-		}
-	case f.list:
-		return usageError{errors.New("list: a stream has one backup (allowed: a folder or a bucket)")}
-	case kafkaclient.IsTerminal(os.Stdin):
-		return usageError{errors.New("a backup isn't read from a terminal (allowed: < FILE, or a pipe)")}
+	if f.list && location == streamLocation {
+		return usageError{errors.New("--list needs a directory or a bucket. For a stream, use kbroker backup verify -")}
+	}
+	if o.From, err = openBackups(cmd.Context(), location, f.s3); err != nil {
+		return err
 	}
 	if f.list {
 		return p.listBackups(cmd.Context(), o.From)
 	}
 	if cfg.InMemory() {
-		return usageError{errors.New("data-dir: a backup can't be restored into memory (allowed: a directory)")}
+		return usageError{errors.New("a backup can't be restored into memory. Pass a directory as --data-dir")}
 	}
+	o.Stream, o.FS, o.Static, o.Logger = os.Stdin, vfs.OS(), cfg.Static, adoptLogger(cfg, p.errOut)
+	o.NodeID, o.SchemasTopic = cfg.NodeID, cfg.Registry.Topic
 	if isDefault(cfg, "node-id") {
 		o.NodeID = -1
 	}
@@ -99,36 +122,56 @@ func (p program) restore(cmd *cobra.Command, place string, f restoreFlags) error
 	r, err := backup.Restore(cmd.Context(), o)
 	o.Meter.Close()
 	if err != nil {
+		p.printDifferences(err)
 		return err
 	}
-	fmt.Fprintf(p.out, "Restored backup %s as broker %d, with %d partitions, in %s.\n", r.Backup.Name(), r.NodeID,
-		r.Partitions, text.Printable(strings.Join(o.DataDirs, ", ")))
-	if len(r.Brokers) > 1 {
-		same := "--backup " + r.Backup.Name()
-		if !o.Until.IsZero() {
-			same += " --until " + o.Until.UTC().Format(time.RFC3339Nano)
-		}
-		fmt.Fprintf(p.out, "Restore each of the brokers %v with %s before you start them.\n", r.Brokers, same)
-	}
-	for _, note := range r.Notes {
-		fmt.Fprintln(p.out, text.Printable(note))
-	}
+	p.reportRestore(o, r)
 	return nil
 }
 
-func (p program) listBackups(ctx context.Context, s backup.Store) (err error) {
+func (p program) reportRestore(o backup.RestoreOptions, r backup.Restored) {
+	fmt.Fprintf(p.out, "Restored backup %s as broker %d, with %s, in %s.\n", r.Backup.Name, r.NodeID,
+		text.Counted(r.Partitions, "partition"), text.Printable(strings.Join(o.DataDirs, ", ")))
+	printList(p.out, "Accepted differences:", r.Accepted)
+	for _, note := range r.Notes {
+		fmt.Fprintln(p.out, text.Printable(note))
+	}
+	if len(r.Brokers) == 1 {
+		return
+	}
+	same := "--backup " + r.Backup.Name
+	if !o.Until.IsZero() {
+		same += " --until " + o.Until.UTC().Format(time.RFC3339Nano)
+	}
+	if len(o.Topics) > 0 {
+		same += " --only-topic " + strings.Join(o.Topics, ",")
+	}
+	if o.Expired == backup.KeepExpired {
+		same += " --keep-expired"
+	}
+	fmt.Fprintf(p.out, "Restore each of the brokers %v with %s before you start them.\n", r.Brokers, same)
+}
+
+func (p program) listBackups(ctx context.Context, s objectstore.Store) (err error) {
 	names, err := backup.Names(ctx, s)
 	if err != nil || len(names) == 0 {
-		return cmp.Or(err, errors.New("there is no backup in that place"))
+		return cmp.Or(err, backup.ErrNoBackups)
 	}
 	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "BACKUP\tBROKERS\tPARTITIONS\tSIZE")
 	for _, name := range names {
-		m, problem := backup.Load(ctx, s, name)
-		if err = errors.Join(err, problem); problem == nil {
-			fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", name, strings.Trim(fmt.Sprint(m.Brokers), "[]"), len(m.Partitions),
-				progress.Bytes(m.Bytes()))
+		m, loadErr := backup.Load(ctx, s, name)
+		if loadErr != nil {
+			if !errors.Is(loadErr, objectstore.ErrNotFound) { // or else it was pruned in the meantime
+				err = errors.Join(err, loadErr)
+			}
+			continue
 		}
+		size := progress.Bytes(m.Bytes())
+		if len(m.Missing()) > 0 {
+			size += " (incomplete)"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", name, strings.Trim(fmt.Sprint(m.Brokers), "[]"), len(m.Partitions), size)
 	}
 	return errors.Join(err, w.Flush())
 }

@@ -201,7 +201,7 @@ func TestUntil(t *testing.T) {
 	early.keys = 0 // compaction has removed what they were then
 	t.Logf("%d moments are between two markers of a transaction", len(moments)-rounds())
 	for _, until := range moments {
-		again := restored(t, store, "--until", until.Format(time.RFC3339Nano))
+		again := restored(t, store, "--until", until.Format(time.RFC3339Nano), "--accept-loss")
 		for value := range check(t, again.Addr, early) {
 			if !middle.committed[value] {
 				t.Fatalf("the transaction %s was committed later", value)

@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/internal/backup"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -63,10 +65,10 @@ func startS3(t *testing.T) {
 			t.Logf("%.8000s", testkit.Must(os.ReadFile(log.Name())))
 		}
 	})
+	storetest.IsolateAWS(t)
 	t.Setenv("AWS_ENDPOINT_URL_S3", "http://"+endpoint)
 	t.Setenv("AWS_ACCESS_KEY_ID", "testers-key")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "testers/secret+")
-	t.Setenv("AWS_SESSION_TOKEN", "")
 	testkit.Await(t, patience, "the S3 server", func() bool {
 		conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", endpoint)
 		return err == nil && conn.Close() == nil
@@ -76,7 +78,7 @@ func startS3(t *testing.T) {
 func TestBucket(t *testing.T) {
 	startS3(t)
 	const place = "s3://nightly/our shop/größe+1"
-	bucket := testkit.Must(backup.OpenBucket(place, os.Getenv))
+	bucket := testkit.Must(objectstore.OpenS3(t.Context(), place, objectstore.S3Options{}))
 	var g errgroup.Group
 	g.SetLimit(backup.Workers)
 	const many = 1010 // more than a page of a listing has
@@ -86,6 +88,7 @@ func TestBucket(t *testing.T) {
 		}
 	}
 	testkit.Must(0, g.Wait())
+	storetest.CheckContract(t, bucket)
 
 	b, c := shop(t)
 	values := produce(t, c, 3, 1<<20)

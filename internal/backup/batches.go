@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// maxRecordBytes bounds the decompressed records of a batch of a coordinator.
+// maxRecordBytes limits the decompressed records of a coordinator's batch.
 const maxRecordBytes = 256 << 20
 
 // eachBatch ranges over batches with their headers.
@@ -22,10 +22,10 @@ func eachBatch(batches []byte) iter.Seq2[batch.Header, []byte] {
 	}
 }
 
-// readMarker reports whether a batch is a marker that commits, and returns the epoch of its coordinator.
+// readMarker reports whether a batch is a commit marker, and returns its coordinator epoch.
 func readMarker(h batch.Header, b []byte) (commits bool, coordinatorEpoch int32) {
 	if h.IsControl() {
-		_ = batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error { // a log refuses a broken marker
+		_ = batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error { // a log rejects malformed markers
 			kind, err := batch.ParseControl(r.Key)
 			commits = err == nil && kind == batch.ControlCommit
 			coordinatorEpoch, _ = batch.ParseEndTxnValue(r.Value)
@@ -35,7 +35,7 @@ func readMarker(h batch.Header, b []byte) (commits bool, coordinatorEpoch int32)
 	return commits, coordinatorEpoch
 }
 
-// abortInstead returns a marker that aborts, for the place of one that commits.
+// abortInstead returns an abort marker to replace a commit marker.
 func abortInstead(h batch.Header, b []byte) []byte {
 	_, coordinatorEpoch := readMarker(h, b)
 	b = batch.EndTxnMarker(h.MaxTimestamp, h.ProducerID, h.ProducerEpoch, batch.ControlAbort, coordinatorEpoch)

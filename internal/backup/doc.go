@@ -1,35 +1,49 @@
-// Package backup copies a running broker or cluster, and makes data directories of the copy. docs/running/backup.md is
-// the manual.
+// Package backup copies a running broker or cluster to an object store, and creates data directories from the copy.
+// docs/running/backup.md is the manual. Package service is the broker's side, and explains the consistent point.
 //
-// # The cut
+// Every operation compares its result with what was requested. It succeeds only if they are equal, or if the caller
+// has accepted the differences, which it lists.
 //
-// A backup is the metadata and, for each partition, the batches below an offset. One broker finds these offsets for the
-// whole cluster (Service.cut), in this order:
+// # Format
 //
-//  1. the ends of __transaction_state;
-//  2. the ends of the groups' topics, so that no committed offset is beyond its partition's end;
-//  3. the ends of all other partitions;
-//  4. the ends of __transaction_state again.
+//	records/SHA256[-SUFFIX]   a chunk: whole batches of one partition, as in a .log file. Backups share chunks
+//	backups/TIME.json.gz      a Manifest: the metadata, and the chunks of each partition
+//	locks/ID.backup           the Manifest of a backup that is being committed
+//	locks/CHUNK.ID.delete     empty: a pruner may delete this chunk
 //
-// If 1 and 4 agree, no transaction was decided meanwhile. Then each decided transaction has all its records below the
-// ends, and no other has a marker there. If they don't agree, the coordinators delay EndTxn, and the broker tries
-// again. Only the comparison is relied on, so a coordinator that moves or doesn't delay does no harm.
+// A manifest is written after its chunks and deleted before them, so a killed process leaves all other backups intact.
+// Names sort in the order in which the backups were made. A stream is a tar archive of chunks and one manifest.
 //
-// Records are read from the leaders, below the high watermark. Compaction may remove a record of the cut in favour of
-// one behind it. So Take copies up to a first cut, which may take hours, then up to a second one, and makes another cut
-// if the cleaner may have passed that.
+// # Compaction during a backup
 //
-// # What is stored
+// Compaction can remove a record in favor of one beyond the consistent point, and it can remove a tombstone or an abort
+// marker after the records that it applies to were copied. Take pauses the cleaner and copies compacted partitions
+// first, so both are rare. partitionCopy detects both, whether or not the pause held.
 //
-//	records/<SHA-256>          a piece: whole batches of one partition, as in a .log file. Backups share pieces
-//	backups/<time>.json.gz     a Manifest: the metadata, and the pieces of each partition
+// # Concurrent commands
 //
-// A file appears whole or not at all, and never changes. A manifest is written after its pieces, and removed before
-// them. So a backup that is killed leaves all others whole. A stream is a tar archive of the same files.
+// Nothing waits for a lock, and nothing depends on conditional writes.
+//
+// A backup is deleted only by a pruner that has seen enough intact backups with later names, so the latest always stay.
+//
+// Chunks are protected by announcing first and looking second. A committing backup writes its manifest to locks/, then
+// lists the deletion marks, then checks that its chunks exist. A pruner writes its marks, then reads the manifests in
+// locks/, then those in backups/, and deletes only chunks that none of them uses. At least one of the two sees the
+// other. A backup that finds a chunk marked or missing copies it again, under a suffix while the mark exists.
+//
+// The files in locks/ of a killed process are removed after lockExpiry. A slow process stops relying on its own after
+// lockValidity, which is much shorter.
 //
 // # Restoring
 //
-// Restore appends the batches to new logs, ends each open transaction with a marker, and writes the metadata last.
-// __transaction_state stays empty, so that no producer goes on with a transaction of which records are missing. What
-// is written depends only on the backup and on Until: replicas that are restored on different machines are the same.
+// Restore plans first, so that a rejected restore changes nothing. It then appends the batches to new logs, ends each
+// open transaction with a marker, and writes the metadata last. __transaction_state stays empty, so that no producer
+// continues a transaction that is missing records. The result depends only on the backups and the options, so replicas
+// that are restored on different machines are identical.
+//
+// # Cores
+//
+// The decisions are made by partitionCopy, reusableChunks, retention, staying, strayOffsets and the functions of
+// history.go and expiry.go. The code around them gets the source, the store, the file system and the clock as
+// arguments, so that the scenarios and the simulation in this package's tests run all of it.
 package backup

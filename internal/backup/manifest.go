@@ -4,121 +4,133 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 const (
-	// formatVersion is the Version of the manifests that are written, and the newest that is read.
-	formatVersion = 1
+	// A manifest has baseVersion, which all releases read, unless it has chunks with a suffix or incomplete partitions.
+	baseVersion, latestVersion = 1, 2
 
-	manifestFolder = "backups"
-	pieceFolder    = "records"
+	manifestDir    = "backups"
 	manifestSuffix = ".json.gz"
-	// nameLayout makes a backup's name of its time. Names sort by time, and have no colon, which Windows refuses.
+	// nameLayout formats a backup's name. Names sort by time, and have no colon, which Windows rejects.
 	nameLayout = "2006-01-02T15-04-05.000Z"
 
-	// maxManifestBytes bounds a manifest, uncompressed. That is enough for 50 TB of records.
+	// maxManifestBytes limits an uncompressed manifest. That is enough for 50 TB of records.
 	maxManifestBytes = 1 << 30
-	// maxPieceBytes bounds a piece, which has at least one whole batch.
-	maxPieceBytes = 1<<31 - 1
 )
 
-// Manifest is one backup.
+// ErrNoBackups means that a store has no backups.
+var ErrNoBackups = errors.New("there are no backups in this location")
+
+// Manifest describes one backup.
 type Manifest struct {
-	Version int       `json:"version"`
+	// Name is the backup's name in its store: its Time, unless that would sort before an earlier backup.
+	Name    string `json:"-"`
+	Version int    `json:"version"`
+	// Time is the consistent point.
 	Time    time.Time `json:"time"`
 	Cluster string    `json:"cluster"`
-	// Brokers are the node ids.
+	// Brokers are the node IDs.
 	Brokers []int32 `json:"brokers"`
 	// Metadata is an encoded metadata.Image.
 	Metadata   []byte       `json:"metadata"`
 	Partitions []*partition `json:"partitions"`
+	// CompactionChecked is false in the backups of versions that could miss tombstones and abort markers.
+	CompactionChecked bool `json:"compaction_checked,omitempty"`
 }
 
-// partition is what a backup has of a partition. Its first piece may begin before Start.
+// partition is what a backup has of a partition. Its first chunk may start before Start.
 type partition struct {
-	extent
-	Pieces []piece `json:"pieces,omitempty"`
+	service.Extent
+	Chunks []chunk `json:"pieces,omitempty"`
+	// Missing describes the records from End on that could not be copied. It is empty if the partition is complete.
+	Missing string `json:"missing,omitempty"`
 }
 
-// piece is a file of batches.
-type piece struct {
-	SHA256 string `json:"sha256"`
-	Bytes  int64  `json:"bytes"`
-	// First is the offset of its first batch, and End the offset behind its last.
-	First int64 `json:"first"`
-	End   int64 `json:"end"`
-	// LastCRC and LastEpoch are those of its last batch. They tell whether the log is still the same.
-	LastCRC   uint32 `json:"last_crc"`
-	LastEpoch int32  `json:"last_epoch"`
-	// MaxMillis is the largest timestamp. MarkerMillis is that of the first transaction marker; 0: there is none.
-	MaxMillis    int64 `json:"max_millis"`
-	MarkerMillis int64 `json:"marker_millis,omitempty"`
-}
-
-func (p piece) file() string { return pieceFolder + "/" + p.SHA256 }
-
-func checksum(b []byte) string {
-	sum := sha256.Sum256(b)
-	return hex.EncodeToString(sum[:])
-}
-
-func isChecksum(s string) bool {
-	return len(s) == 2*sha256.Size && strings.Trim(s, "0123456789abcdef") == ""
-}
-
-// load returns the piece's batches, checked.
-func (p piece) load(ctx context.Context, s Store) ([]byte, error) {
-	b, err := s.Get(ctx, p.file(), p.Bytes)
-	if err == nil && checksum(b) != p.SHA256 {
-		err = fmt.Errorf("%s has another checksum than its name", p.file())
+// nextOffset returns the first offset that the chunks don't cover.
+func (p *partition) nextOffset() int64 {
+	if len(p.Chunks) == 0 {
+		return p.Start
 	}
-	if err != nil {
-		return nil, fmt.Errorf("the backup is damaged or can't be read: %w", err)
-	}
-	return b, nil
+	return max(p.Start, p.Chunks[len(p.Chunks)-1].End)
 }
 
-// Name is what the backup is called in its store.
-func (m *Manifest) Name() string { return m.Time.UTC().Format(nameLayout) }
+// mayBeCompacted also works with older brokers, which don't report the cleanup policy.
+func (p *partition) mayBeCompacted() bool { return p.Compact || p.Cleaned > 0 }
 
-// Bytes is the size of its records.
-func (m *Manifest) Bytes() (n int64) {
-	for _, p := range m.Partitions {
-		for _, piece := range p.Pieces {
-			n += piece.Bytes
-		}
+func totalBytes(chunks []chunk) (n int64) {
+	for _, c := range chunks {
+		n += c.Bytes
 	}
 	return n
 }
 
-func manifestFile(name string) string { return manifestFolder + "/" + name + manifestSuffix }
-
-func (m *Manifest) save(ctx context.Context, s Store) error {
-	var b bytes.Buffer
-	w := gzip.NewWriter(&b)
-	if err := json.NewEncoder(w).Encode(m); err != nil {
-		return err
+// Bytes returns the size of the backup's records.
+func (m *Manifest) Bytes() (n int64) {
+	for _, p := range m.Partitions {
+		n += totalBytes(p.Chunks)
 	}
-	if err := w.Close(); err != nil {
-		return err
-	}
-	return s.Put(ctx, manifestFile(m.Name()), b.Bytes())
+	return n
 }
 
-// Load reads the manifest of a backup.
-func Load(ctx context.Context, s Store, name string) (*Manifest, error) {
-	b, err := s.Get(ctx, manifestFile(name), maxManifestBytes)
-	if err != nil {
-		return nil, err
+// Missing describes each partition that is incomplete.
+func (m *Manifest) Missing() (lines []string) {
+	for _, p := range m.Partitions {
+		if p.Missing != "" {
+			lines = append(lines, fmt.Sprintf("%v: %s", p, p.Missing))
+		}
 	}
+	return lines
+}
+
+// chunks ranges over the chunks of all partitions.
+func (m *Manifest) chunks() iter.Seq[chunk] {
+	return func(yield func(chunk) bool) {
+		for _, p := range m.Partitions {
+			for _, c := range p.Chunks {
+				if !yield(c) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (m *Manifest) byPartition() map[service.PartitionID]*partition {
+	partitions := make(map[service.PartitionID]*partition, len(m.Partitions))
+	for _, p := range m.Partitions {
+		partitions[p.PartitionID] = p
+	}
+	return partitions
+}
+
+// encode sets Version and returns the manifest's file.
+func (m *Manifest) encode() []byte {
+	m.Version = baseVersion
+	for _, p := range m.Partitions {
+		if p.Missing != "" || slices.ContainsFunc(p.Chunks, func(c chunk) bool { return c.Suffix != "" }) {
+			m.Version = latestVersion
+		}
+	}
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	_ = json.NewEncoder(w).Encode(m) // it has only numbers and strings, and a buffer doesn't fail
+	_ = w.Close()
+	return b.Bytes()
+}
+
+func decodeManifest(path string, b []byte) (*Manifest, error) {
 	m := &Manifest{}
 	r, err := gzip.NewReader(bytes.NewReader(b))
 	if err == nil {
@@ -127,42 +139,63 @@ func Load(ctx context.Context, s Store, name string) (*Manifest, error) {
 	if err == nil {
 		err = json.Unmarshal(b, m)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w", manifestFile(name), err)
+	switch {
+	case m.Version > latestVersion:
+		return nil, fmt.Errorf("%s has format version %d. Use a newer kbroker", path, m.Version)
+	case err != nil:
+		return nil, fmt.Errorf("%s is %w: %w", path, errCorrupt, err)
+	case m.Version < baseVersion || len(m.Brokers) == 0 || slices.Contains(m.Partitions, nil):
+		return nil, fmt.Errorf("%s is %w: it is not a manifest", path, errCorrupt)
 	}
-	if m.Version != formatVersion {
-		return nil, fmt.Errorf("the backup %s has format %d, and needs a newer kbroker", name, m.Version)
-	}
-	for _, p := range m.Partitions {
-		if p == nil || slices.ContainsFunc(p.Pieces, func(p piece) bool { return !isChecksum(p.SHA256) }) {
-			return nil, fmt.Errorf("%s is damaged: it names files that are no pieces", manifestFile(name))
+	for c := range m.chunks() {
+		if !isChunkName(c.name()) || c.Bytes <= 0 {
+			return nil, fmt.Errorf("%s is %w: it has the invalid chunk %q", path, errCorrupt, c.name())
 		}
 	}
 	return m, nil
 }
 
-// Names lists the backups of a store, the oldest first.
-func Names(ctx context.Context, s Store) (names []string, err error) {
-	files, err := s.List(ctx, manifestFolder)
-	for file := range files {
-		name, ok := strings.CutSuffix(file, manifestSuffix)
-		if _, wrong := time.Parse(nameLayout, name); ok && wrong == nil {
+func manifestPath(name string) string { return manifestDir + "/" + name + manifestSuffix }
+
+func loadManifest(ctx context.Context, s objectstore.Store, path string) (*Manifest, error) {
+	b, err := s.Get(ctx, path, maxManifestBytes)
+	if err != nil {
+		return nil, err
+	}
+	return decodeManifest(path, b)
+}
+
+// Load reads the manifest of a backup.
+func Load(ctx context.Context, s objectstore.Store, name string) (*Manifest, error) {
+	m, err := loadManifest(ctx, s, manifestPath(name))
+	if err == nil {
+		m.Name = name
+	}
+	return m, err
+}
+
+// Names lists the backups in a store, oldest first.
+func Names(ctx context.Context, s objectstore.Store) (names []string, err error) {
+	objects, err := s.List(ctx, manifestDir)
+	for _, o := range objects {
+		if name, ok := backupName(o.Name); ok {
 			names = append(names, name)
 		}
 	}
-	slices.Sort(names)
 	return names, err
 }
 
-// missing returns an error if one of the pieces isn't among the files of a store, with its size.
-func missing(partitions []*partition, files map[string]File) error {
-	for _, p := range partitions {
-		for _, piece := range p.Pieces {
-			if files[piece.SHA256].Bytes != piece.Bytes {
-				return fmt.Errorf("%s, with offsets %d to %d of %v, is missing or has another size", piece.file(),
-					piece.First, piece.End-1, p.place)
-			}
-		}
+// backupName returns the backup that a file in manifestDir belongs to.
+func backupName(file string) (name string, ok bool) {
+	name, ok = strings.CutSuffix(file, manifestSuffix)
+	_, err := time.Parse(nameLayout, name)
+	return name, ok && err == nil
+}
+
+// nameAfter returns the name for a backup of time t. It sorts after previous, even if a clock was set back.
+func nameAfter(previous string, t time.Time) string {
+	if last, err := time.Parse(nameLayout, previous); err == nil && !t.After(last) {
+		t = last.Add(time.Millisecond)
 	}
-	return nil
+	return t.UTC().Format(nameLayout)
 }

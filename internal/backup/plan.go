@@ -3,55 +3,63 @@ package backup
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// plan says where the restored partitions end, and what becomes of transactions. It is the same for all brokers.
+// plan describes what a restore writes: where the partitions end, and what becomes of transactions. It is the same for
+// all brokers.
 type plan struct {
-	// millis is the moment that is restored.
+	store objectstore.Store
+	env   environment
+	// partitions are those that are restored. They are copies, which may have chunks of an earlier backup.
+	partitions []*partition
+	// millis is the time that is restored.
 	millis int64
 	// ends are the offsets below which batches are restored.
 	ends map[storage.TopicPartition]int64
-	// decided has, by producer id, the transactions that are committed, but may lack markers.
+	// decided has, by producer ID, the transactions that are committed but may be missing markers.
 	decided map[int64]kmsg.TxnMetadataValue
-	// revoked are markers that commit a transaction which isn't restored whole.
+	// revoked are the commit markers of transactions that aren't restored completely.
 	revoked map[position]bool
+	// joins has the partitions that start with chunks of an earlier backup.
+	joins map[storage.TopicPartition]*join
 }
 
-// position is where a batch is.
+// position locates a batch.
 type position struct {
 	storage.TopicPartition
 	offset int64
 }
 
-func (p place) name() storage.TopicPartition {
-	return storage.TopicPartition{Topic: p.Topic, Partition: p.Partition}
-}
-
-func makePlan(ctx context.Context, s Store, m *Manifest, until time.Time) (*plan, error) {
-	pl := &plan{millis: m.Time.UnixMilli(), ends: map[storage.TopicPartition]int64{},
-		decided: map[int64]kmsg.TxnMetadataValue{}, revoked: map[position]bool{}}
-	var states []*partition
-	for _, p := range m.Partitions {
-		if pl.ends[p.name()] = p.End; p.Topic == metadata.TransactionStateTopic {
-			states = append(states, p)
+// newPlan returns the plan that restores partitions as they were at the backup's consistent point. It calls found
+// with each decision to commit that __transaction_state still has.
+func newPlan(ctx context.Context, s objectstore.Store, env environment, partitions []*partition, millis int64,
+	found func(kmsg.TxnMetadataValue)) (*plan, error) {
+	pl := &plan{store: s, env: env, millis: millis, ends: map[storage.TopicPartition]int64{},
+		decided: map[int64]kmsg.TxnMetadataValue{}, joins: map[storage.TopicPartition]*join{}}
+	var coordinators []*partition
+	for _, p := range partitions {
+		pl.partitions = append(pl.partitions, new(*p))
+		pl.ends[p.TopicPartition()] = p.End
+		if p.Topic == metadata.TransactionStateTopic {
+			coordinators = append(coordinators, p)
 		}
 	}
 	var mu sync.Mutex
-	between := betweenCommits{}
-	err := each(ctx, states, func(ctx context.Context, p *partition) error {
-		decided, err := readDecisions(ctx, s, p, func(d kmsg.TxnMetadataValue) {
+	err := forEach(ctx, env, Workers, coordinators, func(ctx context.Context, p *partition) error {
+		decided, err := pl.readDecisions(ctx, p, func(d kmsg.TxnMetadataValue) {
 			mu.Lock()
 			defer mu.Unlock()
-			between.note(d, until.UnixMilli())
+			found(d)
 		})
 		mu.Lock()
 		defer mu.Unlock()
@@ -60,45 +68,54 @@ func makePlan(ctx context.Context, s Store, m *Manifest, until time.Time) (*plan
 		}
 		return err
 	})
-	if err == nil && !until.IsZero() && until.Before(m.Time) {
-		err = pl.goBack(ctx, s, m, until.UnixMilli(), between)
-	}
 	return pl, err
 }
 
-// readDecisions returns the transactions of a partition of __transaction_state whose last record is the decision to
-// commit, by their keys. It calls found with each such decision, also with earlier ones.
-func readDecisions(ctx context.Context, s Store, p *partition,
-	found func(kmsg.TxnMetadataValue)) (map[string]kmsg.TxnMetadataValue, error) {
-	decided := map[string]kmsg.TxnMetadataValue{}
-	for _, piece := range p.Pieces {
-		batches, err := piece.load(ctx, s)
-		if err != nil {
-			return nil, err
-		}
-		for _, b := range eachBatch(batches) {
-			err := batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
-				v := kmsg.NewTxnMetadataValue()
-				if r.Value != nil && v.ReadFrom(r.Value) == nil && v.State == kmsg.TransactionStatePrepareCommit {
-					decided[string(r.Key)] = v
-					found(v)
-				} else {
-					delete(decided, string(r.Key))
+// batches ranges over the batches of chunks. If one can't be read, it stops and sets *err.
+func (pl *plan) batches(ctx context.Context, chunks []chunk, err *error) iter.Seq2[batch.Header, []byte] {
+	return func(yield func(batch.Header, []byte) bool) {
+		for _, c := range chunks {
+			batches, loadErr := c.load(ctx, pl.store)
+			if loadErr != nil {
+				*err = loadErr
+				return
+			}
+			for h, b := range eachBatch(batches) {
+				if !yield(h, b) {
+					return
 				}
-				return nil
-			})
-			if err != nil {
-				return nil, fmt.Errorf("%v: %w", p.place, err)
 			}
 		}
 	}
-	return decided, nil
+}
+
+// readDecisions returns the transactions in a partition of __transaction_state whose last record is the decision to
+// commit, by key. It calls found with each such decision, including earlier ones.
+func (pl *plan) readDecisions(ctx context.Context, p *partition,
+	found func(kmsg.TxnMetadataValue)) (decided map[string]kmsg.TxnMetadataValue, err error) {
+	decided = map[string]kmsg.TxnMetadataValue{}
+	for _, b := range pl.batches(ctx, p.Chunks, &err) {
+		err := batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
+			v := kmsg.NewTxnMetadataValue()
+			if r.Value != nil && v.ReadFrom(r.Value) == nil && v.State == kmsg.TransactionStatePrepareCommit {
+				decided[string(r.Key)] = v
+				found(v)
+			} else {
+				delete(decided, string(r.Key))
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", p, err)
+		}
+	}
+	return decided, err
 }
 
 // commits reports whether a transaction that is open at the end of a partition was decided to be committed.
 func (pl *plan) commits(tp storage.TopicPartition, producerID int64, epoch int16) bool {
 	d, ok := pl.decided[producerID]
-	// In the second protocol a decision raises the epoch, and the next transaction may begin without a record.
+	// With transaction version 2, a decision bumps the epoch, and the next transaction may begin without a record.
 	if !ok || d.ClientTransactionVersion >= 2 && epoch >= d.ProducerEpoch {
 		return false
 	}
@@ -107,23 +124,13 @@ func (pl *plan) commits(tp storage.TopicPartition, producerID int64, epoch int16
 	})
 }
 
-// pieces returns those that are restored.
-func (pl *plan) pieces(p *partition) []piece {
+// chunks returns those of a partition that are restored.
+func (pl *plan) chunks(p *partition) []chunk {
 	if p.Topic == metadata.TransactionStateTopic {
 		return nil
 	}
-	if i := slices.IndexFunc(p.Pieces, func(c piece) bool { return c.First >= pl.ends[p.name()] }); i >= 0 {
-		return p.Pieces[:i]
+	if i := slices.IndexFunc(p.Chunks, func(c chunk) bool { return c.First >= pl.ends[p.TopicPartition()] }); i >= 0 {
+		return p.Chunks[:i]
 	}
-	return p.Pieces
-}
-
-// compactedBeyond lists the topics in which records that are left out may have replaced some that aren't.
-func (pl *plan) compactedBeyond(m *Manifest) (topics []string) {
-	for _, p := range m.Partitions {
-		if p.Cleaned > pl.ends[p.name()] && p.Topic != metadata.TransactionStateTopic {
-			topics = append(topics, p.Topic)
-		}
-	}
-	return slices.Compact(topics)
+	return p.Chunks
 }

@@ -2,76 +2,260 @@ package backup
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"time"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// orphanTime is how long files stay that no backup names. They may belong to one that is still running.
-const orphanTime = 24 * time.Hour
+const (
+	// deleteWorkers is how many files are marked or deleted concurrently.
+	deleteWorkers = 16
+	// maxMarks is how many chunks a pruner marks at a time, so that it can delete them well within lockValidity.
+	maxMarks = 10_000
+)
 
-// Prune removes all backups but the newest keep, and the pieces that only they had. It also removes what interrupted
-// backups have left, once that is a day old. With keep 0 all backups stay. The backup last counts as the
-// newest, also if a clock was set back.
-func Prune(ctx context.Context, s Store, keep int, last string, now time.Time) (removed int, err error) {
-	names, err := Names(ctx, s)
+// condition is the state of a stored backup.
+type condition int
+
+const (
+	complete condition = iota
+	// incomplete: it was made with AcceptLoss, and is missing records.
+	incomplete
+	// damaged: its manifest is corrupt, or chunks are missing.
+	damaged
+)
+
+// retention is the core that decides which backups expire. It is shown the backups from the latest to the oldest.
+type retention struct {
+	keep int
+	// complete and restorable count the backups so far.
+	complete, restorable int
+}
+
+// expires reports whether the next older backup is to be deleted. Only complete backups replace one that may have
+// records that they would otherwise be missing.
+func (r *retention) expires(c condition) bool {
+	later := r.complete
+	if c == incomplete {
+		later = r.restorable
+	}
+	if c == complete {
+		r.complete++
+	}
+	if c != damaged {
+		r.restorable++
+	}
+	return r.keep > 0 && later >= r.keep
+}
+
+// pruner deletes expired backups, and files that no backup uses. The package comment explains why that is safe without
+// a lock.
+type pruner struct {
+	store objectstore.Store
+	env   environment
+	keep  int
+	warn  func(format string, args ...any)
+	// reclaim deletes unused files regardless of their age, except the chunks of inUse, which may be nil. A concurrent
+	// backup has to copy its files again.
+	reclaim bool
+	inUse   *Manifest
+}
+
+// run returns the names of the backups that it has deleted.
+func (p pruner) run(ctx context.Context) (pruned []string, err error) {
+	locks, err := p.deleteAbandonedFiles(ctx)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	if i := slices.Index(names, last); i >= 0 {
-		names = append(slices.Delete(names, i, i+1), last)
-	}
-	if keep > 0 {
-		removed = max(len(names)-keep, 0)
-	}
-	files, err := s.List(ctx, pieceFolder)
+	expired, unused, err := p.plan(ctx, markedChunks(locks))
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	needed := map[string]bool{} // false: only by backups that are removed
-	for i := len(names) - 1; i >= 0; i-- {
-		if removed == 0 && !hasOrphans(files, needed, now) {
-			return 0, nil // which spares reading all manifests
+	for _, name := range slices.Backward(expired) {
+		if err := p.store.Delete(ctx, manifestPath(name)); err != nil {
+			return pruned, err
 		}
-		m, err := Load(ctx, s, names[i])
-		if err != nil && i >= removed {
-			return 0, err
+		pruned = append(pruned, name)
+	}
+	for len(unused) > 0 {
+		n, err := p.deleteChunks(ctx, unused[:min(len(unused), maxMarks)])
+		if errors.Is(err, errCorrupt) {
+			p.warn("Unused files are kept while a manifest can't be read: %v", err)
+			break
 		}
 		if err != nil {
+			return pruned, err
+		}
+		unused = unused[n:]
+	}
+	return pruned, nil
+}
+
+func (p pruner) abandoned(o objectstore.Object) bool { return p.env.now().Sub(o.Modified) > lockExpiry }
+
+// deleteAbandonedFiles deletes the lock files and temporary files of killed processes. It returns the lock files as
+// they were before.
+func (p pruner) deleteAbandonedFiles(ctx context.Context) (locks []objectstore.Object, err error) {
+	for _, dir := range []string{chunkDir, manifestDir, lockDir} {
+		objects, err := p.store.List(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		var paths []string
+		for _, o := range objects {
+			temporary := strings.HasPrefix(o.Name, objectstore.TempPrefix)
+			if temporary && p.reclaim || (temporary || dir == lockDir && isLockName(o.Name)) && p.abandoned(o) {
+				paths = append(paths, dir+"/"+o.Name)
+			}
+		}
+		if err := forEach(ctx, p.env, deleteWorkers, paths, p.store.Delete); err != nil {
+			return nil, err
+		}
+		locks = objects
+	}
+	return locks, nil
+}
+
+// plan returns the expired backups, latest first, and the chunks that seem to be unused without them.
+func (p pruner) plan(ctx context.Context, marked map[string]bool) (expired, unused []string, err error) {
+	names, err := Names(ctx, p.store)
+	if err != nil {
+		return nil, nil, err
+	}
+	files, err := listChunks(ctx, p.store) // after the manifests, so that it has all their chunks
+	if err != nil {
+		return nil, nil, err
+	}
+	candidates, kept := map[string]bool{}, map[string]bool{}
+	for name, o := range files {
+		// A recent chunk without a manifest probably belongs to a running backup, or is useful to the next one.
+		if isChunkName(name) && (p.reclaim || marked[name] || p.abandoned(o)) {
+			candidates[name] = true
+		}
+	}
+	keepChunks := func(m *Manifest) {
+		for c := range m.chunks() {
+			kept[c.name()] = true
+			delete(candidates, c.name())
+		}
+	}
+	if p.inUse != nil {
+		keepChunks(p.inUse)
+	}
+	r := retention{keep: p.keep}
+	for _, name := range slices.Backward(names) {
+		if len(candidates) == 0 && (p.keep == 0 || len(names) <= p.keep) {
+			break // the other manifests can't change the result
+		}
+		m, state, err := p.inspect(ctx, name, files)
+		if err != nil {
+			return nil, nil, err
+		}
+		if !r.expires(state) {
+			keepChunks(m)
 			continue
 		}
-		for _, p := range m.Partitions {
-			for _, piece := range p.Pieces {
-				needed[piece.SHA256] = needed[piece.SHA256] || i >= removed
+		expired = append(expired, name)
+		for c := range m.chunks() {
+			if !kept[c.name()] {
+				candidates[c.name()] = true
 			}
 		}
 	}
-	for _, name := range names[:removed] {
-		if err := s.Remove(ctx, manifestFile(name)); err != nil {
+	maps.DeleteFunc(candidates, func(name string, _ bool) bool { return kept[name] })
+	return expired, slices.Sorted(maps.Keys(candidates)), nil
+}
+
+// inspect returns a backup's manifest, which is empty if it is corrupt or gone.
+func (p pruner) inspect(ctx context.Context, name string, files chunkFiles) (*Manifest, condition, error) {
+	m, err := Load(ctx, p.store, name)
+	switch {
+	case isDamage(err):
+		return &Manifest{}, damaged, nil
+	case err != nil:
+		return nil, damaged, err
+	case files.checkAll(m.Partitions) != nil:
+		return m, damaged, nil
+	case len(m.Missing()) > 0:
+		return m, incomplete, nil
+	}
+	return m, complete, nil
+}
+
+// deleteChunks marks chunks, and deletes those that no backup uses. It returns how many of the names it has dealt with,
+// which is less than all if the store has no space for all marks.
+func (p pruner) deleteChunks(ctx context.Context, names []string) (int, error) {
+	id, started := p.env.uniqueID(), p.env.now()
+	// attempted are the chunks whose deletion failed. It may still take effect, so their marks stay until they expire.
+	var attempted sync.Map
+	removeMarks := func(names []string) error {
+		return forEach(context.WithoutCancel(ctx), p.env, deleteWorkers, names, func(ctx context.Context, name string) error {
+			if _, uncertain := attempted.Load(name); uncertain {
+				return nil
+			}
+			return p.store.Delete(ctx, markPath(name, id))
+		})
+	}
+	err := forEach(ctx, p.env, deleteWorkers, names, func(ctx context.Context, name string) error {
+		return p.store.Put(ctx, markPath(name, id), nil)
+	})
+	if errors.Is(err, objectstore.ErrNoSpace) && len(names) > 1 {
+		if err := removeMarks(names); err != nil {
 			return 0, err
 		}
+		return p.deleteChunks(ctx, names[:len(names)/2])
 	}
-	for name, f := range files {
-		if still, named := needed[name]; still || !named && !isOrphan(name, f, now) {
-			continue
-		}
-		if err := s.Remove(ctx, pieceFolder+"/"+name); err != nil {
-			return removed, err
-		}
+	var used map[string]bool
+	if err == nil {
+		used, err = p.usedChunks(ctx)
 	}
-	return removed, nil
+	if err == nil {
+		err = forEach(ctx, p.env, deleteWorkers, names, func(ctx context.Context, name string) error {
+			if used[name] {
+				return nil
+			}
+			if p.env.now().Sub(started) > lockValidity {
+				return fmt.Errorf("pruning took more than %v. The next backup continues it", lockValidity)
+			}
+			err := p.store.Delete(ctx, chunkDir+"/"+name)
+			if err != nil {
+				attempted.Store(name, true)
+			}
+			return err
+		})
+	}
+	return len(names), errors.Join(err, removeMarks(names))
 }
 
-// isOrphan reports whether a file that no backup names is ours, and old enough to go.
-func isOrphan(name string, f File, now time.Time) bool {
-	return (isChecksum(name) || strings.HasPrefix(name, unfinishedPrefix)) && now.Sub(f.Written) > orphanTime
-}
-
-func hasOrphans(files map[string]File, needed map[string]bool, now time.Time) bool {
-	for name, f := range files {
-		if !needed[name] && isOrphan(name, f, now) {
-			return true
+// usedChunks returns the chunks of all backups, including those that are being committed. These are read first,
+// because a backup writes its manifest before it deletes its lock file.
+func (p pruner) usedChunks(ctx context.Context) (map[string]bool, error) {
+	used := map[string]bool{}
+	for _, dir := range []string{lockDir, manifestDir} {
+		objects, err := p.store.List(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range objects {
+			if _, ok := backupName(o.Name); !ok && !strings.HasSuffix(o.Name, pendingSuffix) {
+				continue
+			}
+			m, err := loadManifest(ctx, p.store, dir+"/"+o.Name)
+			if errors.Is(err, objectstore.ErrNotFound) {
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			for c := range m.chunks() {
+				used[c.name()] = true
+			}
 		}
 	}
-	return false
+	return used, nil
 }

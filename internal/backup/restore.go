@@ -11,73 +11,94 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/base/progress"
-	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// epochLeap is added to the leader epochs. Clients that outlive the restore know later epochs than the backup, and
-// ignore metadata with earlier ones.
-const epochLeap = 1000
+// maxIdleFiles and maxOpenFiles limit the logs' open files, regardless of the number of partitions.
+const maxIdleFiles, maxOpenFiles = 32, 128
 
-// idleFiles and openFiles bound the logs' open files, whatever the number of partitions.
-const idleFiles, openFiles = 32, 128
-
-// RestoreOptions say what Restore restores, and where to.
+// RestoreOptions are the arguments of Restore.
 type RestoreOptions struct {
 	// From has the backups. If it is nil, Stream has one.
-	From   Store
+	From   objectstore.Store
 	Stream io.Reader
-	// Name is the backup; empty: the first one after Until, or the newest.
+	// Name is the backup. Empty means the first one after Until, or the latest.
 	Name string
-	// Until leaves out what came later; zero: nothing.
+	// Until omits what was written later. The zero value omits nothing.
 	Until time.Time
-	// DataDirs and MetadataDir are the directories of a broker, as absolute paths with slashes.
+	// Topics are the topics to restore; empty means all. Internal topics and SchemasTopic are always restored.
+	Topics       []string
+	SchemasTopic string
+	// AcceptLoss proceeds although records that were requested are in no backup.
+	AcceptLoss bool
+	Expired    ExpiredPolicy
+
+	// FS has DataDirs and MetadataDir, the broker's directories, which are absolute paths with slashes. To restore a
+	// Stream, it must be vfs.OS.
+	FS          vfs.FS
 	DataDirs    []string
 	MetadataDir string
-	// NodeID is the broker; -1: the only one.
+	// NodeID is the broker; -1 means the only one.
 	NodeID int32
-	// Alone puts all partitions of a cluster into one broker.
+	// Alone puts all partitions of a cluster on one broker.
 	Alone  bool
 	Static *config.Static
 	Logger *slog.Logger
 	Meter  *progress.Meter
+
+	env environment
 }
 
-// Restored is what Restore has done.
+// Restored is the result of Restore.
 type Restored struct {
 	Backup *Manifest
 	NodeID int32
-	// Brokers are the node ids of the restored cluster.
+	// Brokers are the node IDs of the restored cluster.
 	Brokers    []int32
 	Partitions int
-	// Notes are what the operator should know, in whole sentences.
+	// Accepted are the differences from the request that the options allowed.
+	Accepted []string
+	// Notes are complete sentences.
 	Notes []string
 }
 
-// restoring is a restore that runs.
-type restoring struct {
+// restorer is a restore in progress.
+type restorer struct {
 	RestoreOptions
-	Restored Restored
-	image    *metadata.Image
-	plan     *plan
+	result Restored
+	// source is the backup's metadata, and image the metadata that is written.
+	source, image *metadata.Image
+	// omitted are the backup's topics that aren't restored.
+	omitted map[string]bool
+	plan    *plan
 }
 
-// Restore makes a broker's directories of a backup. They must be empty, or hold what an interrupted Restore has left.
+// Restore creates a broker's directories from a backup. They must be empty, or hold what an interrupted Restore has
+// left. The error is a *LossError if the result would differ from the request; nothing is restored then.
 func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
-	r := &restoring{RestoreOptions: o}
-	err := r.run(ctx)
-	return r.Restored, err
+	return (&restorer{RestoreOptions: o}).restore(ctx)
 }
 
-func (r *restoring) run(ctx context.Context) error {
-	to := target{fs: vfs.OS(), data: r.DataDirs, metadata: r.MetadataDir}
+func (r *restorer) restore(ctx context.Context) (Restored, error) {
+	err := r.run(ctx)
+	if isDamage(err) && r.result.Backup != nil {
+		err = fmt.Errorf("backup %s is damaged, or was pruned during the restore: %w. kbroker backup verify shows which "+
+			"backups are intact", r.result.Backup.Name, err)
+	}
+	return r.result, err
+}
+
+func (r *restorer) run(ctx context.Context) error {
+	to := targetDirs{fs: r.FS, data: r.DataDirs, metadata: r.MetadataDir}
 	if err := to.check(); err != nil {
 		return err
 	}
-	if r.From != nil { // so that a mistake changes nothing
+	if r.From != nil { // before the directories are touched
 		if err := r.prepare(ctx); err != nil {
 			return err
 		}
@@ -86,192 +107,68 @@ func (r *restoring) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Close() }() // the process's end releases it anyway
+	defer func() { _ = lock.Close() }() // exiting releases it anyway
 	if r.From == nil {
-		r.From = Folder(to.spool())
-		if err := unpack(ctx, r.Stream, r.From, r.Meter); err != nil {
-			return err
-		}
-		if err := r.prepare(ctx); err != nil {
-			return err
+		if err := r.prepareFromStream(ctx, to.spool()); err != nil {
+			return errors.Join(err, to.fs.RemoveAll(to.spool()))
 		}
 	}
-	if err := r.writeLogs(ctx, to.fs); err != nil {
+	if err := r.writeLogs(ctx); err != nil {
 		return err
 	}
 	if err := to.fs.RemoveAll(to.spool()); err != nil {
 		return err
 	}
-	if err := quorum.SeedImage(to.fs, r.MetadataDir, r.image, r.Restored.Brokers...); err != nil {
+	if brokers := r.result.Brokers; len(brokers) > 1 {
+		if err := (restored.Identity{ID: r.image.Formation(), Brokers: brokers}).Write(r.FS, r.MetadataDir); err != nil {
+			return err
+		}
+	}
+	if err := quorum.SeedImage(to.fs, r.MetadataDir, r.image, r.result.Brokers...); err != nil {
 		return err
 	}
 	return errors.Join(lock.Close(), to.release())
 }
 
-// prepare chooses the backup and plans what is written.
-func (r *restoring) prepare(ctx context.Context) error {
-	m, err := r.choose(ctx)
+func (r *restorer) prepareFromStream(ctx context.Context, spool string) error {
+	r.From = objectstore.Directory(spool)
+	err := readStream(ctx, r.Stream, func(dir, name string, data []byte) error {
+		r.Meter.Add(int64(len(data)))
+		return r.From.Put(ctx, dir+"/"+name, data)
+	})
 	if err != nil {
 		return err
 	}
-	r.Restored.Backup = m
-	old, err := metadata.DecodeSnapshot(m.Metadata)
-	if err != nil {
-		return fmt.Errorf("the backup's metadata: %w", err)
-	}
-	switch {
-	case len(m.Brokers) == 0:
-		return errors.New("the backup has no broker")
-	case r.Alone || len(m.Brokers) == 1:
-		if r.NodeID < 0 {
-			r.NodeID = m.Brokers[0]
-		}
-		r.Restored.Brokers = []int32{r.NodeID}
-	case !slices.Contains(m.Brokers, r.NodeID):
-		return fmt.Errorf("the backup is of a cluster with the brokers %v (allowed: --node-id with one of them, on each "+
-			"broker's machine; or --alone for one broker with everything)", m.Brokers)
-	default:
-		r.Restored.Brokers = m.Brokers
-	}
-	r.Restored.NodeID = r.NodeID
-	if r.image, err = renewed(old, r.Restored.Brokers); err != nil {
-		return fmt.Errorf("the backup's metadata: %w", err)
-	}
-	files, err := r.From.List(ctx, pieceFolder)
-	if err != nil {
-		return err
-	}
-	if err := missing(m.Partitions, files); err != nil {
-		return fmt.Errorf("the backup %s is damaged: %w", m.Name(), err)
-	}
-	if r.plan, err = makePlan(ctx, r.From, m, r.Until); err != nil {
-		return err
-	}
-	if topics := r.plan.compactedBeyond(m); len(topics) > 0 {
-		r.note("These topics were compacted after that time, and may lack keys that were written again later: %s. An "+
-			"earlier backup has them.", some(topics))
-	}
-	return nil
+	return r.prepare(ctx)
 }
 
-func (r *restoring) note(format string, args ...any) {
-	r.Restored.Notes = append(r.Restored.Notes, fmt.Sprintf(format, args...))
-}
-
-// some joins the first few names.
-func some(names []string) string { return text.Some(names, 10) }
-
-func (r *restoring) choose(ctx context.Context) (*Manifest, error) {
-	names, err := Names(ctx, r.From)
-	if err != nil {
-		return nil, err
-	}
-	if len(names) == 0 {
-		return nil, errors.New("there is no backup in that place")
-	}
-	i := len(names) - 1
-	if r.Name != "" {
-		if i = slices.Index(names, r.Name); i < 0 {
-			return nil, fmt.Errorf("there is no backup %q (allowed: one that --list shows, such as %s)", r.Name,
-				names[len(names)-1])
-		}
-	} else if !r.Until.IsZero() {
-		after, _ := slices.BinarySearch(names, r.Until.UTC().Format(nameLayout))
-		i = min(i, after)
-	}
-	m, err := Load(ctx, r.From, names[i])
-	switch {
-	case err != nil || r.Until.IsZero():
-	case r.Until.After(m.Time):
-		r.note("The backup ends before that time, at %s.", m.Time.Format(time.RFC3339))
-	case i > 0:
-		if before, err := Load(ctx, r.From, names[i-1]); err == nil {
-			if gone := deletedTopics(before, m); len(gone) > 0 {
-				r.note("These topics were deleted before this backup was made: %s. --backup %s has them.", some(gone),
-					names[i-1])
-			}
-		}
-	}
-	return m, err
-}
-
-func deletedTopics(before, after *Manifest) (topics []string) {
-	still := map[place]bool{}
-	for _, p := range after.Partitions {
-		still[p.place] = true
-	}
-	for _, p := range before.Partitions {
-		if p.Partition == 0 && !still[p.place] {
-			topics = append(topics, p.Topic)
-		}
-	}
-	return topics
-}
-
-// renewed returns the metadata with which brokers begin. They keep no address and no directory of the former cluster.
-// All replicas are in sync, since each is restored. A cluster elects its leaders when its brokers register.
-func renewed(old *metadata.Image, brokers []int32) (*metadata.Image, error) {
-	alone, index := len(brokers) == 1, max(old.Index, 1)
-	var records []metadata.Record
-	for _, id := range brokers {
-		records = append(records, metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id, Epoch: int64(index),
-			Fenced: !alone}})
-	}
-	for _, record := range old.Records() {
-		switch was := record.(type) {
-		case metadata.BrokerRecord:
-			continue
-		case metadata.ConfigRecord:
-			if was.Resource.Type < 0 && was.Key == "controller" { // controllers that are no brokers join anew
-				continue
-			}
-		case metadata.PartitionRecord:
-			p := metadata.PartitionInfo{Leader: -1, LeaderEpoch: was.LeaderEpoch + epochLeap,
-				PartitionEpoch: was.PartitionEpoch + epochLeap}
-			p.Replicas = slices.DeleteFunc(slices.Clone(was.Replicas), func(id int32) bool {
-				return !slices.Contains(brokers, id) || slices.Contains(was.Removing, id)
-			})
-			if len(p.Replicas) == 0 {
-				p.Replicas = brokers[:1]
-			}
-			if p.ISR = p.Replicas; alone {
-				p.Leader = brokers[0]
-			}
-			was.PartitionInfo = p
-			record = was
-		}
-		records = append(records, record)
-	}
-	img, _, err := (&metadata.Image{}).Apply(index, records)
-	return img, err
+func (r *restorer) note(format string, args ...any) {
+	r.result.Notes = append(r.result.Notes, fmt.Sprintf(format, args...))
 }
 
 // writeLogs writes the broker's partitions, and closes its data directories cleanly.
-func (r *restoring) writeLogs(ctx context.Context, fsys vfs.FS) error {
+func (r *restorer) writeLogs(ctx context.Context) error {
 	var own []*partition
-	left := int64(0)
-	for _, p := range r.Restored.Backup.Partitions {
+	var bytes int64
+	for _, p := range r.plan.partitions {
 		info := r.image.Partition(p.Topic, p.Partition)
 		if info == nil {
-			return fmt.Errorf("the backup is damaged: its metadata don't know %v", p.place)
+			return fmt.Errorf("the manifest is %w: its metadata has no partition %v", errCorrupt, p)
 		}
 		if slices.Contains(info.Replicas, r.NodeID) {
-			own = append(own, p)
-			for _, piece := range r.plan.pieces(p) {
-				left += piece.Bytes
-			}
+			own, bytes = append(own, p), bytes+totalBytes(r.plan.chunks(p))
 		}
 	}
-	r.Meter.Expect(left)
-	manager, err := dirs.OpenManager(ctx, dirs.ManagerConfig{FS: fsys, Dirs: r.DataDirs, NodeID: r.NodeID,
-		MaxOpenFiles: idleFiles, MaxUnsyncedFiles: openFiles,
-		ClusterID: r.image.ClusterID, Logger: r.Logger, NowMillis: func() int64 { return time.Now().UnixMilli() }})
+	r.Meter.Expect(bytes)
+	manager, err := dirs.OpenManager(ctx, dirs.ManagerConfig{FS: r.FS, Dirs: r.DataDirs, NodeID: r.NodeID,
+		MaxOpenFiles: maxIdleFiles, MaxUnsyncedFiles: maxOpenFiles, ClusterID: r.image.ClusterID, Logger: r.Logger,
+		NowMillis: func() int64 { return r.env.now().UnixMilli() }})
 	if err != nil {
 		return err
 	}
-	err = each(ctx, own, func(ctx context.Context, p *partition) error {
+	err = forEach(ctx, r.env, Workers, own, func(ctx context.Context, p *partition) error {
 		if err := r.writeLog(ctx, manager, p); err != nil {
-			return fmt.Errorf("%v: %w", p.place, err)
+			return fmt.Errorf("%v: %w", p, err)
 		}
 		return nil
 	})
@@ -279,6 +176,6 @@ func (r *restoring) writeLogs(ctx context.Context, fsys vfs.FS) error {
 		manager.Abandon()
 		return err
 	}
-	r.Restored.Partitions = len(own)
+	r.result.Partitions = len(own)
 	return manager.Close()
 }

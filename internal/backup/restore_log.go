@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
@@ -15,50 +14,47 @@ import (
 // logWriter writes one partition of a restore.
 type logWriter struct {
 	log *storage.Log
-	// now is the machine's time. stamp is the timestamp of the batches that the restore adds.
-	now, stamp int64
-	// start is the partition's first offset. begun says that a batch was appended.
-	start int64
-	begun bool
+	// now is the machine's time. timestamp is that of the batches that the restore adds.
+	now, timestamp int64
+	// start is the partition's first offset. started means that a batch was appended.
+	start   int64
+	started bool
 	// open has the epochs of the producers whose transaction is open.
 	open map[int64]int16
-	// offsets is nil unless the partition has groups' offsets.
+	// offsets is nil unless the partition has committed offsets.
 	offsets *strayOffsets
 }
 
-func (r *restoring) writeLog(ctx context.Context, manager *dirs.Manager, p *partition) error {
-	tp := p.name()
+func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *partition) error {
+	tp := p.TopicPartition()
 	cfg := metadata.LogConfig(r.image.Layers(r.Static, r.NodeID, p.Topic))
 	cfg.FlushMessages = storage.DefaultLogConfig().FlushMessages // closing syncs everything
 	l, err := manager.Open(tp, storage.TopicID(r.image.Topic(p.Topic).ID), cfg)
 	if err != nil || p.Topic == metadata.TransactionStateTopic {
 		return err
 	}
-	w := &logWriter{log: l, now: time.Now().UnixMilli(), stamp: r.plan.millis, start: p.Start,
+	w := &logWriter{log: l, now: r.env.now().UnixMilli(), timestamp: r.plan.millis, start: p.Start,
 		open: map[int64]int16{}}
 	if p.Topic == metadata.ConsumerOffsetsTopic {
-		w.offsets = newStrayOffsets(r.plan.ends)
+		w.offsets = newStrayOffsets(r.plan.ends, r.omitted)
 	}
 	end := r.plan.ends[tp]
-	for _, piece := range r.plan.pieces(p) {
-		batches, err := piece.load(ctx, r.From)
-		if err != nil {
+	for h, b := range r.plan.batches(ctx, r.plan.chunks(p), &err) {
+		r.Meter.Add(int64(len(b)))
+		if h.NextOffset() <= p.Start || h.NextOffset() > end || r.plan.joins[tp].omits(h) {
+			continue
+		}
+		if r.plan.revoked[position{tp, h.BaseOffset}] {
+			b = abortInstead(h, b)
+		}
+		if err := w.append(h, b); err != nil {
 			return err
 		}
-		for h, b := range eachBatch(batches) {
-			if h.NextOffset() <= p.Start || h.BaseOffset >= end {
-				continue
-			}
-			if r.plan.revoked[position{tp, h.BaseOffset}] {
-				b = abortInstead(h, b)
-			}
-			if err := w.append(h, b); err != nil {
-				return err
-			}
-		}
-		r.Meter.Add(piece.Bytes)
 	}
-	if !w.begun && end > 0 {
+	if err != nil {
+		return err
+	}
+	if !w.started && end > 0 {
 		if err := l.Reset(end); err != nil {
 			return err
 		}
@@ -73,14 +69,14 @@ func (r *restoring) writeLog(ctx context.Context, manager *dirs.Manager, p *part
 	return nil
 }
 
-// append appends a batch as it is. One at a time, segments and indexes come out as on a leader.
+// append appends a batch unchanged. Appending one at a time gives the same segments and indexes as on a leader.
 func (w *logWriter) append(h batch.Header, b []byte) error {
-	if !w.begun && h.BaseOffset > 0 {
+	if !w.started && h.BaseOffset > 0 {
 		if err := w.log.Reset(min(h.BaseOffset, w.start)); err != nil {
 			return err
 		}
 	}
-	w.begun = true
+	w.started = true
 	if _, err := w.log.AppendAsFollower(w.now, b); err != nil {
 		return err
 	}
@@ -106,7 +102,7 @@ func (w *logWriter) add(b []byte) error {
 	return w.append(h, b)
 }
 
-// finish ends the open transactions, and moves offsets back that are beyond their partition's end.
+// finish ends the open transactions, and corrects committed offsets.
 func (w *logWriter) finish(commits func(producerID int64, epoch int16) bool) error {
 	epochs := map[int64]int32{}
 	for _, p := range w.log.Producers() {
@@ -117,14 +113,14 @@ func (w *logWriter) finish(commits func(producerID int64, epoch int16) bool) err
 		if commits(id, w.open[id]) {
 			kind = batch.ControlCommit
 		}
-		if err := w.add(batch.EndTxnMarker(w.stamp, id, w.open[id], kind, max(epochs[id], 0))); err != nil {
+		if err := w.add(batch.EndTxnMarker(w.timestamp, id, w.open[id], kind, max(epochs[id], 0))); err != nil {
 			return err
 		}
 	}
 	if w.offsets == nil {
 		return nil
 	}
-	for _, b := range w.offsets.corrections(w.stamp) {
+	for _, b := range w.offsets.corrections(w.timestamp) {
 		if err := w.add(b); err != nil {
 			return err
 		}

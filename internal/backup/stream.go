@@ -7,90 +7,70 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// Stream is a Store that writes a tar archive, for one backup. Unpacked, that is a Folder.
+// Stream writes one backup as a tar archive. Unpacked, that is a store in a directory. Only Take can use it.
 type Stream struct {
-	mu      sync.Mutex
-	archive *tar.Writer
-	written map[string]File
+	objectstore.Store // nil, because Take calls only Put
+	mu                sync.Mutex
+	archive           *tar.Writer
 }
 
-// NewStream returns a Stream that writes to w. Close completes the archive.
-func NewStream(w io.Writer) *Stream {
-	return &Stream{archive: tar.NewWriter(w), written: map[string]File{}}
-}
+// NewStream returns a Stream that writes to w.
+func NewStream(w io.Writer) *Stream { return &Stream{archive: tar.NewWriter(w)} }
 
-// Put is part of Store.
-func (s *Stream) Put(_ context.Context, name string, b []byte) error {
+// Put appends a file to the archive.
+func (s *Stream) Put(_ context.Context, name string, data []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := File{int64(len(b)), time.Now().Truncate(time.Second)}
-	if err := s.archive.WriteHeader(&tar.Header{Name: name, Size: f.Bytes, Mode: 0o600, ModTime: f.Written}); err != nil {
+	header := &tar.Header{Name: name, Size: int64(len(data)), Mode: 0o600, ModTime: time.Now().Truncate(time.Second)}
+	if err := s.archive.WriteHeader(header); err != nil {
 		return err
 	}
-	s.written[name] = f
-	_, err := s.archive.Write(b)
+	_, err := s.archive.Write(data)
 	return err
 }
 
-// List is part of Store.
-func (s *Stream) List(_ context.Context, folder string) (map[string]File, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	files := map[string]File{}
-	for name, f := range s.written {
-		if path.Dir(name) == folder {
-			files[path.Base(name)] = f
-		}
+// commit completes the archive with a manifest. It sets m.Name.
+func (s *Stream) commit(ctx context.Context, m *Manifest) error {
+	m.Name = nameAfter("", m.Time)
+	if err := s.Put(ctx, manifestPath(m.Name), m.encode()); err != nil {
+		return err
 	}
-	return files, nil
+	return s.archive.Close()
 }
 
-// Get always fails.
-func (s *Stream) Get(context.Context, string, int64) ([]byte, error) {
-	return nil, errors.ErrUnsupported
-}
-
-// Remove always fails.
-func (s *Stream) Remove(context.Context, string) error { return errors.ErrUnsupported }
-
-// Close writes the archive's end.
-func (s *Stream) Close() error { return s.archive.Close() }
-
-// unpack puts the files of backups that an archive has into a store. It leaves all others out.
-func unpack(ctx context.Context, r io.Reader, to Store, meter *progress.Meter) error {
-	archive, whole := tar.NewReader(r), false
+// readStream calls found for each chunk and manifest in an archive, and ignores other files.
+func readStream(ctx context.Context, r io.Reader, found func(dir, name string, data []byte) error) error {
+	archive, hasManifest := tar.NewReader(r), false
 	for ctx.Err() == nil {
 		h, err := archive.Next()
 		switch {
-		case errors.Is(err, io.EOF) && whole:
+		case errors.Is(err, io.EOF) && hasManifest:
 			return nil
 		case errors.Is(err, io.EOF):
-			return errors.New("the stream is empty, or ends before the backup does")
+			return errors.New("the stream is empty or truncated: it has no manifest")
 		case err != nil:
-			return fmt.Errorf("the stream is no whole backup (a compressed one has to be decompressed first): %w", err)
+			return fmt.Errorf("the stream is not a complete tar archive (decompress it first if it is compressed): %w", err)
 		}
-		folder, file := path.Base(path.Dir(h.Name)), path.Base(h.Name)
-		_, noTime := time.Parse(nameLayout, strings.TrimSuffix(file, manifestSuffix))
-		isManifest := folder == manifestFolder && noTime == nil
-		if h.Typeflag != tar.TypeReg || !isManifest && (folder != pieceFolder || !isChecksum(file)) {
+		dir, name := path.Base(path.Dir(h.Name)), path.Base(h.Name)
+		_, isManifest := backupName(name)
+		isManifest = isManifest && dir == manifestDir
+		if h.Typeflag != tar.TypeReg || !isManifest && (dir != chunkDir || !isChunkName(name)) {
 			continue
 		}
-		b, err := io.ReadAll(io.LimitReader(archive, maxPieceBytes))
+		data, err := io.ReadAll(io.LimitReader(archive, maxChunkBytes))
 		if err != nil {
-			return fmt.Errorf("the stream ends before the backup does: %w", err)
+			return fmt.Errorf("the stream is truncated: %w", err)
 		}
-		if err := to.Put(ctx, folder+"/"+file, b); err != nil {
+		if err := found(dir, name, data); err != nil {
 			return err
 		}
-		meter.Add(int64(len(b)))
-		whole = whole || isManifest
+		hasManifest = hasManifest || isManifest
 	}
 	return ctx.Err()
 }

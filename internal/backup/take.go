@@ -10,123 +10,272 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/internal/base/progress"
-	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 const (
-	// Workers is how many partitions are copied or restored at the same time. Each has one piece in memory.
-	Workers = 4
-	// pieceBytes is the size at which a piece is full.
-	pieceBytes = 16 << 20
-	// smallPieceBytes is the size below which the next backup copies a last piece again, together with what follows it.
-	// Otherwise each backup would add a file for each partition.
-	smallPieceBytes = 256 << 10
-	// maxCuts is how many cuts a backup makes before it gives up. During the first carefulCuts, a cleaning counts as soon
-	// as it is possible. Later only a finished one does, or a log with tiny segments could never be copied.
-	maxCuts     = 12
-	carefulCuts = 6
+	// defaultChunkBytes is the size at which a chunk is full. Below 1/smallChunkRatio of that, it counts as small.
+	defaultChunkBytes = 16 << 20
+	smallChunkRatio   = 64
+	// maxRounds is how many consistent points a backup tries. Each round reuses what the previous one has copied.
+	maxRounds = 12
 )
 
-// TakeOptions say what Take copies, and where to.
+// Source is the cluster that is backed up. Client implements it.
+type Source interface {
+	// Point and Read return an *UnavailableError if the broker responds, but can't serve the request.
+	Point(ctx context.Context, r service.PointRequest) (service.Response, error)
+	// Read returns whole batches.
+	Read(ctx context.Context, r service.ReadRequest) (service.Response, error)
+	// PauseCompaction pauses the cleaners, as far as possible, until resume is called.
+	PauseCompaction(ctx context.Context, holder string) (resume func())
+	// RecordBackup stores the time of a complete backup in the cluster.
+	RecordBackup(ctx context.Context, point time.Time) error
+}
+
+// TakeOptions are the arguments of Take.
 type TakeOptions struct {
-	From *Source
-	To   Store
-	// Full reads and writes all records, also those that earlier backups have.
+	From Source
+	// To is a store or a *Stream.
+	To objectstore.Store
+	// Keep is how many backups remain afterwards; 0 keeps all.
+	Keep int
+	// Full reads and writes all records, including those that earlier backups have.
 	Full bool
-	// BytesPerSecond limits how fast records are read; 0: no limit.
+	// SkipVerify reuses the chunks of earlier backups without reading them.
+	SkipVerify bool
+	// AcceptLoss stores the backup even if some partitions can't be copied completely.
+	AcceptLoss bool
+	// BytesPerSecond limits how fast records are read from the brokers; 0 means no limit.
 	BytesPerSecond int64
 	Meter          *progress.Meter
+
+	env        environment
+	chunkBytes int
 }
 
-// taking is a backup that is being made.
-type taking struct {
+// Taken is the result of Take. It is valid after an error, too.
+type Taken struct {
+	// Backup is nil if no backup was stored.
+	Backup *Manifest
+	// WrittenBytes is the size of the chunks that were written.
+	WrittenBytes int64
+	// Pruned are the backups that were deleted. Backup is among them if concurrent commands have made later ones.
+	Pruned []string
+	// Warnings are complete sentences.
+	Warnings []string
+}
+
+// LossError lists the differences between what was requested and what is possible.
+type LossError struct {
+	Differences []string
+	// Summary names the flags with which the command proceeds.
+	Summary string
+}
+
+func (e *LossError) Error() string { return e.Summary }
+
+// taker is a backup in progress.
+type taker struct {
 	TakeOptions
-	began time.Time
-	// read and written count the bytes of records.
+	inventory     *inventory
+	started       time.Time
 	read, written atomic.Int64
 
-	mu sync.Mutex
-	// stored has the sizes of the pieces that needn't be written.
-	stored map[string]File
-	// overtaken is a partition of which the current cut can no longer be copied; nil: none.
-	overtaken error
+	mu       sync.Mutex
+	warnings []string
+	// retry is why the current round can't be committed; it is nil if it can.
+	retry error
 }
 
-// Take makes a backup. It also returns how many bytes of records it has added to the store.
-func Take(ctx context.Context, o TakeOptions) (m *Manifest, written int64, err error) {
-	t := &taking{TakeOptions: o, began: time.Now(), stored: map[string]File{}}
-	last, err := t.earlier(ctx)
-	if err != nil {
-		return nil, 0, err
-	}
-	for n := 1; ; n++ {
-		if m, err = t.cut(ctx); err != nil {
-			return nil, 0, err
-		}
-		if last.Cluster != "" && last.Cluster != m.Cluster {
-			return nil, 0, fmt.Errorf("the backups there are of the cluster %s, and this is %s (allowed: a place for "+
-				"each cluster)", last.Cluster, m.Cluster)
-		}
-		if err := t.copyAll(ctx, m, last, n); err != nil {
-			return nil, 0, err
-		}
-		if t.overtaken == nil && n > 1 {
-			break
-		}
-		if n == maxCuts {
-			return nil, 0, fmt.Errorf("%w, each of %d times", t.overtaken, maxCuts)
-		}
-		last, t.overtaken = m, nil
-	}
-	files, err := o.To.List(ctx, pieceFolder)
-	if err != nil {
-		return nil, 0, err
-	}
-	if err := missing(m.Partitions, files); err != nil {
-		return nil, 0, fmt.Errorf("%w: has another backup with --keep run meanwhile?", err)
-	}
-	return m, t.written.Load(), m.save(ctx, o.To)
+// Take makes a backup, and then prunes the store.
+func Take(ctx context.Context, o TakeOptions) (result Taken, err error) {
+	o.chunkBytes = cmp.Or(o.chunkBytes, defaultChunkBytes)
+	t := &taker{TakeOptions: o, started: time.Now(),
+		inventory: &inventory{store: o.To, files: chunkFiles{}, sound: map[string]bool{}}}
+	err = t.run(ctx, &result)
+	result.WrittenBytes, result.Warnings = t.written.Load(), t.warnings
+	return result, err
 }
 
-// earlier returns the newest backup that can be read; an empty one if there is none.
-func (t *taking) earlier(ctx context.Context) (*Manifest, error) {
+func (t *taker) run(ctx context.Context, result *Taken) error {
+	var m *Manifest
+	var err error
+	stream, streaming := t.To.(*Stream)
+	if streaming {
+		m, err = t.copyAndCommit(ctx, &Manifest{}, stream.commit)
+	} else {
+		m, err = t.takeToStore(ctx, result)
+	}
+	if err != nil {
+		return err
+	}
+	result.Backup = m
+	if len(m.Missing()) == 0 {
+		if err := t.From.RecordBackup(ctx, m.Time); err != nil {
+			t.warn("The cluster did not record this backup, so its status and metrics don't show it: %v", err)
+		}
+	}
+	if streaming {
+		return nil
+	}
+	err = t.prune(ctx, pruner{}, result)
+	if err != nil && t.Keep == 0 {
+		t.warn("Unused files could not be deleted: %v", err)
+		return nil
+	}
+	return err
+}
+
+func (t *taker) prune(ctx context.Context, p pruner, result *Taken) error {
+	p.store, p.env, p.keep, p.warn = t.To, t.env, t.Keep, t.warn
+	pruned, err := p.run(ctx)
+	result.Pruned = append(result.Pruned, pruned...)
+	return err
+}
+
+func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, error) {
 	names, err := Names(ctx, t.To)
-	if err == nil && !t.Full {
-		t.stored, err = t.To.List(ctx, pieceFolder)
-	}
 	if err != nil {
 		return nil, err
 	}
+	previous, err := t.latestReadable(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	if t.Full {
+		previous = &Manifest{Cluster: previous.Cluster}
+	}
+	// This fails early without write access, and creates the directory that reclaiming space needs.
+	probe := lockDir + "/" + t.env.uniqueID() + probeSuffix
+	if err := t.To.Put(ctx, probe, nil); err == nil {
+		t.removeLock(ctx, probe)
+	} else if !errors.Is(err, objectstore.ErrNoSpace) {
+		return nil, err
+	}
+	lastName := slices.Max(append(names, ""))
+	commit := func(ctx context.Context, m *Manifest) error { return t.commit(ctx, m, lastName) }
+	for reclaimed := false; ; reclaimed = true {
+		if err := t.inventory.refresh(ctx); err != nil {
+			return nil, err
+		}
+		m, err := t.copyAndCommit(ctx, previous, commit)
+		if !errors.Is(err, objectstore.ErrNoSpace) {
+			return m, err
+		}
+		if reclaimed { // what this run has written goes too, so that it doesn't leave the store full
+			return nil, errors.Join(fmt.Errorf("%w. The location needs space for a new backup next to those that are kept",
+				err), t.prune(ctx, pruner{reclaim: true}, result))
+		}
+		if pruneErr := t.prune(ctx, pruner{reclaim: true, inUse: m}, result); pruneErr != nil {
+			return nil, errors.Join(err, pruneErr)
+		}
+		previous = m
+	}
+}
+
+// latestReadable returns the latest backup with an intact manifest, or an empty one.
+func (t *taker) latestReadable(ctx context.Context, names []string) (*Manifest, error) {
 	for _, name := range slices.Backward(names) {
-		if m, err := Load(ctx, t.To, name); err == nil {
-			return m, nil
+		m, err := Load(ctx, t.To, name)
+		if !isDamage(err) {
+			return m, err
+		}
+		if errors.Is(err, errCorrupt) {
+			t.warn("Backup %s can't be restored: %v", name, err)
 		}
 	}
 	return &Manifest{}, nil
 }
 
-// cut returns a manifest without pieces.
-func (t *taking) cut(ctx context.Context) (*Manifest, error) {
-	a, err := t.From.ask(ctx, "cut", read{})
+// copyAndCommit copies the cluster until a round can be committed. After an error in a round, it returns what that
+// round has copied.
+func (t *taker) copyAndCommit(ctx context.Context, previous *Manifest,
+	commit func(context.Context, *Manifest) error) (*Manifest, error) {
+	for round := 1; ; round++ {
+		t.retry = nil
+		m, err := t.copyRound(ctx, previous, round)
+		if err != nil {
+			return m, err
+		}
+		if t.retry == nil {
+			if missing := m.Missing(); len(missing) > 0 && !t.AcceptLoss {
+				return m, &LossError{Differences: missing, Summary: text.Counted(len(missing), "partition") +
+					" could not be copied completely. Pass --accept-loss to back up everything else"}
+			}
+			if t.retry = commit(ctx, m); !errors.Is(t.retry, errPruned) {
+				return m, t.retry
+			}
+		}
+		if round == maxRounds {
+			return m, fmt.Errorf("gave up after %d attempts; in the last one, %w", maxRounds, t.retry)
+		}
+		previous = m
+	}
+}
+
+// copyRound finds a consistent point and copies the partitions up to it.
+func (t *taker) copyRound(ctx context.Context, previous *Manifest, round int) (*Manifest, error) {
+	resume := sync.OnceFunc(t.From.PauseCompaction(ctx, t.env.uniqueID()))
+	defer resume()
+	m, err := t.point(ctx)
 	if err != nil {
 		return nil, err
 	}
-	img, err := metadata.DecodeSnapshot(a.Metadata)
-	if err != nil {
-		return nil, fmt.Errorf("the broker's metadata: %w", err)
+	if previous.Cluster != "" && previous.Cluster != m.Cluster {
+		return nil, fmt.Errorf("the location has backups of cluster %s, but this is cluster %s. Use a separate location "+
+			"for each cluster", previous.Cluster, m.Cluster)
 	}
-	m := &Manifest{Version: formatVersion, Time: time.UnixMilli(a.Millis).UTC(), Cluster: img.ClusterID,
-		Metadata: a.Metadata}
+	var volatile, others []*partition
+	remaining, earlier := int64(0), previous.byPartition()
+	for _, p := range m.Partitions {
+		t.inherit(p, earlier[p.PartitionID], previous.CompactionChecked)
+		remaining += t.expectedBytes(p)
+		if p.mayBeCompacted() || metadata.IsInternalTopic(p.Topic) {
+			volatile = append(volatile, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	t.Meter.Expect(remaining)
+	copyPartition := func(ctx context.Context, p *partition) error { return t.copyPartition(ctx, p, round) }
+	if err := forEach(ctx, t.env, Workers, volatile, copyPartition); err != nil {
+		return m, err
+	}
+	resume()
+	return m, forEach(ctx, t.env, Workers, others, copyPartition)
+}
+
+// point returns a manifest without chunks.
+func (t *taker) point(ctx context.Context) (*Manifest, error) {
+	resp, err := t.From.Point(ctx, service.PointRequest{})
+	if _, unavailable := errors.AsType[*UnavailableError](err); unavailable {
+		if !t.AcceptLoss {
+			return nil, fmt.Errorf("%w. If a partition stays offline, --accept-loss backs up the others", err)
+		}
+		resp, err = t.From.Point(ctx, service.PointRequest{SkipUnavailable: true})
+	}
+	if err != nil {
+		return nil, err
+	}
+	img, err := metadata.DecodeSnapshot(resp.Metadata)
+	if err != nil {
+		return nil, fmt.Errorf("decoding the broker's metadata: %w", err)
+	}
+	if len(resp.Extents) != img.NumPartitions() {
+		return nil, fmt.Errorf("the broker reported %d of %d partitions", len(resp.Extents), img.NumPartitions())
+	}
+	m := &Manifest{Time: time.UnixMilli(resp.Millis).UTC(), Cluster: img.ClusterID, Metadata: resp.Metadata,
+		CompactionChecked: true}
 	for _, b := range img.Brokers() {
 		m.Brokers = append(m.Brokers, b.ID)
 	}
-	for _, e := range a.Extents {
-		m.Partitions = append(m.Partitions, &partition{extent: e})
+	for _, e := range resp.Extents {
+		m.Partitions = append(m.Partitions, &partition{Extent: e})
 	}
 	slices.SortFunc(m.Partitions, func(a, b *partition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
@@ -134,193 +283,42 @@ func (t *taking) cut(ctx context.Context) (*Manifest, error) {
 	return m, nil
 }
 
-// copyAll gives the partitions of the nth cut their pieces: those of last that are still good, and new ones.
-func (t *taking) copyAll(ctx context.Context, m, last *Manifest, n int) error {
-	had := map[place][]piece{}
-	for _, p := range last.Partitions {
-		had[p.place] = p.Pieces
+// inherit gives a partition the chunks of its previous copy that it may be able to reuse. previous may be nil.
+func (t *taker) inherit(p, previous *partition, compactionChecked bool) {
+	switch {
+	case previous == nil:
+	case p.Unavailable != "": // the previous copy is better than none
+		reason := p.Unavailable
+		p.Extent, p.Chunks = previous.Extent, slices.Clone(previous.Chunks)
+		p.Unavailable = reason
+	case compactionChecked && previous.Unavailable == "" || !p.mayBeCompacted() && !previous.mayBeCompacted():
+		p.Chunks = reusableChunks(previous, p.Extent, int64(t.chunkBytes/smallChunkRatio))
 	}
-	left := 0.0
-	for _, p := range m.Partitions {
-		p.Pieces = t.reusable(p.extent, had[p.place], n == 1)
-		if p.End > p.Start {
-			left += float64(p.Bytes) * float64(p.End-p.next()) / float64(p.End-p.Start)
-		}
-	}
-	t.Meter.Expect(int64(left))
-	return each(ctx, m.Partitions, func(ctx context.Context, p *partition) error {
-		if err := t.dropDiverged(ctx, p, n == 1); err != nil {
-			return err
-		}
-		return t.copy(ctx, p, n <= carefulCuts)
-	})
 }
 
-// each calls f for all partitions, for some at the same time.
-func each(ctx context.Context, all []*partition, f func(ctx context.Context, p *partition) error) error {
-	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(Workers)
-	for _, p := range all {
-		if running.Err() == nil {
-			g.Go(func() error { return f(running, p) })
-		}
+// expectedBytes estimates how much is read for a partition, from the store and from the source.
+func (t *taker) expectedBytes(p *partition) (n int64) {
+	if !t.SkipVerify {
+		n = totalBytes(p.Chunks)
 	}
-	return cmp.Or(g.Wait(), ctx.Err())
+	if p.End > p.Start {
+		n += int64(float64(p.Bytes) * float64(p.End-p.nextOffset()) / float64(p.End-p.Start))
+	}
+	return n
 }
 
-// next returns the first offset that the pieces don't cover.
-func (p *partition) next() int64 {
-	if len(p.Pieces) == 0 {
-		return p.Start
-	}
-	return max(p.Start, p.Pieces[len(p.Pieces)-1].End)
-}
-
-// reusable returns the pieces with which a log still begins. old says that they are an earlier backup's.
-func (t *taking) reusable(e extent, pieces []piece, old bool) (good []piece) {
-	for _, p := range pieces {
-		if p.End <= e.Start {
-			continue
-		}
-		if p.End > e.End || t.stored[p.SHA256].Bytes != p.Bytes {
-			break
-		}
-		good = append(good, p)
-	}
-	if len(good) == 0 || !old {
-		return good
-	}
-	if good[0].First > e.Start && e.Cleaned == 0 { // the log has more again, after a restore
-		return nil
-	}
-	if last := good[len(good)-1]; last.Bytes < smallPieceBytes && last.End < e.End {
-		good = good[:len(good)-1]
-	}
-	// Behind the pieces, the cleaner may have removed deletions and markers that apply to their records.
-	if len(good) > 0 && e.Cleaned > good[len(good)-1].End {
-		return nil
-	}
-	return good
-}
-
-// dropDiverged drops the pieces whose last batch the log no longer has: it was restored, or has lost records.
-// Pieces that aren't old stay if it was compacted, or a large log that is cleaned often would never be done.
-func (t *taking) dropDiverged(ctx context.Context, p *partition, old bool) error {
-	for len(p.Pieces) > 0 {
-		last := p.Pieces[len(p.Pieces)-1]
-		a, err := t.From.read(ctx, read{place: p.place, Offset: last.End - 1, End: p.End, One: true})
-		if err != nil {
-			return err
-		}
-		h, err := batch.ParseHeader(a.batches)
-		if err == nil && h.NextOffset() == last.End && h.CRC == last.LastCRC && h.LeaderEpoch == last.LastEpoch ||
-			!old && a.Cleanable >= last.End {
-			return nil
-		}
-		if p.Pieces = p.Pieces[:len(p.Pieces)-1]; a.Gone || a.Cleaned >= last.End {
-			p.Pieces = nil
-		}
-	}
-	return nil
-}
-
-// copy adds pieces up to the partition's end.
-func (t *taking) copy(ctx context.Context, p *partition, careful bool) error {
-	var batches []byte
-	for offset := p.next(); offset < p.End; {
-		a, err := t.From.read(ctx, read{place: p.place, Offset: offset, End: p.End})
-		switch {
-		case err != nil:
-			return err
-		case a.Gone:
-			t.overtake(fmt.Errorf("a topic, last %s, was deleted while it was copied", p.Topic))
-			return nil
-		case a.Start > offset: // retention was faster
-			p.Start, p.Pieces, batches, offset = min(a.Start, p.End), nil, nil, a.Start
-			if p.Topic == metadata.ShareGroupStateTopic && a.Start > p.Start {
-				t.overtake(fmt.Errorf("%v was replaced by newer records while it was copied", p.place))
-			}
-			continue
-		case a.Cleaned > p.End || careful && a.Cleanable > p.End:
-			t.overtake(fmt.Errorf("%v was compacted while it was copied", p.place))
-		}
-		if len(a.batches) == 0 {
-			if a.Cleaned == 0 && a.Cleanable == 0 {
-				return fmt.Errorf("%v has no records from offset %d to its end, %d", p.place, offset, p.End)
-			}
-			break
-		}
-		if offset, err = checkBatches(a.batches, offset); err != nil {
-			return fmt.Errorf("%v is damaged at offset %d (kbroker log verify says more): %w", p.place, offset, err)
-		}
-		if batches = append(batches, a.batches...); len(batches) >= pieceBytes {
-			if err := t.store(ctx, p, batches); err != nil {
-				return err
-			}
-			batches = batches[:0]
-		}
-		if err := t.pace(ctx, int64(len(a.batches))); err != nil {
-			return err
-		}
-	}
-	return t.store(ctx, p, batches)
-}
-
-func (t *taking) overtake(why error) {
+// needNewPoint makes the current round be followed by another.
+func (t *taker) needNewPoint(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.overtaken = why
+	t.retry = fmt.Errorf(format, args...)
 }
 
-// checkBatches checks whole batches that were read at an offset, and returns the offset behind the good ones.
-func checkBatches(batches []byte, offset int64) (int64, error) {
-	for h := range batch.EachHeader(batches) {
-		if h.NextOffset() <= offset || !batch.ValidCRC(batches[:h.Size()]) {
-			break
-		}
-		batches, offset = batches[h.Size():], h.NextOffset()
-	}
-	if len(batches) > 0 {
-		return offset, errors.New("a batch has a wrong checksum, size or offset")
-	}
-	return offset, nil
-}
-
-// pace counts bytes that were read, and waits if that was too fast.
-func (t *taking) pace(ctx context.Context, n int64) error {
-	t.Meter.Add(n)
-	if all := t.read.Add(n); t.BytesPerSecond > 0 {
-		due := time.Duration(float64(all) / float64(t.BytesPerSecond) * float64(time.Second))
-		wake.Sleep(ctx, due-time.Since(t.began))
-		return ctx.Err()
-	}
-	return nil
-}
-
-// store makes batches the partition's next piece.
-func (t *taking) store(ctx context.Context, p *partition, batches []byte) error {
-	if len(batches) == 0 {
-		return nil
-	}
-	next := piece{SHA256: checksum(batches), Bytes: int64(len(batches)), First: -1}
-	for h := range batch.EachHeader(batches) {
-		if next.First < 0 {
-			next.First = h.BaseOffset
-		}
-		if h.IsControl() && next.MarkerMillis == 0 {
-			next.MarkerMillis = h.MaxTimestamp
-		}
-		next.End, next.LastCRC, next.LastEpoch = h.NextOffset(), h.CRC, h.LeaderEpoch
-		next.MaxMillis = max(next.MaxMillis, h.MaxTimestamp)
-	}
-	p.Pieces = append(p.Pieces, next)
+// warn adds a warning, unless it is a duplicate.
+func (t *taker) warn(format string, args ...any) {
 	t.mu.Lock()
-	there := t.stored[next.SHA256].Bytes == next.Bytes
-	t.stored[next.SHA256] = File{Bytes: next.Bytes} // if Put fails, so does the backup
-	t.mu.Unlock()
-	if there {
-		return nil
+	defer t.mu.Unlock()
+	if warning := fmt.Sprintf(format, args...); !slices.Contains(t.warnings, warning) {
+		t.warnings = append(t.warnings, warning)
 	}
-	t.written.Add(next.Bytes)
-	return t.To.Put(ctx, next.file(), batches)
 }

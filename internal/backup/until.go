@@ -11,145 +11,152 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Going back to a moment cuts each partition before its first batch with a later timestamp. The markers of one
-// transaction have different timestamps, so some may be before that moment and others after it. So each producer's
-// commits around the moment are parted, between two transactions, into those that stay and those that don't.
+// A point-in-time restore truncates each partition before its first batch with a later timestamp. The markers of one
+// transaction have different timestamps, so some may be before that time and others after it. Each producer's commits
+// around the time are therefore split, between two transactions, into those that stay and those that are revoked.
 const (
-	// nearMillis is how far from the moment the markers of a transaction that straddles it are looked for.
+	// nearMillis is how far from the time the markers of a transaction that straddles it are searched.
 	nearMillis = 120_000
-	// pauseMillis is how far back a pause between two transactions is looked for, where nothing else tells them apart.
+	// pauseMillis is how far back a pause between two transactions is searched, if nothing else separates them.
 	pauseMillis = 1000
 )
 
-// commit is a marker that commits.
-type commit struct {
+// commitMarker is a marker that commits a transaction.
+type commitMarker struct {
 	position
 	millis int64
 	epoch  int16
-	// raised says that the epoch is above that of the records, as in the second protocol. Then all markers with that
-	// epoch belong to one transaction.
-	raised bool
+	// bumped means that the epoch is above that of the records, as with transaction version 2. All markers with that
+	// epoch then belong to one transaction.
+	bumped bool
 }
 
-// betweenCommits has, by producer, moments that aren't between two markers of one transaction.
-type betweenCommits map[int64][]int64
+// splitPoints has, by producer ID, times that aren't between two markers of one transaction.
+type splitPoints map[int64][]int64
 
-// note takes a moment from a decision of the first protocol: when its transaction began, the one before had all its
-// markers, and its own come after the decision. The middle allows for brokers whose clocks differ.
-func (b betweenCommits) note(d kmsg.TxnMetadataValue, until int64) {
+// add derives a time from a decision of transaction version 1: when its transaction began, the previous one had all its
+// markers, and its own follow the decision. Taking the middle allows for clock skew between brokers.
+func (s splitPoints) add(d kmsg.TxnMetadataValue, until int64) {
 	began, decided := d.StartTimestamp, d.LastUpdateTimestamp
 	if d.ClientTransactionVersion < 2 && began < decided && began <= until+nearMillis && decided >= until-nearMillis {
-		b[d.ProducerID] = append(b[d.ProducerID], (began+decided)/2)
+		s[d.ProducerID] = append(s[d.ProducerID], (began+decided)/2)
 	}
 }
 
-// goBack changes the plan, so that it restores an earlier moment.
-func (pl *plan) goBack(ctx context.Context, s Store, m *Manifest, until int64, between betweenCommits) error {
-	commits := map[int64][]commit{} // by producer
-	for id, d := range pl.decided { // their missing markers would come after the backup
-		commits[id] = []commit{{millis: pl.millis, epoch: d.ProducerEpoch, raised: d.ClientTransactionVersion >= 2}}
+// truncate sets the plan's ends and revoked markers for the time h.until. It can be called again after partitions have
+// changed.
+func (h *history) truncate(ctx context.Context) error {
+	commits := map[int64][]commitMarker{}  // by producer ID
+	for id, d := range h.decidedAtBackup { // their missing markers would come after the backup
+		commits[id] = []commitMarker{{millis: h.backupMillis, epoch: d.ProducerEpoch,
+			bumped: d.ClientTransactionVersion >= 2}}
 	}
-	pl.millis, pl.decided = until, nil
 	var mu sync.Mutex
-	err := each(ctx, m.Partitions, func(ctx context.Context, p *partition) error {
+	err := forEach(ctx, h.env, Workers, h.partitions, func(ctx context.Context, p *partition) error {
 		if p.Topic == metadata.TransactionStateTopic {
 			return nil
 		}
-		end, near, err := survey(ctx, s, p, until)
+		end, near, err := h.findEnd(ctx, p)
 		mu.Lock()
 		defer mu.Unlock()
-		pl.ends[p.name()] = end
-		for id, list := range near {
-			commits[id] = append(commits[id], list...)
+		h.ends[p.TopicPartition()] = end
+		for id, markers := range near {
+			commits[id] = append(commits[id], markers...)
 		}
 		return err
 	})
-	for id, list := range commits {
-		slices.SortFunc(list, func(a, b commit) int {
+	h.revoked = map[position]bool{}
+	for id, markers := range commits {
+		slices.SortFunc(markers, func(a, b commitMarker) int {
 			return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.millis, b.millis))
 		})
-		n := staying(list, until, between[id])
-		for _, c := range list[:n] {
-			pl.ends[c.TopicPartition] = max(pl.ends[c.TopicPartition], c.offset+1)
+		n := staying(markers, h.until, h.splitPoints[id])
+		for _, c := range markers[:n] {
+			h.ends[c.TopicPartition] = max(h.ends[c.TopicPartition], c.offset+1)
 		}
-		for _, c := range list[n:] {
-			pl.revoked[c.position] = true
+		for _, c := range markers[n:] {
+			h.revoked[c.position] = true
 		}
 	}
 	return err
 }
 
-// survey returns where a partition ended at a moment, and the commits near that moment by producer.
-func survey(ctx context.Context, s Store, p *partition, until int64) (end int64, near map[int64][]commit, err error) {
-	end, near = p.End, map[int64][]commit{}
-	found, before, epochs := false, p.Start, map[int64]int16{}
-	for _, piece := range p.Pieces {
-		hasEnd := !found && piece.MaxMillis > until
-		hasNear := piece.MarkerMillis != 0 && piece.MarkerMillis <= until+nearMillis &&
-			(found || piece.MaxMillis >= until-nearMillis)
+// findEnd returns where a partition ended at h.until, and the commit markers near that time by producer ID.
+func (h *history) findEnd(ctx context.Context, p *partition) (end int64, near map[int64][]commitMarker, err error) {
+	// What an earlier backup has was written before the time, whatever the timestamps of its producers are.
+	known := p.Start
+	if earlier := h.earlier[p.PartitionID]; earlier != nil {
+		known = min(max(known, earlier.End), p.End)
+	}
+	end, near = p.End, map[int64][]commitMarker{}
+	found, previousEnd, epochs := false, p.Start, map[int64]int16{}
+	for _, c := range p.Chunks {
+		hasEnd := !found && c.MaxMillis > h.until
+		hasNear := c.MarkerMillis != 0 && c.MarkerMillis <= h.until+nearMillis &&
+			(found || c.MaxMillis >= h.until-nearMillis)
 		if !hasEnd && !hasNear {
-			before = piece.End
+			previousEnd = c.End
 			clear(epochs)
 			continue
 		}
-		batches, err := piece.load(ctx, s)
-		if err != nil {
-			return 0, nil, err
-		}
-		for h, b := range eachBatch(batches) {
-			if !found && h.MaxTimestamp > until && h.NextOffset() > p.Start {
-				found, end = true, before // which is below the batch's offset where the log is compacted
+		for header, b := range h.batches(ctx, []chunk{c}, &err) {
+			if !found && header.MaxTimestamp > h.until && header.NextOffset() > known {
+				found, end = true, previousEnd // which is below the batch's offset in a compacted log
 			}
-			before = h.NextOffset()
-			if !h.IsControl() {
-				if h.IsTransactional() {
-					epochs[h.ProducerID] = h.ProducerEpoch
+			previousEnd = header.NextOffset()
+			if !header.IsControl() {
+				if header.IsTransactional() {
+					epochs[header.ProducerID] = header.ProducerEpoch
 				}
 				continue
 			}
-			ofRecords, seen := epochs[h.ProducerID]
-			delete(epochs, h.ProducerID)
-			switch commits, _ := readMarker(h, b); {
-			case !commits || h.MaxTimestamp > until+nearMillis:
-			case h.MaxTimestamp < until-nearMillis: // what is before it was there, whatever its producers' clocks said
-				end = max(end, h.NextOffset())
+			recordsEpoch, seen := epochs[header.ProducerID]
+			delete(epochs, header.ProducerID)
+			switch commits, _ := readMarker(header, b); {
+			case !commits || header.MaxTimestamp > h.until+nearMillis:
+			case header.MaxTimestamp < h.until-nearMillis: // a broker's timestamp proves that everything before it existed
+				end = max(end, header.NextOffset())
 			default:
-				near[h.ProducerID] = append(near[h.ProducerID], commit{position{p.name(), h.BaseOffset}, h.MaxTimestamp,
-					h.ProducerEpoch, seen && h.ProducerEpoch > ofRecords})
+				near[header.ProducerID] = append(near[header.ProducerID], commitMarker{
+					position: position{p.TopicPartition(), header.BaseOffset}, millis: header.MaxTimestamp,
+					epoch: header.ProducerEpoch, bumped: seen && header.ProducerEpoch > recordsEpoch})
 			}
 		}
+		if err != nil {
+			return 0, nil, err
+		}
 	}
-	return max(end, p.Start), near, nil
+	return max(end, known), near, nil
 }
 
-// staying returns how many of a producer's commits stay. They are sorted by epoch and time. between are moments
-// at which they may be parted.
-func staying(list []commit, until int64, between []int64) int {
-	late := slices.IndexFunc(list, func(c commit) bool { return c.millis > until })
+// staying returns how many of a producer's commit markers stay. They are sorted by epoch and time. splits are times at
+// which they may be split.
+func staying(markers []commitMarker, until int64, splits []int64) int {
+	late := slices.IndexFunc(markers, func(c commitMarker) bool { return c.millis > until })
 	if late < 0 {
-		return len(list)
+		return len(markers)
 	}
-	epoch := list[late].epoch
-	first := slices.IndexFunc(list, func(c commit) bool { return c.epoch == epoch })
-	if slices.ContainsFunc(list[first:], func(c commit) bool { return c.epoch == epoch && c.raised }) {
+	epoch := markers[late].epoch
+	first := slices.IndexFunc(markers, func(c commitMarker) bool { return c.epoch == epoch })
+	if slices.ContainsFunc(markers[first:], func(c commitMarker) bool { return c.epoch == epoch && c.bumped }) {
 		return first
 	}
-	// In the first protocol transactions share an epoch.
-	between = slices.DeleteFunc(between, func(millis int64) bool { return millis >= list[late].millis })
-	if len(between) > 0 {
-		last := slices.Max(between)
-		return first + slices.IndexFunc(list[first:], func(c commit) bool { return c.millis > last })
+	// With transaction version 1, transactions share an epoch.
+	splits = slices.DeleteFunc(slices.Clone(splits), func(millis int64) bool { return millis >= markers[late].millis })
+	if len(splits) > 0 {
+		last := slices.Max(splits)
+		return first + slices.IndexFunc(markers[first:], func(c commitMarker) bool { return c.millis > last })
 	}
 	// The decisions were compacted away. The markers of one transaction follow each other closely.
 	best, longest := late, int64(-1)
-	for i := late; i == late || list[i].millis >= until-pauseMillis; i-- {
+	for i := late; i == late || markers[i].millis >= until-pauseMillis; i-- {
 		if i == first {
 			if longest < pauseMillis {
 				return first
 			}
 			break
 		}
-		if pause := list[i].millis - list[i-1].millis; pause > longest {
+		if pause := markers[i].millis - markers[i-1].millis; pause > longest {
 			best, longest = i, pause
 		}
 	}

@@ -5,60 +5,140 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"time"
 
-	"github.com/kbroker/kbroker/internal/backup"
+	"github.com/kbroker/kbroker/internal/backup/restored"
+	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/httpapi/door"
 )
 
-// backups returns the broker's part in backups; nil while it isn't ready.
-func (b *Broker) backups() *backup.Service {
+const (
+	// restoreQueryInterval is how often a restored broker asks the others for their restore ID, and restoreQueryTimeout
+	// how long it waits for each.
+	restoreQueryInterval = 100 * time.Millisecond
+	restoreQueryTimeout  = time.Second
+	// restoreWarnInterval is how often it logs that it is still waiting.
+	restoreWarnInterval = 10 * time.Second
+)
+
+// backupService returns the broker's part in backups, or nil while the broker is not ready.
+func (b *Broker) backupService() *service.Service {
 	live := b.live()
 	if live == nil || !b.ready.Load() {
 		return nil
 	}
-	s := &backup.Service{Node: live.node, Transactions: live.transactions}
+	s := &service.Service{Node: live.node, Transactions: live.transactions}
 	if m := live.membership; m != nil {
 		s.Call = m.peers.Call
 	}
 	return s
 }
 
-// backupHandler answers kbroker backup.
+// backupHandler serves kbroker backup.
 func (b *Broker) backupHandler(d *door.Door) http.Handler {
-	calls := sync.OnceValue(func() http.Handler { return d.Admin(backup.Handler(b.backups), backup.Refuse) })
+	routes := sync.OnceValue(func() http.Handler { return d.Admin(service.Handler(b.backupService), service.Reject) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !b.cfg.Backups {
-			backup.Refuse(w, http.StatusForbidden, "this broker hands out no backups: start it with --backups on, or with "+
-				"--user")
-			return
+		switch {
+		case !b.cfg.Backups:
+			service.Reject(w, http.StatusForbidden, "backups are disabled. Start the broker with --backups on, or with --user")
+		case b.cfg.Static.ControllerOnly():
+			service.Reject(w, http.StatusForbidden, "this node is a dedicated controller. Pass --http of a broker")
+		default:
+			routes().ServeHTTP(w, r)
 		}
-		if b.cfg.Static.ControllerOnly() {
-			backup.Refuse(w, http.StatusForbidden, "this is a controller that is no broker (allowed: --http of a broker)")
-			return
-		}
-		calls().ServeHTTP(w, r)
 	})
 }
 
-// checkRestored refuses directories that have only a part of a backup.
+// checkRestored rejects directories that have only part of a backup.
 func (b *state) checkRestored() error {
-	if b.replaces || !backup.Unfinished(b.metadataFS, b.metadataDir) {
+	if b.replaces || !restored.Unfinished(b.metadataFS, b.metadataDir) {
 		return nil
 	}
-	return fmt.Errorf("data-dir: kbroker restore hasn't finished in %s (allowed: run it again, or empty the directories)",
+	return fmt.Errorf("data-dir: kbroker restore has not finished in %s. Run it again, or empty the directories",
 		b.metadataDir)
 }
 
-// backupCalls answers other brokers' requests for a backup, and passes all others on.
+// confirmRestore waits, at the first start after a restore, until a majority of the cluster's brokers are known to have
+// the same data. Package restored explains why.
+func (b *state) confirmRestore(ctx context.Context) error {
+	m := b.membership
+	if m == nil || b.replaces {
+		return nil
+	}
+	own, err := restored.ReadIdentity(b.metadataFS, b.metadataDir)
+	if err != nil || own.ID == "" || own.Confirmed {
+		return err
+	}
+	ids, warned := map[int32]string{m.formed.NodeID: own.ID}, time.Now()
+	for {
+		m.queryRestoreIDs(ctx, own.Brokers, ids)
+		switch a := own.Compare(ids); {
+		case a.Reached:
+			own.Confirmed = true
+			return own.Write(b.metadataFS, b.metadataDir)
+		case a.Impossible:
+			wake.Sleep(ctx, restoreQueryTimeout) // so that the others get this broker's ID, and don't wait for it
+			return fmt.Errorf("data-dir: this broker has %s, but %s. Restore all brokers from the same backup with the "+
+				"same options. To add this one to a running cluster, start it with empty directories", own.ID, a.Differences)
+		case time.Since(warned) >= restoreWarnInterval:
+			m.log.Warn("waiting for a majority of the brokers to start from the same restore", "restore", own.ID,
+				"unreachable", a.Unknown, "different", a.Differences)
+			warned = time.Now()
+		}
+		if !wake.Sleep(ctx, restoreQueryInterval) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// queryRestoreIDs updates ids with those of the other brokers that respond.
+func (m *membership) queryRestoreIDs(ctx context.Context, brokers []int32, ids map[int32]string) {
+	ctx, cancel := context.WithTimeout(ctx, restoreQueryTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var queries sync.WaitGroup
+	for _, broker := range brokers {
+		if broker == m.formed.NodeID {
+			continue
+		}
+		queries.Go(func() {
+			response, _ := m.peers.Call(ctx, broker, restored.Request()) // the caller retries
+			if id, ok := restored.ParseResponse(response); ok {
+				mu.Lock()
+				defer mu.Unlock()
+				ids[broker] = id
+			}
+		})
+	}
+	queries.Wait()
+}
+
+// backupCalls handles other brokers' requests about backups and restores, and passes all others on.
 type backupCalls struct {
 	registryCalls
 	broker *Broker
 }
 
-// Call is part of peers.Handler.
+// Call implements peers.Handler.
 func (c backupCalls) Call(ctx context.Context, from int32, request []byte) []byte {
-	if backup.IsCall(request) && from >= 0 {
-		return c.broker.backups().Answer(request)
+	switch {
+	case from < 0 || !service.IsCall(request):
+		return c.registryCalls.Call(ctx, from, request)
+	case restored.IsRequest(request):
+		return c.restoreID()
 	}
-	return c.registryCalls.Call(ctx, from, request)
+	return c.broker.backupService().HandleCall(request)
+}
+
+// restoreID returns the response to restored.Request, which is empty while the ID is unknown.
+func (c backupCalls) restoreID() []byte {
+	current := c.broker.current.Load()
+	if own, err := restored.ReadIdentity(current.metadataFS, current.metadataDir); err == nil && own.ID != "" {
+		return restored.Response(own.ID)
+	}
+	if node := c.node.Load(); node != nil && node.Image().ClusterID != "" {
+		return restored.Response(node.Image().Formation())
+	}
+	return nil
 }

@@ -118,6 +118,9 @@ func (b *state) diskBudget() int64 {
 }
 
 func (b *state) openStorage(ctx context.Context) error {
+	if err := b.confirmRestore(ctx); err != nil {
+		return err
+	}
 	idle, unsynced := maxIdleFiles, 0
 	if n, known := maxOpenFiles(); known {
 		idle, unsynced = min(idle, max(1, n/idleFileShare)), max(1, n-n/freeFileShare)

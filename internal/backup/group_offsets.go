@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// The value of a committed offset begins with its version and the offset. From version 3 on, the leader epoch follows.
+// The value of a committed offset starts with its version and the offset. From version 3 on, the leader epoch follows.
 const (
 	offsetAt          = 2
 	leaderEpochAt     = 10
@@ -19,17 +19,21 @@ const (
 )
 
 // strayOffsets finds, in a partition of __consumer_offsets, the committed offsets that are beyond the end of their
-// partition. A consumer would take one for out of range, or skip new records.
+// partition, or that belong to a topic that isn't restored. A consumer would find such an offset out of range, or
+// would skip new records.
 type strayOffsets struct {
 	ends map[storage.TopicPartition]int64
-	// committed has corrected values by their keys. pending has those of open transactions by producer; nil where the
-	// offset needs no correction.
+	// omitted are the topics that aren't restored.
+	omitted map[string]bool
+	// committed has the corrected values by key; an empty one deletes the offset. pending has those of open transactions
+	// by producer ID, with nil where an offset needs no correction.
 	committed map[string][]byte
 	pending   map[int64]map[string][]byte
 }
 
-func newStrayOffsets(ends map[storage.TopicPartition]int64) *strayOffsets {
-	return &strayOffsets{ends: ends, committed: map[string][]byte{}, pending: map[int64]map[string][]byte{}}
+func newStrayOffsets(ends map[storage.TopicPartition]int64, omitted map[string]bool) *strayOffsets {
+	return &strayOffsets{ends: ends, omitted: omitted, committed: map[string][]byte{},
+		pending: map[int64]map[string][]byte{}}
 }
 
 func (s *strayOffsets) replay(h batch.Header, b []byte) error {
@@ -71,8 +75,11 @@ func (s *strayOffsets) commit(key string, corrected []byte) {
 	}
 }
 
-// corrected returns the value with the partition's end as its offset; nil if it isn't beyond that.
+// corrected returns the value with the partition's end as its offset, or nil if it needs no correction.
 func (s *strayOffsets) corrected(k kmsg.OffsetCommitKey, value []byte) []byte {
+	if s.omitted[k.Topic] && value != nil {
+		return []byte{}
+	}
 	end, known := s.ends[storage.TopicPartition{Topic: k.Topic, Partition: k.Partition}]
 	if !known || len(value) < leaderEpochAt+4 || int64(binary.BigEndian.Uint64(value[offsetAt:])) <= end {
 		return nil
@@ -85,10 +92,14 @@ func (s *strayOffsets) corrected(k kmsg.OffsetCommitKey, value []byte) []byte {
 	return value
 }
 
-// corrections returns a batch for each offset that has to move.
+// corrections returns a batch for each offset that has to change.
 func (s *strayOffsets) corrections(millis int64) (batches [][]byte) {
 	for _, key := range slices.Sorted(maps.Keys(s.committed)) {
-		batches = append(batches, batch.NewBuilder().Append(millis, []byte(key), s.committed[key]).Build())
+		value := s.committed[key]
+		if len(value) == 0 {
+			value = nil // a tombstone
+		}
+		batches = append(batches, batch.NewBuilder().Append(millis, []byte(key), value).Build())
 	}
 	return batches
 }

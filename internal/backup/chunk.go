@@ -1,0 +1,137 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+const (
+	chunkDir = "records"
+	// maxChunkBytes limits a chunk, which has at least one whole batch.
+	maxChunkBytes = 1<<31 - 1
+)
+
+// errCorrupt marks a file that was read, but doesn't have the expected contents.
+var errCorrupt = errors.New("corrupt")
+
+// chunk is a file of consecutive batches.
+type chunk struct {
+	SHA256 string `json:"sha256"`
+	// Suffix extends the file name if a pruner had marked the plain one for deletion.
+	Suffix string `json:"suffix,omitempty"`
+	Bytes  int64  `json:"bytes"`
+	// First is the offset of its first batch, and End the offset after its last.
+	First int64 `json:"first"`
+	End   int64 `json:"end"`
+	// LastCRC and LastEpoch are those of its last batch. They show whether the log has diverged since.
+	LastCRC   uint32 `json:"last_crc"`
+	LastEpoch int32  `json:"last_epoch"`
+	// MinMillis and MaxMillis are the smallest and largest of the batches' timestamps. Older versions don't set
+	// MinMillis. MarkerMillis is the timestamp of the first transaction marker, or 0 if there is none.
+	MinMillis    int64 `json:"min_millis,omitempty"`
+	MaxMillis    int64 `json:"max_millis"`
+	MarkerMillis int64 `json:"marker_millis,omitempty"`
+
+	// from makes load omit the batches below an offset. A restore sets it where it joins two backups.
+	from int64
+}
+
+func newChunk(batches []byte) chunk {
+	c := chunk{SHA256: checksum(batches), Bytes: int64(len(batches))}
+	for h := range batch.EachHeader(batches) {
+		if c.End == 0 {
+			c.First, c.MinMillis = h.BaseOffset, h.MaxTimestamp
+		}
+		if h.IsControl() && c.MarkerMillis == 0 {
+			c.MarkerMillis = h.MaxTimestamp
+		}
+		c.End, c.LastCRC, c.LastEpoch = h.NextOffset(), h.CRC, h.LeaderEpoch
+		c.MinMillis, c.MaxMillis = min(c.MinMillis, h.MaxTimestamp), max(c.MaxMillis, h.MaxTimestamp)
+	}
+	return c
+}
+
+// name returns the chunk's name in chunkDir.
+func (c chunk) name() string {
+	if c.Suffix == "" {
+		return c.SHA256
+	}
+	return c.SHA256 + "-" + c.Suffix
+}
+
+func (c chunk) path() string { return chunkDir + "/" + c.name() }
+
+func checksum(b []byte) string {
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:])
+}
+
+func isChunkName(name string) bool {
+	sum, suffix, _ := strings.Cut(name, "-")
+	return len(sum) == 2*sha256.Size && strings.Trim(sum+suffix, "0123456789abcdef") == ""
+}
+
+// load returns the chunk's batches, after comparing their checksum.
+func (c chunk) load(ctx context.Context, s objectstore.Store) ([]byte, error) {
+	batches, err := s.Get(ctx, c.path(), c.Bytes)
+	if errors.Is(err, objectstore.ErrTooLarge) || err == nil && checksum(batches) != c.SHA256 {
+		return nil, fmt.Errorf("%s is %w: its checksum doesn't match", c.path(), errCorrupt)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for h := range batch.EachHeader(batches) {
+		if h.NextOffset() > c.from {
+			break
+		}
+		batches = batches[h.Size():]
+	}
+	return batches, nil
+}
+
+// isDamage reports whether an error is about the contents of the store, and not about reaching it.
+func isDamage(err error) bool {
+	return errors.Is(err, errCorrupt) || errors.Is(err, objectstore.ErrNotFound)
+}
+
+// chunkFiles has the files in chunkDir, by name.
+type chunkFiles map[string]objectstore.Object
+
+func listChunks(ctx context.Context, s objectstore.Store) (chunkFiles, error) {
+	objects, err := s.List(ctx, chunkDir)
+	files := make(chunkFiles, len(objects))
+	for _, o := range objects {
+		files[o.Name] = o
+	}
+	return files, err
+}
+
+// has reports whether a chunk's file exists with the right size.
+func (f chunkFiles) has(c chunk) bool { return f[c.name()].Bytes == c.Bytes }
+
+// checkAll returns an error for the first chunk that has no file of the right size.
+func (f chunkFiles) checkAll(partitions []*partition) error {
+	for _, p := range partitions {
+		for _, c := range p.Chunks {
+			if !f.has(c) {
+				return fmt.Errorf("%s, with %s of %v, is missing or %w", c.path(), offsets(c.First, c.End), p, errCorrupt)
+			}
+		}
+	}
+	return nil
+}
+
+// offsets describes the range from first up to end, for a message.
+func offsets(first, end int64) string {
+	if end == first+1 {
+		return fmt.Sprintf("offset %d", first)
+	}
+	return fmt.Sprintf("offsets %d to %d", first, end-1)
+}

@@ -1,0 +1,60 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// Workers is how many partitions are copied or restored concurrently. Each worker has one chunk in memory.
+const Workers = 4
+
+// environment is what the simulation replaces. The zero value is the real one.
+type environment struct {
+	clock func() time.Time
+	newID func() string
+	// sequential runs everything on the calling goroutine.
+	sequential bool
+}
+
+// now returns the wall clock without the monotonic one, which stops while a machine is suspended.
+func (e environment) now() time.Time {
+	if e.clock != nil {
+		return e.clock()
+	}
+	return time.Now().Round(0)
+}
+
+// uniqueID returns hexadecimal digits that no other call returns, in any process.
+func (e environment) uniqueID() string {
+	if e.newID != nil {
+		return e.newID()
+	}
+	var id [8]byte
+	_, _ = rand.Read(id[:]) // it never fails
+	return hex.EncodeToString(id[:])
+}
+
+// forEach calls f for all items, with up to the given number of workers, and stops at the first error.
+func forEach[T any](ctx context.Context, e environment, workers int, items []T, f func(context.Context, T) error) error {
+	if e.sequential {
+		for _, item := range items {
+			if err := f(ctx, item); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	g, running := errgroup.WithContext(ctx)
+	g.SetLimit(workers)
+	for _, item := range items {
+		if running.Err() == nil {
+			g.Go(func() error { return f(running, item) })
+		}
+	}
+	return cmp.Or(g.Wait(), ctx.Err())
+}

@@ -1,0 +1,63 @@
+package backup
+
+import (
+	"context"
+	"maps"
+	"sync"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+// inventory tracks which chunks a backup can use without writing them. It is safe for concurrent use.
+type inventory struct {
+	store objectstore.Store
+
+	mu     sync.Mutex
+	files  chunkFiles
+	marked map[string]bool
+	// sound are the chunks that this backup has written, or has read and found intact.
+	sound map[string]bool
+}
+
+// refresh lists the store. A chunk whose mark is removed in between is then either missing or safe, so the marks come
+// first.
+func (v *inventory) refresh(ctx context.Context) error {
+	locks, err := v.store.List(ctx, lockDir)
+	if err != nil {
+		return err
+	}
+	files, err := listChunks(ctx, v.store)
+	if err != nil {
+		return err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.files, v.marked = files, markedChunks(locks)
+	maps.DeleteFunc(v.sound, func(name string, _ bool) bool { return files[name].Bytes == 0 })
+	return nil
+}
+
+// available reports whether a chunk exists and is not marked for deletion.
+func (v *inventory) available(c chunk) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.files.has(c) && !v.marked[c.name()]
+}
+
+func (v *inventory) isMarked(c chunk) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.marked[c.name()]
+}
+
+func (v *inventory) isSound(c chunk) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.sound[c.name()]
+}
+
+func (v *inventory) addSound(c chunk) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.files[c.name()], v.sound[c.name()] = objectstore.Object{Name: c.name(), Bytes: c.Bytes}, true
+}

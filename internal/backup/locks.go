@@ -1,0 +1,87 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+// The package comment explains the protocol.
+const (
+	lockDir       = "locks"
+	pendingSuffix = ".backup"
+	markSuffix    = ".delete"
+	probeSuffix   = ".probe"
+
+	// lockExpiry is when a file that no backup uses counts as abandoned. lockValidity is how long a process relies on its
+	// own lock files. The difference allows for clocks that disagree, and for a process that stalls.
+	lockExpiry   = 24 * time.Hour
+	lockValidity = time.Hour
+
+	// maxNameAttempts limits the search for a name that no concurrent backup has taken.
+	maxNameAttempts = 100
+)
+
+// errPruned means that a concurrent command has deleted chunks of a backup, or is about to.
+var errPruned = errors.New("a concurrent command pruned files that this backup needs")
+
+func markPath(chunkName, id string) string { return lockDir + "/" + chunkName + "." + id + markSuffix }
+
+func isLockName(name string) bool {
+	return strings.HasSuffix(name, pendingSuffix) || strings.HasSuffix(name, markSuffix) ||
+		strings.HasSuffix(name, probeSuffix)
+}
+
+// markedChunks returns the chunks that a pruner may delete, from a listing of lockDir.
+func markedChunks(locks []objectstore.Object) map[string]bool {
+	marked := map[string]bool{}
+	for _, o := range locks {
+		if name, _, _ := strings.Cut(o.Name, "."); strings.HasSuffix(o.Name, markSuffix) {
+			marked[name] = true
+		}
+	}
+	return marked
+}
+
+// commit publishes a manifest under a name after previous, unless one of its chunks is missing or may be deleted. It
+// sets m.Name.
+func (t *taker) commit(ctx context.Context, m *Manifest, previous string) error {
+	file, pending, started := m.encode(), lockDir+"/"+t.env.uniqueID()+pendingSuffix, t.env.now()
+	defer t.removeLock(ctx, pending)
+	if err := t.To.Put(ctx, pending, file); err != nil {
+		return err
+	}
+	if err := t.inventory.refresh(ctx); err != nil {
+		return err
+	}
+	for c := range m.chunks() {
+		if !t.inventory.available(c) {
+			return errPruned
+		}
+	}
+	stale := func() bool { return t.env.now().Sub(started) > lockValidity }
+	if stale() {
+		return errPruned
+	}
+	err := objectstore.ErrExists
+	for attempt := 0; errors.Is(err, objectstore.ErrExists) && attempt < maxNameAttempts; attempt++ {
+		m.Name = nameAfter(previous, m.Time)
+		err, previous = t.To.Create(ctx, manifestPath(m.Name), file), m.Name
+	}
+	if err == nil && stale() {
+		return fmt.Errorf("writing backup %s took more than %v, so its files may have been pruned. Check it with "+
+			"kbroker backup verify", m.Name, lockValidity)
+	}
+	return err
+}
+
+// removeLock deletes one of the backup's files in lockDir. Credentials may lack that permission, so it only warns.
+func (t *taker) removeLock(ctx context.Context, path string) {
+	if err := t.To.Delete(context.WithoutCancel(ctx), path); err != nil {
+		t.warn("A lock file could not be deleted: %v", err)
+	}
+}

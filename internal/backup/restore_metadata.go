@@ -1,0 +1,86 @@
+package backup
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/backup/restored"
+)
+
+// epochLeap is added to the leader epochs. Clients that outlive the restore know later epochs than the backup, and
+// ignore metadata with earlier ones.
+const epochLeap = 1000
+
+// restoredImage returns the metadata with which the brokers start. It has no address or directory of the former
+// cluster. All replicas are in sync, because each is restored. A cluster elects leaders when its brokers register.
+func (r *restorer) restoredImage() (*metadata.Image, error) {
+	brokers, index := r.result.Brokers, max(r.source.Index, 1)
+	var records []metadata.Record
+	for _, id := range brokers {
+		info := metadata.BrokerInfo{ID: id, Epoch: int64(index), Fenced: len(brokers) > 1}
+		records = append(records, metadata.BrokerRecord{BrokerInfo: info})
+	}
+	keepTopic := func(name string) bool { return !r.omitted[name] }
+	for _, record := range r.source.Records() {
+		switch old := record.(type) {
+		case metadata.BrokerRecord:
+		case metadata.ConfigRecord:
+			records = append(records, old.ForRestore(keepTopic)...)
+		case metadata.TopicRecord:
+			if keepTopic(old.Name) {
+				records = append(records, old)
+			}
+		case metadata.PartitionRecord:
+			if keepTopic(r.source.TopicByID(old.TopicID).Name) {
+				old.PartitionInfo = restoredPartition(old.PartitionInfo, brokers)
+				records = append(records, old)
+			}
+		default:
+			records = append(records, record)
+		}
+	}
+	if r.Expired == KeepExpired {
+		records = append(records, r.disableRetention()...)
+	}
+	img, _, err := (&metadata.Image{}).Apply(index, records)
+	if err == nil {
+		img, _, err = (&metadata.Image{}).Apply(index, append(records, metadata.FormationRecord(r.restoreID(img))))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("its metadata is %w: %w", errCorrupt, err)
+	}
+	return img, nil
+}
+
+func restoredPartition(old metadata.PartitionInfo, brokers []int32) metadata.PartitionInfo {
+	p := metadata.PartitionInfo{Leader: -1, LeaderEpoch: old.LeaderEpoch + epochLeap,
+		PartitionEpoch: old.PartitionEpoch + epochLeap}
+	p.Replicas = slices.DeleteFunc(slices.Clone(old.Replicas), func(id int32) bool {
+		return !slices.Contains(brokers, id) || slices.Contains(old.Removing, id)
+	})
+	if len(p.Replicas) == 0 {
+		p.Replicas = brokers[:1]
+	}
+	p.ISR = p.Replicas
+	if len(brokers) == 1 {
+		p.Leader = brokers[0]
+	}
+	return p
+}
+
+// restoreID returns restored.Identity.ID: the backup's name, and a digest of everything that the brokers of a cluster
+// must agree on.
+func (r *restorer) restoreID(img *metadata.Image) string {
+	digest := sha256.New()
+	digest.Write(img.EncodeSnapshot())
+	fmt.Fprintln(digest, r.plan.millis)
+	for _, p := range r.plan.partitions {
+		fmt.Fprintln(digest, p.PartitionID, p.Start, r.plan.ends[p.TopicPartition()])
+		for _, c := range r.plan.chunks(p) {
+			fmt.Fprintln(digest, c.SHA256)
+		}
+	}
+	return fmt.Sprintf("%s%s (restore %x)", restored.IDPrefix, r.result.Backup.Name, digest.Sum(nil)[:8])
+}

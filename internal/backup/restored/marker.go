@@ -1,0 +1,67 @@
+// Package restored has the marker files that a restore leaves in a broker's metadata directory, and the checks that a
+// broker makes with them before it opens its data.
+//
+//	kbroker-restoring   the restore has not finished
+//	kbroker-restored    JSON: the Identity of the restore, for a broker of a cluster
+package restored
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const (
+	// InProgressFile marks a directory that was empty when a restore started. The restore removes it last.
+	InProgressFile = "kbroker-restoring"
+	// IdentityFile has the Identity.
+	IdentityFile = "kbroker-restored"
+	// MetadataLog is the directory that a restore writes after all partitions.
+	MetadataLog = metadata.ClusterMetadataTopic + "-0"
+
+	maxIdentityBytes = 1 << 20
+)
+
+// Unfinished reports whether a restore has started to fill a broker's directories and has not written the metadata.
+func Unfinished(fsys vfs.FS, metadataDir string) bool {
+	_, markerErr := fsys.Stat(metadataDir + "/" + InProgressFile)
+	_, logErr := fsys.Stat(metadataDir + "/" + MetadataLog)
+	return markerErr == nil && errors.Is(logErr, fs.ErrNotExist)
+}
+
+// Identity tells which restore a broker's data comes from.
+type Identity struct {
+	// ID is equal on two brokers if they were restored from the same backup with the same options. It is also the
+	// formation in the restored metadata.
+	ID string `json:"id"`
+	// Brokers are all brokers of the restored cluster.
+	Brokers []int32 `json:"brokers"`
+	// Confirmed means that a majority of them had the same ID when this broker first started.
+	Confirmed bool `json:"confirmed,omitempty"`
+}
+
+// ReadIdentity returns a broker's Identity, or the zero value if it was not restored as part of a cluster.
+func ReadIdentity(fsys vfs.FS, metadataDir string) (id Identity, err error) {
+	name := metadataDir + "/" + IdentityFile
+	contents, err := vfs.ReadFile(fsys, name, maxIdentityBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return id, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(contents, &id)
+	}
+	if err != nil {
+		return id, fmt.Errorf("reading %s: %w", name, err)
+	}
+	return id, nil
+}
+
+// Write stores the Identity durably.
+func (id Identity) Write(fsys vfs.FS, metadataDir string) error {
+	contents, _ := json.Marshal(id) // it has only numbers and strings
+	return vfs.ReplaceFile(fsys, metadataDir, IdentityFile, append(contents, '\n'))
+}

@@ -1,0 +1,115 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// maxHold is how long EndTxn is delayed at most, for one search.
+const maxHold = time.Second
+
+var errBusy = errors.New("transactions ended during every attempt to find a consistent point")
+
+// step is what a pointSearch needs next.
+type step int
+
+const (
+	// The first four steps read end offsets. The package comment explains their order.
+	readTransactions step = iota
+	readGroups
+	readOthers
+	rereadTransactions
+	// holdTransactions delays EndTxn on the coordinators.
+	holdTransactions
+	// backOff gives transactions that have already been decided a moment to complete.
+	backOff
+	found
+	gaveUp
+)
+
+// byLeader lists partitions by the broker that leads them.
+type byLeader map[int32][]PartitionID
+
+// pointSearch is the core that finds a consistent point. Its shell executes step and calls advance, until step is found
+// or gaveUp.
+type pointSearch struct {
+	step step
+	// partitions has the partitions of each step that reads.
+	partitions [rereadTransactions + 1]byLeader
+	leaderless []Extent
+
+	// transactions are the extents of the current attempt's first step, and others those of the next two.
+	transactions, others []Extent
+	// holdEnds is zero until EndTxn is delayed. The first attempt delays nothing.
+	holdEnds time.Time
+}
+
+func newPointSearch(img *metadata.Image, r PointRequest) (*pointSearch, error) {
+	transactions := byLeader{}
+	s := &pointSearch{partitions: [...]byLeader{transactions, {}, {}, transactions}}
+	for t := range img.Topics() {
+		leaders := s.partitions[stepOf(t.Name)]
+		for n, p := range t.Partitions {
+			switch id := IDOf(t, n); {
+			case p.Leader >= 0:
+				leaders[p.Leader] = append(leaders[p.Leader], id)
+			case r.SkipUnavailable:
+				s.leaderless = append(s.leaderless, Extent{PartitionID: id, Unavailable: "the partition has no leader"})
+			default:
+				return nil, fmt.Errorf("%v has no leader", id)
+			}
+		}
+	}
+	return s, nil
+}
+
+func stepOf(topic string) step {
+	switch topic {
+	case metadata.TransactionStateTopic:
+		return readTransactions
+	case metadata.ConsumerOffsetsTopic, metadata.ShareGroupStateTopic:
+		return readGroups
+	}
+	return readOthers
+}
+
+// advance completes the current step. extents is its result, if it reads.
+func (s *pointSearch) advance(extents []Extent, now time.Time) {
+	switch s.step {
+	case readTransactions:
+		s.step, s.transactions = readGroups, extents
+	case readGroups:
+		s.step, s.others = readOthers, extents
+	case readOthers:
+		s.step, s.others = rereadTransactions, append(s.others, extents...)
+	case rereadTransactions:
+		s.step = s.afterAttempt(extents, now)
+	case holdTransactions:
+		s.step, s.holdEnds = readTransactions, now.Add(maxHold)
+	case backOff:
+		s.step = readTransactions
+	}
+}
+
+func (s *pointSearch) afterAttempt(transactions []Extent, now time.Time) step {
+	before := map[PartitionID]int64{}
+	for _, e := range s.transactions {
+		before[e.PartitionID] = e.End
+	}
+	switch {
+	case !slices.ContainsFunc(transactions, func(e Extent) bool { return e.End != before[e.PartitionID] }):
+		return found
+	case s.holdEnds.IsZero():
+		return holdTransactions
+	case now.Before(s.holdEnds):
+		return backOff
+	}
+	return gaveUp
+}
+
+// result returns the point, once it is found.
+func (s *pointSearch) result() []Extent { return slices.Concat(s.transactions, s.others, s.leaderless) }

@@ -1,0 +1,144 @@
+package service
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+)
+
+const (
+	// RequestTimeout limits how long a broker works on one HTTP request.
+	RequestTimeout = 40 * time.Second
+	// PauseLease is how long compaction stays paused unless the client renews the pause.
+	PauseLease = 30 * time.Second
+	// MaxPartBytes is how much of a larger batch one response carries.
+	MaxPartBytes = 16 << 20
+)
+
+// PartitionID identifies a partition. A topic that is re-created has another ID.
+type PartitionID struct {
+	Topic     string `json:"topic"`
+	TopicID   string `json:"topic_id"`
+	Partition int32  `json:"partition"`
+}
+
+// IDOf returns the ID of one of a topic's partitions.
+func IDOf(t *metadata.TopicInfo, partition int) PartitionID {
+	return PartitionID{Topic: t.Name, TopicID: storage.FormatID(storage.TopicID(t.ID)), Partition: int32(partition)}
+}
+
+func (p PartitionID) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+
+// TopicPartition returns the partition's name without the topic ID.
+func (p PartitionID) TopicPartition() storage.TopicPartition {
+	return storage.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+}
+
+// Extent describes a partition at the consistent point. Manifests store it.
+type Extent struct {
+	PartitionID
+	// Start is the log start offset, and End the high watermark.
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+	// Unstable is the distance from the last stable offset to End. Older brokers don't set it.
+	Unstable int64 `json:"unstable,omitempty"`
+	// Bytes is the size of the log.
+	Bytes int64 `json:"bytes"`
+	// Cleaned is the offset up to which the log is compacted.
+	Cleaned int64 `json:"cleaned,omitempty"`
+	// Compact reports whether the cleanup policy includes compaction. Older brokers don't set it.
+	Compact bool `json:"compact,omitempty"`
+	// RetentionMillis is the effective retention.ms, or -1 if records don't expire. Older brokers don't set it.
+	RetentionMillis *int64 `json:"retention_ms,omitempty"`
+	// Unavailable is the reason why the offsets are unknown. It is set only for PointRequest.SkipUnavailable.
+	Unavailable string `json:"unavailable,omitempty"`
+}
+
+// LastStable returns the last stable offset.
+func (e Extent) LastStable() int64 { return e.End - e.Unstable }
+
+// PointRequest requests a consistent point.
+type PointRequest struct {
+	// SkipUnavailable reports unavailable partitions in their extents, instead of failing.
+	SkipUnavailable bool `json:"skip_unavailable,omitempty"`
+}
+
+// ReadRequest requests the batches of a partition from Offset up to End.
+type ReadRequest struct {
+	PartitionID
+	Offset int64 `json:"offset"`
+	End    int64 `json:"end"`
+	// One requests a single batch. Skip is how many of its bytes earlier responses carried.
+	One  bool `json:"one,omitempty"`
+	Skip int  `json:"skip,omitempty"`
+}
+
+// PauseRequest pauses compaction on all brokers for PauseLease, or resumes it.
+type PauseRequest struct {
+	// Holder identifies the backup.
+	Holder string `json:"holder"`
+	Resume bool   `json:"resume,omitempty"`
+}
+
+// DoneRequest reports that a complete backup of the point at Millis has been stored.
+type DoneRequest struct {
+	Millis int64 `json:"millis"`
+}
+
+// Response is the response to all requests.
+type Response struct {
+	Error string `json:"error,omitempty"`
+
+	// Millis, Metadata and Extents are a consistent point. Metadata is an encoded metadata.Image.
+	Millis   int64    `json:"millis,omitempty"`
+	Metadata []byte   `json:"metadata,omitempty"`
+	Extents  []Extent `json:"extents,omitempty"`
+
+	// The remaining fields belong to a read. Gone means that the topic was deleted.
+	Gone bool `json:"gone,omitempty"`
+	// Start is the log start offset. If it is beyond the requested offset, nothing was read.
+	Start int64 `json:"start,omitempty"`
+	CleanerState
+	// Gap means that offsets are missing before or between the batches.
+	Gap bool `json:"gap,omitempty"`
+	// Corrupt describes a defect in the log after the returned batches, if no replica could serve the read.
+	Corrupt string `json:"corrupt,omitempty"`
+	// CorruptReplicas are the brokers whose copy was skipped in favor of a sound one.
+	CorruptReplicas []int32 `json:"corrupt_replicas,omitempty"`
+	// More means that the batch continues in the next response.
+	More    bool   `json:"more,omitempty"`
+	Batches []byte `json:"-"`
+}
+
+// CleanerState describes how far a replica's log is compacted. While it doesn't change, no new compaction has touched
+// the log.
+type CleanerState struct {
+	// Broker has the replica. Older brokers don't set it.
+	Broker int32 `json:"broker,omitempty"`
+	// Cleaned is the offset up to which the log is compacted. Cleanable is how far an unfinished compaction may reach.
+	Cleaned   int64 `json:"cleaned,omitempty"`
+	Cleanable int64 `json:"cleanable,omitempty"`
+}
+
+// Reach returns the offset from which on no record can have caused the removal of an earlier one.
+func (c CleanerState) Reach() int64 { return max(c.Cleaned, c.Cleanable) }
+
+// header returns the first line of the encoded response.
+func (r Response) header() []byte {
+	line, _ := json.Marshal(r) // it has only numbers and strings
+	return append(line, '\n')
+}
+
+// DecodeResponse decodes a response. The result refers to b.
+func DecodeResponse(b []byte) (r Response, err error) {
+	line, batches, _ := bytes.Cut(b, []byte{'\n'})
+	if err := json.Unmarshal(line, &r); err != nil {
+		return r, fmt.Errorf("malformed response: %w", err)
+	}
+	r.Batches = batches
+	return r, nil
+}

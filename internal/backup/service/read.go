@@ -1,0 +1,138 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// readBytes is how much one request reads. It is small because Raft messages may be queued behind the response.
+const readBytes = 1 << 20
+
+// ExtentOf describes a log with the given log start offset, high watermark and last stable offset.
+func ExtentOf(id PartitionID, l *storage.Log, start, end, lastStable int64) Extent {
+	cfg := l.Config()
+	e := Extent{PartitionID: id, Start: start, End: end, Unstable: end - lastStable, Bytes: l.Size(),
+		Cleaned: l.FirstDirtyOffset(), Compact: cfg.Compact, RetentionMillis: new(int64(-1))}
+	if cfg.Delete {
+		e.RetentionMillis = &cfg.RetentionMillis
+	}
+	return e
+}
+
+func cleanerStateOf(l *storage.Log, broker int32) CleanerState {
+	s := CleanerState{Broker: broker, Cleaned: l.FirstDirtyOffset()}
+	if l.Config().Compact {
+		s.Cleanable = l.CompactionReach()
+	}
+	return s
+}
+
+// ReadLog serves a read from a broker's replica, with about maxBytes of batches. The caller has checked that r.End is
+// committed. An error is temporary; corruption is reported in the response.
+func ReadLog(l *storage.Log, broker int32, r ReadRequest, maxBytes int64) (Response, error) {
+	resp := Response{Start: l.LogStartOffset(), CleanerState: cleanerStateOf(l, broker)}
+	if r.Offset < resp.Start {
+		return resp, nil
+	}
+	if r.One {
+		maxBytes = 1
+	}
+	records, err := l.Read(r.Offset, r.End, maxBytes, true)
+	if err == nil {
+		resp.Batches, err = metadata.AppendRecords(nil, records)
+	}
+	switch {
+	case errors.Is(err, storage.ErrOffsetOutOfRange), errors.Is(err, storage.ErrClosed):
+		return resp, fmt.Errorf("%v: %w", r.PartitionID, err)
+	case err != nil:
+		resp.Batches, resp.Corrupt = nil, err.Error()
+		return resp, nil
+	case resp.CleanerState != cleanerStateOf(l, broker):
+		return resp, fmt.Errorf("%v was compacted during the read", r.PartitionID)
+	}
+	scan := ScanBatches(resp.Batches, r.Offset, r.End)
+	resp.Batches, resp.Gap, resp.Corrupt = resp.Batches[:scan.Bytes], scan.Gap, scan.Defect
+	resp.Batches = resp.Batches[min(max(r.Skip, 0), len(resp.Batches)):]
+	if len(resp.Batches) > MaxPartBytes {
+		resp.Batches, resp.More, resp.Corrupt = resp.Batches[:MaxPartBytes], true, ""
+	}
+	return resp, nil
+}
+
+// Scan describes the valid batches at the start of what a read returned.
+type Scan struct {
+	Bytes int
+	// Next is the offset after them.
+	Next int64
+	// Gap means that offsets are missing before or between them, or that there are none. Thinned means that records are
+	// missing inside one of them.
+	Gap, Thinned bool
+	// Defect describes what follows them; it is empty if everything is valid.
+	Defect string
+}
+
+// ScanBatches validates the result of a read from offset up to end.
+func ScanBatches(batches []byte, offset, end int64) Scan {
+	s := Scan{Next: offset, Gap: len(batches) == 0}
+	previous := s
+	for h := range batch.EachHeader(batches) {
+		if !batch.ValidCRC(batches[s.Bytes : s.Bytes+h.Size()]) {
+			break
+		}
+		// The CRC doesn't cover the base offset. If two batches overlap, either can have the wrong one.
+		if h.NextOffset() <= s.Next || s.Bytes > 0 && h.BaseOffset < s.Next {
+			previous.Defect = fmt.Sprintf("the batches after offset %d are out of order", previous.Next)
+			return previous
+		}
+		if h.NextOffset() > end {
+			break
+		}
+		previous = s
+		s.Gap = s.Gap || h.BaseOffset > s.Next
+		s.Thinned = s.Thinned || h.NumRecords <= h.LastOffsetDelta
+		s.Bytes, s.Next = s.Bytes+h.Size(), h.NextOffset()
+	}
+	if s.Bytes < len(batches) {
+		s.Defect = fmt.Sprintf("the batch at offset %d has a wrong checksum, size or offset", s.Next)
+	}
+	return s
+}
+
+// ReadSoundReplica returns the first sound result of a read from the in-sync replicas, starting with the leader. If all
+// are corrupt, it returns the leader's result.
+func ReadSoundReplica(leader int32, isr []int32, read func(broker int32) (Response, error)) (Response, error) {
+	first, err := read(leader)
+	if err != nil || !first.suspect() {
+		return first, err
+	}
+	corrupt, unreachable := []int32{leader}, error(nil)
+	for _, broker := range isr {
+		if broker == leader {
+			continue
+		}
+		resp, err := read(broker)
+		switch {
+		case err != nil:
+			unreachable = err
+		case resp.Start > first.Start && len(resp.Batches) == 0: // this replica has already deleted the records
+		case resp.Corrupt != "":
+			corrupt = append(corrupt, broker)
+		case !resp.suspect() || first.Corrupt != "":
+			resp.CorruptReplicas = corrupt
+			return resp, nil
+		}
+	}
+	if first.Corrupt != "" && unreachable != nil {
+		return Response{}, fmt.Errorf("the leader's copy is corrupt (%s), and another can't be read: %w", first.Corrupt,
+			unreachable)
+	}
+	return first, nil
+}
+
+// suspect reports whether another replica may have better data. A gap in a log that was never compacted is usually a
+// corrupt batch header, but a restore or a cluster link can also create one.
+func (r Response) suspect() bool { return r.Corrupt != "" || r.Gap && r.Reach() == 0 }

@@ -1,0 +1,314 @@
+package service
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+)
+
+const (
+	// callKind is the first byte of a request for another broker's Service.
+	callKind = 176
+	// callTimeout limits a request to another broker. A pause is best effort, so it waits less.
+	callTimeout  = 10 * time.Second
+	pauseTimeout = 2 * time.Second
+	// searchBackoff is the time between two attempts to find a consistent point.
+	searchBackoff = time.Millisecond
+)
+
+var (
+	errNotReady      = errors.New("the broker is not ready")
+	errTopicsChanged = errors.New("topics were created or deleted during the search for a consistent point")
+)
+
+// Service is a broker's part in backups. It has no state of its own.
+type Service struct {
+	Node *cluster.Node
+	// Transactions is the broker's transaction coordinator.
+	Transactions interface {
+		HoldEnds(limit time.Duration)
+		ReleaseEnds()
+	}
+	// Call sends a request to another broker's HandleCall.
+	Call func(ctx context.Context, broker int32, request []byte) ([]byte, error)
+}
+
+// call is a request to one broker.
+type call struct {
+	Hold    bool          `json:"hold,omitempty"`
+	Release bool          `json:"release,omitempty"`
+	Pause   *PauseRequest `json:"pause,omitempty"`
+
+	Extents []PartitionID `json:"extents,omitempty"`
+	PointRequest
+
+	Read *ReadRequest `json:"read,omitempty"`
+	// Follower allows a broker that isn't the leader to serve the read.
+	Follower bool `json:"follower,omitempty"`
+	// Salvage returns corruption in the response. Without it, it is an error, as older brokers expect.
+	Salvage bool `json:"salvage,omitempty"`
+}
+
+// IsCall reports whether another broker's request is for Service.HandleCall.
+func IsCall(request []byte) bool { return len(request) > 0 && request[0] == callKind }
+
+// HandleCall handles another broker's request. A nil Service responds that the broker is not ready.
+func (s *Service) HandleCall(request []byte) []byte {
+	var c call
+	resp, err := Response{}, errNotReady
+	if s != nil {
+		if err = json.Unmarshal(request[1:], &c); err == nil {
+			resp, err = s.execute(c)
+		}
+	}
+	if err != nil {
+		resp = Response{Error: err.Error()}
+	}
+	return append(resp.header(), resp.Batches...)
+}
+
+// send executes a call on this or another broker.
+func (s *Service) send(ctx context.Context, broker int32, c call) (Response, error) {
+	if broker == s.Node.NodeID() {
+		return s.execute(c)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	request, _ := json.Marshal(c) // it has only numbers and strings
+	raw, err := s.Call(ctx, broker, append([]byte{callKind}, request...))
+	if err == nil && bytes.IndexByte(raw, '\n') < 0 {
+		err = errors.New("it is starting, or too old for backups")
+	}
+	var resp Response
+	if err == nil {
+		resp, err = DecodeResponse(raw)
+	}
+	if err == nil && resp.Error != "" {
+		err = errors.New(resp.Error)
+	}
+	if err != nil {
+		return resp, fmt.Errorf("broker %d: %w", broker, err)
+	}
+	return resp, nil
+}
+
+// sendToAll sends calls concurrently, and concatenates the extents of the responses.
+func (s *Service) sendToAll(ctx context.Context, to byLeader, callFor func([]PartitionID) call) ([]Extent, error) {
+	var all []Extent
+	var mu sync.Mutex
+	var g errgroup.Group
+	for broker, partitions := range to {
+		g.Go(func() error {
+			resp, err := s.send(ctx, broker, callFor(partitions))
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, resp.Extents...)
+			return err
+		})
+	}
+	err := g.Wait()
+	return all, err
+}
+
+func (s *Service) broadcast(ctx context.Context, to byLeader, c call) error {
+	_, err := s.sendToAll(ctx, to, func([]PartitionID) call { return c })
+	return err
+}
+
+func (s *Service) execute(c call) (resp Response, err error) {
+	switch {
+	case c.Hold:
+		s.Transactions.HoldEnds(maxHold)
+	case c.Release:
+		s.Transactions.ReleaseEnds()
+	case c.Pause != nil && c.Pause.Resume:
+		s.Node.ResumeCompaction(c.Pause.Holder)
+	case c.Pause != nil:
+		s.Node.PauseCompaction(c.Pause.Holder, PauseLease)
+	case c.Read != nil:
+		return s.readLocal(c)
+	}
+	for _, id := range c.Extents {
+		e, err := s.extent(id)
+		if err != nil && !c.SkipUnavailable {
+			return resp, fmt.Errorf("%v: %w", id, err)
+		}
+		if err != nil {
+			e = Extent{PartitionID: id, Unavailable: err.Error()}
+		}
+		resp.Extents = append(resp.Extents, e)
+	}
+	return resp, nil
+}
+
+func (s *Service) extent(id PartitionID) (Extent, error) {
+	p, l, err := s.replica(id)
+	if err == nil {
+		err = checkLeader(p)
+	}
+	if err != nil {
+		return Extent{}, err
+	}
+	start, end, lastStable := p.Offsets()
+	// The leadership is checked again, because a follower's high watermark may be behind.
+	return ExtentOf(id, l, start, end, lastStable), checkLeader(p)
+}
+
+// replica returns this broker's replica of a partition.
+func (s *Service) replica(id PartitionID) (*replica.Partition, *storage.Log, error) {
+	p, err := s.Node.Partition(id.Topic, id.Partition)
+	if err != nil {
+		return nil, nil, err
+	}
+	if storage.FormatID(storage.TopicID(p.TopicID())) != id.TopicID {
+		return nil, nil, storage.ErrInconsistentTopicID
+	}
+	l, err := p.Log()
+	return p, l, err
+}
+
+// checkLeader returns nil if this broker leads the partition, with a high watermark that no earlier leader exceeded.
+func checkLeader(p *replica.Partition) error {
+	if err := p.Serving(); err != nil {
+		return err
+	}
+	return p.OffsetsKnown()
+}
+
+func (s *Service) readLocal(c call) (Response, error) {
+	r := *c.Read
+	p, l, err := s.replica(r.PartitionID)
+	if err == nil && !c.Follower {
+		err = checkLeader(p)
+	}
+	if err != nil {
+		return Response{}, fmt.Errorf("%v: %w", r.PartitionID, err)
+	}
+	if _, end, _ := p.Marks(); r.End > end {
+		return Response{}, fmt.Errorf("the high watermark of %v is %d, but was %d", r.PartitionID, end, r.End)
+	}
+	resp, err := ReadLog(l, s.Node.NodeID(), r, readBytes)
+	if err == nil && resp.Corrupt != "" && !c.Salvage {
+		err = corruptError(r.PartitionID, resp)
+	}
+	return resp, err
+}
+
+func corruptError(id PartitionID, resp Response) error {
+	return fmt.Errorf("%v is corrupt: %s", id, resp.Corrupt)
+}
+
+// read serves a read from the partition's leader, or from another replica if the leader's is corrupt.
+func (s *Service) read(ctx context.Context, r ReadRequest) (Response, error) {
+	find := func() *metadata.PartitionInfo {
+		img := s.Node.Image()
+		if t := img.Topic(r.Topic); t == nil || IDOf(t, 0).TopicID != r.TopicID {
+			return nil
+		}
+		return img.Partition(r.Topic, r.Partition)
+	}
+	p := find()
+	if p == nil { // this broker may be behind the one that found the point
+		if err := s.Node.CatchUp(ctx); err != nil {
+			return Response{}, err
+		}
+		if p = find(); p == nil {
+			return Response{Gone: true}, nil
+		}
+	}
+	if p.Leader < 0 {
+		return Response{}, fmt.Errorf("%v has no leader", r.PartitionID)
+	}
+	resp, err := ReadSoundReplica(p.Leader, p.ISR, func(broker int32) (Response, error) {
+		return s.send(ctx, broker, call{Read: &r, Follower: broker != p.Leader, Salvage: true})
+	})
+	if err == nil && resp.Corrupt != "" {
+		resp.Error = corruptError(r.PartitionID, resp).Error() // older clients don't know the field Corrupt
+	}
+	return resp, err
+}
+
+// point returns the metadata and the extents of all partitions at a consistent point.
+func (s *Service) point(ctx context.Context, r PointRequest) (resp Response, err error) {
+	if err := s.Node.CatchUp(ctx); err != nil {
+		return resp, err
+	}
+	before := s.Node.Image()
+	search, err := newPointSearch(before, r)
+	if err != nil {
+		return resp, err
+	}
+	if resp.Millis, err = s.runSearch(ctx, search, r); err != nil {
+		return resp, err
+	}
+	if err := s.Node.CatchUp(ctx); err != nil {
+		return resp, err
+	}
+	img := s.Node.Image()
+	if img.TopicsIndex != before.TopicsIndex {
+		return resp, errTopicsChanged
+	}
+	resp.Extents, resp.Metadata = search.result(), img.EncodeSnapshot()
+	return resp, nil
+}
+
+// runSearch is the shell of pointSearch. It returns the time at which the successful attempt started.
+func (s *Service) runSearch(ctx context.Context, search *pointSearch, r PointRequest) (millis int64, err error) {
+	coordinators := search.partitions[readTransactions]
+	for err == nil {
+		var extents []Extent
+		switch search.step {
+		case found:
+			return millis, nil
+		case gaveUp:
+			return 0, errBusy
+		case holdTransactions:
+			// A hold also expires, so a failed release does no harm.
+			defer func() { _ = s.broadcast(context.WithoutCancel(ctx), coordinators, call{Release: true}) }()
+			err = s.broadcast(ctx, coordinators, call{Hold: true})
+		case backOff:
+			time.Sleep(searchBackoff)
+		default:
+			if search.step == readTransactions {
+				millis = s.Node.WallMillis()
+			}
+			extents, err = s.sendToAll(ctx, search.partitions[search.step], func(partitions []PartitionID) call {
+				return call{Extents: partitions, PointRequest: r}
+			})
+		}
+		search.advance(extents, time.Now())
+	}
+	return 0, err
+}
+
+// pause forwards a PauseRequest to all active brokers.
+func (s *Service) pause(ctx context.Context, r PauseRequest) (Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
+	defer cancel()
+	brokers := byLeader{}
+	for _, b := range s.Node.Image().Brokers() {
+		if !b.Fenced {
+			brokers[b.ID] = nil
+		}
+	}
+	return Response{}, s.broadcast(ctx, brokers, call{Pause: &r})
+}
+
+func (s *Service) done(ctx context.Context, r DoneRequest) (Response, error) {
+	_, err := s.Node.Do(ctx, metadata.RecordBackup{Millis: r.Millis})
+	if refusal, ok := errors.AsType[*metadata.Refusal](err); ok { // the controller is older; retrying won't help
+		return Response{Error: refusal.Error()}, nil
+	}
+	return Response{}, err
+}

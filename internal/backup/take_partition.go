@@ -1,0 +1,240 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// maxRestarts is how often the copy of a partition starts over in one round.
+const maxRestarts = 3
+
+// copyPartition gives a partition chunks up to its end, or sets Missing.
+func (t *taker) copyPartition(ctx context.Context, p *partition, round int) error {
+	if p.Unavailable != "" {
+		err := t.checkChunks(ctx, p)
+		p.End = p.nextOffset()
+		p.Missing = fmt.Sprintf("everything from offset %d on is missing: %s", p.End, p.Unavailable)
+		return err
+	}
+	err := t.dropDivergedChunks(ctx, p)
+	if err == nil {
+		err = t.checkChunks(ctx, p)
+	}
+	if err == nil {
+		err = t.copyRecords(ctx, p, round)
+	}
+	if _, unavailable := errors.AsType[*UnavailableError](err); !unavailable || !t.AcceptLoss {
+		return err
+	}
+	p.Unavailable = err.Error()
+	return t.copyPartition(ctx, p, round)
+}
+
+// dropDivergedChunks drops the chunks whose last batch the log no longer has, because it was restored, truncated or
+// compacted.
+func (t *taker) dropDivergedChunks(ctx context.Context, p *partition) error {
+	for len(p.Chunks) > 0 {
+		last := p.Chunks[len(p.Chunks)-1]
+		request := service.ReadRequest{PartitionID: p.PartitionID, Offset: last.End - 1, End: p.End, One: true}
+		r, err := t.From.Read(ctx, request)
+		if err != nil {
+			return err
+		}
+		h, err := batch.ParseHeader(r.Batches)
+		switch {
+		case r.Corrupt != "": // the chunk may be the only intact copy
+			return nil
+		case err == nil && h.NextOffset() == last.End && h.CRC == last.LastCRC && h.LeaderEpoch == last.LastEpoch:
+			return nil
+		case r.Gone || r.Start >= last.End || r.Reach() >= last.End:
+			p.Chunks = nil
+		default:
+			p.Chunks = p.Chunks[:len(p.Chunks)-1]
+		}
+	}
+	return nil
+}
+
+// checkChunks makes sure that the inherited chunks are intact. It copies a bad one again if the source still has the
+// same batches, which also repairs the earlier backups. Otherwise it drops that chunk and all later ones.
+func (t *taker) checkChunks(ctx context.Context, p *partition) error {
+	for i, c := range p.Chunks {
+		ok, err := t.isIntact(ctx, c)
+		if err != nil {
+			return err
+		}
+		if ok {
+			continue
+		}
+		batches, err := t.readChunk(ctx, p, c)
+		if err != nil {
+			return err
+		}
+		repairable := checksum(batches) == c.SHA256
+		t.reportDamage(p, c, repairable)
+		if !repairable {
+			p.Chunks = p.Chunks[:i]
+			return nil
+		}
+		if p.Chunks[i], err = t.write(ctx, c, batches); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isIntact reports whether the store has a chunk that this backup can use.
+func (t *taker) isIntact(ctx context.Context, c chunk) (bool, error) {
+	switch {
+	case !t.inventory.available(c):
+		return false, nil
+	case t.inventory.isSound(c):
+		return true, nil
+	case t.Full || t.SkipVerify:
+		return !t.Full, nil
+	}
+	_, err := c.load(ctx, t.To)
+	t.Meter.Add(c.Bytes)
+	if err == nil {
+		t.inventory.addSound(c)
+	}
+	if isDamage(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// reportDamage warns about an unusable chunk, unless a pruner has marked it.
+func (t *taker) reportDamage(p *partition, c chunk, repairable bool) {
+	if t.inventory.isMarked(c) {
+		return
+	}
+	state := "missing or truncated"
+	if t.inventory.available(c) {
+		state = "corrupt"
+	}
+	if repairable {
+		t.warn("%s (%v, %s) was %s, and was copied again.", c.path(), p, offsets(c.First, c.End), state)
+	} else {
+		t.warn("%s (%v, %s) is %s. This backup doesn't use it, but earlier ones may: run kbroker backup verify.",
+			c.path(), p, offsets(c.First, c.End), state)
+	}
+}
+
+// readChunk returns what the source has now in a chunk's range.
+func (t *taker) readChunk(ctx context.Context, p *partition, c chunk) (batches []byte, err error) {
+	for offset := c.First; offset < c.End && p.Unavailable == ""; {
+		r, err := t.readPaced(ctx, service.ReadRequest{PartitionID: p.PartitionID, Offset: offset, End: c.End})
+		scan := service.ScanBatches(r.Batches, offset, c.End)
+		if err != nil || scan.Bytes == 0 || int64(len(batches)) > c.Bytes {
+			return nil, err
+		}
+		batches, offset = append(batches, r.Batches[:scan.Bytes]...), scan.Next
+	}
+	return batches, nil
+}
+
+// copyRecords is the shell of partitionCopy.
+func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error {
+	var buffer []byte
+	c, restarts := newPartitionCopy(p), 0
+	for !c.done() {
+		r, err := t.readPaced(ctx, c.request())
+		if err != nil {
+			return err
+		}
+		o := c.apply(r)
+		p.Extent, buffer = c.Extent, append(buffer, o.batches...)
+		switch o.verdict {
+		case appendBatches:
+		case startMoved:
+			p.Chunks, buffer = nil, nil
+			// A later point is exact again. But with short retention every round would lose the race, so the records that
+			// the source has deleted are given up. Those of share groups have been replaced by others beyond the point.
+			if round == 1 || p.Topic == metadata.ShareGroupStateTopic {
+				t.needNewPoint("records of %v were deleted during the copy", p)
+			} else {
+				t.warn("The records of %v below offset %d were deleted before they could be copied.", p, p.Start)
+			}
+		case restart:
+			p.Chunks, buffer = nil, nil
+			if restarts++; restarts <= maxRestarts {
+				continue
+			}
+			fallthrough
+		case overtaken:
+			p.Chunks = nil
+			t.needNewPoint("%v was compacted during the copy. Brokers of older versions can't pause compaction", p)
+			return nil
+		case topicDeleted:
+			t.needNewPoint("topic %s was deleted during the copy", p.Topic)
+			return nil
+		case corrupt:
+			p.Missing = fmt.Sprintf("%s could not be read from any replica: %s", offsets(c.next, p.End), o.defect)
+			p.End = c.next
+			return t.addChunk(ctx, p, buffer)
+		}
+		if len(buffer) >= t.chunkBytes {
+			if err := t.addChunk(ctx, p, buffer); err != nil {
+				return err
+			}
+			buffer = buffer[:0]
+		}
+	}
+	return t.addChunk(ctx, p, buffer)
+}
+
+// readPaced reads from the source, and waits if that exceeds the rate limit.
+func (t *taker) readPaced(ctx context.Context, request service.ReadRequest) (service.Response, error) {
+	r, err := t.From.Read(ctx, request)
+	if err != nil {
+		return r, err
+	}
+	for _, broker := range r.CorruptReplicas {
+		t.warn("The replica of %v on broker %d is corrupt, so another one was read. Run kbroker log verify there.",
+			request.PartitionID, broker)
+	}
+	t.Meter.Add(int64(len(r.Batches)))
+	if total := t.read.Add(int64(len(r.Batches))); t.BytesPerSecond > 0 {
+		due := time.Duration(float64(total) / float64(t.BytesPerSecond) * float64(time.Second))
+		wake.Sleep(ctx, due-time.Since(t.started))
+	}
+	return r, ctx.Err()
+}
+
+// addChunk stores batches as a partition's next chunk.
+func (t *taker) addChunk(ctx context.Context, p *partition, batches []byte) error {
+	if len(batches) == 0 {
+		return nil
+	}
+	c := newChunk(batches)
+	ok, err := t.isIntact(ctx, c)
+	if err == nil && !ok {
+		c, err = t.write(ctx, c, batches)
+	}
+	if err == nil {
+		p.Chunks = append(p.Chunks, c)
+	}
+	return err
+}
+
+// write stores a chunk under a name that no pruner has marked. After an error it returns c unchanged.
+func (t *taker) write(ctx context.Context, c chunk, batches []byte) (chunk, error) {
+	written := c
+	if t.inventory.isMarked(c) {
+		written.Suffix = t.env.uniqueID()
+	}
+	if err := t.To.Put(ctx, written.path(), batches); err != nil {
+		return c, err
+	}
+	t.inventory.addSound(written)
+	t.written.Add(c.Bytes)
+	return written, nil
+}
