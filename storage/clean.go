@@ -85,7 +85,9 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 
 // CompactionReach returns the offset below which a compaction, including a running or interrupted one, may have used
 // records to remove earlier ones. It rises before the log changes.
-func (l *Log) CompactionReach() int64 { return min(l.compactionReach.Load(), l.lastStable(l.view.Load())) }
+func (l *Log) CompactionReach() int64 {
+	return min(l.compactionReach.Load(), l.lastStable(l.view.Load()))
+}
 
 // cleaning is one run of Clean.
 type cleaning struct {

@@ -27,7 +27,9 @@ func securedCluster(t *testing.T, key string) *proc.Cluster {
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"}})
 }
 
-func caOf(t *testing.T, b *proc.Broker) string { return testkit.ReadFile(t, b.Dir+"/tls-authority.pem") }
+func caOf(t *testing.T, b *proc.Broker) string {
+	return testkit.ReadFile(t, b.Dir+"/tls-authority.pem")
+}
 
 // awaitOneCA waits until all brokers have the same CA, and returns it.
 func awaitOneCA(t *testing.T, brokers []*proc.Broker) (ca string) {
