@@ -18,8 +18,8 @@
 //
 // Brokers send a heartbeat every broker.heartbeat.interval.ms; heartbeats are not committed. A broker is fenced
 //
-//   - immediately when the inter-broker port reports that its registered process has exited (ProcessExit). After a false
-//     report it is unfenced with its next heartbeat; after three in a minute, a report only shortens its session;
+//   - immediately when the inter-broker port reports that its registered process has exited (ProcessExit). After a
+//     false report it is unfenced with its next heartbeat; after three in a minute, a report only shortens its session;
 //   - after a session without a heartbeat. Time in which the controller itself was paused does not count, and the
 //     session grows while fencings prove premature (sessionBackoff);
 //   - when it reports a stalled disk.

@@ -122,7 +122,8 @@ func (p *peerTracker) onLost(now int64, exit ProcessExit, img *metadata.Image, q
 	p.losses[node] = loss{exit: exit, at: now, index: img.Index}
 	if node == q.LeaderID && slices.Contains(q.Voters, p.self) && (p.election == nil || p.election.lost != node) {
 		turn := p.turn(img, q)
-		p.election = &fastElection{lost: node, since: now, turn: turn, next: now + fastElectionDelayMillis + turn*electionTurnMillis}
+		p.election = &fastElection{lost: node, since: now, turn: turn,
+			next: now + fastElectionDelayMillis + turn*electionTurnMillis}
 	}
 	return p.Due(now, q, false)
 }

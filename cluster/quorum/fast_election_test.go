@@ -11,7 +11,8 @@ import (
 // runFastElection runs a voter's peerTracker from 1000 to 4000, after the loss of its controller, 3, at 1000. It
 // returns when the voter campaigns, and how often it forgets its leader. events are called at the times that are their
 // keys.
-func runFastElection(self int32, q Quorum, events map[int64]func(p *peerTracker, q *Quorum)) (campaigns []int64, forgets int) {
+func runFastElection(self int32, q Quorum,
+	events map[int64]func(p *peerTracker, q *Quorum)) (campaigns []int64, forgets int) {
 	p := newPeerTracker(self)
 	p.heard(900, 3, true)
 	note := func(now int64, step electionStep) {
@@ -50,8 +51,8 @@ func TestFastElection(t *testing.T) {
 	}{
 		{"the first in line stands at once, and again, but not for ever", 1, following, nil,
 			[]int64{1010, 1160, 1310, 1460, 1610, 1760, 1910, 2060}, true},
-		{"the next one waits for its turn", 2, following, events{1050: func(_ *peerTracker, q *Quorum) { q.LeaderID = 1 }}, nil,
-			true},
+		{"the next one waits for its turn", 2, following,
+			events{1050: func(_ *peerTracker, q *Quorum) { q.LeaderID = 1 }}, nil, true},
 		{"and stands where nothing came of the first", 2, following,
 			events{1100: func(_ *peerTracker, q *Quorum) { q.LeaderID = 1 }}, []int64{1070}, true},
 		{"a voter that is gone too has no turn", 2, following,
@@ -124,7 +125,8 @@ func TestFastElection(t *testing.T) {
 		back, _, err := (&metadata.Image{}).Apply(7,
 			[]metadata.Record{metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 1, Epoch: 7}}})
 		testkit.Check(t, err)
-		if s := p.onLost(1000, ProcessExit{Node: 3}, back, following); s.WakeAt != 1000+fastElectionDelayMillis+electionTurnMillis {
+		s := p.onLost(1000, ProcessExit{Node: 3}, back, following)
+		if s.WakeAt != 1000+fastElectionDelayMillis+electionTurnMillis {
 			t.Errorf("it stands at %d, with the other", s.WakeAt)
 		}
 	})

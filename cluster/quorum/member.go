@@ -157,7 +157,8 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	m := &Member{cfg: cfg, snapshots: make(chan StoredSnapshot, 1), replaying: true,
 		env: metadata.Env{NodeID: cfg.NodeID, NewUUID: metadata.RandomUUIDs(cfg.Random), Static: cfg.Static,
 			Former: cfg.Former}}
-	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{}, peers: newPeerTracker(cfg.NodeID),
+	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{},
+		peers:  newPeerTracker(cfg.NodeID),
 		leader: -1, allotted: map[metadata.TopicID]allotment{}, asked: -readIndexRetry.Milliseconds()}
 	var voters []uint64
 	for _, v := range cfg.Voters {

@@ -210,7 +210,8 @@ func (s *corruptionSearch) refuse(i, pos int, why string) error {
 	} else if len(later) > 0 {
 		cut += " && rm" + s.segments(later)
 	}
-	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+recoveryAdvice+
+	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+
+		recoveryAdvice+
 		", or can discard all changes from that entry on, which turns later topics into stray directories: %s",
 		ErrMetadataDamaged, s.next+1,
 		pos, file, why, s.dir, cut)

@@ -12,7 +12,7 @@
 //     read loads each of these offsets once.
 //   - A leader's high watermark never falls. It is the smallest log end offset of the maximal ISR: the committed ISR
 //     and the replicas whose addition was requested. It does not advance below min.insync.replicas.
-//   - Waiting for a commit takes the leader epoch of the append: under a later leader the offset may hold other records.
+//   - Waiting for a commit takes the leader epoch of the append: a later leader may replace the records.
 //   - With fsync durability nothing is committed before it is synced. The first failure of a log fails all waiters.
 //   - Watchers and waiters are called without locks.
 //

@@ -67,7 +67,8 @@ var brokerClusterKeys = []Key{
 	{Scope: Broker, Name: "controller.quorum.fetch.timeout.ms", Type: TypeInt, Default: "2000", HasDefault: true,
 		Valid:  "[0,...]",
 		Effect: true,
-		Doc:    "Time without contact with the leader after which a controller starts an election."},
+		Doc: "Maximum time without contact with the active controller before a voter starts an election. The active " +
+			"controller resigns after half of this time without contact with a majority."},
 	{Scope: Broker, Name: "controller.quorum.request.timeout.ms", Type: TypeInt, Default: "2000", HasDefault: true,
 		Valid: "[0,...]",
 		Doc:   "Timeout for requests between controllers."},
