@@ -9,19 +9,19 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// maxUnapplied is how many committed changes may wait to be carried out. When there are more, the node neither decides
-// nor receives changes until it has caught up.
+// maxUnapplied is how many committed changes may wait to be applied. Beyond that the node neither decides nor receives
+// changes until it has caught up.
 const maxUnapplied = 4096
 
-// applyQueue carries out committed changes in order and concurrently with the loop: opening a thousand logs must not
-// keep a node from its quorum.
+// applyQueue applies committed changes in order and concurrently with the loop: opening a thousand logs must not keep a
+// node from its quorum.
 type applyQueue struct {
 	mu      sync.Mutex
 	items   []quorum.Committed
 	stopped bool
 	// changed has a signal when there are new items.
 	changed chan struct{}
-	// emptied has a signal when a full queue has room again.
+	// emptied is signalled when a full queue has capacity again.
 	emptied chan struct{}
 }
 
@@ -50,13 +50,13 @@ func (q *applyQueue) full() bool {
 	return len(q.items) >= maxUnapplied
 }
 
-// enqueueChange queues a committed change to be carried out. newest has it at once.
+// enqueueChange queues a committed change to be applied. Node.newest has it immediately.
 func (n *Node) enqueueChange(item quorum.Committed) {
 	n.newest.Store(item.Image)
 	n.applyQueue.add(item)
 }
 
-// superseded reports whether newer metadata ended the leadership that p had in leaderEpoch. They may not be carried out
+// superseded reports whether newer metadata ended the leadership that p had in leaderEpoch. They may not be applied
 // here yet, while other nodes already act on them.
 func (n *Node) superseded(p *replica.Partition, leaderEpoch int32) bool {
 	img := n.newest.Load()
@@ -98,7 +98,7 @@ func (q *applyQueue) run(stop <-chan struct{}, carryOut func(metadata.Delta, *me
 	}
 }
 
-// end fails the proposals of all changes that won't be carried out.
+// end fails the proposals of all changes that will not be applied.
 func (q *applyQueue) end(items []quorum.Committed) {
 	q.mu.Lock()
 	q.stopped = true

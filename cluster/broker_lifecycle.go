@@ -17,18 +17,18 @@ import (
 
 // lifecycleLink is what brokerLifecycle needs of its node.
 type lifecycleLink struct {
-	// register registers the broker; again says that this process has registered it before.
+	// register registers the broker; again is set if this process has registered before.
 	register func(ctx context.Context, again bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
 	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatAnswer, error)
 	// controllerMoves returns a channel that is closed when another node becomes the controller; nil: changes
 	// aren't noticed.
 	controllerMoves func() <-chan struct{}
-	// leaseChanged is called when the broker gets or loses its lease; nil: nobody is told. It must return quickly.
+	// leaseChanged, unless nil, is called when the broker gets or loses its lease. It must return quickly.
 	leaseChanged func(held bool)
 }
 
-// brokerLifecycle is the shell of quorum.Lifecycle. One goroutine does what the core says. Each request has its own
+// brokerLifecycle is the shell of quorum.Lifecycle. One goroutine executes the core's steps. Each request has its own
 // goroutine, and there are few of them: a heartbeat times out after half a session.
 type brokerLifecycle struct {
 	link  lifecycleLink
@@ -45,7 +45,7 @@ type brokerLifecycle struct {
 	// refusal is the last reason against a registration that was logged.
 	refusal string
 
-	// wake makes the goroutine call the core again at once.
+	// wake makes the goroutine call the core again immediately.
 	wake     chan struct{}
 	leaseEnd atomic.Int64 // in milliseconds since start; 0: no lease
 	requests sync.WaitGroup
@@ -62,7 +62,7 @@ func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, link
 // now returns the milliseconds since start, plus one: 0 means no time.
 func (b *brokerLifecycle) now() int64 { return time.Since(b.start).Milliseconds() + 1 }
 
-// update passes news to the core, and makes the goroutine do what follows from it.
+// update passes an event to the core, and wakes the goroutine to act on it.
 func (b *brokerLifecycle) update(fn func(now int64, core *quorum.Lifecycle)) {
 	b.mu.Lock()
 	fn(b.now(), b.core)
@@ -70,8 +70,8 @@ func (b *brokerLifecycle) update(fn func(now int64, core *quorum.Lifecycle)) {
 	wake.Signal(b.wake)
 }
 
-// run keeps the broker registered and sends heartbeats until ctx ends, or until the cluster refuses the
-// broker for good.
+// run keeps the broker registered and sends heartbeats until ctx is done, or until the cluster rejects the broker
+// permanently.
 func (b *brokerLifecycle) run(ctx context.Context) error {
 	defer b.requests.Wait()
 	timer := time.NewTimer(0)
@@ -96,7 +96,7 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		if had != 0 && leaseEnd == 0 && state == quorum.BrokerUnfenced {
 			b.log.Warn("lease expired; rejecting clients until the controller responds")
 		}
-		// A lease that was over before it was renewed begins anew, though this loop didn't see its end.
+		// A lease that expired before it was renewed counts as a new one, although this loop did not see it expire.
 		if lost, got := had != 0 && leaseEnd == 0, leaseEnd > had && had <= b.now(); (lost || got) &&
 			b.link.leaseChanged != nil {
 			b.link.leaseChanged(got)
@@ -173,16 +173,16 @@ func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) er
 	}
 }
 
-// SetReady tells the controller that this broker can serve, so that it may lead. AwaitUnfenced does so, too.
+// SetReady reports to the controller that this broker can serve, so that it may lead. AwaitUnfenced does so, too.
 func (n *Node) SetReady() {
 	if n.life != nil {
 		n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetReady(now) })
 	}
 }
 
-// AwaitUnfenced tells the controller that this broker can serve, and waits until this node's metadata say that it may
-// lead. From then on clients are sent to it. A node alone may always lead. The error is ctx's, or says why the cluster
-// refuses this broker.
+// AwaitUnfenced reports to the controller that this broker can serve, and waits until it is unfenced in this node's
+// metadata. From then on clients are sent to it. A standalone node may always lead. It returns ctx's error, or why the
+// cluster rejects this broker.
 func (n *Node) AwaitUnfenced(ctx context.Context) error {
 	if n.life != nil {
 		n.SetReady()
@@ -200,10 +200,11 @@ func (n *Node) AwaitUnfenced(ctx context.Context) error {
 	}
 }
 
-// Drain asks the controller to make others lead what this broker leads. It waits until that is done and all brokers
-// know it, for 8 s at most, or 3 s if no controller answers. It also tells the other brokers, since there is nothing to
-// wait for if all of them are about to stop. The node keeps serving meanwhile. Drain does nothing for a node alone, or
-// if controlled.shutdown.enable is false. A controller that is no broker only hands over to the next one.
+// Drain is the controlled shutdown: it asks the controller to move this broker's leaderships to others. It waits until
+// that is done and all brokers know it, for at most 8 s, or 3 s if no controller responds. It also notifies the other
+// brokers, since there is nothing to wait for if all of them are stopping. The node keeps serving meanwhile. Drain does
+// nothing on a standalone node, or if controlled.shutdown.enable is false. A dedicated controller only hands over to
+// the next one.
 func (n *Node) Drain(ctx context.Context) error {
 	if n.controllerOnly {
 		return n.stepDown(ctx)
@@ -222,22 +223,22 @@ func (n *Node) Drain(ctx context.Context) error {
 		}
 	}
 	err := n.life.await(ctx, quorum.BrokerMayStop)
-	// Whoever stops with this broker has to hear of it: else it waits for this one.
+	// A broker that stops at the same time must be notified, or it waits for this one.
 	defer time.AfterFunc(stopNoticeTimeout, giveUp).Stop()
 	calls.Wait()
 	return err
 }
 
-// stopNoticeTimeout is how long a broker that may stop goes on telling those that don't answer.
+// stopNoticeTimeout is how long a broker that may stop keeps trying to notify unresponsive brokers.
 const stopNoticeTimeout = 200 * time.Millisecond
 
-// stoppingBroker says that a broker is about to stop, or, if the epoch is -1, that it isn't.
+// stoppingBroker announces that a broker is shutting down, or, if the epoch is -1, that it is not.
 type stoppingBroker struct {
 	BrokerID    int32
 	BrokerEpoch int64
 }
 
-// stopping says whether this broker is about to stop.
+// stopping returns this broker's announcement.
 func (n *Node) stopping() stoppingBroker {
 	s := stoppingBroker{n.cfg.NodeID, -1}
 	n.life.mu.Lock()
@@ -263,8 +264,8 @@ func (n *Node) otherStops(other stoppingBroker) {
 	n.life.update(func(_ int64, core *quorum.Lifecycle) { core.OtherStops(other.BrokerID, other.BrokerEpoch) })
 }
 
-// notifyStopping tells another broker that this one is about to stop, and learns whether the other one is, too. A
-// broker that is gone, or whose version doesn't know the question, tells nothing.
+// notifyStopping notifies another broker of this one's shutdown, and learns whether the other one is stopping too.
+// Errors are ignored: the broker may be down, or too old to know the request.
 func (n *Node) notifyStopping(ctx context.Context, other int32) {
 	a, err := n.call(ctx, other, callStopping, n.stopping())
 	if err != nil {
@@ -276,11 +277,11 @@ func (n *Node) notifyStopping(ctx context.Context, other int32) {
 	}
 }
 
-// mayLead reports whether this broker may act as leader of the partitions that it leads by its metadata. In a cluster
-// that needs a lease, the controller's promise that nobody else leads them.
+// mayLead reports whether this broker may act as leader of the partitions that it leads according to its metadata. In a
+// cluster that needs a lease.
 func (n *Node) mayLead() bool { return n.life == nil || n.life.mayLead() }
 
-// brokerState returns this broker's stage in its life. A node alone is always unfenced.
+// brokerState returns this broker's lifecycle stage. A standalone node is always unfenced.
 func (n *Node) brokerState() quorum.BrokerState {
 	if n.life == nil {
 		return quorum.BrokerUnfenced
@@ -298,7 +299,7 @@ func (n *Node) newIncarnation() metadata.TopicID {
 	return metadata.RandomUUIDs(n.cfg.Random)()
 }
 
-// newLifecycle returns the broker's life; nil for a node that is alone or no broker.
+// newLifecycle returns the broker's lifecycle; nil for a standalone node or a dedicated controller.
 func (n *Node) newLifecycle() *brokerLifecycle {
 	if n.cfg.Transport == nil || n.controllerOnly {
 		return nil
@@ -310,7 +311,7 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 		n.log)
 }
 
-// live runs the broker's life until ctx ends. If the cluster refuses this broker for good, the node ends.
+// live runs the broker's lifecycle until ctx is done. If the cluster rejects this broker permanently, the node stops.
 func (n *Node) live(ctx context.Context, fatal chan<- error) {
 	n.Subscribe(func(_ metadata.Delta, img *metadata.Image) {
 		draining, others := false, map[int32]int64{}
@@ -343,8 +344,8 @@ func fail(fatal chan<- error, err error) {
 	}
 }
 
-// leaseChanged turns clients away when this node loses its lease: they are told that it isn't the leader, so they look
-// for the new one. When it gets one, those who wait for that are told.
+// leaseChanged fails waiting requests with ErrNotLeader when this node loses its lease, so that clients look for the
+// new leader. When it gets one, it notifies the OnServing callbacks.
 func (n *Node) leaseChanged(held bool) {
 	if held {
 		n.serving()

@@ -37,8 +37,8 @@ func (s logStart) sameAs(before logStart) bool {
 
 // postponedLog is a log that couldn't be compacted.
 type postponedLog struct {
-	// untilMillis is when to try again. A damaged log is tried again only if its start changes, since the damaged part may
-	// then be gone.
+	// untilMillis is when to retry. A corrupt log is retried only if its start changes, since the corrupt part may then be
+	// gone.
 	untilMillis int64
 	start       logStart
 	failures    int
@@ -140,7 +140,7 @@ func (q *cleanQueue) done(now int64, tp storage.TopicPartition, o cleanOutcome, 
 	return first
 }
 
-// uncleanable returns how many logs aren't compacted because they are damaged.
+// uncleanable returns how many logs are not compacted because they are corrupt.
 func (q *cleanQueue) uncleanable() int {
 	n := 0
 	for _, a := range q.postponed {

@@ -23,7 +23,8 @@ const (
 	stepDownRetry = 200 * time.Millisecond
 )
 
-// keepRegistered keeps this controller registered until ctx ends. If the cluster refuses it for good, the node ends.
+// keepRegistered keeps this controller registered until ctx is done. If the cluster rejects it permanently, the node
+// stops.
 func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 	self := metadata.ControllerInfo{ID: n.cfg.NodeID, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
 		Incarnation: n.newIncarnation()}
@@ -66,8 +67,8 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 	}
 }
 
-// stepDown makes another voter the controller if this node is. It waits until that is done, for stepDownTime at most.
-// If no voter is left that could be asked, it returns at once.
+// stepDown makes another voter the controller if this node is. It waits until that is done, for at most stepDownTime.
+// If no other voter can take over, it returns immediately.
 func (n *Node) stepDown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepDownTime)
 	defer cancel()

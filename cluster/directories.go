@@ -24,7 +24,7 @@ type dirFailure struct {
 // (ReplicaManager.handleLogDirFailure).
 var errMetadataDir = errors.New("the metadata directory has failed")
 
-// watchDirs makes the Manager report directories that fail. Each does so once at most, so the channel always has room.
+// watchDirs makes the Manager report directories that fail. Each fails at most once, so the channel is never full.
 func (n *Node) watchDirs() error {
 	for _, d := range n.cfg.Manager.Dirs() {
 		if d.Err != nil && n.holdsMetadata(d.Path) {
@@ -84,8 +84,8 @@ func (n *Node) anyDirLeft() bool {
 	return slices.ContainsFunc(n.cfg.Manager.Dirs(), func(d dirs.DirState) bool { return d.Err == nil })
 }
 
-// register registers this node's broker. again says that this process has registered it before. Missing logs are only
-// created after the first registration: if they were created and the process then ended, the next process would mistake
+// register registers this node's broker. again is set if this process has registered before. Missing logs are created
+// only after the first registration: if they were created and the process then exited, the next process would mistake
 // the empty logs for the partitions' data.
 func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again bool) (epoch int64, err error) {
 	if id := n.cfg.Succession.Incarnation; id != (metadata.TopicID{}) {

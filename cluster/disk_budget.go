@@ -23,33 +23,33 @@ import (
 const (
 	// diskInterval is how often the size of all logs is checked against the budget, if there is one.
 	diskInterval = time.Second
-	// diskPause is the shortest pause between two attempts to make room.
+	// diskPause is the shortest interval between two attempts to free space.
 	diskPause = 50 * time.Millisecond
-	// diskReserveShare and maxDiskReserve say how much of the budget is reserved for what coordinators write: the budget
-	// divided by diskReserveShare, but at most maxDiskReserve bytes.
+	// diskReserveShare and maxDiskReserve determine how much of the budget is reserved for what coordinators write: the
+	// budget divided by diskReserveShare, but at most maxDiskReserve bytes.
 	diskReserveShare = 16
 	maxDiskReserve   = 256 << 20
-	// earlyRollShare and minEarlyRoll say when an active segment is closed so that it can be deleted early: when it is
-	// larger than the soft limit divided by earlyRollShare, and than minEarlyRoll bytes.
+	// earlyRollShare and minEarlyRoll determine when an active segment is rolled so that it can be deleted early: when it
+	// is larger than the soft limit divided by earlyRollShare, and than minEarlyRoll bytes.
 	earlyRollShare = 64
 	minEarlyRoll   = 1 << 20
-	// freeShare and maxFree say when a data directory's file system counts as nearly full: when less than its size divided
-	// by freeShare is free, and less than maxFree bytes.
+	// freeShare and maxFree determine when a data directory's file system counts as nearly full: when less than its size
+	// divided by freeShare is free, and less than maxFree bytes.
 	freeShare = 32
 	maxFree   = 64 << 20
 )
 
-// diskBudget decides whether records may be appended, and counts the writes that were refused. Its methods may be
-// called from any goroutine, and on nil.
+// diskBudget decides whether records may be appended, and counts rejected writes. Its methods may be called from any
+// goroutine, and on nil.
 type diskBudget struct {
 	// hard is the budget, soft is where early deletion begins, and reserve is the part of hard that only coordinators may
 	// use. All are in bytes. hard is 0 if there is no budget.
 	hard, soft, reserve int64
 	usage               *dirs.Usage
-	wanted              chan struct{} // tells keepDisk to look at once; holds one signal
-	full                atomic.Bool   // the file system has refused a write since keepDisk last looked
-	spent               atomic.Bool   // producers are refused for lack of room; set by keepDisk
-	// refused counts refused writes.
+	wanted              chan struct{} // makes keepDisk check immediately; holds one signal
+	full                atomic.Bool   // the file system has rejected a write since keepDisk's last check
+	spent               atomic.Bool   // producers are rejected for lack of space; set by keepDisk
+	// refused counts rejected writes.
 	refused atomic.Int64
 	// early counts the bytes that were deleted early.
 	early atomic.Int64
@@ -75,7 +75,7 @@ func (d *diskBudget) line(origin storage.Origin) int64 {
 	return d.hard
 }
 
-// Admit returns ErrNoSpace if the budget has no room for an append.
+// Admit returns ErrNoSpace if an append would exceed the budget.
 func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 	if d == nil || d.hard <= 0 {
 		return nil
@@ -92,8 +92,8 @@ func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetSpent, d.hard)
 }
 
-// tight reports whether clients' appends may soon be refused, though there is still room. If old records can be deleted
-// early, that is only so beyond the soft limit.
+// tight reports whether clients' appends may soon be rejected, although there is still space. If old records can be
+// deleted early, that is only the case beyond the soft limit.
 func (d *diskBudget) tight(used int64) bool {
 	if d.hard <= 0 {
 		return false
@@ -107,7 +107,7 @@ func (d *diskBudget) tight(used int64) bool {
 
 var errBudgetSpent = errors.New("the disk budget is exhausted")
 
-// NoRoom notes that the file system refused a write for lack of room.
+// NoRoom records that a write failed because the file system is full.
 func (d *diskBudget) NoRoom(err error) {
 	if d == nil || errors.Is(err, errBudgetSpent) {
 		return
@@ -117,7 +117,7 @@ func (d *diskBudget) NoRoom(err error) {
 	d.look()
 }
 
-// look tells keepDisk to look at the disk at once.
+// look makes keepDisk check the disk immediately.
 func (d *diskBudget) look() {
 	if len(d.wanted) > 0 {
 		return
@@ -125,21 +125,21 @@ func (d *diskBudget) look() {
 	wake.Signal(d.wanted)
 }
 
-// DiskStats says how much room the logs of this node take on disk.
+// DiskStats is the disk usage of this node's logs.
 type DiskStats struct {
 	// UsedBytes is the size of all batches, indexes and deleted files that still exist. BudgetBytes is 0 if there
 	// is no budget.
 	UsedBytes, BudgetBytes int64
-	// EarlyDroppedBytes were deleted before their retention time to stay within the budget. RefusedWrites were refused for
-	// lack of room. Both count since the start.
+	// EarlyDroppedBytes were deleted before their retention time to stay within the budget. RefusedWrites were rejected
+	// for lack of space. Both count since the start.
 	EarlyDroppedBytes, RefusedWrites int64
 	// OfflineDirs is how many data directories have failed.
 	OfflineDirs int
-	// Full says that producers are refused for lack of room.
+	// Full is set while producers are rejected for lack of space.
 	Full bool
 }
 
-// DiskStats returns how much room the logs of this node take on disk.
+// DiskStats returns the disk usage of this node's logs.
 func (n *Node) DiskStats() DiskStats {
 	s := DiskStats{
 		UsedBytes: n.cfg.Manager.DiskBytes(), BudgetBytes: n.disk.hard,
@@ -156,12 +156,12 @@ func (n *Node) DiskStats() DiskStats {
 // keepDisk keeps the logs within the disk budget, and frees what it can if a file system is full.
 func (n *Node) keepDisk(ctx context.Context) {
 	d := n.disk
-	again := time.NewTimer(math.MaxInt64) // without a budget only a refused write wakes it
+	again := time.NewTimer(math.MaxInt64) // without a budget only a rejected write wakes it
 	defer again.Stop()
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	refused := int64(0)
-	// full says that other brokers should lead this broker's partitions if they can.
+	// full is set while other brokers should lead this broker's partitions if they can.
 	full := false
 	for {
 		if d.hard > 0 || d.spent.Load() || full {
@@ -188,7 +188,7 @@ func (n *Node) keepDisk(ctx context.Context) {
 		}
 		if full || !quiet {
 			full = !quiet && !freed || d.tight(used) || n.littleFree()
-			if n.life != nil { // a node alone has nobody to hand over to
+			if n.life != nil { // a standalone node cannot hand over
 				n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, full) })
 			}
 		}
@@ -209,8 +209,8 @@ func (n *Node) keepDisk(ctx context.Context) {
 	}
 }
 
-// littleFree reports whether a data directory's file system is nearly full. It doesn't notice quotas: with a quota only
-// refused writes tell.
+// littleFree reports whether a data directory's file system is nearly full. It does not notice quotas, which show only
+// in rejected writes.
 func (n *Node) littleFree() bool {
 	for _, dir := range n.cfg.Manager.Dirs() {
 		if total, free := n.cfg.FS.Usage(dir.Path); dir.Err == nil && free >= 0 && free < min(total/freeShare, maxFree) {
@@ -220,9 +220,9 @@ func (n *Node) littleFree() bool {
 	return false
 }
 
-// relieveDisk makes room. It applies retention and removes all deleted files at once. If there is a budget, it then
-// deletes unclaimed records down to the soft limit. It reports whether something was deleted: the size of all logs
-// doesn't tell, since more may have been written meanwhile.
+// relieveDisk frees space. It applies retention and removes all deleted files immediately. If there is a budget, it
+// then deletes records of topics without their own retention down to the soft limit. It reports whether anything was
+// deleted: the size of all logs does not show that, since more may have been written meanwhile.
 func (n *Node) relieveDisk(ctx context.Context, used int64) (freed bool) {
 	early := n.disk.early.Load()
 	freed = n.retain(ctx) > 0

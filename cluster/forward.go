@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
-// Nodes send each other requests with Transport.Call: a byte for the kind, then JSON. The answer is a controllerAnswer
-// as JSON. An empty answer means that the node hasn't joined the cluster yet.
+// Nodes send each other requests with Transport.Call: a byte for the kind, then JSON. The response is a
+// controllerAnswer as JSON. An empty response means that the node has not joined the cluster yet.
 const (
 	callOperation byte = 1 + iota
 	callHeartbeat
@@ -42,7 +42,7 @@ type operationCall struct {
 	TimeoutMillis int64
 }
 
-// controllerAnswer is the answer to any request between nodes.
+// controllerAnswer is the response to any request between nodes.
 type controllerAnswer struct {
 	Result json.RawMessage `json:",omitempty"`
 	// Index is the metadata's index that includes the operation's effect.
@@ -50,9 +50,9 @@ type controllerAnswer struct {
 	Error *remoteError `json:",omitempty"`
 }
 
-// Do asks the controller to decide and commit an operation, and returns its result once this node has carried it out.
-// If Do returns ctx's error or ErrControllerMoved, the operation may still take effect, unless ctx had ended before the
-// call. Other errors include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
+// Do has the controller decide and commit an operation, and returns its result once this node has applied it. If Do
+// returns ctx's error or ErrControllerMoved, the operation may still take effect, unless ctx was done before the call.
+// Other errors include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
 func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	if n.cfg.Transport == nil {
 		p := quorum.NewProposal(ctx, op)
@@ -60,7 +60,7 @@ func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 			return nil, err
 		}
 		result, index, _ := p.Outcome()
-		// Wait even if the operation changed nothing: it may rely on changes that aren't carried out yet.
+		// Wait even if the operation changed nothing: it may rely on changes that are not applied yet.
 		return result, n.awaitIndex(ctx, index)
 	}
 	var result any
@@ -145,7 +145,7 @@ func (n *Node) decide(p *quorum.Proposal) error {
 		_, _, err := p.Outcome()
 		return err
 	case <-ctx.Done():
-		return ctx.Err() // nobody reads the result any more
+		return ctx.Err() // the result is discarded
 	}
 }
 
@@ -189,7 +189,7 @@ func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) 
 	return a, a.Error.restore()
 }
 
-// Call answers another node's request (peers.Handler).
+// Call handles another node's request (peers.Handler).
 func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 	a, err := n.answer(ctx, request)
 	if errors.Is(err, replica.ErrShuttingDown) {
@@ -273,8 +273,8 @@ func (n *Node) answerOperation(ctx context.Context, body []byte) (a controllerAn
 	return a, err
 }
 
-// ask sends a request to the controller, wherever it is, and returns the decoded answer. local answers if this node is
-// the controller.
+// ask sends a request to the controller and returns the decoded response. local handles it if this node is the
+// controller.
 func ask[T any](ctx context.Context, n *Node, kind byte, body any, local func(context.Context) (T, error)) (result T,
 	err error) {
 	err = n.atController(ctx, func(ctx context.Context) (err error) {
@@ -346,7 +346,7 @@ func (n *Node) joinHere(ctx context.Context, r JoinRequest) (JoinAnswer, error) 
 			return a, err
 		}
 		if c := n.newest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
-			// The id belongs to the new node from now on, so that peers refuse the former one and let the new one speak.
+			// The ID belongs to the new node from now on, so that peers reject the former one and accept the new one.
 			c := metadata.ControllerInfo{ID: c.ID, Directory: r.Directory, Internal: r.Internal}
 			if err := n.decide(quorum.NewProposal(ctx,
 				metadata.RegisterController{Controller: c, TakesOver: true})); err != nil {
@@ -360,8 +360,8 @@ func (n *Node) joinHere(ctx context.Context, r JoinRequest) (JoinAnswer, error) 
 	}
 }
 
-// rejoin asks to join again whenever this node follows no leader: the cluster may have removed it while it was away or
-// suspended. If the answer is for long that its id now belongs to another broker, this node ends: it can't come back.
+// rejoin requests to join again whenever this node follows no leader: the cluster may have removed it while it was down
+// or suspended. If the response keeps being that its ID now belongs to another broker, this node stops.
 func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 	ticker := time.NewTicker(rejoinAfter)
 	defer ticker.Stop()
@@ -379,7 +379,7 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 		switch {
 		case err == nil:
 			takenSince = time.Time{}
-		case !errors.Is(err, ErrNodeIDTaken): // no voter could say
+		case !errors.Is(err, ErrNodeIDTaken): // no voter could decide
 		case takenSince.IsZero():
 			takenSince = time.Now()
 			n.log.Error("the cluster rejected this node", "error", err)
@@ -390,8 +390,8 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 	}
 }
 
-// askToJoin asks one voter after the other to let this node in. ErrNodeIDTaken: one of them says that the id belongs to
-// another node.
+// askToJoin sends a join request to one voter after the other. ErrNodeIDTaken means that the ID belongs to another
+// node.
 func (n *Node) askToJoin(ctx context.Context, voters []int32) error {
 	r := JoinRequest{NodeID: n.cfg.NodeID, Directory: n.cfg.Directory, Internal: n.cfg.Internal}
 	if err := n.inLoop(ctx, func(m *quorum.Member) { r.Formation = m.Formation() }); err != nil {

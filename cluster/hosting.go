@@ -24,7 +24,7 @@ func hosts(info *metadata.PartitionInfo, nodeID int32) bool {
 	return slices.Contains(info.Replicas, nodeID)
 }
 
-// adopt takes up everything that an image gives this node, at the start. Logs are opened later.
+// adopt creates the partitions that an image assigns to this node, at the start. Logs are opened later.
 func (n *Node) adopt(img *metadata.Image) {
 	n.newest.Store(img)
 	n.applying.Store(img)
@@ -89,8 +89,8 @@ func (n *Node) forget(t *metadata.TopicInfo) {
 	}
 }
 
-// change creates, updates and removes this node's partitions as the delta says. It returns the new ones, whose logs
-// aren't open yet. isNew says that they are new in the cluster, too.
+// change creates, updates and removes this node's partitions according to the delta. It returns the new ones, whose
+// logs are not open yet. isNew is set if they are new in the cluster, too.
 func (n *Node) change(d metadata.Delta, img *metadata.Image, isNew bool) (added []*replica.Partition) {
 	if len(d.Partitions) == 0 {
 		return nil
@@ -159,7 +159,8 @@ func (n *Node) remove(p *replica.Partition, err error) {
 	}
 }
 
-// openNew opens the logs of new partitions. A partition whose log can't be opened is offline, and its calls say why.
+// openNew opens the logs of new partitions. A partition whose log cannot be opened is offline, and its calls return the
+// reason.
 func (n *Node) openNew(added []*replica.Partition) {
 	if len(added) == 1 {
 		_, _ = added[0].Log() // openFailed logs the error
@@ -279,8 +280,9 @@ func (n *Node) stopPartitions() {
 	})
 }
 
-// moveStrays renames folders of partitions that the metadata don't give this node: a crash interrupted their deletion,
-// or their metadata are lost. These folders are never opened and never deleted, and their old and new names are logged.
+// moveStrays renames the directories of partitions that the metadata do not assign to this node: a crash interrupted
+// their deletion, or their metadata are lost. These directories are never opened or deleted, and their old and new
+// names are logged.
 func (n *Node) moveStrays(img *metadata.Image) {
 	n.cfg.Manager.SetFuturesAside(func(tp storage.TopicPartition, id storage.TopicID) bool {
 		t, info := img.Topic(tp.Topic), img.Partition(tp.Topic, tp.Partition)

@@ -21,9 +21,9 @@ type KafkaDir struct {
 }
 
 // FindKafkaDirs returns those of a node's data directories and its metadata directory that are Kafka's. Call it before
-// anything is written: Kafka's partitions have the same files as ours, and partitions that our metadata don't know
-// would be set aside. It changes nothing and takes no lock. It leaves out directories that were only formatted, since
-// they have nothing to lose.
+// anything is written: Kafka's partitions have the same files as ours, and partitions that our metadata do not know
+// would be renamed as strays. It changes nothing and takes no lock. It omits directories that were only formatted,
+// since they have nothing to lose.
 func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID int32) (found []KafkaDir, err error) {
 	paths := withMetadataDir(dataDirs, metadataDir)
 	for _, dir := range paths {
@@ -115,6 +115,6 @@ func hasKafkaMetadata(fsys vfs.FS, dir string) (bool, error) {
 	var state struct {
 		Kafkas *int `json:"data_version"` // only Kafka's file has this field
 	}
-	// Whoever opens the metadata log reports a file that can't be parsed.
+	// Opening the metadata log reports a file that cannot be parsed.
 	return json.Unmarshal(b, &state) == nil && state.Kafkas != nil, nil
 }

@@ -49,7 +49,7 @@ func (n *Node) runDiskJob(job func()) {
 	})
 }
 
-// registration returns the operation with which a node alone starts.
+// registration returns the operation with which a standalone node starts.
 func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 	clusterID := n.cfg.ClusterID
 	if clusterID == "" {
@@ -76,12 +76,12 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 	return op, nil
 }
 
-// loadImage takes up the partitions that an image gives the node.
+// loadImage creates the partitions that the first image assigns to the node.
 func (n *Node) loadImage(img *metadata.Image) error {
 	if err := n.cfg.Manager.SetClusterID(img.ClusterID); err != nil {
 		return err
 	}
-	if n.cfg.Transport != nil { // a node alone has done that before it registered
+	if n.cfg.Transport != nil { // a standalone node has done that before it registered
 		if _, err := n.compareDirs(img); err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func (n *Node) quorumChanged(q quorum.Quorum) {
 	}
 }
 
-// loop handles events until ctx ends or something fails for good. Its goroutine owns m.
+// loop handles events until ctx is done or there is a fatal error. Its goroutine owns m.
 func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) error {
 	var ticks <-chan time.Time
 	if n.cfg.Transport != nil {
@@ -119,7 +119,7 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 		if m.Busy() {
 			ops = nil
 		}
-		if n.applyQueue.full() { // the node first has to carry out the changes that it has
+		if n.applyQueue.full() { // the node first has to apply the changes that it has
 			ops, inbox = nil, nil
 		}
 		if n.cfg.Transport != nil {

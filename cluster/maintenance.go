@@ -111,7 +111,7 @@ func (n *Node) eachOpen(ctx context.Context, fn func(*replica.Partition)) {
 	})
 }
 
-// anyOpen returns a function that says whether something is due in an open log at a time of day.
+// anyOpen returns a function that reports whether something is due in an open log at a wall-clock time.
 func (n *Node) anyOpen(ctx context.Context, due func(p *replica.Partition, wallMillis int64) bool) func(int64) bool {
 	return func(wallMillis int64) (any bool) {
 		n.eachOpen(ctx, func(p *replica.Partition) { any = any || due(p, wallMillis) })

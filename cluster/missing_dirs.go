@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// The node's part in the rules for directories that have changed since the last start (package dirs). It tells the
-// controller what it finds, and makes no empty log in the place of one whose directory may come back.
+// The node's part in the rules for directories that have changed since the last start (package dirs). It reports what
+// it finds to the controller, and creates no empty log in place of one whose directory may come back.
 
 // compareDirs holds the data directories against the metadata.
 func (n *Node) compareDirs(img *metadata.Image) (dirs.Findings, error) {
@@ -49,7 +49,7 @@ func (n *Node) awaitsDir(tp storage.TopicPartition, info *metadata.PartitionInfo
 }
 
 // followAwaited keeps Node.awaited up to date. It returns the partitions that have got a leader without their
-// directory: they begin anew.
+// directory: they are re-created empty.
 func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (anew []storage.TopicPartition) {
 	if len(d.DeletedTopics) > 0 {
 		for tp := range n.awaited {

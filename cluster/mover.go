@@ -16,14 +16,15 @@ import (
 // gets at the disk, and a throttle or the move's cancellation takes effect.
 const (
 	moveStepBytes = 1 << 20
-	// moveRetry is the pause after a step that failed, for example for lack of room, or that has to wait for a compaction.
+	// moveRetry is the backoff after a step that failed, for example for lack of space, or that has to wait for a
+	// compaction.
 	moveRetry = time.Second
 	// moveTick is how often a throttled move checks whether it may continue.
 	moveTick = 100 * time.Millisecond
 )
 
-// moveReplicas carries out the moves of partitions between data directories, at most num.replica.alter.log.dirs.threads
-// at a time. By default that is the number of directories.
+// moveReplicas moves partitions between data directories, at most num.replica.alter.log.dirs.threads at a time. By
+// default that is the number of directories.
 func (n *Node) moveReplicas(ctx context.Context) {
 	threads := len(n.cfg.Manager.Dirs())
 	if set := n.cfg.Static.Int("num.replica.alter.log.dirs.threads"); set > 0 {

@@ -6,16 +6,15 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// A lease doesn't exclude another leader. A leadership that is given away on purpose, or because the leader seemed to
-// be gone, passes to another broker as soon as that is committed. The old leader may be the last to hear of it. It may
-// also be out of the ISR, so that nothing waits for it. Records that it still appends are never committed, but what it
-// answers may be out of date. So an answer that must reflect the newest state first has to wait for AwaitNewest: it
-// asks the quorum whether there are metadata that this node doesn't have. One question serves all callers that have
-// come in the meantime.
+// A lease does not exclude another leader. A leadership that is moved deliberately, or after a reported exit, passes to
+// another broker as soon as that is committed. The old leader may be the last to learn of it. It may also be out of the
+// ISR, so that nothing waits for it. Records that it still appends are never committed, but its responses may be out of
+// date. So a response that must reflect the latest state first waits for AwaitNewest, which gets the commit index from
+// the quorum. One request serves all callers that have arrived in the meantime.
 
-// AwaitNewest calls done(nil) once this node's metadata are at least as new as when AwaitNewest was called: a leader
-// that still leads by them hadn't been replaced at the time of the call. done gets ErrNoController if no controller
-// answered in time. A node alone always has the newest metadata.
+// AwaitNewest calls done(nil) once this node has everything that was committed at the time of the call. A broker that
+// still leads according to that had not been replaced by then. done gets ErrNoController if no controller responds in
+// time. A standalone node always has the latest metadata.
 func (n *Node) AwaitNewest(done func(error)) {
 	if n.cfg.Transport == nil {
 		done(nil)
@@ -24,7 +23,7 @@ func (n *Node) AwaitNewest(done func(error)) {
 	n.newestReads.AwaitNewest(done)
 }
 
-// CatchUp returns nil once this node has carried out all changes that were committed when CatchUp was called.
+// CatchUp returns nil once this node has applied all changes that were committed when CatchUp was called.
 func (n *Node) CatchUp(ctx context.Context) error {
 	newest := make(chan error, 1)
 	n.AwaitNewest(func(err error) { newest <- err })

@@ -22,13 +22,13 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Durability says when a record counts as written.
+// Durability determines when a record counts as written.
 type Durability int8
 
 const (
-	// DurabilityOS: when the operating system has it. The record survives the end of the process, but not a power cut.
+	// DurabilityOS: when the operating system has it. The record survives a process exit, but not a power loss.
 	DurabilityOS Durability = iota
-	// DurabilityFsync: when it is fsynced, so that it survives a power cut. Many appends share one fsync.
+	// DurabilityFsync: when it is fsynced, so that it survives a power loss. Many appends share one fsync.
 	DurabilityFsync
 )
 
@@ -44,7 +44,7 @@ type Config struct {
 	// FS is the file system of the metadata log. It need not be the Manager's: metadata must not fail because records have
 	// used up the memory budget.
 	FS vfs.FS
-	// MetadataDir is the directory in which the metadata log's folder lies, __cluster_metadata-0.
+	// MetadataDir is the parent directory of the metadata log, __cluster_metadata-0.
 	MetadataDir string
 	Static      *config.Static
 	Logger      *slog.Logger
@@ -55,9 +55,9 @@ type Config struct {
 	// DiskBudget is how many bytes all logs together may take on disk; 0: no bound. Beyond DiskSoftBytes the oldest
 	// records are deleted early.
 	DiskBudget, DiskSoftBytes int64
-	// KeepStrays leaves folders that the metadata don't know in place, since they are about to be adopted.
+	// KeepStrays leaves directories that the metadata do not know in place, since they are about to be adopted.
 	KeepStrays bool
-	// Transport connects the node with the others of its cluster; nil: the node is alone.
+	// Transport connects the node with the others of its cluster; nil for a standalone node.
 	Transport Transport
 	// Instance identifies this process to the Transport of other nodes, which report it in a ProcessExit; 0: unknown.
 	Instance uint64
@@ -65,10 +65,10 @@ type Config struct {
 	DialReplica replication.Dial
 	// DisconnectClients closes the connections of clients after a stalled disk got the broker fenced; may be nil.
 	DisconnectClients func()
-	// Voters are the voters that a new metadata log begins with; nil: this node alone.
+	// Voters are the initial voters of a new metadata log; nil for only this node.
 	Voters []int32
-	// Newcomer says that the node was let into an existing cluster, with JoinAnswer's voters. It has no vote until it
-	// has caught up.
+	// Newcomer is set if the node has joined an existing cluster, with JoinAnswer's voters. It does not vote until it has
+	// caught up.
 	Newcomer bool
 	// Internal is the address at which other nodes reach this one, HOST:PORT.
 	Internal string
@@ -81,20 +81,20 @@ type Config struct {
 	BootID string
 	// Random is the source of randomness for UUIDs; nil: the operating system's.
 	Random io.Reader
-	// Succession is what the node goes on with that replaces an earlier one.
+	// Succession is what the node inherits from an earlier one that it replaces.
 	Succession Succession
 }
 
-// Node is one node of the cluster: the shell of its controller, and the partitions that it hosts. New starts
-// nothing, Run does.
+// Node is one node of the cluster: the shell of its controller, and the partitions that it hosts. New starts nothing,
+// Run does.
 //
-// One goroutine, the loop in Run, owns the controller's core. Another one carries out what is committed and calls the
+// One goroutine, the loop in Run, owns the controller's core. Another one applies what is committed and calls the
 // subscribers. Image, Partition, Do and NextProducerID may be called from any goroutine. Partition and Do are useful
 // only once Ready is closed.
 //
-// A committed change is carried out in this order: stop the partitions of deleted topics and delete their logs, open
-// new partitions, apply settings, publish the new image, call the subscribers, let Do return. So whatever an image
-// names can be used.
+// A committed change is applied in this order: stop the partitions of deleted topics and delete their logs, open new
+// partitions, apply settings, publish the new image, call the subscribers, let Do return. So whatever an image lists
+// can be used.
 type Node struct {
 	cfg Config
 	log *slog.Logger
@@ -120,19 +120,19 @@ type Node struct {
 	caughtUp chan struct{}
 	// registered is closed when this broker is registered. Missing logs are created only after that.
 	registered chan struct{}
-	// controllerOnly says that the node is no broker.
+	// controllerOnly is set for a dedicated controller.
 	controllerOnly bool
 
 	applyQueue *applyQueue
-	// committed takes each committed change, on the loop: it is carry, but for tests that delay changes.
+	// committed receives each committed change, on the loop. It is enqueueChange, except in tests that delay changes.
 	committed func(quorum.Committed)
 	// imageAt announces each new image.
 	imageAt     *wake.Broadcaster
 	newestReads *quorum.NewestReads
 
 	image atomic.Pointer[metadata.Image]
-	// newest has all that is committed, and logs take their settings from it. It is ahead of image until a change is
-	// carried out.
+	// newest has everything that is committed, and logs take their settings from it. It is ahead of image until a change
+	// is applied.
 	newest atomic.Pointer[metadata.Image]
 	// applying is the image that partitions are being given, or have.
 	applying atomic.Pointer[metadata.Image]
@@ -150,16 +150,16 @@ type Node struct {
 	cleaner     *cleaner
 	isr         *replica.ISRChanges
 	contacts    replica.BrokerContacts
-	life        *brokerLifecycle // nil: the node is alone, or no broker
+	life        *brokerLifecycle // nil on a standalone node or dedicated controller
 	leaseEnded  atomic.Pointer[func()]
 	onServing   servingWatchers
-	// unclean says that acknowledged records may have been lost before this start. It is only set in a cluster.
+	// unclean is set if acknowledged records may have been lost before this start. It is only set in a cluster.
 	unclean     bool
-	replication *replication.Replicator // nil: the node is alone, or no broker
+	replication *replication.Replicator // nil on a standalone node or dedicated controller
 	counts      controllerCounts
 	background  sync.WaitGroup
 	dirFailures chan dirFailure
-	// awaited are the partitions that wait for a missing data directory. Whoever carries out changes owns it.
+	// awaited are the partitions that wait for a missing data directory. The goroutine that applies changes owns it.
 	awaited map[storage.TopicPartition]bool
 }
 
@@ -241,12 +241,12 @@ func (n *Node) nowMillis() int64 { return n.started.UnixMilli() + n.monotonicMil
 // nowMillis is the machine's time.
 func nowMillis() int64 { return time.Now().UnixMilli() }
 
-// Ready is closed once the node has taken up the partitions that the metadata give it. A node alone is then registered
-// and leads. A node in a cluster then has all metadata that were committed when it started. It may lead once
-// AwaitUnfenced returns. A controller that is no broker is then one of the cluster's.
+// Ready is closed once the node has created the partitions that the metadata assign to it. A standalone node is then
+// registered and leads. A node in a cluster then has all metadata that were committed when it started, and may lead
+// once AwaitUnfenced returns. A dedicated controller is then registered.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
-// Image returns the newest metadata that this node has carried out.
+// Image returns the latest metadata that this node has applied.
 func (n *Node) Image() *metadata.Image { return n.image.Load() }
 
 // Quorum returns the state of the metadata quorum. It is at least as new as any operation that Do has returned from.
@@ -290,8 +290,8 @@ func (n *Node) TopicStats(topic string) *replica.TopicStats {
 	return nil
 }
 
-// Subscribe makes the node call fn with every change, in order, after this node has carried the change out and before
-// Do returns. The first call has everything there is, as if it were just created. fn must not wait for the controller.
+// Subscribe makes the node call fn with every change, in order, after this node has applied the change and before Do
+// returns. The first call has the whole image, as if it had just been created. fn must not wait for the controller.
 func (n *Node) Subscribe(fn func(metadata.Delta, *metadata.Image)) {
 	n.subscribeMu.Lock()
 	defer n.subscribeMu.Unlock()
@@ -307,9 +307,9 @@ func (n *Node) Settings() metadata.NodeSettings {
 	return metadata.NodeSettings{NodeID: n.cfg.NodeID, Static: n.cfg.Static, Subscribe: n.Subscribe}
 }
 
-// Run starts the node and serves until ctx ends or something fails for good. When it returns, all partitions
-// refuse work with ErrShuttingDown and none of the node's goroutines runs any more. The logs stay open until the
-// Manager is closed.
+// Run starts the node and serves until ctx is done or there is a fatal error. When it returns, all partitions reject
+// work with ErrShuttingDown and all of the node's goroutines have exited. The logs stay open until the Manager is
+// closed.
 func (n *Node) Run(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
@@ -412,7 +412,7 @@ func (n *Node) Lost(exit quorum.ProcessExit) {
 	}
 }
 
-// awaitIndex waits until the node has carried out the metadata up to an index.
+// awaitIndex waits until the node has applied the metadata up to an index.
 func (n *Node) awaitIndex(ctx context.Context, index uint64) error {
 	return n.AwaitImage(ctx, func(img *metadata.Image) bool { return img.Index >= index })
 }

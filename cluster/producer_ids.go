@@ -9,7 +9,7 @@ import (
 
 // producerIDs gives out the ids of one block at a time. Ids that are left when the process ends are never used.
 type producerIDs struct {
-	// turn is a lock that can be waited for with a context: whoever takes its only token may use next and left.
+	// turn is a lock that can be waited for with a context: the holder of its only token may use next and left.
 	turn       chan struct{}
 	next, left int64
 }
@@ -20,7 +20,7 @@ func newProducerIDs() *producerIDs {
 	return p
 }
 
-// NextProducerID gives a producer id that no broker ever gave out before in this cluster (IDEM-02).
+// NextProducerID returns a producer ID that no broker of this cluster has returned before (IDEM-02).
 func (n *Node) NextProducerID(ctx context.Context) (int64, error) {
 	p := n.producerIDs
 	select {

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// newReplication returns what replicates partitions that other brokers lead; nil for a node alone.
+// newReplication returns the replicator for partitions that other brokers lead; nil for a standalone node.
 func (n *Node) newReplication() *replication.Replicator {
 	if n.cfg.DialReplica == nil {
 		return nil

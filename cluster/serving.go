@@ -7,14 +7,15 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
-// servingWatchers are told when a node may have begun to serve partitions.
+// servingWatchers are notified when a node may have started to serve partitions.
 type servingWatchers struct {
 	mu  sync.Mutex
 	all []func()
 }
 
-// OnServing makes the node call fn whenever it may have begun to serve partitions that it leads by its metadata: it got
-// its lease, or a log was opened after a crash. Subscribe tells of changes of the metadata. fn must return quickly.
+// OnServing makes the node call fn whenever it may have started to serve partitions that it leads according to its
+// metadata: it got its lease, or a log was opened after a crash. Subscribe reports changes of the metadata. fn must
+// return quickly.
 func (n *Node) OnServing(fn func()) {
 	n.onServing.mu.Lock()
 	defer n.onServing.mu.Unlock()

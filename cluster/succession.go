@@ -2,15 +2,15 @@ package cluster
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
-// Succession says what a node goes on with that replaces an earlier one in the same process, while clients live on. The
-// zero value is for a node that replaces none.
+// Succession is what a node inherits when it replaces an earlier one in the same process while clients keep running.
+// The zero value is for a node that replaces none.
 type Succession struct {
-	// Former is what clients remember of metadata that began anew; nil: nothing.
+	// Former is what clients remember of metadata that were reset; nil if nothing.
 	Former *metadata.Former
-	// Incarnation identifies the broker's process. If the metadata have the broker with this one, it goes on leading what
-	// it led. Zero: a random one, so others take over from the earlier process.
+	// Incarnation identifies the broker's process. If the broker is registered with it, it keeps its leaderships. If it is
+	// zero a new one is used, so others take over from the earlier process.
 	Incarnation metadata.TopicID
-	// Together says that all nodes of the cluster start at the same moment. Then a voter doesn't wait for a sign of a
-	// leader before it stands for election.
+	// Together is set if all nodes of the cluster start at the same moment. A voter then campaigns without waiting for an
+	// existing leader.
 	Together bool
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 )
 
-// Transport carries messages between the nodes of a cluster. *peers.Peers implements it. A node alone has none.
+// Transport carries messages between the nodes of a cluster. *peers.Peers implements it. A standalone node has none.
 type Transport interface {
 	// Send sends a Raft message without waiting. Messages arrive in order, but some may be lost.
 	Send(to int32, message []byte)
-	// Call sends a request to another node, where Node.Call answers it.
+	// Call sends a request to another node, where Node.Call handles it.
 	Call(ctx context.Context, to int32, request []byte) ([]byte, error)
 }
 
@@ -20,5 +20,5 @@ type (
 	JoinAnswer  = quorum.JoinAnswer
 )
 
-// ErrNodeIDTaken refuses a node whose id belongs to another node.
+// ErrNodeIDTaken rejects a node whose ID belongs to another node.
 var ErrNodeIDTaken = quorum.ErrNodeIDTaken

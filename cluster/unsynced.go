@@ -29,16 +29,16 @@ const (
 	maxUnsyncedBytes = 128
 )
 
-// afterStart decides whether acknowledged records may have been lost before this start, and what unsyncedFile must say
-// from now on. before is what the file said, and known whether it existed. clean says that the last process closed all
-// logs, which makes them durable. boot is the current boot id. fsync says that this process fsyncs records before it
-// acknowledges them.
+// afterStart decides whether acknowledged records may have been lost before this start, and what unsyncedFile must
+// contain from now on. before is the file's content, and known whether it existed. clean is set if the previous process
+// closed all logs, which makes them durable. boot is the current boot ID. fsync is set if this process fsyncs records
+// before it acknowledges them.
 func afterStart(before string, known, clean, fsync bool, boot string) (unclean bool, next string) {
 	synced := clean || known && before == allSynced
 	still := known && !synced && before != "" && before == boot // the same operating system still has the records
 	unclean = !synced && !still
 	// Records that an earlier process left in the memory of the same operating system stay at risk, even if this process
-	// fsyncs its own. So the file may say "synced" only if there were none, or the machine has restarted since.
+	// fsyncs its own. So the file may contain "synced" only if there were none, or the machine has restarted since.
 	rebooted := known && !synced && before != "" && boot != "" && before != boot
 	if fsync && (synced || rebooted) {
 		return unclean, allSynced
@@ -47,8 +47,8 @@ func afterStart(before string, known, clean, fsync bool, boot string) (unclean b
 }
 
 // noteStart finds out whether acknowledged records may have been lost before this start, and must run before anything
-// is written. A node alone needs no unsyncedFile, and removes an old one, which its own records would make wrong. It
-// uses new leader epochs after every unclean end. That costs it nothing, since nobody else could lead.
+// is written. A standalone node needs no unsyncedFile, and removes an old one, which its own records would invalidate.
+// It uses new leader epochs after every unclean shutdown. That costs nothing, since no other node could lead.
 func (n *Node) noteStart() (err error) {
 	if n.cfg.Transport != nil {
 		n.unclean, err = noteUnsynced(n.cfg.FS, n.cfg.MetadataDir, n.cfg.Manager.CleanStart(), n.host.Fsync, n.cfg.BootID)

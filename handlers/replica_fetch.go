@@ -15,30 +15,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Fetches of other brokers, which follow partitions that this one leads. They arrive on the listener that only brokers
-// use (REPL-16). They are Kafka's Fetch with a session, and two rules of our own. With these, the partitions of a
-// session don't depend on each other, and cost nothing while nothing happens to them:
+// Fetches of other brokers, which follow partitions that this one leads. They arrive on the inter-broker listener
+// (REPL-16). They are Kafka's Fetch with a session, and two additional rules, which make the partitions of a session
+// independent and free while idle:
 //
-//   - Once records or an error were sent for a partition, nothing more is sent for it until a request names it again,
-//     because the follower is still at work on it. If that request names the same offset as before, the follower
-//     couldn't append the records.
-//   - A new request ends the wait of the one before, so that a follower with something to report needn't wait for a
-//     long poll.
+//  - Once records or an error were sent for a partition, nothing more is sent for it until a request lists it again,
+//    because the follower is still processing them. If that request has the same offset as before, the follower
+//    could not append the records.
+//  - A new request completes the previous one, so that a follower with something to report need not wait for a
+//    long poll.
 //
-// A session watches its partitions until it ends. If something happens to a partition, it is put into a queue, and a
-// fetch looks only at the queue. So the cost of a fetch depends on how many partitions have changed, not on how many
-// are followed. Now and then every partition is looked at all the same, so that the leader knows that its follower has
-// everything.
+// A session watches its partitions until it is closed. A partition that changes is put into a queue, and a fetch reads
+// only the queue. So the cost of a fetch depends on how many partitions have changed, not on how many are followed. All
+// partitions are checked periodically anyway, so that the leader knows that its follower is caught up.
 //
-// A wait ends with the connection, not when the broker stops: the follower would only ask again at once.
+// A wait ends with the connection, not when the broker stops: the follower would only fetch again immediately.
 //
-// A request that names a partition says how far the follower has it. This is noted before anything else is decided,
-// whatever the limits of the request are.
+// A request that lists a partition reports the follower's position. That is recorded before anything else, whatever the
+// limits of the request.
 
 const (
-	// highWatermarkPatience is how long a new high watermark waits for records to be sent with, before it is sent
-	// alone.
-	highWatermarkPatience = 5 * time.Millisecond
+	// highWatermarkLinger is how long a new high watermark waits for records to be sent with, before it is sent without
+	// any.
+	highWatermarkLinger = 5 * time.Millisecond
 	// maxReplicaWait bounds a replica's long poll.
 	maxReplicaWait = 10 * time.Second
 	// maxReplicaPartitions bounds the partitions of a session.
@@ -56,7 +55,7 @@ type replicaSessions struct {
 }
 
 // replicaSession has the partitions that another broker follows. mu guards its fields, except for those that queueMu
-// guards. Whoever needs both locks mu first. Watchers may lock queueMu alone.
+// guards. mu is locked before queueMu. Watchers may lock only queueMu.
 type replicaSession struct {
 	h       *Handlers
 	replica int32
@@ -91,7 +90,7 @@ type replicaPartition struct {
 	part     Partition // nil until find has found it, and after an error
 	logStart int64     // the follower's log start offset
 
-	highWatermark, leaderStart int64 // what the follower was last told
+	highWatermark, leaderStart int64 // as last sent to the follower
 	named                      bool  // how far the follower has it isn't noted yet
 	sent                       bool  // records were sent, and no request has named it since
 	again                      bool  // the follower asks for the same records again: it couldn't append them
@@ -162,7 +161,7 @@ func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequ
 		}
 		return s, 0
 	}
-	if h.Metadata.Image().Broker(replica) == nil { // its registration isn't known here yet, or it is no broker
+	if h.Metadata.Image().Broker(replica) == nil { // its registration is not known here yet, or it is not a broker
 		return nil, kerr.BrokerIDNotRegistered.Code
 	}
 	s = &replicaSession{h: h, replica: replica, id: rand.Int32N(math.MaxInt32-1) + 1,
@@ -190,7 +189,7 @@ func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequ
 	return s, 0
 }
 
-// close ends a session. A request that waits is answered, since its connection may still be open.
+// close closes a session. A parked request gets a response, since its connection may still be open.
 func (s *replicaSession) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,7 +203,7 @@ func (s *replicaSession) close() {
 	s.release()
 }
 
-// release answers the request that waits, if there is one, without any partition. s.mu is held.
+// release completes the parked request, if there is one, with an empty response. s.mu is held.
 func (s *replicaSession) release() {
 	f := s.parked
 	if f == nil {
@@ -233,7 +232,7 @@ func (p *replicaPartition) drop() {
 	}
 }
 
-// take handles a request: it ends the wait of the one before, notes what this one says, and answers or parks it.
+// take handles a request: it completes the previous one, records the positions in this one, and responds or parks it.
 func (s *replicaSession) take(f *replicaFetch, req *kmsg.FetchRequest, brokerEpoch int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -247,7 +246,7 @@ func (s *replicaSession) take(f *replicaFetch, req *kmsg.FetchRequest, brokerEpo
 	}
 	s.release()
 	s.epoch = nextEpoch(max(req.SessionEpoch, initialEpoch))
-	// If the broker has registered anew since its last request, leaders have to note again how far it is.
+	// If the broker has registered again since its last request, leaders have to record its positions again.
 	registered := brokerEpoch != s.brokerEpoch
 	s.brokerEpoch = brokerEpoch
 	if !s.name(req) {
@@ -268,7 +267,7 @@ func (s *replicaSession) take(f *replicaFetch, req *kmsg.FetchRequest, brokerEpo
 	s.proceed(f, now)
 }
 
-// name notes what a request says about partitions. It returns false if the session would have too many. s.mu is held.
+// name records the partitions that a request lists. It returns false if the session would have too many. s.mu is held.
 func (s *replicaSession) name(req *kmsg.FetchRequest) bool {
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -316,8 +315,8 @@ func (s *replicaSession) lookAgain() {
 	}
 }
 
-// proceed looks at the queue. It answers the request if that yields enough, or if the request's time is over; else the
-// request waits. s.mu is held.
+// proceed reads the queue. It responds if that yields enough or the request has timed out, and parks it otherwise. s.mu
+// is held.
 func (s *replicaSession) proceed(f *replicaFetch, now time.Time) {
 	s.parked = nil
 	for {
@@ -363,8 +362,9 @@ func (s *replicaSession) sleep(f *replicaFetch, now, again time.Time) bool {
 	return true
 }
 
-// look reads the partitions of the queue. It returns rows for the answer, whose partitions are in s.from, whether they
-// are enough to answer at once, and when to look again if not (zero: when something happens). s.mu is held.
+// look reads the partitions of the queue. It returns the rows for the response, whose partitions are in s.from, whether
+// they are enough to respond immediately, and otherwise when to read again (zero: when something changes). s.mu is
+// held.
 func (s *replicaSession) look(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, again time.Time) {
 	s.queueMu.Lock()
 	queue := s.queue
@@ -399,7 +399,7 @@ func (s *replicaSession) look(f *replicaFetch, now time.Time) (rows []fetchRow, 
 	case len(rows) == 0:
 		return nil, false, again
 	case s.newsUntil.IsZero():
-		s.newsUntil = now.Add(highWatermarkPatience)
+		s.newsUntil = now.Add(highWatermarkLinger)
 	case !now.Before(s.newsUntil):
 		return rows, true, again
 	}
@@ -415,13 +415,14 @@ type replicaLook struct {
 	left, bytes int64
 	atLeastOne  bool
 	lone        bool // the queue has only one partition
-	urgent      bool // something has to be told at once
+	urgent      bool // the response must not wait
 	// throttledUntil is when throttled partitions may be read again, in Unix milliseconds; 0 if now.
 	throttledUntil int64
 	throttled      bool // a partition wasn't read because of that
 }
 
-// read notes what the follower says about a partition, and reads it. It appends a row if there is something to tell.
+// read records the follower's position in a partition, and reads from there. It appends a row if there is something to
+// send.
 func (l *replicaLook) read(p *replicaPartition, rows []fetchRow) []fetchRow {
 	s := l.s
 	if l.left <= 0 && !p.named {
@@ -486,7 +487,7 @@ func (s *replicaSession) find(p *replicaPartition) (code int16) {
 	return 0
 }
 
-// tell notes what the answer tells the follower. s.mu is held.
+// tell records what the response sends to the follower. s.mu is held.
 func (s *replicaSession) tell(rows []fetchRow, now time.Time) {
 	s.newsUntil = time.Time{}
 	for i, p := range s.from {

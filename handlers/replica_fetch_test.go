@@ -125,7 +125,7 @@ func TestFetch_REPL_01_04_PROD_25_what_followers_have_is_committed(t *testing.T)
 		if resp, took := p.get(); resp.Topics[0].Partitions[0].ErrorCode != 0 || took != time.Second {
 			t.Errorf("acknowledged after %v: %+v", took, resp.Topics[0].Partitions[0])
 		}
-		wantReplica(t, "the high watermark is news", w, "0:[] hw 1 ", highWatermarkPatience)
+		wantReplica(t, "the high watermark is news", w, "0:[] hw 1 ", highWatermarkLinger)
 		wantReplica(t, "nothing is", r.fetches(2*time.Second), "", 2*time.Second)
 	})
 }
@@ -138,17 +138,17 @@ func TestFetch_news_of_high_watermarks_wait_for_records(t *testing.T) {
 		b.fill("t", 0, 1)
 		b.fill("t", 1, 1)
 		r, _ := b.follower(at(0, 0), at(1, 0))
-		wantReplica(t, "no records come", r.fetches(time.Second, at(0, 1)), "0:[] hw 1 ", highWatermarkPatience)
+		wantReplica(t, "no records come", r.fetches(time.Second, at(0, 1)), "0:[] hw 1 ", highWatermarkLinger)
 		w := r.fetches(time.Second, at(1, 1))
-		time.Sleep(highWatermarkPatience - 1)
+		time.Sleep(highWatermarkLinger - 1)
 		b.fill("t", 0, 1)
-		wantReplica(t, "records carry it", w, "1:[] hw 1 0:[1] hw 1 ", highWatermarkPatience-1)
+		wantReplica(t, "records carry it", w, "1:[] hw 1 0:[1] hw 1 ", highWatermarkLinger-1)
 		time.Sleep(time.Second)
 		w = r.fetches(time.Second, at(0, 2))
-		time.Sleep(highWatermarkPatience / 2)
+		time.Sleep(highWatermarkLinger / 2)
 		second := r.fetches(time.Second) // ends the wait of w, but the high watermark doesn't wait longer because of that
-		wantReplica(t, "a request that ended early", w, "", highWatermarkPatience/2)
-		wantReplica(t, "the next one", second, "0:[] hw 2 ", highWatermarkPatience/2)
+		wantReplica(t, "a request that ended early", w, "", highWatermarkLinger/2)
+		wantReplica(t, "the next one", second, "0:[] hw 2 ", highWatermarkLinger/2)
 		wantReplica(t, "what is told is no news", r.fetches(time.Second), "", time.Second)
 	})
 }
@@ -167,7 +167,7 @@ func TestFetch_a_partition_is_sent_again_when_it_is_named(t *testing.T) {
 		b.fill("t", 1, 1)
 		wantReplica(t, "the other one", w, "1:[0] hw 0 ", time.Second/2)
 		wantReplica(t, "it failed to append, and asks again", r.fetches(time.Second, at(0, 0)), "0:[0 1] hw 0 ", 0)
-		wantReplica(t, "it goes on", r.fetches(time.Second, at(0, 2)), "0:[] hw 2 ", highWatermarkPatience)
+		wantReplica(t, "it goes on", r.fetches(time.Second, at(0, 2)), "0:[] hw 2 ", highWatermarkLinger)
 	})
 }
 
@@ -259,7 +259,7 @@ func TestFetch_FETCH_24_32_errors_in_a_followers_session(t *testing.T) {
 		}
 		wantReplica(t, "that is told once, too", r.fetches(time.Second), "", time.Second)
 		w := named(1, 1, 1)
-		wantReplica(t, "caught up", w, "0:[] hw 1 ", highWatermarkPatience)
+		wantReplica(t, "caught up", w, "0:[] hw 1 ", highWatermarkLinger)
 		w = r.fetches(5 * time.Second)
 		time.Sleep(time.Second)
 		b.leadElsewhere("t", 0)

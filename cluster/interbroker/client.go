@@ -13,24 +13,24 @@ import (
 )
 
 var (
-	// ErrBusy says that too many requests to a broker are under way.
+	// ErrBusy means that too many requests to a broker are in flight.
 	ErrBusy = errors.New("too many requests in flight to the broker")
-	// errTimeout says that a broker didn't answer in time. It may have carried out the request or not.
+	// errTimeout means that a broker did not respond in time. It may or may not have executed the request.
 	errTimeout = errors.New("timed out waiting for the broker's response")
-	// ErrNotServed says that a broker doesn't serve the version of a request, for example because it runs an earlier
-	// release. The request wasn't sent.
+	// ErrNotServed means that a broker does not support the version of a request, for example because it runs an earlier
+	// release. The request was not sent.
 	ErrNotServed = errors.New("the broker does not support this version of the request")
-	// errClosed says that the client was closed.
+	// errClosed means that the client was closed.
 	errClosed = errors.New("the client is closed")
 )
 
 const (
-	// DefaultTimeout is how long an answer may take, including the time to connect. It is about as long as it takes
-	// until a silent broker is fenced.
+	// DefaultTimeout is how long a response may take, including the time to connect. It is about the time until an
+	// unresponsive broker is fenced.
 	DefaultTimeout = 3 * time.Second
-	// defaultMaxRequests is how many requests to one broker may be under way.
+	// defaultMaxRequests is how many requests to one broker may be in flight.
 	defaultMaxRequests = 64
-	// maxAnswerBytes bounds the size of an answer. Answers between brokers are about as large as their requests.
+	// maxAnswerBytes limits the size of a response. Responses between brokers are about as large as their requests.
 	maxAnswerBytes = 64 << 20
 )
 
@@ -40,16 +40,16 @@ type Config struct {
 	Dial func(ctx context.Context, node int32) (net.Conn, error)
 	// ClientID is the client id that the other broker sees.
 	ClientID string
-	// Timeout is how long an answer may take; 0 means DefaultTimeout.
+	// Timeout is how long a response may take; 0 means DefaultTimeout.
 	Timeout time.Duration
-	// MaxRequests is how many requests may be under way on a connection; 0 means defaultMaxRequests.
+	// MaxRequests is how many requests may be in flight on a connection; 0 means defaultMaxRequests.
 	MaxRequests int
-	// Connections is how many connections to each broker there may be; 0 means 1. A request gets one on which nothing is
-	// under way, if it can: a broker answers each connection's requests in order, so a slow one holds up those behind it.
+	// Connections is how many connections to each broker there may be; 0 means 1. A request gets an idle one if possible:
+	// a broker responds to each connection's requests in order, so a slow one holds up those behind it.
 	Connections int
-	// ChecksVersions makes the client ask each broker what it serves when it connects, and refuse anything else with
-	// ErrNotServed. A broker would close the connection at such a request, and with it fail the others under way. It is
-	// needed for requests that a broker of an earlier release may get.
+	// ChecksVersions makes the client send ApiVersions when it connects, and reject unsupported requests with
+	// ErrNotServed. A broker would close the connection at such a request, which fails the others in flight. It is needed
+	// for requests that a broker of an earlier release may get.
 	ChecksVersions bool
 }
 
@@ -96,7 +96,8 @@ func (c *Client) Request(node int32, r kmsg.Request, done func(kmsg.Response, er
 	}
 }
 
-// linkTo returns the link to a broker with the fewest requests under way, a new one if there may be more. mu is held.
+// linkTo returns the link to a broker with the fewest requests in flight, or a new one if there may be more. mu is
+// held.
 func (c *Client) linkTo(node int32) *link {
 	var least *link
 	fewest := 0
@@ -113,7 +114,7 @@ func (c *Client) linkTo(node int32) *link {
 	return least
 }
 
-// Close closes all connections. Requests under way fail with errClosed. Close returns when all goroutines have ended.
+// Close closes all connections. Requests in flight fail with errClosed. Close returns when all goroutines have exited.
 func (c *Client) Close() {
 	c.mu.Lock()
 	c.closed = true

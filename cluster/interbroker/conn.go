@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Conn is a connection to another broker. Requests may be sent while earlier ones wait for their answers, which come in
-// the same order. One goroutine may send while another one reads. Conn speaks only flexible versions.
+// Conn is a connection to another broker. Requests may be sent while earlier ones wait for their responses, which come
+// in the same order. One goroutine may send while another one reads. Conn supports only flexible versions.
 type Conn struct {
 	nc             net.Conn
 	clientID       string
@@ -25,9 +25,9 @@ type Conn struct {
 	out  []byte // added requests
 	sent int32  // correlation id of the last request
 
-	in       []byte // bytes that were read: the last answer, and maybe more
-	used     int    // length of the last answer in in
-	received int32  // correlation id of the last answer
+	in       []byte // bytes that were read: the last response, and maybe more
+	used     int    // length of the last response in in
+	received int32  // correlation ID of the last response
 }
 
 const (
@@ -84,7 +84,7 @@ func (c *Conn) Flush(timeout time.Duration) error {
 	return nil
 }
 
-// Next waits for the next answer and returns its body, which is valid until the next call. After an error that is
+// Next waits for the next response and returns its body, which is valid until the next call. After an error that is
 // os.ErrDeadlineExceeded, Next may be called again.
 func (c *Conn) Next() ([]byte, error) {
 	c.drop()
@@ -109,7 +109,7 @@ func (c *Conn) Next() ([]byte, error) {
 	return c.in[9:c.used], nil
 }
 
-// drop removes the last answer, and its buffer if that is too large to keep.
+// drop removes the last response, and its buffer if that is too large to keep.
 func (c *Conn) drop() {
 	left := c.in[c.used:]
 	if c.used > keptBytes {

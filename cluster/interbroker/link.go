@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// call is a request under way.
+// call is a request in flight.
 type call struct {
 	request  kmsg.Request
 	done     func(kmsg.Response, error)
@@ -30,11 +30,11 @@ type link struct {
 	served map[int16]kmsg.ApiVersionsResponseApiKey
 
 	mu      sync.Mutex
-	calls   []call // those without an answer, in order
+	calls   []call // those without a response, in order
 	written int    // how many of calls are written
 }
 
-// take adds a call. It returns false if there is no room.
+// take adds a call. It returns false if the link is full.
 func (l *link) take(x call) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,7 +46,7 @@ func (l *link) take(x call) bool {
 	return true
 }
 
-// underWay returns how many requests wait for an answer.
+// underWay returns how many requests wait for a response.
 func (l *link) underWay() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +56,7 @@ func (l *link) underWay() int {
 // run connects, and sends requests until the connection ends. Then it fails the calls that are left.
 func (l *link) run() {
 	err := l.serve()
-	l.c.forget(l) // nobody adds a call any more
+	l.c.forget(l) // no more calls are added
 	if l.c.ctx.Err() != nil {
 		err = errClosed
 	}
@@ -120,7 +120,7 @@ func (l *link) write(conn *Conn, ended chan error) error {
 		}
 		l.mu.Lock()
 		refused := l.refuse()
-		calls := slices.Clone(l.calls[l.written:]) // the reader removes those that are answered
+		calls := slices.Clone(l.calls[l.written:]) // the reader removes the completed ones
 		l.written = len(l.calls)
 		l.expectAnswer(conn)
 		l.mu.Unlock()
@@ -148,7 +148,7 @@ func (l *link) expectAnswer(conn *Conn) {
 	_ = conn.nc.SetReadDeadline(deadline) // an error means that the connection has ended, which the reader notices
 }
 
-// read delivers answers until the connection ends. It always returns an error.
+// read delivers responses until the connection closes. It always returns an error.
 func (l *link) read(conn *Conn) error {
 	for {
 		body, err := conn.Next()
@@ -163,7 +163,7 @@ func (l *link) read(conn *Conn) error {
 		x := l.calls[0]
 		l.mu.Unlock()
 		resp := x.request.ResponseKind()
-		if err := resp.ReadFrom(slices.Clone(body)); err != nil { // the answer may keep parts of its bytes
+		if err := resp.ReadFrom(slices.Clone(body)); err != nil { // the response may keep parts of its bytes
 			return fmt.Errorf("decoding the %s response: %w", kmsg.NameForKey(x.request.Key()), err)
 		}
 		l.mu.Lock()

@@ -25,30 +25,30 @@ func (NoPeers) Request(_ int32, _ kmsg.Request, done func(kmsg.Response, error))
 	done(nil, errNoPeers)
 }
 
-// ErrQueueFull says that too many questions already wait for a broker.
+// ErrQueueFull means that too many queries are already waiting for a broker.
 var ErrQueueFull = errors.New("the queue for the broker is full")
 
 // Lane is a sequence of requests to a broker, one at a time. Lanes don't wait for each other.
 type Lane struct {
 	Node int32
-	// Name tells the lanes of a broker apart; it may be empty. A broker has at most as many as Config.MaxRequests.
+	// Name distinguishes the lanes of a broker; it may be empty. A broker has at most Config.MaxRequests of them.
 	Name string
 }
 
-// Queue collects questions to other brokers. Those for the same lane share a request if they come while an earlier one
-// is under way. A Queue is safe for concurrent use once its exported fields are set.
+// Queue collects queries to other brokers. Those for the same lane share a request if they arrive while an earlier one
+// is in flight. A Queue is safe for concurrent use once its exported fields are set.
 type Queue[T any] struct {
 	Peers Requester
-	// MaxWaiting is how many questions of a lane may wait for the next request before Ask refuses others.
+	// MaxWaiting is how many queries of a lane may wait for the next request before Ask rejects more.
 	MaxWaiting int
 	// Request makes a request of the first n questions. There is at least one, and n must be at least 1.
 	Request func(questions []T) (r kmsg.Request, n int)
-	// Answered is called with the questions of a request and their answer, or with the reason why there is none. No
-	// lock is held.
+	// Answered is called with the queries of a request and their response, or with the reason why there is none. No lock
+	// is held.
 	Answered func(questions []T, resp kmsg.Response, err error)
 
 	mu sync.Mutex
-	// waiting has the lanes in which a request is under way, and what waits for the next one.
+	// waiting has the lanes with a request in flight, and the queries that wait for the next one.
 	waiting map[Lane]*[]T
 }
 

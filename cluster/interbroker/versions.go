@@ -23,7 +23,7 @@ func (l *link) askVersions(conn *Conn) error {
 		return err
 	}
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
-	// This answer's header never has tags. What Next took for them is the first byte of the error code.
+	// This response's header never has tags. What Next took for them is the first byte of the error code.
 	if err := resp.ReadFrom(append([]byte{0}, body...)); err != nil {
 		return fmt.Errorf("decoding the ApiVersions response: %w", err)
 	}
@@ -34,7 +34,7 @@ func (l *link) askVersions(conn *Conn) error {
 	return nil
 }
 
-// refuse removes the calls that aren't written yet and that the broker doesn't serve. mu is held.
+// refuse removes the calls that are not written yet and that the broker does not support. mu is held.
 func (l *link) refuse() (refused []call) {
 	if l.served == nil {
 		return nil

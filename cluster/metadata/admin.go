@@ -25,7 +25,7 @@ const (
 	maxClientMetricsSubscriptions = 1_000
 )
 
-// Refusal is why an admin operation, or one row of it, was refused: Kafka's error and the message for the user.
+// Refusal is why an admin operation, or one row of it, was rejected: Kafka's error and the message for the user.
 type Refusal struct {
 	Kafka *kerr.Error
 	// Message is shown to the client. If empty, the client gets null: Kafka has no text for some refusals.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ControllerInfo is a registered controller that is no broker (process.roles=controller): it votes in the metadata
-// quorum, and has no partitions and no clients. A node that is both is registered as a broker only.
+// ControllerInfo is a registered dedicated controller (process.roles=controller): it votes in the metadata quorum, and
+// has no partitions and no clients. A combined node is registered only as a broker.
 type ControllerInfo struct {
 	ID int32
 	// Epoch is the metadata's index at its registration. It rises with each start of the process.
@@ -39,10 +39,10 @@ const (
 // maxControllers is how many controllers without a broker a cluster may have.
 const maxControllers = 64
 
-// Controller returns a controller that is no broker, nil if there is none with this id.
+// Controller returns a dedicated controller, or nil if there is none with this ID.
 func (i *Image) Controller(id int32) *ControllerInfo { return i.controllers[id] }
 
-// Controllers lists the controllers that are no brokers, by id.
+// Controllers lists the dedicated controllers, by ID.
 func (i *Image) Controllers() []*ControllerInfo {
 	return slices.SortedFunc(maps.Values(i.controllers), func(a, b *ControllerInfo) int { return int(a.ID) - int(b.ID) })
 }
@@ -109,17 +109,17 @@ func (e *imageEdit) setController(r ConfigRecord) {
 	}
 }
 
-// RegisterController registers a controller that is no broker, when its process starts. A former broker with the id
-// loses its registration, unless it still has replicas.
+// RegisterController registers a dedicated controller when its process starts. A former broker with the ID loses its
+// registration, unless it still has replicas.
 type RegisterController struct {
 	// Controller is the new registration; Epoch is ignored.
 	Controller ControllerInfo
-	// TakesOver says that the node was let into the cluster in the place of an earlier one with its id. Otherwise another
-	// controller's id is refused (DUPLICATE_BROKER_REGISTRATION).
+	// TakesOver is set if the node has joined in place of an earlier one with its ID. Otherwise another controller's ID is
+	// rejected (DUPLICATE_BROKER_REGISTRATION).
 	TakesOver bool
 }
 
-// Lasting is true: an epoch that others have seen must not be given again, even after a power cut in os mode.
+// Lasting is true: an epoch that others have seen must not be reused, even after a power loss in os mode.
 func (op RegisterController) Lasting() bool { return true }
 
 // Decide makes the record of the registration.

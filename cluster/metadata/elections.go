@@ -27,7 +27,7 @@ type elections struct {
 	img      *Image
 	env      Env
 	eligible bool // the cluster has eligible leader replicas
-	// joins counts as live and leaves doesn't, whatever the image says yet; noBroker: none.
+	// joins counts as live and leaves does not, regardless of the image; noBroker for none.
 	joins, leaves int32
 
 	topic   *TopicInfo // topic that minISR and unclean belong to
@@ -87,7 +87,7 @@ func (p *PartitionInfo) EffectiveMinISR(minInSyncReplicas int) int {
 
 // losses names brokers whose replicas may have lost records.
 type losses struct {
-	// unclean may have lost the newest records: the broker crashed.
+	// unclean may have lost the latest records: the broker crashed.
 	unclean int32
 	// wiped may have lost everything: the broker came back with another metadata directory, or without the data
 	// directory that the replica was in.
@@ -106,7 +106,7 @@ func (e *elections) settle(t *TopicInfo, old *PartitionInfo, next PartitionInfo,
 	e.keepEligible(old, &next, lost)
 	e.elect(old, &next, kind)
 	if next.LeaderEpoch == old.LeaderEpoch && !containsIDs(next.Replicas, old.Replicas) {
-		next.LeaderEpoch++ // tells the removed replicas, and lets the leader refuse their fetches
+		next.LeaderEpoch++ // notifies the removed replicas, and lets the leader reject their fetches
 	}
 	e.rememberLastLeader(old, &next, lost)
 	if samePartition(old, &next) {
@@ -192,7 +192,7 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	}
 	if leader == noBroker && e.eligible && len(next.ISR)+len(next.ELR) == 0 && len(old.LastKnownELR) == 1 &&
 		live(old.LastKnownELR[0]) {
-		leader, unclean = old.LastKnownELR[0], true // nobody has more records than the last leader
+		leader, unclean = old.LastKnownELR[0], true // no replica has more records than the last leader
 	}
 	if leader == noBroker && (kind == electUnclean || kind == electAny && e.unclean) {
 		for _, ids := range [][]int32{next.ELR, old.LastKnownELR, next.originalReplicas(), next.Replicas} {
@@ -210,7 +210,7 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	next.Leader = leader
 	next.LeaderEpoch = old.LeaderEpoch + 1
 	switch {
-	case unclean: // the new leader may lack records; the others have to follow it all the same
+	case unclean: // the new leader may be missing records; the others have to follow it anyway
 		next.ISR, next.ELR = []int32{leader}, nil
 		next.Recovering = len(next.Replicas) > 1
 	case leader != noBroker && len(next.ISR) == 0:
@@ -221,8 +221,8 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	}
 }
 
-// rememberLastLeader stores in LastKnownELR who led when the last member left the ISR: nobody has more records, even if
-// that broker lost some. LastKnownELR holds nothing else, as in Kafka.
+// rememberLastLeader stores in LastKnownELR the leader at the time when the last member left the ISR: no replica has
+// more records, even if that broker lost some. LastKnownELR holds nothing else, as in Kafka.
 func (e *elections) rememberLastLeader(old, next *PartitionInfo, lost losses) {
 	switch {
 	case !e.eligible || next.Leader != noBroker:

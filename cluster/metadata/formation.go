@@ -1,14 +1,14 @@
 package metadata
 
-// A cluster's id can be given to a second cluster: when all controllers have lost their data, they form one anew. So
-// the first records of a cluster also have a text that no other formation has. It is stored as a setting of a resource
-// type of our own, so that older brokers keep it. Clusters that older versions have formed have none.
+// A second cluster can get the same ID: when all controllers have lost their data, they form a new one. So the first
+// records of a cluster also have a text that is unique to its formation. It is stored as a setting of a private
+// resource type, so that older brokers keep it. Clusters formed by older versions have none.
 const (
 	resourceFormation int8 = -7
 	formationKey           = "formation"
 )
 
-// Formation returns the text that tells this cluster from others with the same id; empty: it has none.
+// Formation returns the text that distinguishes this cluster from others with the same ID; empty if it has none.
 func (i *Image) Formation() string {
 	return i.Configs(ConfigResource{Type: resourceFormation})[formationKey]
 }

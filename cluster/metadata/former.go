@@ -1,6 +1,6 @@
 package metadata
 
-// Former is what clients remember of a cluster whose metadata began anew while they lived on.
+// Former is what running clients remember of a cluster whose metadata were reset.
 type Former struct {
 	// NextProducerID is the first producer id that wasn't given out.
 	NextProducerID int64
@@ -10,10 +10,10 @@ type Former struct {
 
 // FormerTopic is what clients remember of a topic. It gets both when it is created again.
 type FormerTopic struct {
-	// ID: franz-go doesn't go on with a topic that has another id.
+	// ID: franz-go does not continue with a topic whose ID has changed.
 	ID TopicID
-	// LeaderEpoch is the first unused leader epoch. librdkafka and Java ignore metadata with an older one. By a newer one
-	// consumers notice that the log isn't the one that they have read, and begin as auto.offset.reset says.
+	// LeaderEpoch is the first unused leader epoch. librdkafka and Java ignore metadata with an older one. A newer one
+	// shows consumers that the log is not the one that they have read, and they apply auto.offset.reset.
 	LeaderEpoch int32
 }
 

@@ -41,16 +41,16 @@ type BrokerInfo struct {
 	Rack      *string
 	Fenced    bool
 	Endpoints []Endpoint
-	// Internal is the address for other brokers, HOST:PORT; empty for a node that is alone.
+	// Internal is the address for other brokers, HOST:PORT; empty for a standalone node.
 	Internal string
 	// Directory is the id of its metadata directory. If a broker comes back with another one, it has lost its data or
 	// is another broker. Clients must not learn it: salts are made of it (internal/broker/own_users.go).
 	Directory TopicID
 	// Incarnation is a random id, new at each start of the process.
 	Incarnation TopicID
-	// Draining says that the broker asked to stop: it leads nothing new and isn't in an ISR that can do without it.
+	// Draining is set during a controlled shutdown: the broker leads nothing new and is in no ISR that can do without it.
 	Draining bool
-	// Full says that its disk is full: it leads only partitions for which no in-sync replica has room.
+	// Full is set while its disk is full: it leads only partitions for which no in-sync replica has space.
 	Full bool
 	// LogDirs are the ids of its data directories (KIP-858). If one of them doesn't come back, its replicas are lost.
 	LogDirs []TopicID
@@ -71,8 +71,7 @@ type PartitionInfo struct {
 	// ELR are the eligible leader replicas: out of the ISR, but with every record below the high watermark.
 	// LastKnownELR is the last leader of a partition that lost its leader and its whole ISR (KIP-966).
 	ELR, LastKnownELR []int32
-	// Recovering says that the leader was elected from outside the ISR and hasn't confirmed yet that it goes on with
-	// the log that it has (KIP-704).
+	// Recovering is set if the leader was elected from outside the ISR and has not confirmed its recovery yet (KIP-704).
 	Recovering bool
 }
 
@@ -99,7 +98,7 @@ type Image struct {
 	colliding ShardMap[string, []string]
 	configs   ShardMap[ConfigResource, map[string]string]
 	brokers   map[int32]*BrokerInfo
-	// controllers are those that are no brokers.
+	// controllers are the dedicated controllers.
 	controllers map[int32]*ControllerInfo
 	features    map[string]int16
 	partitions  int

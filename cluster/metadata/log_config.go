@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Layers returns the layers of settings for a topic on a node; for an empty topic, those of the node alone.
+// Layers returns the layers of settings for a topic on a node; for an empty topic, only those of the node.
 func (i *Image) Layers(static *config.Static, nodeID int32, topic string) config.Layers {
 	l := config.Layers{
 		Broker:  i.Configs(ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(nodeID))}),

@@ -54,7 +54,7 @@ func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// check refuses an ACL that can't be created. As in Kafka, the operation needn't exist for the type of resource.
+// check rejects an ACL that cannot be created. As in Kafka, the operation need not exist for the type of resource.
 func (a ACL) check(img *Image) *Refusal {
 	switch {
 	case a.ResourceType == aclResourceCluster && a.Name != "kafka-cluster":
@@ -96,7 +96,7 @@ func anyOr(n int8, other string) string {
 	return other
 }
 
-// DeletedACLs are the ACLs that one filter of DeleteACLs selected, or why it was refused.
+// DeletedACLs are the ACLs that one filter of DeleteACLs selected, or why it was rejected.
 type DeletedACLs struct {
 	ACLs    []ACL    `json:",omitempty"`
 	Refusal *Refusal `json:",omitempty"`
@@ -139,7 +139,7 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// check refuses a filter with numbers that nothing has.
+// check rejects a filter with unknown enum values.
 func (f *ACLFilter) check() *Refusal {
 	known := func(names []string, n int8) bool { return n == aclAny || aclName(names, n) != "" }
 	switch {

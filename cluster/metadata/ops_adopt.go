@@ -16,9 +16,9 @@ type AdoptedTopic struct {
 	LeaderEpochs []int32
 }
 
-// AdoptTopics registers topics of which this node has every partition, all or none. A topic that exists already in the
+// AdoptTopics registers topics of which this node has every partition, all or none. A topic that already exists in the
 // same form stays as it is, so the operation can be repeated. Its result is the number of topics that it created; if it
-// is refused, the error is a *Refusal.
+// is rejected, the error is a *Refusal.
 type AdoptTopics struct {
 	Topics []AdoptedTopic
 	// Expected are topics that stay behind for now although groups have offsets for them, in the __consumer_offsets
@@ -28,7 +28,7 @@ type AdoptTopics struct {
 	NextProducerID int64
 }
 
-// Lasting is true: the logs are in place already, and a power cut must not leave them without their topics.
+// Lasting is true: the logs are already in place, and a power loss must not leave them without their topics.
 func (op AdoptTopics) Lasting() bool { return true }
 
 // Decide makes the topics' records.

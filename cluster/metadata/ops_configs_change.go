@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// brokerChange has a broker's settings before and after an alteration. It refuses the changes that Kafka's components
-// refuse at run time (its Reconfigurables), although each value is valid by itself and would be accepted at the start.
+// brokerChange has a broker's settings before and after an alteration. It rejects the changes that Kafka's components
+// reject at run time (its Reconfigurables), although each value is valid by itself and would be accepted at startup.
 type brokerChange struct{ before, after *config.Static }
 
 // threadKeys are numbers of threads. Kafka at most doubles or halves them at a time. kbroker uses only those for data
@@ -110,7 +110,7 @@ func (c brokerChange) checkConnections() *Refusal {
 	return nil
 }
 
-// checkClasses refuses classes that can't be loaded. That is every Java class; but Kafka's own ones are accepted, since
+// checkClasses rejects classes that cannot be loaded. That is every Java class; but Kafka's own are accepted, since
 // their absence changes nothing.
 func (c brokerChange) checkClasses() *Refusal {
 	for _, k := range classKeys {
@@ -133,7 +133,7 @@ func (c brokerChange) checkClasses() *Refusal {
 	return nil
 }
 
-// checkCordoned refuses log directories that the broker doesn't have.
+// checkCordoned rejects log directories that the broker does not have.
 func (c brokerChange) checkCordoned() *Refusal {
 	const key = "cordoned.log.dirs"
 	paths := logDirs(config.Layers{Static: c.after})
@@ -158,7 +158,7 @@ func (c brokerChange) checkCordoned() *Refusal {
 	return nil
 }
 
-// checkTiering refuses a local retention that exceeds the whole retention, and a copy lag that exceeds the local
+// checkTiering rejects a local retention that exceeds the total retention, and a copy lag that exceeds the local
 // retention.
 func (c brokerChange) checkTiering() *Refusal {
 	after := config.Layers{Static: c.after}

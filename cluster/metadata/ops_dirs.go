@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// DirectoryFailed tells the controller which partitions of a broker are in a failed data directory (KIP-858): they get
-// another leader, or none. It changes nothing if the broker has restarted since.
+// DirectoryFailed reports which partitions of a broker are in a failed data directory (KIP-858): they get another
+// leader, or none. It changes nothing if the broker has restarted since.
 type DirectoryFailed struct {
 	BrokerID    int32
 	BrokerEpoch int64

@@ -19,7 +19,7 @@ type GrowInternalTopics struct{}
 type topicGrowth struct {
 	// Partitions is how many partitions get more replicas.
 	Partitions int
-	// More says that there may be other partitions to grow.
+	// More is set if there may be other partitions to grow.
 	More bool
 }
 

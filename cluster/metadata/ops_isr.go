@@ -7,9 +7,8 @@ import (
 )
 
 // AlterPartitions is a broker's request for partitions that it leads: to change the ISR, or to record that an uncleanly
-// elected leader has recovered and goes on with the log that it has (KIP-497, KIP-704). The result is
-// []AlteredPartition, one for each partition of the request. If the broker has restarted or isn't registered, the whole
-// request fails with STALE_BROKER_EPOCH.
+// elected leader has recovered (KIP-497, KIP-704). The result is []AlteredPartition, one for each partition of the
+// request. If the broker has restarted or is not registered, the whole request fails with STALE_BROKER_EPOCH.
 type AlterPartitions struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -23,8 +22,8 @@ type AlterPartition struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
 	ISR            []ISRMember
-	// Recovered says that a leader that was elected from outside the ISR has recovered. Until then, no other replica
-	// may be in the ISR.
+	// Recovered is set once a leader that was elected from outside the ISR has recovered. Until then, no other replica may
+	// be in the ISR.
 	Recovered bool
 }
 
@@ -89,7 +88,7 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// check refuses an invalid change (Kafka's ReplicationControlManager.validateAlterPartitionData).
+// check rejects an invalid change (Kafka's ReplicationControlManager.validateAlterPartitionData).
 func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *PartitionInfo, *Refusal) {
 	t := img.TopicByID(a.TopicID)
 	switch {

@@ -116,7 +116,7 @@ type BalanceLeaders struct{}
 type leaderBalance struct {
 	// Elected is how many partitions got another leader.
 	Elected int
-	// More says that there may be other partitions to balance.
+	// More is set if there may be other partitions to balance.
 	More bool
 }
 

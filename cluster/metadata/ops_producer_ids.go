@@ -20,7 +20,7 @@ var errNoProducerIDs = errors.New("producer IDs are exhausted")
 // millisecond since 1970 has one block. They stay below 2^53, which JSON's readers count exactly.
 type AllocateProducerIDs struct{}
 
-// Lasting is true: an id must not be given out twice, even after a power cut in os mode.
+// Lasting is true: an ID must not be allocated twice, even after a power loss in os mode.
 func (AllocateProducerIDs) Lasting() bool { return true }
 
 func (AllocateProducerIDs) Decide(img *Image, env Env) (Decision, error) {

@@ -22,12 +22,12 @@ type TopicReassignment struct {
 // the request.
 //
 // New replicas are added to the old ones first. Once all replicas of the new list are in sync, the others are removed.
-// A change that needs no new copy (another order, fewer replicas) takes effect at once if the remaining replicas are in
-// sync. If another reassignment is in progress, the new one starts from the replicas before that one: replicas that
-// only the earlier one wanted are removed at once.
+// A change that needs no new copy (another order, fewer replicas) takes effect immediately if the remaining replicas
+// are in sync. If another reassignment is in progress, the new one starts from the replicas before that one: replicas
+// that only the earlier one added are removed immediately.
 type AlterReassignments struct {
 	Topics []TopicReassignment
-	// KeepReplicationFactor refuses to change the number of replicas; during a reassignment, that of its target counts
+	// KeepReplicationFactor rejects a change of the number of replicas; during a reassignment, that of its target counts
 	// (KIP-860).
 	KeepReplicationFactor bool
 }

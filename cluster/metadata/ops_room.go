@@ -2,12 +2,12 @@ package metadata
 
 import "slices"
 
-// SetBrokerFull records that a broker's disk is full, or no longer is. If it is full, other in-sync replicas with room
-// take over what it leads; the rest stays with it. Once it has room again, BalanceLeaders gives its partitions back. An
-// unknown broker or another epoch is STALE_BROKER_EPOCH.
+// SetBrokerFull records that a broker's disk is full, or no longer is. If it is full, other in-sync replicas with free
+// space take over its leaderships; the rest stays with it. Once it has space again, BalanceLeaders gives its partitions
+// back. An unknown broker or another epoch is STALE_BROKER_EPOCH.
 //
-// One operation makes at most maxElectionsAtATime records, so that they fit into the metadata log even if the
-// controller's own disk is full; the next operation goes on.
+// One operation produces at most maxElectionsAtATime records, so that they fit into the metadata log even if the
+// controller's own disk is full; the next operation continues.
 type SetBrokerFull struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -43,7 +43,7 @@ func (op SetBrokerFull) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// needsRoom reports for a partition whether this full broker leads it while another one with room could.
+// needsRoom reports for a partition whether this full broker leads it while another one with free space could.
 func (e *elections) needsRoom(broker int32) func(p *PartitionInfo) bool {
 	return func(p *PartitionInfo) bool {
 		return p.Leader == broker && slices.ContainsFunc(p.ISR, func(id int32) bool { return e.hasRoomFor(p, id) })

@@ -28,7 +28,7 @@ type FormatCluster struct {
 	Formation string
 }
 
-// Lasting is true: nobody may learn of a cluster that a power cut would erase.
+// Lasting is true: no client may learn of a cluster that a power loss would erase.
 func (op FormatCluster) Lasting() bool { return true }
 
 // Decide makes the first records, or none if the cluster has an id.
@@ -57,14 +57,14 @@ func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// StartNode is the first operation after each start of a node that is alone. It formats a new cluster and registers the
+// StartNode is the first operation after each start of a standalone node. It formats a new cluster and registers the
 // node, unfenced and with a higher broker epoch than any before.
 //
-// After a clean stop, the node goes on leading in the same leader epochs: nothing was lost and nobody else led
+// After a clean shutdown, the node continues in the same leader epochs: nothing was lost and no other node led
 // meanwhile. After an unclean one, every partition that it leads gets the next epoch. Acknowledged records may be gone
-// (a power cut in os mode), and new ones at the same offsets must not pass for them: by the epoch, clients that read
-// beyond the end of the old one notice the loss (KIP-320). The node also leads those partitions again that lost their
-// leader when it was unregistered, or while their data directory was missing.
+// (a power loss in os mode), and new ones at the same offsets must not pass for them: the epoch lets clients that have
+// read beyond the end of the old one detect the loss (KIP-320). The node also becomes leader again of the partitions
+// that lost their leader when it was unregistered, or while their data directory was missing.
 type StartNode struct {
 	Format  FormatCluster
 	Broker  BrokerInfo
@@ -72,12 +72,12 @@ type StartNode struct {
 	// Lost are the partitions whose data directory can't be read. Missing are those whose directory is gone, Returned
 	// those whose directory is back.
 	Lost, Missing, Returned []storage.TopicPartition
-	// NewDirs says that the data directories have changed, and that the next start has to know them.
+	// NewDirs is set if the data directories have changed, which the next start has to know.
 	NewDirs bool
 }
 
-// Lasting is true after an unclean stop: an epoch that a log may have seen must not be given again, even after a power
-// cut in os mode. And a directory has to be known before it gets records.
+// Lasting is true after an unclean shutdown: an epoch that a log may have seen must not be reused, even after a power
+// loss in os mode. And a directory has to be known before it gets records.
 func (s StartNode) Lasting() bool { return s.Unclean || s.NewDirs }
 
 // Decide makes the records of the registration and of the partitions that change.
@@ -127,7 +127,7 @@ func (s StartNode) started(e *elections, t *TopicInfo, old *PartitionInfo, next 
 	lost losses) (_ PartitionInfo, changed bool) {
 	next, changed = e.settle(t, old, next, electAny, lost)
 	if id := s.Broker.ID; (s.Unclean || lost.wiped == id) && old.Leader == id && next.Leader == id {
-		if lost.wiped == id { // the topic allows unclean elections, so the partition begins anew at once
+		if lost.wiped == id { // the topic allows unclean elections, so the partition is re-created immediately
 			next.ISR, next.ELR = []int32{id}, nil
 		}
 		next.LeaderEpoch++

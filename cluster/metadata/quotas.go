@@ -173,7 +173,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 		if results[i] != nil {
 			continue
 		}
-		// As in Kafka, the first entry of an entity is carried out, though the answer is an error.
+		// As in Kafka, the first entry of an entity is applied, although the response is an error.
 		if before, twice := first[entities[i]]; twice {
 			results[i] = Refuse(kerr.InvalidRequest, "Ignoring duplicate entity %s", entities[i].resource().Name)
 			results[before] = results[i]

@@ -43,7 +43,7 @@ type (
 		Key      string
 		Value    *string
 	}
-	// ProducerIDsRecord says that all producer ids below Next are given out.
+	// ProducerIDsRecord records that all producer IDs below Next are allocated.
 	ProducerIDsRecord struct{ Next int64 }
 	// BrokerRecord registers a broker or replaces its registration.
 	BrokerRecord struct{ BrokerInfo }
@@ -67,14 +67,14 @@ func (FeatureRecord) recordKind() recordKind      { return kindFeature }
 func (RemoveBrokerRecord) recordKind() recordKind { return kindRemoveBroker }
 
 // Decision is the controller's decision about one operation: the records to commit, none if nothing changes, and the
-// answer to give once they are applied.
+// result to return once they are applied.
 type Decision struct {
 	Records []Record
 	Result  any
 }
 
-// Operation is a change that somebody asks the controller for. Decide is a pure function of its arguments. The active
-// controller calls it with the newest image, for one operation at a time: its records are committed before the next
+// Operation is a change requested from the controller. Decide is a pure function of its arguments. The active
+// controller calls it with the latest image, for one operation at a time: its records are committed before the next
 // operation is decided.
 type Operation interface {
 	Decide(img *Image, env Env) (Decision, error)

@@ -8,9 +8,9 @@ import (
 )
 
 // recordsVersion is the first byte of a batch of metadata records. Then each record has its kind (one byte), its length
-// (uvarint) and its fields. Integers are varints, strings and lists begin with their length, and optional fields with a
-// byte 0 or 1. Bytes that are left over are an error, so that an older program refuses what it doesn't understand
-// instead of applying half of it.
+// (uvarint) and its fields. Integers are varints, strings and lists start with their length, and optional fields with a
+// byte 0 or 1. Trailing bytes are an error, so that an older program rejects what it does not understand instead of
+// applying half of it.
 const recordsVersion = 1
 
 var ErrBadRecords = errors.New("metadata records can't be decoded")
@@ -98,8 +98,8 @@ func (d *RecordDecoder) partitionTail(p *PartitionInfo) {
 	}
 }
 
-// appendBrokerTail appends the fields that the first version of the record didn't have, if any is set. A node that is
-// alone never sets them.
+// appendBrokerTail appends the fields that the first version of the record did not have, if any is set. A standalone
+// node never sets them.
 func appendBrokerTail(b []byte, i *BrokerInfo) []byte {
 	if i.Internal == "" && i.Directory == (TopicID{}) && i.Incarnation == (TopicID{}) && !i.Draining && !i.Full &&
 		len(i.LogDirs) == 0 {

@@ -117,7 +117,7 @@ func later(nowMillis, millis int64) int64 {
 	return nowMillis + millis
 }
 
-// CreateToken makes a delegation token. Its result is a Token; if it is refused, the error is a *Refusal.
+// CreateToken creates a delegation token. Its result is a Token; if it is rejected, the error is a *Refusal.
 type CreateToken struct {
 	Owner, Requester string
 	Renewers         []string
@@ -147,7 +147,7 @@ func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 	return Decision{Records: t.records(), Result: t}, nil
 }
 
-// ChangeToken renews a token, or ends it. Its result is when the token ends, in ms since 1970; if it is refused, the
+// ChangeToken renews or expires a token. Its result is the expiry time in Unix milliseconds; if it is rejected, the
 // error is a *Refusal.
 type ChangeToken struct {
 	ID string

@@ -22,7 +22,7 @@ func IsInternalTopic(name string) bool {
 	return name == ConsumerOffsetsTopic || name == TransactionStateTopic || name == ShareGroupStateTopic
 }
 
-// CheckTopicName refuses names that no topic may have (Kafka's Topic.validate).
+// CheckTopicName rejects invalid topic names (Kafka's Topic.validate).
 func CheckTopicName(name string) *Refusal {
 	invalid := func(detail string) *Refusal {
 		return &Refusal{Kafka: kerr.InvalidTopicException, Message: "Topic name is invalid: " + detail}
