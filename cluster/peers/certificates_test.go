@@ -42,7 +42,7 @@ func TestCertificates_which_ones_are_accepted_and_why_not(t *testing.T) {
 			"another domain"},
 		"another usage": {ca, soon, nil, []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning},
 			"extended key usage"},
-		"ended":             {ca, time.Now().Add(-time.Minute), nil, nil, "renewed"},
+		"ended":             {ca, time.Now().Add(-time.Minute), nil, nil, "renew it"},
 		"another authority": {other, soon, nil, nil, "another cluster key"},
 	} {
 		peer := signed(c.ca, c.until, c.names, c.usages...).Certificate
