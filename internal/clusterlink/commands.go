@@ -55,7 +55,8 @@ func checkRegistry(ctx context.Context, l metadata.Link) error {
 		_, err = client.Subjects(ctx)
 	}
 	if err != nil {
-		return invalid("the source's schema registry cannot be used: %v", err)
+		return invalid("the source's schema registry cannot be used: %v. Correct --from-registry or %s, or omit both to "+
+			"mirror %s", err, registryURLProperty, schemasTopic)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,6 +107,9 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 	if l.importsSchemas(l.Node.Image()) {
 		conflicts, err := l.syncSchemas(ctx, false)
 		record(partSchemas, conflicts, err)
+	} else if _, owner := l.Node.Image().FollowState(l.SchemasTopic); owner == l.Name &&
+		slices.Contains(requiredParts(l.Link), partSchemas) {
+		record(partSchemas, nil, nil) // the topic was mirrored before the link had a registry URL
 	}
 	if l.Rights {
 		l.recordPart(ctx, partUsers, nil, l.syncUsers(ctx))

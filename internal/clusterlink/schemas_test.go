@@ -107,6 +107,18 @@ func TestSchemas_topic_that_appears_later_is_imported(t *testing.T) {
 	})
 }
 
+func TestSchemas_topic_stays_mirrored_when_the_link_gets_a_registry_URL(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.source.create(schemasTopic, 1)
+		w.start(Start{})
+		l := w.Image().Links()[0]
+		l.Properties = map[string]string{registryURLProperty: "unused"}
+		testkit.Must(w.Do(t.Context(), metadata.SetLink{Link: l}))
+		w.settle()
+		w.wantStatus(true, "schemas ok", "_schemas following")
+	})
+}
+
 func TestSchemas_are_imported_from_a_registry_URL(t *testing.T) {
 	var reads int
 	responses := map[string]string{

@@ -68,7 +68,7 @@ var rules = []rule{
 	{"internal/registry/catalog", []string{"internal/registry/schema"}},
 	{"internal/registry/...", []string{node, "internal/ingest"}},
 	{"internal/kafkaclient/...", []string{clients}},
-	{"internal/clusterlink/...", []string{node, clients}},
+	{"internal/clusterlink/...", []string{node, clients, "internal/registry/catalog"}},
 	{"internal/backup/...", []string{node, "internal/objectstore/..."}},
 	{"internal/offline/...", []string{node, "internal/coord/schema"}},
 	{"internal/reassign/...", []string{"cluster/interbroker"}},
