@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AddRaftVoter (key 80, KIP-853) makes a running node a voter of the metadata quorum, and responds once it votes. Unlike
-// in Kafka, adding a voter again succeeds: the controller may have promoted the node by itself. A single broker responds
-// like Kafka with a static quorum.
+// AddRaftVoter (key 80, KIP-853) makes a running node a voter of the metadata quorum, and responds once it votes.
+// Unlike in Kafka, adding a voter again succeeds: the controller may have promoted the node by itself. A single broker
+// responds like Kafka with a static quorum.
 //
 //	v1  the client may ask for a response before the change is committed; it is sent afterwards anyway
 func (h *Handlers) addRaftVoter(r *wire.Request) {

@@ -87,7 +87,8 @@ func (c *core) unfit(p *Proposal) string {
 	case !ok:
 		return "another broker is at this address now"
 	case c.cfg.expect != len(p.Founders):
-		return fmt.Sprintf("it expects %d brokers to form a cluster, but the proposer expects %d", c.cfg.expect, len(p.Founders))
+		return fmt.Sprintf("it expects %d brokers to form a cluster, but the proposer expects %d", c.cfg.expect,
+			len(p.Founders))
 	case c.cfg.clusterID != "" && c.cfg.clusterID != p.ClusterID:
 		return fmt.Sprintf("its cluster ID is %s, but the proposer's is %s", c.cfg.clusterID, p.ClusterID)
 	case c.cfg.nodeID >= 0 && c.cfg.nodeID != f.NodeID:

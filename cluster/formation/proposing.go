@@ -35,8 +35,8 @@ func (c *core) propose(now int64) {
 			continue
 		}
 		if p.Expect != c.cfg.expect {
-			c.waiting(now, "the broker at %s expects %d brokers to form a cluster, but this one expects %d; they must agree", p.Internal,
-				p.Expect, c.cfg.expect)
+			c.waiting(now, "the broker at %s expects %d brokers to form a cluster, but this one expects %d; they must agree",
+				p.Internal, p.Expect, c.cfg.expect)
 			return
 		}
 		candidates = append(candidates, p)

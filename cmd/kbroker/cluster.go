@@ -24,7 +24,8 @@ import (
 // maxStatusBytes bounds a broker's response with the cluster's status.
 const maxStatusBytes = 16 << 20
 
-// partitionsShown bounds how many unhealthy partitions the text output lists. JSON output has all that the broker lists.
+// partitionsShown bounds how many unhealthy partitions the text output lists. JSON output has all that the broker
+// lists.
 const partitionsShown = 20
 
 func (p program) clusterCommand() *cobra.Command {

@@ -80,8 +80,8 @@ func (p program) clusterDecommissionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "decommission ID[,ID]... [HOST:PORT]", Short: "Move all replicas off a broker and unregister it",
 		Long: "Cordons the broker, moves its replicas to other brokers, unregisters it, and waits until it has left the " +
-			"metadata quorum. Shut the broker down afterwards. It may also be down already. If a partition would lose a replica " +
-			"or a rack, the command changes nothing." + reassignHelp,
+			"metadata quorum. Shut the broker down afterwards. It may also be down already. If a partition would lose a " +
+			"replica or a rack, the command changes nothing." + reassignHelp,
 		Example: "  kbroker cluster decommission 4 --dry-run\n  kbroker cluster decommission 4,5 broker-1:9644",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

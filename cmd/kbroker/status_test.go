@@ -19,13 +19,15 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 	for want, change := range map[string]func(*broker, *cluster){
 		"Healthy.":                      func(*broker, *cluster) {},
 		"/data: 50% used, 2.0 GiB free": func(*broker, *cluster) {},
-		"backup       3 hours ago (2029-12-31T21:00:00Z)": func(_ *broker, c *cluster) { c.LastBackup = now.Add(-3 * time.Hour) },
-		"backup       none recorded":                      func(b *broker, _ *cluster) { b.Profile = "production" },
-		"up 3 days":                                       func(*broker, *cluster) {},
-		"shows 2 warnings":                                func(b *broker, _ *cluster) { b.Warnings = 2 },
-		"partitions   ":                                   func(b *broker, _ *cluster) { *b = broker{} }, // an older version
-		"! /data is 95% full: add capacity":               func(b *broker, _ *cluster) { b.Rooms[0].FreeBytes = 200 << 20 },
-		"! the data directory /data has failed":           func(b *broker, _ *cluster) { b.Rooms[0].Failed = true },
+		"backup       3 hours ago (2029-12-31T21:00:00Z)": func(_ *broker, c *cluster) {
+			c.LastBackup = now.Add(-3 * time.Hour)
+		},
+		"backup       none recorded":            func(b *broker, _ *cluster) { b.Profile = "production" },
+		"up 3 days":                             func(*broker, *cluster) {},
+		"shows 2 warnings":                      func(b *broker, _ *cluster) { b.Warnings = 2 },
+		"partitions   ":                         func(b *broker, _ *cluster) { *b = broker{} }, // an older version
+		"! /data is 95% full: add capacity":     func(b *broker, _ *cluster) { b.Rooms[0].FreeBytes = 200 << 20 },
+		"! the data directory /data has failed": func(b *broker, _ *cluster) { b.Rooms[0].Failed = true },
 		"! the certificate of SSL expires in 3 days: replace": func(b *broker, _ *cluster) {
 			b.Certificates[0].Ends = now.AddDate(0, 0, 3)
 		},

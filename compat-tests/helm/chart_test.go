@@ -164,7 +164,8 @@ func TestChart_refuses_values_that_cannot_work(t *testing.T) {
 }
 
 func TestChart_rejects_production_yaml_as_it_is(t *testing.T) {
-	if _, err := helm(t, "template", chart, "-f", production); err == nil || !strings.Contains(err.Error(), "placeholder") {
+	_, err := helm(t, "template", chart, "-f", production)
+	if err == nil || !strings.Contains(err.Error(), "placeholder") {
 		t.Errorf("got %v", err)
 	}
 }

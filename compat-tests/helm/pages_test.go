@@ -49,8 +49,8 @@ func TestPages_commands_backup_and_restore_work_with_production_yaml(t *testing.
 	login := " --tls --user-file " + all[0].root + "/etc/kbroker/users/users"
 	all[0].exec("produce orders first" + login + client(all[0]))
 	r.runJob(t, r.backup, "kbroker.shop.svc:9644", verified(all[1].HTTP))
-
-	listed := testkit.Must(all[0].Command(t, "backup", "list", backups))
+	all[2].exec("status", "backup", " ago ")
+	listed := testkit.Must(all[0].Command(t, "restore", backups, "--list"))
 	name := regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d.-]+Z`).FindString(listed)
 	restoring := render(t, append(values, "--set", "restore.enabled=true", "--set-string", "restore.backup="+name)...)
 	if restoring.replicas != 0 || len(restoring.restores) != len(all) {

@@ -82,7 +82,8 @@ func TestUpgrade_keeps_the_key_and_the_authority(t *testing.T) {
 }
 
 func TestUpgrade_adds_external_names_under_the_same_CA(t *testing.T) {
-	const external = "--set=replicas=3,tls.enabled=true,external.enabled=true,external.insecure=true,external.domain=x.test"
+	const external = "--set=replicas=3,tls.enabled=true,external.enabled=true,external.insecure=true," +
+		"external.domain=x.test"
 	before := render(t, "--set", "tls.enabled=true").secrets
 	after := render(t, append(installed(t, before), external)...).secrets
 	if old, now := before["kbroker-tls"], after["kbroker-tls"]; now["ca.crt"] != old["ca.crt"] ||

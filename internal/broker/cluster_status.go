@@ -125,7 +125,7 @@ func (m statusMaker) status() httpapi.ClusterStatus {
 		// Beside a single node, it was most likely meant to be in one cluster with it.
 		finding := fmt.Sprintf("node %d is running with this cluster's ID, but is not a member", id)
 		if len(s.Nodes) == 1 {
-			s.Problems = append(s.Problems, finding+": it has separate data")
+			s.Problems = append(s.Problems, finding+" and has separate data")
 		} else {
 			s.Warnings = append(s.Warnings, finding+"; stop it if it was decommissioned")
 		}

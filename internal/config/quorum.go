@@ -29,7 +29,8 @@ type nodeRoles struct{ broker, controller bool }
 
 func (b *builder) roles() nodeRoles {
 	s, set := b.get("process.roles")
-	return nodeRoles{broker: !controllerOnly(s.Value), controller: !set || slices.Contains(SplitList(s.Value), "controller")}
+	return nodeRoles{broker: !controllerOnly(s.Value),
+		controller: !set || slices.Contains(SplitList(s.Value), "controller")}
 }
 
 // quorumOf returns the cluster that Kafka's settings describe, or nil if they describe a single node.

@@ -110,10 +110,11 @@ func TestQuorum_settings_that_cannot_take_effect_stop_the_start(t *testing.T) {
 		"a broker, no secret": {"broker", "", nil, voters("2@192.0.2.1:9093"), "CLUSTER_ID"},
 		"not the only voter":  {"controller,broker", "", nil, voters("2@192.0.2.1:9093"), "node.id"},
 		"nothing to join":     {"controller,broker", "", &QuorumFormat{NoInitialControllers: true}, nil, bootstrapServers},
-		"a malformed list":    {"controller", threeServers, &QuorumFormat{InitialControllers: "kafka-0"}, nil, "DIRECTORY-ID"},
-		"a bucket":            {"", "", nil, map[string]string{"KBROKER_DATA_DIR": "s3://bucket/path"}, "is a URL"},
-		"a second directory":  {"", "", nil, map[string]string{"KAFKA_LOG_DIRS": "/a,gs://bucket"}, "is a URL"},
-		"a metadata URL":      {"", "", nil, map[string]string{"KAFKA_METADATA_LOG_DIR": "file:///m"}, "is a URL"},
+		"a malformed list": {"controller", threeServers, &QuorumFormat{InitialControllers: "kafka-0"}, nil,
+			"DIRECTORY-ID"},
+		"a bucket":           {"", "", nil, map[string]string{"KBROKER_DATA_DIR": "s3://bucket/path"}, "is a URL"},
+		"a second directory": {"", "", nil, map[string]string{"KAFKA_LOG_DIRS": "/a,gs://bucket"}, "is a URL"},
+		"a metadata URL":     {"", "", nil, map[string]string{"KAFKA_METADATA_LOG_DIR": "file:///m"}, "is a URL"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := loadFormatted(t, c.roles, c.servers, c.format, c.env); err == nil ||

@@ -226,8 +226,8 @@ func (b *builder) keyOfClusterID(s Setting) error {
 const keyOfID = quorumVoters + " "
 
 // noteOnKeyOfID is logged when the key is not secret.
-const noteOnKeyOfID = "it is derived from CLUSTER_ID, so anyone who knows that ID and can reach the cluster ports can " +
-	"join the cluster; set a secret key with --cluster-key"
+const noteOnKeyOfID = "it is derived from CLUSTER_ID, so anyone who knows that ID and can reach the cluster ports " +
+	"can join the cluster; set a secret key with --cluster-key"
 
 // httpOfMachine gives a node its own HTTP port if the whole cluster runs on one machine: httpAbove more than the port
 // of its first listener, which maps the default listener to the default HTTP port.

@@ -70,8 +70,8 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 			"Consistent point of the latest complete backup. Absent if none is recorded.",
 			float64(s.LastBackup.UnixMilli())/1000)
 	}
-	voterLag := m.gauges("kbroker_raft_lag", "Lag of a node in the metadata log, in entries. Only the active controller exports it.",
-		"node")
+	voterLag := m.gauges("kbroker_raft_lag",
+		"Lag of a node in the metadata log, in entries. Only the active controller exports it.", "node")
 	for id, lag := range s.VoterLag {
 		voterLag(float64(lag), strconv.Itoa(int(id)))
 	}

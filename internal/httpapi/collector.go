@@ -49,7 +49,8 @@ func (c *stateCollector) collect(page *prom.Page) {
 		c.deps.Transactions.Transactions().collect(m)
 	}
 	collectBudgets(m, c.deps.Budgets)
-	m.gauge("kbroker_metrics_left_out", "Partitions, groups and offsets that were omitted from this response because of its size limit.", float64(left))
+	m.gauge("kbroker_metrics_left_out",
+		"Partitions, groups and offsets that were omitted from this response because of its size limit.", float64(left))
 }
 
 func (s ConnectionStats) collect(m sheet) {
@@ -59,7 +60,8 @@ func (s ConnectionStats) collect(m sheet) {
 	m.counter("kbroker_connections_refused_total", "Kafka connections that were rejected because of a connection limit.",
 		float64(s.Refused))
 	logins := m.counters("kbroker_logins_total",
-		"Client authentications. result is succeeded, failed, or expired for a client that did not reauthenticate in time.", "listener", "result")
+		"Client authentications. result is succeeded, failed, or expired for a client that did not reauthenticate in time.",
+		"listener", "result")
 	for listener, l := range s.Logins {
 		logins(float64(l.Succeeded), listener, "succeeded")
 		logins(float64(l.Failed), listener, "failed")

@@ -24,7 +24,8 @@ const referenceIntro = `# Metrics
 
 <!-- Generated from /metrics: UPDATE=1 go test ./internal/httpapi -run TestMetricsReference -->
 
-Every node serves these metrics at ` + "`/metrics`" + ` on its HTTP port. Counters start at 0 with the process. A metric with labels
+Every node serves these metrics at ` + "`/metrics`" + ` on its HTTP port. ` +
+	`Counters start at 0 with the process. A metric with labels
 appears once it has a sample. [Monitoring](../running/monitoring.md) has alerts, a dashboard and the metrics to watch.
 `
 

@@ -119,8 +119,8 @@ func (s *Server) collectSelf(page *prom.Page) {
 			page.Gauge(free, float64(r.FreeBytes), r.Name)
 		}
 	}
-	ends := prom.New("kbroker_certificate_end_timestamp_seconds", "Expiry time of a certificate that this broker presents.",
-		"listener")
+	ends := prom.New("kbroker_certificate_end_timestamp_seconds",
+		"Expiry time of a certificate that this broker presents.", "listener")
 	for _, c := range s.deps.Self.Certificates() {
 		page.Gauge(ends, float64(c.Ends.Unix()), c.Listener)
 	}

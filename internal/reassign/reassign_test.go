@@ -37,7 +37,9 @@ func once[R kmsg.Request](do func()) func(kmsg.Request) error {
 func TestRun_that_is_killed_at_any_request_is_completed_by_the_next(t *testing.T) {
 	for want, command := range map[string]func(context.Context, *run) error{
 		"1:108/36 2:108/36 3:108/36 4:108/36": func(ctx context.Context, r *run) error { return r.rebalance(ctx) },
-		"2:144/48 3:144/48 4:144/48":          func(ctx context.Context, r *run) error { return r.decommission(ctx, []int32{1}) },
+		"2:144/48 3:144/48 4:144/48": func(ctx context.Context, r *run) error {
+			return r.decommission(ctx, []int32{1})
+		},
 	} {
 		for killAt, killed := 1, true; killed; killAt++ {
 			f, requests := newFakeCluster(4, 144), 0

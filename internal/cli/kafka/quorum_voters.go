@@ -89,7 +89,8 @@ func controllerEndpoints(node map[string]string) (listeners []kmsg.AddRaftVoterR
 }
 
 func (c *call) removeController() error {
-	number, directory := cmp.Or(c.text("controller-id"), c.text("i")), cmp.Or(c.text("controller-directory-id"), c.text("d"))
+	number := cmp.Or(c.text("controller-id"), c.text("i"))
+	directory := cmp.Or(c.text("controller-directory-id"), c.text("d"))
 	id, err := strconv.ParseInt(number, 10, 32)
 	if err != nil || id < 0 || directory == "" {
 		return wrong("remove-controller needs --controller-id and --controller-directory-id")

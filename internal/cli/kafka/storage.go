@@ -15,8 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// storageTool generates cluster IDs and prepares a node's first start. kbroker formats its directories itself, so format
-// only stores what Kafka's settings do not contain: the first users, and the node's part in a new cluster.
+// storageTool generates cluster IDs and prepares a node's first start. kbroker formats its directories itself, so
+// format only stores what Kafka's settings do not contain: the first users, and the node's part in a new cluster.
 func storageTool() tool {
 	const same = "The same."
 	return tool{"The Kafka storage tool.", []option{{"random-uuid", "", "Print a new cluster ID."},

@@ -150,7 +150,9 @@ func (l *layout) moveForBytes(from, to *node) bool {
 		if small != nil {
 			smallBytes = small.Bytes
 		}
-		at, _ := slices.BinarySearchFunc(out, smallBytes+gap/2, func(p *placed, n int64) int { return cmp.Compare(p.Bytes, n) })
+		at, _ := slices.BinarySearchFunc(out, smallBytes+gap/2, func(p *placed, n int64) int {
+			return cmp.Compare(p.Bytes, n)
+		})
 		for _, large := range out[max(at-1, 0):min(at+1, len(out))] {
 			// The gain is how much the gap shrinks, less half of what is copied for that.
 			gain := gap - abs(gap-2*(large.Bytes-smallBytes)) - (large.Bytes+smallBytes)/2

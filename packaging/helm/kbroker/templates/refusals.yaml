@@ -28,5 +28,5 @@
 {{- fail "backup.location is empty. Set it to s3://BUCKET/PATH, or to a path in one of backup.extraVolumeMounts" }}
 {{- end }}
 {{- if and (.Values.restore).enabled (not .Values.restore.backup) }}
-{{- fail "restore.backup is empty, but all brokers must restore the same backup. kbroker backup list shows the names" }}
+{{- fail "restore.backup is empty, but all brokers must restore the same backup. kbroker restore LOCATION --list shows the names" }}
 {{- end }}
