@@ -28,7 +28,7 @@ func refused(t *testing.T, i invocation, code int, wants ...string) {
 	}
 }
 
-func TestRefusals_are_one_line_that_names_the_setting_and_what_is_allowed(t *testing.T) {
+func TestRefusals_are_one_line_that_names_the_setting_and_the_remedy(t *testing.T) {
 	taken := testkit.HeldAddr(t)
 	dir := t.TempDir()
 	for name, content := range map[string]string{
@@ -73,15 +73,17 @@ func TestRefusals_are_one_line_that_names_the_setting_and_what_is_allowed(t *tes
 			[]string{"--advertise", "use auto or HOST:PORT"}},
 		{"no YAML", []string{"--config", "bad.yaml"}, nil, 1, []string{"bad.yaml", "YAML"}},
 		{"no such file", []string{"--config", "none"}, nil, 1, []string{"--config", "none"}},
-		{"Kafka's port is in use", []string{"--listen", taken}, nil, 1, []string{"--listen", taken, "in use", "allowed"}},
+		{"Kafka's port is in use", []string{"--listen", taken}, nil, 1,
+			[]string{"--listen", taken, "in use", "choose a free"}},
 		{"Kafka's port is in use, by property", nil, []string{"KAFKA_LISTENERS=PLAINTEXT://" + taken}, 1,
-			[]string{"KAFKA_LISTENERS", taken, "in use", "allowed"}},
-		{"the HTTP port is in use", []string{"--http", taken}, nil, 1, []string{"http", taken, "in use", "allowed"}},
+			[]string{"KAFKA_LISTENERS", taken, "in use", "choose a free"}},
+		{"the HTTP port is in use", []string{"--http", taken}, nil, 1,
+			[]string{"http", taken, "in use", "choose another"}},
 		{"no address of this machine", []string{"--listen", "192.0.2.1:9092"}, nil, 1,
-			[]string{"--listen", "192.0.2.1:9092", "allowed"}},
+			[]string{"--listen", "192.0.2.1:9092", "an address of this machine"}},
 		{"the data directory is a file", []string{"--data-dir", "file"}, nil, 1, []string{"data-dir", "file"}},
 		{"two voters", []string{"--set", "controller.quorum.voters=1@a:1,2@b:1"}, nil, 1,
-			[]string{"controller.quorum.voters", "allowed: the same CLUSTER_ID"}},
+			[]string{"controller.quorum.voters", "the same CLUSTER_ID"}},
 		{"TLS", nil, []string{"KAFKA_LISTENERS=SSL://127.0.0.1:0"}, 1,
 			[]string{"KAFKA_LISTENERS", "SSL", "no key", "set ssl.keystore.location"}},
 		{"usage: unknown flag", []string{"--nope"}, nil, 2, []string{"--nope", "--help"}},
@@ -117,12 +119,12 @@ func TestRefusals_a_data_directory_that_is_in_use_or_another_s(t *testing.T) {
 			dir: dir}
 	}
 	p := on().start(t)
-	refused(t, on(), 1, "data-dir", "data", "in use by another process", "allowed")
+	refused(t, on(), 1, "data-dir", "data", "in use by another process", "stop the other broker")
 	p.stop(t)
-	refused(t, on("--node-id", "7"), 1, "data-dir", "another node", "node 1's", "node 7", "allowed")
+	refused(t, on("--node-id", "7"), 1, "data-dir", "another node", "to node 1", "node 7", "--node-id")
 	foreign := on()
 	foreign.env = []string{"CLUSTER_ID=4L6g3nShT-eMCtK--X86sw"}
-	refused(t, foreign, 1, "data-dir", "another cluster", "4L6g3nShT-eMCtK--X86sw", "allowed")
+	refused(t, foreign, 1, "data-dir", "another cluster", "4L6g3nShT-eMCtK--X86sw", "use an empty directory")
 	if _, err := os.Stat(filepath.Join(dir, "data", ".kafka_cleanshutdown")); err != nil {
 		t.Errorf("those that were refused took the mark of a clean stop: %v", err)
 	}
