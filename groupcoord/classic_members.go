@@ -8,14 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// consumerGroup returns the consumer group with that id; nil if there is none.
+// consumerGroup returns the consumer group with that ID; nil if there is none.
 func (s *Shard) consumerGroup(id string) *consumer.Group {
 	g, _ := s.modernGroup(id).(*consumer.Group)
 	return g
 }
 
-// joinModern answers a JoinGroup for an id that a group of a newer kind has. It returns false if the client may make a
-// classic group of it: an empty one leaves the id free (MIGR-01).
+// joinModern handles a JoinGroup for the ID of a modern group. It returns false if the client may create a classic
+// group with that ID, which an empty modern group allows (MIGR-01).
 func (s *Shard) joinModern(out *coord.Output, id string, j *joining) bool {
 	g := s.modernGroup(id)
 	switch {
@@ -45,7 +45,8 @@ func (s *Shard) joinConsumerGroup(out *coord.Output, g *consumer.Group, j *joini
 	}
 	g.JoinClassic(out, j.caller, join, func(out *coord.Output, place consumer.ClassicPlace, code int16) {
 		resp := joinResponse(place.MemberID)
-		if resp.ErrorCode = code; code == 0 {
+		resp.ErrorCode = code
+		if code == 0 {
 			resp.Generation, resp.Protocol, resp.ProtocolType = place.Epoch, &place.Protocol, new(protocolTypeConsumer)
 		}
 		j.park.reply(out, resp)
@@ -55,7 +56,8 @@ func (s *Shard) joinConsumerGroup(out *coord.Output, g *consumer.Group, j *joini
 func (s *Shard) syncConsumerGroup(out *coord.Output, g *consumer.Group, r *kmsg.SyncGroupRequest, park *parkedSync) {
 	g.SyncClassic(out, r, func(out *coord.Output, assignment []byte, code int16) {
 		resp := kmsg.NewPtrSyncGroupResponse()
-		if resp.ErrorCode = code; code == 0 {
+		resp.ErrorCode = code
+		if code == 0 {
 			resp.ProtocolType, resp.Protocol, resp.MemberAssignment = r.ProtocolType, r.Protocol, assignment
 		}
 		park.reply(out, resp)

@@ -31,14 +31,14 @@ type Config struct {
 	Limits Limits
 }
 
-// Limits bounds what clients can make a coordinator keep. Kafka has no such limits. They are far above what
+// Limits caps the state that clients can create in a coordinator. Kafka has no such limits. They are far above what
 // well-behaved clients need.
 type Limits struct {
 	// GroupsPerShard is how many groups a shard may hold.
 	GroupsPerShard int
 	// MembersPerGroup is how many members a group may have, even if group.max.size allows more.
 	MembersPerGroup int
-	// PendingMembersPerGroup is how many member ids a group may have handed out whose clients haven't joined yet.
+	// PendingMembersPerGroup is how many member IDs a group may have issued to clients that haven't joined yet.
 	PendingMembersPerGroup int
 	// ProtocolsPerMember is how many protocols a member may offer.
 	ProtocolsPerMember int
@@ -76,9 +76,9 @@ const (
 	// heartbeats in that time, so the coordinator can't notice that its client is gone.
 	newMemberJoinTimeoutMillis = 5 * 60 * 1000
 
-	// initialSettleMillis is how long a new group waits after the last member came, before its first join completes. It
-	// applies if group.initial.rebalance.delay.ms is shorter. Members that start together then share the first
-	// generation. Otherwise the first one would get a generation alone, and learn of the others only by its next
+	// initialSettleMillis is how long a new group waits after the last member arrived before its first join completes. It
+	// applies if group.initial.rebalance.delay.ms is shorter. Members that start at the same time then share the first
+	// generation. Otherwise the first one would get a generation to itself, and learn of the others only from its next
 	// heartbeat, seconds later.
 	initialSettleMillis = 20
 	// initialSettleMaxMillis bounds that wait in total.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ConsumerGroupHeartbeat answers a member of a consumer group. Regular expressions are matched on the caller's
-// goroutine, without the shard's lock.
+// ConsumerGroupHeartbeat handles a heartbeat of a consumer group member. Regular expressions are matched on the
+// caller's goroutine, without the shard's lock.
 func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	fail := func(code int16, message string) { done(consumer.Refusal(r.Version, code, message)) }
@@ -42,7 +42,7 @@ func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbea
 	}
 }
 
-// invalidHeartbeat says what is wrong with a request, whatever group it is for (NGRP-01, NGRP-02, NGRP-16).
+// invalidHeartbeat validates a request independently of its group (NGRP-01, NGRP-02, NGRP-16).
 func (s *Service) invalidHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) (refused *kerr.Error, message string) {
 	message = modern.Invalid(r.Group, r.InstanceID, r.RackID, r.MemberEpoch, r.RebalanceTimeoutMillis)
 	switch {
@@ -79,7 +79,7 @@ func (s *Shard) consumerHeartbeat(out *coord.Output, c Caller, r *kmsg.ConsumerG
 	fail := func(out *coord.Output, code int16, message string) {
 		out.Reply(func() { done(consumer.Refusal(r.Version, code, message)) })
 	}
-	if g := s.groups[r.Group]; r.MemberEpoch == 0 && g != nil && !g.vacant() {
+	if g := s.groups[r.Group]; r.MemberEpoch == 0 && g != nil && !g.hasNoMembers() {
 		if p := r.SubscribedTopicRegex; p != nil && *p != "" && matched == nil {
 			return []string{*p}
 		}
@@ -99,27 +99,27 @@ func (s *Service) ConsumerGroupDescribe(_ Caller, r *kmsg.ConsumerGroupDescribeR
 	done func(*kmsg.ConsumerGroupDescribeResponse)) {
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	resp.Version = r.Version
-	resp.Groups = describeEach(s, r.Groups, (*Shard).DescribeConsumerGroup, undescribed)
+	resp.Groups = describeEach(s, r.Groups, (*Shard).DescribeConsumerGroup, consumerDescribeError)
 	done(resp)
 }
 
-func undescribed(group string, code int16) kmsg.ConsumerGroupDescribeResponseGroup {
+func consumerDescribeError(group string, code int16) kmsg.ConsumerGroupDescribeResponseGroup {
 	d := kmsg.NewConsumerGroupDescribeResponseGroup()
 	d.Group, d.ErrorCode = group, code
 	d.Members = []kmsg.ConsumerGroupDescribeResponseGroupMember{}
 	return d
 }
 
-// DescribeConsumerGroup describes a group. Classic ones and others aren't found, so that clients ask for them by
-// another request (NGRP-27).
+// DescribeConsumerGroup describes a group. Other types of groups are reported as not found, so that clients fall back
+// to another request (NGRP-27).
 func (s *Shard) DescribeConsumerGroup(id string) kmsg.ConsumerGroupDescribeResponseGroup {
 	if id == "" {
-		return undescribed(id, kerr.InvalidGroupID.Code)
+		return consumerDescribeError(id, kerr.InvalidGroupID.Code)
 	}
 	if g, ok := s.modernGroup(id).(*consumer.Group); ok {
 		return g.Describe()
 	}
-	d := undescribed(id, kerr.GroupIDNotFound.Code)
+	d := consumerDescribeError(id, kerr.GroupIDNotFound.Code)
 	d.ErrorMessage = s.notFound(id, "consumer")
 	return d
 }

@@ -49,7 +49,7 @@ func (s *Shard) Describe(id string, version int16) kmsg.DescribeGroupsResponseGr
 	return d
 }
 
-// notFound says why there is no group of a type with this id.
+// notFound explains why there is no group of the requested type with this ID.
 func (s *Shard) notFound(id, groupType string) *string {
 	if s.groups[id] != nil || s.modernGroup(id) != nil {
 		return new("Group " + id + " is not a " + groupType + " group.")
@@ -69,14 +69,14 @@ func (s *Shard) List(states, types []string) []kmsg.ListGroupsResponseGroup {
 			g := s.groups[id]
 			l.ProtocolType, l.GroupState, l.GroupType = g.protocolType, g.state.String(), typeClassic
 		}
-		if passes(types, l.GroupType) && passes(states, l.GroupState) {
+		if matchesFilter(types, l.GroupType) && matchesFilter(states, l.GroupState) {
 			listed = append(listed, l)
 		}
 	}
 	return listed
 }
 
-func passes(filter []string, value string) bool {
+func matchesFilter(filter []string, value string) bool {
 	for _, f := range filter {
 		if strings.EqualFold(f, value) {
 			return true
@@ -147,7 +147,7 @@ type CommittedOffset struct {
 	Offset    int64
 }
 
-// Snapshot describes all groups, sorted by id, with their offsets.
+// Snapshot describes all groups, sorted by ID, with their offsets.
 func (s *Shard) Snapshot() []GroupSnapshot {
 	groups := make([]GroupSnapshot, 0, len(s.groups)+len(s.modern))
 	for _, id := range s.allIDs() {

@@ -16,7 +16,7 @@ func responseCode(err error) int16 {
 	case errors.Is(err, storage.ErrInvalidTxnState):
 		return kerr.InvalidTxnState.Code
 	case errors.Is(err, storage.ErrTxnMoved):
-		// The coordinator of the transaction can't answer yet. The client must retry.
+		// The transaction coordinator isn't available yet. The client must retry.
 		return kerr.CoordinatorLoadInProgress.Code
 	}
 	return coord.ResponseCode(err)

@@ -11,7 +11,7 @@ import (
 // expire deletes offsets that have expired or whose topic is deleted, and empty groups without offsets (OFFS-13 to
 // OFFS-16). It runs every offsets.retention.check.interval.ms while the shard has groups.
 func (s *Shard) expire(out *coord.Output) {
-	s.forgetTopics(out)
+	s.deleteMissedTopics(out)
 	var records []coord.Record
 	offsets, groups := 0, 0
 	for _, id := range s.groupIDs() {
@@ -30,10 +30,10 @@ func (s *Shard) expire(out *coord.Output) {
 	}
 	for _, id := range s.modernIDs() {
 		g := s.modern[id]
-		// Like Kafka, only the offsets of topics that nobody in the group reads expire, by the time of their commit.
+		// As in Kafka, only offsets of topics that the group doesn't subscribe to expire, by their commit time.
 		expired, all := s.expiredOf(id, out.Wall, g.Subscribes, func(o *offset) int64 { return o.commitWall })
 		records, offsets = append(records, expired...), offsets+len(expired)
-		if all && g.NumMembers() == 0 && g.Type() != modern.Share { // a share group stays until somebody deletes it
+		if all && g.NumMembers() == 0 && g.Type() != modern.Share { // a share group remains until it is deleted
 			groups++
 			records = append(records, g.Tombstones()...)
 		}
@@ -53,7 +53,7 @@ func (s *Shard) expire(out *coord.Output) {
 	}
 }
 
-// expiredOffsets returns tombstones for a group's expired offsets. all says that the group has no other offsets.
+// expiredOffsets returns tombstones for a group's expired offsets. all reports whether the group has no other offsets.
 func (s *Shard) expiredOffsets(g *group, wall int64) (records []coord.Record, all bool) {
 	if !s.offsets.has(g.id) {
 		return nil, true
@@ -103,22 +103,22 @@ func (s *Shard) expiredOf(group string, wall int64, subscribed func(topic string
 	return records, all && s.offsets.open[group] == nil
 }
 
-// deleteTopics deletes the offsets of topics that are gone, in all groups (OFFS-18).
+// deleteTopics deletes the offsets of deleted topics in all groups (OFFS-18).
 func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
-	s.forget(out, func(topic string, _ *offset) bool { return slices.Contains(topics, topic) })
-	s.forgetShareTopics(out)
+	s.tombstoneDeletedTopics(out, func(topic string, _ *offset) bool { return slices.Contains(topics, topic) })
+	s.deleteShareTopics(out)
 }
 
-// forgetTopics deletes the offsets of deleted topics that deleteTopics missed: the shard wasn't loaded when the topic
-// was deleted, or the coordinator stopped or failed before it had deleted the offsets. It keeps the offsets of topics
-// that are expected to come (metadata.ExpectedTopic).
-func (s *Shard) forgetTopics(out *coord.Output) {
+// deleteMissedTopics deletes the offsets of deleted topics that deleteTopics missed, because the shard wasn't loaded
+// when the topic was deleted, or the coordinator stopped or failed first. It keeps the offsets of topics that are
+// expected to be created (metadata.ExpectedTopic).
+func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	type answer struct {
 		id       [16]byte
-		is, will bool // the topic exists, or is expected to come
+		is, will bool // the topic exists, or is expected to be created
 	}
 	known := map[string]answer{}
-	s.forget(out, func(topic string, o *offset) bool {
+	s.tombstoneDeletedTopics(out, func(topic string, o *offset) bool {
 		a, asked := known[topic]
 		if !asked {
 			if a.id, a.is = s.topic(topic); !a.is {
@@ -133,11 +133,11 @@ func (s *Shard) forgetTopics(out *coord.Output) {
 		}
 		return !a.will || s.committedFor(topic, o) != a.id
 	})
-	s.forgetShareTopics(out)
+	s.deleteShareTopics(out)
 }
 
-// forget writes tombstones for the offsets of deleted topics, including those of open transactions.
-func (s *Shard) forget(out *coord.Output, gone func(topic string, o *offset) bool) {
+// tombstoneDeletedTopics writes tombstones for the offsets of deleted topics, including those of open transactions.
+func (s *Shard) tombstoneDeletedTopics(out *coord.Output, gone func(topic string, o *offset) bool) {
 	type row struct {
 		group, topic string
 		partition    int32

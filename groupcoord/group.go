@@ -48,31 +48,30 @@ type group struct {
 	// protocol is the protocol chosen for the generation; nil if the group has no members.
 	protocol   *string
 	generation int32
-	leader     string // member id; "" for none
+	leader     string // member ID; "" for none
 
 	members []*member // in the order in which they joined
 	byID    map[string]*member
-	static  map[string]*member // by instance id
-	// pending holds the member ids that were handed out but haven't joined yet (KIP-394), with the timers that withdraw
-	// them.
+	static  map[string]*member // by instance ID
+	// pending holds the member IDs that were issued but haven't joined yet (KIP-394), with the timers that expire them.
 	pending map[string]*coord.Timer
 	// supported counts, for each protocol, the members that offer it.
-	supported   map[string]int
-	numJoining  int // members whose join is parked
-	numOwesSync int // members that haven't asked for the generation's assignment yet
-	bytes       int // what the members keep in memory
+	supported      map[string]int
+	numJoining     int // members whose join is parked
+	numSyncPending int // members that haven't sent SyncGroup in this generation
+	bytes          int // memory used by the members
 
 	// subscribed holds the topics that members of a group of type "consumer" subscribe to; nil if unknown.
 	subscribed map[string]struct{}
 
-	// newMemberAdded says that a member came while a new group waited for its first members.
+	// newMemberAdded is set if a member joined during a new group's initial rebalance delay.
 	newMemberAdded bool
 	// initialLimit is the latest Output.Real at which a first wait of initialSettleMillis ends.
 	initialLimit int64
 
 	joinTimer, syncTimer *coord.Timer
 
-	// inLog says that the log has records of the group.
+	// inLog is set if the log has records of the group.
 	inLog bool
 }
 
@@ -90,12 +89,12 @@ func (g *group) transition(to state, wall int64) {
 	g.previous, g.state, g.stateSinceWall = g.state, to, wall
 }
 
-// vacant says that the group has no members. It may hold committed offsets, and member ids that nobody has used yet.
-func (g *group) vacant() bool { return g.state == empty }
+// hasNoMembers reports whether the group has no members. It may still have committed offsets and pending member IDs.
+func (g *group) hasNoMembers() bool { return g.state == empty }
 
 func (g *group) usesConsumerProtocol() bool { return g.protocolType == protocolTypeConsumer }
 
-// protocolTypeOrNil returns the protocol type as JoinGroup and SyncGroup answer it.
+// protocolTypeOrNil returns the protocol type for JoinGroup and SyncGroup responses.
 func (g *group) protocolTypeOrNil() *string {
 	if g.protocolType == "" {
 		return nil
@@ -124,7 +123,8 @@ func (g *group) add(m *member, protocolType string) {
 
 func (g *group) count(m *member, by int) {
 	for _, p := range m.protocols {
-		if g.supported[p.name] += by; g.supported[p.name] == 0 {
+		g.supported[p.name] += by
+		if g.supported[p.name] == 0 {
 			delete(g.supported, p.name)
 		}
 	}
@@ -146,7 +146,7 @@ func (g *group) remove(m *member) {
 	if m.join != nil {
 		g.numJoining--
 	}
-	g.setOwesSync(m, false)
+	g.setSyncPending(m, false)
 	if g.leader == m.id {
 		g.leader = ""
 		if len(g.members) > 0 {
@@ -155,30 +155,31 @@ func (g *group) remove(m *member) {
 	}
 }
 
-func (g *group) setOwesSync(m *member, owes bool) {
-	if m.owesSync == owes {
+func (g *group) setSyncPending(m *member, owes bool) {
+	if m.syncPending == owes {
 		return
 	}
-	m.owesSync = owes
+	m.syncPending = owes
 	if owes {
-		g.numOwesSync++
+		g.numSyncPending++
 	} else {
-		g.numOwesSync--
+		g.numSyncPending--
 	}
 }
 
-// park parks a join. It fails the member's earlier parked join, which its client has given up on.
+// park parks a join. It fails the member's earlier parked join, which its client has abandoned.
 func (g *group) park(out *coord.Output, m *member, j *parkedJoin) {
 	if m.join != nil {
 		m.join.fail(out, m.id, kerr.RebalanceInProgress)
 		g.numJoining--
 	}
-	if m.join = j; j != nil {
+	m.join = j
+	if j != nil {
 		g.numJoining++
 	}
 }
 
-// unpark removes a member's parked join and returns it, to be answered; nil if there is none.
+// unpark removes a member's parked join and returns it for a response, or nil if there is none.
 func (g *group) unpark(m *member) *parkedJoin {
 	j := m.join
 	if j != nil {
@@ -188,7 +189,7 @@ func (g *group) unpark(m *member) *parkedJoin {
 	return j
 }
 
-// failParked refuses what a member waits for. memberID is how the answer to a JoinGroup names it.
+// failParked fails a member's parked requests. memberID is the ID to put into the JoinGroup response.
 func (g *group) failParked(out *coord.Output, m *member, memberID string, reason *kerr.Error) {
 	if j := g.unpark(m); j != nil {
 		j.fail(out, memberID, reason)
@@ -222,7 +223,7 @@ func (g *group) rebalanceTimeoutMillis() int64 {
 	return int64(longest)
 }
 
-// supports says whether a member with these protocols fits into the group.
+// supports reports whether a member with these protocols is compatible with the group.
 func (g *group) supports(protocolType string, protocols []protocol) bool {
 	if g.state == empty {
 		return protocolType != "" && len(protocols) > 0
@@ -250,8 +251,8 @@ func (g *group) validate(memberID string, instanceID *string) (*member, *kerr.Er
 	return m, nil
 }
 
-// electLeader makes a member that joined the leader, unless the leader is one already. It returns false if there is
-// none.
+// electLeader elects a member that has joined as the leader, unless the current leader has joined. It returns false if
+// none has.
 func (g *group) electLeader() bool {
 	if l := g.byID[g.leader]; l != nil && l.join != nil {
 		return true
@@ -304,7 +305,7 @@ func selectProtocol(members []*member) (string, bool) {
 	return best, true
 }
 
-// subscribesTo says whether the group uses offsets of a topic. If the subscriptions of a group of consumers can't be
+// subscribesTo reports whether the group uses offsets of a topic. If the subscriptions of a group of consumers can't be
 // read, it counts as using all topics.
 func (g *group) subscribesTo(topic string) bool {
 	if g.subscribed != nil {

@@ -5,8 +5,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// ImageTopics returns a Topics that looks up topics and settings in the newest metadata image, for a node with these
-// settings of its own.
+// ImageTopics returns a Topics that looks up topics and settings in the latest metadata image, for a node with these
+// static settings.
 func ImageTopics(image func() *metadata.Image, static *config.Static, nodeID int32) Topics {
 	return imageTopics{image, static, nodeID}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Join answers a JoinGroup, either at once or when the join phase ends.
+// Join handles a JoinGroup. It responds immediately or when the join phase ends.
 func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
 	park := &parkedJoin{version: r.Version, done: done}
 	protocols := protocolsOf(r)
@@ -19,7 +19,7 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 	case r.MemberID == "" && max(len(c.ClientID), len(emptyString(r.InstanceID))) > maxIDPrefix:
 		park.fail(out, "", kerr.InvalidRequest)
 		return
-	case twiceTheSame(protocols):
+	case hasDuplicateProtocol(protocols):
 		park.fail(out, r.MemberID, kerr.InconsistentGroupProtocol)
 		return
 	}
@@ -59,12 +59,12 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 	case j.memberID == "":
 		s.joinNew(out, g, j)
 	default:
-		s.joinAgain(out, g, j)
+		s.joinKnown(out, g, j)
 	}
 }
 
-// maxIDPrefix is how long a client id or instance id may be, so that the member id which begins with it fits into a
-// record: "-" and a UUID follow.
+// maxIDPrefix is the maximum length of a client ID or instance ID, so that the member ID fits into a record after "-"
+// and a UUID are appended.
 const maxIDPrefix = math.MaxInt16 - 37
 
 // joining is a JoinGroup that is being handled.
@@ -79,7 +79,7 @@ type joining struct {
 	reason                                       string
 }
 
-func twiceTheSame(protocols []protocol) bool {
+func hasDuplicateProtocol(protocols []protocol) bool {
 	seen := make(map[string]struct{}, len(protocols))
 	for i := range protocols {
 		seen[protocols[i].name] = struct{}{}
@@ -87,8 +87,8 @@ func twiceTheSame(protocols []protocol) bool {
 	return len(seen) < len(protocols)
 }
 
-// accepts says whether the group has room (CGRP-33). While members rejoin, only those that have rejoined count. So if
-// the limit was lowered, the last ones to come are refused.
+// accepts reports whether the group has capacity for the member (CGRP-33). During a rebalance, only members that have
+// rejoined count. So if the limit was lowered, the last ones to rejoin are rejected.
 func (s *Shard) accepts(g *group, j *joining) bool {
 	m := g.byID[j.memberID]
 	switch g.state {
@@ -105,7 +105,7 @@ func (s *Shard) hasRoom(g *group, j *joining) bool {
 	return len(g.members) < s.cfg.Limits.MembersPerGroup && g.bytes+protocolsSize(j.protocols) <= s.cfg.Limits.GroupBytes
 }
 
-// joinNew handles a join of a client that has no member id yet.
+// joinNew handles a join of a client that has no member ID yet.
 func (s *Shard) joinNew(out *coord.Output, g *group, j *joining) {
 	if !g.supports(j.protocolType, j.protocols) {
 		j.park.fail(out, "", kerr.InconsistentGroupProtocol)
@@ -125,7 +125,7 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joining) {
 		s.addMember(out, g, id, j) // CGRP-04
 		return
 	}
-	// The client must send the id back before it becomes a member (KIP-394). So a client that never got the answer
+	// The client must send the ID back before it becomes a member (KIP-394). So a client that never got the response
 	// leaves no member behind.
 	if len(g.pending) >= s.cfg.Limits.PendingMembersPerGroup {
 		j.park.fail(out, "", kerr.GroupMaxSizeReached)
@@ -142,8 +142,8 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joining) {
 	j.park.fail(out, id, kerr.MemberIDRequired)
 }
 
-// joinAgain handles a join of a client that has a member id.
-func (s *Shard) joinAgain(out *coord.Output, g *group, j *joining) {
+// joinKnown handles a join of a client that has a member ID.
+func (s *Shard) joinKnown(out *coord.Output, g *group, j *joining) {
 	if !g.supports(j.protocolType, j.protocols) {
 		j.park.fail(out, j.memberID, kerr.InconsistentGroupProtocol)
 		return
@@ -169,7 +169,7 @@ func (s *Shard) joinAgain(out *coord.Output, g *group, j *joining) {
 			s.rejoin(out, g, m, j, "member metadata changed")
 			return
 		}
-		j.park.reply(out, s.generationResponse(g, m)) // the first answer was lost (CGRP-17)
+		j.park.reply(out, s.generationResponse(g, m)) // the first response was lost (CGRP-17)
 	case stable:
 		switch {
 		case g.leader == m.id:
@@ -230,14 +230,14 @@ func (s *Shard) addMember(out *coord.Output, g *group, id string, j *joining) {
 		g.newMemberAdded = true
 	}
 	g.add(m, j.protocolType)
-	// A new member can't send heartbeats: it still waits for its first answer, or doesn't know its id. If its client
-	// goes away, nobody notices, so a separate timeout removes it (CGRP-24).
+	// A new member can't send heartbeats: it is still waiting for its first response, or doesn't know its ID. The
+	// coordinator can't detect that its client is gone, so a separate timeout removes it (CGRP-24).
 	s.startSession(out, g, m, newMemberJoinTimeoutMillis)
 	s.rebalance(out, g, "new member joined", "member", id, "client_reason", j.reason)
 	s.extendInitial(out, g)
 }
 
-// replaceStatic gives a static member's place to a new member id (CGRP-28), and fences the old id.
+// replaceStatic gives a static member's place to a new member ID (CGRP-28), and fences the old ID.
 func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id string, j *joining) {
 	m := &member{
 		id: id, instanceID: old.instanceID, clientID: old.clientID, clientHost: old.clientHost, protocols: j.protocols,
@@ -251,7 +251,8 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 	}
 	members := make([]*member, len(g.members))
 	for i, x := range g.members {
-		if members[i] = x; x == old {
+		members[i] = x
+		if x == old {
 			members[i] = m
 		}
 	}
@@ -267,7 +268,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			s.rebalance(out, g, "static member changed its protocols", "member", id, "client_reason", j.reason)
 			return
 		}
-		// The other members needn't know (CGRP-29). But the new id must survive a change of coordinator, so it is
+		// The other members needn't know (CGRP-29). But the new ID must survive a change of coordinator, so it is
 		// written.
 		record := groupRecord(g.id, groupImage{
 			protocolType: g.protocolType, protocol: g.protocol, generation: g.generation, leader: leader,
@@ -275,7 +276,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 		})
 		s.writeGroup(out, g, record, takeOver, func(out *coord.Output, err error) {
 			if j.park.answered {
-				return // a rebalance has answered it meanwhile
+				return // a rebalance has already responded
 			}
 			if m.join == j.park {
 				g.unpark(m)
@@ -297,7 +298,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			j.park.reply(out, resp)
 		})
 	case completingRebalance:
-		// The leader may already be assigning partitions to the old member id (CGRP-30).
+		// The leader may already be assigning partitions to the old member ID (CGRP-30).
 		takeOver(out)
 		s.prepareRebalance(out, g, "static member rejoined before the assignment")
 	default:
@@ -310,7 +311,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 func (s *Shard) takeOver(out *coord.Output, g *group, old, m *member, leader string) {
 	g.failParked(out, old, old.id, kerr.FencedInstanceID)
 	s.timers.Cancel(old.session)
-	g.setOwesSync(old, false)
+	g.setSyncPending(old, false)
 	g.count(old, -1)
 	g.count(m, 1)
 	for i, x := range g.members {

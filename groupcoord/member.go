@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// protocol is one way to assign partitions that a member supports.
+// protocol is an assignment protocol that a member supports.
 type protocol struct {
 	name     string
 	metadata []byte
@@ -31,9 +31,9 @@ type member struct {
 	join *parkedJoin
 	// sync is the member's parked SyncGroup; nil if there is none.
 	sync *parkedSync
-	// owesSync says that the member is in the current generation but hasn't asked for its assignment yet.
-	owesSync bool
-	session  *coord.Timer
+	// syncPending is set if the member is in the current generation but hasn't sent SyncGroup yet.
+	syncPending bool
+	session     *coord.Timer
 }
 
 func (m *member) static() bool { return m.instanceID != nil }
@@ -54,7 +54,7 @@ func (m *member) matches(protocols []protocol) bool {
 	})
 }
 
-// size returns about how many bytes the member keeps of what its client sent.
+// size estimates the bytes of client data that the member retains.
 func (m *member) size() int {
 	return protocolsSize(m.protocols) + len(m.assignment) + len(m.id) + len(m.clientID)
 }
@@ -76,7 +76,7 @@ func protocolsOf(r *kmsg.JoinGroupRequest) []protocol {
 	return protocols
 }
 
-// parkedJoin is a JoinGroup that is not answered yet.
+// parkedJoin is a JoinGroup that is waiting for its response.
 type parkedJoin struct {
 	version  int16
 	done     func(*kmsg.JoinGroupResponse)
@@ -88,7 +88,7 @@ func (p *parkedJoin) reply(out *coord.Output, resp *kmsg.JoinGroupResponse) {
 	out.Reply(func() { p.done(forVersion(resp, p.version)) })
 }
 
-// forVersion adapts a response to a version: no protocol is empty up to version 6, and null from 7 on.
+// forVersion adapts a response to a version: a missing protocol is empty up to version 6, and null from version 7.
 func forVersion(resp *kmsg.JoinGroupResponse, version int16) *kmsg.JoinGroupResponse {
 	resp.Version = version
 	if version < 7 && resp.Protocol == nil {
@@ -99,7 +99,7 @@ func forVersion(resp *kmsg.JoinGroupResponse, version int16) *kmsg.JoinGroupResp
 	return resp
 }
 
-// fail answers with an error. memberID is the member id that the response names.
+// fail responds with an error and this member ID.
 func (p *parkedJoin) fail(out *coord.Output, memberID string, code *kerr.Error) {
 	resp := joinResponse(memberID)
 	resp.ErrorCode = code.Code
@@ -115,7 +115,7 @@ func joinResponse(memberID string) *kmsg.JoinGroupResponse {
 	return resp
 }
 
-// parkedSync is a SyncGroup that is not answered yet.
+// parkedSync is a SyncGroup that is waiting for its response.
 type parkedSync struct {
 	version int16
 	done    func(*kmsg.SyncGroupResponse)

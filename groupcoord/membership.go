@@ -14,7 +14,7 @@ func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMill
 				return
 			}
 			if !m.isNew && (m.join != nil || m.sync != nil) {
-				return // answering the request starts the session again (CGRP-23)
+				return // the response restarts the session (CGRP-23)
 			}
 			s.log.Info("group member failed, removing it", "group", g.id, "member", m.id, "generation", g.generation)
 			settled := g.in(stable, completingRebalance)
@@ -28,8 +28,8 @@ func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMill
 	s.timers.Set(m.session, out.Now+timeoutMillis)
 }
 
-// takeOut removes a member and answers its parked requests.
-func (s *Shard) takeOut(out *coord.Output, g *group, m *member) {
+// detachMember removes a member and fails its parked requests.
+func (s *Shard) detachMember(out *coord.Output, g *group, m *member) {
 	s.timers.Cancel(m.session)
 	g.failParked(out, m, "", kerr.UnknownMemberID)
 	g.remove(m)
@@ -37,7 +37,7 @@ func (s *Shard) takeOut(out *coord.Output, g *group, m *member) {
 
 // removeMember removes a member and makes the others rebalance.
 func (s *Shard) removeMember(out *coord.Output, g *group, m *member) {
-	s.takeOut(out, g, m)
+	s.detachMember(out, g, m)
 	switch g.state {
 	case stable, completingRebalance:
 		s.rebalance(out, g, "member was removed", "member", m.id)
@@ -47,7 +47,7 @@ func (s *Shard) removeMember(out *coord.Output, g *group, m *member) {
 	}
 }
 
-// removePending withdraws a member id that was handed out. It returns false if there was no such id.
+// removePending withdraws a pending member ID. It returns false if there was no such ID.
 func (s *Shard) removePending(g *group, memberID string) bool {
 	t, ok := g.pending[memberID]
 	if ok {
@@ -57,7 +57,7 @@ func (s *Shard) removePending(g *group, memberID string) bool {
 	return ok
 }
 
-// heartbeat answers a Heartbeat and renews the member's session (CGRP-22).
+// heartbeat handles a Heartbeat and renews the member's session (CGRP-22).
 func (s *Shard) heartbeat(out *coord.Output, r *kmsg.HeartbeatRequest) *kerr.Error {
 	if g := s.consumerGroup(r.Group); g != nil {
 		return g.HeartbeatClassic(out, r)
@@ -85,8 +85,8 @@ func (s *Shard) renew(out *coord.Output, g *group, m *member) {
 	s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
 }
 
-// Leave answers a LeaveGroup. The response names each member by the same id as the request, because admin clients look
-// for that id (CGRP-26, CGRP-27).
+// Leave handles a LeaveGroup. The response names each member by the same ID as the request, because admin clients look
+// for that ID (CGRP-26, CGRP-27).
 func (s *Shard) Leave(out *coord.Output, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = r.Version
@@ -163,6 +163,6 @@ func (s *Shard) leave(out *coord.Output, g *group, l kmsg.LeaveGroupRequestMembe
 		}
 	}
 	s.log.Debug("member left the group", "group", g.id, "member", m.id, "client_reason", emptyString(l.Reason))
-	s.takeOut(out, g, m)
+	s.detachMember(out, g, m)
 	return nil
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Groups change between JoinGroup and ConsumerGroupHeartbeat while their members go on (MIGR-01 to MIGR-07). One write
-// removes a group of one kind and makes one of the other, with the same members and what they have. Committed offsets
-// belong to the shard, whatever the group is.
+// Groups migrate online between JoinGroup and ConsumerGroupHeartbeat (MIGR-01 to MIGR-07). A single write deletes the
+// group of one type and creates one of the other, with the same members and assignments. Committed offsets belong to
+// the shard and are unaffected.
 
-// upgrades says why a classic group can't become a consumer group; nil if it can (MIGR-02).
-func (s *Shard) upgrades(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (refused *kerr.Error, message string) {
+// checkUpgrade returns why a classic group can't be upgraded to a consumer group, or nil if it can (MIGR-02).
+func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (refused *kerr.Error, message string) {
 	settings := s.host.Settings(g.id)
 	size := s.host.MaxSize(modern.Consumer, g.id)
 	switch policy := consumer.Policy(settings); {
@@ -32,10 +32,10 @@ func (s *Shard) upgrades(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (refus
 	return nil, ""
 }
 
-// upgrade makes a consumer group of a classic one that is in use, then calls joined.
+// upgrade converts an active classic group to a consumer group, then calls joined.
 func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartbeatRequest,
 	fail func(out *coord.Output, code int16, message string), joined func(*coord.Output, *consumer.Group)) {
-	if refused, message := s.upgrades(g, r); refused != nil {
+	if refused, message := s.checkUpgrade(g, r); refused != nil {
 		fail(out, refused.Code, message)
 		return
 	}
@@ -68,7 +68,7 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 		Appended: func(out *coord.Output) {
 			appended = true
 			s.log.Info("upgraded a classic group to a consumer group", "group", g.id, "members", len(g.members))
-			for _, m := range g.members { // they join again
+			for _, m := range g.members { // they rejoin
 				g.failParked(out, m, m.id, kerr.RebalanceInProgress)
 			}
 			upgraded := s.modern[g.id].(*consumer.Group)
@@ -83,8 +83,8 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 	})
 }
 
-// downgrade makes a classic group of a consumer group whose members all use JoinGroup (MIGR-06). They join again,
-// unless all is settled. It returns false if the group is too large for that.
+// downgrade converts a consumer group whose members all use JoinGroup to a classic group (MIGR-06). They rejoin unless
+// all have their target. It returns false if the group is too large.
 func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c consumer.ClassicGroup,
 	done func(*coord.Output, error)) bool {
 	members := make([]*member, len(c.Members))

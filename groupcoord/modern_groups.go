@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// newModern makes an empty group; nil for a type that this program doesn't serve.
+// newModern creates an empty group, or returns nil for an unsupported type.
 func (s *Shard) newModern(groupType, id string) modern.Group {
 	switch groupType {
 	case modern.Consumer:
@@ -27,7 +27,7 @@ func (s *Shard) newModern(groupType, id string) modern.Group {
 	}
 }
 
-// modernGroup returns the group with that id if it is a modern one, else nil.
+// modernGroup returns the group with that ID if it is a modern one, else nil.
 func (s *Shard) modernGroup(id string) modern.Group {
 	if g := s.modern[id]; g != nil && !g.Gone() {
 		return g
@@ -35,8 +35,8 @@ func (s *Shard) modernGroup(id string) modern.Group {
 	return nil
 }
 
-// modernFor returns the group that a request for a type of groups means. With create it makes the group, if the id is
-// free or a classic group has it that is empty (MIGR-01). The new group counts once its first record is written.
+// modernFor returns the group that a request for this group type refers to. With create, it creates the group if the ID
+// is unused or belongs to an empty classic group (MIGR-01). The new group exists once its first record is written.
 func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) (modern.Group, *kerr.Error) {
 	if g := s.modernGroup(id); g != nil {
 		if g.Type() != groupType {
@@ -45,7 +45,7 @@ func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) 
 		return g, nil
 	}
 	c := s.groups[id]
-	if !create || c != nil && !c.vacant() {
+	if !create || c != nil && !c.hasNoMembers() {
 		return nil, kerr.GroupIDNotFound
 	}
 	if c != nil && c.inLog {
@@ -61,14 +61,14 @@ func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) 
 	if g == nil {
 		return nil, kerr.UnsupportedVersion
 	}
-	s.dropIfUnwritten(s.newest)
-	s.newest = id
+	s.dropIfUnwritten(s.lastCreated)
+	s.lastCreated = id
 	s.putModern(id, g)
-	s.awake(out)
+	s.startCleanup(out)
 	return g, nil
 }
 
-// dropIfUnwritten removes a modern group that has no records: the join that made it was refused.
+// dropIfUnwritten removes a modern group that has no records because the join that created it was rejected.
 func (s *Shard) dropIfUnwritten(id string) {
 	if g := s.modern[id]; g != nil && g.Gone() {
 		g.Close()
@@ -83,7 +83,7 @@ func (s *Shard) putModern(id string, g modern.Group) {
 	s.modern[id] = g
 }
 
-// replayModern applies a record of a modern group. The group takes the place of a classic one that has no members.
+// replayModern applies a record of a modern group. The group replaces a classic one that has no members.
 func (s *Shard) replayModern(key, value []byte) error {
 	kind, id, about, err := modern.ReadKey(key)
 	if err != nil {
@@ -107,8 +107,8 @@ func (s *Shard) replayModern(key, value []byte) error {
 		return err
 	}
 	if !g.Gone() {
-		// Tombstones may be those that a classic group has written to take this one's place.
-		if c := s.groups[id]; c != nil && c.vacant() && value != nil {
+		// Tombstones may have been written by a classic group that replaced this one.
+		if c := s.groups[id]; c != nil && c.hasNoMembers() && value != nil {
 			s.drop(c)
 		}
 		return nil

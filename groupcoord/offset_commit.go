@@ -15,7 +15,7 @@ type commitRow struct {
 	partition kmsg.OffsetCommitRequestTopicPartition
 }
 
-// validateCommit says whether the client may commit (OFFS-02, OFFS-03). The group is nil if it doesn't exist yet.
+// validateCommit checks whether the client may commit (OFFS-02, OFFS-03). The group is nil if it doesn't exist yet.
 func (s *Shard) validateCommit(r *kmsg.OffsetCommitRequest) (*group, *kerr.Error) {
 	g := s.groups[r.Group]
 	switch {
@@ -44,24 +44,24 @@ func (s *Shard) validateCommit(r *kmsg.OffsetCommitRequest) (*group, *kerr.Error
 	return g, nil
 }
 
-// commitCodes collects the error codes of a commit's rows, and answers with them.
+// commitCodes collects the error codes of a commit's rows for the response.
 type commitCodes struct {
 	codes []int16
 	done  func(codes []int16)
 }
 
-// refuse answers with the same error for all rows.
-func (a commitCodes) refuse(out *coord.Output, code int16) {
+// reject responds with the same error for all rows.
+func (a commitCodes) reject(out *coord.Output, code int16) {
 	for i := range a.codes {
 		a.codes[i] = code
 	}
 	out.Reply(func() { a.done(a.codes) })
 }
 
-// written answers when the write has succeeded or failed.
+// written responds when the write has succeeded or failed.
 func (a commitCodes) written(out *coord.Output, err error) {
 	if err != nil {
-		a.refuse(out, responseCode(err))
+		a.reject(out, responseCode(err))
 		return
 	}
 	out.Reply(func() { a.done(a.codes) })
@@ -83,7 +83,7 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 		invalid = kerr.GroupMaxSizeReached
 	}
 	if invalid != nil {
-		a.refuse(out, invalid.Code)
+		a.reject(out, invalid.Code)
 		return
 	}
 	if g != nil && g.in(stable, preparingRebalance) {
@@ -99,13 +99,13 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	out.Write(coord.Write{
 		Records:  records,
 		Splits:   true, // partitions are committed independently
-		Appended: s.awake,
+		Appended: s.startCleanup,
 		Done:     a.written,
 	})
 }
 
-// checkModern asks a modern group whether the client may commit. As in Kafka, one partition that it may not commit
-// refuses them all, unless that partition fails anyway.
+// checkModern validates a commit against a modern group. As in Kafka, if the client may not commit one partition, all
+// are rejected, unless that partition fails anyway.
 func (s *Shard) checkModern(g modern.Group, rows []commitRow, c modern.Commit) *kerr.Error {
 	check, refused := g.CheckCommit(c)
 	for i := 0; refused == nil && check != nil && i < len(rows); i++ {
@@ -124,8 +124,7 @@ func (s *Shard) metadataTooLarge(row commitRow) bool {
 	return len(metadata) > limit && utf16Len(metadata) > limit
 }
 
-// offsetRecords returns the records of the rows that may be committed: those without an error code. It sets the codes
-// of rows that it refuses.
+// offsetRecords returns the records of the rows that have no error code. It sets the codes of rows that it rejects.
 func (s *Shard) offsetRecords(out *coord.Output, group string, rows []commitRow, codes []int16, expireWall int64,
 	hasEpoch bool) []coord.Record {
 	records := make([]coord.Record, 0, len(rows))
@@ -149,8 +148,8 @@ func (s *Shard) offsetRecords(out *coord.Output, group string, rows []commitRow,
 	return records
 }
 
-// validateTxnCommit says whether the client may commit in a transaction (TXN-28). Without generation and member id
-// nothing is checked: producers older than KIP-447 don't send them.
+// validateTxnCommit checks whether the client may commit in a transaction (TXN-28). Without generation and member ID
+// nothing is checked, because producers older than KIP-447 don't send them.
 func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr.Error) {
 	g := s.groups[r.Group]
 	switch {
@@ -172,8 +171,8 @@ func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr
 	return g, nil
 }
 
-// commitTxnOffsets writes offsets that count once their transaction is committed (OFFS-12). verified is the producer's
-// position in the shard's log when the transaction's coordinator was asked; nil if that wasn't needed. done gets an
+// commitTxnOffsets writes offsets that take effect once their transaction commits (OFFS-12). verified is the producer's
+// position in the shard's log when the transaction coordinator was queried, or nil if that wasn't needed. done gets an
 // error code for each row, in the order of rows.
 func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, rows []commitRow,
 	verified *storage.TxnPoint, done func(codes []int16)) {
@@ -189,7 +188,7 @@ func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitReque
 		}
 	}
 	if invalid != nil {
-		a.refuse(out, invalid.Code)
+		a.reject(out, invalid.Code)
 		return
 	}
 	records := s.offsetRecords(out, r.Group, rows, a.codes, -1, r.Version >= 2)
@@ -200,12 +199,12 @@ func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitReque
 	out.Write(coord.Write{
 		Records:     records,
 		Transaction: &coord.Transaction{ProducerID: r.ProducerID, Epoch: r.ProducerEpoch, Verified: verified},
-		Appended:    s.awake,
+		Appended:    s.startCleanup,
 		Done:        a.written,
 	})
 }
 
-// full says whether the shard has no room for another group.
+// full reports whether the shard has reached its maximum number of groups.
 func (s *Shard) full() bool {
 	if len(s.groups)+len(s.modern) >= s.cfg.Limits.GroupsPerShard {
 		s.dropUnused()
@@ -213,7 +212,7 @@ func (s *Shard) full() bool {
 	return len(s.groups)+len(s.modern) >= s.cfg.Limits.GroupsPerShard
 }
 
-// endTxnOffsets writes a transaction's marker into the shard's log. The transaction's offsets then count, or are
+// endTxnOffsets writes a transaction marker to the shard's log. The transaction's offsets then take effect, or are
 // dropped if it was aborted (TXN-29). done is called once the marker is committed.
 func (s *Shard) endTxnOffsets(out *coord.Output, m coord.Marker, done func(error)) {
 	out.Write(coord.Write{Marker: &m, Done: func(out *coord.Output, err error) { out.Reply(func() { done(err) }) }})
@@ -238,7 +237,7 @@ func (s *Shard) replayOffset(at coord.Position, r *replayedOffset) {
 	s.offsets.put(at.ProducerID, r.group, r.topic, r.partition, r.value)
 }
 
-// deleteOffsets deletes offsets of topics that the group doesn't subscribe to (OFFS-17). done gets the answer for each
+// deleteOffsets deletes offsets of topics that the group doesn't subscribe to (OFFS-17). done gets the result for each
 // topic, or an error code for the whole request.
 func (s *Shard) deleteOffsets(out *coord.Output, groupID string, topics []kmsg.OffsetDeleteRequestTopic,
 	done func([]kmsg.OffsetDeleteResponseTopic, int16)) {

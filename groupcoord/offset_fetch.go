@@ -5,15 +5,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// fetchTopic is one topic of an OffsetFetch. id is set only if the client asked by id. Otherwise the request means the
-// topic that has the name now.
+// fetchTopic is one topic of an OffsetFetch. id is set only if the request names the topic by ID. Otherwise it refers
+// to the topic that currently has the name.
 type fetchTopic struct {
 	name       string
 	id         [16]byte
 	partitions []int32
 }
 
-// offsetRow is the answer for one partition.
+// offsetRow is the result for one partition.
 type offsetRow struct {
 	partition   int32
 	offset      int64
@@ -22,14 +22,14 @@ type offsetRow struct {
 	code        int16
 }
 
-// offsetTopic is the answer for one topic. The id is zero if the topic is deleted.
+// offsetTopic is the result for one topic. The ID is zero if the topic is deleted.
 type offsetTopic struct {
 	name string
 	id   [16]byte
 	rows []offsetRow
 }
 
-// reader is the member that reads offsets. Only modern members say who they are.
+// reader is the member that fetches offsets. Only modern members identify themselves.
 type reader struct {
 	memberID *string
 	epoch    int32 // negative if unknown
@@ -39,8 +39,8 @@ func noOffset(partition int32, code int16) offsetRow {
 	return offsetRow{partition: partition, offset: -1, leaderEpoch: -1, code: code}
 }
 
-// fetchOffsets answers an OffsetFetch for one group, for some topics or, if topics is nil, for all (OFFS-07 to
-// OFFS-09). It answers when all offsets in the answer are committed, so that no client sees an offset that could still
+// fetchOffsets handles an OffsetFetch for one group, for some topics or, if topics is nil, for all (OFFS-07 to
+// OFFS-09). It responds once all offsets in the result are committed, so that no client sees an offset that could still
 // be lost.
 func (s *Shard) fetchOffsets(out *coord.Output, group string, topics []fetchTopic, requireStable bool, by reader,
 	done func([]offsetTopic, int16)) {
@@ -82,7 +82,7 @@ func (s *Shard) fetchOffsets(out *coord.Output, group string, topics []fetchTopi
 	}})
 }
 
-// committedFor returns the id of the topic that an offset was committed for. It is zero if unknown: older versions of
+// committedFor returns the ID of the topic that an offset was committed for. It is zero if unknown: older versions of
 // Kafka don't write it.
 func (s *Shard) committedFor(topic string, o *offset) (id [16]byte) {
 	if o.topicID != id {
@@ -94,7 +94,7 @@ func (s *Shard) committedFor(topic string, o *offset) (id [16]byte) {
 	return id
 }
 
-// otherTopic says whether an offset was committed for a deleted topic that had the same name as the requested one.
+// otherTopic reports whether an offset was committed for a deleted topic that had the same name as the requested one.
 func otherTopic(committed, asked [16]byte) bool {
 	var none [16]byte
 	return committed != none && asked != none && committed != asked

@@ -25,7 +25,7 @@ func (o groupOffsets) topics() []string { return slices.Sorted(maps.Keys(o)) }
 
 func (o groupOffsets) partitions(topic string) []int32 { return slices.Sorted(maps.Keys(o[topic])) }
 
-// offsetsByGroup is keyed by group id. It contains no empty maps.
+// offsetsByGroup is keyed by group ID. It contains no empty maps.
 type offsetsByGroup map[string]groupOffsets
 
 func (o offsetsByGroup) put(group, topic string, partition int32, x *offset) {
@@ -54,13 +54,13 @@ func (o offsetsByGroup) remove(group, topic string, partition int32) {
 	}
 }
 
-// offsetStore holds a shard's offsets: committed ones, and those of open transactions, which count once their
-// transaction is committed (OFFS-12).
+// offsetStore holds a shard's offsets: committed ones, and those of open transactions, which take effect when their
+// transaction commits (OFFS-12).
 type offsetStore struct {
 	committed offsetsByGroup
-	// pending is keyed by producer id.
+	// pending is keyed by producer ID.
 	pending map[int64]offsetsByGroup
-	// open holds, for each group, the ids of the producers that have pending offsets.
+	// open holds, for each group, the IDs of the producers that have pending offsets.
 	open map[string]map[int64]struct{}
 }
 
@@ -87,7 +87,7 @@ func (s *offsetStore) put(producerID int64, group, topic string, partition int32
 	s.open[group][producerID] = struct{}{}
 }
 
-// has says whether the group has offsets, committed or pending.
+// has reports whether the group has offsets, committed or pending.
 func (s *offsetStore) has(group string) bool {
 	return s.committed[group] != nil || s.open[group] != nil
 }
@@ -100,7 +100,7 @@ func (s *offsetStore) remove(group, topic string, partition int32) {
 	}
 }
 
-// isPending says whether an open transaction has an offset for the partition.
+// isPending reports whether an open transaction has an offset for the partition.
 func (s *offsetStore) isPending(group, topic string, partition int32) bool {
 	for producerID := range s.open[group] {
 		if s.pending[producerID][group].get(topic, partition) != nil {
@@ -137,7 +137,7 @@ func (s *offsetStore) endTransaction(producerID int64, committed bool) {
 	for group, topics := range ended {
 		for topic, partitions := range topics {
 			for partition, x := range partitions {
-				// The newer record counts, by its position in the log. That is right even after compaction.
+				// The record that is later in the log wins, which is correct even after compaction.
 				if is := s.committed[group].get(topic, partition); is == nil || is.logOffset < x.logOffset {
 					s.put(-1, group, topic, partition, x)
 				}

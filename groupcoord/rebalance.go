@@ -14,7 +14,7 @@ func (s *Shard) rebalance(out *coord.Output, g *group, reason string, attrs ...a
 	}
 }
 
-// prepareRebalance makes all members join again.
+// prepareRebalance makes all members rejoin.
 func (s *Shard) prepareRebalance(out *coord.Output, g *group, reason string, attrs ...any) {
 	if g.state == completingRebalance {
 		s.resetAssignments(out, g, kerr.RebalanceInProgress.Code)
@@ -40,9 +40,9 @@ func (s *Shard) completeJoinAt(g *group, at int64) {
 	s.timers.Set(g.joinTimer, at)
 }
 
-// awaitFirstJoins gives the members of a new group time to come (CGRP-08). It waits for
-// group.initial.rebalance.delay.ms, and again as long if a member came meanwhile, up to the rebalance timeout. That is
-// real time: nobody could join while a test has stopped the clock.
+// awaitFirstJoins gives the members of a new group time to join (CGRP-08). It waits for
+// group.initial.rebalance.delay.ms, and again as long if a member joined meanwhile, up to the rebalance timeout. It
+// uses real time, because otherwise no member could join while a test has stopped the clock.
 func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	g.newMemberAdded = false
 	s.timers.Cancel(g.joinTimer)
@@ -50,7 +50,7 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	if delay < initialSettleMillis {
 		limit := out.Real + initialSettleMaxMillis
 		g.joinTimer = coord.NewTimer(func(out *coord.Output) {
-			if len(g.pending) > 0 && out.Real < limit { // clients that have an id are about to join
+			if len(g.pending) > 0 && out.Real < limit { // clients that have an ID are about to join
 				s.timers.SetReal(g.joinTimer, min(out.Real+initialSettleMillis, limit))
 				return
 			}
@@ -76,7 +76,7 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	s.timers.SetReal(g.joinTimer, out.Real+delay)
 }
 
-// extendInitial extends a new group's short first wait when a client has come.
+// extendInitial extends a new group's short initial delay when a client arrives.
 func (s *Shard) extendInitial(out *coord.Output, g *group) {
 	if s.cfg.InitialRebalanceDelayMillis < initialSettleMillis && g.state == preparingRebalance && g.previous == empty &&
 		g.joinTimer.Pending() {
@@ -148,20 +148,20 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 		}
 		m.isNew = false
 		s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
-		g.setOwesSync(m, true)
+		g.setSyncPending(m, true)
 	}
 	s.awaitSync(out, g)
 }
 
-// awaitSync removes members that don't ask for their assignment within the rebalance timeout (CGRP-21).
+// awaitSync removes members that don't send SyncGroup within the rebalance timeout (CGRP-21).
 func (s *Shard) awaitSync(out *coord.Output, g *group) {
 	s.timers.Cancel(g.syncTimer)
 	g.syncTimer = coord.NewTimer(func(out *coord.Output) {
-		if !g.in(completingRebalance, stable) || g.numOwesSync == 0 {
+		if !g.in(completingRebalance, stable) || g.numSyncPending == 0 {
 			return
 		}
 		for _, m := range append([]*member(nil), g.members...) {
-			if m.owesSync {
+			if m.syncPending {
 				s.timers.Cancel(m.session)
 				if j := g.unpark(m); j != nil {
 					j.fail(out, "", kerr.UnknownMemberID)
@@ -178,19 +178,19 @@ func (s *Shard) awaitSync(out *coord.Output, g *group) {
 
 func (s *Shard) stopAwaitingSync(g *group) {
 	for _, m := range g.members {
-		g.setOwesSync(m, false)
+		g.setSyncPending(m, false)
 	}
 	s.timers.Cancel(g.syncTimer)
 }
 
 func (s *Shard) synced(g *group, m *member) {
-	g.setOwesSync(m, false)
-	if g.numOwesSync == 0 {
+	g.setSyncPending(m, false)
+	if g.numSyncPending == 0 {
 		s.timers.Cancel(g.syncTimer)
 	}
 }
 
-// resetAssignments removes all assignments. It answers members that wait for one with an error.
+// resetAssignments clears all assignments, and fails the SyncGroup requests that are waiting for one.
 func (s *Shard) resetAssignments(out *coord.Output, g *group, code int16) {
 	for _, m := range g.members {
 		g.setAssignment(m, nil)

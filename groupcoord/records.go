@@ -45,7 +45,7 @@ func groupKey(group string) []byte {
 
 func groupTombstone(group string) coord.Record { return coord.Record{Key: groupKey(group)} }
 
-// groupImage is what a record says about a group.
+// groupImage is the content of a group's metadata record.
 type groupImage struct {
 	protocolType   string
 	protocol       *string

@@ -22,9 +22,9 @@ const OffsetsTopic = "__consumer_offsets"
 // Topics looks up the cluster's topics.
 type Topics interface {
 	modern.Topics
-	// Expected returns a topic that is expected to come, and whose offsets the cluster already has.
+	// Expected returns a topic that is expected to be created, and whose offsets the cluster already has.
 	Expected(name string) (metadata.ExpectedTopic, bool)
-	// GroupSettings returns the layers of settings that hold for a group.
+	// GroupSettings returns the layered settings that apply to a group.
 	GroupSettings(group string) config.Layers
 }
 
@@ -39,17 +39,17 @@ type Service struct {
 	share   ShareDeps
 }
 
-// New makes a coordinator that has no shards yet. The zero Host is the process's own.
+// New creates a coordinator that has no shards yet. The zero Host is the process's own.
 func New(host coord.Host, cfg Config, log *slog.Logger, topics Topics) *Service {
 	return NewHosted(host, newUUID, cfg, log, topics)
 }
 
-// NewHosted is New with its own source of ids. newID returns a random UUID.
+// NewHosted is New with its own source of IDs. newID returns a random UUID.
 func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logger, topics Topics) *Service {
 	s := &Service{cfg: cfg, topics: topics}
 	s.runtime = coord.New(coord.Config{
 		Host: host, Logger: log, Codec: cfg.Codec, CommitTimeout: time.Duration(cfg.CommitTimeoutMillis) * time.Millisecond,
-		Loaded: s.forgetTopics,
+		Loaded: s.deleteMissedTopics,
 	}, func(_, _ int32) *Shard {
 		m := newShard(cfg, log, newID, s.topicID)
 		m.expected, m.host.Topics, m.host.Settings = topics.Expected, topics, topics.GroupSettings
@@ -58,11 +58,11 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 	return s
 }
 
-// ReadNewest makes OffsetFetch call newest before it reads offsets. newest calls back when this broker knows every
-// change of leadership up to the moment when it was called. So offsets never come from a coordinator that was already
-// replaced when the request came.
+// ReadNewest makes OffsetFetch call newest before it reads offsets. newest calls back once this broker knows every
+// leadership change up to the moment of the call. So offsets never come from a coordinator that was already replaced
+// when the request arrived.
 //
-// Call ReadNewest before the first request. A broker that is alone in its cluster doesn't need it.
+// Call ReadNewest before the first request. A standalone broker doesn't need it.
 func (s *Service) ReadNewest(newest func(done func(error))) { s.newest = newest }
 
 func (s *Service) topicID(name string) (id [16]byte, ok bool) {
@@ -74,11 +74,11 @@ func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 // leading their partitions.
 func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 
-// LeaseEnded answers all parked requests with NOT_COORDINATOR. This broker may have lost its leaderships, and may be
-// the last to learn who has them.
+// LeaseEnded fails all parked requests with NOT_COORDINATOR. This broker may have lost its leaderships, and may be the
+// last to learn of the new leaders.
 func (s *Service) LeaseEnded() {
 	for _, p := range s.runtime.Partitions() {
-		_ = s.runtime.DoLoaded(p, func(m *Shard, out *coord.Output) { m.turnAway(out) })
+		_ = s.runtime.DoLoaded(p, func(m *Shard, out *coord.Output) { m.failParkedRequests(out) })
 	}
 }
 
@@ -103,7 +103,7 @@ func (s *Service) PartitionFor(group string) int32 {
 	return coord.PartitionFor(group, n)
 }
 
-// JoinGroup answers when the group's next generation begins.
+// JoinGroup responds when the group's next generation starts.
 func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
 	fail := func(memberID string, code int16) {
 		resp := joinResponse(memberID)
@@ -124,7 +124,7 @@ func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.
 	}
 }
 
-// SyncGroup answers when the generation's assignment is known.
+// SyncGroup responds when the generation's assignment is known.
 func (s *Service) SyncGroup(_ Caller, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
 	fail := func(code int16) {
 		resp := kmsg.NewPtrSyncGroupResponse()
@@ -145,7 +145,7 @@ func (s *Service) SyncGroup(_ Caller, r *kmsg.SyncGroupRequest, done func(*kmsg.
 	}
 }
 
-// Heartbeat renews a member's session. While the shard loads, it answers without an error, so that no member rejoins
+// Heartbeat renews a member's session. While the shard is loading, it reports no error, so that no member rejoins
 // needlessly.
 func (s *Service) Heartbeat(_ Caller, r *kmsg.HeartbeatRequest, done func(*kmsg.HeartbeatResponse)) {
 	resp := kmsg.NewPtrHeartbeatResponse()
@@ -160,7 +160,8 @@ func (s *Service) Heartbeat(_ Caller, r *kmsg.HeartbeatRequest, done func(*kmsg.
 		out.Reply(func() { done(resp) })
 	})
 	if err != nil {
-		if resp.ErrorCode = responseCode(err); resp.ErrorCode == kerr.CoordinatorLoadInProgress.Code {
+		resp.ErrorCode = responseCode(err)
+		if resp.ErrorCode == kerr.CoordinatorLoadInProgress.Code {
 			resp.ErrorCode = 0
 		}
 		done(resp)
@@ -184,7 +185,7 @@ func (s *Service) LeaveGroup(_ Caller, r *kmsg.LeaveGroupRequest, done func(*kms
 	}
 }
 
-// gather collects answers from several shards, and calls done after the last one.
+// gather collects results from several shards, and calls done after the last one.
 type gather struct {
 	mu   sync.Mutex
 	left int
@@ -198,7 +199,7 @@ func newGather(n int, done func()) *gather {
 	return &gather{left: n, done: done}
 }
 
-// add runs f, which stores an answer, and counts that answer.
+// add runs f, which stores a result, and counts that result.
 func (g *gather) add(f func()) {
 	g.mu.Lock()
 	f()
@@ -238,7 +239,7 @@ func (s *Service) DescribeGroups(_ Caller, r *kmsg.DescribeGroupsRequest, done f
 	done(resp)
 }
 
-// describeEach describes groups in the given order. failed is for those whose shard can't be asked.
+// describeEach describes groups in the given order. failed builds the result for groups whose shard is unavailable.
 func describeEach[D any](s *Service, ids []string, describe func(m *Shard, id string) D,
 	failed func(id string, code int16) D) []D {
 	all := make([]D, len(ids))
@@ -284,7 +285,7 @@ func (s *Service) ListGroups(_ Caller, r *kmsg.ListGroupsRequest, done func(*kms
 	done(resp)
 }
 
-// DeleteGroups deletes groups, and answers when the deletion is committed.
+// DeleteGroups deletes groups, and responds once the deletion is committed.
 func (s *Service) DeleteGroups(_ Caller, r *kmsg.DeleteGroupsRequest, done func(*kmsg.DeleteGroupsResponse)) {
 	var groups []string
 	seen := map[string]bool{}
@@ -331,9 +332,9 @@ func (s *Service) DeletedTopics(names []string) {
 	}
 }
 
-// forgetTopics deletes the offsets of topics that were deleted while the shard wasn't loaded. This broker's metadata
-// are newer than the leadership under which the shard was loaded, so they know every topic that the log's commits can
-// refer to.
-func (s *Service) forgetTopics(partition int32) {
-	_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.forgetTopics(out) })
+// deleteMissedTopics deletes the offsets of topics that were deleted while the shard wasn't loaded. This broker's
+// metadata is newer than the leadership under which the shard was loaded, so it knows every topic that the log's
+// commits can refer to.
+func (s *Service) deleteMissedTopics(partition int32) {
+	_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.deleteMissedTopics(out) })
 }

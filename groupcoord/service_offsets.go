@@ -9,23 +9,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// First versions of requests that name topics by id.
+// First versions of requests that name topics by ID.
 const (
 	offsetCommitByID = 10
 	offsetFetchByID  = 10
 	txnCommitByID    = 6
-	// offsetFetchGroups is the first version of OffsetFetch that can ask for several groups (KIP-709).
+	// offsetFetchGroups is the first version of OffsetFetch that supports several groups (KIP-709).
 	offsetFetchGroups = 8
 )
 
-// commitAnswer builds the answer to an OffsetCommit. As in Kafka, rows that are refused without asking the group come
-// first, and the rows of a topic stay together.
-type commitAnswer struct {
+// commitResponse builds the response to an OffsetCommit. As in Kafka, rows that are rejected before they reach the
+// group come first, and the rows of a topic stay together.
+type commitResponse struct {
 	resp   *kmsg.OffsetCommitResponse
-	places map[string]int // index in resp.Topics, by the topic's name, or by its id as a string
+	places map[string]int // index in resp.Topics, by the topic's name, or by its ID as a string
 }
 
-func (a *commitAnswer) add(topic string, id [16]byte, partition int32, code int16) {
+func (a *commitResponse) add(topic string, id [16]byte, partition int32, code int16) {
 	key := topic
 	if a.resp.Version >= offsetCommitByID {
 		key = string(id[:])
@@ -43,12 +43,12 @@ func (a *commitAnswer) add(topic string, id [16]byte, partition int32, code int1
 	a.resp.Topics[i].Partitions = append(a.resp.Topics[i].Partitions, p)
 }
 
-// OffsetCommit commits offsets, and answers when they are committed (OFFS-01).
+// OffsetCommit commits offsets, and responds once they are committed (OFFS-01).
 func (s *Service) OffsetCommit(_ Caller, r *kmsg.OffsetCommitRequest, done func(*kmsg.OffsetCommitResponse)) {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = r.Version
 	resp.Topics = []kmsg.OffsetCommitResponseTopic{}
-	answer := &commitAnswer{resp, map[string]int{}}
+	answer := &commitResponse{resp, map[string]int{}}
 	rows := s.commitRows(answer, r.Topics)
 	if len(rows) == 0 {
 		done(resp)
@@ -72,9 +72,9 @@ func sameCodes(rows []commitRow, code int16) []int16 {
 	return codes
 }
 
-// commitRows returns the rows of an OffsetCommit whose topic and partition exist. It answers the others with an error
+// commitRows returns the rows of an OffsetCommit whose topic and partition exist. It sets an error for the others
 // (OFFS-06).
-func (s *Service) commitRows(answer *commitAnswer, topics []kmsg.OffsetCommitRequestTopic) []commitRow {
+func (s *Service) commitRows(answer *commitResponse, topics []kmsg.OffsetCommitRequestTopic) []commitRow {
 	var rows []commitRow
 	byID := answer.resp.Version >= offsetCommitByID
 	for _, t := range topics {
@@ -97,21 +97,21 @@ func (s *Service) commitRows(answer *commitAnswer, topics []kmsg.OffsetCommitReq
 	return rows
 }
 
-func (a *commitAnswer) finish(rows []commitRow, codes []int16) {
+func (a *commitResponse) finish(rows []commitRow, codes []int16) {
 	for i, row := range rows {
 		a.add(row.topic, row.topicID, row.partition.Partition, codes[i])
 	}
 }
 
-// TxnOffsetCommit commits offsets as part of a transaction, and answers when their records are committed. Its answer is
-// built like that of an OffsetCommit.
+// TxnOffsetCommit commits offsets as part of a transaction, and responds once their records are committed. Its response
+// is built like that of an OffsetCommit.
 func (s *Service) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *storage.TxnPoint,
 	done func(*kmsg.TxnOffsetCommitResponse)) {
 	plain := kmsg.NewPtrOffsetCommitResponse()
 	if r.Version >= txnCommitByID {
 		plain.Version = offsetCommitByID
 	}
-	answer := &commitAnswer{plain, map[string]int{}}
+	answer := &commitResponse{plain, map[string]int{}}
 	reply := func() {
 		resp := kmsg.NewPtrTxnOffsetCommitResponse()
 		resp.Version = r.Version
@@ -152,9 +152,9 @@ func (s *Service) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *stor
 	}
 }
 
-// EndTransaction writes a transaction's marker into a partition of __consumer_offsets. If the transaction is committed,
-// its offsets count from then on. done is called once: with nil when the marker is committed, otherwise with the reason
-// why not. coord.ErrNotCoordinator and coord.ErrLoading come at once, before anything is written.
+// EndTransaction writes a transaction marker to a partition of __consumer_offsets. If the transaction is committed, its
+// offsets take effect. done is called once: with nil when the marker is committed, and otherwise with the error.
+// coord.ErrNotCoordinator and coord.ErrLoading are reported immediately, before anything is written.
 func (s *Service) EndTransaction(partition int32, marker coord.Marker, done func(error)) {
 	if err := s.runtime.DoLoaded(partition,
 		func(m *Shard, out *coord.Output) { m.endTxnOffsets(out, marker, done) }); err != nil {
@@ -167,7 +167,7 @@ type fetchGroup struct {
 	group   string
 	by      reader
 	topics  []fetchTopic // nil: all topics
-	unknown []fetchTopic // topics named by an id that doesn't exist
+	unknown []fetchTopic // topics named by an ID that doesn't exist
 }
 
 // groupsOf converts an OffsetFetch of any version into the same form.
@@ -205,8 +205,8 @@ func (s *Service) groupsOf(r *kmsg.OffsetFetchRequest) []fetchGroup {
 	return groups
 }
 
-// OffsetFetch answers with the committed offsets of one or more groups (OFFS-10). They must not be outdated: a consumer
-// that continued from an old offset would process records twice.
+// OffsetFetch returns the committed offsets of one or more groups (OFFS-10). They must not be stale: a consumer that
+// resumed from an old offset would process records twice.
 func (s *Service) OffsetFetch(_ Caller, r *kmsg.OffsetFetchRequest, done func(*kmsg.OffsetFetchResponse)) {
 	groups := s.groupsOf(r)
 	if s.newest == nil {
@@ -220,7 +220,7 @@ func (s *Service) OffsetFetch(_ Caller, r *kmsg.OffsetFetchRequest, done func(*k
 		}
 		answers := make([]kmsg.OffsetFetchResponseGroup, len(groups))
 		for i, g := range groups {
-			answers[i] = fetchAnswer(r.Version, g, nil, fetchCode(coord.ErrNotCoordinator))
+			answers[i] = fetchGroupResponse(r.Version, g, nil, fetchCode(coord.ErrNotCoordinator))
 		}
 		done(fetchResponse(r, groups, answers))
 	})
@@ -232,7 +232,7 @@ func (s *Service) fetchOffsets(r *kmsg.OffsetFetchRequest, groups []fetchGroup, 
 	all := newGather(len(groups), func() { done(fetchResponse(r, groups, answers)) })
 	for i, g := range groups {
 		put := func(topics []offsetTopic, code int16) {
-			all.add(func() { answers[i] = fetchAnswer(r.Version, g, topics, code) })
+			all.add(func() { answers[i] = fetchGroupResponse(r.Version, g, topics, code) })
 		}
 		err := s.runtime.Do(s.PartitionFor(g.group), func(m *Shard, out *coord.Output) {
 			m.fetchOffsets(out, g.group, g.topics, requireStable, g.by, put)
@@ -243,14 +243,14 @@ func (s *Service) fetchOffsets(r *kmsg.OffsetFetchRequest, groups []fetchGroup, 
 	}
 }
 
-func fetchAnswer(version int16, g fetchGroup, topics []offsetTopic, code int16) kmsg.OffsetFetchResponseGroup {
+func fetchGroupResponse(version int16, g fetchGroup, topics []offsetTopic, code int16) kmsg.OffsetFetchResponseGroup {
 	a := kmsg.NewOffsetFetchResponseGroup()
 	a.Group, a.ErrorCode = g.group, code
 	a.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(topics)+len(g.unknown))
 	if code != 0 {
 		return a
 	}
-	if version >= offsetFetchByID { // a deleted topic has no id that the client could know
+	if version >= offsetFetchByID { // a deleted topic has no ID that the client could know
 		topics = slices.DeleteFunc(topics, func(t offsetTopic) bool { return t.id == [16]byte{} })
 	}
 	for _, t := range g.unknown { // OFFS-07
@@ -316,7 +316,7 @@ func fetchResponse(r *kmsg.OffsetFetchRequest, groups []fetchGroup,
 	return resp
 }
 
-// OffsetDelete deletes offsets, and answers when the deletion is committed.
+// OffsetDelete deletes offsets, and responds once the deletion is committed.
 func (s *Service) OffsetDelete(_ Caller, r *kmsg.OffsetDeleteRequest, done func(*kmsg.OffsetDeleteResponse)) {
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	resp.Version = r.Version

@@ -17,27 +17,27 @@ import (
 type Shard struct {
 	cfg Config
 	log *slog.Logger
-	// newID returns the random part of a new member id.
+	// newID returns the random part of a new member ID.
 	newID func() string
-	// topic returns the current id of a topic; ok is false if no topic has that name.
+	// topic returns the current ID of a topic; ok is false if no topic has that name.
 	topic func(name string) (id [16]byte, ok bool)
-	// expected returns topics that are expected to come, and whose offsets the cluster already has.
+	// expected returns topics that are expected to be created, and whose offsets the cluster already has.
 	expected func(name string) (metadata.ExpectedTopic, bool)
 
 	// groups are the classic groups. A group without members may hold committed offsets only.
 	groups map[string]*group
-	// modern are the others. An id is in one of both maps.
+	// modern are the other groups. An ID is in only one of the two maps.
 	modern map[string]modern.Group
-	// newest is the modern group that a request made last. It is the only one that may have no records.
-	newest  string
-	host    modern.Host
-	offsets offsetStore
-	timers  coord.Timers
+	// lastCreated is the modern group that a request created last. It is the only one that may have no records.
+	lastCreated string
+	host        modern.Host
+	offsets     offsetStore
+	timers      coord.Timers
 	// cleanup removes expired offsets and empty groups.
 	cleanup *coord.Timer
 }
 
-// newShard makes an empty shard. newID returns a random UUID. topic returns the current id of a topic; its metadata
+// newShard creates an empty shard. newID returns a random UUID. topic returns the current ID of a topic; its metadata
 // must be at least as new as the commits that the shard gets.
 func newShard(cfg Config, log *slog.Logger, newID func() string,
 	topic func(name string) (id [16]byte, ok bool)) *Shard {
@@ -58,7 +58,7 @@ func (s *Shard) Patience() (int64, bool) { return s.timers.EarliestReal() }
 // Tick is part of coord.Machine.
 func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
 
-// groupOrNew returns a group, and creates it if necessary. It returns nil if there is no room for another group.
+// groupOrNew returns a group, and creates it if necessary. It returns nil if the shard is full.
 func (s *Shard) groupOrNew(id string, out *coord.Output) *group {
 	if g := s.groups[id]; g != nil {
 		return g
@@ -68,7 +68,7 @@ func (s *Shard) groupOrNew(id string, out *coord.Output) *group {
 	}
 	g := newGroup(id, out.Wall)
 	s.put(g)
-	s.awake(out)
+	s.startCleanup(out)
 	return g
 }
 
@@ -79,8 +79,8 @@ func (s *Shard) put(g *group) {
 	s.groups[g.id] = g
 }
 
-// awake starts the regular cleanup if it isn't running. A shard without groups has no timer.
-func (s *Shard) awake(out *coord.Output) {
+// startCleanup starts the periodic cleanup if it isn't running. A shard without groups has no timer.
+func (s *Shard) startCleanup(out *coord.Output) {
 	if !s.cleanup.Pending() {
 		s.timers.Set(s.cleanup, out.Now+s.cfg.OffsetsRetentionCheckMillis)
 	}
@@ -93,7 +93,7 @@ func (s *Shard) dropUnused() {
 			delete(s.groups, id)
 		}
 	}
-	s.dropIfUnwritten(s.newest)
+	s.dropIfUnwritten(s.lastCreated)
 }
 
 // drop removes a group and its timers. Its members and parked requests must already be gone.
@@ -109,10 +109,10 @@ func (s *Shard) drop(g *group) {
 	delete(s.groups, g.id)
 }
 
-// groupIDs lists the classic groups, sorted by id.
+// groupIDs lists the classic groups, sorted by ID.
 func (s *Shard) groupIDs() []string { return slices.Sorted(maps.Keys(s.groups)) }
 
-// modernIDs lists the modern groups, sorted by id.
+// modernIDs lists the modern groups, sorted by ID.
 func (s *Shard) modernIDs() []string {
 	return slices.Sorted(func(yield func(string) bool) {
 		for id, g := range s.modern {
@@ -123,15 +123,15 @@ func (s *Shard) modernIDs() []string {
 	})
 }
 
-// allIDs lists all groups, sorted by id.
+// allIDs lists all groups, sorted by ID.
 func (s *Shard) allIDs() []string {
 	ids := append(s.groupIDs(), s.modernIDs()...)
 	slices.Sort(ids)
 	return ids
 }
 
-// Replay is part of coord.Machine. A record that can't be read is logged and skipped, so that it doesn't cost the
-// shard's other groups.
+// Replay is part of coord.Machine. An unreadable record is logged and skipped, so that the shard's other groups remain
+// available.
 func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	if kind, err := schema.KindOf(key); err == nil && modern.TypeOf(kind) != "" {
 		if err := s.replayModern(key, value); err != nil {
@@ -206,7 +206,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.groups)+len(s.modern) == 0 {
 		return
 	}
-	s.awake(out)
+	s.startCleanup(out)
 	for _, id := range s.modernIDs() {
 		s.modern[id].Loaded(out)
 	}
@@ -224,13 +224,13 @@ func (s *Shard) Loaded(out *coord.Output) {
 // Unloaded is part of coord.Machine. Parked requests get NOT_COORDINATOR, so that their clients look for the new one
 // (CGRP-41).
 func (s *Shard) Unloaded(out *coord.Output) {
-	s.turnAway(out)
+	s.failParkedRequests(out)
 	s.groups, s.modern = nil, nil
 }
 
-// turnAway answers all parked requests with NOT_COORDINATOR. The clients then look for the coordinator, which may still
-// be this one, so the groups stay. A member that doesn't come back is removed when its session expires.
-func (s *Shard) turnAway(out *coord.Output) {
+// failParkedRequests fails all parked requests with NOT_COORDINATOR. The clients then look up the coordinator, which
+// may still be this one, so the groups are kept. A member that doesn't come back is removed when its session expires.
+func (s *Shard) failParkedRequests(out *coord.Output) {
 	for _, id := range s.groupIDs() {
 		g := s.groups[id]
 		for _, m := range g.members {

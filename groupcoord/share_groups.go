@@ -14,12 +14,12 @@ import (
 // shareMemberIDMaxChars is the length of a UUID as text.
 const shareMemberIDMaxChars = 36
 
-// firstPartitionsPatience is how long a member that joins a share group waits for its first partitions. Without them it
-// would wait until its next heartbeat, for seconds.
-const firstPartitionsPatience = time.Second
+// firstAssignmentTimeout is how long the response to a joining member waits for its first partitions. Without them it
+// would have to wait seconds for its next heartbeat.
+const firstAssignmentTimeout = time.Second
 
-// ShareStates is the share coordinator: it keeps how far share groups are with partitions. done is called exactly once,
-// from any goroutine, possibly before the method returns.
+// ShareStates is the share coordinator, which stores the progress of share groups. done is called exactly once, from
+// any goroutine, possibly before the method returns.
 type ShareStates interface {
 	Initialize(r *kmsg.InitializeShareGroupStateRequest, done func(*kmsg.InitializeShareGroupStateResponse))
 	Delete(r *kmsg.DeleteShareGroupStateRequest, done func(*kmsg.DeleteShareGroupStateResponse))
@@ -29,8 +29,8 @@ type ShareStates interface {
 // ShareDeps is what share groups need of the rest of the broker.
 type ShareDeps struct {
 	States ShareStates
-	// Ends looks up the end offsets of partitions, as consumers see them. Those that can't be learned are missing in the
-	// result. It may ask other brokers, and calls done exactly once.
+	// Ends looks up the end offsets of partitions, as consumers see them. Unavailable ones are missing from the result. It
+	// may query other brokers, and calls done exactly once.
 	Ends func(partitions []storage.TopicPartition, done func(map[storage.TopicPartition]int64))
 	Host coord.Host
 }
@@ -41,7 +41,7 @@ func (s *Service) ServeShareGroups(deps ShareDeps) {
 	s.share = deps
 }
 
-// ShareGroupHeartbeat answers a member of a share group.
+// ShareGroupHeartbeat handles a heartbeat of a share group member.
 func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	done func(*kmsg.ShareGroupHeartbeatResponse)) {
 	if message, invalid := invalidShareHeartbeat(r); invalid {
@@ -53,8 +53,8 @@ func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatReque
 			done(resp)
 			return
 		}
-		// Whoever stops the timer answers.
-		timer := s.share.Host.AfterReal(firstPartitionsPatience, func() { done(resp) })
+		// The caller that stops the timer responds.
+		timer := s.share.Host.AfterReal(firstAssignmentTimeout, func() { done(resp) })
 		again := func() {
 			if !timer.Stop() {
 				return
@@ -70,8 +70,8 @@ func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatReque
 	})
 }
 
-// invalidShareHeartbeat says what is wrong with a request, whatever group it is for (SHARE-01). Like Kafka, it has no
-// words for a member id that is too long or missing.
+// invalidShareHeartbeat validates a request independently of its group (SHARE-01). As in Kafka, there is no message for
+// a member ID that is too long or missing.
 func invalidShareHeartbeat(r *kmsg.ShareGroupHeartbeatRequest) (message string, invalid bool) {
 	switch {
 	case r.MemberID == "", utf16Len(r.MemberID) > shareMemberIDMaxChars:
@@ -90,7 +90,7 @@ func invalidShareHeartbeat(r *kmsg.ShareGroupHeartbeatRequest) (message string, 
 	return "", false
 }
 
-// shareHeartbeat passes a heartbeat on to its group, and asks the share coordinator for what the group then needs.
+// shareHeartbeat passes a heartbeat to its group, and sends any resulting request to the share coordinator.
 func (s *Service) shareHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	done func(resp *kmsg.ShareGroupHeartbeatResponse, g *share.Group, early bool)) {
 	fail := func(code int16, message string) { done(share.Refusal(r.Version, code, message), nil, false) }
@@ -113,8 +113,8 @@ func (s *Service) shareHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	}
 }
 
-// shareGroup returns the share group that a request is for. With create it makes one if the id is free. Unlike a
-// consumer group, it doesn't take the place of an empty classic one (SHARE-03).
+// shareGroup returns the share group that a request is for. With create, it creates one if the ID is unused. Unlike a
+// consumer group, it doesn't replace an empty classic group (SHARE-03).
 func (s *Shard) shareGroup(out *coord.Output, id string, create bool) (*share.Group, *kerr.Error) {
 	if c := s.groups[id]; c != nil && (c.inLog || c.state != empty || len(c.pending) > 0) {
 		return nil, kerr.GroupIDNotFound
@@ -126,7 +126,7 @@ func (s *Shard) shareGroup(out *coord.Output, id string, create bool) (*share.Gr
 	return g.(*share.Group), nil
 }
 
-// noGroup tells a client why it can't have a group.
+// noGroup explains to a client why the group is unavailable.
 func noGroup(refused *kerr.Error, groupType, id string) string {
 	if refused != kerr.GroupIDNotFound {
 		return refused.Description
@@ -134,11 +134,12 @@ func noGroup(refused *kerr.Error, groupType, id string) string {
 	return "There is no " + groupType + " group " + id + "."
 }
 
-// onShareGroup runs an operation on a group, unless the coordinator or the group has ended since.
+// onShareGroup runs an operation on a group, unless the shard was unloaded or the group deleted meanwhile.
 func (s *Service) onShareGroup(id string, g *share.Group, op func(out *coord.Output)) error {
 	there := false
 	err := s.runtime.DoLoaded(s.PartitionFor(id), func(m *Shard, out *coord.Output) {
-		if there = m.modern[id] == modern.Group(g); there {
+		there = m.modern[id] == modern.Group(g)
+		if there {
 			op(out)
 		}
 	})
@@ -148,8 +149,8 @@ func (s *Service) onShareGroup(id string, g *share.Group, op func(out *coord.Out
 	return err
 }
 
-// initializeShare sends a group's request to the share coordinator, and tells the group what came of it. done is called
-// once the group knows.
+// initializeShare sends a group's request to the share coordinator, and passes the result to the group. done is called
+// after that.
 func (s *Service) initializeShare(g *share.Group, r *kmsg.InitializeShareGroupStateRequest,
 	done func(*kmsg.InitializeShareGroupStateResponse, error)) {
 	s.share.States.Initialize(r, func(answer *kmsg.InitializeShareGroupStateResponse) {
@@ -167,11 +168,11 @@ func (s *Service) ShareGroupDescribe(_ Caller, r *kmsg.ShareGroupDescribeRequest
 	done func(*kmsg.ShareGroupDescribeResponse)) {
 	resp := kmsg.NewPtrShareGroupDescribeResponse()
 	resp.Version = r.Version
-	resp.Groups = describeEach(s, r.GroupIDs, (*Shard).DescribeShareGroup, undescribedShare)
+	resp.Groups = describeEach(s, r.GroupIDs, (*Shard).DescribeShareGroup, shareDescribeError)
 	done(resp)
 }
 
-func undescribedShare(group string, code int16) kmsg.ShareGroupDescribeResponseGroup {
+func shareDescribeError(group string, code int16) kmsg.ShareGroupDescribeResponseGroup {
 	d := kmsg.NewShareGroupDescribeResponseGroup()
 	d.GroupID, d.ErrorCode = group, code
 	d.Members = []kmsg.ShareGroupDescribeResponseGroupMember{}
@@ -181,12 +182,12 @@ func undescribedShare(group string, code int16) kmsg.ShareGroupDescribeResponseG
 // DescribeShareGroup describes a group. Groups of other types aren't found.
 func (s *Shard) DescribeShareGroup(id string) kmsg.ShareGroupDescribeResponseGroup {
 	if id == "" {
-		return undescribedShare(id, kerr.InvalidGroupID.Code)
+		return shareDescribeError(id, kerr.InvalidGroupID.Code)
 	}
 	if g, ok := s.modernGroup(id).(*share.Group); ok {
 		return g.Describe()
 	}
-	d := undescribedShare(id, kerr.GroupIDNotFound.Code)
+	d := shareDescribeError(id, kerr.GroupIDNotFound.Code)
 	d.ErrorMessage = s.notFound(id, "share")
 	return d
 }

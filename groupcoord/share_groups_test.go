@@ -131,7 +131,7 @@ func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, states := newShareWorld()
 		defer w.Close()
-		states.delay = firstPartitionsPatience / 2
+		states.delay = firstAssignmentTimeout / 2
 		answers := make(chan int, 2)
 		for _, id := range []string{"a", "b"} {
 			w.ShareGroupHeartbeat(Caller{}, shareBeat(id, 0, "t"), func(resp *kmsg.ShareGroupHeartbeatResponse) {
@@ -141,15 +141,15 @@ func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
 		if n := <-answers + <-answers; n < 3 {
 			t.Errorf("%d of 3 partitions are assigned", n)
 		}
-		states.delay = 2 * firstPartitionsPatience
+		states.delay = 2 * firstAssignmentTimeout
 		began := time.Now()
 		r := shareBeat("c", 0, "u")
 		r.GroupID = "slow"
 		if resp := call(w.ShareGroupHeartbeat, r); numShared(resp) != 0 || resp.MemberEpoch != 2 ||
-			time.Since(began) != firstPartitionsPatience {
+			time.Since(began) != firstAssignmentTimeout {
 			t.Errorf("after %v: %+v", time.Since(began), resp)
 		}
-		time.Sleep(2 * firstPartitionsPatience)
+		time.Sleep(2 * firstAssignmentTimeout)
 	})
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeShareGroupOffsets tells how far share groups are (SHARE-22). A group that doesn't exist has read nothing,
-// which is no error.
+// DescribeShareGroupOffsets returns the start offsets of share groups (SHARE-22). A group that doesn't exist has no
+// offsets, which is not an error.
 func (s *Service) DescribeShareGroupOffsets(r *kmsg.DescribeShareGroupOffsetsRequest,
 	done func(*kmsg.DescribeShareGroupOffsetsResponse)) {
 	resp := kmsg.NewPtrDescribeShareGroupOffsetsResponse()
@@ -85,15 +85,14 @@ func (s *Service) describeShareOffsets(r *kmsg.DescribeShareGroupOffsetsRequestG
 	})
 }
 
-// unreadPartition is the answer for a partition of which the group has read nothing.
+// unreadPartition is the result for a partition that the group has never read.
 func unreadPartition(partition int32) kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition {
 	p := kmsg.NewDescribeShareGroupOffsetsResponseGroupTopicPartition()
 	p.Partition, p.StartOffset, p.Lag = partition, -1, -1
 	return p
 }
 
-// withLag returns what the share coordinator has said, and how many records are left to read in each partition
-// (KIP-1226).
+// withLag adds each partition's lag to the share coordinator's response (KIP-1226).
 func (s *Service) withLag(answer *kmsg.ReadShareGroupStateSummaryResponse,
 	done func([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic)) {
 	hasLag := func(p *kmsg.ReadShareGroupStateSummaryResponseTopicPartition) bool {
@@ -124,7 +123,8 @@ func (s *Service) withLag(answer *kmsg.ReadShareGroupStateSummaryResponse,
 				}
 				if hasLag(p) {
 					end, ok := ends[storage.TopicPartition{Topic: names[i], Partition: p.Partition}]
-					if row.Lag = end - p.StartOffset - int64(p.DeliveryCompleteCount); !ok {
+					row.Lag = end - p.StartOffset - int64(p.DeliveryCompleteCount)
+					if !ok {
 						row = kmsg.NewDescribeShareGroupOffsetsResponseGroupTopicPartition()
 						row.Partition, row.ErrorCode = p.Partition, kerr.LeaderNotAvailable.Code
 						row.ErrorMessage = &kerr.LeaderNotAvailable.Description
@@ -138,7 +138,7 @@ func (s *Service) withLag(answer *kmsg.ReadShareGroupStateSummaryResponse,
 	})
 }
 
-// AlterShareGroupOffsets lets an empty share group go on at other offsets, and makes the group if there is none.
+// AlterShareGroupOffsets sets the start offsets of an empty share group, and creates the group if it doesn't exist.
 func (s *Service) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
 	done func(*kmsg.AlterShareGroupOffsetsResponse)) {
 	resp := kmsg.NewPtrAlterShareGroupOffsetsResponse()
@@ -182,7 +182,7 @@ func (s *Service) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
 	}
 }
 
-// addFailures sets the errors of partitions with which the share coordinator didn't begin.
+// addFailures sets the errors of partitions that the share coordinator failed to initialize.
 func addFailures(rows []kmsg.AlterShareGroupOffsetsResponseTopic, answer *kmsg.InitializeShareGroupStateResponse) {
 	type partition struct {
 		topic [16]byte
@@ -210,7 +210,7 @@ func addFailures(rows []kmsg.AlterShareGroupOffsetsResponseTopic, answer *kmsg.I
 // errorMessage is the text that belongs to responseCode(err).
 func errorMessage(err error) *string { return &kerr.TypedErrorForCode(responseCode(err)).Description }
 
-// DeleteShareGroupOffsets makes an empty share group forget topics.
+// DeleteShareGroupOffsets deletes an empty share group's state for topics.
 func (s *Service) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest,
 	done func(*kmsg.DeleteShareGroupOffsetsResponse)) {
 	resp := kmsg.NewPtrDeleteShareGroupOffsetsResponse()
@@ -242,12 +242,12 @@ func (s *Service) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest
 				resp.Topics = failed
 				done(resp)
 			default:
-				s.forgetShare(g, forget, func(answer *kmsg.DeleteShareGroupStateResponse, err error) {
+				s.deleteShareState(g, forget, func(answer *kmsg.DeleteShareGroupStateResponse, err error) {
 					if err != nil {
 						fail(err)
 						return
 					}
-					resp.Topics = append(s.forgottenRows(answer), failed...)
+					resp.Topics = append(s.deletionResults(answer), failed...)
 					done(resp)
 				})
 			}
@@ -258,8 +258,8 @@ func (s *Service) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest
 	}
 }
 
-// forgottenRows tells what came of each topic.
-func (s *Service) forgottenRows(answer *kmsg.DeleteShareGroupStateResponse) (
+// deletionResults returns the result for each topic.
+func (s *Service) deletionResults(answer *kmsg.DeleteShareGroupStateResponse) (
 	rows []kmsg.DeleteShareGroupOffsetsResponseTopic) {
 	for i := range answer.Topics {
 		t := &answer.Topics[i]
@@ -283,9 +283,9 @@ func firstError(t *kmsg.DeleteShareGroupStateResponseTopic) int16 {
 	return 0
 }
 
-// forgetShare has the share coordinator forget topics of a group, and tells the group which of them it has forgotten.
-// done is called once the group knows.
-func (s *Service) forgetShare(g *share.Group, r *kmsg.DeleteShareGroupStateRequest,
+// deleteShareState has the share coordinator delete a group's state for topics, and passes the result to the group.
+// done is called after that.
+func (s *Service) deleteShareState(g *share.Group, r *kmsg.DeleteShareGroupStateRequest,
 	done func(*kmsg.DeleteShareGroupStateResponse, error)) {
 	s.share.States.Delete(r, func(answer *kmsg.DeleteShareGroupStateResponse) {
 		var forgotten [][16]byte
@@ -303,8 +303,8 @@ func (s *Service) forgetShare(g *share.Group, r *kmsg.DeleteShareGroupStateReque
 	})
 }
 
-// deleteGroups is Shard.delete, after the share coordinator has forgotten the share groups among them. One that it
-// can't forget stays.
+// deleteGroups is Shard.delete, after the share coordinator has deleted the state of the share groups among them. A
+// group whose state can't be deleted is kept.
 func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.DeleteGroupsResponseGroup)) error {
 	return s.runtime.Do(partition, func(m *Shard, out *coord.Output) {
 		groups := map[string]*share.Group{}
@@ -359,8 +359,10 @@ func (s *Service) deleteOthers(partition int32, ids []string, failed map[string]
 		all := make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
 		for _, id := range ids {
 			a := kmsg.NewDeleteGroupsResponseGroup()
-			if a.Group, a.ErrorCode = id, failed[id]; a.ErrorCode == 0 {
-				if a.ErrorCode = code; code == 0 {
+			a.Group, a.ErrorCode = id, failed[id]
+			if a.ErrorCode == 0 {
+				a.ErrorCode = code
+				if code == 0 {
 					a, answers = answers[0], answers[1:]
 				}
 			}
@@ -376,8 +378,8 @@ func (s *Service) deleteOthers(partition int32, ids []string, failed map[string]
 	}
 }
 
-// forgetShareTopics removes what share groups have of deleted topics.
-func (s *Shard) forgetShareTopics(out *coord.Output) {
+// deleteShareTopics removes the share groups' state for deleted topics.
+func (s *Shard) deleteShareTopics(out *coord.Output) {
 	var records []coord.Record
 	for _, id := range s.modernIDs() {
 		if g, ok := s.modern[id].(*share.Group); ok {

@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// StreamsGroupHeartbeat answers a member of a streams group. The caller should create the topics that done gets.
+// StreamsGroupHeartbeat handles a heartbeat of a streams group member. The caller should create the topics that done
+// gets.
 func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.Answer) {
 	if refused := streams.Check(r); refused != nil {
 		done(streams.Refusal(r, refused), nil)
@@ -38,11 +39,11 @@ func (s *Service) StreamsGroupDescribe(_ Caller, r *kmsg.StreamsGroupDescribeReq
 	done func(*kmsg.StreamsGroupDescribeResponse)) {
 	resp := kmsg.NewPtrStreamsGroupDescribeResponse()
 	resp.Version = r.Version
-	resp.Groups = describeEach(s, r.Groups, (*Shard).DescribeStreamsGroup, undescribedStreams)
+	resp.Groups = describeEach(s, r.Groups, (*Shard).DescribeStreamsGroup, streamsDescribeError)
 	done(resp)
 }
 
-func undescribedStreams(group string, code int16) kmsg.StreamsGroupDescribeResponseGroup {
+func streamsDescribeError(group string, code int16) kmsg.StreamsGroupDescribeResponseGroup {
 	d := kmsg.NewStreamsGroupDescribeResponseGroup()
 	d.Group, d.ErrorCode = group, code
 	return d
@@ -51,12 +52,12 @@ func undescribedStreams(group string, code int16) kmsg.StreamsGroupDescribeRespo
 // DescribeStreamsGroup describes a group. Groups of other types aren't found.
 func (s *Shard) DescribeStreamsGroup(id string) kmsg.StreamsGroupDescribeResponseGroup {
 	if id == "" {
-		return undescribedStreams(id, kerr.InvalidGroupID.Code)
+		return streamsDescribeError(id, kerr.InvalidGroupID.Code)
 	}
 	if g, ok := s.modernGroup(id).(*streams.Group); ok {
 		return g.Describe()
 	}
-	d := undescribedStreams(id, kerr.GroupIDNotFound.Code)
+	d := streamsDescribeError(id, kerr.GroupIDNotFound.Code)
 	d.ErrorMessage = s.notFound(id, "streams")
 	return d
 }

@@ -3,8 +3,8 @@ package groupcoord
 import "encoding/binary"
 
 // addSubscription adds the topics in a consumer's metadata (Kafka's ConsumerProtocolSubscription) to topics. It reads
-// the fields of version 0, which every later version begins with. It returns false if the metadata can't be read. Time
-// and memory are linear in the length of metadata.
+// the fields of version 0, which every later version starts with. It returns false if the metadata is invalid. Time and
+// memory are linear in the length of metadata.
 func addSubscription(topics map[string]struct{}, metadata []byte) bool {
 	b := metadata
 	if len(b) < 6 {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sync answers a SyncGroup, either at once or when the leader's assignment is committed (CGRP-18 to CGRP-20).
+// sync handles a SyncGroup. It responds immediately or once the leader's assignment is committed (CGRP-18 to CGRP-20).
 func (s *Shard) sync(out *coord.Output, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
 	park := &parkedSync{r.Version, done}
 	if g := s.consumerGroup(r.Group); g != nil {
@@ -39,7 +39,7 @@ func (s *Shard) sync(out *coord.Output, r *kmsg.SyncGroupRequest, done func(*kms
 		s.replyAssignment(out, g, m, park)
 		return
 	}
-	if m.sync != nil { // the client has given up on the earlier request
+	if m.sync != nil { // the client has abandoned the earlier request
 		m.sync.fail(out, kerr.RebalanceInProgress.Code)
 	}
 	m.sync = park
@@ -57,7 +57,7 @@ func (s *Shard) replyAssignment(out *coord.Output, g *group, m *member, park *pa
 	park.reply(out, resp)
 }
 
-// assign writes the leader's assignment, and answers all members once it is committed.
+// assign writes the leader's assignment, and responds to all members once it is committed.
 func (s *Shard) assign(out *coord.Output, g *group, r *kmsg.SyncGroupRequest) {
 	assignments := make(map[string][]byte, len(r.GroupAssignment))
 	for _, a := range r.GroupAssignment {

@@ -75,8 +75,8 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 	}
 }
 
-// shareBrokerFlags adds the broker's flags to the commands at and below cmd that read them. A command's own flag wins over
-// the broker's flag of the same name.
+// shareBrokerFlags adds the broker's flags to the commands at and below cmd that read them. A command's own flag wins
+// over the broker's flag of the same name.
 func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[string]sharedFlags) {
 	for _, c := range cmd.Commands() {
 		shareBrokerFlags(c, broker, byCommand)

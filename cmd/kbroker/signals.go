@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// duplicateSignalWindow is how long after the first signal further signals count as duplicates. The timeout command signals the
-// process and then its group, and a terminal and make both forward Ctrl-C. On a busy machine the duplicate may be late.
+// duplicateSignalWindow is how long after the first signal further signals count as duplicates. The timeout command
+// signals the process and then its group, and a terminal and make both forward Ctrl-C. On a busy machine the duplicate
+// may be late.
 const duplicateSignalWindow = time.Second
 
 // signalContext returns a context that SIGINT or SIGTERM cancels. A second signal after duplicateSignalWindow exits the

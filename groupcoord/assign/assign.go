@@ -1,10 +1,10 @@
-// Package assign decides which members of a group get which partitions. Its functions are pure: the same members,
-// topics and earlier assignments give the same result, in time that grows linearly with members and partitions.
+// Package assign assigns partitions to the members of a group. Its functions are pure: the same members, topics and
+// previous assignments give the same result, in time that is linear in members and partitions.
 //
-// The results are those of Apache Kafka 4.4.0, partition for partition. Where Kafka takes members or partitions in the
-// order of its hash tables, so do these functions (java_order.go). One thing isn't copied: among members whose ids
-// share a bucket, Kafka's order depends on who came when. Such members may change places here. Racks play no part: no
-// assignor of 4.4.0 looks at them.
+// The results match those of Apache Kafka 4.4.0 exactly. Where Kafka iterates over members or partitions in the order
+// of its hash tables, so do these functions (java_order.go). There is one exception: among members whose IDs share a
+// bucket, Kafka's order depends on when they joined, so such members may be swapped here. Racks are ignored, as in all
+// assignors of 4.4.0.
 package assign
 
 import (
@@ -13,16 +13,16 @@ import (
 	"slices"
 )
 
-// Partitions are partitions by topic id; their numbers are ascending. Values are shared and never changed in place.
+// Partitions holds partition numbers in ascending order, by topic ID. Values are shared and never modified in place.
 type Partitions map[[16]byte][]int32
 
-// Equal says whether both have the same partitions.
+// Equal reports whether both have the same partitions.
 func (p Partitions) Equal(q Partitions) bool { return maps.EqualFunc(p, q, slices.Equal) }
 
-// CompareIDs is the order of topic ids.
+// CompareIDs orders topic IDs.
 func CompareIDs(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) }
 
-// SortedIDs returns the topic ids that are the keys of m, in their order.
+// SortedIDs returns the keys of m, sorted.
 func SortedIDs[V any](m map[[16]byte]V) [][16]byte {
 	ids := slices.AppendSeq(make([][16]byte, 0, len(m)), maps.Keys(m))
 	slices.SortFunc(ids, CompareIDs)
@@ -33,33 +33,33 @@ func SortedIDs[V any](m map[[16]byte]V) [][16]byte {
 type Member struct {
 	ID         string
 	InstanceID *string
-	// Topics are the topics that the member reads and that exist, sorted by id.
+	// Topics are the existing topics that the member subscribes to, sorted by ID.
 	Topics [][16]byte
-	// Assigned is what the last assignment gave to the member.
+	// Assigned is the member's previous assignment.
 	Assigned Partitions
 }
 
-// reads says whether the member subscribes to a topic.
+// reads reports whether the member subscribes to a topic.
 func (m *Member) reads(topic [16]byte) bool {
 	_, ok := slices.BinarySearchFunc(m.Topics, topic, CompareIDs)
 	return ok
 }
 
-// Group is what an assignor is given.
+// Group is the input of an assignor.
 type Group struct {
-	// Members are sorted by id.
+	// Members are sorted by ID.
 	Members []Member
 	// NumPartitions is the number of partitions of every topic that a member reads.
 	NumPartitions map[[16]byte]int32
-	// Mixed says that the members' subscriptions differ in more than Topics shows: in names that no topic has, or
-	// because some choose by name and others by pattern. Members with different Topics need no such hint.
+	// Mixed is set if the members' subscriptions differ in ways that Topics doesn't show: in names of topics that don't
+	// exist, or because some subscribe by name and others by pattern. It isn't needed if their Topics differ.
 	Mixed bool
-	// Ready are the partitions that may be assigned; nil stands for all. Simple alone looks at it: a share group reads a
-	// partition once the share coordinator has its state.
+	// Ready are the partitions that may be assigned, or nil for all. Only Simple uses it: a share group can read a
+	// partition once the share coordinator has initialized its state.
 	Ready Partitions
 }
 
-// mixed says whether the members subscribe to different topics.
+// mixed reports whether the members subscribe to different topics.
 func (g *Group) mixed() bool {
 	for i := range g.Members {
 		if g.Mixed || !slices.Equal(g.Members[i].Topics, g.Members[0].Topics) {
@@ -69,10 +69,10 @@ func (g *Group) mixed() bool {
 	return false
 }
 
-// Assignor returns the partitions of each member, by member id. Members without partitions may be missing.
+// Assignor returns the partitions of each member, by member ID. Members without partitions may be missing.
 type Assignor func(g Group) map[string]Partitions
 
-// ByName returns the assignor that consumer groups know by a name, else nil.
+// ByName returns the consumer group assignor with this name, or nil.
 func ByName(name string) Assignor {
 	switch name {
 	case "uniform":

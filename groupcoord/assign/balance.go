@@ -6,12 +6,12 @@ import (
 	"slices"
 )
 
-// maxRounds bounds how often all topics are balanced once more. Where topics have overlapping readers each round gets
-// closer to a balance, without an end that is worth waiting for.
+// maxRounds limits the balancing passes over all topics. With overlapping subscriptions each pass improves the balance,
+// but full convergence isn't worth waiting for.
 const maxRounds = 16
 
-// balance shares out partitions among members that read different topics: first those that are free, then the members
-// with most give to those with least, topic by topic, until nothing moves.
+// balance distributes partitions among members with different subscriptions. It first assigns the unowned ones, then
+// moves partitions from the most loaded members to the least loaded, topic by topic, until nothing moves.
 func (o *ownership) balance() {
 	readers := map[[16]byte][]int32{}
 	for i, m := range o.members {
@@ -21,55 +21,56 @@ func (o *ownership) balance() {
 			}
 		}
 	}
-	// Topics with many partitions for each reader come first, as they leave least choice.
+	// Topics with many partitions per subscriber come first, because they leave the least choice.
 	each := func(id [16]byte) float64 { return float64(len(o.owners[id])) / float64(len(readers[id])) }
 	topics := slices.SortedFunc(maps.Keys(readers), func(a, b [16]byte) int {
 		return cmp.Or(cmp.Compare(each(b), each(a)), cmp.Compare(len(readers[a]), len(readers[b])), compareIDs(a, b))
 	})
-	s := &scales{ownership: o, first: make([]int32, len(o.members)), end: make([]int32, len(o.members))}
+	s := &balancer{ownership: o, first: make([]int32, len(o.members)), end: make([]int32, len(o.members))}
 	for _, id := range topics {
-		s.weigh(readers[id])
+		s.reset(readers[id])
 		for p, owner := range o.owners[id] {
-			if owner == nobody {
+			if owner == noOwner {
 				o.give(id, int32(p), s.lightest())
 			}
 		}
 	}
 
 	topics = slices.DeleteFunc(topics, func(id [16]byte) bool { return len(readers[id]) < 2 })
-	last := -1 // the topic that was the last to change
+	last := -1 // the topic that changed last
 	for range maxRounds {
 		for i, id := range topics {
 			if i == last {
 				return
 			}
-			if s.even(id, readers[id]) || last == -1 {
+			if s.balanceTopic(id, readers[id]) || last == -1 {
 				last = i
 			}
 		}
 	}
 }
 
-// scales order a topic's readers by how many partitions they have. Two ranges of them grow towards each other: the
-// lightest, who have low partitions each, and the heaviest, who have high. A member of a range whose turn has come
-// counts for one more, or one less.
-type scales struct {
+// balancer orders a topic's subscribers by load. Two ranges of them grow towards each other: the lightest, with low
+// partitions each, and the heaviest, with high. A member of a range that has had its turn counts as having one more, or
+// one less.
+type balancer struct {
 	*ownership
 	// readers are sorted by load.
 	readers []int32
-	// low is the load of the lightest, readers[:lowEnd]; lowNext is whose turn it is to get a partition.
+	// low is the load of the lightest, readers[:lowEnd]. lowNext is the next to receive a partition.
 	low, lowEnd, lowNext int
-	// high is the load of the heaviest, readers[highStart:highEnd]; highNext is whose turn it is to give one. Those
-	// behind highEnd have none left of the topic.
+	// high is the load of the heaviest, readers[highStart:highEnd]. highNext is the next to give one up. Members after
+	// highEnd have no partitions of the topic left.
 	high, highStart, highEnd, highNext int
 
-	// partitions are the topic's, sorted by owner; those of member i that didn't move yet are partitions[first[i]:end[i]].
+	// partitions are the topic's partitions, sorted by owner. Those of member i that haven't moved yet are
+	// partitions[first[i]:end[i]].
 	partitions []int32
 	first, end []int32
 }
 
-// weigh begins with a topic's readers and returns by how much their loads differ.
-func (s *scales) weigh(readers []int32) int {
+// reset starts on a topic's subscribers, and returns the difference between the highest and the lowest load.
+func (s *balancer) reset(readers []int32) int {
 	s.readers = append(s.readers[:0], readers...)
 	slices.SortFunc(s.readers, func(a, b int32) int {
 		return cmp.Or(cmp.Compare(s.load[a], s.load[b]), cmp.Compare(a, b))
@@ -82,7 +83,7 @@ func (s *scales) weigh(readers []int32) int {
 }
 
 // lightest returns the next member that gets a partition.
-func (s *scales) lightest() int32 {
+func (s *balancer) lightest() int32 {
 	if s.lowNext >= s.lowEnd {
 		s.low++
 		for s.lowEnd < len(s.readers) && s.load[s.readers[s.lowEnd]] == s.low {
@@ -94,11 +95,11 @@ func (s *scales) lightest() int32 {
 	return s.readers[s.lowNext-1]
 }
 
-// heaviest returns the next member that gives a partition of the topic away, or nobody.
-func (s *scales) heaviest() int32 {
+// heaviest returns the next member that gives up a partition of the topic, or noOwner.
+func (s *balancer) heaviest() int32 {
 	for {
 		if s.highNext < s.highStart {
-			if s.highEnd <= s.highStart && s.highStart > 0 { // nobody in the range has anything to give
+			if s.highEnd <= s.highStart && s.highStart > 0 { // no member in the range has a partition to give
 				s.high = s.load[s.readers[s.highStart-1]]
 			} else {
 				s.high--
@@ -109,7 +110,7 @@ func (s *scales) heaviest() int32 {
 			s.highNext = s.highEnd - 1
 		}
 		if s.highNext < 0 {
-			return nobody
+			return noOwner
 		}
 		i := s.readers[s.highNext]
 		if s.first[i] < s.end[i] {
@@ -122,15 +123,15 @@ func (s *scales) heaviest() int32 {
 	}
 }
 
-// even moves a topic's partitions from the heaviest of its readers to the lightest, and says whether any moved.
-func (s *scales) even(topic [16]byte, readers []int32) (moved bool) {
-	if s.weigh(readers) <= 1 {
+// balanceTopic moves a topic's partitions from its heaviest subscribers to the lightest, and reports whether any moved.
+func (s *balancer) balanceTopic(topic [16]byte, readers []int32) (moved bool) {
+	if s.reset(readers) <= 1 {
 		return false
 	}
 	s.sortPartitions(topic, readers)
 	for {
 		from := s.heaviest()
-		if from == nobody {
+		if from == noOwner {
 			return moved
 		}
 		s.end[from]--
@@ -144,7 +145,7 @@ func (s *scales) even(topic [16]byte, readers []int32) (moved bool) {
 }
 
 // sortPartitions groups the topic's partitions by owner.
-func (s *scales) sortPartitions(topic [16]byte, readers []int32) {
+func (s *balancer) sortPartitions(topic [16]byte, readers []int32) {
 	owners := s.owners[topic]
 	for _, i := range readers {
 		s.end[i] = 0

@@ -9,16 +9,16 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// Java's hash tables list their keys by bucket, and within a bucket by when they came. Kafka's assignors go through
-// such tables, so the order decides who gets what.
+// Java's hash tables iterate by bucket, and within a bucket in insertion order. Kafka's assignors iterate over such
+// tables, so that order determines the assignment.
 
-// grownTable returns the number of buckets of a java.util.HashMap that took n keys one by one.
+// grownTable returns the number of buckets of a java.util.HashMap after n keys were inserted one by one.
 func grownTable(n int) int { return powerOfTwo((max(n, 12)*4 + 2) / 3) }
 
-// copiedTable returns the number of buckets of a java.util.HashSet that was made from n keys at once, in Java 17.
+// copiedTable returns the number of buckets of a java.util.HashSet that was copied from n keys, in Java 17.
 func copiedTable(n int) int { return powerOfTwo(max(int(float32(n)/0.75)+1, 16)) }
 
-// sizedTable returns the number of buckets of a table that Kafka made for n keys, and that took more of them since.
+// sizedTable returns the number of buckets of a table that Kafka sized for n keys and that has grown since.
 func sizedTable(n, took int) int {
 	buckets := powerOfTwo(int(float32(n+1)/0.75 + 1))
 	for took*4 > buckets*3 {
@@ -59,15 +59,15 @@ func hashID(id [16]byte) uint32 {
 
 func hashNumber(p int32) uint32 { return uint32(p) }
 
-// compareIDs orders topic ids as Kafka's Uuid does: as two signed numbers.
+// compareIDs orders topic IDs as Kafka's Uuid does: as two signed numbers.
 func compareIDs(a, b [16]byte) int {
 	return cmp.Or(cmp.Compare(int64(binary.BigEndian.Uint64(a[:8])), int64(binary.BigEndian.Uint64(b[:8]))),
 		cmp.Compare(int64(binary.BigEndian.Uint64(a[8:])), int64(binary.BigEndian.Uint64(b[8:]))))
 }
 
-// memberOrder returns the members in the order in which assignors see them. They come into a java.util.HashMap from the
-// coordinator's own table, whose slots are the leading bits of a product. It takes them to have come in the order of
-// their ids.
+// memberOrder returns the members in the order in which Kafka's assignors see them. They are copied into a
+// java.util.HashMap from the coordinator's own table, whose slots are the leading bits of a product. It assumes that
+// they joined in the order of their IDs.
 func memberOrder(members []Member) []*Member {
 	type entry struct {
 		member *Member
@@ -81,7 +81,7 @@ func memberOrder(members []Member) []*Member {
 		slot := uint64(int64(h)) * 0x9e3779b97f4a7c15 >> (65 - bits.Len(uint(slots)))
 		entries[i] = entry{&members[i], slot, uint32(h)}
 	}
-	slices.Reverse(entries) // that table lists the newest of a slot first
+	slices.Reverse(entries) // that table lists the latest entry of a slot first
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.slot, b.slot) })
 	entries = tableOrder(entries, grownTable(len(entries)), func(e entry) uint32 { return e.hash })
 	out := make([]*Member, len(entries))

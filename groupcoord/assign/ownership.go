@@ -2,29 +2,29 @@ package assign
 
 import "slices"
 
-// ownership is who has which partition while an assignor that gives each of them to one member is at work.
+// ownership tracks the owner of each partition while an exclusive assignor runs.
 type ownership struct {
-	// members are in the order of memberOrder; a member's number is its place.
+	// members are in the order of memberOrder. A member's number is its index.
 	members []*Member
-	// owners are the members' numbers by topic and partition, or nobody.
+	// owners holds member numbers, or noOwner, by topic and partition.
 	owners map[[16]byte][]int32
 	// load is how many partitions each member has.
 	load []int
-	// changed says which members have other partitions than they had.
+	// changed marks the members whose partitions have changed.
 	changed []bool
 }
 
-const nobody int32 = -1
+const noOwner int32 = -1
 
-// newOwnership starts with what the members have. What they don't read any more, what no longer exists and what another
-// member has too is free.
+// newOwnership starts from the current assignment. A partition is unowned if its member no longer subscribes to it, if
+// it no longer exists, or if another member also has it.
 func newOwnership(g *Group) *ownership {
 	o := &ownership{
 		members: memberOrder(g.Members), owners: make(map[[16]byte][]int32, len(g.NumPartitions)),
 		load: make([]int, len(g.Members)), changed: make([]bool, len(g.Members)),
 	}
 	for id, n := range g.NumPartitions {
-		o.owners[id] = slices.Repeat([]int32{nobody}, int(n))
+		o.owners[id] = slices.Repeat([]int32{noOwner}, int(n))
 	}
 	for i, m := range o.members {
 		for id, partitions := range m.Assigned {
@@ -33,7 +33,7 @@ func newOwnership(g *Group) *ownership {
 				owners = nil
 			}
 			for _, p := range partitions {
-				if int(p) < len(owners) && owners[p] == nobody {
+				if int(p) < len(owners) && owners[p] == noOwner {
 					owners[p] = int32(i)
 					o.load[i]++
 				} else {
@@ -45,26 +45,27 @@ func newOwnership(g *Group) *ownership {
 	return o
 }
 
-// has says whether a member owns a partition.
+// has reports whether a member owns a partition.
 func (o *ownership) has(member int32, topic [16]byte, partition int32) bool {
 	owners := o.owners[topic]
 	return int(partition) < len(owners) && owners[partition] == member
 }
 
-// give makes a member the owner of a partition, or nobody.
+// give sets a partition's owner, which may be noOwner.
 func (o *ownership) give(topic [16]byte, partition, member int32) {
 	owner := &o.owners[topic][partition]
-	if *owner != nobody {
+	if *owner != noOwner {
 		o.load[*owner]--
 		o.changed[*owner] = true
 	}
-	if *owner = member; member != nobody {
+	*owner = member
+	if member != noOwner {
 		o.load[member]++
 		o.changed[member] = true
 	}
 }
 
-// result returns the partitions by member id. Who has what it had keeps the same value.
+// result returns the partitions by member ID. An unchanged member keeps its previous value.
 func (o *ownership) result() map[string]Partitions {
 	out := make(map[string]Partitions, len(o.members))
 	for i, m := range o.members {
@@ -76,7 +77,7 @@ func (o *ownership) result() map[string]Partitions {
 	}
 	for id, owners := range o.owners {
 		for p, i := range owners {
-			if i != nobody && o.changed[i] {
+			if i != noOwner && o.changed[i] {
 				has := out[o.members[i].ID]
 				has[id] = append(has[id], int32(p))
 			}

@@ -6,8 +6,9 @@ import (
 	"unicode/utf16"
 )
 
-// Range gives each member a row of neighbouring partitions of every topic, the same rows where topics have as many
-// partitions and readers. Static members come first, by instance, so that they keep their rows when they restart.
+// Range gives each member a contiguous range of partitions of every topic. Topics with equal numbers of partitions and
+// subscribers get the same ranges. Static members come first, by instance ID, so that they keep their ranges across
+// restarts.
 func Range(g Group) map[string]Partitions {
 	readers := make(map[[16]byte]int32, len(g.NumPartitions))
 	members := make([]*Member, len(g.Members))
@@ -29,7 +30,7 @@ func Range(g Group) map[string]Partitions {
 		return compareStrings(a.ID, b.ID)
 	})
 
-	served := make(map[[16]byte]int32, len(readers)) // how many members have their row
+	served := make(map[[16]byte]int32, len(readers)) // how many members have their range
 	out := make(map[string]Partitions, len(members))
 	for _, m := range members {
 		has := make(Partitions, len(m.Topics))

@@ -5,20 +5,20 @@ import (
 	"slices"
 )
 
-// sharing gives places to members, each place to as many of them as the others.
+// sharing assigns partitions (places) to members, with the same number of members for each partition.
 type sharing struct {
 	members []*Member
-	// readers are the numbers of the members that take part, ascending. The others lose what they have.
+	// readers are the numbers of the participating members, ascending. The others lose their assignment.
 	readers []int32
-	// offer are the places that there are; number is where each of them is in places, or -1.
+	// offer are the available places. number is the index of each in places, or -1.
 	offer  []place
 	number map[place]int32
-	// places are in the order in which they came up; came is how many members had each of them.
+	// places are in order of first appearance. came counts the members that had each of them.
 	places []place
 	came   []int
 	// held are the places of each member.
 	held [][]int32
-	// holders are the members of each place, once it is clear who keeps what.
+	// holders are the members of each place, once the retained assignments are known.
 	holders [][]int32
 }
 
@@ -31,7 +31,7 @@ func newSharing(members []*Member, readers []int32, offer []place) *sharing {
 	return s
 }
 
-// has notes what a member has of a topic.
+// has records a member's current partitions of a topic.
 func (s *sharing) has(member int, topic [16]byte) {
 	for _, p := range s.members[member].keepOrder(topic) {
 		if n, ok := s.number[place{topic, p}]; ok {
@@ -51,7 +51,7 @@ func (s *sharing) place(p place) int32 {
 	return n
 }
 
-// share decides who has which place. hash is what Kafka's tables of places go by.
+// share computes the assignment. hash is the hash function of Kafka's tables of partitions.
 func (s *sharing) share(hash func(place) uint32) {
 	for _, p := range s.offer {
 		if s.number[p] < 0 {
@@ -86,14 +86,14 @@ func (s *sharing) share(hash func(place) uint32) {
 		}
 	}
 
-	t := &turns{load: load, quota: perMember, seen: make([]int32, len(s.members))}
+	t := &roundRobin{load: load, quota: perMember, seen: make([]int32, len(s.members))}
 	for _, i := range s.readers {
 		if load[i] < perMember[i] {
 			t.members = append(t.members, i)
 		}
 	}
 	t.open = len(t.members)
-	numbers := make([]int32, len(s.places)) // computeIfAbsent puts what is new in front of its bucket
+	numbers := make([]int32, len(s.places)) // computeIfAbsent inserts at the head of the bucket
 	for i := range numbers {
 		numbers[i] = int32(len(numbers) - 1 - i)
 	}
@@ -105,7 +105,7 @@ func (s *sharing) share(hash func(place) uint32) {
 	}
 }
 
-// memberQuotas shares out a number of places evenly. Who doesn't take part gets none.
+// memberQuotas divides a number of places evenly among the participating members.
 func (s *sharing) memberQuotas(total int) []int {
 	quotas := make([]int, len(s.members))
 	each := float64(total) / float64(len(s.readers))
@@ -125,22 +125,22 @@ func (s *sharing) appendTo(members []Partitions) {
 	}
 }
 
-// turns gives places to members that have too few, one after the other.
-type turns struct {
+// roundRobin gives places in turn to members that have too few.
+type roundRobin struct {
 	load, quota []int
-	// members are those who had too few when their round began; next is whose turn it is.
+	// members are those that had too few when the round started. next is the one whose turn it is.
 	members []int32
 	next    int
-	// gave says that the round gave someone a place.
+	// gave is set if the round has assigned a place.
 	gave bool
 	// open is how many members still have too few.
 	open int
-	// seen is by member the last place whose holder it was, plus one.
+	// seen holds, for each member, the last place that it held, plus one.
 	seen []int32
 }
 
-// fill returns a place's holders with as many new ones as there should be.
-func (t *turns) fill(n int32, holders []int32, want int) []int32 {
+// fill returns a place's holders, with new ones added up to the required number.
+func (t *roundRobin) fill(n int32, holders []int32, want int) []int32 {
 	for _, i := range holders {
 		t.seen[i] = n + 1
 	}

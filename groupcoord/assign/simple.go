@@ -2,9 +2,9 @@ package assign
 
 import "slices"
 
-// Simple is the assignor of share groups, where a partition may have many members. Where there are more members than
-// partitions, all partitions get the same number of members, or one less; else each member gets its part of the
-// partitions. Members keep what they have as far as that allows.
+// Simple is the assignor of share groups, in which a partition may have many members. If there are more members than
+// partitions, all partitions get the same number of members, or one less. Otherwise each member gets an equal part of
+// the partitions. Members keep their partitions where possible.
 func Simple(g Group) map[string]Partitions {
 	if len(g.Members) == 0 {
 		return nil
@@ -15,7 +15,7 @@ func Simple(g Group) map[string]Partitions {
 		out[i] = make(Partitions, len(m.Topics))
 	}
 	if !g.mixed() {
-		// All topics are shared out as one.
+		// All topics are distributed as one.
 		readers := make([]int32, len(members))
 		var offer []place
 		for i := range members {
@@ -33,7 +33,7 @@ func Simple(g Group) map[string]Partitions {
 		s.share(func(p place) uint32 { return 31*hashID(p.topic) + uint32(p.partition) })
 		s.appendTo(out)
 	} else {
-		// Each topic is shared out for itself.
+		// Each topic is distributed separately.
 		readers := map[[16]byte][]int32{}
 		for i, m := range members {
 			for _, id := range m.Topics {

@@ -1,6 +1,6 @@
 package assign
 
-// uniform gives all members the same number of partitions, or one more, and moves as few as it takes.
+// uniform gives all members the same number of partitions, or one more, and moves as few as possible.
 func uniform(g Group) map[string]Partitions {
 	if len(g.Members) == 0 {
 		return nil
@@ -9,25 +9,25 @@ func uniform(g Group) map[string]Partitions {
 	if g.mixed() {
 		o.balance()
 	} else {
-		o.level(g.Members[0].Topics)
+		o.assignHomogeneous(g.Members[0].Topics)
 	}
 	return o.result()
 }
 
-// level shares out the partitions of topics that all members read.
-func (o *ownership) level(topics [][16]byte) {
+// assignHomogeneous distributes the partitions of topics that all members subscribe to.
+func (o *ownership) assignHomogeneous(topics [][16]byte) {
 	var free []place
 	total := 0
 	for _, id := range tableOrder(topics, copiedTable(len(topics)), hashID) {
 		for p, owner := range o.owners[id] {
-			if owner == nobody {
+			if owner == noOwner {
 				free = append(free, place{id, int32(p)})
 			}
 		}
 		total += len(o.owners[id])
 	}
 
-	// Each member has room for a quota, and the first ones that can use it for one more.
+	// Each member gets a quota, and the first ones that can use an extra partition get one.
 	quota, extras := total/len(o.members), total%len(o.members)
 	room := make([]int, len(o.members))
 	for i, m := range o.members {
@@ -45,7 +45,7 @@ func (o *ownership) level(topics [][16]byte) {
 					case room[i] > 0:
 						room[i]--
 					default:
-						o.give(id, p, nobody)
+						o.give(id, p, noOwner)
 						free = append(free, place{id, p})
 					}
 				}

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// Assignors lists the assignors that clients may ask for. The first one is used where no member does.
+// Assignors lists the assignors that clients may request. The first one is the default.
 func Assignors(settings config.Layers) []string {
 	served := settings.List(config.Broker, "group.consumer.assignors")
 	served = slices.DeleteFunc(served, func(name string) bool { return assign.ByName(name) == nil })
@@ -18,8 +18,8 @@ func Assignors(settings config.Layers) []string {
 	return served
 }
 
-// assignor returns the name of the assignor that most members ask for (NGRP-16), after a member has changed its wish
-// from before to after.
+// assignor returns the name of the assignor that most members request (NGRP-16), after a member has changed its
+// preference from before to after.
 func (g *Group) assignor(before, after *string) string {
 	votes := func(name string) int {
 		n := g.assignors[name]
@@ -41,7 +41,8 @@ func (g *Group) assignor(before, after *string) string {
 	return best
 }
 
-// assign makes an assignment for the group's new epoch. It notes the records, and returns the member's own target.
+// assign computes an assignment for the group's new epoch. It collects the records, and returns the member's own
+// target.
 func (h *heartbeat) assign(epoch int32) assign.Partitions {
 	g := h.g
 	in := assign.Group{Members: make([]assign.Member, 0, len(g.Members)+1), NumPartitions: map[[16]byte]int32{}}
@@ -79,7 +80,7 @@ func (h *heartbeat) assign(epoch int32) assign.Partitions {
 	return targets[h.after.ID]
 }
 
-// topicIDs returns the ids of the topics that a subscription has, sorted, and notes how many partitions they have.
+// topicIDs returns the sorted IDs of a subscription's topics, and records their partition counts.
 func (h *heartbeat) topicIDs(sub *subscription, numPartitions map[[16]byte]int32) [][16]byte {
 	names := sub.topics
 	matches := h.matched[sub.pattern]

@@ -15,7 +15,7 @@ import (
 // protocolType is what classic members call a group of consumers.
 const protocolType = "consumer"
 
-// ClassicJoin is the JoinGroup of a client that joins a consumer group, or joins it again.
+// ClassicJoin is the JoinGroup of a client that joins or rejoins a consumer group.
 type ClassicJoin struct {
 	// MemberID is "" for a client that has none yet.
 	MemberID               string
@@ -23,20 +23,20 @@ type ClassicJoin struct {
 	RebalanceTimeoutMillis int32
 	ProtocolType           string
 	ClassicMember
-	// NeedsID says that a new client must come back with the member id that it gets (KIP-394).
+	// NeedsID is set if a new client must rejoin with the member ID that it is given (KIP-394).
 	NeedsID bool
 }
 
-// ClassicPlace is the answer to a ClassicJoin.
+// ClassicPlace is the result of a ClassicJoin.
 type ClassicPlace struct {
 	MemberID string
 	// Epoch is the member's epoch, which it knows as the group's generation.
 	Epoch int32
-	// Protocol is the protocol for which the member's assignments are made, the first that it offers.
+	// Protocol is the protocol of the member's assignments: the first one that it offers.
 	Protocol string
 }
 
-// classicCounts say which protocols the classic members of a group have in common.
+// classicCounts tracks which protocols the classic members of a group have in common.
 type classicCounts struct {
 	members   int
 	protocols map[string]int
@@ -57,7 +57,7 @@ func (c *classicCounts) add(m *ClassicMember, by int) {
 	c.bytes += by * m.size()
 }
 
-// size returns about how much memory the member's protocols take.
+// size estimates the memory of the member's protocols.
 func (m *ClassicMember) size() (n int) {
 	if m != nil {
 		for _, p := range m.Protocols {
@@ -74,8 +74,8 @@ func (m *ClassicMember) equal(n *ClassicMember) bool {
 		})
 }
 
-// JoinClassic lets a client that uses JoinGroup take part in the group. It is assigned like the other members, and told
-// so as a follower: no leader, and its epoch as the generation (MIGR-04).
+// JoinClassic adds a client that uses JoinGroup to the group. It is assigned like the other members, and gets a
+// follower's response: no leader, and its epoch as the generation (MIGR-04).
 func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 	done func(out *coord.Output, place ClassicPlace, code int16)) {
 	asked := j.MemberID
@@ -99,7 +99,7 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 		return
 	}
 
-	// The rest is a heartbeat that says everything.
+	// The rest is handled as a full heartbeat.
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.MemberID, r.InstanceID, r.RackID, r.RebalanceTimeoutMillis = j.MemberID, j.InstanceID, reads.rack,
 		j.RebalanceTimeoutMillis
@@ -114,18 +114,20 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 		return
 	}
 	h.update(c)
-	if h.after.classic = &j.ClassicMember; h.before.classic.equal(&j.ClassicMember) {
+	h.after.classic = &j.ClassicMember
+	if h.before.classic.equal(&j.ClassicMember) {
 		h.after.classic = h.before.classic
 	}
-	if refused := h.proceed(); refused != nil {
+	if refused := h.computeChanges(); refused != nil {
 		refuse(refused)
 		return
 	}
 	h.writeClassic(j, done)
 }
 
-// findClassic finds a classic member or makes a new one. Any member id will do, but that of an instance. Who says that
-// it has partitions has been in the group, and must learn that it is out: others may have them.
+// findClassic finds a classic member or creates one. Any member ID is accepted, except that of a static member. A
+// client that reports owned partitions was a member before and must learn that it was removed, because others may own
+// them now.
 func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	g, r := h.g, h.r
 	known, static := g.Members[r.MemberID], g.Static(r.InstanceID)
@@ -165,12 +167,12 @@ func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, Classi
 	})
 }
 
-// awaitClassic gives a classic member its rebalance timeout to join again or to ask for its assignment.
+// awaitClassic gives a classic member its rebalance timeout to rejoin or to request its assignment.
 func (g *Group) awaitClassic(out *coord.Output, m *member, reason string) {
 	g.SetDeadline(out, m, m.rebalanceTimeoutMillis, reason)
 }
 
-// mustRejoin makes sure that a classic member joins again in time.
+// mustRejoin ensures that a classic member rejoins in time.
 func (g *Group) mustRejoin(out *coord.Output, m *member) *kerr.Error {
 	if !m.HasDeadline() {
 		g.awaitClassic(out, m, "it did not rejoin in time")
@@ -192,29 +194,30 @@ func (g *Group) classicMember(id string, instanceID *string, generation int32) (
 	return m, nil
 }
 
-// HeartbeatClassic answers a Heartbeat. The member must join again if there is a new assignment, if it has to give
-// partitions up, and once partitions that it waits for are free (MIGR-03).
+// HeartbeatClassic handles a Heartbeat. The member must rejoin if there is a new assignment, if it has to revoke
+// partitions, and once partitions that it is waiting for are released (MIGR-03).
 func (g *Group) HeartbeatClassic(out *coord.Output, r *kmsg.HeartbeatRequest) *kerr.Error {
 	m, refused := g.classicMember(r.MemberID, r.InstanceID, r.Generation)
 	if refused != nil {
 		return refused
 	}
 	g.StartSession(out, m)
-	if m.Epoch < g.Target.Epoch || m.state == revoking || m.state == waiting && !g.waits(m) || g.idles(out) {
+	if m.Epoch < g.Target.Epoch || m.state == revoking || m.state == waiting && !g.awaitsPartitions(m) ||
+		g.needsClassicRejoin(out) {
 		return g.mustRejoin(out, m)
 	}
 	return nil
 }
 
-// idles says that a new assignment is due, and all members are classic. None of them makes one until it joins again.
-// Such a group may not become a classic one, or is too large for that.
-func (g *Group) idles(out *coord.Output) bool {
+// needsClassicRejoin reports whether a new assignment is due and all members are classic, so that none triggers it
+// until it rejoins. That happens if the group may not be downgraded, or is too large for it.
+func (g *Group) needsClassicRejoin(out *coord.Output) bool {
 	return g.classic.members == len(g.Members) && g.MayAssign(out) &&
 		(g.epoch > g.Target.Epoch || g.topicsVersion != g.Host.Topics.TopicsVersion()+1)
 }
 
-// waits says whether another member still has something of the member's target.
-func (g *Group) waits(m *member) bool {
+// awaitsPartitions reports whether another member still owns part of the member's target.
+func (g *Group) awaitsPartitions(m *member) bool {
 	for id, partitions := range g.targets[m.ID] {
 		has := m.assigned.topic(id)
 		for _, p := range partitions {
@@ -229,7 +232,7 @@ func (g *Group) waits(m *member) bool {
 	return false
 }
 
-// SyncClassic answers a SyncGroup with the member's assignment.
+// SyncClassic responds to a SyncGroup with the member's assignment.
 func (g *Group) SyncClassic(out *coord.Output, r *kmsg.SyncGroupRequest,
 	done func(out *coord.Output, assignment []byte, code int16)) {
 	m, refused := g.classicMember(r.MemberID, r.InstanceID, r.Generation)
@@ -257,7 +260,7 @@ func (g *Group) SyncClassic(out *coord.Output, r *kmsg.SyncGroupRequest,
 	}})
 }
 
-// LeaveClassic removes the members that a LeaveGroup names, whichever protocol they use, and answers once that is
+// LeaveClassic removes the members that a LeaveGroup names, whichever protocol they use, and responds once that is
 // committed.
 func (g *Group) LeaveClassic(out *coord.Output, leaving []kmsg.LeaveGroupRequestMember,
 	done func(out *coord.Output, answers []kmsg.LeaveGroupResponseMember, code int16)) {
@@ -289,8 +292,7 @@ func (g *Group) LeaveClassic(out *coord.Output, leaving []kmsg.LeaveGroupRequest
 	g.remove(out, members, func(out *coord.Output, err error) { done(out, answers, coord.ResponseCode(err)) })
 }
 
-// policy says which groups may change their protocol while they have members: "bidirectional", "upgrade", "downgrade"
-// or "disabled" (MIGR-01).
+// policy returns which online migrations are allowed: "bidirectional", "upgrade", "downgrade" or "disabled" (MIGR-01).
 func (g *Group) policy() string { return Policy(g.Settings()) }
 
 // Policy returns group.consumer.migration.policy in lower case.

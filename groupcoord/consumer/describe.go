@@ -19,7 +19,8 @@ func (g *Group) Describe() kmsg.ConsumerGroupDescribeResponseGroup {
 		w.MemberID, w.InstanceID, w.RackID, w.MemberEpoch = m.ID, m.instanceID, m.rackID, m.Epoch
 		w.ClientID, w.ClientHost = m.clientID, m.clientHost
 		w.SubscribedTopics, w.SubscribedTopicRegex = m.reads.topics, &m.reads.pattern
-		if w.MemberType = 1; m.classic != nil {
+		w.MemberType = 1
+		if m.classic != nil {
 			w.MemberType = 0
 		}
 		has := assign.Partitions{}
@@ -32,7 +33,7 @@ func (g *Group) Describe() kmsg.ConsumerGroupDescribeResponseGroup {
 	return d
 }
 
-// described returns partitions as an answer has them. It leaves out topics that are deleted.
+// described converts partitions for a response. It omits deleted topics.
 func (g *Group) described(p assign.Partitions) kmsg.Assignment {
 	a := kmsg.NewAssignment()
 	a.TopicPartitions = make([]kmsg.AssignmentTopicPartition, 0, len(p))

@@ -1,23 +1,23 @@
-// Package consumer is the consumer group of KIP-848: members send heartbeats, the coordinator assigns partitions.
+// Package consumer implements the consumer groups of KIP-848: members send heartbeats, and the coordinator assigns
+// partitions.
 //
 // # Epochs
 //
-// The group's epoch is raised by whatever may change who reads what: members, subscriptions, topics. A target
-// assignment is made for an epoch, at most once in consumer.assignment.interval.ms. Each member then moves from what it
-// has to its target by its own heartbeats: first it gives up what isn't in its target, then its epoch becomes the
-// target's, then it gets the rest, as far as no other member has it any more. So a partition never belongs to two
-// members (NGRP-10).
+// The group epoch is bumped by every change that may affect the assignment: members, subscriptions and topics. A target
+// assignment is computed for an epoch, at most once per consumer.assignment.interval.ms. Each member then converges on
+// its target through its own heartbeats: first it revokes what isn't in its target, then its epoch becomes the
+// target's, then it receives the remaining partitions as other members release them. So a partition never has two
+// owners (NGRP-10).
 //
 // # Records
 //
-// A heartbeat that changes something writes it as Kafka does, in this order: the member's own data, what regular
-// expressions match, the group's epoch, targets, the target's epoch, what the member has. If the records need more than
-// one batch and only the first ones get written, the group's epoch is ahead of the target's, and the next heartbeat
-// assigns again.
+// A heartbeat writes its changes in Kafka's order: the member's metadata, resolved regular expressions, the group
+// epoch, the targets, the target epoch, and the member's current assignment. If the records need several batches and
+// only the first ones are written, the group epoch is ahead of the target epoch, and the next heartbeat assigns again.
 //
 // # Regular expressions
 //
-// Matching one with all topics takes time that nobody else should wait for. A Group therefore never matches. Heartbeat
-// returns the expressions that it needs instead of an answer; its caller matches them (Match), without the shard's
-// lock, and calls again.
+// Matching an expression against all topics is slow and must not block other requests, so a Group never does it.
+// Instead of responding, Heartbeat returns the expressions that it needs. Its caller resolves them (Match) without the
+// shard's lock, and calls again.
 package consumer

@@ -9,15 +9,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Classic members carry data of their own inside JoinGroup and SyncGroup: ConsumerProtocolSubscription and
-// ConsumerProtocolAssignment. Fields are only ever added at their end.
+// Classic members embed their own data in JoinGroup and SyncGroup: ConsumerProtocolSubscription and
+// ConsumerProtocolAssignment. New versions only append fields.
 
 var errMalformed = errors.New("malformed metadata of a classic member")
 
 // embedded reads such data. Time and memory are linear in their length.
 type embedded struct{ kbin.Reader }
 
-// array reads an array, as long as there are bytes for it.
+// array reads an array, stopping when the input is exhausted.
 func (r *embedded) array(element func()) {
 	n := r.Int32()
 	if n < 0 {
@@ -43,7 +43,7 @@ func (r *embedded) partitions() (all []topicPartitions) {
 	return all
 }
 
-// classicSubscription is what a classic member says about itself.
+// classicSubscription is a classic member's subscription.
 type classicSubscription struct {
 	version int16
 	topics  []string
@@ -60,7 +60,7 @@ func readSubscription(b []byte) (s classicSubscription, err error) {
 		s.owned = r.partitions()
 	}
 	if s.version >= 2 {
-		r.Int32() // the generation in which the member had them
+		r.Int32() // the generation in which the member owned them
 	}
 	if s.version >= 3 {
 		s.rack = r.NullableString()
@@ -71,7 +71,7 @@ func readSubscription(b []byte) (s classicSubscription, err error) {
 	return s, nil
 }
 
-// readAssignment reads a classic member's assignment. An assignor may have put data of its own into it.
+// readAssignment reads a classic member's assignment, which may contain an assignor's user data.
 func readAssignment(b []byte) (all []topicPartitions, hasUserData bool, err error) {
 	if len(b) == 0 {
 		return nil, false, nil
@@ -86,7 +86,7 @@ func readAssignment(b []byte) (all []topicPartitions, hasUserData bool, err erro
 	return all, hasUserData, nil
 }
 
-// classicAssignment returns partitions as a classic member reads them, in the version that the member itself writes.
+// classicAssignment encodes partitions for a classic member, in the version that the member itself uses.
 func (g *Group) classicAssignment(c *ClassicMember, p assign.Partitions) []byte {
 	var a kmsg.ConsumerMemberAssignment
 	s, _ := readSubscription(c.Protocols[0].Metadata)
@@ -99,7 +99,7 @@ func (g *Group) classicAssignment(c *ClassicMember, p assign.Partitions) []byte 
 	return a.AppendTo(nil)
 }
 
-// byID returns partitions by the ids of their topics, sorted. It leaves out topics that don't exist.
+// byID returns partitions by topic ID, sorted. It omits topics that don't exist.
 func (g *Group) byID(all []topicPartitions) assign.Partitions {
 	out := assign.Partitions{}
 	for _, t := range all {

@@ -12,36 +12,37 @@ import (
 // Group is a consumer group. Its shard calls it, one call at a time.
 type Group struct {
 	modern.Roster[*member]
-	// Downgrade writes the records that make the group a classic one, and calls done like coord.Write.Done. It returns
-	// false if it does nothing. If it is nil, the group stays a consumer group.
+	// Downgrade writes the records that convert the group to a classic one, and calls done like coord.Write.Done. It
+	// returns false if it does nothing. If it is nil, the group is never downgraded.
 	Downgrade func(out *coord.Output, c ClassicGroup, done func(*coord.Output, error)) bool
 
-	// epoch is raised by each change that needs a new assignment. A new group begins at 1, its first member makes it 2.
+	// epoch is bumped by each change that needs a new assignment. It is 1 in a new group, and 2 after the first member
+	// joins.
 	epoch int32
 	subs  subscriptions
-	// assignors counts how many members ask for each assignor.
+	// assignors counts the members that request each assignor.
 	assignors map[string]int
 	// classic counts the members that use JoinGroup.
 	classic classicCounts
-	// holders tells who has a partition or still has to give it up, by topic id and partition.
+	// holders is the member that owns a partition or still has to revoke it, by topic ID and partition.
 	holders map[[16]byte]map[int32]string
 
-	// targets is the last assignment, by member id.
+	// targets is the last assignment, by member ID.
 	targets map[string]assign.Partitions
 
 	// topicsHash is a hash of the topics that the group reads, with their partitions. If it changes, so does epoch.
 	topicsHash int64
-	// topicsVersion is the modern.Topics.TopicsVersion for which topicsHash holds, plus 1.
+	// topicsVersion is the modern.Topics.TopicsVersion for which topicsHash is valid, plus 1.
 	topicsVersion uint64
-	// hasTopicsRecord says that the log has a kind of record that Kafka wrote before 4.1.
+	// hasTopicsRecord is set if the log has a kind of record that Kafka wrote before 4.1.
 	hasTopicsRecord bool
 
-	// matchedVersion and matchedUntil say for which TopicsVersion, and up to which time, all regular expressions are
-	// matched. matchAgain is the earliest Output.Real to match again.
+	// matchedVersion and matchedUntil are the TopicsVersion and the time up to which all regular expressions are resolved.
+	// matchAgain is the earliest Output.Real at which to resolve them again.
 	matchedVersion, matchedUntil, matchAgain int64
 }
 
-// New makes an empty group.
+// New creates an empty group.
 func New(id string, host modern.Host) *Group {
 	g := &Group{epoch: 1, subs: newSubscriptions(), assignors: map[string]int{},
 		holders: map[[16]byte]map[int32]string{}, targets: map[string]assign.Partitions{}}

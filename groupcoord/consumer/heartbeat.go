@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// heartbeat is a member's heartbeat on its way through the group. It collects records; the group itself changes when
-// they are replayed.
+// heartbeat is the state of processing one heartbeat. It collects records; the group itself changes only when they are
+// replayed.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
@@ -20,20 +20,20 @@ type heartbeat struct {
 	matched map[string]*Matches
 	records []coord.Record
 
-	// before is the member as it was, after as the heartbeat leaves it.
+	// before and after are the member's state before and after the heartbeat.
 	before, after *member
-	// isNew says that the group doesn't have the member yet.
+	// isNew is set if the group doesn't have the member yet.
 	isNew bool
-	// replaced is the static member whose place the member takes; nil if it doesn't.
+	// replaced is the static member that this one replaces, or nil.
 	replaced *member
 	// topicsVersion is a new Group.topicsVersion.
 	topicsVersion uint64
-	// assigns says that the records hold a new assignment. Only then there may be many of them.
+	// assigns is set if the records contain a new assignment. Only then can there be many of them.
 	assigns bool
 }
 
-// Heartbeat answers a member that joins, goes on or leaves. If it returns regular expressions, it has done nothing yet:
-// the caller matches them (Match) and calls again with the result.
+// Heartbeat handles a member that joins, stays or leaves. If it returns regular expressions, it has done nothing yet:
+// the caller resolves them (Match) and calls again with the result.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	matched map[string]*Matches, done func(*kmsg.ConsumerGroupHeartbeatResponse)) (unmatched []string) {
 	if r.MemberEpoch == modern.Leaves || r.MemberEpoch == modern.LeavesAWhile {
@@ -42,7 +42,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGr
 	}
 	h := &heartbeat{g: g, out: out, r: r, matched: matched, topicsVersion: g.topicsVersion}
 	if refused := h.find(); refused != nil {
-		refuse(out, r, refused, done)
+		reject(out, r, refused, done)
 		return nil
 	}
 	h.update(c)
@@ -51,16 +51,16 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGr
 			return unmatched
 		}
 	}
-	if refused := h.proceed(); refused != nil {
-		refuse(out, r, refused, done)
+	if refused := h.computeChanges(); refused != nil {
+		reject(out, r, refused, done)
 		return nil
 	}
 	h.write(done)
 	return nil
 }
 
-// proceed finds out what the heartbeat changes.
-func (h *heartbeat) proceed() *kerr.Error {
+// computeChanges determines what the heartbeat changes.
+func (h *heartbeat) computeChanges() *kerr.Error {
 	g, reads, classic := h.g, h.after.reads, h.after.classic
 	more := 0
 	if reads.members == 0 {
@@ -77,7 +77,7 @@ func (h *heartbeat) proceed() *kerr.Error {
 	return h.reconcile(target, targetEpoch)
 }
 
-// find finds the member, or makes a new one, and checks its epoch.
+// find finds the member, or creates one, and checks its epoch.
 func (h *heartbeat) find() *kerr.Error {
 	g, r := h.g, h.r
 	m, replaces, refused := g.Find(r.MemberID, r.InstanceID, r.MemberEpoch)
@@ -96,7 +96,7 @@ func (h *heartbeat) find() *kerr.Error {
 	return h.before.checkEpoch(r.MemberEpoch, r.Topics)
 }
 
-// checkEpoch says whether a member may go on from an epoch (NGRP-11).
+// checkEpoch validates the epoch that a member has sent (NGRP-11).
 func (m *member) checkEpoch(epoch int32, has reported) *kerr.Error {
 	if epoch == modern.Joins || epoch == m.Epoch || epoch < m.Epoch && epoch == m.PreviousEpoch && has.allIn(m.assigned) {
 		return nil
@@ -104,7 +104,7 @@ func (m *member) checkEpoch(epoch int32, has reported) *kerr.Error {
 	return kerr.FencedMemberEpoch
 }
 
-// replace lets the member take the place and the partitions of a static one (NGRP-14).
+// replace gives the member the place and the partitions of a static member (NGRP-14).
 func (h *heartbeat) replace(static *member) {
 	g := h.g
 	m := *static
@@ -114,7 +114,7 @@ func (h *heartbeat) replace(static *member) {
 	h.records = append(h.records, g.memberRecord(&m), g.targetRecord(m.ID, g.targets[static.ID]), g.assignmentRecord(&m))
 }
 
-// update applies what the request says about the member. What is null in it stays as it is (NGRP-05).
+// update applies the request's fields to the member. Null fields are unchanged (NGRP-05).
 func (h *heartbeat) update(c modern.Caller) {
 	r, m := h.r, *h.before
 	if r.InstanceID != nil {
@@ -143,8 +143,7 @@ func (h *heartbeat) update(c modern.Caller) {
 	h.after = &m
 }
 
-// raiseEpoch notes what has changed about the member, and raises the group's epoch if partitions may have to move
-// (NGRP-18).
+// raiseEpoch records the member's changes, and bumps the group epoch if partitions may have to move (NGRP-18).
 func (h *heartbeat) raiseEpoch() (epoch int32) {
 	g, before, after := h.g, h.before, h.after
 	if h.isNew || !before.sameData(after) {
@@ -164,7 +163,7 @@ func (h *heartbeat) raiseEpoch() (epoch int32) {
 		!modern.Same(before.assignor, after.assignor) && g.assignor(nil, nil) != g.assignor(before.assignor, after.assignor)
 	for _, p := range slices.Sorted(maps.Keys(h.matched)) {
 		if p != after.reads.pattern && (g.subs.patterns[p] == 0 || slices.Contains(unused, p)) {
-			delete(h.matched, p) // no member has it any more
+			delete(h.matched, p) // no member uses it any more
 			continue
 		}
 		m, old := h.matched[p], g.subs.matches[p]
@@ -172,7 +171,8 @@ func (h *heartbeat) raiseEpoch() (epoch int32) {
 		h.records = append(h.records, g.Record(modern.ConsumerRegex, p, &matchesValue{*m}))
 	}
 	hash := h.topicsHash(c)
-	if epoch = g.epoch; raise || hash != g.topicsHash {
+	epoch = g.epoch
+	if raise || hash != g.topicsHash {
 		epoch++
 		h.records = append(h.records, g.Record(modern.ConsumerMetadata, "", &groupValue{epoch, hash}))
 	}
@@ -202,7 +202,7 @@ func (g *Group) topicsHashAfter(c change) (hash int64, version uint64) {
 	return modern.MetadataHash(g.Host.Topics, topics), version
 }
 
-// target returns the member's target and its epoch. It makes a new assignment if that is due (NGRP-28).
+// target returns the member's target and its epoch. It computes a new assignment if one is due (NGRP-28).
 func (h *heartbeat) target(epoch int32) (assign.Partitions, int32) {
 	g := h.g
 	if g.Target.Epoch >= epoch || !g.MayAssign(h.out) {
@@ -215,7 +215,7 @@ func (h *heartbeat) target(epoch int32) (assign.Partitions, int32) {
 	return h.assign(epoch), epoch
 }
 
-// write writes the records, and answers once they are committed.
+// write writes the records, and responds once they are committed.
 func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	g, r, after := h.g, h.r, h.after
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
@@ -224,27 +224,29 @@ func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	full := r.RebalanceTimeoutMillis != -1 && (r.SubscribedTopicNames != nil || r.SubscribedTopicRegex != nil) &&
 		r.Topics != nil
 	if r.MemberEpoch == modern.Joins || full || !h.before.assigned.equal(after.assigned) { // NGRP-04
-		resp.Assignment = after.assigned.forAnswer()
+		resp.Assignment = after.assigned.toResponse()
 	}
 	revokes := !h.before.sameAssignment(after)
 	g.WriteHeartbeat(h.out, after.ID, h.records, h.assigns, func(out *coord.Output, m *member) {
-		if g.topicsVersion = h.topicsVersion; revokes {
+		g.topicsVersion = h.topicsVersion
+		if revokes {
 			g.watchRevocation(out, m)
 		}
-	}, func(out *coord.Output, err error) { answer(out, resp, err, done) })
+	}, func(out *coord.Output, err error) { respond(out, resp, err, done) })
 }
 
 // Refusal is the response to a heartbeat that fails. The message may be empty.
 func Refusal(version, code int16, message string) *kmsg.ConsumerGroupHeartbeatResponse {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	if resp.Version, resp.ErrorCode = version, code; message != "" {
+	resp.Version, resp.ErrorCode = version, code
+	if message != "" {
 		resp.ErrorMessage = &message
 	}
 	return resp
 }
 
-// answer answers once a write has succeeded or failed.
-func answer(out *coord.Output, resp *kmsg.ConsumerGroupHeartbeatResponse, err error,
+// respond sends the response once a write has succeeded or failed.
+func respond(out *coord.Output, resp *kmsg.ConsumerGroupHeartbeatResponse, err error,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	if err != nil {
 		resp = Refusal(resp.Version, coord.ResponseCode(err), "")
@@ -252,7 +254,7 @@ func answer(out *coord.Output, resp *kmsg.ConsumerGroupHeartbeatResponse, err er
 	out.Reply(func() { done(resp) })
 }
 
-func refuse(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest, refused *kerr.Error,
+func reject(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest, refused *kerr.Error,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	out.Reply(func() { done(Refusal(r.Version, refused.Code, refused.Description)) })
 }

@@ -6,28 +6,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// leave lets a member go, a static one perhaps only for a while (NGRP-13, NGRP-14).
+// leave removes a member. A static member may leave temporarily (NGRP-13, NGRP-14).
 func (g *Group) leave(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	m, refused := g.Named(r.MemberID, r.InstanceID)
 	if refused != nil {
-		refuse(out, r, refused, done)
+		reject(out, r, refused, done)
 		return
 	}
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &r.MemberID, r.MemberEpoch
-	written := func(out *coord.Output, err error) { answer(out, resp, err, done) }
+	written := func(out *coord.Output, err error) { respond(out, resp, err, done) }
 	if r.MemberEpoch == modern.LeavesAWhile {
 		away := *m
-		away.Epoch, away.assigned, away.revoking = modern.LeavesAWhile, m.assigned.sinceStart(), nil
+		away.Epoch, away.assigned, away.revoking = modern.LeavesAWhile, m.assigned.withEpochZero(), nil
 		out.Write(coord.Write{Records: []coord.Record{g.assignmentRecord(&away)}, Done: written})
 		return
 	}
 	g.remove(out, []*member{m}, written)
 }
 
-// without returns the records that remove members and raise the group's epoch.
-func (g *Group) without(members ...*member) []coord.Record {
+// removalRecords returns the records that remove members and bump the group epoch.
+func (g *Group) removalRecords(members ...*member) []coord.Record {
 	c := change{leaving: map[*subscription]int{}}
 	for _, m := range members {
 		c.leaving[m.reads]++

@@ -5,15 +5,15 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// memberState says how far a member is on its way to its target. The numbers are Kafka's.
+// memberState is a member's reconciliation state. The numbers are Kafka's.
 type memberState int8
 
 const (
-	// stable: the member has all that its target epoch gives to it.
+	// stable: the member has its whole target.
 	stable memberState = 0
-	// revoking: the member must first report that it has given partitions up.
+	// revoking: the member must first acknowledge that it has revoked partitions.
 	revoking memberState = 1
-	// waiting: other members still have partitions that are to be this one's.
+	// waiting: other members still own partitions of this member's target.
 	waiting memberState = 2
 )
 
@@ -23,7 +23,7 @@ type member struct {
 	instanceID, rackID     *string // nil for none
 	clientID, clientHost   string
 	rebalanceTimeoutMillis int32
-	// assignor is the one that the member asks for; nil for any.
+	// assignor is the one that the member requests, or nil for any.
 	assignor *string
 	reads    *subscription
 	// classic is set if the member uses JoinGroup.
@@ -31,21 +31,21 @@ type member struct {
 
 	state    memberState
 	assigned owned
-	// revoking are partitions that the member must give up.
+	// revoking are the partitions that the member must revoke.
 	revoking owned
 }
 
-// settled says that the member has reached the target of an epoch.
+// settled reports whether the member has reached the target of an epoch.
 func (m *member) settled(targetEpoch int32) bool { return m.state == stable && m.Epoch == targetEpoch }
 
-// sameData says whether two states of a member differ only in what it has.
+// sameData reports whether two states of a member differ only in their assignment.
 func (m *member) sameData(n *member) bool {
 	return m.reads == n.reads && modern.Same(m.instanceID, n.instanceID) && modern.Same(m.rackID, n.rackID) &&
 		modern.Same(m.assignor, n.assignor) && m.clientID == n.clientID && m.clientHost == n.clientHost &&
 		m.rebalanceTimeoutMillis == n.rebalanceTimeoutMillis && m.classic == n.classic
 }
 
-// sameAssignment says whether the member has the same in two states.
+// sameAssignment reports whether two states of a member have the same assignment.
 func (m *member) sameAssignment(n *member) bool {
 	return m.Epoch == n.Epoch && m.PreviousEpoch == n.PreviousEpoch && m.state == n.state &&
 		m.assigned.equal(n.assigned) && m.revoking.equal(n.revoking)
@@ -67,7 +67,7 @@ func (m *member) since(topic [16]byte, partition int32) (epoch int32, has bool) 
 	return m.revoking.epoch(topic, partition)
 }
 
-// watchRevocation gives a member that must give up partitions its rebalance timeout to do so (NGRP-08).
+// watchRevocation gives a member that must revoke partitions its rebalance timeout to do so (NGRP-08).
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	if g.CancelDeadline(m); m.state == revoking && m.classic == nil {
 		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its partitions within the rebalance timeout")

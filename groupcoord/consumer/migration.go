@@ -10,13 +10,13 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// ClassicGroup is a group whose members all use JoinGroup: one that becomes a consumer group, or is one no longer.
+// ClassicGroup is a group whose members all use JoinGroup: the source of an upgrade, or the result of a downgrade.
 type ClassicGroup struct {
 	Generation int32
-	// Protocol is the chosen one; "" where the group that takes the members chooses.
+	// Protocol is the selected protocol, or "" if the receiving group selects it.
 	Protocol string
 	Members  []ClassicGroupMember
-	// Settled says that all members have what is theirs, so that they needn't join again.
+	// Settled is set if all members have their target, so that they need not rejoin.
 	Settled bool
 }
 
@@ -35,10 +35,10 @@ var (
 	errTwoOwners = errors.New("a partition is assigned to two members")
 )
 
-// Upgrade returns the records of a consumer group that takes over the members of a classic group, with what they have
-// (MIGR-02). The generation becomes the epoch. A member may still have what it named when it last joined, though its
-// new assignment is without it: it must give that up before another member gets it. In the middle of a rebalance, some
-// partitions may be nobody's. Then the group doesn't know its topics, so that the next heartbeat raises the epoch.
+// Upgrade returns the records of a consumer group that takes over the members and assignments of a classic group
+// (MIGR-02). The generation becomes the epoch. A member may still own partitions that it reported when it last joined
+// although its new assignment omits them; it must revoke them before another member gets them. During a rebalance, some
+// partitions may be unassigned. In that case the topics hash is left unset, so that the next heartbeat bumps the epoch.
 func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error) {
 	g := New(id, host)
 	var members, targets, assignments []coord.Record
@@ -79,7 +79,7 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 			}
 			m.assigned = append(m.assigned, t)
 		}
-		g.hold(m, m.assigned, nil)
+		g.setAssignment(m, m.assigned, nil)
 		g.subs.add(m.reads)
 		members = append(members, g.memberRecord(m))
 		targets = append(targets, g.targetRecord(m.ID, target))
@@ -106,7 +106,7 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 		}
 		if len(more) > 0 {
 			m.state = revoking
-			g.hold(m, m.assigned, more)
+			g.setAssignment(m, m.assigned, more)
 		}
 		assignments = append(assignments, g.assignmentRecord(m))
 	}
@@ -116,10 +116,10 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 	return append(records, assignments...), nil
 }
 
-// remove removes members. If all others are classic, the group becomes a classic one instead.
+// remove removes members. If all remaining ones are classic, it downgrades the group instead.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
 	plainly := func(out *coord.Output) {
-		out.Write(coord.Write{Records: g.without(members...), Splits: len(members) > 1, Done: done})
+		out.Write(coord.Write{Records: g.removalRecords(members...), Splits: len(members) > 1, Done: done})
 	}
 	downgraded := g.downgrade(out, members, func(out *coord.Output, err error) {
 		if errors.Is(err, coord.ErrTooLarge) {
@@ -133,8 +133,8 @@ func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Ou
 	}
 }
 
-// downgrade makes the group a classic one, without some of its members, if the others are all classic (MIGR-06). It
-// returns false if it doesn't.
+// downgrade converts the group to a classic one without some of its members, if the others are all classic (MIGR-06).
+// It reports whether it did.
 func (g *Group) downgrade(out *coord.Output, leaving []*member, done func(*coord.Output, error)) bool {
 	if g.Downgrade == nil || len(g.Members) == len(leaving) {
 		return false
@@ -161,7 +161,7 @@ func (g *Group) downgrade(out *coord.Output, leaving []*member, done func(*coord
 		c.Members = append(c.Members, ClassicGroupMember{
 			ID: m.ID, InstanceID: m.instanceID, ClientID: m.clientID, ClientHost: m.clientHost,
 			RebalanceTimeoutMillis: m.rebalanceTimeoutMillis, ClassicMember: *m.classic,
-			// Not its target: another member may be given that while this one still has more (MIGR-02).
+			// Not its target: another member could be given that while this one still owns more (MIGR-02).
 			Assignment: g.classicAssignment(m.classic, m.assigned.with(m.revoking).byTopic()),
 		})
 	}

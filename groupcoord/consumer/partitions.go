@@ -7,12 +7,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ownedTopic are partitions of one topic that a member has.
+// ownedTopic is a member's partitions of one topic.
 type ownedTopic struct {
 	id [16]byte
 	// partitions are in ascending order.
 	partitions []int32
-	// epochs tells for each partition at which epoch the member got it.
+	// epochs holds the epoch at which the member was assigned each partition.
 	epochs []int32
 }
 
@@ -20,7 +20,7 @@ func (t *ownedTopic) add(partition, epoch int32) {
 	t.partitions, t.epochs = append(t.partitions, partition), append(t.epochs, epoch)
 }
 
-// epoch returns when the member got a partition; false if it doesn't have it.
+// epoch returns the epoch at which the member was assigned a partition, or false if it doesn't own it.
 func (t *ownedTopic) epoch(partition int32) (int32, bool) {
 	i, ok := slices.BinarySearch(t.partitions, partition)
 	if !ok {
@@ -29,7 +29,7 @@ func (t *ownedTopic) epoch(partition int32) (int32, bool) {
 	return t.epochs[i], true
 }
 
-// owned are partitions that a member has, sorted by topic id. They are never changed in place.
+// owned is a member's partitions, sorted by topic ID. It is never modified in place.
 type owned []ownedTopic
 
 // topic returns the partitions of one topic, which may be none.
@@ -52,7 +52,7 @@ func (o owned) equal(p owned) bool {
 	})
 }
 
-// with returns o and more together. No partition is in both.
+// with returns the union of o and more, which must be disjoint.
 func (o owned) with(more owned) owned {
 	all := slices.Concat(o, more)
 	slices.SortStableFunc(all, func(a, b ownedTopic) int { return bytes.Compare(a.id[:], b.id[:]) })
@@ -81,8 +81,8 @@ func (t ownedTopic) with(more ownedTopic) ownedTopic {
 	return sum
 }
 
-// sinceStart returns the same partitions as if the member had got them at epoch 0.
-func (o owned) sinceStart() owned {
+// withEpochZero returns the same partitions as if they had been assigned at epoch 0.
+func (o owned) withEpochZero() owned {
 	reset := slices.Clone(o)
 	for i := range reset {
 		reset[i].epochs = make([]int32, len(reset[i].partitions))
@@ -90,8 +90,8 @@ func (o owned) sinceStart() owned {
 	return reset
 }
 
-// forAnswer returns the partitions as a heartbeat's answer has them.
-func (o owned) forAnswer() *kmsg.ConsumerGroupHeartbeatResponseAssignment {
+// toResponse converts the partitions for a heartbeat response.
+func (o owned) toResponse() *kmsg.ConsumerGroupHeartbeatResponseAssignment {
 	a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 	a.Topics = make([]kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic, len(o))
 	for i, t := range o {
@@ -100,10 +100,10 @@ func (o owned) forAnswer() *kmsg.ConsumerGroupHeartbeatResponseAssignment {
 	return &a
 }
 
-// reported are the partitions that a heartbeat says the member has; nil if it doesn't say.
+// reported is the owned partitions in a heartbeat, or nil if it omits them.
 type reported []kmsg.ConsumerGroupHeartbeatRequestTopic
 
-// anyOf says whether the member has one of the partitions. If the heartbeat doesn't say, it may (NGRP-09).
+// anyOf reports whether the member owns one of the partitions. If the heartbeat omits them, it may (NGRP-09).
 func (r reported) anyOf(o owned) bool {
 	if r == nil {
 		return true
@@ -119,7 +119,7 @@ func (r reported) anyOf(o owned) bool {
 	return false
 }
 
-// allIn says whether the member has no other partitions than these. If the heartbeat doesn't say, it may.
+// allIn reports whether the member owns only these partitions. If the heartbeat omits them, it may own others.
 func (r reported) allIn(o owned) bool {
 	if r == nil {
 		return false

@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	// maxPatternSteps bounds the size of a regular expression, in steps of the program that it is compiled to. An
-	// expression that lists 300 topics has 10,000.
+	// maxPatternSteps limits the size of a regular expression, in instructions of its compiled program. An expression that
+	// lists 300 topics has 10,000.
 	maxPatternSteps = 10_000
-	// matchIntervalMillis is the shortest time after which topics that come or go make a group match again.
+	// matchIntervalMillis is the minimum time before created or deleted topics make a group resolve its expressions again.
 	matchIntervalMillis = 1000
 )
 
 // Matches are the topics that a regular expression matches.
 type Matches struct {
 	Topics []string // sorted
-	// Version is modern.Topics.TopicsVersion of the topics that were looked through.
+	// Version is the modern.Topics.TopicsVersion of the topics that were searched.
 	Version int64
-	// Wall is when that was, in ms since 1970.
+	// Wall is the time of the search, in ms since 1970.
 	Wall int64
 }
 
-// Match finds the topics that regular expressions match as a whole (NGRP-19). Expressions have the syntax of RE2. As in
-// Kafka, all members with the same expression share what the client that had it matched may see (nil: all topics).
-// The error is about asked, the expression in the client's request, which may be nil. Others may come from a program
-// with another syntax or other limits; if they can't be read, they match nothing.
+// Match finds the topics whose whole name matches regular expressions in RE2 syntax (NGRP-19). As in Kafka, all members
+// with the same expression get the topics that are visible to the client that triggered the match (nil means all
+// topics). The error concerns only asked, the expression in the client's request, which may be nil. Other expressions
+// may come from a broker with different syntax or limits; if they are invalid, they match nothing.
 func Match(patterns []string, asked *string, topics modern.Topics, sees func(topic string) bool,
 	wall int64) (map[string]*Matches, error) {
-	version := int64(topics.TopicsVersion()) // before the names: then newer names are looked through again
+	version := int64(topics.TopicsVersion()) // read first, so that newer names are searched again
 	names := topics.TopicNames()
 	matches := make(map[string]*Matches, len(patterns))
 	for _, p := range patterns {
@@ -72,12 +72,12 @@ func compile(pattern string) (*regexp.Regexp, error) {
 	if err != nil {
 		return nil, err
 	}
-	re.Longest() // then a match of the whole name is found wherever there is one
+	re.Longest() // so that a match of the whole name is found if there is one
 	return re, nil
 }
 
-// unmatched returns the regular expressions that must be matched before a heartbeat with this subscription can be
-// answered: a new one at once, those that the group has if topics have come or gone since, or after
+// unmatched returns the regular expressions that must be resolved before responding to a heartbeat with this
+// subscription: a new one immediately, and the group's existing ones if topics were created or deleted, or after
 // group.consumer.regex.refresh.interval.ms.
 func (g *Group) unmatched(out *coord.Output, sub *subscription) []string {
 	var patterns []string

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// reconcile moves the member towards its target as far as it can go now.
+// reconcile moves the member as close to its target as is currently possible.
 func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr.Error {
 	m, has := h.after, reported(h.r.Topics)
 	resubscribed := h.before.reads != m.reads &&
@@ -19,12 +19,12 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr
 	switch {
 	case m.state == stable && m.Epoch == targetEpoch, m.state == revoking && has.anyOf(m.revoking):
 		if resubscribed {
-			h.dropUnread(has)
+			h.revokeUnsubscribed(has)
 		}
-	case m.state > waiting && (has == nil || len(has) > 0): // a state that this program doesn't know
+	case m.state > waiting && (has == nil || len(has) > 0): // an unknown state
 		return kerr.FencedMemberEpoch
 	default:
-		h.approach(target, targetEpoch, has)
+		h.moveToTarget(target, targetEpoch, has)
 	}
 	if !before.sameAssignment(m) {
 		h.records = append(h.records, h.g.assignmentRecord(m))
@@ -32,11 +32,11 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr
 	return nil
 }
 
-// setEpoch moves the member to an epoch, which may be the one that it has.
+// setEpoch sets the member's epoch, which may be unchanged.
 func (m *member) setEpoch(epoch int32) { m.PreviousEpoch, m.Epoch = m.Epoch, epoch }
 
-// dropUnread takes topics from the member that it doesn't read any more, before it gets its next target.
-func (h *heartbeat) dropUnread(has reported) {
+// revokeUnsubscribed revokes topics that the member no longer subscribes to, before it gets its next target.
+func (h *heartbeat) revokeUnsubscribed(has reported) {
 	m := h.after
 	var kept, unread owned
 	for _, t := range m.assigned {
@@ -56,11 +56,11 @@ func (h *heartbeat) dropUnread(has reported) {
 	m.setEpoch(m.Epoch)
 }
 
-// approach gives the member what is in its target, once it has given up what isn't (NGRP-07).
-func (h *heartbeat) approach(target assign.Partitions, targetEpoch int32, has reported) {
+// moveToTarget assigns the member's target, once it has revoked all other partitions (NGRP-07).
+func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, has reported) {
 	g, m := h.g, h.after
 	var kept, surplus, all owned
-	missing := false // another member still has something of the target
+	missing := false // another member still owns part of the target
 	for _, id := range h.topicsOf(target) {
 		wanted := target[id]
 		if len(wanted) > 0 && !h.reads(id) {
@@ -103,7 +103,7 @@ func (h *heartbeat) approach(target assign.Partitions, targetEpoch int32, has re
 	m.setEpoch(targetEpoch)
 }
 
-// topicsOf lists the topics of a target and of what the member has, sorted.
+// topicsOf lists the topics of a target and of the member's assignment, sorted.
 func (h *heartbeat) topicsOf(target assign.Partitions) [][16]byte {
 	ids := assign.SortedIDs(target)
 	for _, t := range h.after.assigned {
@@ -122,7 +122,7 @@ func appendTopic(o owned, t ownedTopic) owned {
 	return append(o, t)
 }
 
-// reads says whether the member reads a topic, and there is one with that id.
+// reads reports whether a topic with this ID exists and the member subscribes to it.
 func (h *heartbeat) reads(id [16]byte) bool {
 	name, ok := h.g.Host.Topics.TopicByID(id)
 	if !ok {

@@ -23,7 +23,7 @@ type (
 		assignor               *string
 		classic                *ClassicMember
 	}
-	// ClassicMember is what a member that uses JoinGroup has in addition.
+	// ClassicMember is the additional metadata of a member that uses JoinGroup.
 	ClassicMember struct {
 		SessionTimeoutMillis int32
 		Protocols            []ClassicProtocol
@@ -133,9 +133,9 @@ func (g *Group) targetRecord(memberID string, target assign.Partitions) coord.Re
 	return g.Record(modern.ConsumerMemberTarget, memberID, v)
 }
 
-// normal puts partitions that were read from a record in order. Kafka writes them in any order, and leaves out the
-// epochs if they are all the member's own, or in older versions.
-func normal(topics []ownedTopic, memberEpoch int32) owned {
+// sortOwned sorts partitions that were read from a record. Kafka writes them in any order, and omits the epochs if they
+// all equal the member's, or in older versions.
+func sortOwned(topics []ownedTopic, memberEpoch int32) owned {
 	for i := range topics {
 		t := &topics[i]
 		if len(t.epochs) != len(t.partitions) {

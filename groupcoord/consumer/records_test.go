@@ -30,7 +30,7 @@ func TestPartitions_are_put_in_order(t *testing.T) {
 		named = append(named, topicPartitions{"t", []int32{p, p / 2}})
 		read.add(p, p+1)
 	}
-	got := normal([]ownedTopic{read}, 0)[0]
+	got := sortOwned([]ownedTopic{read}, 0)[0]
 	byID := g.byID(named)[[16]byte{}]
 	if len(got.partitions) != n || len(byID) != n {
 		t.Fatalf("%d and %d partitions, want %d", len(got.partitions), len(byID), n)

@@ -22,12 +22,12 @@ func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
 	case modern.ConsumerMember:
 		err = modern.Read(value, func(v *memberValue) { g.replayMember(about, v) })
 	case modern.ConsumerMemberTarget:
-		err = modern.Read(value, func(v *targetValue) { g.targets[about] = normal(v.topics, 0).byTopic() })
+		err = modern.Read(value, func(v *targetValue) { g.targets[about] = sortOwned(v.topics, 0).byTopic() })
 	case modern.ConsumerAssignment:
 		err = modern.Read(value, func(v *assignmentValue) {
 			m := g.Replayed(about)
 			m.Epoch, m.PreviousEpoch, m.state = v.epoch, v.previousEpoch, v.state
-			g.hold(m, normal(v.assigned, v.epoch), normal(v.revoking, v.epoch))
+			g.setAssignment(m, sortOwned(v.assigned, v.epoch), sortOwned(v.revoking, v.epoch))
 		})
 	}
 	g.InLog = g.InLog || err == nil
@@ -49,12 +49,12 @@ func (g *Group) replayTombstone(kind int16, about string) {
 	case modern.ConsumerAssignment:
 		if m := g.Members[about]; m != nil {
 			m.Epoch, m.PreviousEpoch = modern.Leaves, modern.Leaves
-			g.hold(m, nil, nil)
+			g.setAssignment(m, nil, nil)
 		}
 	case modern.ConsumerMember:
 		if m := g.Members[about]; m != nil {
-			g.hold(m, nil, nil)
-			g.unlist(m)
+			g.setAssignment(m, nil, nil)
+			g.uncount(m)
 			g.Drop(m)
 		}
 	}
@@ -67,14 +67,14 @@ func (g *Group) enroll(id string) *member {
 	return m
 }
 
-// newMember returns a member of which nothing is known yet. It isn't part of the group.
+// newMember returns an empty member that isn't part of the group yet.
 func (g *Group) newMember(id string) *member {
 	return &member{Seat: modern.NewSeat(id), rebalanceTimeoutMillis: -1, reads: g.subs.find(nil, "")}
 }
 
 func (g *Group) replayMember(id string, v *memberValue) {
 	m := g.Replayed(id)
-	g.unlist(m)
+	g.uncount(m)
 	pattern := ""
 	if v.pattern != nil {
 		pattern = *v.pattern
@@ -90,8 +90,8 @@ func (g *Group) replayMember(id string, v *memberValue) {
 	}
 }
 
-// unlist takes a member out of the group's counts.
-func (g *Group) unlist(m *member) {
+// uncount removes a member from the group's counts.
+func (g *Group) uncount(m *member) {
 	g.subs.remove(m.reads)
 	g.classic.add(m.classic, -1)
 	g.UnsetInstance(m.instanceID, m)
@@ -100,8 +100,8 @@ func (g *Group) unlist(m *member) {
 	}
 }
 
-// hold gives a member partitions instead of those that it had.
-func (g *Group) hold(m *member, assigned, revoking owned) {
+// setAssignment replaces a member's partitions.
+func (g *Group) setAssignment(m *member, assigned, revoking owned) {
 	for _, had := range []owned{m.assigned, m.revoking} {
 		for _, t := range had {
 			holders := g.holders[t.id]

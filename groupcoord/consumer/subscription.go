@@ -8,26 +8,26 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 )
 
-// subscription is what members read. All members that read the same share one.
+// subscription is a set of subscribed topics. Members with equal subscriptions share one.
 type subscription struct {
-	topics []string // sorted, each once
+	topics []string // sorted, without duplicates
 	// pattern is a regular expression for more topics; "" for none.
 	pattern string
-	// members is how many members have the subscription. Without any, the group doesn't know it.
+	// members is the number of members with this subscription. At zero, the group drops it.
 	members int
 }
 
 func (s *subscription) key() string { return strings.Join(s.topics, "\x00") + "\x00\x00" + s.pattern }
 
-// size returns about how much memory the subscription takes.
+// size estimates the memory of the subscription.
 func (s *subscription) size() int { return 16*len(s.topics) + 2*len(s.key()) }
 
-// subscriptions are all that the members of a group read.
+// subscriptions holds the subscriptions of all members of a group.
 type subscriptions struct {
 	byKey map[string]*subscription
 	// patterns counts the subscriptions with a regular expression.
 	patterns map[string]int
-	// matches are the topics that the regular expressions match, as far as the log has them.
+	// matches are the topics that the regular expressions match, as recorded in the log.
 	matches map[string]*Matches
 	// topics counts, for each topic, the subscriptions that name it and the regular expressions that match it.
 	topics map[string]int
@@ -64,7 +64,7 @@ func (s *subscriptions) add(sub *subscription) {
 	}
 }
 
-// remove counts a member less.
+// remove uncounts a member.
 func (s *subscriptions) remove(sub *subscription) {
 	if sub.members--; sub.members > 0 {
 		return
@@ -77,7 +77,7 @@ func (s *subscriptions) remove(sub *subscription) {
 	}
 }
 
-// setMatches replaces what a regular expression matches; nil forgets it.
+// setMatches replaces the topics that a regular expression matches. nil removes the entry.
 func (s *subscriptions) setMatches(pattern string, m *Matches) {
 	if old := s.matches[pattern]; old != nil {
 		modern.Count(s.topics, -1, old.Topics...)
@@ -89,7 +89,7 @@ func (s *subscriptions) setMatches(pattern string, m *Matches) {
 	}
 }
 
-// reads says whether a subscription has a topic.
+// reads reports whether a subscription has a topic.
 func (s *subscriptions) reads(sub *subscription, topic string) bool {
 	if _, ok := slices.BinarySearch(sub.topics, topic); ok {
 		return true
@@ -104,22 +104,24 @@ func (s *subscriptions) reads(sub *subscription, topic string) bool {
 
 // change is what a request changes in a group's subscriptions.
 type change struct {
-	// leaving tells how many members give up a subscription.
+	// leaving counts the members that drop each subscription.
 	leaving map[*subscription]int
-	// coming is a subscription that another member takes; nil for none.
+	// coming is a subscription that gains a member, or nil.
 	coming *subscription
 	// matched are regular expressions that were matched again.
 	matched map[string]*Matches
 }
 
-// ends says whether no member has the subscription after the change.
-func (c change) ends(sub *subscription) bool { return c.leaving[sub] == sub.members && sub != c.coming }
+// removes reports whether no member has the subscription after the change.
+func (c change) removes(sub *subscription) bool {
+	return c.leaving[sub] == sub.members && sub != c.coming
+}
 
 // unused lists the regular expressions that no member has any more after a change, sorted.
 func (s *subscriptions) unused(c change) []string {
 	ending := map[string]int{}
 	for sub := range c.leaving {
-		if sub.pattern != "" && c.ends(sub) && (c.coming == nil || c.coming.pattern != sub.pattern) {
+		if sub.pattern != "" && c.removes(sub) && (c.coming == nil || c.coming.pattern != sub.pattern) {
 			ending[sub.pattern]++
 		}
 	}
@@ -137,7 +139,7 @@ func (s *subscriptions) unused(c change) []string {
 func (s *subscriptions) topicsAfter(c change) (topics []string, changed bool) {
 	counts := map[string]int{}
 	for sub := range c.leaving {
-		if c.ends(sub) {
+		if c.removes(sub) {
 			modern.Count(counts, -1, sub.topics...)
 		}
 	}

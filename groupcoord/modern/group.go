@@ -15,26 +15,26 @@ const (
 	Streams  = "streams"
 )
 
-// Group is a modern group, as its shard sees it. What its clients ask for goes to the methods of its own package.
+// Group is a modern group as its shard sees it. Client requests go to the methods of its own package.
 type Group interface {
 	// Type is Consumer, Share or Streams.
 	Type() string
 	// State is the group's state, as ListGroups names it. A group without members is "Empty".
 	State() string
 	NumMembers() int
-	// Subscribes says whether a member reads the topic. Committed offsets of such topics don't expire, and can't be
+	// Subscribes reports whether a member reads the topic. Committed offsets of such topics don't expire, and can't be
 	// deleted.
 	Subscribes(topic string) bool
-	// CheckCommit says whether a client may commit offsets: an error, or else a check of each partition; nil if all pass.
-	// One partition that doesn't pass refuses the whole request.
+	// CheckCommit validates an offset commit. It returns an error, or else a check for each partition, which is nil if all
+	// pass. If one partition fails, the whole request is rejected.
 	CheckCommit(c Commit) (partition func(topic [16]byte, partition int32) *kerr.Error, refused *kerr.Error)
-	// CheckFetch says whether a client that names itself may read committed offsets.
+	// CheckFetch validates an offset fetch by a client that identifies itself as a member.
 	CheckFetch(memberID string, epoch int32) *kerr.Error
 	// Renew restarts a member's session timeout, as a heartbeat does. It does nothing if there is no such member.
 	Renew(out *coord.Output, memberID string)
 	// Replay applies one record. about is as in ReadKey; value is nil for a tombstone.
 	Replay(kind int16, about string, value []byte) error
-	// Gone says that the log has no record of the group any more. The shard then drops it.
+	// Gone reports whether all of the group's records are deleted. The shard then drops it.
 	Gone() bool
 	// Loaded is called once a new coordinator has replayed the log. It starts the timers.
 	Loaded(out *coord.Output)
@@ -44,7 +44,7 @@ type Group interface {
 	Tombstones() []coord.Record
 }
 
-// Commit is a client's wish to commit offsets.
+// Commit describes a request to commit offsets.
 type Commit struct {
 	MemberID   string
 	InstanceID *string
@@ -52,7 +52,7 @@ type Commit struct {
 	Epoch int32
 	// Version is the request's version.
 	Version int16
-	// Transactional says that the request is a TxnOffsetCommit.
+	// Transactional is set if the request is a TxnOffsetCommit.
 	Transactional bool
 }
 
@@ -61,14 +61,14 @@ type Caller struct {
 	ClientID string
 	// ClientHost is the client's address as Kafka writes it: "/127.0.0.1".
 	ClientHost string
-	// Sees reports whether the client may know of a topic. Its regular expressions match no others. Nil means that it may
-	// know of all topics.
+	// Sees reports whether the client may describe a topic. Its regular expressions match only such topics. If it is nil,
+	// all topics are visible.
 	Sees func(topic string) bool
 }
 
 // Topics looks up the cluster's topics.
 type Topics interface {
-	// TopicByName returns a topic's id and its number of partitions.
+	// TopicByName returns a topic's ID and its number of partitions.
 	TopicByName(name string) (id [16]byte, partitions int32, ok bool)
 	TopicByID(id [16]byte) (name string, ok bool)
 	// Racks returns the racks of a partition's replicas, as many as are known, in any order. The caller may change it.
@@ -79,17 +79,17 @@ type Topics interface {
 	TopicsVersion() uint64
 }
 
-// Host is what a group has from its shard.
+// Host is what a shard provides to its groups.
 type Host struct {
 	Log    *slog.Logger
 	Timers *coord.Timers
 	Topics Topics
 	// NewID returns a random UUID.
 	NewID func() string
-	// Settings returns the layers of settings of a group: its own ones (config.Group) and the broker's.
+	// Settings returns the layered settings of a group: its own (config.Group) and the broker's.
 	Settings func(group string) config.Layers
-	// MaxMembers bounds every group, even if its settings allow more.
+	// MaxMembers limits the size of every group, even if its settings allow more.
 	MaxMembers int
-	// MaxBytes bounds what a group keeps of its members' requests.
+	// MaxBytes limits the request data that a group retains for its members.
 	MaxBytes int
 }

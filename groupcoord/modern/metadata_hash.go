@@ -8,9 +8,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// MetadataHash returns the hash of the topics that a group reads, which Kafka keeps in the group's metadata record:
-// ids, names, numbers of partitions and their racks. A coordinator that loads the group sees by it whether topics have
-// changed since. Topics that don't exist are left out. It is 0 if there are none. names are sorted.
+// MetadataHash returns the hash of a group's subscribed topics that Kafka keeps in the group's metadata record. It
+// covers their IDs, names, partition counts and racks, so a coordinator that loads the group can detect changes. Topics
+// that don't exist are omitted, and the hash is 0 if none exists. names must be sorted.
 func MetadataHash(t Topics, names []string) int64 {
 	var group, topic []byte
 	for _, name := range names {
@@ -28,7 +28,7 @@ func MetadataHash(t Topics, names []string) int64 {
 }
 
 func appendTopic(b []byte, t Topics, id [16]byte, name string, partitions int32) []byte {
-	b = append(b, 0) // the version of this form
+	b = append(b, 0) // the format version
 	b = binary.LittleEndian.AppendUint64(b, binary.BigEndian.Uint64(id[:8]))
 	b = binary.LittleEndian.AppendUint64(b, binary.BigEndian.Uint64(id[8:]))
 	b, _ = appendText(b, name)
@@ -47,7 +47,7 @@ func appendTopic(b []byte, t Topics, id [16]byte, name string, partitions int32)
 	return b
 }
 
-// appendText appends a text as Java holds it: UTF-16, followed by its length.
+// appendText appends a string as Java holds it: UTF-16, followed by its length.
 func appendText(b []byte, s string) (text []byte, length uint32) {
 	at := len(b)
 	for _, r := range s {

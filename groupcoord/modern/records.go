@@ -45,12 +45,12 @@ func TypeOf(kind int16) string {
 	return ""
 }
 
-// key is the key of all these records: the group's id and, in some kinds, what the record is about.
+// key is the key of all these records: the group's ID and, in some kinds, what the record is about.
 type key struct {
 	group string
-	// about is a member's id, or a regular expression.
+	// about is a member's ID, or a regular expression.
 	about string
-	// aboutGroup says that the record is about the whole group, so that about isn't part of the key.
+	// aboutGroup is set if the record is about the whole group, so that about isn't part of the key.
 	aboutGroup bool
 }
 
@@ -70,8 +70,8 @@ func isAboutGroup(kind int16) bool {
 	return true
 }
 
-// NewRecord makes a record. about is a member's id or a regular expression where the kind has one, else "". A nil value
-// makes a tombstone.
+// NewRecord creates a record. about is a member's ID or a regular expression where the kind has one, else "". A nil
+// value makes a tombstone.
 func NewRecord(kind int16, group, about string, value schema.Record) coord.Record {
 	r := coord.Record{Key: schema.Key(kind, &key{group: group, about: about, aboutGroup: isAboutGroup(kind)})}
 	if value != nil {
@@ -80,7 +80,7 @@ func NewRecord(kind int16, group, about string, value schema.Record) coord.Recor
 	return r
 }
 
-// ReadKey returns what a record's key says. about is a member's id or a regular expression, or "".
+// ReadKey decodes a record's key. about is a member ID, a regular expression, or "".
 func ReadKey(b []byte) (kind int16, group, about string, err error) {
 	if kind, err = schema.KindOf(b); err != nil {
 		return 0, "", "", err
@@ -94,7 +94,7 @@ func ReadKey(b []byte) (kind int16, group, about string, err error) {
 	return kind, k.group, k.about, err
 }
 
-// Read reads a record's value, and hands it to apply unless it is malformed.
+// Read decodes a record's value, and passes it to apply unless it is malformed.
 func Read[V any, P interface {
 	*V
 	schema.Record

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Invalid says what is wrong with the fields that heartbeats of consumer and streams groups share; "" if nothing is.
+// Invalid validates the fields that heartbeats of consumer and streams groups share. It returns the problem, or "".
 func Invalid(group string, instanceID, rackID *string, epoch, rebalanceTimeoutMillis int32) string {
 	switch {
 	case Blank(group):
@@ -26,11 +26,11 @@ func Invalid(group string, instanceID, rackID *string, epoch, rebalanceTimeoutMi
 	return ""
 }
 
-// Blank reports whether an id has nothing but white space.
+// Blank reports whether an ID has nothing but white space.
 func Blank(id string) bool { return strings.TrimSpace(id) == "" }
 
-// Find returns the member that a heartbeat comes from; nil if it is a new one. replaces says that m is a static member
-// whose place the sender takes (NGRP-14). With an error about the instance id, m is the member that has it.
+// Find returns the member that sent a heartbeat, or nil if it is new. replaces is set if m is a static member that the
+// sender replaces (NGRP-14). With an error about the instance ID, m is the member that has that ID.
 func (r *Roster[M]) Find(memberID string, instanceID *string, epoch int32) (m M, replaces bool, refused *kerr.Error) {
 	if epoch != Joins {
 		m, refused = r.Named(memberID, instanceID)
@@ -64,7 +64,7 @@ func (r *Roster[M]) WriteHeartbeat(out *coord.Output, memberID string, records [
 		},
 		Done: func(out *coord.Output, err error) {
 			if m, known := r.Members[memberID]; known && !inLog {
-				r.StartSession(out, m) // it isn't silent; it may even be new, if some of the records were written
+				r.StartSession(out, m) // it is alive, and may even be new if some of the records were written
 			}
 			done(out, err)
 		},
@@ -74,8 +74,8 @@ func (r *Roster[M]) WriteHeartbeat(out *coord.Output, memberID string, records [
 // commitByEpoch is the first version of OffsetCommit that has member epochs.
 const commitByEpoch = 9
 
-// CheckCommit is part of Group. A member that has moved on to a newer epoch may still commit what it had already in the
-// older one (NGRP-23, NGRP-24).
+// CheckCommit is part of Group. A member that has advanced to a newer epoch may still commit, with the older epoch,
+// partitions that it already owned then (NGRP-23, NGRP-24).
 func (r *Roster[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *kerr.Error, refused *kerr.Error) {
 	if c.Epoch < 0 && len(r.Members) == 0 || c.Transactional && c.Epoch == -1 && c.MemberID == "" && c.InstanceID == nil {
 		return nil, nil
@@ -110,7 +110,7 @@ func (r *Roster[M]) CheckFetch(memberID string, epoch int32) *kerr.Error {
 	return nil
 }
 
-// staleEpoch returns the error for a wrong epoch, which classic members know by another name (MIGR-05).
+// staleEpoch returns the error for a wrong epoch, which has a different code for classic members (MIGR-05).
 func staleEpoch[M Member](m M) *kerr.Error {
 	if isClassic(m) {
 		return kerr.IllegalGeneration

@@ -10,36 +10,36 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Epochs in requests and records that stand for something else.
+// Epochs with special meanings in requests and records.
 const (
 	Joins        = 0
 	Leaves       = -1
-	LeavesAWhile = -2 // a static member that will be back
+	LeavesAWhile = -2 // a static member that leaves temporarily
 )
 
-// expireRetryMillis is the wait before a member is removed again whose removal could not be written.
+// expireRetryMillis is the backoff before retrying a member's removal that could not be written.
 const expireRetryMillis = 500
 
-// Seat is what a member of any kind has. Each kind's member embeds it.
+// Seat is the state that members of all group types share. Each type's member embeds it.
 type Seat struct {
 	ID string
-	// Epoch is the target epoch that the member has reached; PreviousEpoch the one before, which the member may still
-	// use if it hasn't got the answer with the new one.
+	// Epoch is the target epoch that the member has reached. PreviousEpoch is the one before, which the member may still
+	// use if it missed the response with the new one.
 	Epoch, PreviousEpoch int32
-	// session removes the member if it is silent for too long, deadline if it doesn't do in time what it was asked to.
+	// session removes the member if its heartbeats stop, and deadline if it doesn't complete a required action in time.
 	session, deadline *coord.Timer
 }
 
-// NewSeat returns the seat of a member of which nothing is known yet.
+// NewSeat returns the Seat of a new member.
 func NewSeat(id string) Seat { return Seat{ID: id, PreviousEpoch: -1} }
 
 func (s *Seat) seat() *Seat { return s }
 
-// HasDeadline says whether the member is being waited for.
+// HasDeadline reports whether the member has a pending deadline.
 func (s *Seat) HasDeadline() bool { return s.deadline.Pending() }
 
-// ClassicSession returns the session timeout of a member that uses JoinGroup. Only consumer groups have such members;
-// theirs have a method of their own.
+// ClassicSession returns the session timeout of a member that uses JoinGroup. Only consumer groups have such members,
+// and they override this method.
 func (s *Seat) ClassicSession() (millis int32, isClassic bool) { return 0, false }
 
 // Member is a pointer to a struct that embeds Seat.
@@ -54,36 +54,37 @@ func isClassic[M Member](m M) bool {
 	return is
 }
 
-// Kind is what a roster needs of its group.
+// Kind is what a Roster needs from its group.
 type Kind[M Member] struct {
 	Type string
-	// Enroll returns a member of which the log has said nothing yet, and counts it as one of the group.
+	// Enroll creates an empty member and adds it to the group's counts.
 	Enroll func(id string) M
 	// Remove writes the records that remove members, and calls done like coord.Write.Done.
 	Remove func(out *coord.Output, members []M, done func(*coord.Output, error))
-	// WatchRevocation sets the deadline of a member that must give something up. Share groups have none.
+	// WatchRevocation sets the deadline of a member that must revoke partitions or tasks. It is nil for share groups.
 	WatchRevocation func(*coord.Output, M)
-	// Since returns the epoch in which a member got a partition that it may commit for. Share groups have none.
+	// Since returns the epoch at which a member was assigned a partition that it may commit for. It is nil for share
+	// groups.
 	Since func(m M, topic [16]byte, partition int32) (epoch int32, has bool)
 }
 
-// Roster has a group's members: who they are, their sessions, and how they go. Each kind's group embeds it.
+// Roster holds a group's members and manages their sessions and removal. Each type's group embeds it.
 type Roster[M Member] struct {
 	ID   string
 	Host Host
-	// InLog says that the log has records of the group.
+	// InLog is set if the log has records of the group.
 	InLog   bool
 	Members map[string]M
-	// Instances has the member id of each static member, by its instance id.
+	// Instances has the member ID of each static member, by its instance ID.
 	Instances map[string]string
-	// Target says for which epoch the last assignment was made, and when.
+	// Target is the epoch and time of the last assignment.
 	Target Target
 
 	kind  Kind[M]
 	names *names
-	// assigned is the Output.Real of the last assignment that this coordinator made, plus 1.
+	// assigned is the Output.Real of this coordinator's last assignment, plus 1.
 	assigned int64
-	// expired are the ids of members that are about to be removed.
+	// expired are the IDs of members that are about to be removed.
 	expired []string
 }
 
@@ -116,12 +117,13 @@ func (r *Roster[M]) Removal(memberID string) []coord.Record {
 		r.Record(r.names.member, memberID, nil)}
 }
 
-// Without returns the records that remove members. changes are those that raise the group's epoch to epoch.
+// Without returns the records that remove members. changes are the records that bump the group epoch to epoch.
 func (r *Roster[M]) Without(members []M, epoch int32, changes ...coord.Record) (records []coord.Record) {
 	for _, m := range members {
 		records = append(records, r.Removal(m.seat().ID)...)
 	}
-	if records = append(records, changes...); len(members) == len(r.Members) {
+	records = append(records, changes...)
+	if len(members) == len(r.Members) {
 		records = append(records, r.TargetRecord(epoch, 0)) // nothing is left to assign
 	}
 	return records
@@ -141,8 +143,8 @@ func (r *Roster[M]) MemberTombstones() (records []coord.Record) {
 	return records
 }
 
-// Named returns the member that a request names by its id and, if it is static, its instance id. With
-// FENCED_INSTANCE_ID it returns the member that has the instance id now.
+// Named returns the member that a request names by its ID and, if it is static, its instance ID. With
+// FENCED_INSTANCE_ID it returns the member that has the instance ID now.
 func (r *Roster[M]) Named(memberID string, instanceID *string) (M, *kerr.Error) {
 	id := memberID
 	if instanceID != nil {
@@ -158,7 +160,7 @@ func (r *Roster[M]) Named(memberID string, instanceID *string) (M, *kerr.Error) 
 	}
 }
 
-// Static returns the member that has an instance id; nil if none has, or if the id is nil.
+// Static returns the member that has an instance ID; nil if none has, or if the ID is nil.
 func (r *Roster[M]) Static(instanceID *string) (m M) {
 	if instanceID == nil {
 		return m
@@ -166,7 +168,8 @@ func (r *Roster[M]) Static(instanceID *string) (m M) {
 	return r.Members[r.Instances[*instanceID]]
 }
 
-// Replayed returns the member that a record is about. After compaction any of its records may be the first.
+// Replayed returns the member that a record belongs to, creating it if needed: after compaction, any of its records may
+// be the first.
 func (r *Roster[M]) Replayed(id string) M {
 	m, known := r.Members[id]
 	if !known {
@@ -176,27 +179,27 @@ func (r *Roster[M]) Replayed(id string) M {
 	return m
 }
 
-// SetInstance notes a member's instance id; nil is none.
+// SetInstance records a member's instance ID, which may be nil.
 func (r *Roster[M]) SetInstance(instanceID *string, m M) {
 	if instanceID != nil {
 		r.Instances[*instanceID] = m.seat().ID
 	}
 }
 
-// UnsetInstance frees an instance id, unless another member has taken it.
+// UnsetInstance frees an instance ID, unless another member has taken it.
 func (r *Roster[M]) UnsetInstance(instanceID *string, m M) {
 	if instanceID != nil && r.Instances[*instanceID] == m.seat().ID {
 		delete(r.Instances, *instanceID)
 	}
 }
 
-// Drop forgets a member whose tombstone is replayed.
+// Drop removes a member whose tombstone is replayed.
 func (r *Roster[M]) Drop(m M) {
 	r.cancelTimers(m)
 	delete(r.Members, m.seat().ID)
 }
 
-// Loaded is part of Group. All members get a whole session to find their new coordinator.
+// Loaded is part of Group. All members get a full session timeout to find their new coordinator.
 func (r *Roster[M]) Loaded(out *coord.Output) {
 	for _, id := range r.MemberIDs() {
 		if r.StartSession(out, r.Members[id]); r.kind.WatchRevocation != nil {
@@ -205,7 +208,7 @@ func (r *Roster[M]) Loaded(out *coord.Output) {
 	}
 }
 
-// Renew is part of Group. It counts for classic members only: others renew their sessions by heartbeats alone.
+// Renew is part of Group. It applies only to classic members; others renew their sessions only with heartbeats.
 func (r *Roster[M]) Renew(out *coord.Output, memberID string) {
 	if m, known := r.Members[memberID]; known && isClassic(m) {
 		r.StartSession(out, m)
@@ -224,7 +227,7 @@ func (r *Roster[M]) cancelTimers(m M) {
 	r.CancelDeadline(m)
 }
 
-// StartSession gives the member a whole session timeout from now on.
+// StartSession restarts the member's session timeout.
 func (r *Roster[M]) StartSession(out *coord.Output, m M) {
 	s := m.seat()
 	if s.session == nil {
@@ -237,7 +240,7 @@ func (r *Roster[M]) StartSession(out *coord.Output, m M) {
 	}
 }
 
-// SetDeadline removes the member after a time, unless the deadline is canceled or replaced before.
+// SetDeadline removes the member after a delay, unless the deadline is canceled or replaced first.
 func (r *Roster[M]) SetDeadline(out *coord.Output, m M, millis int32, reason string) {
 	r.setDeadline(out, m, millis, func(out *coord.Output) { r.expire(out, m.seat().ID, reason) })
 }
@@ -258,13 +261,15 @@ func (r *Roster[M]) setDeadline(out *coord.Output, m M, millis int32, passed fun
 	r.Host.Timers.Set(m.seat().deadline, out.Now+int64(millis))
 }
 
-// CancelDeadline ends the wait for a member.
+// CancelDeadline cancels a member's deadline.
 func (r *Roster[M]) CancelDeadline(m M) { r.Host.Timers.Cancel(m.seat().deadline) }
 
-// expire removes a member that is silent or stuck, together with all others that a timer finds at the same time.
+// expire removes a member whose session or deadline has expired, in one write with all others that expire in the same
+// tick.
 func (r *Roster[M]) expire(out *coord.Output, id, reason string) {
 	r.Host.Log.Info("removing group member", "group", r.ID, "type", r.kind.Type, "member", id, "reason", reason)
-	if r.expired = append(r.expired, id); len(r.expired) == 1 {
+	r.expired = append(r.expired, id)
+	if len(r.expired) == 1 {
 		out.Write(coord.Write{Appended: r.removeExpired})
 	}
 }
@@ -277,7 +282,8 @@ func (r *Roster[M]) removeExpired(out *coord.Output) {
 			members = append(members, m)
 		}
 	}
-	if r.expired = nil; len(members) == 0 {
+	r.expired = nil
+	if len(members) == 0 {
 		return
 	}
 	out.Due.MembersExpired += len(members)
@@ -296,11 +302,12 @@ func (r *Roster[M]) removeExpired(out *coord.Output) {
 // Count adds n to the counts of keys. A key whose count is 0 is removed.
 func Count[K comparable](counts map[K]int, n int, keys ...K) {
 	for _, key := range keys {
-		if counts[key] += n; counts[key] == 0 {
+		counts[key] += n
+		if counts[key] == 0 {
 			delete(counts, key)
 		}
 	}
 }
 
-// Same says whether two fields that may be null have the same value.
+// Same reports whether two nullable fields are equal.
 func Same[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }

@@ -4,7 +4,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// setting is a number that each group may have set for itself, within limits that the broker has.
+// setting is a numeric group config with limits that are set on the broker.
 type setting struct{ name, least, most string }
 
 // newSetting returns the setting of a type of groups, such as "session.timeout.ms".
@@ -12,13 +12,13 @@ func newSetting(groupType, name string) setting {
 	return setting{groupType + "." + name, "group." + groupType + ".min." + name, "group." + groupType + ".max." + name}
 }
 
-// of returns the value for a group. Limits that were set later than the group's value count too.
+// of returns the value for a group. Limits apply even if they were set after the group's value.
 func (s setting) of(group config.Layers) int64 {
 	value := group.Long(config.Group, s.name)
 	return min(max(value, group.Long(config.Broker, s.least)), group.Long(config.Broker, s.most))
 }
 
-// names are what one type of groups calls the records and settings that all types have (NGRP-29, CFGG-02).
+// names holds one group type's record kinds and setting names for what all types have in common (NGRP-29, CFGG-02).
 type names struct {
 	member, assignment, memberTarget, target              int16
 	sessionTimeout, heartbeatInterval, assignmentInterval setting

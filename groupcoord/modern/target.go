@@ -5,8 +5,8 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Target says for which of the group's epochs an assignment was made, and when. It is the value of Kafka's
-// ConsumerGroupTargetAssignmentMetadataValue, and of its two siblings.
+// Target is the group epoch for which an assignment was computed, and the time. It is Kafka's
+// ConsumerGroupTargetAssignmentMetadataValue, and the equivalents for share and streams groups.
 type Target struct {
 	Epoch int32
 	// Wall is in ms since 1970; 0 if there was nothing to assign.
@@ -24,21 +24,21 @@ func (r *Roster[M]) TargetRecord(epoch int32, wall int64) coord.Record {
 	return r.Record(r.names.target, "", &Target{epoch, wall})
 }
 
-// Assigned is TargetRecord for an assignment that was just made. The next one has to wait.
+// Assigned is TargetRecord for an assignment that was just computed. It starts the interval until the next one.
 func (r *Roster[M]) Assigned(out *coord.Output, epoch int32, wall int64) coord.Record {
 	r.assigned = out.Real + 1
 	return r.TargetRecord(epoch, wall)
 }
 
-// MayAssign says whether the last assignment is old enough for a new one (NGRP-28). Real time counts too, since a test
-// may have stopped the time of day.
+// MayAssign reports whether the last assignment is old enough for a new one (NGRP-28). It also checks real time,
+// because a test may have stopped the wall clock.
 func (r *Roster[M]) MayAssign(out *coord.Output) bool {
 	interval := r.names.assignmentInterval.of(r.Settings())
 	return assignmentDue(r.Target.Wall, out.Wall, interval) || r.assigned > 0 && out.Real+1-r.assigned >= interval
 }
 
-// assignmentDue is MayAssign by the time of day. lastWall is 0 if there was no assignment. A clock that was set back
-// doesn't hold the group up.
+// assignmentDue is MayAssign by the wall clock. lastWall is 0 if there was no assignment. A clock that was set back
+// doesn't block the group.
 func assignmentDue(lastWall, wall, intervalMillis int64) bool {
 	return lastWall == 0 || wall < lastWall || wall-lastWall >= intervalMillis
 }

@@ -1,17 +1,17 @@
-// Package share is the share group of KIP-932: members send heartbeats, and the coordinator gives them partitions. A
-// partition may belong to several members, so there is nothing that one member must give up before another one gets it.
+// Package share implements the share groups of KIP-932: members send heartbeats, and the coordinator assigns
+// partitions. A partition may be assigned to several members, so there is no revocation.
 //
 // # Epochs
 //
-// The group's epoch is raised by whatever may change who reads what: members, subscriptions, topics, partitions that
-// become ready. A target assignment is made for an epoch, at most once in share.assignment.interval.ms. A member has
-// its target from its next heartbeat on.
+// The group epoch is bumped by every change that may affect the assignment: members, subscriptions, topics, and
+// partitions that become ready. A target assignment is computed for an epoch, at most once per
+// share.assignment.interval.ms. A member receives its target with its next heartbeat.
 //
 // # Ready partitions
 //
-// How far a group is with a partition is kept by the share coordinator. It must know of the partition before a member
-// may read it. A Group asks for that, but does no I/O: its methods return a request, the caller sends it to the share
-// coordinator and hands the result back (Initialized, Deleted). The record modern.ShareInitialized says which
-// partitions are on their way, ready or about to be forgotten. A crash at any point leaves partitions on their way, for
-// which a new coordinator asks again.
+// The share coordinator stores a group's progress in each partition, and must initialize that state before a member may
+// read the partition. A Group does no I/O: its methods return a request, which the caller sends to the share
+// coordinator before it passes the result back (Initialized, Deleted). The record modern.ShareInitialized lists which
+// partitions are initializing, ready or being deleted. After a crash at any point, a new coordinator repeats the
+// request for the partitions that are still initializing.
 package share

@@ -14,15 +14,16 @@ const assignor = "simple"
 type Group struct {
 	modern.Roster[*member]
 
-	// epoch is raised by each change that needs a new assignment. A new group begins at 1, its first member makes it 2.
+	// epoch is bumped by each change that needs a new assignment. It is 1 in a new group, and 2 after the first member
+	// joins.
 	epoch int32
 	// readers counts the members that read a topic, by the topic's name.
 	readers map[string]int
-	// bytes is the size of what members have sent, all together.
+	// bytes is the total size of the members' data.
 	bytes  int
 	states states
 
-	// targets is the last assignment, by member id.
+	// targets is the last assignment, by member ID.
 	targets map[string]assign.Partitions
 
 	// topicsHash is a hash of the topics that the group reads, with their partitions. If it changes, so does epoch.
@@ -30,16 +31,16 @@ type Group struct {
 	// settled is the modern.Topics.TopicsVersion, plus 1, for which nothing is left to do: all partitions that the group
 	// reads are ready and assigned. Any change of the group sets it to 0.
 	settled uint64
-	// asked are the partitions for which the share coordinator's answer is awaited.
-	asked assign.Partitions
-	// waiting are called when the share coordinator has answered.
+	// pending are the partitions for which a response from the share coordinator is outstanding.
+	pending assign.Partitions
+	// waiting are called when the share coordinator has responded.
 	waiting []func()
 }
 
-// New makes an empty group.
+// New creates an empty group.
 func New(id string, host modern.Host) *Group {
 	g := &Group{epoch: 1, readers: map[string]int{}, targets: map[string]assign.Partitions{},
-		asked: assign.Partitions{}}
+		pending: assign.Partitions{}}
 	g.Roster = modern.NewRoster(id, host, modern.Kind[*member]{Type: modern.Share, Enroll: g.enroll, Remove: g.remove})
 	return g
 }
@@ -62,7 +63,7 @@ func (g *Group) CheckCommit(modern.Commit) (func([16]byte, int32) *kerr.Error, *
 	return nil, kerr.GroupIDNotFound
 }
 
-// CheckFetch is part of modern.Group. As in Kafka, asking for offsets of a share group is no error: there are none.
+// CheckFetch is part of modern.Group. As in Kafka, fetching a share group's offsets is not an error; there are none.
 func (g *Group) CheckFetch(string, int32) *kerr.Error { return nil }
 
 // Tombstones is part of modern.Group.

@@ -12,37 +12,37 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Heard gets a heartbeat's answer. initialize, if not nil, must be sent to the share coordinator, and its answer given
-// to Initialized. early says that the member has nothing yet, but will have once the share coordinator has answered
-// (Await).
+// Heard receives a heartbeat's response. initialize, if not nil, must be sent to the share coordinator, and its
+// response passed to Initialized. early is set if the member has no assignment yet, but will have one once the share
+// coordinator has responded (Await).
 type Heard func(resp *kmsg.ShareGroupHeartbeatResponse, initialize *kmsg.InitializeShareGroupStateRequest, early bool)
 
-// heartbeat is a member's heartbeat on its way through the group. It collects records; the group itself changes when
-// they are replayed.
+// heartbeat is the state of processing one heartbeat. It collects records; the group itself changes only when they are
+// replayed.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
 	r       *kmsg.ShareGroupHeartbeatRequest
 	records []coord.Record
 
-	// before is the member as it was, after as the heartbeat leaves it.
+	// before and after are the member's state before and after the heartbeat.
 	before, after *member
-	// isNew says that the group doesn't have the member yet.
+	// isNew is set if the group doesn't have the member yet.
 	isNew bool
 	// readers is Group.readers after the heartbeat.
 	readers map[string]int
-	// epoch is the group's epoch after the heartbeat. raised says that it is a new one.
+	// epoch is the group epoch after the heartbeat. raised is set if it was bumped.
 	epoch  int32
 	raised bool
-	// assigns says that the records hold a new assignment. Only then there may be many of them.
+	// assigns is set if the records contain a new assignment. Only then can there be many of them.
 	assigns bool
 }
 
-// Heartbeat answers a member that joins, goes on or leaves.
+// Heartbeat handles a member that joins, stays or leaves.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroupHeartbeatRequest, done Heard) {
 	m := g.Members[r.MemberID]
 	if refused := g.check(m, r); refused != nil {
-		refuse(out, r, refused, done)
+		reject(out, r, refused, done)
 		return
 	}
 	if r.MemberEpoch == modern.Leaves {
@@ -55,7 +55,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 	}
 	h.update(c)
 	if added := h.after.size() - h.before.size(); added > 0 && g.bytes+added > g.Host.MaxBytes {
-		refuse(out, r, kerr.GroupMaxSizeReached, done)
+		reject(out, r, kerr.GroupMaxSizeReached, done)
 		return
 	}
 	version := g.Host.Topics.TopicsVersion() + 1
@@ -69,7 +69,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 	if !settled {
 		initialize = h.initialize()
 	}
-	settled = initialize == nil && targetEpoch == h.epoch && (settled || !h.raised && len(g.asked) == 0)
+	settled = initialize == nil && targetEpoch == h.epoch && (settled || !h.raised && len(g.pending) == 0)
 	h.write(done, initialize, func() {
 		if settled {
 			g.settled = version
@@ -77,7 +77,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 	})
 }
 
-// check says whether the member may send the heartbeat (SHARE-01). m is nil if the group doesn't have it.
+// check validates the sender of a heartbeat (SHARE-01). m is nil if it isn't a member.
 func (g *Group) check(m *member, r *kmsg.ShareGroupHeartbeatRequest) *kerr.Error {
 	switch {
 	case m == nil && r.MemberEpoch != modern.Leaves && g.Full():
@@ -92,7 +92,7 @@ func (g *Group) check(m *member, r *kmsg.ShareGroupHeartbeatRequest) *kerr.Error
 	return nil
 }
 
-// update notes what the request says about the member. What it leaves out stays as it is.
+// update applies the request's fields to the member. Omitted fields are unchanged.
 func (h *heartbeat) update(c modern.Caller) {
 	m, r := *h.before, h.r
 	if r.RackID != nil {
@@ -122,13 +122,14 @@ func (h *heartbeat) raiseEpoch() {
 		h.raised = true
 	}
 	hash := modern.MetadataHash(g.Host.Topics, slices.Sorted(maps.Keys(h.readers)))
-	if h.raised = h.raised || hash != g.topicsHash; h.raised {
+	h.raised = h.raised || hash != g.topicsHash
+	if h.raised {
 		h.epoch++
 		h.records = append(h.records, g.Record(modern.ShareMetadata, "", &groupValue{h.epoch, hash}))
 	}
 }
 
-// hasUnassigned says whether a partition is ready that members read but that nobody has.
+// hasUnassigned reports whether a subscribed partition is ready but not assigned.
 func (g *Group) hasUnassigned() bool {
 	if len(g.Members) == 0 || len(g.states.ready) == 0 {
 		return false
@@ -152,7 +153,7 @@ func (g *Group) hasUnassigned() bool {
 	return false
 }
 
-// target returns the member's target and its epoch. It makes a new assignment if that is due.
+// target returns the member's target and its epoch. It computes a new assignment if one is due.
 func (h *heartbeat) target() (assign.Partitions, int32) {
 	g := h.g
 	if g.Target.Epoch >= h.epoch || !g.MayAssign(h.out) {
@@ -162,7 +163,8 @@ func (h *heartbeat) target() (assign.Partitions, int32) {
 	return h.assign(), h.epoch
 }
 
-// assign makes an assignment for the group's new epoch. It notes the records, and returns the member's own target.
+// assign computes an assignment for the group's new epoch. It collects the records, and returns the member's own
+// target.
 func (h *heartbeat) assign() assign.Partitions {
 	g := h.g
 	in := assign.Group{
@@ -209,7 +211,7 @@ func (h *heartbeat) assign() assign.Partitions {
 	return targets[h.after.ID]
 }
 
-// reconcile gives the member what its target says, except for topics that it doesn't read any more.
+// reconcile assigns the member's target, except for topics that it no longer subscribes to.
 func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) {
 	m := h.after
 	if targetEpoch == m.Epoch && !h.raised {
@@ -221,7 +223,8 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) {
 			assigned[id] = target[id]
 		}
 	}
-	if m.assigned = assigned; targetEpoch != m.Epoch {
+	m.assigned = assigned
+	if targetEpoch != m.Epoch {
 		m.PreviousEpoch, m.Epoch = m.Epoch, targetEpoch
 	} else if assigned.Equal(h.before.assigned) {
 		return
@@ -229,8 +232,8 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) {
 	h.records = append(h.records, h.g.assignmentRecord(m))
 }
 
-// initialize returns what the share coordinator must be asked for: partitions that the group reads, but that aren't
-// ready and that nobody asks for yet. It is nil if there are none.
+// initialize returns the request to the share coordinator for subscribed partitions that are neither ready nor pending,
+// or nil if there are none.
 func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 	g := h.g
 	next := g.states.clone()
@@ -239,11 +242,11 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 	recorded := true
 	for _, name := range slices.Sorted(maps.Keys(h.readers)) {
 		id, n, ok := g.Host.Topics.TopicByName(name)
-		ready, coming := next.ready[id].partitions, next.coming[id].partitions
+		ready, coming := next.ready[id].partitions, next.initializing[id].partitions
 		if !ok || len(ready) >= int(n) {
 			continue
 		}
-		missing := without(without(upTo(n), ready), g.asked[id])
+		missing := without(without(partitionsUpTo(n), ready), g.pending[id])
 		if len(missing) == 0 {
 			continue
 		}
@@ -254,7 +257,7 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 			row := kmsg.NewInitializeShareGroupStateRequestTopicPartition()
 			row.Partition, row.StateEpoch, row.StartOffset = p, h.epoch, -1
 			if len(ready) > 0 || len(coming) > 0 && !again {
-				row.StartOffset = 0 // the topic got more partitions, of which the group is to miss nothing
+				row.StartOffset = 0 // a partition that was added to the topic is read from its start
 			}
 			t.Partitions = append(t.Partitions, row)
 			recorded = recorded && again
@@ -271,32 +274,32 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 	return r
 }
 
-// write writes the records, and answers once they are committed.
+// write writes the records, and responds once they are committed.
 func (h *heartbeat) write(done Heard, initialize *kmsg.InitializeShareGroupStateRequest, appended func()) {
 	g, r, after := h.g, h.r, h.after
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &after.ID, after.Epoch
 	resp.HeartbeatIntervalMillis = g.HeartbeatIntervalMillis(g.Settings())
 	if r.MemberEpoch == modern.Joins || r.SubscribedTopicNames != nil || !h.before.assigned.Equal(after.assigned) {
-		resp.Assignment = answered(after.assigned)
+		resp.Assignment = toResponse(after.assigned)
 	}
 	g.WriteHeartbeat(h.out, after.ID, h.records, h.assigns, func(*coord.Output, *member) {
 		if initialize != nil {
-			g.ask(initialize)
+			g.markPending(initialize)
 		}
 		appended()
 	}, func(out *coord.Output, err error) {
 		if err != nil && initialize != nil {
-			g.answered(initialize)
+			g.clearPending(initialize)
 			initialize = nil
 		}
-		early := err == nil && len(after.assigned) == 0 && len(g.asked) > 0
-		answer(out, resp, err, func(resp *kmsg.ShareGroupHeartbeatResponse) { done(resp, initialize, early) })
+		early := err == nil && len(after.assigned) == 0 && len(g.pending) > 0
+		respond(out, resp, err, func(resp *kmsg.ShareGroupHeartbeatResponse) { done(resp, initialize, early) })
 	})
 }
 
-// answered returns partitions as a heartbeat's answer has them.
-func answered(p assign.Partitions) *kmsg.ShareGroupHeartbeatResponseAssignment {
+// toResponse converts partitions for a heartbeat response.
+func toResponse(p assign.Partitions) *kmsg.ShareGroupHeartbeatResponseAssignment {
 	a := kmsg.NewShareGroupHeartbeatResponseAssignment()
 	a.TopicPartitions = make([]kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition, 0, len(p))
 	for _, id := range assign.SortedIDs(p) {
@@ -310,18 +313,19 @@ func answered(p assign.Partitions) *kmsg.ShareGroupHeartbeatResponseAssignment {
 // Refusal is the response to a heartbeat that fails. The message may be empty.
 func Refusal(version, code int16, message string) *kmsg.ShareGroupHeartbeatResponse {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
-	if resp.Version, resp.ErrorCode = version, code; message != "" {
+	resp.Version, resp.ErrorCode = version, code
+	if message != "" {
 		resp.ErrorMessage = &message
 	}
 	return resp
 }
 
-func refuse(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, refused *kerr.Error, done Heard) {
+func reject(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, refused *kerr.Error, done Heard) {
 	out.Reply(func() { done(Refusal(r.Version, refused.Code, refused.Description), nil, false) })
 }
 
-// answer answers once a write has succeeded or failed.
-func answer(out *coord.Output, resp *kmsg.ShareGroupHeartbeatResponse, err error,
+// respond sends the response once a write has succeeded or failed.
+func respond(out *coord.Output, resp *kmsg.ShareGroupHeartbeatResponse, err error,
 	done func(*kmsg.ShareGroupHeartbeatResponse)) {
 	if err != nil {
 		resp = Refusal(resp.Version, coord.ResponseCode(err), "")

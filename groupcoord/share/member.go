@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// topicNameBytes is what a topic's name takes beside its letters.
+// topicNameBytes is the memory overhead of a topic name.
 const topicNameBytes = 16
 
 // member is a member of a group.
@@ -24,10 +24,10 @@ type member struct {
 	assigned assign.Partitions
 }
 
-// newMember returns a member of which nothing is known yet. It isn't part of the group.
+// newMember returns an empty member that isn't part of the group yet.
 func newMember(id string) *member { return &member{Seat: modern.NewSeat(id)} }
 
-// size returns how many bytes of what the member has sent are kept.
+// size returns the bytes of client data that the member retains.
 func (m *member) size() int {
 	n := len(m.ID) + len(m.clientID) + len(m.clientHost)
 	if m.rackID != nil {
@@ -39,23 +39,23 @@ func (m *member) size() int {
 	return n
 }
 
-// sameData says whether two states of a member differ only in what it has.
+// sameData reports whether two states of a member differ only in their assignment.
 func (m *member) sameData(n *member) bool {
 	return m.clientID == n.clientID && m.clientHost == n.clientHost && slices.Equal(m.topics, n.topics) &&
 		modern.Same(m.rackID, n.rackID)
 }
 
-// leave lets a member go.
+// leave removes a member.
 func (g *Group) leave(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, done Heard) {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &r.MemberID, r.MemberEpoch
-	out.Write(coord.Write{Records: g.without(g.Members[r.MemberID]), Done: func(out *coord.Output, err error) {
-		answer(out, resp, err, func(resp *kmsg.ShareGroupHeartbeatResponse) { done(resp, nil, false) })
+	out.Write(coord.Write{Records: g.removalRecords(g.Members[r.MemberID]), Done: func(out *coord.Output, err error) {
+		respond(out, resp, err, func(resp *kmsg.ShareGroupHeartbeatResponse) { done(resp, nil, false) })
 	}})
 }
 
-// without returns the records that remove members and raise the group's epoch.
-func (g *Group) without(members ...*member) []coord.Record {
+// removalRecords returns the records that remove members and bump the group epoch.
+func (g *Group) removalRecords(members ...*member) []coord.Record {
 	readers := maps.Clone(g.readers)
 	for _, m := range members {
 		modern.Count(readers, -1, m.topics...)
@@ -66,5 +66,5 @@ func (g *Group) without(members ...*member) []coord.Record {
 
 // remove is modern.Kind.Remove.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
-	out.Write(coord.Write{Records: g.without(members...), Splits: true, Done: done})
+	out.Write(coord.Write{Records: g.removalRecords(members...), Splits: true, Done: done})
 }

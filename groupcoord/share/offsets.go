@@ -15,8 +15,8 @@ func (g *Group) EachReady(f func(id [16]byte, partitions []int32)) {
 	}
 }
 
-// Alter lets an empty group begin at other offsets (SHARE-22). done gets a row for each partition. initialize, if not
-// nil, must be sent to the share coordinator, and its answer given to Initialized.
+// Alter sets the start offsets of an empty group (SHARE-22). done gets a row for each partition. initialize, if not
+// nil, must be sent to the share coordinator, and its response passed to Initialized.
 func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsRequestTopic,
 	done func(rows []kmsg.AlterShareGroupOffsetsResponseTopic, initialize *kmsg.InitializeShareGroupStateRequest,
 		err error)) {
@@ -60,10 +60,10 @@ func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsReq
 	}
 	out.Write(coord.Write{
 		Records:  []coord.Record{g.statesRecord(next)},
-		Appended: func(*coord.Output) { g.ask(r) },
+		Appended: func(*coord.Output) { g.markPending(r) },
 		Done: func(out *coord.Output, err error) {
 			if err != nil {
-				g.answered(r)
+				g.clearPending(r)
 				out.Reply(func() { done(nil, nil, err) })
 				return
 			}
@@ -72,11 +72,12 @@ func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsReq
 	})
 }
 
-// noOffsets is what Kafka says of a topic that a group has never read.
+// noOffsets is Kafka's message for a topic that a group has never read.
 var noOffsets = "There is no offset information to delete."
 
-// DeleteOffsets makes an empty group forget topics (SHARE-22). done gets a row for each topic that can't be forgotten.
-// forget, if not nil, must be sent to the share coordinator, and the topics that it has forgotten given to Forgotten.
+// DeleteOffsets deletes an empty group's state for topics (SHARE-22). done gets a row for each topic whose state can't
+// be deleted. forget, if not nil, must be sent to the share coordinator, and the topics that it has deleted passed to
+// Forgotten.
 func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 	done func(failed []kmsg.DeleteShareGroupOffsetsResponseTopic, forget *kmsg.DeleteShareGroupStateRequest, err error)) {
 	if len(g.Members) > 0 {
@@ -88,48 +89,49 @@ func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 	for _, name := range names {
 		id, n, ok := g.Host.Topics.TopicByName(name)
 		_, ready := next.ready[id]
-		_, going := next.going[id]
+		_, going := next.deleting[id]
 		switch {
 		case ok && ready:
-			forget.add(id, name, slices.Concat(next.ready[id].partitions, next.coming[id].partitions))
-			next.going[id] = name
+			forget.add(id, name, slices.Concat(next.ready[id].partitions, next.initializing[id].partitions))
+			next.deleting[id] = name
 			delete(next.ready, id)
-			delete(next.coming, id) // else they would be ready when an earlier question is answered
-		case ok && going: // the share coordinator didn't answer, or this one has failed since
-			forget.add(id, name, upTo(n))
+			delete(next.initializing, id) // otherwise the response to an earlier request would make them ready
+		case ok && going: // the share coordinator didn't respond, or this coordinator has failed since
+			forget.add(id, name, partitionsUpTo(n))
 		default:
 			row := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 			row.Topic, row.ErrorCode = name, kerr.UnknownTopicOrPartition.Code
-			if row.ErrorMessage = &noOffsets; !ok {
+			row.ErrorMessage = &noOffsets
+			if !ok {
 				row.ErrorMessage = &kerr.UnknownTopicOrPartition.Description
 			}
 			failed = append(failed, row)
 		}
 	}
-	g.forget(out, next, forget, func(r *kmsg.DeleteShareGroupStateRequest, err error) { done(failed, r, err) })
+	g.markDeleting(out, next, forget, func(r *kmsg.DeleteShareGroupStateRequest, err error) { done(failed, r, err) })
 }
 
-// ForgetAll prepares the deletion of the group: the share coordinator must forget all that it knows for it. forget is
-// nil if that is nothing.
+// ForgetAll prepares the deletion of the group, for which the share coordinator must delete all of its state. forget is
+// nil if there is none.
 func (g *Group) ForgetAll(out *coord.Output, done func(forget *kmsg.DeleteShareGroupStateRequest, err error)) {
 	next, forget := g.states.clone(), topics{}
-	for _, m := range []topics{next.ready, next.coming} {
+	for _, m := range []topics{next.ready, next.initializing} {
 		for id, t := range m {
 			forget.add(id, t.name, t.partitions)
-			next.going[id] = t.name
+			next.deleting[id] = t.name
 			delete(m, id)
 		}
 	}
-	for id, name := range next.going {
+	for id, name := range next.deleting {
 		if _, n, ok := g.Host.Topics.TopicByName(name); ok && len(forget[id].partitions) == 0 {
-			forget.add(id, name, upTo(n))
+			forget.add(id, name, partitionsUpTo(n))
 		}
 	}
-	g.forget(out, next, forget, done)
+	g.markDeleting(out, next, forget, done)
 }
 
-// forget writes that topics are to be forgotten, and then returns the request for that.
-func (g *Group) forget(out *coord.Output, next states, topics topics,
+// markDeleting writes that the state of topics is being deleted, and then returns the request for that.
+func (g *Group) markDeleting(out *coord.Output, next states, topics topics,
 	done func(forget *kmsg.DeleteShareGroupStateRequest, err error)) {
 	if len(topics) == 0 {
 		out.Reply(func() { done(nil, nil) })
@@ -155,21 +157,21 @@ func (g *Group) forget(out *coord.Output, next states, topics topics,
 	}})
 }
 
-// Forgotten notes topics that the share coordinator has forgotten.
+// Forgotten records the topics whose state the share coordinator has deleted.
 func (g *Group) Forgotten(out *coord.Output, ids [][16]byte, done func(error)) {
 	next := g.states.clone()
 	for _, id := range ids {
-		delete(next.going, id)
+		delete(next.deleting, id)
 	}
 	w := coord.Write{Done: func(out *coord.Output, err error) { out.Reply(func() { done(err) }) }}
-	if len(next.going) != len(g.states.going) {
+	if len(next.deleting) != len(g.states.deleting) {
 		w.Records = []coord.Record{g.statesRecord(next)}
 	}
 	out.Write(w)
 }
 
-// upTo returns the numbers of n partitions.
-func upTo(n int32) []int32 {
+// partitionsUpTo returns the partition numbers 0 to n-1.
+func partitionsUpTo(n int32) []int32 {
 	all := make([]int32, n)
 	for p := range all {
 		all[p] = int32(p)

@@ -63,15 +63,15 @@ func (v *assignmentValue) Fields(c *schema.Codec) {
 }
 
 func (v *statesValue) Fields(c *schema.Codec) {
-	topicsFields(c, &v.coming)
+	topicsFields(c, &v.initializing)
 	topicsFields(c, &v.ready)
 	type topic struct {
 		id   [16]byte
 		name string
 	}
 	var going []topic
-	for _, id := range assign.SortedIDs(v.going) {
-		going = append(going, topic{id, v.going[id]})
+	for _, id := range assign.SortedIDs(v.deleting) {
+		going = append(going, topic{id, v.deleting[id]})
 	}
 	schema.Array(c, &going, func(c *schema.Codec, t *topic) {
 		c.UUID(&t.id)
@@ -79,9 +79,9 @@ func (v *statesValue) Fields(c *schema.Codec) {
 		c.Tags()
 	})
 	c.Tags()
-	v.going = map[[16]byte]string{}
+	v.deleting = map[[16]byte]string{}
 	for _, t := range going {
-		v.going[t.id] = t.name
+		v.deleting[t.id] = t.name
 	}
 }
 
@@ -92,7 +92,7 @@ type topicEntry struct {
 	partitions []int32
 }
 
-// partitionsFields reads or writes partitions by topic id.
+// partitionsFields reads or writes partitions by topic ID.
 func partitionsFields(c *schema.Codec, p *assign.Partitions) {
 	var list []topicEntry
 	for _, id := range assign.SortedIDs(*p) {
@@ -105,11 +105,11 @@ func partitionsFields(c *schema.Codec, p *assign.Partitions) {
 	})
 	*p = make(assign.Partitions, len(list))
 	for _, t := range list {
-		(*p)[t.id] = normal(t.partitions)
+		(*p)[t.id] = sortedPartitions(t.partitions)
 	}
 }
 
-// topicsFields reads or writes partitions by topic id, with the topics' names.
+// topicsFields reads or writes partitions by topic ID, with the topics' names.
 func topicsFields(c *schema.Codec, topics *topics) {
 	var list []topicEntry
 	for id, t := range topics.sorted() {
@@ -123,12 +123,12 @@ func topicsFields(c *schema.Codec, topics *topics) {
 	})
 	*topics = make(map[[16]byte]topicPartitions, len(list))
 	for _, t := range list {
-		(*topics)[t.id] = topicPartitions{t.name, normal(t.partitions)}
+		(*topics)[t.id] = topicPartitions{t.name, sortedPartitions(t.partitions)}
 	}
 }
 
-// normal returns partitions in ascending order. Kafka writes them in any order.
-func normal(partitions []int32) []int32 {
+// sortedPartitions returns partitions in ascending order. Kafka writes them in any order.
+func sortedPartitions(partitions []int32) []int32 {
 	if !slices.IsSorted(partitions) {
 		partitions = slices.Clone(partitions)
 		slices.Sort(partitions)

@@ -32,11 +32,11 @@ func TestRecords(t *testing.T) {
 		{"assignment", "000000000004000000030002db10de66f1e242fb9cb15ccafd8882fd0300000000000000010000",
 			new(assignmentValue), &assignmentValue{epoch: 4, previousEpoch: 3, assigned: assign.Partitions{id: {0, 1}}}},
 		{"coming", "000002db10de66f1e242fb9cb15ccafd8882fd09676f6c64656e2d7403000000000000000100010100", new(statesValue),
-			&statesValue{states{ready: topics{}, coming: both, going: map[[16]byte]string{}}}},
+			&statesValue{states{ready: topics{}, initializing: both, deleting: map[[16]byte]string{}}}},
 		{"ready", "00000102db10de66f1e242fb9cb15ccafd8882fd09676f6c64656e2d74030000000000000001000100", new(statesValue),
-			&statesValue{states{ready: both, coming: topics{}, going: map[[16]byte]string{}}}},
+			&statesValue{states{ready: both, initializing: topics{}, deleting: map[[16]byte]string{}}}},
 		{"going", "0000010102db10de66f1e242fb9cb15ccafd8882fd09676f6c64656e2d740000", new(statesValue),
-			&statesValue{states{ready: topics{}, coming: topics{}, going: map[[16]byte]string{id: "golden-t"}}}},
+			&statesValue{states{ready: topics{}, initializing: topics{}, deleting: map[[16]byte]string{id: "golden-t"}}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			value, err := hex.DecodeString(c.kafka)

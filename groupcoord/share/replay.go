@@ -70,7 +70,7 @@ func (g *Group) enroll(id string) *member {
 	return m
 }
 
-// count adds a member's topics and size to the group's, or with -1 takes them away.
+// count adds a member's topics and size to the group's, or subtracts them with -1.
 func (g *Group) count(m *member, by int) {
 	modern.Count(g.readers, by, m.topics...)
 	g.bytes += by * m.size()

@@ -12,17 +12,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// states says which partitions the share coordinator knows for the group.
+// states tracks which of the group's partitions have state in the share coordinator.
 type states struct {
 	// ready partitions may be assigned and read.
 	ready topics
-	// coming partitions are those that the share coordinator is asked to begin with.
-	coming topics
-	// going are topics that the share coordinator is asked to forget: their names by id.
-	going map[[16]byte]string
+	// initializing partitions are those whose initialization was requested from the share coordinator.
+	initializing topics
+	// deleting holds the names, by ID, of topics whose deletion was requested from the share coordinator.
+	deleting map[[16]byte]string
 }
 
-// topics are partitions of topics, by topic id.
+// topics are partitions of topics, by topic ID.
 type topics map[[16]byte]topicPartitions
 
 type topicPartitions struct {
@@ -47,7 +47,7 @@ func (t topics) remove(id [16]byte, partitions []int32) {
 	}
 }
 
-// sorted returns the topics in the order of their ids.
+// sorted returns the topics in the order of their IDs.
 func (t topics) sorted() iter.Seq2[[16]byte, topicPartitions] {
 	return func(yield func([16]byte, topicPartitions) bool) {
 		for _, id := range assign.SortedIDs(t) {
@@ -72,38 +72,38 @@ func without(partitions, gone []int32) []int32 {
 func (s states) clone() states {
 	c := states{topics{}, topics{}, map[[16]byte]string{}}
 	maps.Copy(c.ready, s.ready)
-	maps.Copy(c.coming, s.coming)
-	maps.Copy(c.going, s.going)
+	maps.Copy(c.initializing, s.initializing)
+	maps.Copy(c.deleting, s.deleting)
 	return c
 }
 
-// expect notes partitions that the share coordinator is asked to begin with. A topic isn't forgotten any more then.
+// expect marks partitions as initializing, which cancels the deletion of their topic's state.
 func (s states) expect(id [16]byte, name string, partitions []int32) {
-	s.coming.add(id, name, partitions)
-	delete(s.going, id)
+	s.initializing.add(id, name, partitions)
+	delete(s.deleting, id)
 }
 
-// Initialized notes what the share coordinator has answered: the partitions that it knows now are ready. done is called
-// once that is committed. The partitions for which the answer has an error are asked for again by a later heartbeat.
+// Initialized applies the share coordinator's response: the initialized partitions become ready. done is called once
+// that is committed. A later heartbeat retries the partitions that have an error.
 func (g *Group) Initialized(out *coord.Output, r *kmsg.InitializeShareGroupStateRequest,
 	answer *kmsg.InitializeShareGroupStateResponse, done func(error)) {
-	g.answered(r)
+	g.clearPending(r)
 	next, changed := g.states.clone(), false
 	for _, t := range answer.Topics {
 		var ready []int32
 		for _, p := range t.Partitions {
-			_, asked := slices.BinarySearch(next.coming[t.TopicID].partitions, p.Partition)
+			_, asked := slices.BinarySearch(next.initializing[t.TopicID].partitions, p.Partition)
 			if p.ErrorCode == 0 && asked {
 				ready = append(ready, p.Partition)
 			} else if p.ErrorCode != 0 {
 				g.Host.Log.Warn("failed to initialize share partition state; retrying", "group", g.ID,
-					"topic", next.coming[t.TopicID].name, "partition", p.Partition, "error", kerr.ErrorForCode(p.ErrorCode))
+					"topic", next.initializing[t.TopicID].name, "partition", p.Partition, "error", kerr.ErrorForCode(p.ErrorCode))
 			}
 		}
 		if len(ready) > 0 {
 			slices.Sort(ready)
-			next.ready.add(t.TopicID, next.coming[t.TopicID].name, ready)
-			next.coming.remove(t.TopicID, ready)
+			next.ready.add(t.TopicID, next.initializing[t.TopicID].name, ready)
+			next.initializing.remove(t.TopicID, ready)
 			changed = true
 		}
 	}
@@ -120,30 +120,31 @@ func (g *Group) Initialized(out *coord.Output, r *kmsg.InitializeShareGroupState
 	out.Write(w)
 }
 
-// Await calls f once the share coordinator has answered what it was asked; at once if no answer is awaited. f isn't
-// called if this coordinator ends before that.
+// Await calls f once the share coordinator has responded, or immediately if no response is outstanding. f isn't called
+// if this coordinator is unloaded first.
 func (g *Group) Await(out *coord.Output, f func()) {
-	if len(g.asked) == 0 {
+	if len(g.pending) == 0 {
 		out.Reply(f)
 		return
 	}
 	g.waiting = append(g.waiting, f)
 }
 
-// ask notes that the share coordinator's answer to a request is awaited.
-func (g *Group) ask(r *kmsg.InitializeShareGroupStateRequest) {
+// markPending records that a response from the share coordinator is outstanding.
+func (g *Group) markPending(r *kmsg.InitializeShareGroupStateRequest) {
 	for _, t := range r.Topics {
-		asked := slices.Concat(g.asked[t.TopicID], numbers(t.Partitions))
+		asked := slices.Concat(g.pending[t.TopicID], numbers(t.Partitions))
 		slices.Sort(asked)
-		g.asked[t.TopicID] = slices.Compact(asked)
+		g.pending[t.TopicID] = slices.Compact(asked)
 	}
 }
 
-// answered notes that an answer has come, or that there won't be one.
-func (g *Group) answered(r *kmsg.InitializeShareGroupStateRequest) {
+// clearPending records that a response has arrived, or never will.
+func (g *Group) clearPending(r *kmsg.InitializeShareGroupStateRequest) {
 	for _, t := range r.Topics {
-		if g.asked[t.TopicID] = without(g.asked[t.TopicID], numbers(t.Partitions)); len(g.asked[t.TopicID]) == 0 {
-			delete(g.asked, t.TopicID)
+		g.pending[t.TopicID] = without(g.pending[t.TopicID], numbers(t.Partitions))
+		if len(g.pending[t.TopicID]) == 0 {
+			delete(g.pending, t.TopicID)
 		}
 	}
 }
@@ -158,10 +159,10 @@ func numbers(partitions []kmsg.InitializeShareGroupStateRequestTopicPartition) [
 	return all
 }
 
-// ForgetTopics removes what the group has of topics that are gone. The share coordinator does the same by itself.
+// ForgetTopics removes the group's state for deleted topics. The share coordinator does the same on its own.
 func (g *Group) ForgetTopics(gone func(id [16]byte, name string) bool) []coord.Record {
 	next, changed := g.states.clone(), false
-	for _, m := range []topics{next.ready, next.coming} {
+	for _, m := range []topics{next.ready, next.initializing} {
 		for id, t := range m {
 			if gone(id, t.name) {
 				delete(m, id)
@@ -169,9 +170,9 @@ func (g *Group) ForgetTopics(gone func(id [16]byte, name string) bool) []coord.R
 			}
 		}
 	}
-	for id, name := range next.going {
+	for id, name := range next.deleting {
 		if gone(id, name) {
-			delete(next.going, id)
+			delete(next.deleting, id)
 			changed = true
 		}
 	}

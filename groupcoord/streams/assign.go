@@ -6,17 +6,18 @@ import (
 	"strings"
 )
 
-// assigner gives tasks to members as Kafka's sticky assignor does: a task stays where it is active, else it goes where
-// a copy of its state is, else to the process with the least load. Standby copies go to other processes than the active
-// task, first to those that have the state already. Time grows with tasks times the logarithm of processes.
+// assigner assigns tasks as Kafka's sticky assignor does: a task stays where it is active, or else goes to a member
+// with a copy of its state, or else to the least loaded process. Standby tasks go to processes other than that of the
+// active task, preferably those that already have the state. Time is proportional to the tasks times the logarithm of
+// the processes.
 type assigner struct {
-	workers   []*worker // sorted by member id
+	workers   []*worker // sorted by member ID
 	processes []*process
 	tasks     []taskState // sorted by subtopology, then by partition
-	// byPartition has the same tasks sorted by partition, then by subtopology. So tasks of one partition, which often
-	// belong to the same keys, stand side by side.
+	// byPartition has the same tasks sorted by partition, then by subtopology. So tasks of one partition, which often have
+	// the same keys, are adjacent.
 	byPartition []*taskState
-	// A member that has its share of all tasks, or of active ones, gets others only if nobody has room.
+	// A member that has reached its quota of all tasks, or of active ones, gets more only if all others have too.
 	activeShare, share share
 }
 
@@ -24,12 +25,12 @@ type assigner struct {
 type taskState struct {
 	task
 	stateful bool
-	// ran is who has the task active now; copies are those who have its state, the best one first.
+	// ran is the member on which the task is currently active. copies are the members with its state, the best one first.
 	ran    *worker
 	copies []copyOf
-	// at are the members that get it: first the active one, then those with a standby copy.
+	// at are the members that it is assigned to: first the active one, then the standbys.
 	at []*worker
-	// missing is how many standby copies aren't given to anybody yet.
+	// missing is the number of standby replicas that aren't assigned yet.
 	missing int
 }
 
@@ -46,12 +47,12 @@ func (t *taskState) isAt(p *process) bool {
 type worker struct {
 	id      string
 	process *process
-	// gets are its tasks. The first of them, as many as runs says, are active, the others standby copies.
+	// gets are its assigned tasks. The first runs of them are active, and the others are standbys.
 	gets []*taskState
 	runs int
 }
 
-// process is what the members in one process have together.
+// process is the combined state of the members in one process.
 type process struct {
 	id      string
 	workers []*worker
@@ -65,7 +66,7 @@ func (p *process) load() float64 { return float64(p.count) / float64(len(p.worke
 // copyOf is a member that has the state of a task.
 type copyOf struct {
 	w *worker
-	// assigned says that the member has it as a standby task, not only as files that it still keeps.
+	// assigned is set if the member has it as a standby task, not only as leftover state files.
 	assigned bool
 	reached  int64
 }
@@ -80,21 +81,21 @@ func (c copyOf) compare(d copyOf) int {
 	return 1
 }
 
-// share is how many tasks each member should have: what is left, divided by those who don't have their share yet.
+// share is a member's quota of tasks: the remaining tasks divided by the members that are below their quota.
 type share struct{ tasks, members, each int }
 
 func newShare(tasks, members int) share {
 	return share{tasks, members, (tasks + members - 1) / max(members, 1)}
 }
 
-// note notes how many tasks a member has after it got one.
+// note updates the quota after a member was assigned a task.
 func (s *share) note(count int) {
 	if count == s.each {
 		*s = newShare(s.tasks-count, s.members-1)
 	}
 }
 
-// assignTasks gives the topology's tasks to members, which are sorted by id. The result is in the same order.
+// assignTasks assigns the topology's tasks to members, which are sorted by ID. The result is in the same order.
 func assignTasks(members []*member, t *topology, numTasks map[string]int32, numStandbys int) []*worker {
 	a := &assigner{}
 	places := a.list(t, numTasks, numStandbys)
@@ -106,7 +107,7 @@ func assignTasks(members []*member, t *topology, numTasks map[string]int32, numS
 	}
 	a.activeShare = newShare(len(a.tasks), len(members))
 	a.share = newShare(len(a.tasks)+stateful*numStandbys, len(members))
-	a.look(members, places)
+	a.readCurrent(members, places)
 	a.assignActive()
 	if numStandbys > 0 {
 		a.assignStandby(numStandbys)
@@ -114,7 +115,7 @@ func assignTasks(members []*member, t *topology, numTasks map[string]int32, numS
 	return a.workers
 }
 
-// span is where the tasks of a subtopology stand in assigner.tasks.
+// span is the range of a subtopology's tasks in assigner.tasks.
 type span struct {
 	first int
 	n     int32
@@ -150,8 +151,8 @@ func (a *assigner) list(t *topology, numTasks map[string]int32, numStandbys int)
 	return places
 }
 
-// look finds out what members have.
-func (a *assigner) look(members []*member, places map[string]span) {
+// readCurrent records the members' current tasks.
+func (a *assigner) readCurrent(members []*member, places map[string]span) {
 	find := func(t task) *taskState {
 		s := places[t.subtopology]
 		if t.partition < 0 || t.partition >= s.n {
@@ -195,7 +196,7 @@ func (a *assigner) look(members []*member, places map[string]span) {
 	slices.SortFunc(a.processes, func(p, q *process) int { return strings.Compare(p.id, q.id) })
 }
 
-// give gives a task to a member: an active one if nobody has the task yet, else a standby copy.
+// give assigns a task to a member: as active if it has no active member yet, and otherwise as a standby.
 func (a *assigner) give(t *taskState, w *worker) {
 	w.gets = append(w.gets, t)
 	w.process.count++
@@ -207,16 +208,16 @@ func (a *assigner) give(t *taskState, w *worker) {
 	a.share.note(len(w.gets))
 }
 
-// duties returns the member's tasks.
-func (w *worker) duties() duties {
-	d := duties{make(tasks, w.runs), make(tasks, len(w.gets)-w.runs), tasks{}}
+// tasksByRole returns the member's tasks.
+func (w *worker) tasksByRole() tasksByRole {
+	d := tasksByRole{make(tasks, w.runs), make(tasks, len(w.gets)-w.runs), tasks{}}
 	for i, t := range w.gets {
 		d[w.role(i)][t.task] = 0
 	}
 	return d
 }
 
-// role returns the role of the member's task at a place in gets.
+// role returns the role of the task at an index of gets.
 func (w *worker) role(i int) role {
 	if i < w.runs {
 		return active
@@ -224,8 +225,8 @@ func (w *worker) role(i int) role {
 	return standby
 }
 
-// hasGot says whether the member's tasks are d.
-func (w *worker) hasGot(d duties) bool {
+// hasExactly reports whether the member's tasks are d.
+func (w *worker) hasExactly(d tasksByRole) bool {
 	if len(d[active]) != w.runs || len(d[standby]) != len(w.gets)-w.runs || len(d[warmup]) > 0 {
 		return false
 	}
@@ -237,7 +238,7 @@ func (w *worker) hasGot(d duties) bool {
 	return true
 }
 
-// lists returns the member's tasks as records have them.
+// lists returns the member's tasks in the form of the records.
 func (w *worker) lists() (lists [numRoles][]taskIDs) {
 	all := make([]task, len(w.gets))
 	for i, t := range w.gets {
@@ -263,12 +264,12 @@ func (a *assigner) assignActive() {
 	idle := a.idle()
 	for i := range a.tasks {
 		if t := &a.tasks[i]; len(t.at) == 0 {
-			a.giveToIdlest(t, idle)
+			a.assignToLeastLoaded(t, idle)
 		}
 	}
 }
 
-// assignStandby spreads copies of tasks. If there are fewer processes than copies, some copies are left out.
+// assignStandby distributes standby tasks. If there are fewer processes than replicas, some replicas are omitted.
 func (a *assigner) assignStandby(numStandbys int) {
 	for _, t := range slices.Backward(a.byPartition) {
 		if !t.stateful {
@@ -294,7 +295,7 @@ func (a *assigner) assignStandby(numStandbys int) {
 				passed = append(passed, idle.pop())
 				continue
 			}
-			a.giveToIdlest(t, idle)
+			a.assignToLeastLoaded(t, idle)
 			t.missing--
 		}
 		for _, p := range passed {
@@ -317,23 +318,23 @@ func (t *taskState) leastLoaded() *worker {
 	return best
 }
 
-// idle returns the processes by load, and puts the members of each in order too.
+// idle returns the processes ordered by load, and also orders the members of each.
 func (a *assigner) idle() queue {
 	idle := make(queue, 0, len(a.processes))
 	for i, p := range a.processes {
 		p.idle = p.idle[:0]
 		for j, w := range p.workers {
-			p.idle = append(p.idle, idler{float64(len(w.gets)), j})
+			p.idle = append(p.idle, queueEntry{float64(len(w.gets)), j})
 		}
 		p.idle.order()
-		idle = append(idle, idler{p.load(), i})
+		idle = append(idle, queueEntry{p.load(), i})
 	}
 	idle.order()
 	return idle
 }
 
-// giveToIdlest gives a task to the member that has the fewest in the process with the least load.
-func (a *assigner) giveToIdlest(t *taskState, idle queue) {
+// assignToLeastLoaded assigns a task to the least loaded member of the least loaded process.
+func (a *assigner) assignToLeastLoaded(t *taskState, idle queue) {
 	p := a.processes[idle[0].place]
 	w := p.workers[p.idle[0].place]
 	a.give(t, w)
@@ -344,11 +345,11 @@ func (a *assigner) giveToIdlest(t *taskState, idle queue) {
 }
 
 // queue is a heap of processes, or of a process's members, with the least load first.
-type queue []idler
+type queue []queueEntry
 
-type idler struct {
+type queueEntry struct {
 	load  float64
-	place int // in a list that is sorted by id
+	place int // in a list that is sorted by ID
 }
 
 func (q queue) less(i, j int) bool {
@@ -378,7 +379,7 @@ func (q queue) sink(i int) {
 	}
 }
 
-func (q *queue) pop() idler {
+func (q *queue) pop() queueEntry {
 	h := *q
 	first, last := h[0], len(h)-1
 	h[0] = h[last]
@@ -387,7 +388,7 @@ func (q *queue) pop() idler {
 	return first
 }
 
-func (q *queue) push(x idler) {
+func (q *queue) push(x queueEntry) {
 	h := append(*q, x)
 	for i := len(h) - 1; i > 0 && h.less(i, (i-1)/2); i = (i - 1) / 2 {
 		h[i], h[(i-1)/2] = h[(i-1)/2], h[i]

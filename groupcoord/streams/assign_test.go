@@ -74,7 +74,7 @@ func (t tasks) equalTasks(u tasks) bool {
 }
 
 func checkAssignment(t *testing.T, members []*member, topology *topology, numTasks map[string]int32, standbys int,
-	targets map[string]duties) {
+	targets map[string]tasksByRole) {
 	t.Helper()
 	processes, runs := map[string]bool{}, map[task]int{}
 	has := map[task]map[string]int{} // how often a process has the task

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// stickyAssignor is the name of the only assignor, which Kafka gives it.
+// stickyAssignor is Kafka's name for the only assignor.
 const stickyAssignor = "sticky"
 
 // Describe describes the group as StreamsGroupDescribe does.
@@ -53,7 +53,7 @@ func (g *Group) describeTopology() *kmsg.StreamsGroupDescribeResponseGroupTopolo
 	return &t
 }
 
-func (m *member) describe(target duties) kmsg.StreamsGroupDescribeResponseGroupMember {
+func (m *member) describe(target tasksByRole) kmsg.StreamsGroupDescribeResponseGroupMember {
 	w := kmsg.NewStreamsGroupDescribeResponseGroupMember()
 	w.MemberID, w.MemberEpoch, w.InstanceID, w.RackID = m.ID, m.Epoch, m.instanceID, m.rackID
 	w.ClientID, w.ClientHost, w.TopologyEpoch, w.ProcessID = m.clientID, m.clientHost, m.topologyEpoch, m.processID
@@ -70,9 +70,9 @@ func (m *member) describe(target duties) kmsg.StreamsGroupDescribeResponseGroupM
 	return w
 }
 
-func (d duties) describe() kmsg.StreamsAssignment {
+func (d tasksByRole) describe() kmsg.StreamsAssignment {
 	return kmsg.StreamsAssignment{
-		ActiveTasks: d[active].inAnswer(), StandbyTasks: d[standby].inAnswer(), WarmupTasks: d[warmup].inAnswer(),
+		ActiveTasks: d[active].toResponse(), StandbyTasks: d[standby].toResponse(), WarmupTasks: d[warmup].toResponse(),
 	}
 }
 

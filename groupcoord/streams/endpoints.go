@@ -13,13 +13,13 @@ type (
 	standbyPartition  = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition
 )
 
-// located is what can be asked at a member's endpoint, as far as plan holds.
+// located caches the partitions that can be queried at a member's endpoint, for one plan.
 type located struct {
 	plan *plan
 	at   locatedPartitions
 }
 
-// endpoints tells which partitions' state can be asked at which endpoint, with one entry for each member.
+// endpoints returns the partitions whose state can be queried at each endpoint, with one entry for each member.
 func (h *heartbeat) endpoints() []locatedPartitions {
 	all := []locatedPartitions{}
 	for _, id := range slices.Sorted(maps.Keys(h.g.reachable)) {

@@ -13,37 +13,37 @@ import (
 type Group struct {
 	modern.Roster[*member]
 
-	// What the log has:
+	// Persistent state:
 
-	// groupValue has the group's epoch, which is raised by each change that needs a new assignment. A new group begins
-	// at 1, its first member makes it 2.
+	// groupValue has the group epoch, which is bumped by each change that needs a new assignment. It is 1 in a new group,
+	// and 2 after the first member joins.
 	groupValue
-	topology *topology // nil as long as there was no member
-	// reachable has the members with an endpoint, by id.
+	topology *topology // nil until the first member joins
+	// reachable has the members with an endpoint, by ID.
 	reachable map[string]*member
-	// targets is the last assignment, by member id.
-	targets map[string]duties
+	// targets is the last assignment, by member ID.
+	targets map[string]tasksByRole
 
-	// What follows from that:
+	// Derived state:
 
-	// runs counts the members that process a task or still have to give it up.
+	// runs counts the members that process a task or still have to revoke it.
 	runs map[task]int
-	// holds counts the members of a process that have a task in a role or still have to give it up.
+	// holds counts the members of a process that have a task in a role or still have to revoke it.
 	holds map[holding]int
-	// bytes is how much memory members take, about.
+	// bytes estimates the memory of the members.
 	bytes int
 
-	// What ends with this coordinator:
+	// State that is lost with this coordinator:
 
-	// plan is what the topology means with the topics that there were at planned, modern.Topics.TopicsVersion plus 1.
+	// plan is the topology resolved against the topics at planned, which is modern.Topics.TopicsVersion plus 1.
 	plan    *plan
 	planned uint64
-	// delayedUntil is the Output.Real from which on a group that was empty may assign.
+	// delayedUntil is the Output.Real at which the initial rebalance delay ends.
 	delayedUntil int64
-	// endpointsEpoch counts changes of what can be asked where.
+	// endpointsEpoch counts changes of the mapping from partitions to endpoints.
 	endpointsEpoch int32
-	// endedBy is the member that wants the whole application to shut down; "" for none.
-	endedBy string
+	// shutdownBy is the member that requested the shutdown of the whole application, or "".
+	shutdownBy string
 }
 
 // holding is a task that a process has.
@@ -53,10 +53,10 @@ type holding struct {
 	process string
 }
 
-// New makes an empty group.
+// New creates an empty group.
 func New(id string, host modern.Host) *Group {
 	g := &Group{groupValue: groupValue{epoch: 1, readyTopology: -1, stored: -1, failed: -1},
-		reachable: map[string]*member{}, targets: map[string]duties{}, runs: map[task]int{}, holds: map[holding]int{}}
+		reachable: map[string]*member{}, targets: map[string]tasksByRole{}, runs: map[task]int{}, holds: map[holding]int{}}
 	g.Roster = modern.NewRoster(id, host, modern.Kind[*member]{Type: modern.Streams, Enroll: g.enroll, Remove: g.remove,
 		WatchRevocation: g.watchRevocation, Since: g.since})
 	return g
@@ -93,10 +93,10 @@ func (g *Group) Tombstones() []coord.Record {
 	return append(records, g.Record(modern.StreamsMetadata, "", nil), g.Record(modern.StreamsTopology, "", nil))
 }
 
-// rackTags is the setting with the client tags by which standby tasks are to be spread.
+// rackTags is the setting with the client tags for rack-aware standby assignment.
 const rackTags = "streams.rack.aware.assignment.tags"
 
-// numStandbys returns how many standby copies of each stateful task the group wants.
+// numStandbys returns the number of standby replicas for each stateful task.
 func (g *Group) numStandbys() int {
 	s := g.Settings()
 	return min(s.Int(config.Group, "streams.num.standby.replicas"),

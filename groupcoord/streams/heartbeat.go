@@ -14,36 +14,36 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Answer gets the response to a heartbeat, and the internal topics that the application needs and that don't exist.
+// Answer receives the response to a heartbeat, and the application's missing internal topics.
 type Answer func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic)
 
-// heartbeat is a member's heartbeat on its way through the group. It collects records; the group itself changes when
-// they are replayed.
+// heartbeat is the state of processing one heartbeat. It collects records; the group itself changes only when they are
+// replayed.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
 	r       *kmsg.StreamsGroupHeartbeatRequest
 	records []coord.Record
 
-	// before is the member as it was, after as the heartbeat leaves it.
+	// before and after are the member's state before and after the heartbeat.
 	before, after *member
-	// isNew says that the group doesn't have the member yet.
+	// isNew is set if the group doesn't have the member yet.
 	isNew bool
-	// replaced is the static member whose place the member takes; nil if it doesn't.
+	// replaced is the static member that this one replaces, or nil.
 	replaced *member
 	// has are the tasks that the member reports, if known.
-	has   duties
+	has   tasksByRole
 	known bool
 
 	topology *topology
 	plan     *plan
 	planned  uint64 // a new Group.planned
 	statuses []kmsg.StreamsGroupHeartbeatResponseStatus
-	// assigns says that the records hold a new assignment. Only then there may be many of them.
+	// assigns is set if the records contain a new assignment. Only then can there be many of them.
 	assigns bool
 }
 
-// Heartbeat answers a member that joins, goes on or leaves. Check has passed the request.
+// Heartbeat handles a member that joins, stays or leaves. The request must have passed Check.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.StreamsGroupHeartbeatRequest, done Answer) {
 	if r.MemberEpoch == modern.Leaves || r.MemberEpoch == modern.LeavesAWhile {
 		g.leave(out, r, done)
@@ -59,23 +59,24 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.StreamsGro
 		refused = h.arrange()
 	}
 	if refused != nil {
-		refuse(out, r, refused, done)
+		reject(out, r, refused, done)
 		return
 	}
 	epoch := h.raiseEpoch()
 	target, targetEpoch := h.target(epoch)
 	next, ok := g.reconcile(h.after, target, targetEpoch, h.has, h.known)
 	if !ok {
-		refuse(out, r, h.fenced(), done)
+		reject(out, r, h.fenced(), done)
 		return
 	}
-	if h.after = next; !next.sameAssignment(h.before) {
+	h.after = next
+	if !next.sameAssignment(h.before) {
 		h.records = append(h.records, g.assignmentRecord(next))
 	}
 	h.write(done)
 }
 
-// find finds the member, or makes a new one, and checks its epoch.
+// find finds the member, or creates one, and checks its epoch.
 func (h *heartbeat) find() *metadata.Refusal {
 	m, replaces, refused := h.g.Find(h.r.MemberID, h.r.InstanceID, h.r.MemberEpoch)
 	switch {
@@ -91,7 +92,7 @@ func (h *heartbeat) find() *metadata.Refusal {
 	return h.checkEpoch()
 }
 
-// checkEpoch says whether the member may go on from its epoch. It may not know yet that it has reached the last one.
+// checkEpoch validates the member's epoch. The member may not know yet that it has reached the latest one.
 func (h *heartbeat) checkEpoch() *metadata.Refusal {
 	m, epoch := h.before, h.r.MemberEpoch
 	if epoch == modern.Joins || epoch == m.Epoch {
@@ -116,7 +117,7 @@ func (h *heartbeat) fenced() *metadata.Refusal {
 		h.before.Epoch, h.r.MemberEpoch)
 }
 
-// explain has the words for an error of modern.Roster.Find, which has returned m with it.
+// explain adds a message to an error of modern.Roster.Find, which returned m with it.
 func (g *Group) explain(refused *kerr.Error, r *kmsg.StreamsGroupHeartbeatRequest, m *member) *metadata.Refusal {
 	switch refused {
 	case kerr.GroupMaxSizeReached:
@@ -129,7 +130,7 @@ func (g *Group) explain(refused *kerr.Error, r *kmsg.StreamsGroupHeartbeatReques
 	return metadata.Refuse(refused, "Group %s has no member %s.", r.Group, r.MemberID)
 }
 
-// replace lets the member take the place and the tasks of a static one.
+// replace gives the member the place and the tasks of a static member.
 func (h *heartbeat) replace(static *member) {
 	g := h.g
 	m := *static
@@ -139,7 +140,7 @@ func (h *heartbeat) replace(static *member) {
 	h.records = append(h.records, g.memberRecord(&m), g.targetRecord(m.ID, g.targets[static.ID]), g.assignmentRecord(&m))
 }
 
-// update applies what the request says about the member. What is null in it stays as it is.
+// update applies the request's fields to the member. Null fields are unchanged.
 func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 	r, m := h.r, *h.before
 	m.clientID, m.clientHost, m.located = c.ClientID, c.ClientHost, nil
@@ -180,13 +181,14 @@ func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 	case !h.isNew:
 		added -= h.before.size()
 	}
-	if h.after = &m; added > 0 && h.g.bytes+added > h.g.Host.MaxBytes {
+	h.after = &m
+	if added > 0 && h.g.bytes+added > h.g.Host.MaxBytes {
 		return metadata.Refuse(kerr.GroupMaxSizeReached, "The group has no room for more data about its members.")
 	}
 	return nil
 }
 
-// arrange finds out what the topology means with the topics that exist now.
+// arrange resolves the topology against the current topics.
 func (h *heartbeat) arrange() *metadata.Refusal {
 	g := h.g
 	h.topology, h.plan = g.topology, g.plan
@@ -205,7 +207,8 @@ func (h *heartbeat) arrange() *metadata.Refusal {
 		h.statuses = append(h.statuses, staleTopology.because(fmt.Sprintf(
 			"the member has topology epoch %d, but the group has %d", h.after.topologyEpoch, h.topology.epoch)))
 	}
-	if h.planned = g.Host.Topics.TopicsVersion() + 1; h.plan == nil || h.planned != g.planned {
+	h.planned = g.Host.Topics.TopicsVersion() + 1
+	if h.plan == nil || h.planned != g.planned {
 		p, refused := arrange(h.topology, g.Host.Topics)
 		if refused != nil {
 			return refused
@@ -225,7 +228,7 @@ func (h *heartbeat) arrange() *metadata.Refusal {
 	return nil
 }
 
-// raiseEpoch notes what has changed, and raises the group's epoch if tasks may have to move.
+// raiseEpoch records the changes, and bumps the group epoch if tasks may have to move.
 func (h *heartbeat) raiseEpoch() (epoch int32) {
 	g, before, after := h.g, h.before, h.after
 	raise := h.isNew || !before.sameForTasks(&after.memberValue)
@@ -241,7 +244,8 @@ func (h *heartbeat) raiseEpoch() (epoch int32) {
 	if h.planned != g.planned {
 		now.topicsHash = modern.MetadataHash(g.Host.Topics, h.topology.requiredTopics)
 	}
-	if now.readyTopology = -1; h.plan.ready() {
+	now.readyTopology = -1
+	if h.plan.ready() {
 		now.readyTopology = h.topology.epoch
 	}
 	now.settings = g.assignmentSettings()
@@ -253,8 +257,8 @@ func (h *heartbeat) raiseEpoch() (epoch int32) {
 	return now.epoch
 }
 
-// target returns the member's target and its epoch. It makes a new assignment if that is due.
-func (h *heartbeat) target(epoch int32) (duties, int32) {
+// target returns the member's target and its epoch. It computes a new assignment if one is due.
+func (h *heartbeat) target(epoch int32) (tasksByRole, int32) {
 	g, now := h.g, h.out.Real
 	if len(g.Members) == 0 && now >= g.delayedUntil { // STRM-06
 		g.delayedUntil = now + int64(g.Settings().Int(config.Group, "streams.initial.rebalance.delay.ms"))
@@ -266,7 +270,7 @@ func (h *heartbeat) target(epoch int32) (duties, int32) {
 	switch {
 	case now < g.delayedUntil:
 		h.statuses = append(h.statuses, assignmentDelayed.because("the group is waiting for more members"))
-		return duties{}, g.Target.Epoch
+		return tasksByRole{}, g.Target.Epoch
 	case g.Target.Epoch >= epoch:
 		return old, g.Target.Epoch
 	case !g.MayAssign(h.out):
@@ -277,8 +281,8 @@ func (h *heartbeat) target(epoch int32) (duties, int32) {
 	return h.assign(epoch), epoch
 }
 
-// assign makes a new assignment, and returns the member's part of it.
-func (h *heartbeat) assign(epoch int32) duties {
+// assign computes a new assignment, and returns the member's part of it.
+func (h *heartbeat) assign(epoch int32) tasksByRole {
 	g := h.g
 	members := make([]*member, 0, len(g.Members)+1)
 	for _, id := range g.MemberIDs() {
@@ -292,7 +296,7 @@ func (h *heartbeat) assign(epoch int32) duties {
 	if h.plan.ready() {
 		given = assignTasks(members, h.topology, h.plan.numTasks, g.numStandbys())
 	}
-	var target duties
+	var target tasksByRole
 	for i, m := range members {
 		old, has := g.targets[m.ID]
 		if m == h.after && h.replaced != nil {
@@ -302,18 +306,18 @@ func (h *heartbeat) assign(epoch int32) duties {
 		if given != nil {
 			gets = given[i]
 		}
-		if !has || !gets.hasGot(old) {
+		if !has || !gets.hasExactly(old) {
 			h.records = append(h.records, g.Record(modern.StreamsMemberTarget, m.ID, &targetValue{gets.lists()}))
 		}
 		if m == h.after {
-			target = gets.duties()
+			target = gets.tasksByRole()
 		}
 	}
 	h.records = append(h.records, g.Assigned(h.out, epoch, h.out.Wall))
 	return target
 }
 
-// write writes the records, and answers once they are committed.
+// write writes the records, and responds once they are committed.
 func (h *heartbeat) write(done Answer) {
 	g, r, before, after := h.g, h.r, h.before, h.after
 	settings := g.Settings()
@@ -323,10 +327,10 @@ func (h *heartbeat) write(done Answer) {
 	resp.TaskOffsetIntervalMillis = int32(settings.Int(config.Group, "streams.task.offset.interval.ms"))
 	resp.AcceptableRecoveryLag = settings.Long(config.Group, "streams.acceptable.recovery.lag")
 	changed := !before.assigned.equal(after.assigned)
-	// A member that reports other tasks than its own may have missed the answer with them (STRM-14).
+	// A member that reports tasks other than its own may have missed the response that assigned them (STRM-14).
 	if r.MemberEpoch == modern.Joins || changed || h.known && !h.has.sameTasks(after.assigned) {
-		resp.ActiveTasks, resp.StandbyTasks = after.assigned[active].inAnswer(), after.assigned[standby].inAnswer()
-		resp.WarmupTasks = after.assigned[warmup].inAnswer()
+		resp.ActiveTasks, resp.StandbyTasks = after.assigned[active].toResponse(), after.assigned[standby].toResponse()
+		resp.WarmupTasks = after.assigned[warmup].toResponse()
 	}
 	endpointsEpoch := g.endpointsEpoch
 	if !modern.Same(before.endpoint, after.endpoint) || changed && after.endpoint != nil {
@@ -335,12 +339,12 @@ func (h *heartbeat) write(done Answer) {
 	if endpointsEpoch != r.EndpointInformationEpoch { // STRM-08
 		resp.PartitionsByUserEndpoint = h.endpoints()
 	}
-	// As in Kafka, a new group doesn't keep what its first heartbeat says beside the records.
+	// As in Kafka, a new group keeps only those parts of its first heartbeat that are in the records.
 	isFirst := !g.InLog
 	if !isFirst {
 		resp.EndpointInformationEpoch = endpointsEpoch
 	}
-	endedBy := g.endedBy
+	endedBy := g.shutdownBy
 	if endedBy == "" && r.ShutdownApplication {
 		endedBy = after.ID // STRM-07
 	}
@@ -349,17 +353,17 @@ func (h *heartbeat) write(done Answer) {
 	revokes := !before.sameAssignment(after)
 	g.WriteHeartbeat(h.out, after.ID, h.records, h.assigns, func(out *coord.Output, m *member) {
 		if !isFirst {
-			g.plan, g.planned, g.endpointsEpoch, g.endedBy = h.plan, h.planned, endpointsEpoch, endedBy
+			g.plan, g.planned, g.endpointsEpoch, g.shutdownBy = h.plan, h.planned, endpointsEpoch, endedBy
 			g.bytes += after.offsets.size() - m.offsets.size()
 			m.offsets = after.offsets
 		}
 		if revokes {
 			g.watchRevocation(out, m)
 		}
-	}, func(out *coord.Output, err error) { answer(out, resp, h.plan.missing, err, done) })
+	}, func(out *coord.Output, err error) { respond(out, resp, h.plan.missing, err, done) })
 }
 
-// addStatuses adds what the member should know beside its tasks (STRM-03).
+// addStatuses adds the statuses to the response (STRM-03).
 func (h *heartbeat) addStatuses(endedBy string) {
 	if h.plan.problem != nil {
 		h.statuses = append(h.statuses, *h.plan.problem)
@@ -388,8 +392,8 @@ func response(r *kmsg.StreamsGroupHeartbeatRequest) *kmsg.StreamsGroupHeartbeatR
 	return resp
 }
 
-// answer answers once a write has succeeded or failed.
-func answer(out *coord.Output, resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic, err error,
+// respond sends the response once a write has succeeded or failed.
+func respond(out *coord.Output, resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic, err error,
 	done Answer) {
 	if err != nil {
 		resp, missing = Failure(resp.Version, err), nil
@@ -397,18 +401,18 @@ func answer(out *coord.Output, resp *kmsg.StreamsGroupHeartbeatResponse, missing
 	out.Reply(func() { done(resp, missing) })
 }
 
-// Failure is the response to a heartbeat that the coordinator couldn't carry out.
+// Failure is the response to a heartbeat that the coordinator failed to process.
 func Failure(version int16, err error) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := response(&kmsg.StreamsGroupHeartbeatRequest{Version: version})
 	resp.ErrorCode = coord.ResponseCode(err)
 	return resp
 }
 
-func refuse(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, refused *metadata.Refusal, done Answer) {
+func reject(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, refused *metadata.Refusal, done Answer) {
 	out.Reply(func() { done(Refusal(r, refused), nil) })
 }
 
-// Refusal is the response to a heartbeat that isn't accepted.
+// Refusal is the response to a heartbeat that is rejected.
 func Refusal(r *kmsg.StreamsGroupHeartbeatRequest, refused *metadata.Refusal) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := response(r)
 	resp.ErrorCode, resp.ErrorMessage = refused.Kafka.Code, &refused.Message

@@ -7,15 +7,15 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// memberState says how far a member is on its way to its target. The numbers are Kafka's.
+// memberState is a member's reconciliation state. The numbers are Kafka's.
 type memberState int8
 
 const (
-	// stable: the member has all that its target epoch gives to it.
+	// stable: the member has its whole target.
 	stable memberState = 1
-	// revoking: the member must first report that it has given tasks up.
+	// revoking: the member must first acknowledge that it has revoked tasks.
 	revoking memberState = 2
-	// waiting: other members still have tasks that are to be this one's.
+	// waiting: other members still own tasks of this member's target.
 	waiting memberState = 3
 )
 
@@ -23,15 +23,15 @@ const (
 type member struct {
 	modern.Seat
 	memberValue
-	// located is what can be asked at the member's endpoint; nil if that has to be found out again.
+	// located caches the partitions that can be queried at the member's endpoint. It is nil if it must be recomputed.
 	located *located
-	// offsets are how far the member is with the state of its tasks. They aren't in the log.
+	// offsets are the member's task offsets. They aren't in the log.
 	offsets taskOffsets
 
 	state    memberState
-	assigned duties
-	// revoking are tasks that the member must give up.
-	revoking duties
+	assigned tasksByRole
+	// revoking are the tasks that the member must revoke.
+	revoking tasksByRole
 }
 
 func newMember(id string) *member {
@@ -39,7 +39,7 @@ func newMember(id string) *member {
 		memberValue: memberValue{rebalanceTimeoutMillis: -1, topologyEpoch: -1}}
 }
 
-// settled says that the member has reached the target of an epoch.
+// settled reports whether the member has reached the target of an epoch.
 func (m *member) settled(targetEpoch int32) bool { return m.state == stable && m.Epoch == targetEpoch }
 
 func (m *member) sameAssignment(n *member) bool {
@@ -47,14 +47,14 @@ func (m *member) sameAssignment(n *member) bool {
 		m.assigned.equal(n.assigned) && m.revoking.equal(n.revoking)
 }
 
-// sameData says whether a member says the same about itself.
+// sameData reports whether two states of a member have the same metadata.
 func (v *memberValue) sameData(w *memberValue) bool {
 	return v.sameForTasks(w) && modern.Same(v.instanceID, w.instanceID) && v.clientID == w.clientID &&
 		v.clientHost == w.clientHost && v.rebalanceTimeoutMillis == w.rebalanceTimeoutMillis &&
 		modern.Same(v.endpoint, w.endpoint)
 }
 
-// sameForTasks says whether nothing has changed on which an assignment may depend.
+// sameForTasks reports whether the metadata that affects the assignment is unchanged.
 func (v *memberValue) sameForTasks(w *memberValue) bool {
 	return v.topologyEpoch == w.topologyEpoch && v.processID == w.processID && modern.Same(v.rackID, w.rackID) &&
 		slices.Equal(v.tags, w.tags)
@@ -73,7 +73,7 @@ func (g *Group) since(m *member, topic [16]byte, partition int32) (epoch int32, 
 	return epoch, has
 }
 
-// watchRevocation gives a member that must give up tasks its rebalance timeout to do so.
+// watchRevocation gives a member that must revoke tasks its rebalance timeout to do so.
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	if g.CancelDeadline(m); m.state == revoking {
 		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its tasks within the rebalance timeout")

@@ -50,9 +50,9 @@ func (m *instance) beat(d *driver, lost bool) {
 
 // retarget writes a target assignment with tasks in all three roles, such as another version's assignor may make.
 func retarget(d *driver, rnd *rand.Rand, members []*instance, all []task) {
-	targets := map[string]duties{}
+	targets := map[string]tasksByRole{}
 	for _, m := range members {
-		targets[m.id] = duties{tasks{}, tasks{}, tasks{}}
+		targets[m.id] = tasksByRole{tasks{}, tasks{}, tasks{}}
 	}
 	for _, t := range all {
 		at := map[string]bool{} // processes
@@ -120,7 +120,7 @@ func TestTasks_move_in_any_role(t *testing.T) {
 		}
 		g := d.Machine.Group
 		for _, m := range members {
-			has := duties{}
+			has := tasksByRole{}
 			for r := range numRoles {
 				has[r] = tasksIn(m.has[r])
 			}

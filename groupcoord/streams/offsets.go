@@ -4,8 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// taskOffsets are how far a member's state of tasks is: sums of offsets in their changelogs, and of the ends of those.
-// A member reports tasks too that it doesn't have any more, but whose state it still keeps.
+// taskOffsets is the progress of a member's task state: the sums of its changelog offsets, and of their end offsets. A
+// member also reports tasks that it no longer owns but whose state it still has.
 type taskOffsets struct{ reached, end map[task]int64 }
 
 // update applies what a request reports. It returns false if that names a task twice.
@@ -28,13 +28,13 @@ func (o *taskOffsets) update(r *kmsg.StreamsGroupHeartbeatRequest) bool {
 	return unique
 }
 
-// size is how much memory the offsets take, about.
+// size estimates the memory of the offsets.
 func (o *taskOffsets) size() int {
 	const entry = 64
 	return entry * (len(o.reached) + len(o.end))
 }
 
-// size is how much memory the member takes, about. What it is assigned isn't counted: that is the group's choice.
+// size estimates the memory of the member. Its assignment isn't counted, because the client doesn't control it.
 func (m *member) size() int {
 	const fixed, each = 512, 48
 	n := fixed + len(m.ID) + len(m.clientID) + len(m.clientHost) + len(m.processID) + m.offsets.size()

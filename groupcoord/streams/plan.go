@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// status is a code with which an answer says why a member has no tasks, or what it should do (STRM-03).
+// status is a code in a response that explains why a member has no tasks, or what it should do (STRM-03).
 type status int8
 
 const (
@@ -29,12 +29,12 @@ func (s status) because(detail string) kmsg.StreamsGroupHeartbeatResponseStatus 
 	return kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: int8(s), StatusDetail: detail}
 }
 
-// plan is what a topology means with the topics that exist.
+// plan is a topology resolved against the existing topics.
 type plan struct {
 	// problem is why there are no tasks yet; nil if the topology is ready.
 	problem *kmsg.StreamsGroupHeartbeatResponseStatus
-	// numTasks has the number of tasks of each subtopology. It is nil if the problem is another one than missing
-	// internal topics.
+	// numTasks has the number of tasks of each subtopology. It is nil if there is a problem other than missing internal
+	// topics.
 	numTasks map[string]int32
 	// partitions has the number of partitions that each internal topic must have.
 	partitions map[string]int32
@@ -44,15 +44,15 @@ type plan struct {
 
 func (p *plan) ready() bool { return p.problem == nil }
 
-// arranger finds out how many partitions internal topics need.
+// arranger determines the partition counts of internal topics.
 type arranger struct {
 	t      *topology
 	topics modern.Topics
-	// decided are internal topics.
+	// decided are the internal topics whose partition count is known.
 	decided map[string]int32
 }
 
-// arrange makes a plan. It refuses topologies that no set of topics could serve.
+// arrange computes a plan. It rejects topologies that no set of topics could satisfy.
 func arrange(t *topology, topics modern.Topics) (*plan, *metadata.Refusal) {
 	a := arranger{t, topics, map[string]int32{}}
 	problem := a.findSources()
@@ -88,11 +88,11 @@ func (a *arranger) findSources() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	if len(missing) == 0 {
 		return nil
 	}
-	return new(missingSources.because("source topics are missing: " + some(slices.Sorted(maps.Keys(missing)))))
+	return new(missingSources.because("source topics are missing: " + summarize(slices.Sorted(maps.Keys(missing)))))
 }
 
-// decideRepartition decides the number of partitions of all repartition topics: the one that the application asks for,
-// else the largest of the topics read by the subtopology that writes it. A subtopology that reads only repartition
+// decideRepartition determines the partition count of all repartition topics: the one that the application requests, or
+// else the largest among the source topics of the subtopology that writes it. A subtopology that reads only repartition
 // topics waits until one of them is decided.
 func (a *arranger) decideRepartition() *metadata.Refusal {
 	subs := a.t.subtopologies
@@ -136,7 +136,7 @@ func (a *arranger) decideRepartition() *metadata.Refusal {
 	undecided := func(topic string) bool { return a.decided[topic] == 0 }
 	undecidedSource := func(r kmsg.TopicInfo) bool { return undecided(r.Topic) }
 	for i := range subs {
-		// Nobody writes the topic, or only those who read it.
+		// No subtopology writes the topic, or only those that read it.
 		if slices.ContainsFunc(subs[i].RepartitionSinkTopics, undecided) ||
 			slices.ContainsFunc(subs[i].RepartitionSourceTopics, undecidedSource) {
 			return metadata.Refuse(kerr.StreamsInvalidTopology,
@@ -159,9 +159,9 @@ func (a *arranger) largestInput(s *subtopology) int32 {
 	return n
 }
 
-// copartition gives topics that are joined with each other the same number of partitions. Source topics have the first
-// word. Without them it is the repartition topics whose number the application has fixed: all of the topology, as in
-// Kafka. Else the largest number counts.
+// copartition gives topics that are joined with each other the same partition count. Source topics take precedence.
+// Without them, the repartition topics with a fixed count do: all those of the topology, as in Kafka. Otherwise the
+// largest count applies.
 func (a *arranger) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	var fixed []string
 	for i := range a.t.subtopologies {
@@ -184,7 +184,7 @@ func (a *arranger) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 				n, same, sources = fixedCount, fixedSame, fixed
 			}
 			if !same {
-				return new(wrongPartitions.because("these topics must have the same number of partitions: " + some(sources)))
+				return new(wrongPartitions.because("these topics must have the same number of partitions: " + summarize(sources)))
 			}
 			for _, i := range g.RepartitionSourceTopics {
 				if len(sources) == 0 {
@@ -258,7 +258,7 @@ func (a *arranger) plan() (*plan, *metadata.Refusal) {
 		for _, name := range names {
 			p.missing = append(p.missing, missing[name])
 		}
-		p.problem = new(missingInternal.because("internal topics are missing: " + some(names)))
+		p.problem = new(missingInternal.because("internal topics are missing: " + summarize(names)))
 	}
 	return p, nil
 }
@@ -274,5 +274,5 @@ func newTopic(info *kmsg.TopicInfo, partitions int32) metadata.NewTopic {
 	return t
 }
 
-// some lists names, but no more than three.
-func some(names []string) string { return text.Some(names, 3) }
+// summarize lists at most three names.
+func summarize(names []string) string { return text.Some(names, 3) }

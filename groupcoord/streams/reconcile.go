@@ -4,10 +4,11 @@ import (
 	"maps"
 )
 
-// reconcile returns the member's next step to its target. has are the tasks that the member reports, if known. ok is
-// false if the member must join again.
-func (g *Group) reconcile(m *member, target duties, targetEpoch int32, has duties, known bool) (_ *member, ok bool) {
-	gaveUp := func(d duties) bool { return known && !has.intersects(d) }
+// reconcile returns the member's next step towards its target. has are the tasks that the member reports, if known. ok
+// is false if the member must rejoin.
+func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has tasksByRole,
+	known bool) (_ *member, ok bool) {
+	gaveUp := func(d tasksByRole) bool { return known && !has.intersects(d) }
 	epoch := m.Epoch
 	switch m.state {
 	case stable:
@@ -38,21 +39,21 @@ func (g *Group) reconcile(m *member, target duties, targetEpoch int32, has dutie
 	for r := range numRoles {
 		maps.Copy(s.keep[r], s.add[r])
 	}
-	next.state, next.Epoch, next.assigned, next.revoking = stable, targetEpoch, s.keep, duties{}
+	next.state, next.Epoch, next.assigned, next.revoking = stable, targetEpoch, s.keep, tasksByRole{}
 	if s.waits {
 		next.state = waiting
 	}
 	return &next, true
 }
 
-// step is the difference between what a member has and its target.
+// step is the difference between a member's assignment and its target.
 type step struct {
-	keep, revoke, add duties
-	// waits says that the member must wait for tasks that others still have.
+	keep, revoke, add tasksByRole
+	// waits is set if the member must wait for tasks that others still have.
 	waits bool
 }
 
-func (g *Group) step(m *member, target duties, targetEpoch int32) (s step) {
+func (g *Group) step(m *member, target tasksByRole, targetEpoch int32) (s step) {
 	for r := range numRoles {
 		s.keep[r], s.revoke[r], s.add[r] = tasks{}, tasks{}, tasks{}
 		for t, epoch := range m.assigned[r] {
@@ -90,7 +91,8 @@ func (g *Group) step(m *member, target duties, targetEpoch int32) (s step) {
 	return s
 }
 
-// change gives the member at once what it has already in another role. It still has to stop processing an active task.
+// change immediately assigns tasks that the member already has in another role. It still has to stop processing an
+// active task.
 func (s *step) change(has tasks, from, to role) {
 	for t := range has {
 		if s.add[to].has(t) {
@@ -104,7 +106,7 @@ func (s *step) change(has tasks, from, to role) {
 }
 
 // promote lets the member keep the state of tasks that are to become active, until they do.
-func (s *step) promote(has duties, target tasks, mustRevoke bool) {
+func (s *step) promote(has tasksByRole, target tasks, mustRevoke bool) {
 	for _, r := range []role{standby, warmup} {
 		for t := range has[r] {
 			if target.has(t) && (mustRevoke || !s.add[active].has(t)) {
@@ -114,8 +116,8 @@ func (s *step) promote(has duties, target tasks, mustRevoke bool) {
 	}
 }
 
-// taken says whether a member can't have a task in a role yet. An active task must be nobody else's (STRM-05), and a
-// process can have the state of a task only once.
+// taken reports whether a task can't be assigned to a member in a role yet. No other member may have it as an active
+// task (STRM-05), and a process can hold a task's state only once.
 func (g *Group) taken(m *member, r role, t task) bool {
 	for other := range numRoles {
 		n := g.holds[holding{t, other, m.processID}]

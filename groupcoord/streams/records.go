@@ -16,7 +16,7 @@ type (
 		topicsHash int64
 		// readyTopology is the epoch of the topology whose topics all exist; -1 if some don't.
 		readyTopology int32
-		// settings are those that the last assignment was made with.
+		// settings are those that the last assignment was computed with.
 		settings []pair
 		// stored and failed are about Java plugins, which this program doesn't run. They are kept as they are.
 		stored, failed int32
@@ -37,7 +37,7 @@ type (
 		endpoint  *endpoint
 		tags      []pair // sorted by key
 	}
-	// endpoint is where other instances can ask the member for its state.
+	// endpoint is where other instances can query the member's state.
 	endpoint struct {
 		host string
 		port uint16
@@ -148,14 +148,14 @@ func (v *assignmentValue) Fields(c *schema.Codec) {
 	c.Tags()
 }
 
-func (d duties) lists() (lists [numRoles][]taskIDs) {
+func (d tasksByRole) lists() (lists [numRoles][]taskIDs) {
 	for role, t := range d {
 		lists[role] = t.bySubtopology()
 	}
 	return lists
 }
 
-func dutiesOf(lists [numRoles][]taskIDs, epoch int32) (d duties) {
+func tasksByRoleOf(lists [numRoles][]taskIDs, epoch int32) (d tasksByRole) {
 	d[active], d[standby], d[warmup] = tasksOf(lists[active], epoch), tasksOf(lists[standby], 0), tasksOf(lists[warmup], 0)
 	return d
 }
@@ -171,6 +171,6 @@ func (g *Group) assignmentRecord(m *member) coord.Record {
 	})
 }
 
-func (g *Group) targetRecord(memberID string, target duties) coord.Record {
+func (g *Group) targetRecord(memberID string, target tasksByRole) coord.Record {
 	return g.Record(modern.StreamsMemberTarget, memberID, &targetValue{target.lists()})
 }

@@ -24,12 +24,12 @@ func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
 	case modern.StreamsMember:
 		err = modern.Read(value, func(v *memberValue) { g.replayMember(about, *v) })
 	case modern.StreamsMemberTarget:
-		err = modern.Read(value, func(v *targetValue) { g.targets[about] = dutiesOf(v.tasks, 0) })
+		err = modern.Read(value, func(v *targetValue) { g.targets[about] = tasksByRoleOf(v.tasks, 0) })
 	case modern.StreamsAssignment:
 		err = modern.Read(value, func(v *assignmentValue) {
 			m := g.Replayed(about)
 			m.Epoch, m.PreviousEpoch, m.state = v.epoch, v.previousEpoch, v.state
-			g.hold(m, dutiesOf(v.assigned, v.epoch), dutiesOf(v.revoking, v.epoch))
+			g.setAssignment(m, tasksByRoleOf(v.assigned, v.epoch), tasksByRoleOf(v.revoking, v.epoch))
 		})
 	}
 	g.InLog = g.InLog || err == nil
@@ -49,16 +49,16 @@ func (g *Group) replayTombstone(kind int16, about string) {
 	case modern.StreamsAssignment:
 		if m := g.Members[about]; m != nil {
 			m.Epoch, m.PreviousEpoch = modern.Leaves, modern.Leaves
-			g.hold(m, duties{}, duties{})
+			g.setAssignment(m, tasksByRole{}, tasksByRole{})
 		}
 	case modern.StreamsMember:
 		if m := g.Members[about]; m != nil {
-			g.hold(m, duties{}, duties{})
-			g.unlist(m)
+			g.setAssignment(m, tasksByRole{}, tasksByRole{})
+			g.uncount(m)
 			g.Drop(m)
 		}
 		if len(g.Members) == 0 {
-			g.endedBy = ""
+			g.shutdownBy = ""
 		}
 	}
 }
@@ -73,10 +73,10 @@ func (g *Group) enroll(id string) *member {
 func (g *Group) replayMember(id string, v memberValue) {
 	m := g.Replayed(id)
 	assigned, revoking := m.assigned, m.revoking
-	g.hold(m, duties{}, duties{}) // as the process that it was
-	g.unlist(m)
+	g.setAssignment(m, tasksByRole{}, tasksByRole{}) // under its previous process ID
+	g.uncount(m)
 	m.memberValue = v
-	g.hold(m, assigned, revoking)
+	g.setAssignment(m, assigned, revoking)
 	g.bytes += m.size()
 	g.SetInstance(m.instanceID, m)
 	if m.endpoint != nil {
@@ -84,21 +84,21 @@ func (g *Group) replayMember(id string, v memberValue) {
 	}
 }
 
-// unlist takes a member out of what the group knows about its members.
-func (g *Group) unlist(m *member) {
+// uncount removes a member from the group's derived state.
+func (g *Group) uncount(m *member) {
 	g.bytes -= m.size()
 	delete(g.reachable, m.ID)
 	g.UnsetInstance(m.instanceID, m)
 }
 
-// hold gives a member tasks instead of those that it had.
-func (g *Group) hold(m *member, assigned, revoking duties) {
+// setAssignment replaces a member's tasks.
+func (g *Group) setAssignment(m *member, assigned, revoking tasksByRole) {
 	g.count(m.processID, -1, m.assigned, m.revoking)
 	m.assigned, m.revoking, m.located = assigned, revoking, nil
 	g.count(m.processID, 1, assigned, revoking)
 }
 
-func (g *Group) count(process string, by int, has ...duties) {
+func (g *Group) count(process string, by int, has ...tasksByRole) {
 	for _, d := range has {
 		for r := range numRoles {
 			for t := range d[r] {

@@ -7,20 +7,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Check refuses requests that no group could serve.
+// Check validates a request independently of its group.
 func Check(r *kmsg.StreamsGroupHeartbeatRequest) *metadata.Refusal {
 	if r.Topology != nil {
 		if refused := checkTopology(r.Topology); refused != nil {
 			return refused
 		}
 	}
-	if wrong := wrongFields(r); wrong != "" {
+	if wrong := checkFields(r); wrong != "" {
 		return metadata.Refuse(kerr.InvalidRequest, "%s", wrong)
 	}
 	return nil
 }
 
-func wrongFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
+func checkFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	if r.Topology != nil {
 		for i := range r.Topology.Subtopologies {
 			if len(r.Topology.Subtopologies[i].SourceTopicRegex) > 0 {
@@ -36,7 +36,8 @@ func wrongFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	}
 	reports, has := 0, 0
 	for _, ids := range [][]kmsg.TaskIDs{r.ActiveTasks, r.StandbyTasks, r.WarmupTasks} {
-		if has += len(ids); ids != nil {
+		has += len(ids)
+		if ids != nil {
 			reports++
 		}
 	}

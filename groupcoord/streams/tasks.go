@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// task is what a subtopology has to do with one partition of its source topics.
+// task is the processing of one partition of a subtopology's source topics.
 type task struct {
 	subtopology string
 	partition   int32
@@ -22,7 +22,7 @@ func compareTasks(a, b task) int {
 	return cmp.Compare(a.partition, b.partition)
 }
 
-// role is how a member has a task.
+// role is the role in which a task is assigned.
 type role int
 
 const (
@@ -32,8 +32,8 @@ const (
 	numRoles
 )
 
-// tasks are tasks and the epoch in which the member got each of them. Only active tasks have an epoch, others have 0.
-// A value is never changed once a group has it.
+// tasks maps tasks to the epoch at which the member was assigned them. Only active tasks have an epoch; others have 0.
+// A value is never modified once a group has it.
 type tasks map[task]int32
 
 func (t tasks) has(x task) bool {
@@ -53,29 +53,29 @@ func (t tasks) intersects(u tasks) bool {
 	return false
 }
 
-// duties are tasks by role.
-type duties [numRoles]tasks
+// tasksByRole holds a member's tasks for each role.
+type tasksByRole [numRoles]tasks
 
-func (d duties) empty() bool { return len(d[active])+len(d[standby])+len(d[warmup]) == 0 }
+func (d tasksByRole) empty() bool { return len(d[active])+len(d[standby])+len(d[warmup]) == 0 }
 
-func (d duties) equal(e duties) bool {
+func (d tasksByRole) equal(e tasksByRole) bool {
 	return maps.Equal(d[active], e[active]) && maps.Equal(d[standby], e[standby]) && maps.Equal(d[warmup], e[warmup])
 }
 
-// sameTasks says whether both have the same tasks in the same roles, since whenever.
-func (d duties) sameTasks(e duties) bool {
+// sameTasks reports whether both have the same tasks in the same roles, ignoring epochs.
+func (d tasksByRole) sameTasks(e tasksByRole) bool {
 	same := func(int32, int32) bool { return true }
 	return maps.EqualFunc(d[active], e[active], same) && maps.EqualFunc(d[standby], e[standby], same) &&
 		maps.EqualFunc(d[warmup], e[warmup], same)
 }
 
-// intersects says whether both have a task in the same role.
-func (d duties) intersects(e duties) bool {
+// intersects reports whether both have a task in the same role.
+func (d tasksByRole) intersects(e tasksByRole) bool {
 	return d[active].intersects(e[active]) || d[standby].intersects(e[standby]) || d[warmup].intersects(e[warmup])
 }
 
-// withEpoch returns the same duties with another epoch for active tasks.
-func (d duties) withEpoch(epoch int32) duties {
+// withEpoch returns the same tasks with another epoch for the active ones.
+func (d tasksByRole) withEpoch(epoch int32) tasksByRole {
 	if len(d[active]) == 0 {
 		return d
 	}
@@ -134,8 +134,8 @@ func tasksOf(ids []taskIDs, epoch int32) tasks {
 	return t
 }
 
-// inAnswer returns the tasks as an answer has them.
-func (t tasks) inAnswer() []kmsg.TaskIDs {
+// toResponse converts the tasks for a response.
+func (t tasks) toResponse() []kmsg.TaskIDs {
 	ids := t.bySubtopology()
 	answer := make([]kmsg.TaskIDs, 0, len(ids))
 	for _, id := range ids {
@@ -144,12 +144,12 @@ func (t tasks) inAnswer() []kmsg.TaskIDs {
 	return answer
 }
 
-// reported returns the tasks that a member says it has; known is false if it says nothing.
-func reported(r *kmsg.StreamsGroupHeartbeatRequest) (d duties, known bool) {
+// reported returns the tasks that a member reports. known is false if it omits them.
+func reported(r *kmsg.StreamsGroupHeartbeatRequest) (d tasksByRole, known bool) {
 	lists := [numRoles][]kmsg.TaskIDs{active: r.ActiveTasks, standby: r.StandbyTasks, warmup: r.WarmupTasks}
 	for role, ids := range lists {
 		if ids == nil {
-			return duties{}, false
+			return tasksByRole{}, false
 		}
 		d[role] = tasks{}
 		for _, id := range ids {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxSubtopologies is how many subtopologies a topology may have. Large applications have some dozens.
+// maxSubtopologies is the maximum number of subtopologies. Large applications have a few dozen.
 const maxSubtopologies = 10_000
 
 type (
@@ -57,7 +57,7 @@ func sourcesOf(s *subtopology) []string {
 	return topics
 }
 
-// equal says whether two topologies are the same. The order of subtopologies doesn't count.
+// equal reports whether two topologies are the same. The order of subtopologies doesn't count.
 func (t *topology) equal(u *topology) bool {
 	sorted := func(t *topology) []byte {
 		subs := slices.Clone(t.subtopologies)
@@ -68,7 +68,7 @@ func (t *topology) equal(u *topology) bool {
 		bytes.Equal(sorted(t), sorted(u))
 }
 
-// checkTopology refuses a topology that can't be served, whatever topics exist (STRM-04).
+// checkTopology rejects a topology that is invalid regardless of the existing topics (STRM-04).
 func checkTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *metadata.Refusal {
 	invalid := func(format string, args ...any) *metadata.Refusal {
 		return metadata.Refuse(kerr.StreamsInvalidTopology, format, args...)
@@ -86,18 +86,19 @@ func checkTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *metadata.Refus
 			return invalid("Two subtopologies have the id %s.", s.SubtopologyID)
 		}
 		ids[s.SubtopologyID] = true
-		if wrong := wrong(s); wrong != "" {
+		if wrong := checkSubtopology(s); wrong != "" {
 			return invalid("Subtopology %s is invalid: %s.", s.SubtopologyID, wrong)
 		}
 	}
 	return nil
 }
 
-// wrong says what is wrong with a subtopology, whatever topics exist; "" if nothing is.
-func wrong(s *subtopology) string {
+// checkSubtopology returns what is wrong with a subtopology regardless of the existing topics, or "".
+func checkSubtopology(s *subtopology) string {
 	topics := slices.Concat(sourcesOf(s), s.RepartitionSinkTopics)
 	for _, c := range s.StateChangelogTopics {
-		if topics = append(topics, c.Topic); c.NumPartitions != 0 {
+		topics = append(topics, c.Topic)
+		if c.NumPartitions != 0 {
 			return "changelog topic " + c.Topic + " has one partition per task and must not specify a partition count"
 		}
 	}

@@ -72,7 +72,8 @@ func firstNotUTF8(content string) int {
 	number := 0
 	for line := range strings.Lines(content) {
 		number++
-		if line = trim(line); !utf8.ValidString(line) && line[0] != '#' && line[0] != '!' {
+		line = trim(line)
+		if !utf8.ValidString(line) && line[0] != '#' && line[0] != '!' {
 			return number
 		}
 	}

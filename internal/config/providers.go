@@ -53,7 +53,8 @@ func ResolveProviders(properties map[string]string) error {
 	return nil
 }
 
-// resolveProviders replaces the references in the broker's properties. It skips unknown properties, which are never read.
+// resolveProviders replaces the references in the broker's properties. It skips unknown properties, which are never
+// read.
 func (b *builder) resolveProviders(environ map[string]string) error {
 	p := providers{
 		property: func(name string) string { return trim(b.kafka[name].Value) },

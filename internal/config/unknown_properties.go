@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Kafka ignores properties that it doesn't know, so real files are full of them: typos, and settings of clients, plugins
-// and old versions. In sources written for Kafka (a server.properties, KAFKA_ variables, --override) they are ignored
-// with a warning. In sources written for kbroker (--set, a YAML file) they are errors.
+// Kafka ignores properties that it doesn't know, so real files are full of them: typos, and settings of clients,
+// plugins and old versions. In sources written for Kafka (a server.properties, KAFKA_ variables, --override) they are
+// ignored with a warning. In sources written for kbroker (--set, a YAML file) they are errors.
 
 // addFromKafka adds a property that was written for Kafka.
 func (b *builder) addFromKafka(s Setting) {
@@ -74,7 +74,8 @@ func isOwn(name string) bool {
 	return slices.ContainsFunc(ownSettings, func(o ownSetting) bool { return o.name == name })
 }
 
-// brokerEquivalents maps settings of clients, of tools and of old brokers to the broker's property for the same purpose.
+// brokerEquivalents maps settings of clients, of tools and of old brokers to the broker's property for the same
+// purpose.
 var brokerEquivalents = map[string]string{
 	"advertised.host": "advertised.listeners", "advertised.host.name": "advertised.listeners",
 	"advertised.hostname": "advertised.listeners", "advertised.port": "advertised.listeners",

@@ -138,7 +138,8 @@ func parseACLSpecs(args []string) (all []aclSpec, err error) {
 	if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
 		name, r.pattern = prefix, kmsg.ACLResourcePatternTypePrefixed
 	}
-	if r.name = name; name == "" {
+	r.name = name
+	if name == "" {
 		return nil, fmt.Errorf("resource %q has no name: must be %s:NAME", args[2], kind)
 	}
 	for operation := range strings.SplitSeq(args[1], ",") {

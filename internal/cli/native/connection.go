@@ -77,7 +77,8 @@ func (a *access) login() (*sasl.Password, error) {
 		}
 		flag = "user-file"
 		for l := range strings.Lines(content) {
-			if l = strings.TrimSpace(l); line == "" && !strings.HasPrefix(l, "#") {
+			l = strings.TrimSpace(l)
+			if line == "" && !strings.HasPrefix(l, "#") {
 				line = l
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Rebalance makes all members of a classic group join again. Errors: GROUP_ID_NOT_FOUND if there is no such group,
+// Rebalance makes all members of a classic group rejoin. Errors: GROUP_ID_NOT_FOUND if there is no such group,
 // INVALID_REQUEST for groups of other types, and those of coord.Runtime.Do.
 func (s *Service) Rebalance(group, reason string) error {
 	var refused error
