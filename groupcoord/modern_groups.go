@@ -64,7 +64,7 @@ func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) 
 	s.dropIfUnwritten(s.lastCreated)
 	s.lastCreated = id
 	s.putModern(id, g)
-	s.startCleanup(out)
+	s.awake(out)
 	return g, nil
 }
 

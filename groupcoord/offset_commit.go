@@ -99,7 +99,7 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	out.Write(coord.Write{
 		Records:  records,
 		Splits:   true, // partitions are committed independently
-		Appended: s.startCleanup,
+		Appended: s.awake,
 		Done:     a.written,
 	})
 }
@@ -199,7 +199,7 @@ func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitReque
 	out.Write(coord.Write{
 		Records:     records,
 		Transaction: &coord.Transaction{ProducerID: r.ProducerID, Epoch: r.ProducerEpoch, Verified: verified},
-		Appended:    s.startCleanup,
+		Appended:    s.awake,
 		Done:        a.written,
 	})
 }

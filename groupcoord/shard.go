@@ -68,7 +68,7 @@ func (s *Shard) groupOrNew(id string, out *coord.Output) *group {
 	}
 	g := newGroup(id, out.Wall)
 	s.put(g)
-	s.startCleanup(out)
+	s.awake(out)
 	return g
 }
 
@@ -79,8 +79,8 @@ func (s *Shard) put(g *group) {
 	s.groups[g.id] = g
 }
 
-// startCleanup starts the periodic cleanup if it isn't running. A shard without groups has no timer.
-func (s *Shard) startCleanup(out *coord.Output) {
+// awake starts the periodic cleanup if it isn't running. A shard without groups has no timer.
+func (s *Shard) awake(out *coord.Output) {
 	if !s.cleanup.Pending() {
 		s.timers.Set(s.cleanup, out.Now+s.cfg.OffsetsRetentionCheckMillis)
 	}
@@ -206,7 +206,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.groups)+len(s.modern) == 0 {
 		return
 	}
-	s.startCleanup(out)
+	s.awake(out)
 	for _, id := range s.modernIDs() {
 		s.modern[id].Loaded(out)
 	}

@@ -13,8 +13,8 @@ import (
 func TestStatus_and_the_metrics_know_the_certificate(t *testing.T) {
 	p := start(t, "--tls", "--memory-budget", "32MiB")
 	code, out, errOut := invocation{args: []string{"status", p.http}}.finish(t)
-	for _, want := range []string{"broker 1 runs for", "SSL://", "--memory-budget is 0% full", "good until",
-		"All is well."} {
+	for _, want := range []string{"broker 1, up", "SSL://", "--memory-budget: 0% used", "valid until",
+		"Healthy."} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("exit code %d, or no %q in:\n%s%s", code, want, out, errOut)
 		}
