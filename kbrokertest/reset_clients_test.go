@@ -146,6 +146,8 @@ func TestReset_a_schema_ID_keeps_its_meaning(t *testing.T) {
 	order := register("Order")
 	c.Reset(t)
 	refund := register("Refund")
+	c.Kill(1)
+	c.Start(1)
 	c.Reset(t)
 	if again := register("Order"); refund == order || again != order {
 		t.Errorf("Order %s, Refund %s, Order again %s", order, refund, again)

@@ -58,13 +58,16 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 		"memory-budget": {strconv.Itoa(DefaultMemoryBudget)},
 		"log-level":     {"debug"}, // the logger decides what is shown
 	}
+	settings := map[string]string{}
 	if n > 1 {
+		settings["broker.session.timeout.ms"] = "2000" // unset, it would grow when a test pauses a broker repeatedly
 		own["node-id"], own["bootstrap-expect"] = []string{strconv.Itoa(id)}, []string{strconv.Itoa(n)}
 		for _, unused := range []string{"gossip", "internal"} { // the brokers are connected in memory
 			own[unused] = []string{"127.0.0.1:0"}
 		}
 	}
 	maps.Copy(own, s.Flags)
+	maps.Copy(settings, s.Settings)
 	if dirs := own["data-dir"]; n > 1 && !slices.Equal(dirs, []string{config.MemoryDataDir}) {
 		own["data-dir"] = nil
 		for _, d := range dirs { // each broker has its own subdirectory
@@ -81,7 +84,7 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 	for _, t := range s.Topics {
 		own["topic"] = append(own["topic"][:len(own["topic"]):len(own["topic"])], t.String())
 	}
-	return config.New(config.Given{Own: own, Kafka: s.Settings})
+	return config.New(config.Given{Own: own, Kafka: settings})
 }
 
 // secure adds TLS and SASL configuration to the spec of n brokers.

@@ -41,6 +41,9 @@ def test_a_value_is_encoded_by_its_schema(kafka: Kafka) -> None:
     [record] = kafka.records("t")
     assert record.value is not None
     assert (record.value[-3:], record.json()) == (b"\n\x01x", {"name": "x"})
+    kafka.produce("truncated", record.value[:-1])
+    with pytest.raises(AssertionError, match="schema"):
+        kafka.records("truncated")[0].json()
 
 
 def test_names_stay_names_in_paths(kafka: Kafka) -> None:

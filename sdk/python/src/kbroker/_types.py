@@ -115,7 +115,7 @@ class Record:
     value: bytes | None
     headers: list[tuple[str, bytes | None]]
     decoded: Mapping[str, Any] | None = None
-    """For a value that was written with a schema: `json`, `schemaId` and `type`, or `error`."""
+    """For a value that was written with a schema: `json`, `schemaId` and `type`, and `error` if it is invalid."""
 
     @property
     def text(self) -> str | None:
@@ -124,10 +124,10 @@ class Record:
 
     def json(self) -> Any:
         """The value as JSON. One in Avro or Protobuf is decoded with its schema."""
-        if self.decoded and "json" in self.decoded:
-            return self.decoded["json"]
-        if self.decoded:
+        if self.decoded and "error" in self.decoded:  # `json` may then have the part that could be decoded
             raise AssertionError(self.decoded["error"])
+        if self.decoded:
+            return self.decoded["json"]
         return None if self.value is None else json.loads(self.value)
 
 
