@@ -31,7 +31,7 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 	door := b.newDoor()
 	b.newRegistry(door)
 	b.http = httpapi.New(httpapi.Deps{
-		Version: b.cfg.Version, Ready: b.ready.Load, Topics: topicMetrics{b}, Groups: groupMetrics{b},
+		Version: b.cfg.Version, Ready: b.serving, Topics: topicMetrics{b}, Groups: groupMetrics{b},
 		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
 			return b.current.Load().endsElsewhere(p)
 		}, Connections: connectionMetrics{b}, Disk: diskMetrics{b}, Cleaner: cleanerMetrics{b},
