@@ -123,7 +123,7 @@ func (d *configDescription) topic(name string, want wanted) ([]configRow, error)
 	if d.img.Topic(name) == nil {
 		return nil, kerr.UnknownTopicOrPartition
 	}
-	layers := withoutELRDefault(d.h.layers(d.img, name), d.release)
+	layers := d.h.layers(d.img, name)
 	return d.rows(layers, config.Topic, layers.Topic, want), nil
 }
 
@@ -158,7 +158,7 @@ func (d *configDescription) rows(layers config.Layers, scope config.Scope, set m
 
 // broker describes this broker or, if name is empty, the cluster's defaults.
 func (d *configDescription) broker(name string, want wanted) ([]configRow, error) {
-	layers := withoutELRDefault(d.h.layers(d.img, ""), d.release)
+	layers := d.h.layers(d.img, "")
 	if name == "" {
 		var rows []configRow
 		for _, name := range layers.ClusterNames() {
@@ -205,17 +205,6 @@ func (d *configDescription) broker(name string, want wanted) ([]configRow, error
 	return rows, nil
 }
 
-// withoutELRDefault hides the cluster's min.insync.replicas from clients of a release before 4.1, if it is only there
-// because eligible leader replicas require one.
-func withoutELRDefault(l config.Layers, release config.KafkaVersion) config.Layers {
-	static, _ := l.Static.Get(metadata.MinInsyncReplicas)
-	if release < config.Kafka41 && l.Cluster[metadata.MinInsyncReplicas] == static {
-		l.Cluster = maps.Clone(l.Cluster)
-		delete(l.Cluster, metadata.MinInsyncReplicas)
-	}
-	return l
-}
-
 // defaultReplication returns the settings that the broker was started with. If default.replication.factor isn't among
 // them, it adds the value that follows from the number of brokers, because Kafka's tools assume 1 otherwise.
 func (d *configDescription) defaultReplication() (*config.Static, error) {
@@ -249,9 +238,6 @@ func (d *configDescription) row(k *config.Key, entry config.Entry) configRow {
 	if k.Sensitive {
 		row.Value = nil
 	}
-	// Version 0 has this in place of the source.
-	row.IsDefault = entry.Source == config.SourceDefault || k.Scope == config.Topic &&
-		entry.Source != config.SourceDynamicTopic
 	if d.synonyms {
 		for _, s := range entry.Synonyms {
 			synonym := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// UpdateFeatures (key 57) changes feature levels atomically.
+// UpdateFeatures (key 57) changes feature levels, atomically since Kafka 4.0.
 //
 //	v0  a flag allows downgrades; Kafka's controllers now ignore it
 //	v1  a type of upgrade instead of the flag; a dry run
@@ -28,22 +28,35 @@ func (h *Handlers) updateFeatures(r *wire.Request) {
 		}
 		op.Updates = append(op.Updates, metadata.FeatureUpdate{Name: u.Feature, Level: u.MaxVersionLevel, Type: kind})
 	}
-	var err error
-	if release := h.release(r); release < config.LatestKafka {
-		op.Updates, err = storedUpdates(release, h.Metadata.Image().Features(), op.Updates)
-	}
-	if err == nil {
-		_, err = h.decideWithin(maxAdminWait, op)
-	}
-	if err != nil {
+	release := h.release(r)
+	atomic := release >= config.Kafka40 // earlier releases apply each update separately
+	if !atomic {
+		resp.ErrorMessage = text("")
+	} else if err := h.applyFeatureUpdates(release, op); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
 		r.Reply(resp)
 		return
 	}
-	for _, u := range req.FeatureUpdates {
+	for i, u := range op.Updates {
 		row := kmsg.NewUpdateFeaturesResponseResult()
-		row.Feature, row.ErrorMessage = u.Feature, text("NONE") // Kafka's message if there is no error
+		row.Feature = u.Name
+		one := metadata.UpdateFeatures{ValidateOnly: op.ValidateOnly, Updates: op.Updates[i : i+1]}
+		if atomic {
+			row.ErrorMessage = text("NONE") // Kafka's message if there is no error
+		} else if err := h.applyFeatureUpdates(release, one); err != nil {
+			row.ErrorCode, row.ErrorMessage = h.failure(err)
+		}
 		resp.Results = append(resp.Results, row)
 	}
 	r.Reply(resp)
+}
+
+func (h *Handlers) applyFeatureUpdates(release config.KafkaVersion, op metadata.UpdateFeatures) (err error) {
+	if release < config.LatestKafka {
+		if op.Updates, err = storedUpdates(release, h.Metadata.Image().Features(), op.Updates); err != nil {
+			return err
+		}
+	}
+	_, err = h.decideWithin(maxAdminWait, op)
+	return err
 }

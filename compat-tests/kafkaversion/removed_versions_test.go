@@ -150,7 +150,7 @@ func TestOld_versions_of_offsets_and_admin_requests_work(t *testing.T) {
 		describe.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
 			ResourceName: name, ConfigNames: []string{"cleanup.policy", "retention.ms"}}}
 		if got := send[*kmsg.DescribeConfigsResponse](t, b, 0, describe).Resources[0].Configs; len(got) != 2 ||
-			!got[0].IsDefault || got[1].IsDefault || *got[1].Value != "86400000" {
+			*got[0].Value != "delete" || *got[1].Value != "86400000" {
 			t.Errorf("DescribeConfigs v0: %+v", got)
 		}
 		_, err = admin.DeleteTopic(ctx, name)

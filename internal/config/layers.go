@@ -50,6 +50,9 @@ type Layers struct {
 
 func (l Layers) cluster(name string) (string, bool) {
 	v, ok := l.Cluster[name]
+	if ok && l.Static.isELRDefault(name, v) {
+		return "", false
+	}
 	return v, ok
 }
 

@@ -18,10 +18,11 @@ type formerDefault struct {
 
 // formerDefaults lists the former defaults of broker and topic settings, oldest first.
 var formerDefaults = map[string][]formerDefault{
-	"group.coordinator.rebalance.protocols": {{Kafka40, "classic"}, {Kafka41, "classic,consumer"}},
-	"group.consumer.migration.policy":       {{Kafka40, "disabled"}},
-	"log.message.timestamp.after.max.ms":    {{Kafka40, noLimitMillis}},
-	"message.timestamp.after.max.ms":        {{Kafka40, noLimitMillis}},
+	"group.coordinator.rebalance.protocols":     {{Kafka40, "classic"}, {Kafka41, "classic,consumer"}},
+	"group.consumer.migration.policy":           {{Kafka40, "disabled"}},
+	"log.message.timestamp.after.max.ms":        {{Kafka40, noLimitMillis}},
+	"message.timestamp.after.max.ms":            {{Kafka40, noLimitMillis}},
+	"transaction.partition.verification.enable": {{Kafka36, "false"}},
 }
 
 // defaultOf returns the default of a setting in the release that the broker presents.
@@ -34,6 +35,16 @@ func (s *Static) defaultOf(k *Key) string {
 		}
 	}
 	return k.Default
+}
+
+// isELRDefault reports whether a cluster-wide value is only the copy of the broker's min.insync.replicas that eligible
+// leader replicas require. Releases before 4.1 have no such value.
+func (s *Static) isELRDefault(name, value string) bool {
+	if name != "min.insync.replicas" || s.KafkaVersion() >= Kafka41 {
+		return false
+	}
+	static, _ := s.Get(name)
+	return value == static
 }
 
 // topicKeysAdded has the release that added a topic setting, if it is later than OldestKafka.

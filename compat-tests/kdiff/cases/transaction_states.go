@@ -24,6 +24,7 @@ func (a *transactionAt) open() {
 
 // end ends the transaction in the protocol of an EndTxn's version.
 func (a *transactionAt) end(v int16, commit bool) {
+	a.t.Require(kmsg.EndTxn, v)
 	a.t.Quiet(func() {
 		resp := diff.Do(a.c, "end", v, kit.End(a.x, a.p, commit))
 		if resp.ErrorCode != 0 {
