@@ -23,6 +23,8 @@ type service struct {
 	Entrypoint, Command words
 	Ports, Volumes      []string
 	Healthcheck         struct{ Test string }
+	// Restart is "no" for a setup container, which runs no broker and must exit with 0.
+	Restart string
 }
 
 // words are a list, or a text that is split at spaces.
@@ -57,6 +59,8 @@ type project struct {
 	// hosts are their addresses by name. published are addresses in them, by the port of the host.
 	hosts, published map[string]string
 	healthchecks     map[*container]string
+	// setups are the commands of the setup containers, which aren't in containers.
+	setups map[*container][]string
 }
 
 // up starts a compose file. A server.properties is started as on a machine of its own that is called kafka.
@@ -72,7 +76,8 @@ func (e *engine) up(t *testing.T, file string) *project {
 		testkit.Check(t, err)
 		testkit.Check(t, yaml.Unmarshal([]byte(strings.ReplaceAll(string(content), "$$", "$")), &compose))
 	}
-	p := &project{hosts: map[string]string{}, published: map[string]string{}, healthchecks: map[*container]string{}}
+	p := &project{hosts: map[string]string{}, published: map[string]string{}, healthchecks: map[*container]string{},
+		setups: map[*container][]string{}}
 	names, hosts := slices.Sorted(maps.Keys(compose.Services)), "127.0.0.1 localhost\n"
 	for _, name := range names {
 		c := e.create(t)
@@ -105,8 +110,13 @@ func (e *engine) up(t *testing.T, file string) *project {
 			}
 		}
 		c.env = slices.Concat(env, s.Environment)
+		if s.Restart == "no" {
+			p.setups[c] = slices.Concat(s.Entrypoint, s.Command)
+			continue
+		}
 		c.start(t, slices.Concat(s.Entrypoint, s.Command))
 	}
+	p.containers = slices.DeleteFunc(p.containers, func(c *container) bool { return p.setups[c] != nil })
 	return p
 }
 

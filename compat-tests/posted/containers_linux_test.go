@@ -87,7 +87,7 @@ type engine struct {
 }
 
 // programs are those of Alpine that the image's scripts and people's commands use.
-var programs = strings.Fields("awk cat chmod env grep ln mkdir mv sleep stat")
+var programs = strings.Fields("awk cat chmod curl env grep ln mkdir mv sleep stat")
 
 func newEngine(t *testing.T) *engine {
 	t.Helper()

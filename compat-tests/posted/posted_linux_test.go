@@ -96,6 +96,8 @@ var posted = map[string]struct {
 	"bitnami-jaas-file.yml": {clients: []client{{address: "localhost:9092", login: "PLAIN guest guest-secret"}}},
 
 	"redpanda-options.yml":  {clients: []client{{address: "redpanda-0:9092"}, {address: "localhost:19092"}}},
+	"redpanda-setup.yml":    {clients: []client{{address: "redpanda:29092", fails: kerr.UnknownTopicOrPartition}}},
+	"redpanda-seeds.yml":    {ends: "KBROKER_JOIN"},
 	"redpanda-start.yml":    {clients: []client{{address: "localhost:9092"}}},
 	"redpanda-short.yml":    {clients: []client{{address: "redpanda:9092"}}},
 	"redpanda-volume.yml":   {clients: []client{{address: "redpanda:29092"}}, data: "/var/lib/redpanda/data/kbroker"},
@@ -128,6 +130,11 @@ func TestPosted(t *testing.T) {
 			for c, test := range p.healthchecks {
 				if output := new(testkit.Output); c.exec(t, output, []string{"sh", "-c", test}).Wait() != nil {
 					t.Errorf("the health check fails: %s", output)
+				}
+			}
+			for c, command := range p.setups {
+				if output := new(testkit.Output); c.exec(t, output, command).Wait() != nil {
+					t.Errorf("the setup container fails: %s", output)
 				}
 			}
 			for _, c := range want.clients {

@@ -10,6 +10,7 @@ services:
       - --kafka-addr inside://0.0.0.0:9092,outside://0.0.0.0:19092
       - --advertise-kafka-addr inside://redpanda-0:9092,outside://localhost:19092
       - --rpc-addr redpanda-0:33145
+      - --seeds redpanda-0:33145
       - --default-log-level=info
     healthcheck:
       test: rpk cluster health | grep -E 'Healthy:.+true'
