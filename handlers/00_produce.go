@@ -161,7 +161,7 @@ func (p *produceCall) finish() {
 		return
 	}
 	if !p.wait(time.Duration(req.TimeoutMillis) * time.Millisecond) {
-		p.answer()
+		p.respond()
 	}
 }
 
@@ -288,8 +288,8 @@ func (p *produceCall) wait(timeout time.Duration) bool {
 	return true
 }
 
-// answer sends the response.
-func (p *produceCall) answer() {
+// respond sends the response.
+func (p *produceCall) respond() {
 	for i := range p.topics {
 		for j := range p.topics[i].rows {
 			if code := p.topics[i].rows[j].code; code != 0 {

@@ -88,7 +88,7 @@ func (h *Handlers) fetch(r *wire.Request) {
 	if r.Version < fetchBatchesSince {
 		f.maxBytes = min(f.maxBytes, maxLegacyFetchBytes)
 	}
-	f.maxBytes = h.fetchAtOnce(r, f.maxBytes)
+	f.maxBytes = h.maxFetchBytes(r, f.maxBytes)
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
 	img := h.Metadata.Image()
 	asked, code := f.open(req, img)
@@ -252,8 +252,8 @@ func (row *fetchRow) full(iso replica.Isolation) bool {
 	return row.read.Records.Bytes > 0 && row.read.Records.Next < readable
 }
 
-// obey rejects the partitions that the client was authorized to read when the fetch arrived, but no longer is.
-func (f *fetchCall) obey() {
+// reauthorize rejects the partitions that the client was authorized to read when the fetch arrived, but no longer is.
+func (f *fetchCall) reauthorize() {
 	if f.h.Authorizer == nil || f.replicaID >= 0 {
 		return
 	}

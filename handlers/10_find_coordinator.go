@@ -27,9 +27,9 @@ const (
 // malformedRequest is Kafka's message for a request that it can't parse.
 const malformedRequest = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details."
 
-// FindCoordinator (key 10), versions 0 to 6. The coordinator of a key is the leader of a partition of an internal
-// topic. The key's hash says which partition. If the topic doesn't exist yet, it is created first, so that this answer
-// can already name the coordinator.
+// FindCoordinator (key 10), versions 0 to 6. The coordinator of a key is the leader of the partition of an internal
+// topic that the key hashes to. If the topic doesn't exist yet, it is created first, so that this response can already
+// name the coordinator.
 //
 //	v1  kinds, message   v3  flexible   v4  more than one key (KIP-699)   v6  share groups (KIP-932)
 func (h *Handlers) findCoordinator(r *wire.Request) {
@@ -60,7 +60,7 @@ func (h *Handlers) findCoordinator(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// kafkaMessage returns the message that goes with a code in versions that have one, unless there is a better one.
+// kafkaMessage returns the default message for an error code, in versions that have one.
 func kafkaMessage(code int16) string {
 	switch code {
 	case 0:
@@ -112,7 +112,7 @@ func (f *coordinators) topic() *metadata.TopicInfo {
 	return f.info
 }
 
-// refusal returns why the client doesn't get the coordinator of a key, or nil if it does. message is nil where newer
+// refusal returns the error for a key whose coordinator the client may not find, or nil. message is nil where newer
 // versions have none.
 func (f *coordinators) refusal(key string) (refused *kerr.Error, message *string) {
 	switch f.kind {

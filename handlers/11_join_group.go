@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// JoinGroup (key 11), versions 0 to 9. The answer is parked until the group's join phase ends.
+// JoinGroup (key 11), versions 0 to 9. The request is parked until the group's join phase completes.
 //
 //	v1  rebalance timeout (KIP-62)
 //	v4  a member without an id gets one first, and joins with it (KIP-394)

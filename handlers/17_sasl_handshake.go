@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// SASLHandshake (key 17) is refused, because the listener has no SASL. The connection stays open.
+// SASLHandshake (key 17) gets here only on a listener without SASL, and is rejected. The connection stays open.
 func (h *Handlers) saslHandshake(r *wire.Request) {
 	resp := r.Body.(*kmsg.SASLHandshakeRequest).ResponseKind().(*kmsg.SASLHandshakeResponse)
 	resp.ErrorCode = kerr.IllegalSaslState.Code

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DeleteTopics (key 20). When it is answered, the topic is gone and its name is free.
+// DeleteTopics (key 20). When the response is sent, the topic is deleted and its name can be reused.
 //
 //	v3  TOPIC_DELETION_DISABLED   v5  error messages   v6  topics may be named by id
 func (h *Handlers) deleteTopics(r *wire.Request) {
@@ -59,8 +59,8 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// deletable divides topics into those that the client may delete and rows for the others. Without the right to describe
-// a topic, a client that names it isn't told whether it exists, and one that has its id isn't told the name (ACL-08).
+// deletable splits topics into those that the client may delete and error rows for the others. Without permission to
+// describe a topic, a client learns neither whether a name exists nor the name of an ID (ACL-08).
 func (h *Handlers) deletable(r *wire.Request, asked []metadata.TopicRef, timeoutMillis int32) (
 	allowed []metadata.TopicRef, refused []metadata.DeletedTopic, err error) {
 	if h.Authorizer == nil || h.mayCluster(r, kmsg.ACLOperationDelete) {
@@ -68,7 +68,7 @@ func (h *Handlers) deletable(r *wire.Request, asked []metadata.TopicRef, timeout
 	}
 	img := h.Metadata.Image()
 	if slices.ContainsFunc(asked, func(t metadata.TopicRef) bool { return t.Name == nil && img.TopicByID(t.ID) == nil }) {
-		// Perhaps only the controller knows the topic yet. Once it has decided nothing, this broker knows it, too.
+		// The topic may be known only to the controller so far. After an empty operation, this broker has caught up.
 		if _, err := h.decide(timeoutMillis, metadata.DeleteTopics{}); err != nil {
 			return nil, nil, err
 		}
@@ -80,7 +80,7 @@ func (h *Handlers) deletable(r *wire.Request, asked []metadata.TopicRef, timeout
 	}
 	for _, t := range asked {
 		if named := t.Name != nil; times[keyOf(t)] > 1 || named == (t.ID != metadata.TopicID{}) {
-			allowed = append(allowed, t) // it is wrong, whoever asks
+			allowed = append(allowed, t) // it is invalid for any client
 		} else if row := h.undeletable(r, img, t); row.Refusal != nil {
 			refused = append(refused, row)
 		} else {
@@ -97,8 +97,8 @@ func keyOf(t metadata.TopicRef) topicKey {
 	return topicKey{topic: *t.Name, id: t.ID}
 }
 
-// undeletable returns a row with a refusal if the client may not delete a topic. Topics that don't exist are refused
-// here, too, since there may be one when the controller decides.
+// undeletable returns an error row if the client may not delete a topic. It also rejects topics that don't exist,
+// because one may exist by the time the controller decides.
 func (h *Handlers) undeletable(r *wire.Request, img *metadata.Image, t metadata.TopicRef) metadata.DeletedTopic {
 	row := metadata.DeletedTopic{Name: t.Name, ID: t.ID}
 	var topic *metadata.TopicInfo

@@ -15,10 +15,9 @@ import (
 // highWatermark, as the offset of a DeleteRecords, means all records that are committed.
 const highWatermark = -1
 
-// DeleteRecords (key 21) moves the log start of partitions (KIP-107). v2 is flexible; nothing else changed. As in
-// Kafka, if a partition is named twice, the last offset counts, and each topic has one row, or none if it has no
-// partitions. The request is answered when all replicas that are alive have deleted the records, too, or when its time
-// is over.
+// DeleteRecords (key 21) advances the log start offset of partitions (KIP-107). v2 is flexible; nothing else changed.
+// As in Kafka, the last offset counts if a partition is named twice, and each topic has one row, or none if it has no
+// partitions. The response is sent when all live replicas have deleted the records, or the timeout expires.
 func (h *Handlers) deleteRecords(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)

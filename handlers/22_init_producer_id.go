@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// InitProducerId (key 22), versions 0 to 5. Without a transactional id, any broker gives out a new producer id, with
-// epoch 0 (IDEM-01). With one, the transaction coordinator answers.
+// InitProducerId (key 22), versions 0 to 5. Without a transactional ID, any broker allocates a new producer ID with
+// epoch 0 (IDEM-01). With one, the transaction coordinator handles the request.
 //
 //	v2  flexible           v3  the producer's previous id and epoch (KIP-360)
 //	v4  PRODUCER_FENCED    v5  TRANSACTION_ABORTABLE
@@ -54,8 +54,8 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// initProducerIDRefusal returns why the client may not have a producer id, or nil if it may. For an idempotent producer
-// it is enough that the client may write to any topic (KIP-679).
+// initProducerIDRefusal returns the error for a client that may not get a producer ID, or nil. An idempotent producer
+// needs only permission to write to any topic (KIP-679).
 func (h *Handlers) initProducerIDRefusal(r *wire.Request, req *kmsg.InitProducerIDRequest) *kerr.Error {
 	if id := req.TransactionalID; id != nil {
 		if !h.mayTransaction(r, kmsg.ACLOperationWrite, *id) {
@@ -70,12 +70,12 @@ func (h *Handlers) initProducerIDRefusal(r *wire.Request, req *kmsg.InitProducer
 	return nil
 }
 
-// producerIDPatience is how long to wait for the controller when this broker needs a new block of producer ids.
-const producerIDPatience = 3 * time.Second
+// producerIDTimeout is how long to wait for the controller when this broker needs a new block of producer ids.
+const producerIDTimeout = 3 * time.Second
 
-// nextProducerID returns a new producer id. If no controller can be reached it soon fails, and clients try again.
+// nextProducerID returns a new producer ID. If no controller is reachable, it fails quickly and the client retries.
 func (h *Handlers) nextProducerID() (int64, error) {
-	ctx, cancel := context.WithTimeout(h.Context, producerIDPatience)
+	ctx, cancel := context.WithTimeout(h.Context, producerIDTimeout)
 	defer cancel()
 	return h.ProducerIDs.NextProducerID(ctx)
 }

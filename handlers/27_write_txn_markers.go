@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// WriteTxnMarkers (key 27), versions 1 and 2. A transaction's coordinator sends it to the leaders of the transaction's
-// partitions, and an operator sends it to end a transaction that hangs (TXN-32). The row of a partition is done once
-// its marker is committed.
+// WriteTxnMarkers (key 27), versions 1 and 2. A transaction coordinator sends it to the leaders of a transaction's
+// partitions, and an operator sends it to abort a hanging transaction (TXN-32). A partition's row is complete when its
+// marker is committed.
 //
 //	v2  the transaction's protocol (KIP-1228)
 func (h *Handlers) writeTxnMarkers(r *wire.Request) {
@@ -43,7 +43,7 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 		}
 		resp.Markers = append(resp.Markers, marker)
 	}
-	answer := &markersAnswer{left: rows, reply: func() { r.Reply(resp) }}
+	answer := &markersResponse{left: rows, reply: func() { r.Reply(resp) }}
 	if refused || rows == 0 {
 		answer.reply()
 		return
@@ -52,17 +52,17 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 		h.writeMarkers(req, resp, answer)
 		return
 	}
-	answer.patience = h.Host.AfterFunc(markersPatience, answer.giveUp)
+	answer.timeout = h.Host.AfterFunc(markersTimeout, answer.expire)
 	if !h.markerOrder.Write(r.ClientID, r.Conn.ID(), func() { h.writeMarkers(req, resp, answer) }) {
-		answer.giveUp() // the coordinator has gone on to a later connection
+		answer.expire() // the coordinator has switched to a newer connection
 	}
 }
 
-// writeMarkers appends the markers and fills in the rows. It stops once the request has been answered, because the
-// coordinator then asks for the remaining markers again. Otherwise, after a long stall of a disk, many requests would
-// write the same markers.
+// writeMarkers appends the markers and fills in the rows. It stops when the response has been sent, because the
+// coordinator then retries the remaining markers. Otherwise, after a long disk stall, many requests would write the
+// same markers.
 func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse,
-	answer *markersAnswer) {
+	answer *markersResponse) {
 	for i, m := range req.Markers {
 		marker := coord.Marker{
 			ProducerID: m.ProducerID, Epoch: m.ProducerEpoch, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,
@@ -70,7 +70,7 @@ func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wri
 		}
 		for j, t := range m.Topics {
 			for k, n := range t.Partitions {
-				if answer.given() {
+				if answer.sent() {
 					return
 				}
 				row := &resp.Markers[i].Topics[j].Partitions[k]
@@ -81,22 +81,22 @@ func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wri
 	}
 }
 
-// markersPatience is how long another broker's request waits for its markers to be committed. The coordinator asks
-// again for those that aren't by then. So one slow partition doesn't hold up the transactions of the others.
-const markersPatience = time.Second
+// markersTimeout is how long another broker's request waits for its markers to be committed. The coordinator retries
+// the uncommitted ones, so one slow partition doesn't block the transactions of the others.
+const markersTimeout = time.Second
 
-// markersAnswer collects the rows of a WriteTxnMarkers.
-type markersAnswer struct {
-	reply    func()
-	patience coord.Alarm // nil: wait as long as it takes
+// markersResponse collects the rows of a WriteTxnMarkers.
+type markersResponse struct {
+	reply   func()
+	timeout coord.Alarm // nil: no timeout
 
 	mu   sync.Mutex
 	left int
 	over bool
 }
 
-// done sets the outcome of a row. The last one sends the answer.
-func (a *markersAnswer) done(row *int16, code int16) {
+// done sets the result of a row. The last one sends the response.
+func (a *markersResponse) done(row *int16, code int16) {
 	a.mu.Lock()
 	if a.over {
 		a.mu.Unlock()
@@ -108,22 +108,22 @@ func (a *markersAnswer) done(row *int16, code int16) {
 	last := a.over
 	a.mu.Unlock()
 	if last {
-		if a.patience != nil {
-			a.patience.Stop()
+		if a.timeout != nil {
+			a.timeout.Stop()
 		}
 		a.reply()
 	}
 }
 
-// given reports whether the request has been answered.
-func (a *markersAnswer) given() bool {
+// sent reports whether the response has been sent.
+func (a *markersResponse) sent() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.over
 }
 
-// giveUp answers with the outcomes that are known.
-func (a *markersAnswer) giveUp() {
+// expire responds with the results that are known.
+func (a *markersResponse) expire() {
 	a.mu.Lock()
 	over := a.over
 	a.over = true

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// errUnknownACL ends a connection whose request has the number 0 for an element of an ACL. Kafka can't parse such a
-// request (ACL-14).
+// errUnknownACL closes a connection whose request has the value 0 (UNKNOWN) for a field of an ACL. Kafka can't parse
+// such a request (ACL-14).
 var errUnknownACL = errors.New("an ACL request with unknown elements")
 
 func unknownACL(resource kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternType, operation kmsg.ACLOperation,
@@ -19,7 +19,7 @@ func unknownACL(resource kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternTy
 	return resource == 0 || pattern == 0 || operation == 0 || permission == 0
 }
 
-// DescribeACLs (key 29) lists the ACLs that a filter selects. MirrorMaker relies on its answer if there is no
+// DescribeACLs (key 29) lists the ACLs that match a filter. MirrorMaker relies on its error code if there is no
 // authorizer.
 func (h *Handlers) describeACLs(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeACLsRequest)

@@ -9,11 +9,12 @@ import (
 
 const (
 	noAuthorizer = "No Authorizer is configured."
-	// clusterNotAllowed is the message if the client may not do something with the cluster. Kafka's shows its insides.
+	// clusterNotAllowed is the message for a missing permission on the cluster. Kafka's own message exposes internal
+	// details.
 	clusterNotAllowed = "Cluster authorization failed."
 )
 
-// mayAlterACLs returns why the client of r may not change ACLs, nil if it may.
+// mayAlterACLs returns the error for a client that may not change ACLs, or nil.
 func (h *Handlers) mayAlterACLs(r *wire.Request) error {
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):
@@ -24,7 +25,7 @@ func (h *Handlers) mayAlterACLs(r *wire.Request) error {
 	return nil
 }
 
-// CreateACLs (key 30) adds ACLs, each on its own. Those that are there already are no error.
+// CreateACLs (key 30) adds ACLs independently of each other. Adding an existing one is not an error.
 func (h *Handlers) createACLs(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateACLsRequest)
 	op := metadata.CreateACLs{ACLs: make([]metadata.ACL, 0, len(req.Creations))}

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterConfigs (key 33) replaces all settings of the resources that it names: settings that it leaves out go back to
-// their defaults. It is deprecated in favour of IncrementalAlterConfigs, but still served.
+// AlterConfigs (key 33) replaces all settings of the resources that it names, so omitted settings revert to their
+// defaults. It is deprecated in favour of IncrementalAlterConfigs, but still served.
 func (h *Handlers) alterConfigs(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
@@ -45,7 +45,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	if h.Authorizer != nil {
 		op = op.Permitted(func(res metadata.ConfigResource) *metadata.Refusal {
 			if res.Type == metadata.ResourceBrokerLogger {
-				return nil // the operation refuses these, whoever asks
+				return nil // the operation rejects these for any client
 			}
 			return h.unalterable(r, res.Type, res.Name)
 		})
@@ -69,7 +69,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	return outcomes
 }
 
-// unalterable returns why the client may not alter the settings of a resource, or nil.
+// unalterable returns the error for a client that may not alter the settings of a resource, or nil.
 func (h *Handlers) unalterable(r *wire.Request, resourceType int8, name string) *metadata.Refusal {
 	refused := h.refusedConfigs(r, kmsg.ACLOperationAlterConfigs, resourceType, name)
 	if refused != nil && (resourceType == metadata.ResourceBroker || resourceType == metadata.ResourceBrokerLogger) {

@@ -14,9 +14,9 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// AlterReplicaLogDirs (key 34, KIP-113) begins to move replicas to other log directories of this broker. It doesn't
-// wait for the moves; DescribeLogDirs shows how far they are. If a partition is named more than once, the last
-// directory counts.
+// AlterReplicaLogDirs (key 34, KIP-113) starts moving replicas to other log directories of this broker. It doesn't wait
+// for the moves; DescribeLogDirs shows their progress. If a partition is named more than once, the last directory
+// counts.
 func (h *Handlers) alterReplicaLogDirs(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
@@ -61,7 +61,7 @@ func (h *Handlers) alterReplicaLogDirs(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// moveError returns the error code of a move that can't begin.
+// moveError returns the error code of a move that can't start.
 func (h *Handlers) moveError(err error) int16 {
 	switch {
 	case errors.Is(err, dirs.ErrDirNotFound):

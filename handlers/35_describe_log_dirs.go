@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeLogDirs (key 35) lists this broker's log directories, and the sizes of the partitions in them. Null asks for
-// all topics. Partitions that aren't on this broker are left out.
+// DescribeLogDirs (key 35) lists this broker's log directories and the sizes of the partitions in them. Null requests
+// all topics. Partitions that aren't on this broker are omitted.
 //
 //	v3  an error for the whole request   v4  the directory's capacity   v5  whether it is cordoned (KIP-1066)
 func (h *Handlers) describeLogDirs(r *wire.Request) {
@@ -106,7 +106,7 @@ func requestedPartitions(img *metadata.Image, topics []kmsg.DescribeLogDirsReque
 	return wanted
 }
 
-// holds reports whether a partition's folder is in a log directory.
+// holds reports whether a partition's directory is in a log directory.
 func holds(dir, folder string) bool {
 	folder = filepath.Clean(folder)
 	return filepath.Clean(dir) == filepath.Dir(folder) || filepath.Clean(dir) == folder

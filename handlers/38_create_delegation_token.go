@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// CreateDelegationToken (key 38) makes a token for the client, or for another user (KIP-373).
+// CreateDelegationToken (key 38) creates a token for the client, or for another user (KIP-373).
 func (h *Handlers) createDelegationToken(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateDelegationTokenRequest)
 	resp := req.ResponseKind().(*kmsg.CreateDelegationTokenResponse)
@@ -46,7 +46,7 @@ func (h *Handlers) createDelegationToken(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// createTokenRefusal says why the client can't have a token for owner, nil if it can.
+// createTokenRefusal returns the error for a client that may not create a token for owner, or nil.
 func (h *Handlers) createTokenRefusal(r *wire.Request, owner auth.Principal,
 	renewers []kmsg.CreateDelegationTokenRequestRenewer) *kerr.Error {
 	if mayUseTokens(r) != nil {

@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// RenewDelegationToken (key 39) lets a token live longer, up to the end that it was made with.
+// RenewDelegationToken (key 39) extends a token's expiry time, up to its maximum lifetime.
 func (h *Handlers) renewDelegationToken(r *wire.Request) {
 	req := r.Body.(*kmsg.RenewDelegationTokenRequest)
 	resp := req.ResponseKind().(*kmsg.RenewDelegationTokenResponse)

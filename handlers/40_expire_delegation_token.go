@@ -5,7 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ExpireDelegationToken (key 40) changes when a token ends. With a negative time, it removes the token at once.
+// ExpireDelegationToken (key 40) changes a token's expiry time. With a negative period, it removes the token
+// immediately.
 func (h *Handlers) expireDelegationToken(r *wire.Request) {
 	req := r.Body.(*kmsg.ExpireDelegationTokenRequest)
 	resp := req.ResponseKind().(*kmsg.ExpireDelegationTokenResponse)

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ElectLeaders (key 43). Null asks for all topics. The answer then lists every topic, with those partitions that needed
+// ElectLeaders (key 43). Null requests all topics. The response then lists every topic, with the partitions that needed
 // an election.
 //
 //	v1  the type of election, an error for the whole request
@@ -22,7 +22,7 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 	}
 	if !h.mayCluster(r, kmsg.ACLOperationAlter) {
 		code, message := refuseCluster()
-		refuseElections(r, code, message)
+		rejectElections(r, code, message)
 		return
 	}
 	if req.Topics != nil && len(req.Topics) == 0 { // there is nothing to do, so no timeout either
@@ -32,7 +32,7 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 	result, err := h.decide(req.TimeoutMillis, op)
 	if err != nil {
 		code, message := h.failure(err)
-		refuseElections(r, code, message)
+		rejectElections(r, code, message)
 		return
 	}
 	for _, t := range result.([]metadata.TopicElections) {
@@ -49,8 +49,8 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// refuseElections answers with an error for the whole request, and repeats it in each row.
-func refuseElections(r *wire.Request, code int16, message *string) {
+// rejectElections responds with a top-level error, and repeats it in each row.
+func rejectElections(r *wire.Request, code int16, message *string) {
 	req := r.Body.(*kmsg.ElectLeadersRequest)
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	resp.ErrorCode = code

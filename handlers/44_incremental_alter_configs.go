@@ -50,8 +50,7 @@ func (h *Handlers) incrementalAlterConfigs(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// alterLoggers changes the levels of this broker's loggers until it stops (KIP-412): either all that are named, or
-// none.
+// alterLoggers changes the levels of this broker's loggers atomically, until the broker stops (KIP-412).
 func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfigsRequestResource,
 	validateOnly bool) *metadata.Refusal {
 	refused := func(kafka *kerr.Error, message string) *metadata.Refusal {
@@ -96,7 +95,7 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 			h.Loggers.SetLevel(c.Name, level)
 		}
 		if level, _ := h.Loggers.Level(c.Name); level != was {
-			// Whoever reads the log later should know why there is so much or so little of it.
+			// This explains to a later reader why the log's volume has changed.
 			h.Log.Warn("log level changed", "name", c.Name, "to", logger.LevelName(level))
 		}
 	}

@@ -16,11 +16,11 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 	resp.AllowReplicationFactorChange = r.Version < 1 || req.AllowReplicationFactorChange
 	if !h.mayCluster(r, kmsg.ACLOperationAlter) {
 		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
-		refuseReassignments(r, resp)
+		rejectReassignments(r, resp)
 		return
 	}
 	if len(req.Topics) == 0 {
-		resp.ErrorMessage = text("") // Kafka's answer if there is nothing to do
+		resp.ErrorMessage = text("") // as in Kafka if there is nothing to do
 		r.Reply(resp)
 		return
 	}
@@ -35,7 +35,7 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 	result, err := h.decide(req.TimeoutMillis, op)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
-		refuseReassignments(r, resp)
+		rejectReassignments(r, resp)
 		return
 	}
 	for _, t := range result.([]metadata.TopicElections) {
@@ -52,8 +52,8 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// refuseReassignments answers with the error of the whole request, and repeats it in each row.
-func refuseReassignments(r *wire.Request, resp *kmsg.AlterPartitionAssignmentsResponse) {
+// rejectReassignments responds with a top-level error, and repeats it in each row.
+func rejectReassignments(r *wire.Request, resp *kmsg.AlterPartitionAssignmentsResponse) {
 	for _, t := range r.Body.(*kmsg.AlterPartitionAssignmentsRequest).Topics {
 		topic := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		topic.Topic = t.Topic

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeClientQuotas (key 48) lists the entities that all components of the request select, with their quotas. v1 is
+// DescribeClientQuotas (key 48) lists the entities that match all components of the request, with their quotas. v1 is
 // flexible.
 func (h *Handlers) describeClientQuotas(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeClientQuotasRequest)
@@ -52,7 +52,7 @@ func (h *Handlers) describeClientQuotas(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// quotaMatches reads the components of a request. none is true if they can't select anything.
+// quotaMatches parses the components of a request. none is true if they can't match anything.
 func quotaMatches(components []kmsg.DescribeClientQuotasRequestComponent) (matches []metadata.QuotaMatch, none bool,
 	_ *metadata.Refusal) {
 	types := map[string]bool{}

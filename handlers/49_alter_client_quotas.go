@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterClientQuotas (key 49) sets and removes quotas, all of an entity or none. When it is answered, this broker keeps
-// the new ones. v1 is flexible.
+// AlterClientQuotas (key 49) sets and removes quotas, atomically for each entity. When the response is sent, this
+// broker enforces the new ones. v1 is flexible.
 func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
@@ -74,7 +74,7 @@ func quotaAlterations(req *kmsg.AlterClientQuotasRequest) metadata.AlterClientQu
 			if !o.Remove {
 				v := min(o.Value, math.MaxFloat64)
 				if math.IsNaN(v) || math.IsInf(v, 0) {
-					v = -1 // refused like other numbers below 0
+					v = -1 // rejected like other negative numbers
 				}
 				change.Value = &v
 			}

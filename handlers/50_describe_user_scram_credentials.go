@@ -8,15 +8,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeUserScramCredentials (key 50) says which SCRAM mechanisms users can log in with, and how often their
-// passwords are hashed. Without names it lists all users.
+// DescribeUserScramCredentials (key 50) returns the SCRAM mechanisms and iteration counts of users. Without names it
+// lists all users.
 func (h *Handlers) describeUserScramCredentials(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeUserSCRAMCredentialsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
 		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
 		for range req.Users {
-			row := kmsg.NewDescribeUserSCRAMCredentialsResponseResult() // Kafka names nobody
+			row := kmsg.NewDescribeUserSCRAMCredentialsResponseResult() // Kafka omits the user name
 			row.ErrorCode = resp.ErrorCode
 			resp.Results = append(resp.Results, row)
 		}

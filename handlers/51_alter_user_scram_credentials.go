@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterUserScramCredentials (key 51) sets and removes what users log in with by SCRAM. When it is answered, new
-// credentials are good on this broker. Clients send salted passwords; only keys made of them are stored.
+// AlterUserScramCredentials (key 51) sets and removes SCRAM credentials. When the response is sent, new credentials are
+// valid on this broker. Clients send salted passwords; only the keys derived from them are stored.
 func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
@@ -53,8 +53,8 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// withoutOwnUsers takes the users of --user out of an operation, and refuses each once: a change would be stored, and
-// their old passwords would go on working.
+// withoutOwnUsers removes the users of --user from an operation, and rejects each once. Otherwise the change would be
+// stored while their old passwords kept working.
 func (h *Handlers) withoutOwnUsers(op metadata.AlterScramCredentials) (others metadata.AlterScramCredentials,
 	refused []metadata.ScramResult) {
 	seen := map[string]bool{}

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeProducers (key 61, KIP-664) lists the producers that partitions know, and where their open transactions
-// begin.
+// DescribeProducers (key 61, KIP-664) lists the active producers of partitions, and the start offsets of their open
+// transactions.
 func (h *Handlers) describeProducers(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeProducersRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ConsumerGroupDescribe (key 69), versions 0 and 1 (KIP-848). Admin clients ask it before DescribeGroups.
+// ConsumerGroupDescribe (key 69), versions 0 and 1 (KIP-848). Admin clients try it before DescribeGroups.
 //
 //	v1  the member's type
 func (h *Handlers) consumerGroupDescribe(r *wire.Request) {

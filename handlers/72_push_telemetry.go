@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// PushTelemetry (key 72) is refused: GetTelemetrySubscriptions offers no subscription, so there is nothing to push.
+// PushTelemetry (key 72) is rejected, because GetTelemetrySubscriptions offers no subscription.
 func (h *Handlers) pushTelemetry(r *wire.Request) {
 	resp := r.Body.(*kmsg.PushTelemetryRequest).ResponseKind().(*kmsg.PushTelemetryResponse)
 	resp.ErrorCode = kerr.InvalidRequest.Code

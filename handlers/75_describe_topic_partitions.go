@@ -52,7 +52,7 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 		}
 	}
 	if !all {
-		v.refuseTopics(refused)
+		v.rejectTopics(refused)
 	}
 	r.Reply(resp)
 }
@@ -63,13 +63,13 @@ type topicPages struct {
 	r         *wire.Request
 	img       *metadata.Image
 	resp      *kmsg.DescribeTopicPartitionsResponse
-	remaining int // partitions that the page still has room for
+	remaining int // partitions that still fit on the page
 	reachable reachableBrokers
 }
 
-// refuseTopics adds rows for topics that the client may not describe. As in Kafka, they are on each page, beginning
-// with the cursor's topic.
-func (v *topicPages) refuseTopics(names []string) {
+// rejectTopics adds rows for topics that the client may not describe. As in Kafka, they are on each page, starting with
+// the cursor's topic.
+func (v *topicPages) rejectTopics(names []string) {
 	for _, name := range names {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()
 		row.Topic, row.ErrorCode, row.AuthorizedOperations = &name, kerr.TopicAuthorizationFailed.Code, operationsNotAsked
@@ -86,7 +86,7 @@ func (v *topicPages) refuse(topics []kmsg.DescribeTopicPartitionsRequestTopic) {
 	v.r.Reply(v.resp)
 }
 
-// topic adds a topic, beginning with partition first. It returns false if the page is full.
+// topic adds a topic, starting with partition first. It returns false if the page is full.
 func (v *topicPages) topic(name string, first int32, all bool) bool {
 	if v.remaining == 0 {
 		v.cursor(name, 0)

@@ -13,16 +13,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ShareFetch (key 78), versions 1 and 2: a member of a share group acquires records, and says what it did with earlier
-// ones (KIP-932).
+// ShareFetch (key 78), versions 1 and 2: a member of a share group acquires records and acknowledges earlier ones
+// (KIP-932).
 //
-// The partitions are those of the member's session. They are asked in turn, beginning with another one each time. If
-// there is too little, the fetch is parked (share_fetch_parked.go). Records are sent as the log has them, whole
-// batches: which of their records the member has acquired stands beside them.
+// The partitions are those of the member's session. They are read round-robin, starting with a different one each time.
+// If there is too little data, the fetch is parked (share_fetch_parked.go). Records are sent as stored, in whole
+// batches, with the ranges that the member has acquired.
 //
 //	v1  the number of records                   v2  exactly that number (KIP-1206); prolongs locks (KIP-1222)
 
-// shareRow is one partition of the answer.
+// shareRow is one partition of the response.
 type shareRow struct {
 	share.SessionPartition
 	part Partition
@@ -34,7 +34,7 @@ type shareRow struct {
 	ack *shareAckPartition // nil if the request acknowledged nothing of the partition
 }
 
-// shareFetching is a share fetch that isn't answered yet.
+// shareFetching is a share fetch that has no response yet.
 type shareFetching struct {
 	h             *Handlers
 	r             *wire.Request
@@ -47,11 +47,11 @@ type shareFetching struct {
 	maxWait               time.Duration
 
 	rows []shareRow
-	// readable are the places in rows of the partitions that this broker leads, in the order in which they are asked.
+	// readable has the indexes in rows of the partitions that this broker leads, in the order in which they are read.
 	readable []int32
 	acks     *shareAcks // nil if there are none
 
-	// unfinished counts what the answer waits for: the fetch, and the acknowledgements.
+	// unfinished counts what the response is waiting for: the fetch and the acknowledgements.
 	unfinished atomic.Int32
 }
 
@@ -63,26 +63,26 @@ func (h *Handlers) shareFetch(r *wire.Request) {
 	f.maxBytes = min(int64(req.MaxBytes), h.settings.fetchMaxBytes)
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
 	if refused := h.shareRefusal(r, req.GroupID, req.MemberID); refused != nil {
-		f.refuse(refused)
+		f.reject(refused)
 		return
 	}
 	renews := r.Version >= 2 && req.IsRenewAck
 	if renews && (req.MaxBytes != 0 || req.MinBytes != 0 || req.MaxRecords != 0 || req.MaxWaitMillis != 0) {
-		f.refuse(kerr.InvalidRequest)
+		f.reject(kerr.InvalidRequest)
 		return
 	}
 	f.group, f.member = *req.GroupID, *req.MemberID
 	asked, acknowledges := f.partitions(req)
 	session, err := f.session(req, asked, acknowledges)
 	if err == kerr.ShareSessionLimitReached && f.maxWait > 0 {
-		f.refuseLater(err)
+		f.rejectLater(err)
 		return
 	}
 	if err != nil {
-		f.refuse(err)
+		f.reject(err)
 		return
 	}
-	r.Body = nil // the answer may wait for long, and needs no more of it
+	r.Body = nil // the request may be parked for a long time, and the body is no longer needed
 	f.unfinished.Store(2)
 	if acknowledges {
 		h.acknowledgeShares(r, f.acks, f.finished)
@@ -93,7 +93,7 @@ func (h *Handlers) shareFetch(r *wire.Request) {
 	if !renews {
 		f.resolve(session)
 	}
-	if len(f.readable) == 0 || f.maxBytes <= 0 || f.maxRecords <= 0 || f.look(f.maxWait <= 0) {
+	if len(f.readable) == 0 || f.maxBytes <= 0 || f.maxRecords <= 0 || f.poll(f.maxWait <= 0) {
 		f.finished()
 		return
 	}
@@ -119,8 +119,7 @@ func (f *shareFetching) partitions(req *kmsg.ShareFetchRequest) (asked []share.K
 	return asked, acknowledges
 }
 
-// session opens the member's session or goes on with it, and returns the partitions that are to be read (SHARE-10,
-// SHARE-11).
+// session opens or continues the member's session, and returns the partitions to read (SHARE-10, SHARE-11).
 func (f *shareFetching) session(req *kmsg.ShareFetchRequest, asked []share.Key, acknowledges bool) (
 	[]share.SessionPartition, *kerr.Error) {
 	s := f.h.SharePartitions
@@ -141,7 +140,7 @@ func (f *shareFetching) session(req *kmsg.ShareFetchRequest, asked []share.Key, 
 	}
 	all := make([]share.SessionPartition, len(asked))
 	for i, k := range asked {
-		all[i] = share.SessionPartition{Key: k, Added: true} // the first answer is about all of them
+		all[i] = share.SessionPartition{Key: k, Added: true} // the first response includes all of them
 	}
 	return all, nil
 }
@@ -180,9 +179,9 @@ func (f *shareFetching) find(row *shareRow, img *metadata.Image) int16 {
 	return 0
 }
 
-// look acquires records. It returns whether the fetch can be answered: there are some, every partition has an error, or
+// poll acquires records. It reports whether the fetch can complete: there are records, every partition has an error, or
 // last is set.
-func (f *shareFetching) look(last bool) bool {
+func (f *shareFetching) poll(last bool) bool {
 	if !last && f.minBytes > 1 && !f.enough() {
 		return false
 	}
@@ -211,7 +210,7 @@ func (f *shareFetching) look(last bool) bool {
 	return last || left < f.maxBytes || failed == len(f.readable)
 }
 
-// enough says whether the partitions have as many bytes as the member wants.
+// enough reports whether the partitions have the member's minimum number of bytes.
 func (f *shareFetching) enough() bool {
 	bytes := int64(0)
 	for _, i := range f.readable {
@@ -222,21 +221,21 @@ func (f *shareFetching) enough() bool {
 	return false
 }
 
-// refuse answers with an error for the whole request.
-func (f *shareFetching) refuse(err *kerr.Error) {
+// reject responds with a top-level error.
+func (f *shareFetching) reject(err *kerr.Error) {
 	f.r.SetResult(err.Code)
 	resp := kmsg.NewPtrShareFetchResponse()
 	resp.ErrorCode = err.Code
 	f.r.Reply(resp)
 }
 
-// refuseLater refuses the request once the member would have waited for records, so that it doesn't ask again and
-// again. A broker that stops doesn't wait for that.
-func (f *shareFetching) refuseLater(err *kerr.Error) {
+// rejectLater rejects the request after its maximum wait, so that the member doesn't retry in a tight loop. A stopping
+// broker doesn't wait.
+func (f *shareFetching) rejectLater(err *kerr.Error) {
 	ctx, cancel := context.WithTimeout(f.h.Context, f.maxWait)
 	stop := context.AfterFunc(ctx, func() {
 		cancel()
-		f.refuse(err)
+		f.reject(err)
 	})
 	f.r.OnGone(func() {
 		stop()
@@ -244,7 +243,7 @@ func (f *shareFetching) refuseLater(err *kerr.Error) {
 	})
 }
 
-// finished answers once both the fetch and the acknowledgements are done.
+// finished responds when both the fetch and the acknowledgements are complete.
 func (f *shareFetching) finished() {
 	if f.unfinished.Add(-1) > 0 {
 		return
@@ -252,5 +251,5 @@ func (f *shareFetching) finished() {
 	if f.epoch == share.FinalEpoch {
 		f.h.SharePartitions.CloseSession(f.group, f.member)
 	}
-	f.answer()
+	f.respond()
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ShareAcknowledge (key 79), versions 1 and 2: a member of a share group says what it did with records (KIP-932).
+// ShareAcknowledge (key 79), versions 1 and 2: a member of a share group acknowledges records (KIP-932).
 //
 //	v2  prolongs locks (KIP-1222)
 func (h *Handlers) shareAcknowledge(r *wire.Request) {

@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ReadShareGroupState (key 84), version 0. A partition's new leader asks how far share groups are with it. From then
-// on, earlier leaders can't write.
+// ReadShareGroupState (key 84), version 0. A partition's new leader reads the state of its share groups. This fences
+// earlier leaders.
 func (h *Handlers) readShareGroupState(r *wire.Request) {
 	h.shareCoordinator(r).Read(r.Body.(*kmsg.ReadShareGroupStateRequest),
 		func(resp *kmsg.ReadShareGroupStateResponse) { r.Reply(resp) })

@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// WriteShareGroupState (key 85), versions 0 and 1. A partition's leader sends what has become of a share group's
+// WriteShareGroupState (key 85), versions 0 and 1. A partition's leader stores the delivery state of a share group's
 // records.
 //
 //	v1  how many records at or after the start offset are finished (KIP-1226)

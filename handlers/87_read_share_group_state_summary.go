@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ReadShareGroupStateSummary (key 87), versions 0 and 1. A group's coordinator asks it to describe the group's offsets.
+// ReadShareGroupStateSummary (key 87), versions 0 and 1. The group coordinator sends it to describe a group's offsets.
 //
 //	v1  how many records at or after the start offset are finished (KIP-1226)
 func (h *Handlers) readShareGroupStateSummary(r *wire.Request) {

@@ -28,8 +28,8 @@ func (h *Handlers) describeShareGroupOffsets(r *wire.Request) {
 	h.ShareGroups.DescribeShareGroupOffsets(req, reply)
 }
 
-// visibleShareOffsets takes groups and topics that the client may not describe out of a request. It returns how to
-// answer: if the client asked for all topics, the answer leaves these out, else they have errors.
+// visibleShareOffsets removes the groups and topics that the client may not describe from a request. It returns the
+// function that responds: if the client requested all topics, those are omitted, and otherwise they have errors.
 func (h *Handlers) visibleShareOffsets(r *wire.Request, req *kmsg.DescribeShareGroupOffsetsRequest,
 ) func(*kmsg.DescribeShareGroupOffsetsResponse) {
 	groups, refusedGroups := permitted(h, req.Groups, func(g *kmsg.DescribeShareGroupOffsetsRequestGroup) bool {

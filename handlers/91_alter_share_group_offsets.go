@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterShareGroupOffsets (key 91), version 0 (KIP-932), lets an empty share group go on at other offsets.
+// AlterShareGroupOffsets (key 91), version 0 (KIP-932), resets the offsets of an empty share group.
 func (h *Handlers) alterShareGroupOffsets(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterShareGroupOffsetsRequest)
 	if refused := h.shareOffsetsRefusal(r, kmsg.ACLOperationRead, req.GroupID); refused != nil {
@@ -28,7 +28,8 @@ func (h *Handlers) alterShareGroupOffsets(r *wire.Request) {
 	})
 }
 
-// refusedShareAlterations answers topics that the client may not read. As in Kafka, the rows have their ids.
+// refusedShareAlterations returns the rows of topics that the client may not read. As in Kafka, they have the
+// topic IDs.
 func (h *Handlers) refusedShareAlterations(topics []kmsg.AlterShareGroupOffsetsRequestTopic,
 ) []kmsg.AlterShareGroupOffsetsResponseTopic {
 	rows := make([]kmsg.AlterShareGroupOffsetsResponseTopic, len(topics))

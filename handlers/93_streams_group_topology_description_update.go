@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// StreamsGroupTopologyDescriptionUpdate (key 93), version 0 (KIP-1331). As on a Kafka broker without a plugin that
-// would keep the descriptions, it isn't supported. No heartbeat asks for one.
+// StreamsGroupTopologyDescriptionUpdate (key 93), version 0 (KIP-1331). It is unsupported, as on a Kafka broker without
+// a plugin that stores descriptions. No heartbeat response requests one.
 func (h *Handlers) streamsGroupTopologyDescriptionUpdate(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupTopologyDescriptionUpdateRequest)
 	resp := req.ResponseKind().(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse)

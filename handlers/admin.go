@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// maxAdminWait is the longest time that an admin request waits for the controller, whatever the client asks for.
+// maxAdminWait is the longest time that an admin request waits for the controller, regardless of the request's timeout.
 const maxAdminWait = 2 * time.Minute
 
-// topicOperations and clusterOperations are the authorized operations if nothing is forbidden. Each bit is one of
-// Kafka's AclOperation (KIP-430). operationsNotAsked is the value if the client didn't ask.
+// topicOperations and clusterOperations are the authorized operations if everything is allowed. Each bit is one of
+// Kafka's AclOperation (KIP-430). operationsNotAsked is the value if the client didn't request them.
 const (
 	topicOperations int32 = 3576 // read, write, create, delete, alter, describe, describe and alter configs
 	// create, alter, describe, cluster action, describe and alter configs, idempotent write, tokens
@@ -25,8 +25,8 @@ const (
 	invalidLowWatermark    int64 = -1
 )
 
-// decide has the controller carry out an operation, and waits for it as long as the client allows. If that is no time
-// at all, it returns a timeout and changes nothing.
+// decide has the controller execute an operation, and waits up to the request's timeout. With a timeout of zero, it
+// returns a timeout error and changes nothing.
 func (h *Handlers) decide(timeoutMillis int32, op metadata.Operation) (any, error) {
 	if timeoutMillis <= 0 {
 		return nil, kerr.RequestTimedOut

@@ -23,8 +23,8 @@ func consumerGroupAPIs() []API {
 	}
 }
 
-// protocolOff says that a feature of the cluster or this broker's group.coordinator.rebalance.protocols turns a group
-// protocol off. Its requests are then answered with UNSUPPORTED_VERSION (AV-12).
+// protocolOff reports whether a group protocol is disabled by a cluster feature or by
+// group.coordinator.rebalance.protocols. Its requests then get UNSUPPORTED_VERSION (AV-12).
 func (h *Handlers) protocolOff(feature, protocol string) bool {
 	return h.Metadata.Image().Features()[feature] < 1 ||
 		!slices.Contains(h.Static.List("group.coordinator.rebalance.protocols"), protocol)

@@ -16,24 +16,22 @@ type pendingDeletion struct {
 	topic, row int // in the response
 }
 
-// parkedDeletion is a DeleteRecords that waits for other replicas. A row is done once its low watermark has reached the
-// requested offset, or this broker can't answer for the partition any more. The request is answered once: when all rows
-// are done, when its time is over, or when the broker stops. Rows that aren't done by then get REQUEST_TIMED_OUT,
-// although the leader has deleted the records and the other replicas will. If its connection ends, the request is
-// dropped.
+// parkedDeletion is a DeleteRecords that is waiting for followers. A row is complete when its low watermark has reached
+// the requested offset, or this broker no longer leads the partition. The response is sent once: when all rows are
+// complete, the timeout expires, or the broker stops. Incomplete rows then get REQUEST_TIMED_OUT, although the leader
+// has deleted the records and the followers will. If the connection closes, the request is dropped.
 type parkedDeletion struct {
 	h    *Handlers
 	r    *wire.Request
 	resp *kmsg.DeleteRecordsResponse
 
-	woken atomic.Bool // a look is running or about to
+	woken atomic.Bool // a poll is running or scheduled
 
 	parking
 	pending []pendingDeletion
 }
 
-// park makes the request wait. Once the partitions are watched they are looked at again, so that no change in between
-// is missed.
+// park parks the request. After watching the partitions it polls them again, so that no change in between is missed.
 func (p *parkedDeletion) park(timeout time.Duration) {
 	p.mu.Lock()
 	p.woken.Store(true)
@@ -42,27 +40,27 @@ func (p *parkedDeletion) park(timeout time.Duration) {
 	}
 	p.enter(p.h, timeout, p.over)
 	p.mu.Unlock()
-	p.r.OnGone(p.gone) // without the mutex, because OnGone calls gone at once if the connection has ended
-	p.look(false)
+	p.r.OnGone(p.gone) // without the mutex: OnGone calls gone immediately if the connection is closed
+	p.poll(false)
 }
 
 // Wake is called when the low watermark of a partition may have moved.
 func (p *parkedDeletion) Wake(int64, bool) {
 	if p.woken.CompareAndSwap(false, true) {
-		p.h.Host.Go(func() { p.look(false) })
+		p.h.Host.Go(func() { p.poll(false) })
 	}
 }
 
-func (p *parkedDeletion) over() { p.look(true) }
+func (p *parkedDeletion) over() { p.poll(true) }
 
-// look answers if all rows are done, or if last is set.
-func (p *parkedDeletion) look(last bool) {
+// poll responds if all rows are complete, or if last is set.
+func (p *parkedDeletion) poll(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.left {
 		return
 	}
-	p.woken.Store(false) // later changes start another look
+	p.woken.Store(false) // later changes start another poll
 	all := true
 	for i := range p.pending {
 		d := &p.pending[i]
@@ -94,7 +92,7 @@ func (p *parkedDeletion) look(last bool) {
 	p.r.Reply(p.resp)
 }
 
-// gone drops the request because its connection has ended.
+// gone drops the request because its connection has closed.
 func (p *parkedDeletion) gone() { p.drop(p.unwatch) }
 
 func (p *parkedDeletion) unwatch() {

@@ -32,8 +32,8 @@ var errorCodes = []struct {
 	{storage.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber},
 	{storage.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},
 	{storage.ErrInvalidTxnState, kerr.InvalidTxnState},
-	// The same as if the transaction's coordinator can't answer yet (TXN-17): the client tries again, and the
-	// coordinator is asked again.
+	// The same as when the transaction coordinator isn't ready (TXN-17): the client retries, and the transaction is
+	// verified again.
 	{storage.ErrTxnMoved, kerr.NotEnoughReplicas},
 	{storage.ErrCoordinatorFenced, kerr.TransactionCoordinatorFenced},
 	{storage.ErrTooManyProducers, kerr.PolicyViolation},
@@ -53,7 +53,7 @@ var errorCodes = []struct {
 	{quorum.ErrControllerMoved, kerr.RequestTimedOut},
 	{quorum.ErrNoController, kerr.RequestTimedOut},
 	{context.DeadlineExceeded, kerr.RequestTimedOut},
-	// This broker stops, or the controller's broker did. Whether the operation was carried out isn't known.
+	// This broker or the controller is stopping. It is unknown whether the operation was applied.
 	{context.Canceled, kerr.RequestTimedOut},
 }
 

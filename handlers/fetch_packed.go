@@ -2,8 +2,8 @@ package handlers
 
 import "github.com/kbroker/kbroker/storage"
 
-// packedFetch is what a fetch of many partitions keeps of them while it waits. That is less than a third of the rows
-// that a look needs, so they are made anew for each look. Nothing in it changes.
+// packedFetch is the compact form in which a parked fetch of many partitions keeps them. It takes less than a third of
+// the memory of the rows, which are rebuilt for each poll. It is immutable.
 type packedFetch struct {
 	// topics has the first partition of each run of partitions of the same topic.
 	topics []fetchPartition
@@ -23,8 +23,8 @@ type packedRow struct {
 	code               int16 // of a partition that doesn't exist or may not be read
 }
 
-// pack lets go of the rows, after a look that found too little to answer. Such a look leaves nothing in them but what
-// is kept here. A fetch of a few partitions stays as it is: it takes little memory, and has to be quick.
+// pack drops the rows after a poll that found too little data. Such a poll leaves nothing in them that isn't kept here.
+// A fetch of a few partitions isn't packed: it takes little memory, and must be fast.
 func (p *parkedFetch) pack() {
 	if len(p.all) <= fewPartitions {
 		return
@@ -57,7 +57,7 @@ func packRows(all []fetchRow, found int) *packedFetch {
 	return k
 }
 
-// unpack makes the rows for another look, if they are packed.
+// unpack rebuilds the rows for another poll, if they are packed.
 func (p *parkedFetch) unpack() {
 	if p.all != nil || p.packed == nil {
 		return

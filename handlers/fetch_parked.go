@@ -6,21 +6,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// parkedFetch is a fetch that waits for data. It watches its partitions. It reads them again only once as many bytes
-// have arrived as the client wants, something else has happened to one of them, or max_wait is over. It is answered
-// once.
+// parkedFetch is a fetch that is waiting for data. It watches its partitions, and reads them again only when min_bytes
+// have arrived, one of them has another event, or max_wait expires. It responds once.
 type parkedFetch struct {
 	*fetchCall
 
 	missing atomic.Int64 // how many more bytes have to arrive before it is worth reading again
-	woken   atomic.Bool  // a look is running or about to
+	woken   atomic.Bool  // a poll is running or scheduled
 
 	parking
-	packed *packedFetch // stands for the rows between two looks, if there are many
+	packed *packedFetch // replaces the rows between polls, if there are many
 }
 
-// park makes the fetch wait. Once the partitions are watched they are read again, so that nothing that arrived in
-// between is missed.
+// park parks the fetch. After watching the partitions it reads them again, so that nothing that arrived in between is
+// missed.
 func (f *fetchCall) park() {
 	p := &parkedFetch{fetchCall: f}
 	p.mu.Lock()
@@ -28,15 +27,15 @@ func (f *fetchCall) park() {
 	for i := range f.rows {
 		f.rows[i].part.Watch(p)
 	}
-	p.enter(f.h, f.maxWait, p.over)
+	p.enter(f.h, f.maxWait, p.expire)
 	current := p.ctx.parks(p)
 	p.mu.Unlock()
-	f.r.OnGone(p.gone) // without the mutex, because OnGone calls gone at once if the connection has ended
+	f.r.OnGone(p.gone) // without the mutex: OnGone calls gone immediately if the connection is closed
 	if !current {
 		p.overtaken()
 		return
 	}
-	p.look(false)
+	p.poll(false)
 }
 
 // Wake is called when a partition has changed (replica.Watcher).
@@ -46,40 +45,39 @@ func (p *parkedFetch) Wake(more int64, mayServe bool) {
 	}
 	if mayServe && p.mu.TryLock() {
 		defer p.mu.Unlock()
-		p.lookLocked(false)
+		p.pollLocked(false)
 		return
 	}
-	p.h.Host.Go(func() { p.look(false) })
+	p.h.Host.Go(func() { p.poll(false) })
 }
 
-// over ends the wait and answers with what there is (FETCH-08).
-func (p *parkedFetch) over() { p.look(true) }
+// expire ends the wait and responds with the available data (FETCH-08).
+func (p *parkedFetch) expire() { p.poll(true) }
 
-// look reads the partitions again. It answers if they have enough, or if last is set.
-func (p *parkedFetch) look(last bool) {
+// poll reads the partitions again. It responds if they have enough data, or if last is set.
+func (p *parkedFetch) poll(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lookLocked(last)
+	p.pollLocked(last)
 }
 
-// lookLocked is look for callers that hold p.mu.
-func (p *parkedFetch) lookLocked(last bool) {
+// pollLocked is poll for callers that hold p.mu.
+func (p *parkedFetch) pollLocked(last bool) {
 	if p.left {
 		return
 	}
 	p.unpack()
 	for {
-		p.woken.Store(false) // later changes start another look
+		p.woken.Store(false) // later changes start another poll
 		p.release()
-		// Bytes that arrive during the read may be counted twice. This can only cause a look too many, never one too
-		// few.
+		// Bytes that arrive during the read may be counted twice. That can cause an extra poll, but never a missed one.
 		p.missing.Store(p.minBytes)
 		p.last = last
 		p.read()
 		if last || p.satisfied() {
 			p.leave()
 			p.end()
-			p.obey()
+			p.reauthorize()
 			p.answer()
 			return
 		}
@@ -95,10 +93,10 @@ func (p *parkedFetch) lookLocked(last bool) {
 	}
 }
 
-// gone drops the fetch because its connection has ended (CONN-19).
+// gone drops the fetch because its connection has closed (CONN-19).
 func (p *parkedFetch) gone() { p.drop(p.discard) }
 
-// overtaken refuses the fetch because its session has gone on without it (SESS-13).
+// overtaken rejects the fetch because its session has received a later request (SESS-13).
 func (p *parkedFetch) overtaken() {
 	if p.drop(p.discard) {
 		p.refuse(kerr.InvalidFetchSessionEpoch.Code, nil)

@@ -14,14 +14,14 @@ import (
 )
 
 // Fetch sessions (KIP-227): the broker remembers which partitions a client reads. A request then names only the
-// partitions that it changes, and the answer only those with news. Sessions belong to the broker, not to a connection
-// (SESS-14).
+// partitions that it changes, and the response only those with updates. Sessions belong to the broker, not to a
+// connection (SESS-14).
 
 const (
-	finalEpoch   int32 = -1 // the request has no session, or ends it
-	initialEpoch int32 = 0  // the request begins a session
+	finalEpoch   int32 = -1 // the request has no session, or closes it
+	initialEpoch int32 = 0  // the request opens a session
 
-	// sessionUnusedTime is how long a session has to be unused before a new one may take its place (SESS-11).
+	// sessionUnusedTime is how long a session must be unused before a new one may evict it (SESS-11).
 	sessionUnusedTime = 2 * time.Minute
 	// maxSessionPartitions bounds the partitions of all sessions together. A fetch that would exceed it works, but gets
 	// no session.
@@ -55,21 +55,21 @@ type fetchSession struct {
 	size     int // the partitions that fetchState.partitions counts for it
 	lastUsed time.Time
 	used     *list.Element
-	settled  bool // when last used, it was older than sessionUnusedTime: a larger session may take its place
+	settled  bool // at its last use it was older than sessionUnusedTime, so a larger session may evict it
 
 	mu    sync.Mutex
 	epoch int32 // of the next request
 	sessionPartitions
-	// parked is the request that waits. There is one at most, since a small request may wait for thousands of partitions.
+	// parked is the waiting request. There is at most one, because a small request may wait for thousands of partitions.
 	parked *parkedFetch
 }
 
-// fetchContext says how a fetch uses sessions.
+// fetchContext describes how a fetch uses sessions.
 type fetchContext struct {
 	h       *Handlers
 	session *fetchSession // nil unless the fetch is incremental
-	epoch   int32         // the session must still have it when the fetch is answered
-	creates bool          // the fetch begins a session
+	epoch   int32         // the session must still have this epoch when the response is sent
+	creates bool          // the fetch opens a session
 	byID    bool
 }
 
@@ -136,8 +136,8 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (asked []f
 	return asked, 0
 }
 
-// fullFetch lists the partitions that a request names. If one is named more than once, the last mention counts, but in
-// the place of the first.
+// fullFetch lists the partitions that a request names. If one is named more than once, the last occurrence counts, at
+// the position of the first.
 func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	n := 0
 	for i := range req.Topics {
@@ -185,8 +185,8 @@ func askedFor(t *kmsg.FetchRequestTopic, p *kmsg.FetchRequestTopicPartition) fet
 
 func (p *fetchPartition) key() sessionKey { return sessionKey{p.topic, p.id, p.partition} }
 
-// update adds, changes and removes partitions as the request says (SESS-04). It returns false if a topic's name is too
-// long. The session's mutex is held.
+// update adds, changes and removes the partitions of the request (SESS-04). It returns false if a topic name is too
+// long. The session's mutex must be held.
 func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -213,7 +213,7 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 	return true
 }
 
-// finish returns the session id for the answer, and removes the rows that say nothing new. An error code applies to the
+// finish returns the session ID for the response, and removes the rows without updates. An error code applies to the
 // whole request.
 func (c *fetchContext) finish(rows *[]fetchRow) (id int32, code int16) {
 	switch {
@@ -226,7 +226,7 @@ func (c *fetchContext) finish(rows *[]fetchRow) (id int32, code int16) {
 	}
 }
 
-// parks notes that p waits, unless a later request of the session has arrived: then it returns false.
+// parks records that p is waiting. It returns false if a later request of the session has arrived.
 func (c *fetchContext) parks(p *parkedFetch) bool {
 	if c.session == nil {
 		return true
@@ -240,7 +240,7 @@ func (c *fetchContext) parks(p *parkedFetch) bool {
 	return true
 }
 
-// ends notes that p waits no more.
+// ends records that p is no longer waiting.
 func (c *fetchContext) ends(p *parkedFetch) {
 	if c.session == nil {
 		return
@@ -303,8 +303,8 @@ func (c *fetchState) drop(s *fetchSession) {
 	c.partitions -= s.size
 }
 
-// touch notes that a session is used, and its size. It returns false if the session is gone, or if it has grown so much
-// that touch removes it.
+// touch records the use and the size of a session. It returns false if the session was evicted, or has grown so much
+// that touch evicts it.
 func (c *fetchState) touch(s *fetchSession, size int, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -321,8 +321,8 @@ func (c *fetchState) touch(s *fetchSession, size int, now time.Time) bool {
 	return true
 }
 
-// create makes a session from a full fetch, with the partitions in the order of the answer. It returns the session's
-// id, or 0 if there is no room for it.
+// create opens a session for a full fetch, with the partitions in response order. It returns the session ID, or 0 if
+// the cache is full.
 func (c *fetchState) create(ctx *fetchContext, rows []fetchRow) int32 {
 	now := ctx.h.Now()
 	s := &fetchSession{byID: ctx.byID, epoch: 1, sessionPartitions: newSessionPartitions(len(rows)), created: now,
@@ -351,8 +351,8 @@ func (c *fetchState) create(ctx *fetchContext, rows []fetchRow) int32 {
 	return s.id
 }
 
-// evict makes room for session s (SESS-11). It removes the least recently used session if that was idle for two
-// minutes, else the smallest established one that is smaller than s. It returns false if there is none.
+// evict frees a slot for session s (SESS-11). It removes the least recently used session if that was idle for two
+// minutes, and otherwise the smallest established one that is smaller than s. It returns false if there is none.
 func (c *fetchState) evict(s *fetchSession) bool {
 	first := c.byUse.Front()
 	if first == nil {

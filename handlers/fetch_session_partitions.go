@@ -2,20 +2,20 @@ package handlers
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
-// sessionPartitions has the partitions of a session. A client may have thousands of them for as long as it lives, so
-// they refer to each other by their places in slices, which takes less than half the memory of pointers and names.
+// sessionPartitions has the partitions of a session. A client may keep thousands of them for its lifetime, so they
+// refer to each other by slice index, which takes less than half the memory of pointers and names.
 type sessionPartitions struct {
 	// order has the partitions in the order in which they are read. Removed ones stay in it until sweep.
 	order      []sessionPartition
-	partitions map[sessionPlace]int32 // places in order
+	partitions map[sessionPlace]int32 // indexes into order
 
 	topics  []sessionTopic
-	topicAt map[topicKey]int32 // places in topics
-	unused  []int32            // places in topics
-	latest  int32              // the topic that was found last: the next partition is mostly one of the same topic
+	topicAt map[topicKey]int32 // indexes into topics
+	unused  []int32            // indexes into topics
+	latest  int32              // the topic that was found last, which the next partition usually has too
 }
 
-// sessionPartition is a partition of a session, with what the client was last told about it.
+// sessionPartition is a partition of a session, with the state that was last sent to the client.
 type sessionPartition struct {
 	offset                  int64
 	highWatermark, logStart int64
@@ -26,7 +26,7 @@ type sessionPartition struct {
 	removed            bool
 }
 
-// sessionPlace identifies a partition by its topic's place in sessionPartitions.topics.
+// sessionPlace identifies a partition by its topic's index in sessionPartitions.topics.
 type sessionPlace struct{ topic, partition int32 }
 
 type sessionTopic struct {
@@ -55,7 +55,7 @@ func (s *sessionPartitions) findTopic(key topicKey) (at int32, ok bool) {
 	return at, ok
 }
 
-// find returns a partition's place in order, or -1.
+// find returns a partition's index in order, or -1.
 func (s *sessionPartitions) find(topic string, id metadata.TopicID, partition int32) int {
 	if t, ok := s.findTopic(topicKey{topic, id}); ok {
 		if at, ok := s.partitions[sessionPlace{t, partition}]; ok {
@@ -88,7 +88,7 @@ func (s *sessionPartitions) add(ask *fetchPartition) *sessionPartition {
 	return p
 }
 
-// remove removes the partition at a place in order.
+// remove removes the partition at an index of order.
 func (s *sessionPartitions) remove(at int) {
 	p := &s.order[at]
 	p.removed = true
@@ -101,7 +101,7 @@ func (s *sessionPartitions) remove(at int) {
 	}
 }
 
-// moveToEnd makes the partition at a place in order the last one.
+// moveToEnd moves the partition at an index of order to the end.
 func (s *sessionPartitions) moveToEnd(at int) {
 	moved := s.order[at]
 	s.order[at].removed = true
@@ -124,7 +124,7 @@ func (s *sessionPartitions) sweep() {
 	s.order = kept
 }
 
-// take notes what a request says about the partition.
+// take stores the partition's fields from a request.
 func (p *sessionPartition) take(ask *fetchPartition) {
 	p.offset, p.maxBytes = ask.offset, ask.maxBytes
 	p.currentLeaderEpoch, p.lastFetchedEpoch = ask.currentLeaderEpoch, ask.lastFetchedEpoch
@@ -138,10 +138,10 @@ func (p *sessionPartition) asked(t *sessionTopic) fetchPartition {
 	}
 }
 
-// tell notes what the client is told about a partition, and returns whether any of it is new (SESS-08, SESS-09).
+// tell stores the state that is sent to the client, and reports whether it has changed (SESS-08, SESS-09).
 func (p *sessionPartition) tell(row *fetchRow) bool {
 	if row.code != 0 {
-		p.highWatermark = -1 // so that the next answer without an error counts as new
+		p.highWatermark = -1 // so that the next response without an error counts as a change
 		return true
 	}
 	news := row.read.Records.Bytes > 0 || row.elsewhere || row.read.HighWatermark != p.highWatermark ||

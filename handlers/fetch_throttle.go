@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fetchAtOnce returns how many of maxBytes a client may get in one answer: what its quota allows in all windows
-// together. With more, it would have to pause after each answer, whatever it did before (QUOTA-06).
-func (h *Handlers) fetchAtOnce(r *wire.Request, maxBytes int64) int64 {
+// maxFetchBytes limits maxBytes to what the client's quota allows across all windows. With more, the client would be
+// throttled after every response (QUOTA-06).
+func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	if !h.quotas.Limits(quota.Fetched) || r.Internal() {
 		return maxBytes
 	}
@@ -19,9 +19,10 @@ func (h *Handlers) fetchAtOnce(r *wire.Request, maxBytes int64) int64 {
 	return maxBytes
 }
 
-// throttled answers a fetch whose client has exceeded a quota, and returns true. The answer has no records, and these
-// don't count (QUOTA-04). The client asks for them again after its pause. Only a batch that is larger than all windows
-// allow together is sent, if the client has used nothing else, and paid for afterwards: it could never be fetched else.
+// throttled responds to a fetch whose client has exceeded a quota, and returns true. The response has no records, and
+// they aren't charged (QUOTA-04); the client fetches them again after the throttle time. The exception is a batch that
+// is larger than all windows allow, which could otherwise never be fetched: it is sent if the client has no other
+// usage, and charged afterwards.
 func (f *fetchCall) throttled() bool {
 	if !f.h.quotas.Limits(quota.Fetched, quota.Time) || f.r.Internal() {
 		return false
@@ -56,7 +57,7 @@ func (f *fetchCall) throttled() bool {
 	return true
 }
 
-// skip returns the session id for an answer without partitions, which leaves the session as it is. An error code
+// skip returns the session ID for a response without partitions, which leaves the session unchanged. An error code
 // applies to the whole request.
 func (c *fetchContext) skip() (id int32, code int16) {
 	s := c.session

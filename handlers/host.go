@@ -11,9 +11,9 @@ import (
 type Host interface {
 	// AfterFunc calls f once after d, on the clock of Handlers.Now.
 	AfterFunc(d time.Duration, f func()) coord.Alarm
-	// Go calls f beside its caller.
+	// Go calls f concurrently.
 	Go(f func())
-	// Await calls ask, and waits until that calls done, once. It returns false if patience or ctx ends first.
+	// Await calls ask, and waits until it calls done, once. It returns false if the timeout expires or ctx is done first.
 	Await(ctx context.Context, patience time.Duration, ask func(done func())) bool
 }
 

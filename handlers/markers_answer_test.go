@@ -64,27 +64,27 @@ func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
 		secondAt   time.Duration // 0: never
 		want       int16
 		answeredAt time.Duration
-	}{{"in time", markersPatience / 2, 0, markersPatience / 2},
-		{"too late", 2 * markersPatience, kerr.RequestTimedOut.Code, markersPatience},
-		{"never", 0, kerr.RequestTimedOut.Code, markersPatience}} {
+	}{{"in time", markersTimeout / 2, 0, markersTimeout / 2},
+		{"too late", 2 * markersTimeout, kerr.RequestTimedOut.Code, markersTimeout},
+		{"never", 0, kerr.RequestTimedOut.Code, markersTimeout}} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				start, answered := time.Now(), time.Duration(-1)
 				rows := []int16{kerr.RequestTimedOut.Code, kerr.RequestTimedOut.Code}
 				var got []int16
-				a := &markersAnswer{left: 2, reply: func() {
+				a := &markersResponse{left: 2, reply: func() {
 					if answered >= 0 {
 						t.Error("answered twice")
 					}
 					answered, got = time.Since(start), append(got, rows...)
 				}}
-				a.patience = time.AfterFunc(markersPatience, a.giveUp)
+				a.timeout = time.AfterFunc(markersTimeout, a.expire)
 				a.done(&rows[0], 0)
 				if c.secondAt > 0 {
 					time.Sleep(c.secondAt)
 					a.done(&rows[1], 0)
 				}
-				time.Sleep(3 * markersPatience)
+				time.Sleep(3 * markersTimeout)
 				synctest.Wait() // so that what the timer's goroutine wrote may be read
 				if answered != c.answeredAt || got[0] != 0 || got[1] != c.want {
 					t.Errorf("%v after %v, want %v after %v", got, answered, c.want, c.answeredAt)
@@ -118,8 +118,8 @@ func TestWriteTxnMarkers_TXN_23_nothing_is_written_after_the_answer(t *testing.T
 	resp.Markers = []kmsg.WriteTxnMarkersResponseMarker{
 		{Topics: []kmsg.WriteTxnMarkersResponseMarkerTopic{
 			{Partitions: make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, 2)}}}}
-	answer := &markersAnswer{left: 2, reply: func() { close(answered) }}
-	m.giveUp = answer.giveUp
+	answer := &markersResponse{left: 2, reply: func() { close(answered) }}
+	m.giveUp = answer.expire
 	(&Handlers{Markers: m}).writeMarkers(req, resp, answer)
 	if len(m.written) != 1 {
 		t.Errorf("written to the partitions %v", m.written)

@@ -13,11 +13,11 @@ import (
 )
 
 // strictMutations has the first version of each API whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599). Requests of
-// older versions are carried out, and their clients have to pause afterwards.
+// older versions are executed, and their clients are throttled afterwards.
 var strictMutations = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreatePartitions: 3, kmsg.DeleteTopics: 5}
 
-// mutate is decide for operations that create or delete partitions, within the quota of the client of r (QUOTA-09). A
-// topic for which the client has no credit left is refused, and the others go on.
+// mutate is decide for operations that create or delete partitions, within the client's quota (QUOTA-09). Topics that
+// exceed the quota are rejected, and the others proceed.
 func (h *Handlers) mutate(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
 	if !h.quotas.Limits(quota.Mutations) || r.Internal() || timeoutMillis <= 0 {
 		return h.decide(timeoutMillis, op)
@@ -42,18 +42,18 @@ func (h *Handlers) mutate(r *wire.Request, timeoutMillis int32, op metadata.Oper
 	return h.decide(timeoutMillis, op)
 }
 
-// mutations charges the partitions of one request. As the controller would only tell afterwards which topics are valid,
-// the operation is first tried on this broker's image: what is refused anyway costs nothing.
+// mutations charges the partitions of one request. The controller reports only afterwards which topics are valid, so
+// the operation is first tried on this broker's image: invalid topics cost nothing.
 type mutations struct {
 	client quota.Client
 	quotas *quota.Quotas
 	strict bool
 	img    *metadata.Image
 	env    metadata.Env
-	wait   time.Duration // for which the client has to pause
+	wait   time.Duration // the throttle time
 }
 
-// take counts partitions, and returns a refusal if the client has no credit left.
+// take charges partitions, and returns an error if the quota is exhausted.
 func (m *mutations) take(partitions int) *metadata.Refusal {
 	if !m.strict {
 		m.wait = max(m.wait, m.quotas.Use(quota.Mutations, m.client, float64(partitions)))
@@ -67,7 +67,7 @@ func (m *mutations) take(partitions int) *metadata.Refusal {
 	return metadata.Refuse(kerr.ThrottlingQuotaExceeded, "")
 }
 
-// try returns what an operation would answer.
+// try returns the result that an operation would have.
 func try[R any](m *mutations, op metadata.Operation) ([]R, error) {
 	d, err := op.Decide(m.img, m.env)
 	if err != nil {
@@ -144,8 +144,8 @@ func (m *mutations) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopi
 		func() (any, error) { return do(op) })
 }
 
-// rest carries out what is left of an operation, and puts the rows of its answer between those that were refused. left
-// is how many topics the operation still has.
+// rest executes the remainder of an operation, and merges its rows with the rejected ones. left is the number of
+// remaining topics.
 func rest[R any](rows []R, refused func(R) bool, left int, do func() (any, error)) (any, error) {
 	if left == 0 {
 		return rows, nil

@@ -8,24 +8,24 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// parking is the waiting place of a request that isn't answered at once. Its wait ends once: when the request has what
-// it waits for, when its time is over, when the broker stops, or when its connection ends.
+// parking is the state of a parked request. Its wait ends once: when its condition is met, its timeout expires, the
+// broker stops, or its connection closes.
 type parking struct {
-	// mu is held while the request looks at what it waits for.
+	// mu is held while the request checks its condition.
 	mu sync.Mutex
-	// left says that the wait has ended.
+	// left is set when the wait has ended.
 	left  bool
 	timer coord.Alarm
 	stop  func() bool
 }
 
-// enter has over called after a time, or when the broker stops. mu is held.
+// enter schedules a call of the given function after a timeout, or when the broker stops. mu must be held.
 func (p *parking) enter(h *Handlers, patience time.Duration, over func()) {
 	p.stop = context.AfterFunc(h.Context, over)
 	p.timer = h.Host.AfterFunc(patience, over)
 }
 
-// leave ends the wait. It returns false if it had ended already. mu is held.
+// leave ends the wait. It returns false if it had already ended. mu must be held.
 func (p *parking) leave() bool {
 	if p.left {
 		return false

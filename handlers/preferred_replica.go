@@ -5,14 +5,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Consumers that read from followers (KIP-392). If replica.selector.class says so, a leader sends a consumer to a
-// replica in the consumer's rack. A follower serves all consumers that know of this, up to the high watermark that it
-// has heard of.
+// Fetching from followers (KIP-392). With replica.selector.class, a leader directs a consumer to a replica in the
+// consumer's rack. A follower serves all consumers that support this, up to its own high watermark.
 
 // followerFetchSince is the first version in which consumers read from followers.
 const followerFetchSince = 11
 
-// selects reports whether the leader looks for a replica that is nearer to the consumer.
+// selects reports whether the leader looks for a replica that is closer to the consumer.
 func (f *fetchCall) selects() bool {
 	return f.rack != "" && f.replicaID == consumerReplica && f.r.Version >= followerFetchSince &&
 		f.h.settings.rackAware
@@ -44,8 +43,8 @@ func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok 
 	return id, ok
 }
 
-// hint returns the leader to name to a client that asked the wrong broker (KIP-951). It returns nil if this broker
-// knows of no other leader: a client that is told what it knows already asks again and again.
+// hint returns the current leader for a client that sent its request to the wrong broker (KIP-951). It returns nil if
+// this broker knows no other leader, because a hint that is no news makes the client retry in a loop.
 func (h *Handlers) hint(img *metadata.Image, code int16, name string, id metadata.TopicID,
 	partition int32) *metadata.PartitionInfo {
 	if code != kerr.NotLeaderForPartition.Code && code != kerr.FencedLeaderEpoch.Code {

@@ -9,24 +9,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// newTopicPatience bounds how long a produce request waits for news of a partition that this broker doesn't know.
-const newTopicPatience = 200 * time.Millisecond
+// newTopicTimeout is how long a produce request waits for the metadata of a partition that this broker doesn't know.
+const newTopicTimeout = 200 * time.Millisecond
 
-// produceImage returns the metadata for a produce request. In a cluster, clients can hear of a new partition from
-// another broker before this one does. If this one refused a producer's first batch, it could take the second, and the
-// first would never fit any more. So the request waits for the newest metadata.
+// produceImage returns the metadata for a produce request. In a cluster, clients can learn of a new partition from
+// another broker before this one does. If this broker rejected a producer's first batch and accepted the second, the
+// first would be out of sequence forever. So the request waits for the latest metadata.
 func (h *Handlers) produceImage(r *wire.Request) *metadata.Image {
 	img := h.Metadata.Image()
 	if h.CatchUp == nil || knowsAll(img, r) {
 		return img
 	}
-	ctx, cancel := context.WithTimeout(h.Context, newTopicPatience)
+	ctx, cancel := context.WithTimeout(h.Context, newTopicTimeout)
 	defer cancel()
-	_ = h.CatchUp(ctx) // without the news, the client is told that there is no such partition
+	_ = h.CatchUp(ctx) // on failure, the client gets UNKNOWN_TOPIC_OR_PARTITION
 	return h.Metadata.Image()
 }
 
-// knowsAll reports whether the metadata have all partitions of a produce request.
+// knowsAll reports whether the metadata has all partitions of a produce request.
 func knowsAll(img *metadata.Image, r *wire.Request) bool {
 	topics := r.Body.(*kmsg.ProduceRequest).Topics
 	for i := range topics {

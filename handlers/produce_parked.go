@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// parkedProduce is a produce with acks -1 whose appends aren't all committed yet. It is answered once: after the last
-// commit, when its time is over (the records stay in the log, PROD-25), or when the broker stops. If its connection
-// ends, it is dropped.
+// parkedProduce is a produce with acks=-1 whose appends aren't all committed yet. It responds once: after the last
+// commit, when its timeout expires (the records stay in the log, PROD-25), or when the broker stops. If its connection
+// closes, it is dropped.
 type parkedProduce struct {
 	produceCall
 
@@ -18,12 +18,13 @@ type parkedProduce struct {
 	withdraw []func()
 }
 
-// minCommitWait is the shortest time to wait for commits, whatever the request's timeout. Kafka looks at the timeout
-// only after it has appended, and flushed if configured. So a timeout of 0 doesn't fail there because the broker's own
-// disk takes time.
+// minCommitWait is the shortest time to wait for commits, regardless of the request's timeout. Kafka checks the timeout
+// only after it has appended, and flushed if configured, so a timeout of 0 doesn't fail there because of the local
+// disk.
 const minCommitWait = time.Second
 
-// park waits for every partition's commit. A commit that comes while it still registers with others counts, too.
+// park waits for every partition's commit, including commits that arrive while it is still registering with other
+// partitions.
 func (p *parkedProduce) park(timeout time.Duration) {
 	p.mu.Lock()
 	p.enter(p.h, max(timeout, minCommitWait), p.timedOut)
@@ -60,22 +61,22 @@ func (p *parkedProduce) committed(i int, err error) {
 	last := p.open == 0 && p.leave()
 	p.mu.Unlock()
 	if last {
-		p.answer()
+		p.respond()
 	}
 }
 
 func (p *parkedProduce) timedOut() {
-	if p.give(kerr.RequestTimedOut) {
-		p.answer()
+	if p.complete(kerr.RequestTimedOut) {
+		p.respond()
 	}
 }
 
-// gone drops the request because its connection has ended. What was appended stays.
-func (p *parkedProduce) gone() { p.give(nil) }
+// gone drops the request because its connection has closed. The appended records stay.
+func (p *parkedProduce) gone() { p.complete(nil) }
 
-// give ends the wait. Rows that still wait get err, unless they are committed by now and just haven't been told. It
-// returns whether it was this call that ended the wait.
-func (p *parkedProduce) give(err error) bool {
+// complete ends the wait. Rows that are still waiting get err, unless they are committed and only the notification is
+// pending. It reports whether this call ended the wait.
+func (p *parkedProduce) complete(err error) bool {
 	var withdraw []func()
 	if !p.drop(func() { withdraw, p.withdraw = p.withdraw, nil }) { // from here on, only this call uses the rows
 		return false

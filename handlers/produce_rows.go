@@ -10,9 +10,9 @@ import (
 // there are more, they are looked up in a map.
 const fewPartitions = 16
 
-// oneRowEach changes a request as Kafka does: each topic and each partition is named once. If a partition was named
-// more than once, its last records count, but in the place of the first. Topics without partitions are removed. changed
-// is false if there was nothing to do, as nearly always.
+// oneRowEach normalizes a request as Kafka does, so that each topic and partition occurs once. For a repeated
+// partition, the last records count, at the position of the first. Topics without partitions are removed. changed is
+// false in the usual case that there was nothing to do.
 func oneRowEach(req *kmsg.ProduceRequest) (changed bool) {
 	if !repeats(req.Topics) {
 		return false

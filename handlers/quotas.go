@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// startQuotas makes the quotas of clients, which follow the metadata from now on.
+// startQuotas creates the client quotas, and keeps them up to date with the metadata.
 func (h *Handlers) startQuotas() {
 	windows := func(prefix string) rate.Windows {
 		return rate.Windows{Number: h.Static.Int(prefix + ".window.num"),
@@ -20,8 +20,8 @@ func (h *Handlers) startQuotas() {
 	h.Metadata.Subscribe(h.quotas.Follow)
 }
 
-// Admit counts a new connection of an address. If the address has made too many, it returns for how long the connection
-// waits before it is closed, else 0 (wire.Config).
+// Admit counts a new connection from an address. If the address exceeds its rate, it returns how long to wait before
+// closing the connection, and otherwise 0 (wire.Config).
 func (h *Handlers) Admit(address netip.Addr) time.Duration {
 	if !h.quotas.Limits(quota.Connections) {
 		return 0
@@ -29,7 +29,7 @@ func (h *Handlers) Admit(address netip.Addr) time.Duration {
 	return h.quotas.Connect(address.String())
 }
 
-// quotaClient returns whose use a request counts for.
+// quotaClient returns the quota entity that a request is charged to.
 func quotaClient(r *wire.Request) quota.Client {
 	return quota.Client{User: r.Conn.Session().Principal.Name, ID: r.ClientID}
 }
@@ -37,8 +37,8 @@ func quotaClient(r *wire.Request) quota.Client {
 // charged handles a request whose client may have a quota.
 func (h *Handlers) charged(a *API, r *wire.Request) { r.Charge(h.charge, func() { a.handle(h, r) }) }
 
-// charge counts what a request has used, and returns for how long its client has to pause (wire.Quota). Fetch has
-// counted the records that it sends already (fetch_throttle.go).
+// charge records a request's usage, and returns its throttle time (wire.Quota). Fetch has already charged its records
+// (fetch_throttle.go).
 func (h *Handlers) charge(r *wire.Request, answer int64) time.Duration {
 	client, wait := quotaClient(r), time.Duration(0)
 	switch kmsg.Key(r.Key) {
@@ -53,7 +53,7 @@ func (h *Handlers) charge(r *wire.Request, answer int64) time.Duration {
 		}
 	case kmsg.ShareFetch:
 		wait = h.quotas.Use(quota.Fetched, client, float64(answer))
-	case kmsg.WriteTxnMarkers: // an action of the cluster (QUOTA-08)
+	case kmsg.WriteTxnMarkers: // a cluster action (QUOTA-08)
 		return 0
 	}
 	return max(wait, h.useTime(r, client)) // QUOTA-10

@@ -8,20 +8,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Authorizer decides what clients may do (*acl.Authorizer). It keeps no name that it is asked about: names may point
-// into the frame of the request, which is used again.
+// Authorizer decides what clients may do (*acl.Authorizer). It must not retain names, which may point into the
+// request's reused frame.
 type Authorizer interface {
-	// Allowed reports whether a client may do op on a resource.
+	// Allowed reports whether a client may perform op on a resource.
 	Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
-	// AllowedOnAny reports whether a client may do op on at least one resource of a kind, whatever its name.
+	// AllowedOnAny reports whether a client may perform op on at least one resource of a type.
 	AllowedOnAny(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType) bool
 }
 
 // clusterResource is the name of the one resource of type cluster.
 const clusterResource = "kafka-cluster"
 
-// may reports whether the client of r may do op on a resource. Everything is allowed without an authorizer, and to
-// other brokers.
+// may reports whether the client of r may perform op on a resource. Everything is allowed without an authorizer, and
+// for other brokers.
 func (h *Handlers) may(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	return h.Authorizer == nil || r.Internal() || h.Authorizer.Allowed(r.Conn.Session(), op, kind, name)
 }
@@ -31,15 +31,15 @@ func (h *Handlers) mayTopic(r *wire.Request, op kmsg.ACLOperation, topic string)
 	return h.may(r, op, kmsg.ACLResourceTypeTopic, topic)
 }
 
-// topicRights answers mayTopic for one request and one operation. Requests may name a topic for each of its partitions;
-// the authorizer is asked once for each topic.
+// topicRights caches mayTopic for one request and one operation. A request may name a topic for each of its partitions,
+// but the authorizer is called once per topic.
 type topicRights struct {
 	h  *Handlers
 	r  *wire.Request
 	op kmsg.ACLOperation
 
 	asked   bool
-	last    string // the topic that was asked about last, and the answer
+	last    string // the last topic, and its result
 	allowed bool
 	before  map[string]bool // all earlier ones, once there are two
 }
@@ -62,8 +62,8 @@ func (t *topicRights) may(topic string) bool {
 	return allowed
 }
 
-// refusedTopics returns the topics on which the client may not do op. Names that come more than once aren't among them:
-// such a request is wrong, whoever asks.
+// refusedTopics returns the topics on which the client may not perform op. It omits repeated names, which are invalid
+// for any client.
 func (h *Handlers) refusedTopics(r *wire.Request, op kmsg.ACLOperation, names []string) map[string]bool {
 	times := make(map[string]int, len(names))
 	for _, name := range names {
@@ -78,13 +78,13 @@ func (h *Handlers) refusedTopics(r *wire.Request, op kmsg.ACLOperation, names []
 	return refused
 }
 
-// refuseCluster returns the error for a client that may not do something with the cluster.
+// refuseCluster returns the error for a missing permission on the cluster.
 func refuseCluster() (code int16, message *string) {
 	return refusal(metadata.Refuse(kerr.ClusterAuthorizationFailed, "Cluster authorization failed."))
 }
 
-// refusedConfigs returns why the client may not do op with the settings of a resource, or nil. Settings of brokers,
-// loggers and client metrics belong to the cluster.
+// refusedConfigs returns the error for a client that may not perform op on the settings of a resource, or nil. The
+// settings of brokers, loggers and client metrics belong to the cluster resource.
 func (h *Handlers) refusedConfigs(r *wire.Request, op kmsg.ACLOperation, resourceType int8,
 	name string) *metadata.Refusal {
 	kafka, allowed := kerr.ClusterAuthorizationFailed, true

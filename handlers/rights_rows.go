@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// permitted splits rows of a request into those that the client may name and the others. It reuses the space of rows.
-// If rows isn't nil, neither is allowed: in many requests null means all there is.
+// permitted splits the rows of a request into the authorized ones and the others. It reuses the memory of rows. If rows
+// isn't nil, neither is allowed, because null means "all" in many requests.
 func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, refused []T) {
 	if h.Authorizer == nil {
 		return rows, nil
@@ -22,8 +22,8 @@ func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, re
 	return allowed, refused
 }
 
-// mayTopicOrID is mayTopic for a topic that newer versions name by its id. It lets unknown ids pass: there is nothing
-// to hide, and the layers below refuse them.
+// mayTopicOrID is mayTopic for a topic that newer versions name by ID. It allows unknown IDs: there is nothing to hide,
+// and the lower layers reject them.
 func (h *Handlers) mayTopicOrID(r *wire.Request, op kmsg.ACLOperation, topic string, id [16]byte) bool {
 	if topic == "" {
 		info := h.Metadata.Image().TopicByID(id)

@@ -13,8 +13,7 @@ type SessionPartition struct {
 	Partition int32
 }
 
-// SessionOf lists the partitions that a Fetch or ShareFetch is about although it doesn't name them: those of its
-// session.
+// SessionOf lists the partitions that a Fetch or ShareFetch reads without naming them: those of its session.
 func (h *Handlers) SessionOf(fetch kmsg.Request) (all []SessionPartition) {
 	switch req := fetch.(type) {
 	case *kmsg.FetchRequest:

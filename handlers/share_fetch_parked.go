@@ -5,14 +5,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// parkedShareFetch is a share fetch that waits for records. Its partitions have it look again, one such fetch after the
-// other, when there may be some for it (share.Waiter). It is answered once.
+// parkedShareFetch is a share fetch that is waiting for records. Its partitions wake such fetches one after another
+// when records may be available (share.Waiter). It responds once.
 type parkedShareFetch struct {
 	*shareFetching
 	parking
 }
 
-// park makes the fetch wait. It looks once more after that, so that nothing that came in between is missed.
+// park parks the fetch. It then polls once more, so that nothing that arrived in between is missed.
 func (f *shareFetching) park() {
 	p := &parkedShareFetch{shareFetching: f}
 	p.mu.Lock()
@@ -21,17 +21,17 @@ func (f *shareFetching) park() {
 			row.wait = row.held.Wait(p)
 		}
 	}
-	p.enter(f.h, f.maxWait, p.over)
+	p.enter(f.h, f.maxWait, p.expire)
 	p.mu.Unlock()
-	f.r.OnGone(p.gone) // without the mutex, because OnGone calls gone at once if the connection has ended
+	f.r.OnGone(p.gone) // without the mutex: OnGone calls gone immediately if the connection is closed
 	p.Look()
 }
 
-// Look acquires records and answers if there are any.
+// Look acquires records and responds if there are any.
 func (p *parkedShareFetch) Look() { p.lookAgain(false) }
 
-// over ends the wait.
-func (p *parkedShareFetch) over() { p.lookAgain(true) }
+// expire ends the wait.
+func (p *parkedShareFetch) expire() { p.lookAgain(true) }
 
 func (p *parkedShareFetch) lookAgain(last bool) {
 	p.mu.Lock()
@@ -39,8 +39,8 @@ func (p *parkedShareFetch) lookAgain(last bool) {
 	if p.left {
 		return
 	}
-	p.obey()
-	if !p.look(last) {
+	p.reauthorize()
+	if !p.poll(last) {
 		return
 	}
 	p.leave()
@@ -48,8 +48,8 @@ func (p *parkedShareFetch) lookAgain(last bool) {
 	p.finished()
 }
 
-// obey refuses partitions that the client may not read any more, though it was allowed to when the fetch arrived.
-func (p *parkedShareFetch) obey() {
+// reauthorize rejects the partitions that the client was authorized to read when the fetch arrived, but no longer is.
+func (p *parkedShareFetch) reauthorize() {
 	if p.h.Authorizer == nil {
 		return
 	}
@@ -63,7 +63,7 @@ func (p *parkedShareFetch) obey() {
 	}
 }
 
-// gone drops the fetch because its connection has ended.
+// gone drops the fetch because its connection has closed.
 func (p *parkedShareFetch) gone() { p.drop(p.end) }
 
 func (p *parkedShareFetch) end() {

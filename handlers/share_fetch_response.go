@@ -9,11 +9,11 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// Roughly how many bytes the parts of an answer take: a partition, a topic, and a range of acquired records.
+// Approximate encoded sizes of a partition, a topic, and a range of acquired records.
 const encodedShareRow, encodedShareTopic, encodedDelivery = 64, 24, 19
 
-// answer sends what was acquired. An answer within a session names only partitions that have news.
-func (f *shareFetching) answer() {
+// respond sends the acquired records. Within a session, a response includes only partitions with updates.
+func (f *shareFetching) respond() {
 	rows := f.named()
 	var failed []share.Key
 	result, leaders := int16(0), shareLeaders{img: f.h.Metadata.Image()}
@@ -70,7 +70,7 @@ func (f *shareFetching) answer() {
 		Release: releaseShares(rows)})
 }
 
-// named returns the rows that the answer has, those of a topic side by side.
+// named returns the rows of the response, grouped by topic.
 func (f *shareFetching) named() []shareRow {
 	rows := make([]shareRow, 0, len(f.rows))
 	for i := range f.rows {

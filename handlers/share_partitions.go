@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// SharePartitions hands out records to share groups, for the partitions that this broker leads.
+// SharePartitions delivers records to share groups, for the partitions that this broker leads.
 type SharePartitions = *share.Service
 
 // sharePartitionAPIs lists ShareFetch and ShareAcknowledge.
@@ -49,18 +49,18 @@ func (h *Handlers) shareRefusal(r *wire.Request, group, member *string) *kerr.Er
 	return nil
 }
 
-// shareAcks are the acknowledgements of a request, and what became of them.
+// shareAcks are the acknowledgements of a request, and their results.
 type shareAcks struct {
 	group, member string
 	// maxType is the largest type of acknowledgement that the request's version has.
 	maxType int8
-	// renews says that the request prolongs locks. No other may.
+	// renews is set if the request renews locks. Other requests must not.
 	renews     bool
 	partitions []shareAckPartition
-	left       atomic.Int32 // partitions that aren't answered yet, and one more while they are being asked
+	left       atomic.Int32 // partitions without a result, plus one while they are being started
 }
 
-// newShareAcks begins to collect the acknowledgements of a request.
+// newShareAcks starts collecting the acknowledgements of a request.
 func newShareAcks(group, member string, version int16, renews bool) *shareAcks {
 	a := &shareAcks{group: group, member: member, maxType: share.Reject, renews: renews}
 	if version >= 2 {
@@ -73,9 +73,9 @@ type shareAckPartition struct {
 	share.Key
 	acks []share.Acknowledgement
 	code int16
-	// told says that the answer explains the error in words. Kafka does so only after it has looked at the records.
+	// told is set if the response includes an error message. Kafka sends one only after it has checked the records.
 	told bool
-	// silent says that the answer leaves the partition out.
+	// silent is set if the response omits the partition.
 	silent bool
 }
 
@@ -87,7 +87,7 @@ func (p *shareAckPartition) message() *string {
 	return nil
 }
 
-// valid says whether the ranges of a partition are in order and have types (SHARE-14).
+// valid reports whether the ranges of a partition are in order and have types (SHARE-14).
 func (a *shareAcks) valid(p *shareAckPartition) bool {
 	before := int64(-1)
 	for _, r := range p.acks {
@@ -105,7 +105,7 @@ func (a *shareAcks) valid(p *shareAckPartition) bool {
 	return true
 }
 
-// acknowledgeShares carries out acknowledgements. done is called once they are stored.
+// acknowledgeShares applies acknowledgements. done is called when they are stored.
 func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func()) {
 	img := h.Metadata.Image()
 	held := make([]*share.GroupPartition, len(a.partitions))
@@ -132,7 +132,7 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 			}
 		}
 	}
-	if asked > 0 { // as Kafka does: then the answer has these partitions too
+	if asked > 0 { // as in Kafka, the response then includes these partitions too
 		for i := range a.partitions {
 			a.partitions[i].silent = false
 		}
@@ -159,7 +159,7 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 	end()
 }
 
-// notShared is why a group has nothing of a partition on this broker.
+// notShared returns the error for a partition that has no state for the group on this broker.
 func (h *Handlers) notShared(topic string, partition int32) int16 {
 	p, err := h.Partitions.Partition(topic, partition)
 	if err == nil {
@@ -171,13 +171,14 @@ func (h *Handlers) notShared(topic string, partition int32) int16 {
 	return kerr.UnknownTopicOrPartition.Code
 }
 
-// shareLeaders collects the leaders that an answer names, because this broker isn't the leader any more.
+// shareLeaders collects the leaders that a response names because this broker is no longer the leader.
 type shareLeaders struct {
 	img *metadata.Image
 	ids []int32
 }
 
-// of returns the leader of a partition, or zeros if the error says nothing of leaders or there is none, as Kafka does.
+// of returns the leader of a partition. As in Kafka, it returns zeros if the error isn't about leadership or there is
+// no leader.
 func (l *shareLeaders) of(h *Handlers, code int16, k share.Key) (leader, epoch int32) {
 	info := h.hint(l.img, code, "", k.Topic, k.Partition)
 	if info == nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ShareStates keeps how far share groups are with a partition: the share coordinator. done is called exactly once, from
-// any goroutine, possibly before the method returns.
+// ShareStates is the share coordinator, which stores the progress of share groups in partitions. done is called exactly
+// once, from any goroutine, possibly before the method returns.
 type ShareStates interface {
 	Initialize(r *kmsg.InitializeShareGroupStateRequest, done func(*kmsg.InitializeShareGroupStateResponse))
 	Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse))

@@ -17,8 +17,8 @@ type Tokens interface {
 	Find(secret []byte) (id string, ok bool)
 }
 
-// mayUseTokens refuses clients that aren't logged in, or only by a token. Kafka decides this before it looks whether it
-// has tokens at all (DTOK-01, DTOK-02).
+// mayUseTokens rejects clients that aren't authenticated, or are authenticated by a token. Kafka checks this before it
+// checks whether tokens are enabled (DTOK-01, DTOK-02).
 func mayUseTokens(r *wire.Request) error {
 	if s := r.Conn.Session(); s.Token != "" || s.Mechanism == "" && !s.Certificate {
 		return kerr.DelegationTokenRequestNotAllowed
@@ -26,7 +26,7 @@ func mayUseTokens(r *wire.Request) error {
 	return nil
 }
 
-// changeToken renews or ends the token with this secret, and returns when it ends.
+// changeToken renews or expires the token with this secret, and returns its expiry time.
 func (h *Handlers) changeToken(r *wire.Request, secret []byte, millis int64) (expiresMillis int64, code int16) {
 	if err := mayUseTokens(r); err != nil {
 		return -1, kerr.DelegationTokenRequestNotAllowed.Code
@@ -47,7 +47,7 @@ func (h *Handlers) changeToken(r *wire.Request, secret []byte, millis int64) (ex
 	return result.(int64), 0
 }
 
-// tokenPeriod returns how long a token is good by a setting, or for less if that is wanted.
+// tokenPeriod returns a token's lifetime according to a setting, or the requested one if that is shorter.
 func (h *Handlers) tokenPeriod(setting string, wanted int64) int64 {
 	millis := h.Static.Long(setting)
 	if wanted > 0 {

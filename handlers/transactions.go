@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Transactions is the transaction coordinator. Each request is answered exactly once, from any goroutine, possibly
+// Transactions is the transaction coordinator. Each request gets exactly one response, from any goroutine, possibly
 // before the method returns.
 type Transactions interface {
 	InitProducerID(r txncoord.InitProducerID)
@@ -24,8 +24,8 @@ type Transactions interface {
 	List() (list []txncoord.Description, loading bool)
 }
 
-// Admission asks a transaction's coordinator, on whichever broker it is, before this broker appends records of the
-// transaction (*txncoord.Admission).
+// Admission verifies a transaction with its coordinator, on any broker, before this broker appends its records
+// (*txncoord.Admission).
 type Admission interface {
 	AddPartitions(r *txncoord.AddPartitions)
 	VerifyPartitions(r *txncoord.VerifyPartitions)
@@ -36,7 +36,7 @@ type Markers interface {
 	WriteMarker(tp storage.TopicPartition, m coord.Marker, done func(error))
 }
 
-// coordinatorPatience is the longest time that a produce waits for the transaction's coordinator, in all.
+// coordinatorPatience is the longest total time that a produce waits for the transaction coordinator.
 const coordinatorPatience = 10 * time.Second
 
 // beforeFencing replaces PRODUCER_FENCED (KIP-588), which clients know from version since on. Older ones get
@@ -56,8 +56,8 @@ const (
 	endTxnV2Since         = 5
 )
 
-// ask asks a transaction's coordinator to add partitions to it, or else whether they belong to it. reply gets an error
-// code for each partition.
+// ask has a transaction's coordinator add partitions to it, or verify that they belong to it. reply gets an error code
+// for each partition.
 func (h *Handlers) ask(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
 	reply func(codes []int16)) {
 	if add {
@@ -68,7 +68,7 @@ func (h *Handlers) ask(id string, p txncoord.Producer, partitions []storage.Topi
 	h.Admission.VerifyPartitions(&txncoord.VerifyPartitions{ID: id, Producer: p, Partitions: partitions, Reply: reply})
 }
 
-// admit does what ask does, and waits for the answer until a deadline.
+// admit is like ask, but waits for the result until a deadline.
 func (h *Handlers) admit(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
 	deadline time.Time) []int16 {
 	var answer []int16
@@ -89,7 +89,7 @@ func (h *Handlers) verifies() bool {
 	return h.settings.verifyTransactions.Load()
 }
 
-// txnOffsetsRefusal returns why the client may not commit offsets of a group in a transaction, or nil if it may.
+// txnOffsetsRefusal returns the error for a client that may not commit a group's offsets in a transaction, or nil.
 func (h *Handlers) txnOffsetsRefusal(r *wire.Request, id, group string) *kerr.Error {
 	switch {
 	case !h.mayTransaction(r, kmsg.ACLOperationWrite, id):
@@ -100,8 +100,8 @@ func (h *Handlers) txnOffsetsRefusal(r *wire.Request, id, group string) *kerr.Er
 	return nil
 }
 
-// addable returns why a partition can't be added to a transaction, or 0 if it can. allowed says that the client may
-// write to the topic.
+// addable returns the error code for a partition that can't be added to a transaction, or 0. allowed is whether the
+// client may write to the topic.
 func addable(img *metadata.Image, topic string, partition int32, allowed bool) int16 {
 	switch {
 	case !allowed:
