@@ -93,7 +93,8 @@ func TestReset_keeps_the_topic_of_a_long_lived_consumer_and_returns_to_the_basel
 		c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort())
 		c.CreateTopics(t, kbrokertest.NewTopic{Name: "customers", Records: []kbrokertest.NewRecord{{Value: []byte("ann")}}})
 		c.Baseline(t)
-		c.CreateTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 3, Config: map[string]string{"retention.ms": "-1"}})
+		c.CreateTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 3,
+			Config: map[string]string{"retention.ms": "-1"}})
 		service := startLongLived(t, c, kgo.MetadataMinAge(10*time.Millisecond))
 		c.Snapshot(t) // the service was connected before it, so it is long-lived
 		for i := range 3 {

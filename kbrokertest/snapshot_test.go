@@ -59,7 +59,8 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 		spec := localcluster.Spec{Brokers: n, InProcess: true}
 		small, err := localcluster.Start(t.Context(), spec)
 		testkit.Check(t, err)
-		if err := small.Reset(t.Context(), control.Replacement{Snapshot: snapshot}); err == nil || !strings.Contains(err.Error(), want) {
+		err = small.Reset(t.Context(), control.Replacement{Snapshot: snapshot})
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d brokers: %v", n, err)
 		}
 		if err := small.Close(); err != nil {

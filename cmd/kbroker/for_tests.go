@@ -77,7 +77,8 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		if !cmd.Flags().Changed("log-level") {
 			log = slog.New(quietHandler{log.Handler()})
 		}
-		clusters := &localcluster.Host{Address: hostOf(cfg), Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)}
+		clusters := &localcluster.Host{Address: hostOf(cfg),
+			Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)}
 		b, err := broker.StartWith(ctx, cfg, log, broker.Options{Surroundings: broker.Surroundings{Clusters: clusters}})
 		if err != nil {
 			return reject(err)

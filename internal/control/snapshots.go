@@ -96,8 +96,8 @@ func (c *Control) keep(name string, file []byte, began time.Time) (SnapshotInfo,
 	}
 	if number > maxSnapshots || bytes > maxSnapshotBytes {
 		p := &rest.Problem{Status: http.StatusInsufficientStorage, Allowed: slices.Sorted(maps.Keys(s.byName))}
-		p.Text = fmt.Sprintf("there would be %d snapshots with %d bytes, and the limit is %d with %d. Delete some", number, bytes,
-			maxSnapshots, maxSnapshotBytes)
+		p.Text = fmt.Sprintf("there would be %d snapshots with %d bytes, and the limit is %d with %d. Delete some",
+			number, bytes, maxSnapshots, maxSnapshotBytes)
 		return SnapshotInfo{}, p
 	}
 	if s.byName == nil {

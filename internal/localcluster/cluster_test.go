@@ -66,8 +66,9 @@ func leaderOf(t testing.TB, cl *kgo.Client) int {
 }
 
 func TestStart_refuses_what_cant_be(t *testing.T) {
-	for _, spec := range []localcluster.Spec{{Brokers: -1}, {Brokers: localcluster.MaxBrokers + 1}, {Settings: map[string]string{
-		"num.partitions": "none"}}, {Brokers: 3, Flags: map[string][]string{"listen": {"127.0.0.1:99999"}}}} {
+	for _, spec := range []localcluster.Spec{{Brokers: -1}, {Brokers: localcluster.MaxBrokers + 1},
+		{Settings: map[string]string{
+			"num.partitions": "none"}}, {Brokers: 3, Flags: map[string][]string{"listen": {"127.0.0.1:99999"}}}} {
 		if c, err := localcluster.Start(t.Context(), spec); err == nil {
 			t.Errorf("%+v started: %v", spec, c.Close())
 		}

@@ -50,15 +50,16 @@ type hosted struct {
 // Make starts a cluster, and returns when it is ready. An existing cluster with the same ID is left unchanged.
 func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.ClusterInfo, error) {
 	if r.Brokers < 0 || r.Brokers > MaxBrokers {
-		return control.ClusterInfo{}, rest.Refuse("a cluster can't have %d brokers: the number must be 1 to %d", r.Brokers, MaxBrokers)
+		return control.ClusterInfo{}, rest.Refuse("a cluster can't have %d brokers: the number must be 1 to %d",
+			r.Brokers, MaxBrokers)
 	}
 	if n := max(r.Brokers, 1); r.Port < 0 || r.Port > 65536-n {
-		return control.ClusterInfo{}, rest.Refuse("%d brokers can't have ports from %d on: the first port must be 1 to %d", n, r.Port,
-			65536-n)
+		return control.ClusterInfo{}, rest.Refuse("%d brokers can't have ports from %d on: the first port must be 1 to %d",
+			n, r.Port, 65536-n)
 	}
 	if !validName(r.ID) {
-		return control.ClusterInfo{}, rest.Refuse("invalid cluster ID %q: it must have up to %d letters, digits, - and _", r.ID,
-			maxClusterName)
+		return control.ClusterInfo{}, rest.Refuse("invalid cluster ID %q: it must have up to %d letters, digits, - and _",
+			r.ID, maxClusterName)
 	}
 	c, first, err := h.enter(&r)
 	if err != nil {

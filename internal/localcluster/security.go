@@ -44,7 +44,8 @@ func NewSecurity(protocol string, cfg *config.Config) (*Security, error) {
 		return s, nil
 	}
 	s.Flags["tls"] = "true"
-	hasKey := cfg.TLS().CertFile != "" || cfg.Static.IsSet(tlskeys.KeystoreLocation) || cfg.Static.IsSet(tlskeys.KeystoreKey)
+	hasKey := cfg.TLS().CertFile != "" || cfg.Static.IsSet(tlskeys.KeystoreLocation) ||
+		cfg.Static.IsSet(tlskeys.KeystoreKey)
 	if hasKey || cfg.TLS().On && (!cfg.InMemory() || cfg.TLS().HTTP) { // the broker creates its own files
 		return s, nil
 	}

@@ -37,7 +37,8 @@ func TestCluster_Restore_goes_back(t *testing.T) {
 				testkit.Produce(t, cl, kgo.StringRecord(fmt.Sprint(round)))
 				want = strings.TrimSpace(fmt.Sprint(want, " ", round))
 				began := time.Now()
-				if err := c.Reset(t.Context(), control.Replacement{Snapshot: file}); err == nil || !strings.Contains(err.Error(), "nonsense") {
+				err = c.Reset(t.Context(), control.Replacement{Snapshot: file})
+				if err == nil || !strings.Contains(err.Error(), "nonsense") {
 					t.Errorf("%d brokers: %v", n, err)
 				}
 				if took := time.Since(began); took > time.Second { // on synctest's clock
