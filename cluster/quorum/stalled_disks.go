@@ -67,6 +67,7 @@ func (m *Member) resignIfStalled(now int64) bool {
 		m.cfg.Logger.Warn("handing over as active controller because the disk is stalled", "successor", id)
 		m.core.transferLeadership(id)
 		m.resignAgainAt = now + m.stallMillis/2
+		m.pausedTo = now + supervisionPause.Milliseconds() // Raft drops proposals during the transfer
 		return true
 	}
 	return false

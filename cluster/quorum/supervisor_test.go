@@ -358,6 +358,8 @@ func (s *supervised) command(line string) []string {
 		each(func(id int32, _ *supervisedBroker) { s.lags[id] = s.img.Index })
 	case "catches": // up
 		clear(s.lags)
+	case "commit": // a majority has the whole log
+		s.q.HighWatermark = s.q.LogEndOffset
 	case "stuck":
 		each(func(id int32, _ *supervisedBroker) { s.stuck[id] = true })
 	case "register":

@@ -47,10 +47,11 @@ type voterWatch struct {
 
 // memberWatch is what was observed of a voter or learner.
 type memberWatch struct {
-	contact      int64 // time of the member's last message
-	steadySince  int64 // since when the member has been live and caught up; 0: it isn't
-	missingSince int64 // since when its broker hasn't been registered; 0: it is
-	seen         bool  // this controller has seen its broker registered
+	contact      int64  // time of the member's last message while it was keeping up
+	match        uint64 // its progress at the last update
+	steadySince  int64  // since when the member has been live and caught up; 0: it isn't
+	missingSince int64  // since when its broker hasn't been registered; 0: it is
+	seen         bool   // this controller has seen its broker registered
 }
 
 func (w *voterWatch) begin(at int64) {
@@ -68,9 +69,11 @@ func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quo
 			w.members[id] = m
 		}
 		p := q.Progress[id]
-		if p.LastContactMillis != 0 {
+		// A node whose disk hangs still responds to heartbeats, so one that is behind must also make progress.
+		if p.LastContactMillis != 0 && (int64(p.Match) >= q.HighWatermark || p.Match > m.match) {
 			m.contact = max(m.contact, s.at-max(now-p.LastContactMillis, 0))
 		}
+		m.match = p.Match
 		if id == s.cfg.NodeID {
 			m.contact = s.at
 		}
