@@ -24,9 +24,9 @@ type coordinators struct {
 	admission *txncoord.Admission
 	// transactions and offsets are the topics whose leaders the shards follow.
 	transactions, offsets *coord.Topic
-	// following says that the shards are being told of a change. Loads that begin now take some time.
+	// following is set while the shards are notified of a change. Loads that start now take some time.
 	following bool
-	// known says that the first change has come. It contains the whole metadata.
+	// known is set after the first change, which contains the whole metadata.
 	known bool
 }
 

@@ -135,7 +135,7 @@ func (k *link) unfollow(p *replica.Partition) {
 	k.f.Unfollow(key)
 }
 
-// syncFirst syncs a log and then tries again to follow: a fetch from the log's end says that all before it is synced.
+// syncFirst syncs a log and then tries again to follow: a fetch from the log's end acknowledges everything before it.
 func (k *link) syncFirst(key fetcher.Key, p *replica.Partition) {
 	if k.syncing[key] {
 		return
@@ -155,7 +155,7 @@ func (k *link) syncFirst(key fetcher.Key, p *replica.Partition) {
 	})
 }
 
-// syncsFollowers says that a follower's log is synced before its leader hears of the records.
+// syncsFollowers reports whether a follower syncs its log before it acknowledges records.
 func (l *life) syncsFollowers() bool { return l.w.fsync && !l.w.cfg.Faulty.TellBeforeSync }
 
 // syncFollower syncs a follower's log at a later time.
@@ -163,7 +163,7 @@ func (l *life) syncFollower(p *replica.Partition, done func(error)) {
 	l.afterSync("follower sync", func() { done(p.SyncFollower()) })
 }
 
-// answered does what the leader's answer asks for. It returns false if that makes no sense.
+// answered applies the leader's response. It returns false if that is malformed.
 func (k *link) answered(body []byte) bool {
 	work, err := k.f.Answered(k.l.Millis(), body, nil)
 	if err != nil {

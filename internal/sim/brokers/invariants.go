@@ -59,7 +59,7 @@ func (w *world) everywhere(l *life, r *hostedReplica, offset int64, value string
 		if other == nil || other.log == nil {
 			continue
 		}
-		// The leader may not know yet that the replica was taken away, and made anew since.
+		// The leader may not know yet that the replica was removed and has been re-created since.
 		if own := o.img.Partition(r.tp.Topic, r.tp.Partition); own.LeaderEpoch > info.LeaderEpoch &&
 			!slices.Contains(own.ISR, id) {
 			continue
@@ -108,7 +108,7 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []st
 	return values
 }
 
-// settled returns what isn't whole again after the last fault, or "" if all is.
+// settled returns what has not recovered after the last fault, or "" if everything has.
 func (w *world) settled() string {
 	nodes := w.present()
 	for _, n := range w.nodes {

@@ -12,9 +12,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// member is a node's part in the metadata quorum, and its broker's life, as the simulation runs them. The simulation
-// passes it messages and the time, and is given messages, images and the broker's requests. An error ends the node, as
-// it would end the process.
+// member is a node's part in the metadata quorum and its broker's lifecycle, as the simulation runs them. The
+// simulation passes it messages and the time, and gets messages, images and the broker's requests. An error stops the
+// node, as it would stop the process.
 type member struct {
 	cfg   memberConfig
 	q     *quorum.Member
@@ -56,7 +56,7 @@ const (
 
 // startMember opens the metadata log and starts the node.
 func startMember(cfg memberConfig) (*member, error) {
-	// This context has ended, so that the node doesn't wait for room on a full disk.
+	// This context is cancelled, so that the node does not wait for space on a full disk.
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	m := &member{cfg: cfg, ctx: ctx, leader: -1, reads: quorum.NewNewestReads(),
@@ -146,14 +146,14 @@ func (m *member) propose(op metadata.Operation, done func(result any, index uint
 	p := quorum.NewProposal(context.Background(), op)
 	p.Then(func() { done(p.Outcome()) })
 	if m.q.Busy() {
-		p.Finish(nil, quorum.ErrNotController) // another operation is under way: the caller tries again
+		p.Finish(nil, quorum.ErrNotController) // another operation is in flight: the caller retries
 		return
 	}
 	m.q.Propose(p)
 }
 
-// join takes the next step to let another node into the cluster. It is repeated, at whichever node is the controller,
-// until in is true: then the other node can start with the answer.
+// join takes the next step to admit another node to the cluster. It is repeated, at whichever node is the controller,
+// until in is true: then the other node can start with the response.
 func (m *member) join(r quorum.JoinRequest) (a quorum.JoinAnswer, in bool, err error) {
 	if m.q.Busy() {
 		return a, false, quorum.ErrNotController
@@ -166,7 +166,7 @@ func (m *member) join(r quorum.JoinRequest) (a quorum.JoinAnswer, in bool, err e
 	return a, false, nil
 }
 
-// lifeStep says what the broker wants now: to be registered, or to send a heartbeat.
+// lifeStep is what the broker has to do now: register, or send a heartbeat.
 type lifeStep struct {
 	register  bool
 	heartbeat *quorum.Heartbeat
@@ -183,10 +183,10 @@ func (m *member) nextStep() lifeStep {
 		withinMillis: max(1, s.WakeAt-now)}
 }
 
-// now is the clock of the broker's life, which begins with 1.
+// now is the clock of the broker's lifecycle, which starts at 1.
 func (m *member) now() int64 { return m.cfg.monotonic() + 1 }
 
-// answered takes the answer to a heartbeat; nil: there was none.
+// answered handles the response to a heartbeat; nil if there was none.
 func (m *member) answered(step lifeStep, a *quorum.HeartbeatAnswer) {
 	if a == nil {
 		m.life.Failed(m.now(), step.sent)

@@ -82,9 +82,9 @@ func (n *node) join() {
 }
 
 const (
-	// rejoinMillis is how often a node without a leader asks to be let in again.
+	// rejoinMillis is how often a node without a leader requests to join again.
 	rejoinMillis = 2000
-	// readyWithin is how long a broker that was let in may take to become ready while there are no faults.
+	// readyWithin is how long a broker that has joined may take to become ready while there are no faults.
 	readyWithin = 20 * events.Second
 )
 
@@ -113,7 +113,7 @@ func (l *life) rejoin() {
 	}
 }
 
-// progress checks that brokers that were let in become ready while all brokers are up and connected.
+// progress checks that brokers that have joined become ready while all brokers are up and connected.
 func (w *world) progress() {
 	const step = 100 * events.Millisecond
 	w.After(step, "progress", w.progress)
@@ -166,7 +166,7 @@ func (w *world) changeable(n *node) bool {
 	return true
 }
 
-// newestImage returns the newest metadata image that any node has.
+// newestImage returns the latest metadata image that any node has.
 func (w *world) newestImage() *metadata.Image {
 	img := &metadata.Image{}
 	for _, n := range w.nodes {
@@ -212,7 +212,7 @@ func (w *world) unregister(l *life) {
 	})
 }
 
-// dismiss removes a broker for good if there are more than needed. That happens once in a run at most.
+// dismiss removes a broker permanently if there are more than needed. That happens at most once in a run.
 func (w *world) dismiss(l *life) {
 	if w.leaving == nil && len(w.nodes) > numNodes && w.changeable(l.n) {
 		w.leaving = l.n
@@ -301,7 +301,7 @@ func (w *world) leave() {
 	}
 }
 
-// present returns the nodes that were let in and haven't left for good.
+// present returns the nodes that have joined and have not left permanently.
 func (w *world) present() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.gone || n.voters == nil })
 }

@@ -11,8 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// fault is something bad that happens to a broker, or that an operator does to it. weight says how often it happens,
-// compared with other faults.
+// fault is a failure of a broker, or something that an operator does to it. weight is its relative frequency.
 type fault struct {
 	weight int
 	name   string
@@ -118,7 +117,7 @@ func (w *world) nemesis() {
 	w.After(w.Between(0, w.calm), "nemesis", next)
 }
 
-// handOver cuts off the groups' coordinator and tells the controller that it is dead. So it doesn't learn that another
+// handOver isolates the group coordinator and reports its exit to the controller. So it does not learn that another
 // coordinator takes its place. Clients still reach it.
 func (w *world) handOver(l *life) {
 	p := l.img.Partition(clients.OffsetsPartition.Topic, clients.OffsetsPartition.Partition)
@@ -138,8 +137,8 @@ func (w *world) handOver(l *life) {
 	}
 }
 
-// election makes two nodes campaign that can't reach each other. A third one, whose vote both need, is killed several
-// times meanwhile, and restarts at once.
+// election makes two nodes campaign that cannot reach each other. A third one, whose vote both need, is killed several
+// times meanwhile, and restarts immediately.
 func (w *world) election(l *life) {
 	leader, between := l.member.q.Quorum().LeaderID, w.nodes[w.Rand.IntN(numNodes)]
 	for _, n := range w.nodes {
@@ -164,8 +163,8 @@ func (w *world) election(l *life) {
 	}
 }
 
-// fullDisk leaves no room for records for a while, but for a part of some. The metadata have their reserve, and what a
-// log writes once more after a start has its place.
+// fullDisk makes appends fail for a while, some of them after a partial write. The metadata have their reserve, and
+// what a log rewrites after a start still fits.
 func (w *world) fullDisk(l *life) {
 	w.stats.FullDisks++
 	full := map[string]bool{}

@@ -44,7 +44,7 @@ func (w *world) message(from *life, to int32, what string, f func(l *life)) {
 	}
 }
 
-// reply delivers an answer to the process that asked, if it is still there.
+// reply delivers a response to the requesting process, if it is still running.
 func (w *world) reply(from, to *life, what string, f func()) {
 	w.message(from, to.n.id, what, func(l *life) {
 		if l == to {

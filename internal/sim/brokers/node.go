@@ -36,16 +36,16 @@ type node struct {
 	jump int64
 	// voters are the first voters of its metadata log; nil until it is let into the cluster.
 	voters []int32
-	// newcomer says that it was let into an existing cluster.
+	// newcomer is set if it has joined an existing cluster.
 	newcomer bool
 	// directory is the id of its disk.
 	directory metadata.TopicID
-	// joining says that it was let in and hasn't been ready since. waited is how long no fault has kept it from that.
+	// joining is set if it has joined and has not been ready since. waited is how long no fault has kept it from that.
 	joining bool
 	waited  int64
 	// away is how long it stays down after its next end; 0 for a random time.
 	away int64
-	// gone says that it is never started again.
+	// gone is set if it is never started again.
 	gone           bool
 	controllerOnly bool
 	rack           string
@@ -85,7 +85,7 @@ type life struct {
 
 	isr     []*replica.Partition
 	isrBusy bool
-	waiting []func() bool // are called with each new image until they say true
+	waiting []func() bool // are called with each new image until they return true
 
 	coordinators *coordinators
 	server       *server.Server  // nil until the broker has its metadata
@@ -176,7 +176,7 @@ func (l *life) open() (err error) {
 	return err
 }
 
-// turn lets the quorum and the broker's life do what is due.
+// turn lets the quorum and the broker's lifecycle do what is due.
 func (l *life) turn() {
 	within, err := l.member.turn()
 	if err != nil {
@@ -199,7 +199,7 @@ func (l *life) turn() {
 	l.live()
 }
 
-// live does what the broker's life asks for.
+// live executes the next step of the broker's lifecycle.
 func (l *life) live() {
 	if !l.member.q.CaughtUp() {
 		return
@@ -300,8 +300,8 @@ func (l *life) sorted() []*hostedReplica {
 	return slices.SortedFunc(maps.Values(l.replicas), func(a, b *hostedReplica) int { return a.tp.Compare(b.tp) })
 }
 
-// bury carries out the consequences of the process's end: other nodes learn of it, the disk loses what a crash may
-// lose, and the node restarts later.
+// bury handles the process's exit: other nodes learn of it, the disk loses what a crash may lose, and the node restarts
+// later.
 func (l *life) bury() {
 	n, w := l.n, l.w
 	if n.life != l {
@@ -406,7 +406,7 @@ func (l *life) awaitIndex(index uint64, f func()) {
 	})
 }
 
-// applied carries out a change of the metadata.
+// applied applies a change of the metadata.
 func (l *life) applied(d metadata.Delta, img *metadata.Image) {
 	first := l.img.ClusterID == ""
 	if !first {

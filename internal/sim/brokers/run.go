@@ -24,9 +24,9 @@ const (
 	readGroup = "readers"
 )
 
-// patience is how long after the last fault everything must be whole again. A voter that isn't known to be a broker is
-// kept for 120 s.
-const patience = 150 * events.Second
+// recoveryTimeout is how long after the last fault the cluster must have recovered. A voter that is not known to be a
+// broker is kept for 120 s.
+const recoveryTimeout = 150 * events.Second
 
 // Run runs one seed. Raft draws its election timeouts from crypto/rand's Reader, which Run replaces by the run's own
 // generator. So a process can only do one run at a time.
@@ -228,9 +228,9 @@ func names(of []storage.TopicPartition) (names []string) {
 	return names
 }
 
-// settle waits until everything is whole again.
+// settle waits until the cluster has recovered.
 func (w *world) settle() bool {
-	for deadline := w.Now + patience; w.settled() != "" && w.Now < deadline; {
+	for deadline := w.Now + recoveryTimeout; w.settled() != "" && w.Now < deadline; {
 		limit := w.Now + 500*events.Millisecond
 		for w.Step(limit) {
 		}
@@ -238,7 +238,7 @@ func (w *world) settle() bool {
 	}
 	left := w.settled()
 	if left != "" {
-		w.Broken("Progress", "%d ms after the last fault %s", patience/events.Millisecond, left)
+		w.Broken("Progress", "%d ms after the last fault %s", recoveryTimeout/events.Millisecond, left)
 		w.describe()
 	}
 	return left == ""

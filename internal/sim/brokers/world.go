@@ -95,14 +95,14 @@ type world struct {
 	txnTimeoutMillis         int64
 	lagMillis                int64
 	static, controllerStatic *config.Static
-	// copying says that a group copies the log, instead of producers that write transactions.
+	// copying is set if a group copies the log, instead of producers that write transactions.
 	copying bool
-	// looking says that the simulation itself reads committed offsets. The coordinator then answers at once.
+	// looking is set while the simulation itself reads committed offsets. The coordinator then responds immediately.
 	looking     bool
 	topics      []clients.Topic
 	nodes       []*node // by id-1
 	cut         map[[2]int32]int64
-	leaving     *node // is taken out of the cluster; left says that this is done
+	leaving     *node // is being removed from the cluster; left is set once that is done
 	left        bool
 	machines    int // how many there have been
 	nextPID     int64
@@ -131,7 +131,7 @@ const (
 	wallMillis = int64(1_700_000_000_000)
 )
 
-// reachable says whether messages pass from one node to another now.
+// reachable reports whether messages currently pass from one node to another.
 func (w *world) reachable(from, to int32) bool { return w.cut[[2]int32{from, to}] <= w.Now }
 
 // seeded is a reader of the run's own randomness.
