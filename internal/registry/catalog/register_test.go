@@ -257,3 +257,20 @@ func TestLegacySchemas_are_found_and_imported_but_not_new(t *testing.T) {
 	f.mode("b", Import, false)
 	f.want(f.add("b", indented, `"id":1`), "b/1#1")
 }
+
+func TestImport_does_not_inherit_metadata(t *testing.T) {
+	f := newFixture(t)
+	f.mode("a", Import, false)
+	f.add("a", v1, `"id":1`, `"metadata":{"properties":{"owner":"me"}}`)
+	f.want(f.add("a", v2, `"id":2`), "a/2#2")
+	f.want(f.latest("a").Metadata == nil, true)
+}
+
+func TestRegister_after_a_reset_reuses_the_lowest_ID_of_a_schema(t *testing.T) {
+	before, after := newFixture(t), newFixture(t)
+	for id := 3; id < 9; id++ {
+		before.store("a", id, id, v1, "")
+	}
+	after.UseArchive(new(Archive).With(before.Catalog))
+	after.want(after.add("a", v1), "a/1#3")
+}
