@@ -226,10 +226,10 @@ func (v *validator) resolve(p *partValidator) error {
 	if p.rule.Strategy == ingest.TopicName {
 		return v.requireRegistered(p, p.part.Subject(v.topic))
 	}
-	return v.query(func(c *catalog.Catalog) (err error) {
+	return v.query(func(c *catalog.Catalog) error {
 		found, err := c.ByID(int32(p.ref.id), "")
 		if all, _ := c.ByGUID(p.ref.parsedGUID()); p.ref.guid != "" && len(all) > 0 {
-			found, err = all[0], nil
+			found = all[0]
 		} else if err != nil || p.ref.guid != "" {
 			return reject(unregisteredSchema, "The %s has the schema %s, which is not in the registry.", p.part, p.ref)
 		}
