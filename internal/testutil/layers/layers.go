@@ -35,7 +35,7 @@ const (
 var rules = []rule{
 	{base, nil},
 	{"internal/config/...", nil},
-	{"internal/objectstore/...", nil},
+	{"internal/objectstore/...", []string{"storage/vfs"}},
 
 	{"storage/vfs", nil},
 	{"storage/batch/...", nil},
