@@ -39,7 +39,8 @@ type controllerCounts struct {
 // note counts what a delta changed.
 func (c *controllerCounts) note(d metadata.Delta, img *metadata.Image) {
 	first := !c.everything
-	if c.everything = true; first {
+	c.everything = true
+	if first {
 		c.fenced = map[int32]bool{}
 		for _, b := range img.Brokers() {
 			c.fenced[b.ID] = b.Fenced

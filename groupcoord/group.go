@@ -285,7 +285,8 @@ func selectProtocol(members []*member) (string, bool) {
 			if offers[p.name] != len(members) {
 				continue
 			}
-			if votes[p.name]++; votes[p.name] == 1 {
+			votes[p.name]++
+			if votes[p.name] == 1 {
 				order = append(order, p.name)
 			}
 			break

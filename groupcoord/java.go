@@ -12,7 +12,8 @@ func javaBucket(s string) int {
 func utf16Len(s string) int {
 	n := 0
 	for _, r := range s {
-		if n++; r >= 0x10000 {
+		n++
+		if r >= 0x10000 {
 			n++
 		}
 	}

@@ -151,7 +151,8 @@ func (s *Shard) leave(out *coord.Output, g *group, l kmsg.LeaveGroupRequestMembe
 	case l.MemberID == "" && l.InstanceID == nil:
 		return kerr.UnknownMemberID
 	case l.MemberID == "":
-		if m = g.static[*l.InstanceID]; m == nil {
+		m = g.static[*l.InstanceID]
+		if m == nil {
 			return kerr.UnknownMemberID
 		}
 	case s.removePending(g, l.MemberID):

@@ -35,7 +35,8 @@ func (h *Handlers) offsetFetch(r *wire.Request) {
 // refuseOffsetFetch refuses a request of a version before 8.
 func refuseOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest, code int16) {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
-	if resp.ErrorCode = code; r.Version < 2 {
+	resp.ErrorCode = code
+	if r.Version < 2 {
 		resp.Topics = refusedOffsets(req.Topics, code)
 	}
 	r.SetResult(code)

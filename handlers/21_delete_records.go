@@ -55,7 +55,8 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 				continue
 			}
 			part, deleted, err := h.deleteRecordsOf(img, t.Topic, p.Partition, offset)
-			if row.ErrorCode = h.code(err); err == nil {
+			row.ErrorCode = h.code(err)
+			if err == nil {
 				row.LowWatermark = deleted.LowWatermark
 				if deleted.LowWatermark < deleted.Before {
 					pending = append(pending, pendingDeletion{part: part, before: deleted.Before, topic: at,

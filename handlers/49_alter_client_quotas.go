@@ -54,7 +54,8 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 func entityName(entity []kmsg.AlterClientQuotasRequestEntryEntity) string {
 	parts := make([]string, len(entity))
 	for i, part := range entity {
-		if parts[i] = strconv.Quote(part.Type); part.Name != nil {
+		parts[i] = strconv.Quote(part.Type)
+		if part.Name != nil {
 			parts[i] += strconv.Quote(*part.Name)
 		}
 	}

@@ -29,7 +29,8 @@ func (h *Handlers) describeUserScramCredentials(r *wire.Request) {
 	var names []string
 	count := map[string]int{}
 	for _, u := range req.Users {
-		if count[u.Name]++; count[u.Name] == 1 {
+		count[u.Name]++
+		if count[u.Name] == 1 {
 			names = append(names, u.Name)
 		}
 	}

@@ -214,7 +214,8 @@ func (f *shareFetching) poll(last bool) bool {
 func (f *shareFetching) enough() bool {
 	bytes := int64(0)
 	for _, i := range f.readable {
-		if bytes += f.rows[i].held.Available(f.minBytes, f.maxBytes); bytes >= f.minBytes {
+		bytes += f.rows[i].held.Available(f.minBytes, f.maxBytes)
+		if bytes >= f.minBytes {
 			return true
 		}
 	}

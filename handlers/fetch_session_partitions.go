@@ -94,7 +94,8 @@ func (s *sessionPartitions) remove(at int) {
 	p.removed = true
 	delete(s.partitions, p.sessionPlace)
 	t := &s.topics[p.topic]
-	if t.partitions--; t.partitions == 0 {
+	t.partitions--
+	if t.partitions == 0 {
 		delete(s.topicAt, t.topicKey)
 		*t = sessionTopic{}
 		s.unused = append(s.unused, p.topic)

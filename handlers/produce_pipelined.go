@@ -51,7 +51,8 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 		}
 		calls[n] = produceCall{h: h, r: r}
 		appends = calls[n].prepare(appends)
-		if n++; alone || n == len(calls) {
+		n++
+		if alone || n == len(calls) {
 			break
 		}
 		r = r.NextPipelined()

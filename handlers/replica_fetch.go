@@ -156,7 +156,8 @@ func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequ
 	if req.SessionEpoch > initialEpoch {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if s = c.byReplica[replica]; s == nil || s.id != req.SessionID {
+		s = c.byReplica[replica]
+		if s == nil || s.id != req.SessionID {
 			return nil, kerr.FetchSessionIDNotFound.Code
 		}
 		return s, 0

@@ -116,7 +116,8 @@ func (s *streamsTopics) take(missing []metadata.NewTopic, now time.Time) (topics
 	failures := 0
 	for _, t := range missing {
 		if f, ok := s.failed[t.Name]; ok && now.Before(f.until) {
-			if failures++; failures <= maxNamedFailures {
+			failures++
+			if failures <= maxNamedFailures {
 				reasons = append(reasons, t.Name+" ("+f.reason+")")
 			}
 		} else if !s.creating[t.Name] && s.running < maxStreamsCreations {

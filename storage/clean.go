@@ -357,7 +357,8 @@ func (l *Log) forgetProducersBelow(marker int64) error {
 func (c *cleaning) cleanInto(w *cleanedWriter, v *view, first int, old []*segment) (*segment, error) {
 	left, lastFull := int64(0), 0 // lastFull is the index of the last segment that has batches
 	for i, s := range old {
-		if left += s.size.Load(); s.size.Load() > 0 {
+		left += s.size.Load()
+		if s.size.Load() > 0 {
 			lastFull = i
 		}
 	}

@@ -99,7 +99,8 @@ func (m *OffsetMap) home(low uint64) int {
 }
 
 func (m *OffsetMap) after(i int) int {
-	if i++; i == len(m.slots) {
+	i++
+	if i == len(m.slots) {
 		return 0
 	}
 	return i

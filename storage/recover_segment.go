@@ -63,7 +63,8 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 				return 0, 0, false, err
 			}
 		}
-		if cut = !ahead; cut {
+		cut = !ahead
+		if cut {
 			l.logger.Warn("truncating the log after its last valid batch", "partition", l.name, "segment", s.base,
 				"position", w.pos,
 				"offset", next, "bytes", size-w.pos, "cause", w.err)

@@ -155,7 +155,8 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	}
 	s.nextID++
 	c.id = s.nextID
-	if s.conns[c] = struct{}{}; len(s.conns) == 1 {
+	s.conns[c] = struct{}{}
+	if len(s.conns) == 1 {
 		wake.Signal(s.inUse)
 	}
 	s.count(c, 1)

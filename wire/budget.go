@@ -110,7 +110,8 @@ func (b *budget) charge(s *share, n, now int64) {
 		b.over += n
 		return
 	}
-	if b.used += n; b.used > b.max && b.fullSince == 0 {
+	b.used += n
+	if b.used > b.max && b.fullSince == 0 {
 		b.fullSince = now
 	}
 }

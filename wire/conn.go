@@ -216,7 +216,8 @@ func (c *Conn) received(n int, full bool) bool {
 	handled, flushed := false, now
 	pausing := false
 	for !c.discardInput.Load() {
-		if pausing = in.r < in.w && c.muted(); pausing {
+		pausing = in.r < in.w && c.muted()
+		if pausing {
 			break
 		}
 		frame, err := c.next()

@@ -42,7 +42,8 @@ func (c *Conn) readable(fd uintptr) bool {
 			if !c.received(n, full) {
 				return true
 			}
-			if c.in.reads++; c.in.reads > steadyReads && !full && c.in.r == c.in.w {
+			c.in.reads++
+			if c.in.reads > steadyReads && !full && c.in.r == c.in.w {
 				c.releaseEmptyBuffer()
 				return false
 			}

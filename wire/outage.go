@@ -30,7 +30,8 @@ func (s *Server) SetSuspended(suspended bool) {
 func (s *Server) SetCutOff(cut bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cut = cut; cut {
+	s.cut = cut
+	if cut {
 		for c := range s.conns {
 			c.kill(errCutOff)
 		}

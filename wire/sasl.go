@@ -247,7 +247,8 @@ func (l *saslSession) fail(r *Request, resp kmsg.Response, cause error) {
 		c.reject(cause) // after the response
 	} else {
 		c.discardInput.Store(true)
-		if r = (&Request{Conn: c}); !c.enqueue(r) {
+		r = (&Request{Conn: c})
+		if !c.enqueue(r) {
 			return
 		}
 	}

@@ -347,7 +347,8 @@ func (s *Server) count(c *Conn, n int) {
 		s.internal += n
 		return
 	}
-	if s.perIP[c.ip] += n; s.perIP[c.ip] <= 0 {
+	s.perIP[c.ip] += n
+	if s.perIP[c.ip] <= 0 {
 		delete(s.perIP, c.ip)
 	}
 }

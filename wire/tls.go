@@ -201,7 +201,8 @@ func (s *secureConn) writeBatch(b *batch) error {
 				}
 				run.Off += int64(len(free))
 				run.N -= int64(len(free))
-				if n += len(free); n < responseBuffer {
+				n += len(free)
+				if n < responseBuffer {
 					continue
 				}
 			}

@@ -86,7 +86,8 @@ func beginShareGroup(t topic, group string) error {
 		if err := ask(c, begin, resp); err != nil {
 			return err
 		}
-		if code = resp.Topics[0].Partitions[0].ErrorCode; code == 0 {
+		code = resp.Topics[0].Partitions[0].ErrorCode
+		if code == 0 {
 			return nil
 		}
 		time.Sleep(100 * time.Millisecond)

@@ -494,7 +494,8 @@ func (f *Fetcher) refused(now int64, sent sentRequest, code int16) {
 		f.failures++
 	}
 	f.resetSession()
-	if f.failures++; f.failures > 1 {
+	f.failures++
+	if f.failures > 1 {
 		f.retryAt = now + f.backoff(f.failures)
 	}
 }

@@ -52,7 +52,8 @@ func Listen(ctx context.Context, address string) (*Sockets, error) {
 			return &Sockets{tcp, udp}, nil
 		}
 		tcp.Close()
-		if err = listenErr; port != "0" || !errors.Is(err, syscall.EADDRINUSE) {
+		err = listenErr
+		if port != "0" || !errors.Is(err, syscall.EADDRINUSE) {
 			break
 		}
 	}

@@ -128,7 +128,8 @@ func (c *Client) forget(l *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	left := slices.DeleteFunc(c.byNode[l.node], func(other *link) bool { return other == l })
-	if c.byNode[l.node] = left; len(left) == 0 {
+	c.byNode[l.node] = left
+	if len(left) == 0 {
 		delete(c.byNode, l.node)
 	}
 }

@@ -72,7 +72,8 @@ func (c *Conn) Add(r kmsg.Request) {
 // Flush sends the added requests with one write, which may take as long as timeout.
 func (c *Conn) Flush(timeout time.Duration) error {
 	b := c.out
-	if c.out = b[:0]; cap(b) > keptBytes {
+	c.out = b[:0]
+	if cap(b) > keptBytes {
 		c.out = nil
 	}
 	if err := c.nc.SetWriteDeadline(time.Now().Add(timeout)); err != nil {

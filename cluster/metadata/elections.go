@@ -215,7 +215,8 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 		next.Recovering = len(next.Replicas) > 1
 	case leader != noBroker && len(next.ISR) == 0:
 		next.ISR = []int32{leader}
-		if next.ELR = withoutID(next.ELR, leader); next.EffectiveMinISR(e.minISR) <= 1 {
+		next.ELR = withoutID(next.ELR, leader)
+		if next.EffectiveMinISR(e.minISR) <= 1 {
 			next.ELR = nil
 		}
 	}
@@ -236,7 +237,8 @@ func (e *elections) rememberLastLeader(old, next *PartitionInfo, lost losses) {
 			next.LastKnownELR = slices.Clone(old.ISR)
 		}
 	}
-	if next.LastKnownELR = withinIDs(next.LastKnownELR, next.Replicas); lost.wiped != noBroker {
+	next.LastKnownELR = withinIDs(next.LastKnownELR, next.Replicas)
+	if lost.wiped != noBroker {
 		next.LastKnownELR = withoutID(next.LastKnownELR, lost.wiped)
 	}
 }

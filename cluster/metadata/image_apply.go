@@ -89,7 +89,8 @@ func (i *Image) Apply(index uint64, records []Record) (*Image, Delta, error) {
 	if img.names == nil || len(e.created) > 0 || len(e.deleted) > 0 {
 		img.names = &topicNames{}
 	}
-	if img.TopicsIndex = i.TopicsIndex; len(e.created)+len(e.deleted) > 0 || img.partitions != i.partitions {
+	img.TopicsIndex = i.TopicsIndex
+	if len(e.created)+len(e.deleted) > 0 || img.partitions != i.partitions {
 		img.TopicsIndex = index
 	}
 	return img, e.delta(img), nil

@@ -90,7 +90,8 @@ func (p PartitionInfo) handedOn(successor map[int32]int32, first int32) Partitio
 		p.ISR = p.Replicas[:1]
 	}
 	leader, ok := successor[p.Leader]
-	if p.Leader = leader; !ok || !slices.Contains(p.ISR, leader) {
+	p.Leader = leader
+	if !ok || !slices.Contains(p.ISR, leader) {
 		p.Leader = p.ISR[0]
 	}
 	p.Adding, p.Removing = to(p.Adding), to(p.Removing)

@@ -116,7 +116,8 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 			continue
 		}
 		if _, exact := f.exact(); !exact {
-			if searches++; searches > maxACLSearches {
+			searches++
+			if searches > maxACLSearches {
 				results[i].Refusal = Refuse(kerr.PolicyViolation,
 					"More than %d filters of the request don't name a resource.", maxACLSearches)
 				continue
@@ -125,7 +126,8 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 		for a := range img.ACLs(f) {
 			results[i].ACLs = append(results[i].ACLs, a)
 			deleted[a] = true
-			if selected++; len(deleted) > maxACLsPerRequest || selected > maxACLs {
+			selected++
+			if len(deleted) > maxACLsPerRequest || selected > maxACLs {
 				return Decision{}, Refuse(kerr.InvalidRequest,
 					"Cannot remove more than %d acls in a single delete operation.", maxACLsPerRequest)
 			}

@@ -48,7 +48,8 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 			collisions[key] = t.Name
 		}
 		names[t.Name] = true
-		if total += len(t.LeaderEpochs); r == nil && !known && total > MaxPartitionsPerCluster {
+		total += len(t.LeaderEpochs)
+		if r == nil && !known && total > MaxPartitionsPerCluster {
 			r = Refuse(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.", total,
 				MaxPartitionsPerCluster)
 		}

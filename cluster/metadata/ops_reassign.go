@@ -123,7 +123,8 @@ func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *Re
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
 	if e.strands(p, &next) {
-		if e.settings(t); !e.unclean {
+		e.settings(t)
+		if !e.unclean {
 			return next, Refuse(kerr.InvalidReplicaAssignment,
 				"Unable to revert partition assignment for %s:%d because it would require an unclean leader election.", t.Name,
 				partition)

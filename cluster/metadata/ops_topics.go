@@ -174,7 +174,8 @@ func (c *topicCreation) matchMinISR(name string, configs map[string]string, repl
 	}
 	if !c.validating {
 		records := matchMinISR(c.img, c.env)
-		if c.matched = len(records) > 0; c.matched {
+		c.matched = len(records) > 0
+		if c.matched {
 			c.records = append(c.records, records...)
 			return
 		}

@@ -71,7 +71,8 @@ func readFrame(r io.Reader, maxBytes int) ([]byte, error) {
 	b := make([]byte, min(n, chunkBytes))
 	for read := 0; ; {
 		m, err := io.ReadFull(r, b[read:])
-		if read += m; err != nil {
+		read += m
+		if err != nil {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}

@@ -224,7 +224,8 @@ func (c *controller) Tick() {
 	}
 	// A learner's Raft never gives up its leader. But the leader may have removed this node from the quorum, and then
 	// sends nothing more. So forget an unresponsive leader: without one the node requests to join again.
-	if c.silentTicks++; c.silentTicks >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
+	c.silentTicks++
+	if c.silentTicks >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
 	}
 }

@@ -105,7 +105,8 @@ func (m *Member) advanceDisk(stop <-chan struct{}) (bool, error) {
 		}
 	}
 	job.run = runOnce(run)
-	if job.finished = !d.background || !needsIO; !job.finished {
+	job.finished = !d.background || !needsIO
+	if !job.finished {
 		m.cfg.Disk(func() { _ = job.run() }) // completeDiskJob reads the error
 	}
 	return true, nil

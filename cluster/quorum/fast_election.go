@@ -189,7 +189,8 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 	}
 	if now >= h.next {
 		step.Campaign = !candidate || h.split
-		if h.tries++; h.tries >= maxFastElectionTries || candidate && h.split {
+		h.tries++
+		if h.tries >= maxFastElectionTries || candidate && h.split {
 			p.election, p.leftAt = nil, now
 			return step
 		}

@@ -183,7 +183,8 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	contents, err := vfs.ReadFile(m.fs, path.Join(m.dir, QuorumStateFile), MaxStoredFileBytes)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if missing && lastTerm == 0 {
-		if s.voters = voters; len(voters) == 0 {
+		s.voters = voters
+		if len(voters) == 0 {
 			s.voters, m.fresh = []uint64{self}, true
 			return nil
 		}

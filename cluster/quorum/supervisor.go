@@ -211,7 +211,8 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 			b.drainFrom = s.at
 		}
 		if b.full != info.Full {
-			if b.full = info.Full; b.full {
+			b.full = info.Full
+			if b.full {
 				b.fillings.note(s.at)
 			} else {
 				s.returned()

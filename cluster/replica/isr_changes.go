@@ -66,7 +66,8 @@ func (c *ISRChanges) Note(p *Partition) {
 		delete(c.led, p)
 		return
 	}
-	if c.led[p] = struct{}{}; len(c.led) == 1 {
+	c.led[p] = struct{}{}
+	if len(c.led) == 1 {
 		wake.Signal(c.look)
 	}
 }
@@ -124,7 +125,8 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	if len(ps) > maxISRChanges {
 		ps = ps[:maxISRChanges]
 	}
-	if c.changed = c.changed[len(ps):]; len(c.changed) == 0 {
+	c.changed = c.changed[len(ps):]
+	if len(c.changed) == 0 {
 		c.changed = nil
 	}
 	c.mu.Unlock()

@@ -89,7 +89,8 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 		return ReadResult{}, fmt.Errorf("%w: broker %d is not a known replica of %v", ErrUnknownLeaderEpoch,
 			r.ReplicaID, p.tp)
 	}
-	if result.Diverging = diverging; diverging == nil {
+	result.Diverging = diverging
+	if diverging == nil {
 		before := p.leader.highWatermark
 		if member.start != r.LogStart {
 			p.startsMoved(w)
@@ -168,7 +169,8 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	}
 	f = FollowerPosition{Leader: s.info.Leader, LeaderEpoch: s.info.LeaderEpoch, LogStart: l.LogStartOffset(),
 		Offset: l.LogEndOffset(), InSync: slices.Contains(s.info.ISR, p.host.NodeID), Unsynced: p.unsynced()}
-	if f.LastFetchedEpoch = l.LatestEpoch(); f.Offset > f.LogStart {
+	f.LastFetchedEpoch = l.LatestEpoch()
+	if f.Offset > f.LogStart {
 		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)
 	}
 	return f, true

@@ -96,7 +96,8 @@ func environmentValue(s string) (value, rest string) {
 		case quote == 0 && c == '\n':
 			return strings.TrimRight(b.String(), " \t\r"), s[i+1:]
 		case c == '\\' && i+1 < len(s) && (quote == 0 || quote == '"' && strings.IndexByte("\"\\`$\n", s[i+1]) >= 0):
-			if i++; s[i] != '\n' {
+			i++
+			if s[i] != '\n' {
 				b.WriteByte(s[i])
 			}
 		default:

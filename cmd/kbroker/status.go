@@ -150,7 +150,8 @@ func (r *report) ofCluster(s httpapi.ClusterStatus) {
 	brokers, up := 0, 0
 	for _, n := range s.Nodes {
 		if !n.ControllerOnly {
-			if brokers++; n.State != httpapi.NodeFenced && n.State != httpapi.NodeMissing {
+			brokers++
+			if n.State != httpapi.NodeFenced && n.State != httpapi.NodeMissing {
 				up++
 			}
 		}

@@ -160,7 +160,8 @@ func (t *roundRobin) fill(n int32, holders []int32, want int) []int32 {
 		holders = append(holders, i)
 		missing--
 		t.gave = true
-		if t.load[i]++; t.load[i] >= t.quota[i] {
+		t.load[i]++
+		if t.load[i] >= t.quota[i] {
 			t.open--
 		}
 	}

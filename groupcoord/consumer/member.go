@@ -69,7 +69,8 @@ func (m *member) since(topic [16]byte, partition int32) (epoch int32, has bool) 
 
 // watchRevocation gives a member that must revoke partitions its rebalance timeout to do so (NGRP-08).
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
-	if g.CancelDeadline(m); m.state == revoking && m.classic == nil {
+	g.CancelDeadline(m)
+	if m.state == revoking && m.classic == nil {
 		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its partitions within the rebalance timeout")
 	}
 }

@@ -53,7 +53,8 @@ func (s *subscriptions) find(topics []string, pattern string) *subscription {
 
 // add counts a member that has the subscription.
 func (s *subscriptions) add(sub *subscription) {
-	if sub.members++; sub.members > 1 {
+	sub.members++
+	if sub.members > 1 {
 		return
 	}
 	s.byKey[sub.key()] = sub
@@ -66,7 +67,8 @@ func (s *subscriptions) add(sub *subscription) {
 
 // remove uncounts a member.
 func (s *subscriptions) remove(sub *subscription) {
-	if sub.members--; sub.members > 0 {
+	sub.members--
+	if sub.members > 0 {
 		return
 	}
 	delete(s.byKey, sub.key())

@@ -202,7 +202,8 @@ func (r *Roster[M]) Drop(m M) {
 // Loaded is part of Group. All members get a full session timeout to find their new coordinator.
 func (r *Roster[M]) Loaded(out *coord.Output) {
 	for _, id := range r.MemberIDs() {
-		if r.StartSession(out, r.Members[id]); r.kind.WatchRevocation != nil {
+		r.StartSession(out, r.Members[id])
+		if r.kind.WatchRevocation != nil {
 			r.kind.WatchRevocation(out, r.Members[id])
 		}
 	}

@@ -75,7 +75,8 @@ func (g *Group) since(m *member, topic [16]byte, partition int32) (epoch int32, 
 
 // watchRevocation gives a member that must revoke tasks its rebalance timeout to do so.
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
-	if g.CancelDeadline(m); m.state == revoking {
+	g.CancelDeadline(m)
+	if m.state == revoking {
 		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its tasks within the rebalance timeout")
 	}
 }

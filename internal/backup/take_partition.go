@@ -165,7 +165,8 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 			}
 		case restart:
 			p.Chunks, buffer = nil, nil
-			if restarts++; restarts <= maxRestarts {
+			restarts++
+			if restarts <= maxRestarts {
 				continue
 			}
 			fallthrough

@@ -156,7 +156,8 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 	first := newState(b)
 	first.rely()
 	b.current.Store(first)
-	if b.control = options.Control; b.control == nil {
+	b.control = options.Control
+	if b.control == nil {
 		b.control = control.New(control.Config{Brokers: b.steered, States: b, Clusters: options.Clusters,
 			Operator: b.ownOperator(), Logger: loggers.Logger("httpapi")})
 	}

@@ -42,7 +42,8 @@ func brokerCertificates(cfg *config.Config, log *slog.Logger) (func(own, peer *x
 func joinHosts(c *config.Cluster) (hosts []string) {
 	for _, address := range c.Join {
 		host, _, _ := net.SplitHostPort(address)
-		if hosts = append(hosts, host); host == "127.0.0.1" { // which is what localhost becomes
+		hosts = append(hosts, host)
+		if host == "127.0.0.1" { // which is what localhost becomes
 			hosts = append(hosts, "localhost")
 		}
 	}

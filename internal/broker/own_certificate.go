@@ -83,7 +83,8 @@ func ownNames(cfg *config.Config) []string {
 		names = append(names, l.AdvertisedHost)
 		for _, address := range l.Addresses {
 			host, _, _ := net.SplitHostPort(address)
-			if names = append(names, reachableHost(host)); reachableHost(host) == "" {
+			names = append(names, reachableHost(host))
+			if reachableHost(host) == "" {
 				names = append(names, machineAddresses()...)
 			}
 		}

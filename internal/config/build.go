@@ -305,7 +305,8 @@ func (b *builder) dataDir(c *Config) error {
 	for _, value := range v.values {
 		dirs = append(dirs, SplitList(value)...)
 	}
-	if v.values = dirs; len(dirs) == 0 {
+	v.values = dirs
+	if len(dirs) == 0 {
 		v.values = []string{""}
 	}
 	for i, dir := range v.values {

@@ -58,7 +58,8 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 	for _, given := range listen.values {
 		address := withoutScheme(given)
 		if name, rest, named := strings.Cut(address, "://"); named { // the syntax of other registries' listeners
-			if address = rest; strings.EqualFold(name, "https") && !encrypted.HTTP {
+			address = rest
+			if strings.EqualFold(name, "https") && !encrypted.HTTP {
 				continue // it must not be served without encryption
 			}
 		}

@@ -81,7 +81,8 @@ func (c content) show(limit int) datum {
 	default:
 		d.Form, d.Problem = asText, "Not valid JSON: "+whyNotJSON(c.raw)
 	}
-	if d.Cut = len(text) > limit; d.Cut {
+	d.Cut = len(text) > limit
+	if d.Cut {
 		for !utf8.RuneStart(text[limit]) && limit > 0 {
 			limit--
 		}

@@ -133,7 +133,8 @@ func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error
 	occupied := map[string][]string{} // by type
 	var sharing, committing []string
 	for _, g := range groups {
-		if d.byName[g.Name] = g; g.State != "Empty" {
+		d.byName[g.Name] = g
+		if g.State != "Empty" {
 			occupied[g.Type] = append(occupied[g.Type], g.Name)
 		}
 		if g.Type == shareGroup {

@@ -108,7 +108,8 @@ func appendLine(dst []byte, r *record, key, value content) []byte {
 	}
 	for i, part := range []content{key, value} {
 		name := [...]string{"key", "value"}[i]
-		if b = appendContent(fmt.Appendf(b, `,%q:`, name), part); part.decoded != nil {
+		b = appendContent(fmt.Appendf(b, `,%q:`, name), part)
+		if part.decoded != nil {
 			b = fmt.Appendf(b, `,"%sSchemaId":%d`, name, part.schema.ID)
 		}
 	}

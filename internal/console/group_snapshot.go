@@ -173,7 +173,8 @@ func (s *groupSnapshot) followedBy(now time.Time, groups []*group,
 			if len(g.Members) == 0 || p.Committed == unknown && p.End == w.firstEnd {
 				w.since = now
 			}
-			if w.end = p.End; !w.peeked && p.Lag <= maxMarkers && peeks < maxPeeks {
+			w.end = p.End
+			if !w.peeked && p.Lag <= maxMarkers && peeks < maxPeeks {
 				w.peeked, w.nothing = true, nothingIn(p.partitionID, span{p.Next, p.End})
 				peeks++
 			}

@@ -40,7 +40,8 @@ func (g *group) row(counts func(topic string) bool) groupRow {
 				row.Topics = append(row.Topics, p.Topic)
 			}
 		}
-		if row.whole = row.whole && counted; counted {
+		row.whole = row.whole && counted
+		if counted {
 			row.Lag, row.StillMillis = add(row.Lag, p.Lag), max(row.StillMillis, p.StillMillis)
 		}
 	}

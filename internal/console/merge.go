@@ -154,7 +154,8 @@ func (m *merge) readBackward(ctx context.Context, l *lane) error {
 		if bytes == 0 {
 			oldest.millis = r.millis
 		}
-		if heavy = bytes > 4*windowBytes; heavy {
+		heavy = bytes > 4*windowBytes
+		if heavy {
 			return errEnough
 		}
 		bytes += weight(r)
@@ -176,7 +177,8 @@ func (m *merge) readBackward(ctx context.Context, l *lane) error {
 	if bytes > 0 {
 		l.steps = append(l.steps, oldest)
 	}
-	if l.unread.end = oldest.edge; bytes < windowBytes && len(found) < m.limit {
+	l.unread.end = oldest.edge
+	if bytes < windowBytes && len(found) < m.limit {
 		l.window = 2 * (window.end - window.start)
 	}
 	return nil

@@ -90,7 +90,8 @@ func (c *call) listRequests() (any, error) {
 		Session string `json:"session"`
 	}{Rows: []requestRow{}, Newest: after, Session: c.id}
 	for e := range entries {
-		if found.Newest = max(found.Newest, e.Number); e.Number <= after || c.ctx.Err() != nil {
+		found.Newest = max(found.Newest, e.Number)
+		if e.Number <= after || c.ctx.Err() != nil {
 			break
 		}
 		if before > 0 && e.Number >= before || !e.Matches() || (failedOnly || polls(e) && !withPolls) && !e.Failed() {
@@ -101,7 +102,8 @@ func (c *call) listRequests() (any, error) {
 			string(row.Request.Request), string(row.Response)) {
 			continue
 		}
-		if found.More = len(found.Rows) == pageRows; found.More {
+		found.More = len(found.Rows) == pageRows
+		if found.More {
 			break
 		}
 		row.Request.Request, row.Response = nil, nil

@@ -115,7 +115,8 @@ func (s *standIn) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, er
 		if err != nil {
 			return nil, err
 		}
-		if s.generation = joined.Generation; synced.ErrorCode != kerr.RebalanceInProgress.Code {
+		s.generation = joined.Generation
+		if synced.ErrorCode != kerr.RebalanceInProgress.Code {
 			return joined.Members, refusal(synced.ErrorCode, nil)
 		}
 	}

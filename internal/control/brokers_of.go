@@ -87,7 +87,8 @@ func (c *Control) settled(ctx context.Context, do func([]Broker) error) (err err
 	ctx, cancel := context.WithTimeout(ctx, leaderTime)
 	defer cancel()
 	_, _ = c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
-		if err = errNotReady; len(brokers) > 0 {
+		err = errNotReady
+		if len(brokers) > 0 {
 			err = do(brokers)
 		}
 		return !c.passes(err), nil

@@ -137,7 +137,8 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 			retry, cancel := context.WithTimeout(ctx, leaderTime)
 			_, _ = c.await(retry, func(_ *waiter, brokers []Broker) (bool, error) {
 				to, moves := leaderOf(brokers, p.Topic, partition)
-				if err = moves; err == nil {
+				err = moves
+				if err == nil {
 					n, err = c.appendBatch(retry, newestOf(brokers), to, records, left, written)
 				}
 				return !c.passes(err), nil

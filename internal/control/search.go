@@ -205,7 +205,8 @@ func (s *search) read(ctx context.Context, p *replica.Partition, codec *serde.Co
 	at.next, err = visible(p, from, func(h batch.Header, b []byte) (bool, error) {
 		err := batch.EachRecord(b, maxDecompressedBytes, func(_ int, r batch.Record) error {
 			offset := h.BaseOffset + int64(r.OffsetDelta)
-			if full = len(s.lists[partition]) >= s.filter.Limit; full || offset < from {
+			full = len(s.lists[partition]) >= s.filter.Limit
+			if full || offset < from {
 				return nil
 			}
 			found, selected := s.selects(&r, func(part serde.Part) *Decoded {
@@ -252,7 +253,8 @@ func (s *search) selects(r *batch.Record, decoded func(serde.Part) *Decoded) (fo
 }
 
 func (s *search) add(r Record) error {
-	if s.bytes += r.size(); s.bytes > maxAnswerBytes {
+	s.bytes += r.size()
+	if s.bytes > maxAnswerBytes {
 		return &rest.Problem{Status: http.StatusRequestEntityTooLarge,
 			Text: "the response would exceed 32 MiB: narrow it with limit, partition, from, key or contains"}
 	}

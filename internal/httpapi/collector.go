@@ -182,7 +182,8 @@ func (c *stateCollector) collectPartitions(m sheet, ends map[PartitionID]int64) 
 		if p.Elsewhere && !p.Hosted {
 			return
 		}
-		if shown++; shown > c.most {
+		shown++
+		if shown > c.most {
 			left++
 			return
 		}
@@ -254,7 +255,8 @@ func (c *stateCollector) collectGroups(m sheet, groups []Group, ends map[Partiti
 		members(float64(g.Members), name)
 		sums, lags := map[string]int64{}, map[string]int64{}
 		for _, o := range g.Offsets {
-			if shown++; shown > c.most {
+			shown++
+			if shown > c.most {
 				left++
 				continue
 			}

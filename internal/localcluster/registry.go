@@ -35,7 +35,8 @@ type registryPort struct {
 func (c *Cluster) registryBroker() (found *broker.Broker) {
 	for _, m := range c.members {
 		if b := c.Broker(m.id); b != nil {
-			if found = b; !m.forBrokers.paused.Load() && !m.forBrokers.isCut() {
+			found = b
+			if !m.forBrokers.paused.Load() && !m.forBrokers.isCut() {
 				break
 			}
 		}

@@ -60,7 +60,8 @@ func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan
 	}
 	for range maxPlans {
 		made, err := r.executePlan(ctx, moves)
-		if changed += made; err != nil {
+		changed += made
+		if err != nil {
 			return changed, err
 		}
 		if made == len(moves) {
@@ -192,14 +193,16 @@ func (r *run) await(ctx context.Context, batch []balance.Move) error {
 			return nil
 		}
 		blocking := blockingBrokers(st, left)
-		if fencedFor += pollInterval; len(blocking) == 0 {
+		fencedFor += pollInterval
+		if len(blocking) == 0 {
 			fencedFor = 0
 		} else if fencedFor > fencedTimeout {
 			return fmt.Errorf("%s cannot complete while brokers %v are down. Start or decommission them, then %w",
 				text.Counted(len(left), "reassignment"), blocking, errRunAgain)
 		}
 		copied := bytesToCopy(batch) - r.bytesMissing(ctx, st, left)
-		if stalledFor += pollInterval; copied > mostCopied {
+		stalledFor += pollInterval
+		if copied > mostCopied {
 			mostCopied, stalledFor = copied, 0
 		} else if stalledFor == stalledWarning {
 			r.printf("Still waiting for %s, such as %s. If producers write faster than the throttle, run the command "+

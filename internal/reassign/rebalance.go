@@ -120,7 +120,8 @@ func (r *run) summary(moves []balance.Move) string {
 	}
 	copies, reordered := 0, 0
 	for _, m := range moves {
-		if copies += len(m.Added()); len(m.Added()) == 0 {
+		copies += len(m.Added())
+		if len(m.Added()) == 0 {
 			reordered++
 		}
 	}

@@ -143,7 +143,8 @@ func (r *Registry) apply(g *scan, p chunk) (whole bool, err error) {
 		}
 		if err := eachRecord(&h, rest[:h.Size()], g.at.Next, func(offset int64, record catalog.Record) {
 			if err := g.catalog.Apply(record); err != nil {
-				if g.skipped++; g.skipped <= maxWarnings {
+				g.skipped++
+				if g.skipped <= maxWarnings {
 					r.cfg.Logger.Warn("skipping a record in the schemas topic", "offset", offset, "reason", err)
 				}
 			}

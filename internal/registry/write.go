@@ -58,7 +58,8 @@ type plan struct {
 func (r *Registry) decide(change catalog.Change, earlier plan) (p plan, err error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if p.on, p.at = r.known.catalog, r.known.at; earlier.on == p.on && earlier.at == p.at {
+	p.on, p.at = r.known.catalog, r.known.at
+	if earlier.on == p.on && earlier.at == p.at {
 		return earlier, nil
 	}
 	p.Decision, err = p.on.Decide(change)

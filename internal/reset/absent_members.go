@@ -60,7 +60,8 @@ func (a *absentMembers) rejoined(client, group, member string) {
 		return
 	}
 	a.came[member] = true
-	if a.left[client][group]--; a.left[client][group] == 0 {
+	a.left[client][group]--
+	if a.left[client][group] == 0 {
 		delete(a.left[client], group)
 	}
 }

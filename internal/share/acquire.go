@@ -172,7 +172,8 @@ func (w *acquiring) group(i, j int, from, last, limit int64) (got int64) {
 		r.deliveries++
 		w.taken = append(w.taken, w.held(r))
 		w.deliver(r.first, r.last, r.deliveries, begin)
-		if got += n; alone || got == most || w.Exact && got == limit {
+		got += n
+		if alone || got == most || w.Exact && got == limit {
 			break
 		}
 	}

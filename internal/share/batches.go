@@ -97,7 +97,8 @@ func ReadChunks(chunks []vfs.Chunk, b []byte, pos int64) error {
 		} else if m, err := c.File.ReadAt(b[:n], c.Off+pos); m < n {
 			return err
 		}
-		if b = b[n:]; len(b) == 0 {
+		b = b[n:]
+		if len(b) == 0 {
 			return nil
 		}
 		pos = 0

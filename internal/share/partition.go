@@ -188,7 +188,8 @@ func (p *Partition) expire(now time.Duration, rules *Rules) (released bool, next
 		if expired(&r) {
 			deliveries := r.deliveries
 			r.become(rules.released(deliveries))
-			if r.deliveries = deliveries; r.state == Available {
+			r.deliveries = deliveries
+			if r.state == Available {
 				r.unsaved = true
 			} else {
 				r.next = r.state // the start offset stays before it until that is stored

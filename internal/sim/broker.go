@@ -271,7 +271,8 @@ func (w *world) buried(b *broker) {
 		c.Cut()
 	}
 	w.Note("broker %d has ended", b.life)
-	if w.disk.fs, w.disk.power = b.Leaves(b.fs), b.LostPower; b.LostPower {
+	w.disk.fs, w.disk.power = b.Leaves(b.fs), b.LostPower
+	if b.LostPower {
 		w.stats.PowerCuts++
 	} else {
 		w.stats.Kills++

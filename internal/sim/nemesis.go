@@ -64,7 +64,8 @@ func (w *world) nemesis() {
 		if b := w.broker; b != nil && !b.Dead && b.txns != nil {
 			n := w.Rand.IntN(total)
 			for _, f := range faults {
-				if n -= f.weight; n < 0 {
+				n -= f.weight
+				if n < 0 {
 					w.Note("-- %s", f.name)
 					f.f(b)
 					break
@@ -86,7 +87,8 @@ func (w *world) diskError(b *broker) {
 		if op.Kind != vfs.OpWrite && op.Kind != vfs.OpSync {
 			return nil
 		}
-		if left--; left > 0 || once && left < 0 {
+		left--
+		if left > 0 || once && left < 0 {
 			return nil
 		}
 		w.Note("disk error in %v", op)

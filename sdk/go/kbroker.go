@@ -222,7 +222,8 @@ func (k *Kafka) Report() string {
 func (k *Kafka) reportOnFailure(t testing.TB) {
 	t.Helper()
 	t.Cleanup(func() {
-		if t.Helper(); t.Failed() {
+		t.Helper()
+		if t.Failed() {
 			t.Logf("kbroker at %s:\n%s", k.bootstrap, k.Report())
 		}
 	})

@@ -43,7 +43,8 @@ func (d Data) MarshalJSON() ([]byte, error) {
 func (d *Data) UnmarshalJSON(given []byte) error {
 	var text *string
 	if json.Unmarshal(given, &text) == nil {
-		if *d = nil; text != nil {
+		*d = nil
+		if text != nil {
 			*d = Data(*text)
 		}
 		return nil

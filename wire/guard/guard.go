@@ -283,7 +283,8 @@ func (w *walker) tags(o *object) error {
 		end := w.at + int(size)
 		if int64(tag) >= int64(len(o.tagged)) {
 			w.at = end
-			if unknown++; !drop {
+			unknown++
+			if !drop {
 				cost := nextTagCost
 				if unknown == 1 {
 					cost = firstTagCost
@@ -381,7 +382,8 @@ func (w *walker) skip(n int) error {
 }
 
 func (w *walker) charge(cost int) error {
-	if w.cost += cost; w.cost > w.limit {
+	w.cost += cost
+	if w.cost > w.limit {
 		return errTooCostly
 	}
 	return nil

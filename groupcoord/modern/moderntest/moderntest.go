@@ -32,14 +32,17 @@ type topic struct {
 
 // Set creates a topic or gives it more partitions; with 0 partitions it deletes it.
 func (t *Topics) Set(name string, partitions int32) {
-	if t.changes++; t.byName == nil {
+	t.changes++
+	if t.byName == nil {
 		t.byName, t.named = map[string]topic{}, map[[16]byte]string{}
 	}
 	topic, ok := t.byName[name]
-	if topic.partitions = partitions; !ok {
+	topic.partitions = partitions
+	if !ok {
 		topic.id[0] = byte(t.changes)
 	}
-	if t.byName[name], t.named[topic.id] = topic, name; partitions == 0 {
+	t.byName[name], t.named[topic.id] = topic, name
+	if partitions == 0 {
 		delete(t.byName, name)
 	}
 }

@@ -54,7 +54,8 @@ func (k *kindIndex) allowsAny(q question) bool {
 		here := q
 		p.entries.answer(&here)
 		if here.allowed {
-			if k.prefixes.answer(&here, i); !here.denied {
+			k.prefixes.answer(&here, i)
+			if !here.denied {
 				return true
 			}
 		}
@@ -63,7 +64,8 @@ func (k *kindIndex) allowsAny(q question) bool {
 		here := q
 		e.answer(&here)
 		if here.allowed {
-			if k.prefixes.answer(&here, k.prefixes.longestOf(name)); !here.denied {
+			k.prefixes.answer(&here, k.prefixes.longestOf(name))
+			if !here.denied {
 				return true
 			}
 		}

@@ -114,7 +114,8 @@ func (k *Keys) Run(ctx context.Context) error {
 			timer.Stop()
 		}
 		changed = k.modified()
-		if failed = !k.refresh(ctx); !failed {
+		failed = !k.refresh(ctx)
+		if !failed {
 			pause = k.cfg.Retry
 		}
 	}

@@ -15,7 +15,8 @@ func checkPattern(p string) error {
 			quoted, _, _ := strings.Cut(rest, `\E`)
 			i += len(quoted) + 1
 		case rest[0] == '\\':
-			if i++; isDigit(p, i) && p[i] != '0' {
+			i++
+			if isDigit(p, i) && p[i] != '0' {
 				return errors.New("back-references (\\1 to \\9) aren't supported")
 			}
 		case class >= 0 && strings.HasPrefix(rest, "&&"):
@@ -24,7 +25,8 @@ func checkPattern(p string) error {
 			return errors.New("nested character classes aren't supported; use one class, such as [a-dm-p], and \\[ for a " +
 				"bracket")
 		case rest[0] == '[':
-			if class = i + 1; strings.HasPrefix(rest, "[^") {
+			class = i + 1
+			if strings.HasPrefix(rest, "[^") {
 				class++
 			}
 		case class >= 0 && rest[0] == ']' && i > class:

@@ -142,7 +142,8 @@ func parseReplacement(s string, pattern *regexp.Regexp) (pieces []piece, err err
 			group, known := -1, false
 			for ; end > i+1 && !known; end-- { // $12 is group 1 and a 2, where there is no group 12
 				n, err := strconv.Atoi(s[i+1 : end])
-				if known = err == nil && n <= pattern.NumSubexp(); known {
+				known = err == nil && n <= pattern.NumSubexp()
+				if known {
 					group = n
 					break
 				}
@@ -191,7 +192,8 @@ func (r *rule) apply(name string) (string, bool) {
 	for _, at := range r.part.FindAllStringSubmatchIndex(name, -1) {
 		b.WriteString(name[done:at[0]])
 		r.replace(&b, name, at)
-		if done = at[1]; done == len(name) && at[0] < done && r.again {
+		done = at[1]
+		if done == len(name) && at[0] < done && r.again {
 			r.replace(&b, name, nil)
 		}
 	}

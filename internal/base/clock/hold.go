@@ -52,7 +52,8 @@ func (h *holds) add() Hold {
 func (h *holds) release(wave uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.open[wave]--; h.open[wave] > 0 {
+	h.open[wave]--
+	if h.open[wave] > 0 {
 		return
 	}
 	delete(h.open, wave)

@@ -33,7 +33,8 @@ func ParseProperties(s string) ([]Property, error) {
 		}
 		for continues(line) {
 			line = line[:len(line)-1]
-			if i++; i >= len(lines) {
+			i++
+			if i >= len(lines) {
 				break
 			}
 			line += strings.TrimLeft(lines[i], blanks)

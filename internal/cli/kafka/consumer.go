@@ -193,7 +193,8 @@ func (c *call) writeRecords(write formatter, fetches kgo.Fetches, most int64) (c
 			}
 			fmt.Fprintf(c.Err, "skipped: %s\n", text.Printable(err.Error()))
 		}
-		if waiting = append(waiting, r); out.Len() >= writeSize {
+		waiting = append(waiting, r)
+		if out.Len() >= writeSize {
 			if err := flush(); err != nil {
 				return count, err
 			}

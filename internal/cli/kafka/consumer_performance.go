@@ -66,7 +66,8 @@ func (c *call) measureConsumer() error {
 	if err != nil {
 		return err
 	}
-	if given["auto.offset.reset"] = "earliest"; c.has("from-latest") {
+	given["auto.offset.reset"] = "earliest"
+	if c.has("from-latest") {
 		given["auto.offset.reset"] = "latest"
 	}
 	opts, group, err := c.consumerOptions(given)

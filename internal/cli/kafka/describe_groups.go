@@ -170,8 +170,10 @@ func (c *call) printOffsets(g kafkaclient.Group) error {
 	for _, at := range sortedPlaces(rows) {
 		current, end, lag, leader := "-", "-", "-", "-"
 		o, hasOffset := committed.Lookup(at.topic, at.partition)
-		if hasOffset = hasOffset && o.At >= 0; hasOffset {
-			if current = strconv.FormatInt(o.At, 10); o.LeaderEpoch >= 0 {
+		hasOffset = hasOffset && o.At >= 0
+		if hasOffset {
+			current = strconv.FormatInt(o.At, 10)
+			if o.LeaderEpoch >= 0 {
 				leader = strconv.Itoa(int(o.LeaderEpoch))
 			}
 		}

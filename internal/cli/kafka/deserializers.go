@@ -40,7 +40,8 @@ func deserializerOf(property string, given map[string]string) (deserializer, err
 		return nil, fmt.Errorf("%s.window.size.ms isn't a number", property)
 	}
 	return windowed(inner, 8, func(b []byte) (start, end int64) {
-		if start, end = long(b), long(b)+size; end < 0 {
+		start, end = long(b), long(b)+size
+		if end < 0 {
 			end = math.MaxInt64
 		}
 		return start, end

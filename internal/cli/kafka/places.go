@@ -63,7 +63,8 @@ func plural(n int) string {
 func repeated[T comparable](things []T) (twice []T) {
 	seen := map[T]int{}
 	for _, t := range things {
-		if seen[t]++; seen[t] == 2 {
+		seen[t]++
+		if seen[t] == 2 {
 			twice = append(twice, t)
 		}
 	}

@@ -86,7 +86,8 @@ func (c *call) measureProducer() error {
 			mutex.Lock()
 			defer mutex.Unlock()
 			if err != nil {
-				if failed++; failed == 1 {
+				failed++
+				if failed == 1 {
 					fmt.Fprintf(c.Err, "a record wasn't accepted: %v\n", err)
 				}
 				return
@@ -183,7 +184,8 @@ func (l *latencies) summary(rateDigits, latencyDigits int) string {
 func (l *latencies) percentile(percent float64) int {
 	seen := int64(0)
 	for ms, n := range l.byMillis {
-		if seen += n; float64(seen) >= float64(l.count)*percent/100 {
+		seen += n
+		if float64(seen) >= float64(l.count)*percent/100 {
 			return ms
 		}
 	}

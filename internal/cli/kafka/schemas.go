@@ -56,7 +56,8 @@ func (c *call) registry(given map[string]string) (*client.Client, error) {
 // Avro also shows Protobuf and JSON Schema, and so on.
 func (c *call) schemaFormatter(given map[string]string) (formatter, error) {
 	plainKeys := given["key.deserializer"] != "" && !strings.HasPrefix(given["key.deserializer"], "io.confluent.")
-	if delete(given, "value.deserializer"); !plainKeys {
+	delete(given, "value.deserializer")
+	if !plainKeys {
 		delete(given, "key.deserializer")
 	}
 	f, err := newFormat(given)
@@ -96,7 +97,8 @@ func (c *call) schemaFormatter(given map[string]string) (formatter, error) {
 			return string(d.JSON), nil
 		}
 	}
-	if f.valueText = decoder(serde.Value); !plainKeys {
+	f.valueText = decoder(serde.Value)
+	if !plainKeys {
 		f.keyText = decoder(serde.Key)
 	}
 	return f.write, nil

@@ -106,7 +106,8 @@ func (c *call) produceVerifiably() error {
 				"exception", "class "+class, "message", err.Error())
 			return
 		}
-		if acked++; given["acks"] == "0" {
+		acked++
+		if given["acks"] == "0" {
 			r.Offset = -1
 		}
 		e.print("producer_send_success", "key", textOrNull(r.Key), "value", textOrNull(r.Value), "offset", r.Offset,
@@ -233,7 +234,8 @@ func (c *call) consumeVerifiably() error {
 	}
 	for left != 0 && err == nil && c.ctx.Err() == nil {
 		fetches := c.client.PollRecords(c.ctx, pollRecords)
-		if err = c.fetchError(fetches); fetches.NumRecords() > 0 {
+		err = c.fetchError(fetches)
+		if fetches.NumRecords() > 0 {
 			left -= c.account(e, fetches, left)
 		}
 		if c.text("reset-policy") == "none" && c.ctx.Err() == nil {
@@ -246,7 +248,8 @@ func (c *call) consumeVerifiably() error {
 		e.print("shutdown_requested")
 	}
 	c.client.Close()
-	if e.print("shutdown_complete"); !interrupted {
+	e.print("shutdown_complete")
+	if !interrupted {
 		e.print("shutdown_requested") // as the original does when its JVM ends
 	}
 	return err

@@ -173,7 +173,8 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		stop := s.progress(&written)
 		number := 0
 		inputErr = lines(kafkaclient.Input(read, s.In), func(line string) error {
-			if number++; line == "" && (s.asJSON || separator != "" || e.value != nil) {
+			number++
+			if line == "" && (s.asJSON || separator != "" || e.value != nil) {
 				return nil // skip blank lines, such as one at the end of a file
 			}
 			r, err := recordOf(line)

@@ -97,7 +97,8 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 	for i, name := range names {
 		asking.Go(func() error {
 			v, err := registry.Version(ctx, name, client.Latest)
-			if all[i] = (subject{name, v.Version, v.ID, v.Type}); errors.Is(err, serde.ErrNotFound) {
+			all[i] = (subject{name, v.Version, v.ID, v.Type})
+			if errors.Is(err, serde.ErrNotFound) {
 				return nil // it was deleted meanwhile
 			}
 			return err

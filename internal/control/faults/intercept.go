@@ -119,7 +119,8 @@ func rowsOf(req kmsg.Request, broker Broker) []message.Row {
 		mentioned[r] = true
 	}
 	for _, r := range broker.Session(req) {
-		if r.Group = named[0].Group; !mentioned[r] {
+		r.Group = named[0].Group
+		if !mentioned[r] {
 			named = append(named, r)
 		}
 	}

@@ -183,7 +183,8 @@ func (w *writer) record(h batch.Header, r batch.Record, headers batch.Headers) {
 		w.b = append(w.b, `,"headers":[`...)
 		n := 0
 		for key, value := range headers.All() {
-			if n++; n > 1 {
+			n++
+			if n > 1 {
 				w.b = append(w.b, ',')
 			}
 			if n > maxShownHeaders {

@@ -146,7 +146,8 @@ func (c *components) named(t reflect.Type, answer bool) (*jsonschema.Schema, err
 	if err != nil {
 		return nil, err
 	}
-	if c.answers[name] = answer; answer {
+	c.answers[name] = answer
+	if answer {
 		addDurations(s)
 	}
 	return c.add(name, t, s)

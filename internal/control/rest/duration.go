@@ -40,7 +40,8 @@ func iso(d time.Duration) string {
 			s, d = s+strconv.FormatInt(int64(d/unit), 10)+letter, d%unit
 		}
 	}
-	if part(day, "D"); d == 0 && strings.HasSuffix(s, "D") {
+	part(day, "D")
+	if d == 0 && strings.HasSuffix(s, "D") {
 		return s
 	}
 	s += "T"

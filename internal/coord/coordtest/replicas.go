@@ -153,7 +153,8 @@ func (r *Replicas) Lead(topic string, partition, node int32, isr ...int32) int32
 	old := t.Partitions[partition]
 	info := *old
 	info.Leader, info.LeaderEpoch, info.PartitionEpoch = node, old.LeaderEpoch+1, old.PartitionEpoch+1
-	if info.ISR = old.Replicas; len(isr) > 0 {
+	info.ISR = old.Replicas
+	if len(isr) > 0 {
 		info.ISR = isr
 	}
 	next := *t

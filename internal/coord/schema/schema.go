@@ -232,7 +232,8 @@ func (c *Codec) NullableString(v **string) {
 	if *v != nil {
 		n = len(**v)
 	}
-	if n = c.length(n); c.err != nil {
+	n = c.length(n)
+	if c.err != nil {
 		return
 	}
 	switch {

@@ -161,7 +161,8 @@ func (d *decoder) tags(fn func(tag uint32, v *decoder)) {
 	for n := d.Uvarint(); n > 0 && d.Ok(); n-- {
 		tag, size := d.Uvarint(), d.Uvarint()
 		v := decoder{kbin.Reader{Src: d.Span(int(size))}}
-		if fn(tag, &v); !v.Ok() {
+		fn(tag, &v)
+		if !v.Ok() {
 			d.Reader = v.Reader // with its error
 		}
 	}

@@ -219,7 +219,8 @@ func (c *Catalog) remove(v *version) {
 	}
 	for _, r := range e.References {
 		target := r.target(e.context.name)
-		if delete(c.referrers[target], v); len(c.referrers[target]) == 0 {
+		delete(c.referrers[target], v)
+		if len(c.referrers[target]) == 0 {
 			delete(c.referrers, target)
 		}
 	}

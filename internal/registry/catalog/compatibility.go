@@ -49,7 +49,8 @@ func (n *candidate) inGroupOf(v *version) bool {
 func (c *Catalog) predecessors(n *candidate) (found []*version) {
 	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
 		if !v.deleted && n.inGroupOf(v) {
-			if found = append(found, v); !n.settings.Level.transitive() {
+			found = append(found, v)
+			if !n.settings.Level.transitive() {
 				break
 			}
 		}

@@ -54,7 +54,8 @@ func decodeSchema(b []byte) (v schemaValue, foreign []byte, err error) {
 			v.Text, err = unquote(raw)
 			textAt, textEnd = at, end
 		case "deleted":
-			if v.Deleted = string(raw) == "true"; string(raw) != "false" {
+			v.Deleted = string(raw) == "true"
+			if string(raw) != "false" {
 				err = json.Unmarshal(raw, new(bool))
 			}
 		case "references":
@@ -69,7 +70,8 @@ func decodeSchema(b []byte) (v schemaValue, foreign []byte, err error) {
 			}
 			fallthrough
 		default:
-			if known = false; !json.Valid(raw) {
+			known = false
+			if !json.Valid(raw) {
 				err = errNoObject
 			}
 		}
@@ -117,7 +119,8 @@ func eachField(b []byte, fn func(name string, at, end int) error) error {
 			return errNoObject
 		}
 	}
-	if next(""); at < len(b) {
+	next("")
+	if at < len(b) {
 		return errNoObject
 	}
 	return nil
@@ -171,7 +174,8 @@ func unquote(raw []byte) (string, error) {
 		case c == '\\':
 			s.Write(inner[plain:i])
 			i++
-			if plain = i; inner[i] == 'n' {
+			plain = i
+			if inner[i] == 'n' {
 				s.WriteByte('\n')
 				plain++
 			} else if inner[i] != '"' && inner[i] != '\\' {

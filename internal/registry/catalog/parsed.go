@@ -167,7 +167,8 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	defer p.mu.Unlock()
 	p.markScanned(e)
 	if e.forms == nil && (err == nil || len(e.References) == 0) { // its references may still arrive
-		if e.forms = f; err == nil && f.canonical != e.digest {
+		e.forms = f
+		if err == nil && f.canonical != e.digest {
 			p.reprinted[f.canonical] = append(p.reprinted[f.canonical], e)
 		}
 	}

@@ -140,7 +140,8 @@ func (c *Catalog) Search(q Search) (found []Version) {
 			if len(found) >= q.Limit {
 				return found
 			}
-			if q.Offset--; q.Offset < 0 {
+			q.Offset--
+			if q.Offset < 0 {
 				found = append(found, v.public())
 				found[len(found)-1].Aliases = aliases[s.name]
 			}

@@ -86,7 +86,8 @@ func (c *Catalog) parse(n *candidate, usable Filter) error {
 	}
 	n.Text, n.identity = n.parsed.Canonical(), digestOf(n.parsed.Identity())
 	if n.normalize {
-		if n.Text = n.parsed.Normalized(); n.Type != schema.Avro {
+		n.Text = n.parsed.Normalized()
+		if n.Type != schema.Avro {
 			n.identity = digestOf(n.Text)
 		}
 	}

@@ -155,7 +155,8 @@ func (c *Catalog) setSettings(name string, request fields) (Decision, error) {
 		if !named {
 			continue
 		}
-		if delete(changed, stored); string(value) == "null" {
+		delete(changed, stored)
+		if string(value) == "null" {
 			continue
 		}
 		if field == "compatibility" || field == "compatibilityPolicy" {

@@ -67,7 +67,8 @@ func New(urls string, options Options) (*Client, error) {
 		}
 		if u.User != nil {
 			password, has := u.User.Password()
-			if c.options.User, u.User = u.User.Username(), nil; has {
+			c.options.User, u.User = u.User.Username(), nil
+			if has {
 				c.options.Password = password
 			}
 		}

@@ -91,7 +91,8 @@ func (q *request) match(all []route) (found *route, allowed []string) {
 		if !slices.EqualFunc(r.path, segments, func(wanted, given string) bool { return wanted == "*" || wanted == given }) {
 			continue
 		}
-		if allowed = append(allowed, r.method); r.method == http.MethodGet {
+		allowed = append(allowed, r.method)
+		if r.method == http.MethodGet {
 			allowed = append(allowed, http.MethodHead)
 		}
 		if slices.Contains(allowed, q.http.Method) {

@@ -45,7 +45,8 @@ type schemaObject struct {
 func (q *request) findImmutable(find func(*catalog.Catalog) (catalog.Version, error)) (s schemaObject, err error) {
 	err = q.cfg.Registry.AskImmutable(q.http.Context(), func(c *catalog.Catalog) error {
 		v, err := find(c)
-		if s.Version, err = q.shown(c, v, err); q.flag("fetchMaxId") {
+		s.Version, err = q.shown(c, v, err)
+		if q.flag("fetchMaxId") {
 			s.MaxID = c.HighestID(v.Subject)
 		}
 		return err

@@ -143,7 +143,8 @@ func closure(t Type, refs []Reference, bytes int) ([]Reference, error) {
 			if all = append(all, ref); len(all) > MaxReferences {
 				return nil, fmt.Errorf("%w: it refers to more than %d schemas", ErrTooLarge, MaxReferences)
 			}
-			if bytes += len(k.text); bytes > MaxTotalBytes {
+			bytes += len(k.text)
+			if bytes > MaxTotalBytes {
 				return nil, fmt.Errorf("%w: with its references it has more than %d bytes", ErrTooLarge, MaxTotalBytes)
 			}
 		}

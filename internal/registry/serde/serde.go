@@ -113,7 +113,8 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 		return d, err
 	}
 	s := found.Schema
-	if d.Type = s.Type(); f.guid != "" {
+	d.Type = s.Type()
+	if f.guid != "" {
 		d.ID = found.ID
 	} else {
 		d.GUID = found.GUID

@@ -27,7 +27,8 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 		}
 		a, record := s.decide(out, op)
 		if record != nil {
-			if size += len(record.Key) + len(record.Value); size > maxTogetherBytes && len(records) > 0 {
+			size += len(record.Key) + len(record.Value)
+			if size > maxTogetherBytes && len(records) > 0 {
 				break
 			}
 			records = append(records, *record)

@@ -93,7 +93,8 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 		if old := s.states[k]; old != nil {
 			s.batches -= len(old.batches)
 			delete(s.states, k)
-			if s.ofTopic[k.TopicID]--; s.ofTopic[k.TopicID] == 0 {
+			s.ofTopic[k.TopicID]--
+			if s.ofTopic[k.TopicID] == 0 {
 				delete(s.ofTopic, k.TopicID)
 			}
 		}

@@ -95,7 +95,8 @@ func (s *Shard) idle(out *coord.Output) (records []coord.Record, more bool) {
 		}
 	}
 	slices.SortFunc(found, func(a, b idle) int { return cmp.Compare(a.at, b.at) })
-	if more = len(found) > maxSnapshotsAtOnce; more {
+	more = len(found) > maxSnapshotsAtOnce
+	if more {
 		found = found[:maxSnapshotsAtOnce]
 	}
 	for _, f := range found {

@@ -89,7 +89,8 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []st
 		}
 		next := from
 		err = clients.EachBatch(clients.BytesOf(result.Records), func(raw []byte, h batch.Header) error {
-			if next = h.NextOffset(); !batch.ValidCRC(raw) {
+			next = h.NextOffset()
+			if !batch.ValidCRC(raw) {
 				return errors.New("bad checksum")
 			}
 			return batch.EachRecord(raw, 1<<20, func(_ int, r batch.Record) error {

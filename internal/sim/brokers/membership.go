@@ -133,7 +133,8 @@ func (w *world) progress() {
 		case !whole:
 			n.waited = 0
 		default:
-			if n.waited += step; n.waited >= readyWithin {
+			n.waited += step
+			if n.waited >= readyWithin {
 				n.joining = false
 				w.Broken("Progress", "node %d was let in and isn't ready after %d ms in which nothing stood in its way", n.id,
 					readyWithin/events.Millisecond)
@@ -259,7 +260,8 @@ func (w *world) leave() {
 	for _, other := range w.nodes {
 		// Ask the node with the newest image in a majority: older images may list replicas that have moved since.
 		if o := other.life; o != nil && o.member.q.CaughtUp() {
-			if asked++; l == nil || o.img.Index > l.img.Index {
+			asked++
+			if l == nil || o.img.Index > l.img.Index {
 				l = o
 			}
 		}

@@ -102,7 +102,8 @@ func (w *world) nemesis() {
 		n := w.Rand.IntN(total)
 		if l != nil && !l.Dead && !l.Paused() && w.Now > 2*events.Second {
 			for _, f := range faults {
-				if n -= f.weight; n < 0 {
+				n -= f.weight
+				if n < 0 {
 					w.Note("-- %s: node %d", f.name, l.n.id)
 					f.f(l)
 					if l.Dead {

@@ -312,7 +312,8 @@ func (l *life) bury() {
 		c.Cut()
 	}
 	w.Note("node %d has ended", n.id)
-	if n.fs = l.Leaves(n.fs); l.LostPower {
+	n.fs = l.Leaves(n.fs)
+	if l.LostPower {
 		w.stats.PowerCuts++
 	} else {
 		w.stats.Kills++

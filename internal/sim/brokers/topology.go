@@ -92,7 +92,8 @@ func (w *world) majorityRack(voters []int32) string {
 	count := map[string]int{}
 	for _, id := range voters {
 		rack := w.nodes[id-1].rack
-		if count[rack]++; rack != "" && 2*count[rack] > len(voters) {
+		count[rack]++
+		if rack != "" && 2*count[rack] > len(voters) {
 			return rack
 		}
 	}

@@ -31,7 +31,8 @@ func (c classicProtocol) step(r *reader) bool {
 }
 
 func (classicProtocol) out(r *reader, code int16) {
-	if r.out(code); !mayKeepID(code) {
+	r.out(code)
+	if !mayKeepID(code) {
 		r.id = ""
 	}
 }
@@ -51,7 +52,8 @@ func (c classicProtocol) join(r *reader) bool {
 			continue
 		}
 		gaveUp := r.takeNumbers(partitions)
-		if r.confirmed(begin); !gaveUp {
+		r.confirmed(begin)
+		if !gaveUp {
 			w.Count.Rebalances++
 			return true
 		}

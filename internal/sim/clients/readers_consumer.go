@@ -29,7 +29,8 @@ func (c *consumerProtocol) step(r *reader) bool {
 		r.out(resp.ErrorCode)
 		return false
 	}
-	if r.epoch = resp.MemberEpoch; resp.Assignment != nil {
+	r.epoch = resp.MemberEpoch
+	if resp.Assignment != nil {
 		var partitions []int32
 		for _, t := range resp.Assignment.Topics {
 			c.topicID = t.TopicID

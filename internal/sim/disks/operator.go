@@ -133,7 +133,8 @@ func (w *world) loseDisk(s *settings) string {
 			w.truth[tp] = nil
 		}
 	}
-	if w.data[i] = w.newDisk(); len(w.data) > 1 && w.chance(0.5) {
+	w.data[i] = w.newDisk()
+	if len(w.data) > 1 && w.chance(0.5) {
 		w.data = slices.Delete(w.data, i, i+1)
 	}
 	*s = w.settings()
@@ -164,7 +165,8 @@ func (w *world) leaveOut(s *settings) string {
 	}
 	i := w.rand.IntN(len(s.data))
 	first := s.data[i] == s.metadata
-	if s.data, s.mistaken = slices.Delete(s.data, i, i+1), true; first {
+	s.data, s.mistaken = slices.Delete(s.data, i, i+1), true
+	if first {
 		s.metadata = s.data[0]
 	}
 	return "a disk is left out"

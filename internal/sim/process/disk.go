@@ -16,7 +16,8 @@ func (p *Process) DieWithin(disk *vfs.Mem, power bool) {
 		if op.Kind == vfs.OpRead {
 			return nil
 		}
-		if left--; left > 0 {
+		left--
+		if left > 0 {
 			return nil
 		}
 		if !p.Dead {

@@ -51,7 +51,8 @@ func (p *Process) Do(f func()) {
 	case p.Paused():
 		p.missed = append(p.missed, f)
 	default:
-		if f(); p.Dead && p.Ended != nil {
+		f()
+		if p.Dead && p.Ended != nil {
 			p.Ended()
 		}
 	}

@@ -22,7 +22,8 @@ func (s *Server) watchFetch(r *wire.Request, req *kmsg.FetchRequest) {
 		s.p.Later(wakingTime, "overdue", func() { overdue = ends })
 	})
 	s.OnAnswer(r, func(resp kmsg.Response) {
-		if s.w.Cancel(half); resp == nil {
+		s.w.Cancel(half)
+		if resp == nil {
 			return
 		}
 		for _, t := range resp.(*kmsg.FetchResponse).Topics {

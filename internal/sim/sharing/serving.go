@@ -63,7 +63,8 @@ func (b *broker) seesFetch(r *wire.Request, k partitionKey, req *kmsg.ShareFetch
 	}
 	next = b.Later(int64(req.MaxWaitMillis)*events.Millisecond/2, "look", func() { look(0) })
 	b.server.OnAnswer(r, func(resp kmsg.Response) {
-		if w.Cancel(next); resp == nil {
+		w.Cancel(next)
+		if resp == nil {
 			return
 		}
 		epoch, now := b.data[k.partition].epoch, time.UnixMilli(b.Millis())

@@ -57,7 +57,8 @@ func (t *truth) delivered(d share.Delivery, now time.Time, to holding) {
 	t.w.stats.Deliveries++
 	for offset := d.First; offset <= d.Last; offset++ {
 		r := t.record(offset)
-		if r.deliveries++; r.deliveries > 1 {
+		r.deliveries++
+		if r.deliveries > 1 {
 			t.w.stats.Redeliveries++
 		}
 		switch {

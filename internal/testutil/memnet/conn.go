@@ -100,7 +100,8 @@ func (c *conn) Read(p []byte) (int, error) {
 			return 0, nil
 		case s.read < len(s.buf):
 			n := copy(p, s.buf[s.read:])
-			if s.read += n; s.read == len(s.buf) {
+			s.read += n
+			if s.read == len(s.buf) {
 				s.buf, s.read = s.buf[:0], 0
 				if cap(s.buf) > maxKept {
 					s.buf = nil

@@ -128,11 +128,13 @@ func ReadUpTo(t testing.TB, patience time.Duration, cl *kgo.Client, ends map[int
 	maps.DeleteFunc(left, func(_ int32, end int64) bool { return end == 0 })
 	for ctx := Within(t, patience); len(left) > 0; {
 		fetches := cl.PollFetches(ctx)
-		if troubles = errors.Join(troubles, fetches.Err()); ctx.Err() != nil {
+		troubles = errors.Join(troubles, fetches.Err())
+		if ctx.Err() != nil {
 			t.Fatalf("after %d records, these partitions aren't at their ends: %v: %v", len(records), left, troubles)
 		}
 		for r := range fetches.RecordsAll() {
-			if records = append(records, r); r.Offset+1 >= ends[r.Partition] {
+			records = append(records, r)
+			if r.Offset+1 >= ends[r.Partition] {
 				delete(left, r.Partition)
 			}
 		}

@@ -39,7 +39,8 @@ func (s *Service) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		s.client.PollFetches(ctx).EachRecord(func(order *kgo.Record) {
 			sum, err := strconv.Atoi(string(order.Value))
-			if s.Total.Add(int64(sum)); err != nil {
+			s.Total.Add(int64(sum))
+			if err != nil {
 				reason := kgo.RecordHeader{Key: "reason", Value: []byte("no number")}
 				s.client.ProduceSync(ctx, &kgo.Record{Topic: "orders.dlq", Value: order.Value,
 					Headers: []kgo.RecordHeader{reason}})

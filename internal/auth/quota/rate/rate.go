@@ -52,7 +52,8 @@ func (u *Usage) Add(w Windows, amount float64, now time.Duration) {
 	}
 	if now-u.windows[u.current].start >= w.Size {
 		// One more than the settings say, since the oldest one may count only in part.
-		if u.current = (u.current + 1) % (w.Number + 1); u.current >= len(u.windows) {
+		u.current = (u.current + 1) % (w.Number + 1)
+		if u.current >= len(u.windows) {
 			u.current = len(u.windows)
 			u.windows = append(u.windows, window{})
 		}

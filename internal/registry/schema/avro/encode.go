@@ -107,7 +107,8 @@ func (e *encoder) value(n *node, v *jsontree.Value, depth int) error {
 	}
 	switch n.kind {
 	case kindBoolean:
-		if e.out = append(e.out, 0); v.IsTrue() {
+		e.out = append(e.out, 0)
+		if v.IsTrue() {
 			e.out[len(e.out)-1] = 1
 		}
 	case kindInt, kindLong:

@@ -85,7 +85,8 @@ func withoutComments(text string) string {
 				length = len(rest)
 			}
 		case strings.HasPrefix(rest, "/*"):
-			if length = strings.Index(rest[2:], "*/") + 4; length < 4 {
+			length = strings.Index(rest[2:], "*/") + 4
+			if length < 4 {
 				return string(out)
 			}
 		}
@@ -147,7 +148,8 @@ func (p *parser) count(n name) error {
 	if length > maxNameBytes {
 		return fmt.Errorf("the name %q is longer than %d bytes", jsontree.Excerpt(n.String()), maxNameBytes)
 	}
-	if p.namesBytes += length; p.namesBytes > maxAllNamesBytes {
+	p.namesBytes += length
+	if p.namesBytes > maxAllNamesBytes {
 		return fmt.Errorf("its full names exceed %d bytes in total", maxAllNamesBytes)
 	}
 	return nil
@@ -446,7 +448,8 @@ func (p *parser) finish() error {
 
 // fits reports whether Java accepts v as a default for the type. It does not check the content of strings.
 func (p *parser) fits(n *node, v *jsontree.Value, depth int) bool {
-	if p.defaultSteps++; depth > jsontree.MaxDepth {
+	p.defaultSteps++
+	if depth > jsontree.MaxDepth {
 		p.defaultSteps += maxDefaultSteps
 	}
 	if v == nil || p.defaultSteps > maxDefaultSteps {

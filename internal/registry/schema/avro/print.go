@@ -116,7 +116,8 @@ func (p *printer) object(n *node, space string, depth int) {
 			names = slices.SortedFunc(slices.Values(names), func(a, b name) int { return cmp.Compare(a.String(), b.String()) })
 		}
 		for i, alias := range names {
-			if aliases[i] = alias.within(n.name.space); alias.space == "" && n.name.space != "" {
+			aliases[i] = alias.within(n.name.space)
+			if alias.space == "" && n.name.space != "" {
 				aliases[i] = "." + alias.short
 			}
 		}

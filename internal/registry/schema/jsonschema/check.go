@@ -255,12 +255,14 @@ func (c *checker) items(a *arrayRules, v *jsontree.Value, at *verdict.Path, seen
 			seen.add(i)
 		}
 		if a.contains != nil && c.check(a.contains, item, nil, nil) == nil {
-			if contained++; a.contains.draft >= draft2020 {
+			contained++
+			if a.contains.draft >= draft2020 {
 				seen.add(i)
 			}
 		}
 		if a.unique {
-			if keys[c.key(item)] = true; len(keys) <= i {
+			keys[c.key(item)] = true
+			if len(keys) <= i {
 				return &failure{below(at, v, i), item, "is in the array twice, which violates uniqueItems", ""}
 			}
 		}

@@ -77,7 +77,8 @@ func (j *judgement) done() bool { return j.failed && !j.telling || j.telling && 
 
 // fail records a violated rule. In its description, %[1]s is the path, %[2]s the reader and %[3]s the writer.
 func (j *judgement) fail(name string, at *verdict.Path, description string) {
-	if j.failed = true; j.telling && !j.report.Full() {
+	j.failed = true
+	if j.telling && !j.report.Full() {
 		j.report.Add(name, fmt.Sprintf(description, "#"+at.String(), j.report.Reader, j.report.Writer), "")
 	}
 }
@@ -85,7 +86,8 @@ func (j *judgement) fail(name string, at *verdict.Path, description string) {
 // need records that r must accept w.
 func (j *judgement) need(r, w *shape, at *verdict.Path) {
 	if !j.done() && !j.accepts(r, w) {
-		if j.failed = true; j.telling {
+		j.failed = true
+		if j.telling {
 			j.tell(r, w, at)
 		}
 	}
@@ -145,7 +147,8 @@ func (j *judgement) likeOne(parts []part, s *shape) int {
 }
 
 func (j *judgement) typeChanged(r, w *shape, at *verdict.Path) {
-	if j.failed = true; j.telling {
+	j.failed = true
+	if j.telling {
 		j.fail("TYPE_CHANGED", at, "A type at path '%[1]s' is different between the %[2]s schema ("+r.String()+
 			") and the %[3]s schema ("+w.String()+")")
 	}
@@ -219,7 +222,8 @@ func (j *judgement) unions(r, w *shape, at *verdict.Path) {
 	var left []int
 	for i := range w.parts {
 		if !m.place(i, i+1) {
-			if j.failed, left = true, append(left, i); !j.telling || len(left) >= verdict.MaxReasons {
+			j.failed, left = true, append(left, i)
+			if !j.telling || len(left) >= verdict.MaxReasons {
 				break
 			}
 		}
@@ -263,7 +267,8 @@ func (m *matching) place(writer, round int) bool {
 			if (m.partner[i] == 0) != wantFree || m.visited[i] == round || !m.accepts(m.shapes.ofPart(m.readers[i]), w) {
 				continue
 			}
-			if m.visited[i] = round; wantFree || m.place(m.partner[i]-1, round) {
+			m.visited[i] = round
+			if wantFree || m.place(m.partner[i]-1, round) {
 				m.partner[i], m.next = writer+1, i+1
 				return true
 			}
@@ -275,7 +280,8 @@ func (m *matching) place(writer, round int) bool {
 func (j *judgement) enums(r, w map[string]bool, at *verdict.Path) {
 	lost := 0
 	for key := range w {
-		if j.report.Spend(1 + len(key)/64); !r[key] {
+		j.report.Spend(1 + len(key)/64)
+		if !r[key] {
 			lost++
 		}
 	}
@@ -298,7 +304,8 @@ const (
 func (j *judgement) typed(r, w *shape, at *verdict.Path) {
 	t := r.typ
 	if t == typeInteger {
-		if t = typeNumber; w.typ == typeNumber {
+		t = typeNumber
+		if w.typ == typeNumber {
 			j.fail("TYPE_NARROWED", at, "The %[2]s schema allows only integers at path '%[1]s', and the %[3]s schema "+
 				"all numbers")
 		}

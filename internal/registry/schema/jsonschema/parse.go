@@ -94,7 +94,8 @@ func (p *parser) node(v *jsontree.Value, in place, at *verdict.Path) *node {
 	}
 	p.schema.nodes[v] = n
 	if v.Kind != jsontree.Object {
-		if n.never = v.Kind == jsontree.Bool && !v.IsTrue(); v.Kind != jsontree.Bool {
+		n.never = v.Kind == jsontree.Bool && !v.IsTrue()
+		if v.Kind != jsontree.Bool {
 			p.mistake(at, "%s is not a schema: it must be an object, true or false", jsontree.Describe(v))
 		}
 		return n

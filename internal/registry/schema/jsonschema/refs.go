@@ -47,7 +47,8 @@ func resolve(base *url.URL, written string) (*url.URL, string) {
 
 // countURI adds a URI to the total and applies the limit.
 func (p *parser) countURI(uri string, at *verdict.Path) string {
-	if p.uriBytes += len(uri); p.uriBytes > maxAllURIsBytes {
+	p.uriBytes += len(uri)
+	if p.uriBytes > maxAllURIsBytes {
 		p.refuse(at, "its URIs exceed %d bytes in total", maxAllURIsBytes)
 	}
 	return uri

@@ -99,7 +99,8 @@ func (n *names) declare(scope fullName, name string, t fieldType) fullName {
 	} else if _, twice := n.own[full]; twice && (n.strict || t != noType || n.own[full] != noType) {
 		n.fail("%s is declared twice", full)
 	}
-	if n.own[full] = t; t != noType {
+	n.own[full] = t
+	if t != noType {
 		n.types++
 	}
 	return full
@@ -143,7 +144,8 @@ func (n *names) resolveAll(scope fullName, messages []*messageProto, fields []*f
 			continue
 		}
 		found, t := n.find(scope, user, f.GetTypeName())
-		if f.TypeName = found; !isGroup(f) || t != messageType {
+		f.TypeName = found
+		if !isGroup(f) || t != messageType {
 			f.Type = t.Enum()
 		}
 	}

@@ -147,7 +147,8 @@ func checkNesting(data []byte, message protoreflect.MessageDescriptor, types res
 func optionName(o *descriptorpb.UninterpretedOption) string {
 	parts := make([]string, len(o.Name))
 	for i, part := range o.Name {
-		if parts[i] = part.GetNamePart(); part.GetIsExtension() {
+		parts[i] = part.GetNamePart()
+		if part.GetIsExtension() {
 			parts[i] = "(" + parts[i] + ")"
 		}
 	}
@@ -252,7 +253,8 @@ func fieldsOf(m protoreflect.Message, extension string) []option {
 	slices.SortFunc(set, func(a, b protoreflect.FieldDescriptor) int { return cmp.Compare(a.Number(), b.Number()) })
 	fields := make([]option, len(set))
 	for i, f := range set {
-		if fields[i] = (option{f.TextName(), fieldValue(f, m.Get(f))}); f.IsExtension() {
+		fields[i] = (option{f.TextName(), fieldValue(f, m.Get(f))})
+		if f.IsExtension() {
 			fields[i].name = fmt.Sprintf(extension, f.FullName())
 		}
 	}

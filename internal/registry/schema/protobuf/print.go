@@ -72,7 +72,8 @@ func (l *lines) block(opening, closing string, content func()) {
 	l.extend(opening)
 	l.indent, l.fresh = l.indent+1, true
 	content()
-	if l.indent, l.blank = l.indent-1, false; l.fresh {
+	l.indent, l.blank = l.indent-1, false
+	if l.fresh {
 		l.extend(closing)
 	} else {
 		l.add(closing)

@@ -170,7 +170,8 @@ func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byt
 }
 
 func (in *inspection) add(bytes int) error {
-	if in.bytes += bytes; in.bytes > in.limit {
+	in.bytes += bytes
+	if in.bytes > in.limit {
 		return fmt.Errorf("as JSON it is longer than %d bytes, the limit for a record of its size", in.limit)
 	}
 	return nil

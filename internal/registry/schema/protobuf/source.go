@@ -123,11 +123,13 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 		}
 		if r, ok := n.(*ast.ExtensionRangeNode); ok && r.Options != nil {
 			tokens := int(r.Options.End() - r.Options.Start())
-			if copied += min(len(r.Ranges)-1, maxCopiedTokens) * min(tokens, maxCopiedTokens); copied > maxCopiedTokens {
+			copied += min(len(r.Ranges)-1, maxCopiedTokens) * min(tokens, maxCopiedTokens)
+			if copied > maxCopiedTokens {
 				return fmt.Errorf("line %d: too many extension ranges share their options", tree.NodeInfo(n).Start().Line)
 			}
 		}
-		if rescanned += int64(placesFound(n)) * int64(longestLine); rescanned > maxRescannedBytes {
+		rescanned += int64(placesFound(n)) * int64(longestLine)
+		if rescanned > maxRescannedBytes {
 			return errors.New("it has too many reserved names, imports or map entries on very long lines; break the lines")
 		}
 		if composite, ok := n.(ast.CompositeNode); ok {
