@@ -92,7 +92,8 @@ func (l *saslSession) handle(frame []byte, now time.Time) error {
 // request handles a frame of an authenticated client.
 func (l *saslSession) request(frame []byte, now time.Time) error {
 	c := l.conn
-	if keyOf(frame) == saslHandshakeKey && (l.reauthenticatedAt.IsZero() || now.Sub(l.reauthenticatedAt) >= minReauthenticationInterval) {
+	if keyOf(frame) == saslHandshakeKey &&
+		(l.reauthenticatedAt.IsZero() || now.Sub(l.reauthenticatedAt) >= minReauthenticationInterval) {
 		l.reauthenticatedAt = now
 		return c.request(frame, now, l.handshake)
 	}

@@ -91,6 +91,7 @@ func metadata(l *diff.List) {
 		diff.Do(c, "metadata", v, req)
 	})
 	l.Add("META/recreated_topic_has_a_new_id", "META-14", func(t *diff.T) {
+		t.Require(kmsg.DescribeQuorum, 0) // with ZooKeeper, a deleted name stays taken for a while
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1)
 		diff.Do(c, "before", 12, kit.Metadata(topic.Name))
