@@ -37,9 +37,11 @@ func oneLine(err error) string {
 	return strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), "\n", "; ")), " ")
 }
 
-const rootDescription = `kbroker is a small, fast broker that implements the Kafka protocol. Without a command, it runs the broker.
-
-Each flag can also be set as an environment variable (--data-dir as KBROKER_DATA_DIR), and so can each Kafka broker property (log.retention.ms as KAFKA_LOG_RETENTION_MS). Flags take precedence over the environment, and the environment over --config.`
+const rootDescription = "kbroker is a small, fast broker that implements the Kafka protocol. Without a command, it " +
+	"runs the broker.\n\n" +
+	"Each flag can also be set as an environment variable (--data-dir as KBROKER_DATA_DIR), and so can each Kafka " +
+	"broker property (log.retention.ms as KAFKA_LOG_RETENTION_MS). Flags take precedence over the environment, and " +
+	"the environment over --config."
 
 const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbroker-data
   kbroker

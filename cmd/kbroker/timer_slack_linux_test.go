@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// After reexecWithTimerSlack, the program runs again once, in the same process, with the same arguments and environment.
+// After reexecWithTimerSlack, the program runs again once, in the same process, with the same arguments and
+// environment.
 func TestSlacken(t *testing.T) {
 	const variable = "KBROKER_TEST_SLACKEN"
 	if os.Getenv(variable) != "" {

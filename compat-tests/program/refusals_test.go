@@ -46,7 +46,8 @@ func TestRefusals_are_one_line_that_names_the_setting_and_the_remedy(t *testing.
 	}{
 		{"unknown property, flag", []string{"--set", "log.retention.mz=1"}, nil, 1,
 			[]string{"--set", `"log.retention.mz"`, `"log.retention.ms"`}},
-		{"unknown property, nothing like it", []string{"--set", "nope=1"}, nil, 1, []string{"--set", `"nope"`, "kbroker config --all"}},
+		{"unknown property, nothing like it", []string{"--set", "nope=1"}, nil, 1,
+			[]string{"--set", `"nope"`, "kbroker config --all"}},
 		{"unknown property, file", []string{"--config", "unknown.properties"}, nil, 1,
 			[]string{"unknown.properties", `"num.partitions"`}},
 		{"unknown setting, YAML", []string{"--config", "unknown.yaml"}, nil, 1,

@@ -33,7 +33,8 @@ func TestConfig_of_a_running_broker_has_its_changes_and_no_secret(t *testing.T) 
 		t.Fatal(err)
 	}
 	args := []string{"config", "--running", "--http", p.http}
-	if code, _, errOut := (invocation{args: args}).finish(t); code != 1 || !strings.Contains(errOut, "requires authentication") {
+	if code, _, errOut := (invocation{args: args}).finish(t); code != 1 ||
+		!strings.Contains(errOut, "requires authentication") {
 		t.Errorf("without a user: exit code %d, %s", code, errOut)
 	}
 	code, out, errOut := invocation{args: append(args, "--user", "alice:xyzzy")}.finish(t)

@@ -104,7 +104,8 @@ func (p *providers) resolve(value string) (string, error) {
 			if len(declared) == 0 && !slices.Contains(usualProviders, name) && p.property(classOf(name)) == "" {
 				continue
 			}
-			return "", fmt.Errorf("the provider %.40q isn't in %s. Add it there, and set %s", name, configProviders, classOf("NAME"))
+			return "", fmt.Errorf("the provider %.40q isn't in %s. Add it there, and set %s", name, configProviders,
+				classOf("NAME"))
 		}
 		found, err := p.lookup(name, path, key)
 		if err != nil {

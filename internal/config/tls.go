@@ -73,7 +73,8 @@ func (b *builder) checkTLS(c *Config) error {
 	case !requested || len(plain) == 0:
 	case len(plain) == len(c.Listeners):
 		return v.problem(name, "nothing would be encrypted, because %s sets the listeners %s. Add an %s or %s "+
-			"listener there, or use --%s without a name", b.listenFrom.place(), endpointsOf(c.Listeners), SSL, SASLSSL, ownListen)
+			"listener there, or use --%s without a name", b.listenFrom.place(), endpointsOf(c.Listeners), SSL, SASLSSL,
+			ownListen)
 	default:
 		b.warn(v.origin, "these listeners remain unencrypted: %s", strings.Join(plain, ", "))
 	}

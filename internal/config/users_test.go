@@ -51,7 +51,8 @@ func TestUsers_refuse(t *testing.T) {
 		{"a user twice", "the user alice is listed twice", map[string][]string{"user": {"alice:secret", "alice:secret"}}},
 		{"no such file", "--user-file", map[string][]string{"user-file": {"/nowhere/users"}}},
 		{"an empty file", "contains no users", map[string][]string{"user-file": {testkit.TempFile(t, "users", "")}}},
-		{"a file of comments", "contains no users", map[string][]string{"user-file": {testkit.TempFile(t, "users", "# a:b\n")}}},
+		{"a file of comments", "contains no users",
+			map[string][]string{"user-file": {testkit.TempFile(t, "users", "# a:b\n")}}},
 		{"an open listener", "no listener requires authentication",
 			map[string][]string{"user": {"alice:secret"}, "listen": {"PLAINTEXT://localhost:9092"}}},
 	} {

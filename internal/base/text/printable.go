@@ -36,8 +36,8 @@ func Printable(s string) string {
 // beyondASCII reports whether a character is not a printable ASCII character.
 func beyondASCII(r rune) bool { return r < ' ' || r > '~' }
 
-// hidden reports whether a character is invisible, or changes how others are displayed. Joiners are allowed, because words
-// and emoji contain them.
+// hidden reports whether a character is invisible, or changes how others are displayed. Joiners are allowed, because
+// words and emoji contain them.
 func hidden(r rune) bool {
 	const nonJoiner, joiner = '\u200c', '\u200d'
 	return !unicode.IsGraphic(r) && r != nonJoiner && r != joiner

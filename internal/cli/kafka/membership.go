@@ -42,8 +42,8 @@ func memberSettings(given map[string]string) []kgo.Opt {
 	return opts
 }
 
-// initPositions sets the position of partitions that have no committed offset, so that the next commit includes them even
-// if they deliver no records. Java's consumer does the same, so the lag of all partitions is visible.
+// initPositions sets the position of partitions that have no committed offset, so that the next commit includes them
+// even if they deliver no records. Java's consumer does the same, so the lag of all partitions is visible.
 func (c *call) initPositions(ctx context.Context, client *kgo.Client, group string, added map[string][]int32,
 	fromStart bool) {
 	admin, topics := kadm.NewClient(client), []string{}

@@ -30,7 +30,8 @@ func transactionsTool() tool {
 		{"broker-id", "<ID>", "Query this broker instead of the leader."},
 		{"max-transaction-timeout", "<MINUTES>", "Minutes of inactivity after which a transaction may be hanging; 15 by default."},
 		{"start-offset", "<OFFSET>", "Start offset of the transaction to abort."},
-		{"producer-id", "<ID>", "Producer ID of the transaction, instead of --start-offset."}, {"producer-epoch", "<N>", "Its epoch."},
+		{"producer-id", "<ID>", "Producer ID of the transaction, instead of --start-offset."},
+		{"producer-epoch", "<N>", "Its epoch."},
 		{"coordinator-epoch", "<N>", "Epoch of the transaction's coordinator."},
 	}), func(c *call) error {
 		action, err := c.one("list", "describe", "describe-producers", "find-hanging", "abort", "forceTerminateTransaction")

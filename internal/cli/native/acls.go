@@ -64,7 +64,8 @@ func aclError(code int16, message *string) error {
 }
 
 // resourceTypes are the short names of resource types.
-var resourceTypes = map[string]kmsg.ACLResourceType{"topic": kmsg.ACLResourceTypeTopic, "group": kmsg.ACLResourceTypeGroup,
+var resourceTypes = map[string]kmsg.ACLResourceType{
+	"topic": kmsg.ACLResourceTypeTopic, "group": kmsg.ACLResourceTypeGroup,
 	"cluster": kmsg.ACLResourceTypeCluster, "txn": kmsg.ACLResourceTypeTransactionalId,
 	"token": kmsg.ACLResourceTypeDelegationToken, "user": kmsg.ACLResourceTypeUser}
 
