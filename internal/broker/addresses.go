@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// routeTime bounds the search for this machine's address on the way to the other brokers.
+	// routeTime limits the lookup of the local address that routes to the other brokers.
 	routeTime = time.Second
-	// nameTime is how long a broker waits until its own name can be resolved. In orchestrators, names often appear
+	// nameTime is how long a broker waits for its own host name to resolve. Under orchestrators, DNS names often appear
 	// later than the machines.
 	nameTime = time.Minute
-	// namePause is the time between two lookups.
+	// namePause is the backoff between two lookups.
 	namePause = 500 * time.Millisecond
 )
 
-// findAddresses finds out at which addresses other brokers reach this one's gossip and its internal port.
+// findAddresses determines the addresses at which other brokers reach this one's gossip and internal ports.
 func (d *gossipDiscovery) findAddresses(ctx context.Context) error {
 	internalHost, _, _ := net.SplitHostPort(d.cfg.Internal)
 	gossipHost, _, _ := net.SplitHostPort(d.cfg.Gossip)
@@ -162,14 +162,14 @@ func (b *state) registeredEndpoints() []metadata.Endpoint {
 	return list
 }
 
-// boundPort returns the port of a listener's first address; 0: it isn't known.
+// boundPort returns the port of a listener's first address, or 0 if it is unknown.
 func (b *Broker) boundPort(l config.Listener) int {
 	for _, r := range b.reserved {
 		if bound := r.port(); r.name == l.Name && r.address == l.Addresses[0] && bound > 0 {
 			return bound
 		}
 	}
-	for _, open := range b.listeners { // the broker runs, and only its state begins anew
+	for _, open := range b.listeners { // the broker is running, and only its state is replaced
 		if at, err := netip.ParseAddrPort(open.Net.Addr().String()); err == nil && open.Name == l.Name {
 			return int(at.Port())
 		}
@@ -177,8 +177,8 @@ func (b *Broker) boundPort(l config.Listener) int {
 	return 0
 }
 
-// localListeners names the listeners that only clients on this machine can reach, although other machines' brokers,
-// which reach this one at host, send their clients there, too.
+// localListeners names the listeners that only local clients can reach, although brokers on other machines, which reach
+// this one at host, advertise them to their clients.
 func localListeners(listeners []config.Listener, host string) (names []string) {
 	if config.IsLoopback(host) {
 		return nil

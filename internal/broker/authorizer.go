@@ -6,8 +6,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/acl"
 )
 
-// newAuthorizer returns what decides about access by the cluster's access control lists; nil if the settings restrict
-// nobody.
+// newAuthorizer returns the authorizer for the cluster's ACLs, or nil if none is configured.
 func (b *state) newAuthorizer() handlers.Authorizer {
 	set := b.cfg.Static.Authorizer()
 	if set == nil {

@@ -2,10 +2,10 @@ package broker
 
 import "os"
 
-// bootIDFile holds a random id that Linux creates each time it starts.
+// bootIDFile holds a random ID that Linux generates at each boot.
 const bootIDFile = "/proc/sys/kernel/random/boot_id"
 
-// bootID returns an id that is different after each start of the operating system; empty if the system has none.
+// bootID returns an ID that changes with each boot of the operating system, or "" if the system has none.
 func bootID() string {
 	id, err := os.ReadFile(bootIDFile)
 	if err != nil {

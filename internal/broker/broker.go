@@ -48,11 +48,11 @@ import (
 )
 
 const (
-	// drainTime bounds how long Stop waits until slow clients have received their responses.
+	// drainTime is how long Stop waits for slow clients to receive their responses.
 	drainTime = 5 * time.Second
-	// commitTime bounds the part of drainTime in which Stop waits for appended records to be committed.
+	// commitTime is the part of drainTime in which Stop waits for appended records to be committed.
 	commitTime = 2 * time.Second
-	// togetherTime is commitTime when all brokers of a cluster stop together.
+	// togetherTime replaces commitTime when the whole cluster shuts down.
 	togetherTime = 100 * time.Millisecond
 )
 
@@ -77,7 +77,7 @@ type Broker struct {
 	control    *control.Control
 	operator   *operator // nil unless the broker is standalone and has its own Control
 	current    atomic.Pointer[state]
-	// handler handles client requests: the current state, or, while it is replaced, a pause.
+	// handler handles client requests. It is the current state's, or holds requests back while that is replaced.
 	handler atomic.Pointer[func(*wire.Request)]
 	// turn is held while the state is replaced or stopped.
 	turn  chan struct{}
@@ -95,12 +95,12 @@ type Broker struct {
 
 // Options are for programs that embed the broker. The zero value suits a dedicated process.
 type Options struct {
-	// Resolver finds the names of other brokers and the broker's own; nil uses the machine's resolver.
+	// Resolver resolves the host names of this broker and the others. nil means the system's resolver.
 	Resolver gossip.Resolver
-	// Clock is the time for what users see: sessions, retention, expiry, timestamps. Brokers of one cluster share it. nil:
-	// the broker gets one of its own, which shows the machine's time until it is moved.
+	// Clock is the time for sessions, retention, expiry and timestamps. The brokers of a cluster share it. If nil, the
+	// broker gets its own, which follows the system time until it is moved.
 	Clock *clock.Clock
-	// Ready is called once, as soon as clients can connect and a produce succeeds. It must return soon. May be nil.
+	// Ready, unless nil, is called once when clients can connect and produce. It must not block.
 	Ready func(*Broker)
 	Surroundings
 }
@@ -150,7 +150,7 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 	loggers := logger.New(log.Handler(), cfg.LogLevel, partLoggers...)
 	b := &Broker{cfg: cfg, options: options, loggers: loggers, log: loggers.Logger("broker"), view: &clusterView{cfg: cfg},
 		turn: make(chan struct{}, 1), stopWire: func() {}, stopHTTP: func() {}}
-	// The parts run on after ctx, which is only for the start, has ended. Stop ends them.
+	// ctx applies only to the start. The parts keep running until Stop.
 	b.parts, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
 	b.view.memorySpent = b.memorySpent
 	first := newState(b)
@@ -215,13 +215,13 @@ func (b *Broker) start(ctx context.Context) (err error) {
 	return nil
 }
 
-// openToClients starts all that serves clients, and the Kafka port last.
+// openToClients starts everything that serves clients, and the Kafka listeners last.
 func (b *Broker) openToClients(ctx context.Context, s *state) (err error) {
 	if err := b.finishEncryption(s.node.Image()); err != nil {
 		return err
 	}
 	s.newHandlers()
-	if b.logins, err = b.newLogins(); err != nil { // what the settings name may be gone by now
+	if b.logins, err = b.newLogins(); err != nil { // a configured file may be gone by now
 		return err
 	}
 	if err := s.serve(ctx); err != nil {
@@ -247,7 +247,7 @@ func (b *Broker) live() *state {
 // handle handles a client request.
 func (b *Broker) handle(r *wire.Request) { (*b.handler.Load())(r) }
 
-// use makes s the state that clients work with.
+// use directs client requests to s.
 func (b *Broker) use(s *state) {
 	b.current.Store(s)
 	handler := s.requestHandler()
@@ -259,13 +259,13 @@ func (b *Broker) admit(address netip.Addr) time.Duration {
 	return b.current.Load().handlers.Admit(address)
 }
 
-// follow applies settings that change at run time.
+// follow subscribes to dynamic config changes and starts recording requests.
 func (b *Broker) follow(node *cluster.Node) {
 	node.Settings().OnChange(b.applySettings)
 	b.record(node)
 }
 
-// applySettings hands broker settings to what outlives states: the limits of connections, and the listeners' keys.
+// applySettings applies broker configs to the parts that outlive states: connection limits and TLS keys.
 func (b *Broker) applySettings(l config.Layers) {
 	b.changeLimits(l)
 	b.encryption.follow(l)
@@ -280,14 +280,14 @@ func (b *Broker) Addrs() []string {
 	return addrs
 }
 
-// HTTPAddr returns the address that HTTP is served at; nil if HTTP is off.
+// HTTPAddr returns the address of the HTTP server, or nil if HTTP is disabled.
 func (b *Broker) HTTPAddr() net.Addr { return b.httpAddr }
 
 // Failed is closed when a part of the broker fails while it runs. Stop then returns the reason.
 func (b *Broker) Failed() <-chan struct{} { return b.failed.Done() }
 
-// Stop stops the broker in order, and returns when all of its parts have ended. Its error names the first part that
-// failed.
+// Stop shuts the broker down gracefully, and returns when all of its parts have stopped. Its error names the first part
+// that failed.
 func (b *Broker) Stop() error {
 	b.stopOnce.Do(func() { b.stopErr = b.stop() })
 	return b.stopErr

@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// brokerCertificates returns the check that a certificate of --internal-ca's authority is a broker's; nil without such
-// an authority. An authority usually signs for clients, too, and a broker may do everything.
+// brokerCertificates returns a check that a certificate signed by the CA of --internal-ca belongs to a broker, or nil
+// without that flag. A CA usually also signs client certificates, and a broker has all permissions.
 func brokerCertificates(cfg *config.Config, log *slog.Logger) (func(own, peer *x509.Certificate) error, error) {
 	if cfg.Cluster == nil || cfg.Cluster.CertFile == "" {
 		return nil, nil
@@ -38,7 +38,7 @@ func brokerCertificates(cfg *config.Config, log *slog.Logger) (func(own, peer *x
 	return brokers.Check, nil
 }
 
-// joinHosts returns the hosts that the settings name as those of brokers.
+// joinHosts returns the broker hosts that the configuration names.
 func joinHosts(c *config.Cluster) (hosts []string) {
 	for _, address := range c.Join {
 		host, _, _ := net.SplitHostPort(address)
@@ -48,13 +48,13 @@ func joinHosts(c *config.Cluster) (hosts []string) {
 		}
 	}
 	if len(hosts) == 0 {
-		return []string{""} // no certificate is for it
+		return []string{""} // no certificate matches it
 	}
 	return hosts
 }
 
-// sharedWithClients reports whether clients may show certificates of the authority that has signed this broker's. A
-// controller has no listeners, but often the brokers' settings.
+// sharedWithClients reports whether clients may present certificates from the CA that signed this broker's. A dedicated
+// controller has no listeners, but often has the brokers' configuration.
 func sharedWithClients(cfg *config.Config, chain []*x509.Certificate) bool {
 	listeners := cfg.Listeners
 	if len(listeners) == 0 {
@@ -65,7 +65,7 @@ func sharedWithClients(cfg *config.Config, chain []*x509.Certificate) bool {
 		if !l.Protocol.TLS() || layers.ClientAuth(l) == "none" {
 			continue
 		}
-		// A store that can't be read lets no client in, and is reported with the listener's keys.
+		// An unreadable trust store admits no client, and is reported with the listener's keys.
 		if trusted, _ := tlskeys.Trusts(func(name string) string { return layers.OfListener(l.Name, name) }, chain); trusted {
 			return true
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// consoleHandler returns what answers /ui and the paths below it; nil if the console is off.
+// consoleHandler returns the handler for /ui and the paths below it, or nil if the console is disabled.
 func (b *Broker) consoleHandler() http.Handler {
 	if b.cfg.UI == config.UIOff {
 		return nil
@@ -52,7 +52,7 @@ func (c consoleCluster) Image() *metadata.Image   { return c.s.node.Image() }
 func (c consoleCluster) Context() context.Context { return c.s.handlers.Context }
 func (c consoleCluster) NowMillis() int64         { return c.s.options.Clock.NowMillis() }
 
-// Connect serves the state's handlers in memory, until they end. Other brokers are reached at their internal ports.
+// Connect serves the state's handlers in memory until they stop. Other brokers are reached at their internal ports.
 func (c consoleCluster) Connect() func(context.Context, int32) (net.Conn, error) {
 	var network memnet.Network
 	l, err := network.Listen("127.0.0.1:0")

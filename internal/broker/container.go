@@ -34,15 +34,15 @@ import (
 // orchestrator routes between networks.
 type containerNetwork struct {
 	gateways map[netip.Addr]bool
-	// isolated says that only clients in the container's own network can reach it directly.
+	// isolated is set if only clients in the container's own network can reach it directly.
 	isolated bool
-	// routed says that clients in any network can reach this process at its own address.
+	// routed is set if clients in any network can reach this process at its own address.
 	routed bool
 	// network returns the network of one of this machine's addresses; the zero value if unknown.
 	network func(own netip.Addr) netip.Prefix
 }
 
-// published says whether a client came through a published port, not directly to the container's own address.
+// published reports whether a client connected through a published port, not directly to the container's address.
 func (n containerNetwork) published(own, client netip.Addr) bool {
 	switch {
 	case n.routed || own.IsLoopback() || client.IsLoopback():
@@ -74,8 +74,8 @@ func findContainerNetwork() containerNetwork {
 	return n
 }
 
-// hostNetwork says whether a container uses the host's network. It then sees devices or a bridge, not just one end of a
-// pair. dir is where the kernel lists interfaces.
+// hostNetwork reports whether a container uses the host's network. It then sees devices or a bridge, not just one end
+// of a veth pair. dir is where the kernel lists interfaces.
 func hostNetwork(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

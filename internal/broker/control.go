@@ -14,7 +14,7 @@ import (
 // Control returns the control API for tests.
 func (b *Broker) Control() *control.Control { return b.control }
 
-// steered returns the brokers that Control steers: this one, once it is up.
+// steered returns the brokers under the control API: this one, once it is up.
 func (b *Broker) steered() []control.Broker {
 	if live := b.live(); live != nil {
 		return []control.Broker{steeredState{live}}

@@ -26,22 +26,22 @@ type coordinators struct {
 	markers txncoord.MarkersWriter
 	// local writes markers only into partitions that this broker leads.
 	local *txncoord.LocalMarkers
-	// admission asks transactions' coordinators, whichever broker they are on.
+	// admission contacts a transaction's coordinator, on whichever broker it is.
 	admission *txncoord.Admission
-	// questions sends requests that other brokers answer at once.
+	// questions sends requests that other brokers respond to immediately.
 	questions interbroker.Requester
 	// dial connects to another broker in Kafka's protocol; nil if there are no others.
 	dial func(ctx context.Context, node int32) (net.Conn, error)
-	// clients are those that peers made.
+	// clients has the clients that peers has created.
 	clients []*interbroker.Client
-	// tokenRounds is when tokens are looked for that have ended.
+	// tokenRounds schedules the removal of expired delegation tokens.
 	tokenRounds *clock.Rounds
 	// maxBatchBytes is max.message.bytes, for the coordinators' topics.
 	maxBatchBytes *metadata.TopicSetting[int]
 }
 
-// newCoordinators makes the coordinators. dial connects to another broker in Kafka's protocol; nil if there are no
-// others.
+// newCoordinators creates the coordinators. dial connects to another broker with the Kafka protocol; it is nil if there
+// are no others.
 func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.Conn, error)) {
 	c := &b.coordinators
 	c.dial = dial
@@ -63,8 +63,8 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}
 	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.peers(interbroker.Config{}))
 	var own txncoord.OwnMarkers
-	// The first released version doesn't understand what a coordinator has left out when it is killed. Without fsync that
-	// saves little, so data on disk have all records.
+	// The first released version can't recover the records that a killed coordinator has omitted. Without fsync, omitting
+	// them saves little, so data on disk has all records.
 	if dial == nil && (b.cfg.InMemory() || b.cfg.Durability == config.DurabilityFsync) {
 		own = c.local
 	}
@@ -86,8 +86,8 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}, c.questions, coord.Host{})
 }
 
-// peers makes a client for requests to other brokers. It is closed with the coordinators. Answers come in the order of
-// the requests. So requests that wait for a commit need a client of their own, or others would wait behind them.
+// peers creates a client for requests to other brokers. It is closed with the coordinators. Responses arrive in request
+// order, so requests that wait for a commit need their own client, or they would block the others.
 func (b *state) peers(cfg interbroker.Config) interbroker.Requester {
 	if b.dial == nil {
 		return interbroker.NoPeers{}

@@ -22,7 +22,7 @@ import (
 // deadLetterTopics finds the dead-letter topics of share groups and appends to them (deadletter.Cluster).
 type deadLetterTopics struct {
 	b *state
-	// peers sends nothing else, because the answers wait until letters are committed.
+	// peers sends nothing else, because its responses wait until the records are committed.
 	peers interbroker.Requester
 }
 
@@ -131,7 +131,7 @@ func (t deadLetterTopics) Append(ctx context.Context, topic string, partition in
 	}
 }
 
-// tryAgain marks the errors of a leader that has just changed.
+// tryAgain marks the errors of a leader change as retriable.
 func tryAgain(err error) error {
 	if errors.Is(err, replica.ErrNotLeader) || errors.Is(err, kerr.NotLeaderForPartition) ||
 		errors.Is(err, replica.ErrNotEnoughReplicas) || errors.Is(err, kerr.NotEnoughReplicas) {
@@ -140,11 +140,11 @@ func tryAgain(err error) error {
 	return err
 }
 
-// produceVersion is the version of Produce that is sent. Later versions have nothing that is needed.
+// produceVersion is the Produce version that is sent. Later versions add nothing that is needed.
 const produceVersion = 9
 
-// commitPatience is how long another broker may take to commit letters. It is much longer than it takes until a dead
-// follower is fenced, because letters that are sent again may be there twice.
+// commitPatience is how long another broker may take to commit dead letters. It is much longer than fencing a dead
+// follower takes, because a retry can duplicate them.
 const commitPatience = 30 * time.Second
 
 func produceOf(topic string, partition int32, raw []byte) *kmsg.ProduceRequest {

@@ -6,12 +6,13 @@ import (
 	"syscall"
 )
 
-// scarceFileShare says when connections need descriptors that segment files have: when only 1/scarceFileShare are free.
+// scarceFileShare sets when segment files must release descriptors for connections: when only 1/scarceFileShare are
+// free.
 const scarceFileShare = 8
 
-// shareDescriptors makes segment files give way to clients' connections.
+// shareDescriptors makes segment files release descriptors for client connections.
 func (b *state) shareDescriptors() {
-	for i := range b.reserved { // none at a reset, after which the listeners go on
+	for i := range b.reserved { // none after a reset, since the listeners stay open
 		b.reserved[i].shared = func() {
 			if s := b.current.Load(); s.manager != nil {
 				s.manager.GiveWay()
@@ -23,7 +24,7 @@ func (b *state) shareDescriptors() {
 // sharingListener calls giveWay when a new connection leaves few descriptors free.
 type sharingListener struct {
 	net.Listener
-	scarce  int // the number of a descriptor from which on few are free: a new one has the lowest free number
+	scarce  int // few are free from this descriptor number on, since a new one gets the lowest free number
 	giveWay func()
 }
 

@@ -14,27 +14,27 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// loadInterval is how often a broker tells the others how many partitions it leads.
+// loadInterval is how often a broker reports how many partitions it leads.
 const loadInterval = 10 * time.Second
 
 // discovery is how the brokers of a cluster find each other: gossipDiscovery or givenFounders.
 type discovery interface {
-	// locate adds to c this broker's address for the others, and what is known of them beforehand.
+	// locate adds to c this broker's internal address, and what is known about the others in advance.
 	locate(ctx context.Context, c *formation.Config) error
-	// start makes this broker known to the others, until ctx ends.
+	// start announces this broker to the others until ctx ends.
 	start(ctx context.Context, b *state)
-	// form finds out which node of which cluster this broker is.
+	// form determines this broker's cluster and node ID.
 	form(ctx context.Context, b *state) (*formation.Formed, error)
-	// members returns what the other brokers that are up say of themselves.
+	// members returns what the other live brokers report about themselves.
 	members() []gossip.Member
-	// reportLoad tells the others how many partitions this broker leads, until ctx ends.
+	// reportLoad reports how many partitions this broker leads until ctx ends.
 	reportLoad(ctx context.Context, n *cluster.Node) error
-	// leaveUntold says that the others needn't be told when this broker leaves.
+	// leaveUntold makes this broker leave without notifying the others.
 	leaveUntold()
 	close()
 }
 
-// givenFounders is the discovery of brokers that run in one program. They have nothing to tell each other.
+// givenFounders is the discovery for in-process brokers, which know each other in advance.
 type givenFounders struct{ *Cluster }
 
 func (d givenFounders) locate(_ context.Context, c *formation.Config) error {
@@ -57,11 +57,11 @@ func (givenFounders) reportLoad(context.Context, *cluster.Node) error { return n
 func (givenFounders) leaveUntold()                                    {}
 func (givenFounders) close()                                          {}
 
-// gossipDiscovery is the discovery of brokers that are processes of their own.
+// gossipDiscovery is the discovery for brokers in separate processes.
 type gossipDiscovery struct {
 	cfg      *config.Cluster
 	log      *slog.Logger
-	resolver gossip.Resolver // nil: the machine's resolver
+	resolver gossip.Resolver // nil means the system's resolver
 
 	sockets      *gossip.Sockets
 	internalPort int
@@ -71,7 +71,7 @@ type gossipDiscovery struct {
 	gossip          *gossip.Gossip
 }
 
-// bind binds the port for gossip and the internal one, or neither. The caller has to close the internal one.
+// bind binds both the gossip port and the internal port, or neither. The caller must close the internal one.
 func (d *gossipDiscovery) bind(ctx context.Context) (internal net.Listener, err error) {
 	if d.sockets, err = gossip.Listen(ctx, d.cfg.Gossip); err != nil {
 		return nil, cantListen("gossip", d.cfg.Gossip, err, aFreeAddress)
@@ -117,7 +117,7 @@ func (d *gossipDiscovery) form(ctx context.Context, b *state) (*formation.Formed
 	return formed, nil
 }
 
-// versions returns the program versions of the other brokers that are up.
+// versions returns the kbroker versions of the other live brokers.
 func (d *gossipDiscovery) versions() map[int32]string {
 	found := map[int32]string{}
 	for _, member := range d.members() {

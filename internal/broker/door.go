@@ -14,19 +14,19 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/door"
 )
 
-// newDoor makes the door of everything that is served by HTTP.
+// newDoor creates the authentication and authorization for all HTTP routes.
 func (b *Broker) newDoor() *door.Door {
 	cfg := door.Config{Names: browserNames(b.cfg), Password: httpUsers(b.cfg)}
 	if b.cfg.Static.Authorizer() != nil {
 		cfg.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
-			live := b.live() // before that, nobody knows the rights
+			live := b.live() // until then, the ACLs are unknown
 			return live != nil && live.handlers.Authorizer.Allowed(s, op, kind, name)
 		}
 	}
 	return door.New(cfg)
 }
 
-// browserNames lists the names that the settings give this broker, and the machine's.
+// browserNames lists this broker's configured host names and the machine's.
 func browserNames(cfg *config.Config) []string {
 	names := slices.Clone(cfg.HTTPHosts)
 	addresses := []string{cfg.HTTP, cfg.Registry.Address}
@@ -42,7 +42,8 @@ func browserNames(cfg *config.Config) []string {
 	return slices.DeleteFunc(append(names, machine), func(name string) bool { return name == "" })
 }
 
-// httpUsers checks the users of --user, who alone can log in by HTTP; nil if there are none.
+// httpUsers returns a password check for the users of --user, the only ones that can authenticate over HTTP. It returns
+// nil if there are none.
 func httpUsers(cfg *config.Config) func(user, password string) bool {
 	if len(cfg.Users()) == 0 {
 		return nil

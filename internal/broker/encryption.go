@@ -32,27 +32,27 @@ const (
 // encryption has the TLS keys of the listeners, and keeps them up to date.
 type encryption struct {
 	cfg     *config.Config
-	own     config.TLS // with the files that the broker made itself
-	temp    string     // a folder for them, if data are in memory
+	own     config.TLS // includes the files that the broker generated
+	temp    string     // their directory, if the data is in memory
 	log     *slog.Logger
 	keepers map[string]*tlskeys.Keeper // by listener; none for those without TLS
 	rules   map[string]subject.Rules   // by listener
 	http    *tlskeys.Keeper            // nil if HTTP isn't encrypted
 
-	// The start uses these, and then run alone.
-	made          *tlskeys.Made  // nil unless the broker has made its certificate itself
-	renewed       time.Time      // when it was last looked whether that needs renewing
-	shared        tlskeys.Shared // the cluster's authority, once it is taken over
+	// The start uses these fields, and afterwards only run.
+	made          *tlskeys.Made  // nil unless the broker generated its certificate
+	renewed       time.Time      // when it was last checked for renewal
+	shared        tlskeys.Shared // the cluster's CA, once it is adopted
 	sharingFailed bool
 	node          func() *cluster.Node
 
 	mu     sync.Mutex
 	layers config.Layers        // what the keepers' settings were last read from
-	warned map[string]time.Time // when a listener's certificate was last warned of
+	warned map[string]time.Time // when each listener's expiry warning was last logged
 }
 
-// startEncryption reads the keys before anything is written. If they can't be used, but this broker has run before,
-// they are tried again later: settings that were made at run time may name others.
+// startEncryption reads the keys before anything is written. If they are unusable but this broker has run before, they
+// are tried again later, since dynamic configs may name others.
 func (b *Broker) startEncryption() (err error) {
 	b.encryption, err = newEncryption(b.cfg, b.log, config.Layers{Static: b.cfg.Static})
 	first := b.cfg.InMemory()
@@ -70,7 +70,7 @@ func (b *Broker) startEncryption() (err error) {
 	return err
 }
 
-// metadataLog is the folder that a broker has once it has run.
+// metadataLog is the directory that exists once a broker has run.
 const metadataLog = "__cluster_metadata-0"
 
 // finishEncryption does what startEncryption has left for later.
@@ -93,8 +93,8 @@ func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
 	return b.encryption.reachable()
 }
 
-// reachable returns an error if no client can connect, because no listener has a key. As in Kafka, single ones may have
-// none: their handshakes fail.
+// reachable returns an error if no client can connect because no listener has a key. As in Kafka, individual listeners
+// may have none; their handshakes fail.
 func (e *encryption) reachable() error {
 	for _, l := range e.cfg.Listeners {
 		if k := e.keepers[l.Name]; k == nil || k.Certificate() != nil {
@@ -106,7 +106,7 @@ func (e *encryption) reachable() error {
 		e.cfg.Static.Origin("listeners"), l.Name, l.Protocol, tlskeys.KeystoreLocation, tlskeys.CertificateFile)
 }
 
-// newEncryption reads the keys of all listeners with TLS. Its error names the setting at fault and where it was made.
+// newEncryption reads the keys of all TLS listeners. Its error names the invalid setting and its source.
 func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (*encryption, error) {
 	e := &encryption{cfg: cfg, own: cfg.TLS(), log: log, keepers: map[string]*tlskeys.Keeper{},
 		rules:  map[string]subject.Rules{},
@@ -146,7 +146,7 @@ func (e *encryption) settings(listener string, layers config.Layers) tlskeys.Set
 			return layers.ClientAuth(e.listener(listener))
 		case name != tlskeys.CertificateFile && name != tlskeys.KeyFile:
 			return layers.OfListener(listener, name)
-		case !e.own.On: // the files are for HTTP alone
+		case !e.own.On: // the files are only for HTTP
 			return ""
 		case name == tlskeys.CertificateFile:
 			return e.own.CertFile
@@ -160,7 +160,7 @@ func (e *encryption) listener(name string) config.Listener {
 	return e.cfg.Listeners[slices.IndexFunc(e.cfg.Listeners, func(l config.Listener) bool { return l.Name == name })]
 }
 
-// problem names the place of the setting that an error is about.
+// problem adds the source of the setting that an error is about.
 func (e *encryption) problem(listener string, err error) error {
 	if at := (*tlskeys.SettingError)(nil); errors.As(err, &at) {
 		return e.cfg.Static.ListenerProblem(listener, at.Setting, at.Err)
@@ -168,14 +168,14 @@ func (e *encryption) problem(listener string, err error) error {
 	return fmt.Errorf("listener %s: %w", listener, err)
 }
 
-// encrypt returns the listener as its protocol asks for it.
+// encrypt wraps the listener in TLS if its protocol requires that.
 func (e *encryption) encrypt(name string, l net.Listener) net.Listener {
 	keeper, encrypted := e.keepers[name]
 	if !encrypted {
 		return l
 	}
 	t := &wire.TLS{Config: keeper.Config}
-	if !e.listener(name).Protocol.SASL() { // else the login says who a client is
+	if !e.listener(name).Protocol.SASL() { // otherwise SASL determines the principal
 		rules := e.rules[name]
 		t.Principal = func(c *x509.Certificate) (auth.Principal, error) { return principal(rules, c) }
 	}

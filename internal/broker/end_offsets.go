@@ -10,14 +10,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// endsElsewhere asks other brokers for the end offsets of partitions that they lead, as consumers see them. The lag of
-// the groups that this broker coordinates needs them. Partitions whose leader doesn't answer in time are missing in the
-// result.
+// endsElsewhere queries other brokers for the end offsets of partitions that they lead, as consumers see them, to
+// compute the lag of this broker's groups. Partitions whose leader doesn't respond in time are omitted.
 func (b *state) endsElsewhere(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
 	return b.offsetsElsewhere(partitions, atEnd)
 }
 
-// The timestamps with which ListOffsets asks for the end and the start of a log.
+// The ListOffsets timestamps for the end and the start of a log.
 const atEnd, atStart = -1, -2
 
 func (b *state) offsetsElsewhere(partitions []httpapi.PartitionID, at int64) map[httpapi.PartitionID]int64 {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// obeyFaults makes requests of clients fail as the control API says, until ctx ends.
+// obeyFaults injects the control API's faults into client requests until ctx ends.
 func (b *Broker) obeyFaults(ctx context.Context) {
 	context.AfterFunc(ctx, b.control.Faults().Attach(b.server, b.cfg.NodeID, func() faults.Broker {
 		return failing{b.current.Load()}

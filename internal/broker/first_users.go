@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// addFirstUsers takes over the users that were made before the first start, and those of an image's variables. Those
-// that exist already stay as they are: another broker of the cluster may have had them, too.
+// addFirstUsers creates the users that were defined before the first start, and those from a container image's
+// variables. Existing users are left unchanged, since another broker of the cluster may have created them.
 func (b *state) addFirstUsers(ctx context.Context) error {
 	if err := b.addImageUsers(ctx); err != nil || b.cfg.InMemory() {
 		return err
@@ -36,7 +36,7 @@ func (b *state) addFirstUsers(ctx context.Context) error {
 	return firstusers.Remove(b.metadataDir)
 }
 
-// addImageUsers makes the users of an image's variables users of SCRAM, as Bitnami's image does.
+// addImageUsers creates SCRAM credentials for the users from an image's variables, as Bitnami's image does.
 func (b *state) addImageUsers(ctx context.Context) error {
 	for user, password := range b.cfg.ImageUsers() {
 		for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
@@ -59,7 +59,7 @@ func (b *state) addImageUsers(ctx context.Context) error {
 	return nil
 }
 
-// isPassword reports whether a credential was made of a password.
+// isPassword reports whether a credential was derived from a password.
 func isPassword(mechanism, password string, c metadata.ScramCredential) bool {
 	salted, err := sasl.SaltedPassword(mechanism, password, c.Salt, int(c.Iterations))
 	return err == nil &&

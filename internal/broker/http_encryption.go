@@ -37,7 +37,7 @@ func (e *encryption) encryptHTTP() (err error) {
 	return nil
 }
 
-// encryptedHTTP returns the listener as --http-tls asks for it. Clients of HTTP need no certificate.
+// encryptedHTTP wraps the listener in TLS if --http-tls is set. HTTP clients need no certificate.
 func (e *encryption) encryptedHTTP(l net.Listener) net.Listener {
 	if e == nil || e.http == nil {
 		return l

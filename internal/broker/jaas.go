@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// jaasSection is the section of a JAAS file for all listeners. One listener's own section begins with its name.
+// jaasSection is the JAAS file's section for all listeners. A listener's own section is prefixed with its name.
 const jaasSection = "KafkaServer"
 
 // loginModules are the Java classes of the mechanisms.
@@ -72,10 +72,11 @@ func (l loginSettings) fileEntries() ([]sasl.JAAS, error) {
 	return nil, nil
 }
 
-// uselessError says that nobody could log in with a mechanism. That is no error for a listener that has others.
+// uselessError reports that no client could authenticate with a mechanism. That is acceptable if the listener has other
+// mechanisms.
 type uselessError struct{ error }
 
-// noUsers says that nobody could log in with PLAIN.
+// noUsers reports that no client could authenticate with PLAIN.
 func (l loginSettings) noUsers() error {
 	if place := l.cfg.JAAS().Place; place != "" {
 		return fmt.Errorf(`%s: no section %s or %s.%s defines PLAIN users; add %s required user_NAME="PASSWORD";`, place,

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// record puts the requests of clients into the journal of Control, if there is one. It is called for each new state.
+// record adds client requests to the control API's request log, if that is enabled. It is called for each new state.
 func (b *Broker) record(node *cluster.Node) {
 	if !b.cfg.Control {
 		return

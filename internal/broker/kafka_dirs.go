@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/offline/adopt"
 )
 
-// takeOverKafkas handles data directories that Apache Kafka wrote, before anything is written to them. It takes them
-// over if --adopt is set, and refuses them otherwise.
+// takeOverKafkas handles data directories that Apache Kafka wrote, before anything is written to them. It adopts them
+// if --adopt is set, and rejects them otherwise.
 func (b *state) takeOverKafkas(ctx context.Context) error {
 	if b.cfg.InMemory() {
 		return nil
@@ -59,7 +59,7 @@ func (b *state) takeOverKafkas(ctx context.Context) error {
 	return nil
 }
 
-// kafkasProblem returns the error that refuses Kafka's directories. It names the command that takes them over.
+// kafkasProblem returns the error that rejects Kafka's directories. It names the command that adopts them.
 func kafkasProblem(theirs []cluster.KafkaDir, static *config.Static) error {
 	command, partitions := "kbroker adopt", 0
 	for _, s := range static.Settings() {

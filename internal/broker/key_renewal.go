@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// keysEvery is how often the files with keys and certificates are looked at for changes.
+	// keysEvery is how often key and certificate files are checked for changes.
 	keysEvery = 10 * time.Second
-	// warnEvery is how often a certificate that ends soon is warned of.
+	// warnEvery is how often a warning is logged for a certificate that expires soon.
 	warnEvery = 24 * time.Hour
 )
 
-// follow uses settings that were changed at run time. Those that can't be used change nothing.
+// follow applies dynamic configs. Unusable ones change nothing.
 func (e *encryption) follow(layers config.Layers) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -47,8 +47,7 @@ func sameKeys(a, b config.Layers, listener string) bool {
 
 func isTLSSetting(name string) bool { return len(name) > 4 && name[:4] == "ssl." }
 
-// run renews the broker's own certificate, reads files again that have changed, and warns of certificates that end
-// soon, until ctx ends.
+// run renews the generated certificate, reloads changed files, and warns about expiring certificates until ctx ends.
 func (e *encryption) run(ctx context.Context) error {
 	if len(e.keepers) == 0 && e.http == nil {
 		return nil
@@ -69,7 +68,7 @@ func (e *encryption) run(ctx context.Context) error {
 	}
 }
 
-// refresh reads files again that have changed.
+// refresh reloads the files that have changed.
 func (e *encryption) refresh(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

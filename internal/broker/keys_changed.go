@@ -15,8 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// keyedNode is the node as handlers see it. Before it passes on a change of this broker's settings, it tries the TLS
-// keys that listeners would have then, because the controller can't read this broker's files.
+// keyedNode is the node as handlers see it. Before it forwards a change of this broker's configs, it validates the
+// resulting TLS keys, because the controller can't read this broker's files.
 type keyedNode struct {
 	*cluster.Node
 	keys   *encryption
@@ -24,7 +24,7 @@ type keyedNode struct {
 	nodeID int32
 }
 
-// Do carries an operation to the controller (handlers.Metadata).
+// Do sends an operation to the controller (handlers.Metadata).
 func (n keyedNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	alter, ok := op.(metadata.AlterConfigs)
 	if !ok || len(n.keys.keepers) == 0 {
@@ -56,8 +56,7 @@ func (n keyedNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	return result, err
 }
 
-// changedSettings returns a broker's settings after a change. Lists that are only added to or shortened keep their
-// value.
+// changedSettings returns a broker's configs after a change. APPEND and SUBTRACT operations are ignored.
 func changedSettings(current map[string]string, changes []metadata.ConfigChange, incremental bool) map[string]string {
 	next := map[string]string{}
 	if incremental {
@@ -74,7 +73,7 @@ func changedSettings(current map[string]string, changes []metadata.ConfigChange,
 	return next
 }
 
-// listenersOf returns the encrypted listeners that have settings of keys among the changes.
+// listenersOf returns the TLS listeners whose key configs are among the changes.
 func (e *encryption) listenersOf(changes []metadata.ConfigChange) (listeners []string) {
 	for _, l := range e.cfg.Listeners {
 		for _, c := range changes {
@@ -88,7 +87,7 @@ func (e *encryption) listenersOf(changes []metadata.ConfigChange) (listeners []s
 	return listeners
 }
 
-// changeProblem says why settings can't be used, for the client that wanted them.
+// changeProblem explains to the requesting client why the configs are unusable.
 func (e *encryption) changeProblem(listener string, err error) string {
 	if at := (*tlskeys.SettingError)(nil); errors.As(err, &at) {
 		return config.ListenerName(listener, at.Setting) + ": " + at.Err.Error()
@@ -96,7 +95,7 @@ func (e *encryption) changeProblem(listener string, err error) string {
 	return err.Error()
 }
 
-// readAgain reads the keys of listeners again whose settings were sent: the same value stands for a file that has
+// readAgain reloads the keys of listeners whose configs were sent. Setting the same value means that the file has
 // changed.
 func (e *encryption) readAgain(listeners []string) {
 	e.mu.Lock()

@@ -2,9 +2,10 @@ package broker
 
 import "context"
 
-// Kill ends the broker as kill -9 ends a process: its connections break, and nothing is handed over, answered or
-// flushed. Everything that was acknowledged is there when the broker starts again. Kill returns when all parts have
-// ended. Its error names the part that had failed before, if any. After Stop it does nothing, nor does Stop after it.
+// Kill stops the broker as kill -9 does: its connections break, and it hands over no leadership, sends no more
+// responses and flushes nothing. All acknowledged records are there when it starts again. Kill returns when all parts
+// have stopped. Its error names a part that had failed earlier, if any. Only the first call of Kill or Stop has an
+// effect.
 func (b *Broker) Kill() error {
 	b.stopOnce.Do(func() {
 		if b.failed.Err() != nil {
@@ -18,14 +19,14 @@ func (b *Broker) Kill() error {
 func (b *Broker) kill() {
 	b.operator.leave()
 	b.ready.Store(false)
-	b.turn <- struct{}{} // for good: nobody replaces the state any more
+	b.turn <- struct{}{} // never released: the state is no longer replaced
 	release(b.reserved)
 	s := b.current.Load()
 	b.stopWire()
 	s.stopBrokers()
 	s.membership.cut()
 	b.stopHTTP()
-	s.answerParked() // nobody gets these answers any more
+	s.answerParked() // these responses reach no client
 	s.end()
 	_ = b.parts.Wait() // whatever failed, the broker is gone
 	b.encryption.close()
@@ -38,11 +39,11 @@ func (b *state) abandon() {
 		b.manager.Abandon()
 	}
 	if b.metadata != nil {
-		_ = b.metadata.Close() // a lock, which the process's end releases anyway
+		_ = b.metadata.Close() // a lock, which the process's exit releases anyway
 	}
 }
 
-// cut ends the connections to the other brokers.
+// cut closes the connections to the other brokers.
 func (m *membership) cut() {
 	if m != nil {
 		m.stopPeers()

@@ -20,11 +20,11 @@ const (
 	// frameMemoryShare limits the frames of requests to 1/frameMemoryShare of the memory budget. A single frame may
 	// exceed that, so that the largest request gets through even on the smallest machine.
 	frameMemoryShare = 4
-	// lookupTime bounds how long the lookup of one host in max.connections.per.ip.overrides may take.
+	// lookupTime limits the lookup of one host in max.connections.per.ip.overrides.
 	lookupTime = time.Second
 )
 
-// connectionSettings are the limits of connections that can change at run time.
+// connectionSettings are the dynamic connection limits.
 var connectionSettings = [...]string{"max.connections", "max.connections.per.ip", "max.connections.per.ip.overrides",
 	"max.connection.creation.rate"}
 
@@ -77,7 +77,7 @@ func (b *Broker) wireLimits(ctx context.Context, l config.Layers) (wire.Limits, 
 // maxIdleTimeout is long enough to mean never.
 const maxIdleTimeout = 100 * 365 * 24 * time.Hour
 
-// count converts Kafka's number of connections to wire's. Kafka's 0 lets no connection in.
+// count converts Kafka's connection limit to wire's. In Kafka, 0 admits no connection.
 func count(n int) int {
 	if n <= 0 {
 		return wire.None
@@ -117,7 +117,7 @@ func connectionOverrides(ctx context.Context, value string) (map[netip.Addr]int,
 	return limits, err
 }
 
-// changeLimits applies limits of connections that change at run time.
+// changeLimits applies dynamic connection limits.
 func (b *Broker) changeLimits(layers config.Layers) {
 	var values []string
 	for _, name := range connectionSettings {

@@ -32,7 +32,7 @@ func listenerSpecs(cfg *config.Config) []listenerSpec {
 	return specs
 }
 
-// cantListen says why the broker can't listen on an address, which setting it comes from and what is allowed.
+// cantListen explains why the broker can't listen on an address, which setting has it, and what to do.
 func cantListen(setting, address string, err error, allowed string) error {
 	if addressInUse(err) {
 		return fmt.Errorf("%s: the address %s is in use by another program; %s", setting, address, allowed)
@@ -43,7 +43,7 @@ func cantListen(setting, address string, err error, allowed string) error {
 	return fmt.Errorf("%s: can't listen on %s: %w; use HOST:PORT with an address of this machine", setting, address, err)
 }
 
-// aFreeAddress tells users what is allowed if an address is in use.
+// aFreeAddress is the remedy for an address that is in use.
 const aFreeAddress = "choose a free HOST:PORT"
 
 // reservation is an address that is bound but doesn't accept connections yet. Clients that come now are refused.
@@ -51,13 +51,13 @@ type reservation struct {
 	listenerSpec
 	address string
 	socket  boundSocket
-	// given is the listener that Surroundings.Listen has opened, in place of the socket. Clients that come now wait.
+	// given is the listener that Surroundings.Listen opened instead of a socket. Clients that connect early wait.
 	given net.Listener
-	// shared, unless nil, is told when connections need descriptors that segment files have.
+	// shared, unless nil, is called when segment files must release descriptors for connections.
 	shared func()
 }
 
-// port returns the port of the address; 0: it has none.
+// port returns the port of the address, or 0 if it has none.
 func (r reservation) port() int {
 	if r.given == nil {
 		return r.socket.port()
@@ -101,13 +101,13 @@ func sharesPort(specs []listenerSpec, address string) bool {
 const (
 	// portTries is how often a free port is chosen, until one is also free at the name's other addresses.
 	portTries = 20
-	// maxNameAddresses bounds how many addresses of a name the broker listens on.
+	// maxNameAddresses is the most addresses of one host name that the broker listens on.
 	maxNameAddresses = 16
 )
 
-// bindAll binds HOST:PORT: all addresses of the host that belong to this machine, IPv4 and IPv6, with the same port.
-// As in Java, 0.0.0.0 stands for both families, unless sharedPort says that another listener has the port, too. Even
-// with an error, it returns the sockets that it has bound.
+// bindAll binds HOST:PORT on all local IPv4 and IPv6 addresses of the host, with the same port. As in Java, 0.0.0.0
+// means both families, unless sharedPort reports that another listener has the same port. It returns the sockets that
+// it has bound even with an error.
 func bindAll(ctx context.Context, address string, sharedPort bool) ([]boundSocket, error) {
 	host, service, err := net.SplitHostPort(address)
 	if err != nil {
@@ -127,8 +127,8 @@ func bindAll(ctx context.Context, address string, sharedPort bool) ([]boundSocke
 	return bindEach(addrs, port)
 }
 
-// bindWildcards binds a port at all IPv4 addresses, and at all IPv6 addresses if the machine has them and no other
-// program has the port there. Otherwise a client that says localhost would try ::1 in vain.
+// bindWildcards binds a port on all IPv4 addresses, and on all IPv6 addresses if the machine has them and the port is
+// free there. Otherwise a client that connects to localhost would first fail on ::1.
 func bindWildcards(port int) ([]boundSocket, error) {
 	for try := 1; ; try++ {
 		v4, err := bind(netip.IPv4Unspecified(), port)

@@ -14,10 +14,10 @@ import (
 // meanwhile: on these systems, Go can't bind a socket without listening.
 type boundSocket struct{ address netip.AddrPort }
 
-// winsockInUse is Windows' WSAEADDRINUSE. There, syscall.EADDRINUSE is a number that Go made up.
+// winsockInUse is Windows' WSAEADDRINUSE. On Windows, syscall.EADDRINUSE is a number that only Go uses.
 const winsockInUse = syscall.Errno(10048)
 
-// addressInUse says whether the error means that another socket has the address.
+// addressInUse reports whether the error means that another socket has the address.
 func addressInUse(err error) bool {
 	return errors.Is(err, winsockInUse) || errors.Is(err, syscall.EADDRINUSE)
 }
@@ -38,7 +38,7 @@ func bind(a netip.Addr, port int) (boundSocket, error) {
 	return s, nil
 }
 
-// bindOnlyIPv6 binds nothing: a listener of Go at 0.0.0.0 has both families already.
+// bindOnlyIPv6 binds nothing: a Go listener on 0.0.0.0 already covers both families.
 func bindOnlyIPv6(int) (boundSocket, error) { return boundSocket{}, errors.ErrUnsupported }
 
 func (s boundSocket) port() int { return int(s.address.Port()) }

@@ -20,7 +20,7 @@ type boundSocket struct {
 	name string
 }
 
-// addressInUse says whether the error means that another socket has the address.
+// addressInUse reports whether the error means that another socket has the address.
 func addressInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 
 // bind binds a new socket to an address. The zero address stands for all interfaces, IPv4 and IPv6 where available.

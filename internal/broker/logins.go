@@ -26,7 +26,7 @@ const (
 // knownMechanisms are those that a listener may have.
 var knownMechanisms = []string{sasl.PLAIN, sasl.ScramSHA256, sasl.ScramSHA512, oauth.Name}
 
-// loginSettings reads how clients log in on one listener.
+// loginSettings reads the SASL configuration of one listener.
 type loginSettings struct {
 	cfg      *config.Config
 	listener config.Listener
@@ -35,7 +35,7 @@ type loginSettings struct {
 	log         *slog.Logger
 }
 
-// newLogins returns how clients log in, by the names of the listeners that ask for it.
+// newLogins returns the SASL server of each listener that requires authentication, by listener name.
 func (b *Broker) newLogins() (map[string]*sasl.Server, error) {
 	own, err := newOwnUsers(b.cfg.Users(), b.current.Load().node.Image(), b.parts.Go)
 	if err != nil {
@@ -44,7 +44,7 @@ func (b *Broker) newLogins() (map[string]*sasl.Server, error) {
 	return loginsOf(b.cfg, scramUsers{own, b.current.Load}, b.log)
 }
 
-// runLogins runs what the mechanisms do beside the logins, until ctx ends.
+// runLogins runs the mechanisms' background tasks until ctx ends.
 func (b *Broker) runLogins(ctx context.Context) {
 	for _, s := range b.logins {
 		for _, m := range s.Mechanisms {
@@ -55,13 +55,13 @@ func (b *Broker) runLogins(ctx context.Context) {
 	}
 }
 
-// checkLogins checks the settings of logins before anything starts.
+// checkLogins validates the SASL configuration before anything starts.
 func checkLogins(cfg *config.Config) error {
 	_, err := loginsOf(cfg, nil, slog.New(slog.DiscardHandler))
 	return err
 }
 
-// loginsOf makes the logins of all listeners. Settings that can't be kept are errors, which name no secrets.
+// loginsOf creates the SASL servers of all listeners. Unsupported settings are errors, which contain no secrets.
 func loginsOf(cfg *config.Config, c sasl.Credentials, log *slog.Logger) (map[string]*sasl.Server, error) {
 	logins := map[string]*sasl.Server{}
 	for _, l := range cfg.Listeners {
@@ -119,8 +119,8 @@ func (l loginSettings) server() (*sasl.Server, error) {
 	return s, nil
 }
 
-// mechanisms lists the names of the listener's mechanisms. Kafka's default is GSSAPI alone, which isn't served. So
-// where nothing is set, the listener has those that it has users or keys for.
+// mechanisms lists the listener's SASL mechanisms. Kafka's default is GSSAPI only, which isn't supported. So by
+// default, the listener has the mechanisms that it has users or keys for.
 func (l loginSettings) mechanisms() ([]string, error) {
 	layers := config.Layers{Static: l.cfg.Static}
 	setting := config.ListenerName(l.listener.Name, mechanismsSetting)
@@ -174,13 +174,13 @@ func (l loginSettings) mechanism(name string) (sasl.Mechanism, error) {
 	return nil, l.problem(mechanismsSetting, "mechanism %s is not supported", name)
 }
 
-// problem says what is wrong with the listener's mechanisms.
+// problem describes what is wrong with the listener's mechanisms.
 func (l loginSettings) problem(setting, format string, args ...any) error {
 	return fmt.Errorf("%s: listener %s uses %s, but %s; choose from %s", setting, l.listener.Name, l.listener.Protocol,
 		fmt.Sprintf(format, args...), strings.Join(knownMechanisms, ", "))
 }
 
-// maxSession returns how long a login with a mechanism is good for; 0 for ever.
+// maxSession returns how long a session of a mechanism is valid; 0 means no limit.
 func (l loginSettings) maxSession(mechanism string) time.Duration {
 	layers := config.Layers{Static: l.cfg.Static}
 	name := maxReauthSetting
@@ -190,7 +190,7 @@ func (l loginSettings) maxSession(mechanism string) time.Duration {
 	return milliseconds(layers.OfListener(l.listener.Name, name))
 }
 
-// plain makes PLAIN with the users that the listener's JAAS entry names, those of an image's variables and of --user.
+// plain creates the PLAIN mechanism with the users from the listener's JAAS entry, an image's variables and --user.
 func (l loginSettings) plain() (sasl.Mechanism, error) {
 	entry, found, err := l.jaas(sasl.PLAIN)
 	if err != nil {
@@ -212,8 +212,8 @@ func (l loginSettings) plain() (sasl.Mechanism, error) {
 	return sasl.NewPlain(users), nil
 }
 
-// scram makes one of the SCRAM mechanisms. Its users are in the cluster's metadata, so the JAAS entry that Kafka needs
-// may be left out.
+// scram creates a SCRAM mechanism. Its users are in the cluster's metadata, so the JAAS entry that Kafka requires is
+// optional.
 func (l loginSettings) scram(name string) (sasl.Mechanism, error) {
 	if _, _, err := l.jaas(name); err != nil {
 		return nil, err

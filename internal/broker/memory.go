@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// unknownMachineBudget is the default memory budget, in bytes, if the system doesn't say how much memory there is.
+	// unknownMachineBudget is the default memory budget, in bytes, if the system doesn't report its memory size.
 	unknownMachineBudget = 1 << 30
-	// reliefPause is the shortest time between two attempts to free memory.
+	// reliefPause is the minimum interval between two attempts to free memory.
 	reliefPause = 50 * time.Millisecond
-	// quietTime is how long no write may be refused before the budget counts as available again.
+	// quietTime is how long no write may be rejected before the budget counts as available again.
 	quietTime = time.Second
 	// relievedBelow is the share of the budget, in percent, that must not be exceeded for that.
 	relievedBelow = 95
@@ -33,14 +33,14 @@ func memoryBudget(cfg *config.Config) int64 {
 	return unknownMachineBudget
 }
 
-// memoryKeeper watches the memory budget if records are kept in memory. When a write finds no room, it logs that once,
-// and applies retention repeatedly until there is room. Deleted files are removed at once: file.delete.delay.ms exists
-// for programs that still have a file on disk open.
+// memoryKeeper enforces the memory budget when records are kept in memory. When a write exceeds it, it logs that once,
+// and applies retention repeatedly until memory is available. Deleted files are removed immediately:
+// file.delete.delay.ms exists for programs that still have a file open on disk.
 type memoryKeeper struct {
 	fs      *vfs.Mem
 	budget  int64
-	refused chan struct{} // signals that a write was refused; has room for one signal
-	// spent is true from a refused write until there is room again. The keepers of one file system share it.
+	refused chan struct{} // signals a rejected write; buffers one signal
+	// spent is set from a rejected write until memory is available again. The monitors of one file system share it.
 	spent *atomic.Bool
 	log   *slog.Logger
 }
@@ -54,13 +54,13 @@ func newMemoryKeeper(budget int64, log *slog.Logger) *memoryKeeper {
 	return k
 }
 
-// memorySpent says whether the broker keeps records in memory, and has no room for more.
+// memorySpent reports whether the broker keeps records in memory and has exhausted its budget.
 func (b *Broker) memorySpent() bool {
 	live := b.live()
 	return live != nil && live.memory != nil && live.memory.spent.Load()
 }
 
-// run frees memory whenever a write was refused, until ctx ends.
+// run frees memory after each rejected write until ctx ends.
 func (k *memoryKeeper) run(ctx context.Context, node *cluster.Node, manager *dirs.Manager) error {
 	for {
 		select {
@@ -81,8 +81,8 @@ func (k *memoryKeeper) run(ctx context.Context, node *cluster.Node, manager *dir
 	}
 }
 
-// awaitRelief frees memory, at once and again after each refused write, until there is room and no write was refused
-// for quietTime. It returns false if ctx ends.
+// awaitRelief frees memory, immediately and after each rejected write, until memory is available and no write was
+// rejected for quietTime. It returns false if ctx ends.
 func (k *memoryKeeper) awaitRelief(ctx context.Context, node *cluster.Node, manager *dirs.Manager) bool {
 	quiet := time.NewTimer(quietTime)
 	pause := time.NewTimer(0)

@@ -22,7 +22,7 @@ func newMetricsOwner(img *metadata.Image, self int32) metricsOwner {
 	return o
 }
 
-// elsewhere says whether another broker shows the partition.
+// elsewhere reports whether another broker exports the partition's metrics.
 func (o metricsOwner) elsewhere(p *metadata.PartitionInfo) bool {
 	if leader := o.img.Broker(p.Leader); leader != nil && !leader.Fenced {
 		return p.Leader != o.self

@@ -31,8 +31,8 @@ var (
 		"OAuthBearerUnsecuredValidatorCallbackHandler"
 )
 
-// oauth makes OAUTHBEARER. Signatures are checked if the settings say where the provider's keys are, or name Kafka's
-// class that checks them.
+// oauth creates the OAUTHBEARER mechanism. Signatures are verified if the configuration has the provider's keys, or
+// names Kafka's validating class.
 func (l loginSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	entry, _, err := l.jaas(oauth.Name)
 	if err != nil {
@@ -57,8 +57,8 @@ func (l loginSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	return unsignedTokens(entry.Options)
 }
 
-// signedTokens accepts tokens that the provider has signed. As in Kafka, their audience and issuer must be known,
-// unless the settings say that they don't matter.
+// signedTokens accepts tokens that the provider has signed. As in Kafka, their audience and issuer must match, unless
+// the configuration disables that check.
 func (l loginSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *slog.Logger) (sasl.Mechanism, error) {
 	name := l.listener.Name
 	s := &oauth.Signed{
@@ -96,12 +96,12 @@ func (l loginSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *
 	return oauth.New(s), nil
 }
 
-// javaTrustStore maps the settings of a trust store to Java's properties for the store that counts where none is set.
+// javaTrustStore maps trust store settings to Java's system properties for the default trust store.
 var javaTrustStore = map[string]string{tlskeys.TruststoreLocation: "javax.net.ssl.trustStore",
 	tlskeys.TruststorePassword: "javax.net.ssl.trustStorePassword"}
 
-// providerTLS returns how the provider's keys are fetched by HTTPS. As in Kafka, the options ssl.* of the JAAS entry
-// say so, not the listener's settings.
+// providerTLS returns the TLS configuration for fetching the provider's keys. As in Kafka, it comes from the JAAS
+// entry's ssl.* options, not from the listener's settings.
 func (l loginSettings) providerTLS(url string, entry sasl.JAAS) (*tls.Config, error) {
 	if !strings.HasPrefix(strings.ToLower(url), "https:") {
 		return nil, nil
@@ -118,7 +118,7 @@ func (l loginSettings) providerTLS(url string, entry sasl.JAAS) (*tls.Config, er
 	})
 }
 
-// unsignedOption begins the names of the options for tokens without a signature.
+// unsignedOption is the prefix of the options for unsigned tokens.
 const unsignedOption = "unsecuredValidator"
 
 func unsignedTokens(options map[string]string) (sasl.Mechanism, error) {

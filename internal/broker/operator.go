@@ -18,7 +18,7 @@ type operator struct {
 	mu          sync.Mutex // held while the broker changes
 	paused, cut bool
 	down        *outage // nil: the broker runs
-	ends        bool    // the process ends
+	ends        bool    // the process is exiting
 }
 
 // outage is the time between the end of a state and the next one. The replacement waits for wake.
@@ -27,7 +27,7 @@ type outage struct {
 	begun chan error
 }
 
-// ownOperator returns the operator of a broker that has a Control of its own; nil if it is one of a cluster.
+// ownOperator returns the operator of a broker that has its own Control, or nil for a member of a cluster.
 func (b *Broker) ownOperator() control.Operator {
 	if b.cfg.Cluster != nil {
 		return nil
@@ -63,7 +63,7 @@ func (o *operator) States() []control.BrokerState {
 	return []control.BrokerState{s}
 }
 
-// change makes a change, and gives the server its outcome.
+// change applies a change, and updates the server to match.
 func (o *operator) change(do func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -108,7 +108,7 @@ func (o *operator) Kill(int) error {
 	return o.change(func() error { return o.end(&reset.Cluster{SkipCommitWait: true, Crash: true}) })
 }
 
-// end ends the broker's state, and keeps the next one from beginning until start.
+// end stops the broker's state, and holds the next one back until start.
 func (o *operator) end(c *reset.Cluster) error {
 	if o.down != nil {
 		return nil
@@ -179,7 +179,7 @@ func (o *operator) disturbed() bool {
 	return o.down != nil || o.paused || o.cut
 }
 
-// leave is called when the process ends. The broker then stops in order, as one that was never disturbed.
+// leave is called when the process exits. It undoes pauses and outages, so that the broker can shut down gracefully.
 func (o *operator) leave() {
 	if o == nil {
 		return
@@ -190,5 +190,5 @@ func (o *operator) leave() {
 	if o.paused {
 		o.b.Disturb(false, o.cut)
 	}
-	_ = o.start() // if it can't, the broker has failed, and Stop says why
+	_ = o.start() // on an error the broker has failed, and Stop reports it
 }

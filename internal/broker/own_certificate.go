@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// makeCertificate makes a certificate for this machine if one is wanted and none is configured.
+// makeCertificate generates a certificate for this machine if one is needed and none is configured.
 func (e *encryption) makeCertificate() error {
 	if e.own.CertFile != "" || !e.own.On && !(e.own.HTTP && !e.hasStore()) {
 		return nil
@@ -41,10 +41,10 @@ func (e *encryption) makeCertificate() error {
 	return nil
 }
 
-// renewEvery is how often it is looked whether the broker's own certificate ends soon, or lacks a name of the machine.
+// renewEvery is how often the generated certificate is checked for expiry and for missing host names.
 const renewEvery = time.Hour
 
-// renew makes a new certificate if one is needed. refresh then reads it.
+// renew generates a new certificate if one is needed. refresh then loads it.
 func (e *encryption) renew(now time.Time) {
 	if e.made == nil || now.Sub(e.renewed) < renewEvery {
 		return
@@ -55,7 +55,7 @@ func (e *encryption) renew(now time.Time) {
 	}
 }
 
-// hasStore reports whether a listener has a key of Kafka's settings, which HTTP can use as well.
+// hasStore reports whether a listener has a key store, which HTTP can use as well.
 func (e *encryption) hasStore() bool {
 	return slices.ContainsFunc(e.cfg.Listeners, func(l config.Listener) bool {
 		return l.Protocol.TLS() &&
@@ -63,7 +63,7 @@ func (e *encryption) hasStore() bool {
 	})
 }
 
-// close removes what the broker made for this run alone.
+// close removes the files that were generated for this run only.
 func (e *encryption) close() {
 	if e != nil && e.temp != "" {
 		_ = os.RemoveAll(e.temp)

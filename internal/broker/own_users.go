@@ -9,26 +9,26 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// saltKey returns the key for the salts of unknown users and those of --user. It is made of the id of a directory: that
-// of the broker with the lowest number. All brokers know it, clients can't read it, and it stays as long as that broker
-// keeps its data.
+// saltKey returns the key for the salts of unknown users and those of --user. It is derived from a directory ID of the
+// broker with the lowest node ID. All brokers know it, clients can't read it, and it is stable while that broker keeps
+// its data.
 func saltKey(img *metadata.Image) []byte {
 	var id metadata.TopicID
 	if brokers := img.Brokers(); len(brokers) > 0 {
 		id = brokers[0].Directory
-		if id == (metadata.TopicID{}) && len(brokers[0].LogDirs) > 0 { // a broker that is alone
+		if id == (metadata.TopicID{}) && len(brokers[0].LogDirs) > 0 { // a standalone broker
 			id = brokers[0].LogDirs[0]
 		}
 	}
 	return sasl.NewSaltKey(img.ClusterID + string(id[:]))
 }
 
-// ownUsers are the users of --user, who can log in by SCRAM as well.
+// ownUsers are the users of --user, who can also authenticate with SCRAM.
 type ownUsers struct {
 	passwords map[string]config.Secret
 	// run runs a function in the background.
 	run func(func() error)
-	// hashed are the credentials, made with the newest salt key or the one before.
+	// hashed has the credentials, derived from the current salt key or the previous one.
 	hashed  atomic.Pointer[hashedUsers]
 	hashing atomic.Bool
 }
@@ -47,7 +47,7 @@ func newOwnUsers(passwords map[string]config.Secret, img *metadata.Image, run fu
 	return o, o.hash(saltKey(img))
 }
 
-// hash makes the credentials. That takes about a millisecond for each user and mechanism.
+// hash derives the credentials. That takes about a millisecond for each user and mechanism.
 func (o *ownUsers) hash(key []byte) error {
 	h := &hashedUsers{key: key, credentials: map[string]map[string]sasl.Credential{}}
 	for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
@@ -64,8 +64,8 @@ func (o *ownUsers) hash(key []byte) error {
 	return nil
 }
 
-// current returns the credentials and their salt key. If the key has changed, new ones are made in the background, and
-// until then the old ones and the old key hold: users must not have other salts than those that aren't there.
+// current returns the credentials and their salt key. If the key has changed, new credentials are derived in the
+// background. Until then the old ones and the old key apply, so that salts don't reveal which users exist.
 func (o *ownUsers) current(img *metadata.Image) *hashedUsers {
 	h := o.hashed.Load()
 	if key := saltKey(img); !bytes.Equal(key, h.key) && o.hashing.CompareAndSwap(false, true) {

@@ -41,7 +41,7 @@ func keepAddress(fd int) error {
 	)
 }
 
-// openUp allows listening at the kept addresses even if connections of an earlier process linger there.
+// openUp allows listening on the reserved addresses even if connections of an earlier process linger there.
 func openUp(reserved []reservation) {
 	for _, r := range reserved {
 		if r.given != nil {

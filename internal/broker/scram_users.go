@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// scramUsers finds the credentials of SCRAM: those of --user, else in the newest metadata that this broker has.
+// scramUsers looks up SCRAM credentials: first those of --user, then those in this broker's latest metadata.
 type scramUsers struct {
 	own *ownUsers // nil if there are none
 	// state returns the broker's current state.
@@ -28,8 +28,8 @@ func (u scramUsers) User(mechanism, name string) (sasl.Credential, bool) {
 		Iterations: int(c.Iterations)}, ok
 }
 
-// Token returns the login as a token's owner. As in Kafka, a token that has ended logs in until it is removed, but the
-// session is over at once.
+// Token returns the credentials of a delegation token. As in Kafka, an expired token authenticates until it is removed,
+// but its session expires immediately.
 func (u scramUsers) Token(mechanism, id string) (c sasl.Credential, l sasl.Login, ok bool) {
 	secrets := u.state().tokens
 	if secrets == nil {

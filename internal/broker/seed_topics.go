@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// seedBrokersTime bounds how long a broker that is about to be ready waits for others that start at the same time.
+// seedBrokersTime is how long an almost ready broker waits for others that start at the same time.
 const seedBrokersTime = 10 * time.Second
 
 // awaitSeedBrokers waits, before a cluster's first topics are created, until there are enough brokers for their

@@ -51,7 +51,7 @@ func (s self) Status() httpapi.BrokerStatus {
 func (s self) Certificates() []httpapi.Certificate {
 	all := []httpapi.Certificate{}
 	if c := s.b.cfg.Cluster; c != nil && c.CertFile != "" {
-		if chain, err := tlskeys.Certificates("", c.CertFile); err == nil { // else the port between brokers warns
+		if chain, err := tlskeys.Certificates("", c.CertFile); err == nil { // otherwise the internal port logs a warning
 			all = append(all, httpapi.Certificate{Listener: "internal", Ends: chain[0].NotAfter})
 		}
 	}
@@ -60,7 +60,7 @@ func (s self) Certificates() []httpapi.Certificate {
 	}
 	keepers := maps.Clone(s.b.encryption.keepers)
 	if k := s.b.encryption.http; k != nil {
-		keepers["http"] = k // listeners' names are in capitals
+		keepers["http"] = k // listener names are upper case
 	}
 	for _, name := range slices.Sorted(maps.Keys(keepers)) {
 		if c := keepers[name].Certificate(); c != nil {

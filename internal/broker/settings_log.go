@@ -2,7 +2,8 @@ package broker
 
 import "strings"
 
-// logSettings says which settings don't do what they seem to. It comes first: one of them may be why the start fails.
+// logSettings warns about settings that don't do what they seem to. It runs first, since one of them may make the start
+// fail.
 func (b *Broker) logSettings() {
 	for _, w := range b.cfg.Warnings {
 		b.log.Warn("setting may not have the intended effect", "setting", w.Place, "reason", w.Text)

@@ -12,7 +12,7 @@ func (b *state) serveShareGroups() {
 }
 
 // endOffsets looks up the end offsets of partitions as consumers see them, on this broker or on others. Partitions
-// whose leader doesn't answer in time are missing in the result.
+// whose leader doesn't respond in time are omitted.
 func (b *state) endOffsets(partitions []storage.TopicPartition, done func(map[storage.TopicPartition]int64)) {
 	ends := make(map[storage.TopicPartition]int64, len(partitions))
 	var elsewhere []httpapi.PartitionID

@@ -14,15 +14,15 @@ import (
 	"github.com/kbroker/kbroker/internal/share/deadletter"
 )
 
-// sharePartitions hands out records of the partitions that this broker leads to share groups.
+// sharePartitions delivers records of the partitions that this broker leads to share groups.
 type sharePartitions struct {
 	service *share.Service
-	// stop ends the writing of dead letters.
+	// stop stops the dead-letter writer.
 	stop context.CancelFunc
 }
 
-// deadLetterConnections is how many connections to another broker carry dead letters. While its commits are slow, as
-// many groups don't wait for each other.
+// deadLetterConnections is the number of connections to another broker for dead letters. While its commits are slow,
+// that many groups don't block each other.
 const deadLetterConnections = 16
 
 func (b *state) newSharePartitions() {
@@ -34,7 +34,7 @@ func (b *state) newSharePartitions() {
 		letters, b.shareSettings, b.cfg.Static.Int("group.share.max.share.sessions"))}
 }
 
-// deadLettersSince is the level of the feature share.version from which on there are dead-letter topics.
+// deadLettersSince is the first level of the share.version feature that has dead-letter topics.
 const deadLettersSince = 2
 
 // shareSettings reads a share group's settings.
@@ -62,7 +62,7 @@ func (b *state) shareSettings(group string) *share.Settings {
 	return s
 }
 
-// startSharePartitions follows changes of settings. Changes of leaders wake the partitions themselves.
+// startSharePartitions subscribes to config changes. Leader changes wake the partitions directly.
 func (b *state) startSharePartitions() {
 	service := b.sharePartitions.service
 	b.node.Settings().OnChange(func(config.Layers) { service.SettingsChanged("") })

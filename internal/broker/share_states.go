@@ -17,16 +17,16 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// shareStates is the share coordinator, and the way to those of other brokers.
+// shareStates has the share coordinator, and routes requests to those of other brokers.
 type shareStates struct {
-	// Requests answers for every share partition, whichever broker coordinates it.
+	// Requests serves every share partition, whichever broker coordinates it.
 	sharecoord.Requests
 	coordinator *sharecoord.Service
 	router      *sharecoord.Router
 	cluster     *shareCluster
 }
 
-// newShareStates makes the share coordinator.
+// newShareStates creates the share coordinator.
 func (b *state) newShareStates() {
 	s := &b.shareStates
 	s.coordinator = sharecoord.New(shareConfig(b.cfg.Static), b.loggers.Logger("sharecoord"), sharecoord.Deps{
@@ -49,7 +49,7 @@ func (b *state) newShareStates() {
 	s.Requests = sharecoord.Requests{Do: s.router.Do}
 }
 
-// served answers other brokers, for the share partitions that this broker coordinates.
+// served handles other brokers' requests for the share partitions that this broker coordinates.
 func (s *shareStates) served() sharecoord.Requests {
 	return sharecoord.Requests{Do: sharecoord.Within(sharecoord.RemotePatience, coord.Host{}, s.coordinator.Do)}
 }

@@ -57,8 +57,8 @@ func newState(b *Broker) *state {
 	return s
 }
 
-// rely makes the Broker fail if a part of the state fails. A state that is to replace another isn't relied on before it
-// has started.
+// rely makes the Broker fail if a part of the state fails. For a replacement state, it is called only after a
+// successful start.
 func (b *state) rely() {
 	b.parts.Go(func() error {
 		<-b.broken.Done()
@@ -69,7 +69,7 @@ func (b *state) rely() {
 	})
 }
 
-// open opens the data and starts the node. In a cluster, it first finds out which node this is.
+// open opens the data and starts the node. In a cluster, it first determines the node's identity.
 func (b *state) open(ctx context.Context) error {
 	if err := b.placeData(); err != nil {
 		return err
@@ -202,8 +202,8 @@ func (b *state) handOver() {
 	}
 }
 
-// awaitCommits waits until everything appended is committed, or ctx ends. So waiting producers learn what became of
-// their records. If all brokers stop together, followers may have gone, and it waits for togetherTime at most.
+// awaitCommits waits until all appended records are committed, or ctx ends, so that waiting producers get their
+// results. If the whole cluster shuts down, followers may be gone, and it waits for at most togetherTime.
 func (b *state) awaitCommits(ctx context.Context) {
 	if b.node.StopsAlone() {
 		var cancel context.CancelFunc
@@ -237,7 +237,7 @@ func (b *state) answerParked() {
 	b.shareStates.close()
 }
 
-// end stops what still runs, and returns when all of it has ended. Its errors are the Broker's.
+// end stops everything that is still running, and waits for it. The Broker reports the errors.
 func (b *state) end() {
 	if b.node != nil && b.cfg.Static.ControllerOnly() {
 		b.handOver()

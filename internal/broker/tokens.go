@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/clock"
 )
 
-// newTokens returns the secrets of delegation tokens, nil if brokers have no key for them.
+// newTokens returns the delegation token store, or nil if no secret key is configured.
 func (b *state) newTokens() *tokens.Book {
 	key := b.cfg.Static.String("delegation.token.secret.key")
 	if key == "" {
@@ -25,11 +25,11 @@ func (b *state) newTokens() *tokens.Book {
 	return book
 }
 
-// maxTokenInterval is the longest time, in ms, after which it is looked for tokens that have ended.
+// maxTokenInterval is the longest interval between checks for expired tokens, in milliseconds.
 const maxTokenInterval = 7 * 24 * 3600 * 1000
 
-// removeExpiredTokens regularly removes the tokens that have ended, until ctx ends. Every broker does that: removing a
-// token twice does no harm.
+// removeExpiredTokens periodically removes expired tokens until ctx ends. Every broker does this; removing a token
+// twice is harmless.
 func (b *state) removeExpiredTokens(ctx context.Context) error {
 	rounds := b.tokenRounds
 	defer rounds.Stop()

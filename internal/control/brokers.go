@@ -10,9 +10,9 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Operator starts, ends and disturbs the brokers of a cluster that runs in this process. What is so already stays so.
+// Operator starts, stops, pauses and disconnects the brokers of an in-process cluster. Its methods are idempotent.
 type Operator interface {
-	// States lists all brokers, by their ids.
+	// States lists all brokers, ordered by ID.
 	States() []BrokerState
 	// Start returns when the broker is ready.
 	Start(ctx context.Context, id int) error
@@ -24,7 +24,7 @@ type Operator interface {
 	Connect(id int) error
 }
 
-// Side is whom a broker can be cut off from.
+// Side is the set of peers that a broker is cut off from.
 type Side string
 
 const (
@@ -33,7 +33,7 @@ const (
 	FromBrokers Side = "brokers"
 )
 
-// What a broker may be doing.
+// The states of a broker.
 const (
 	BrokerRuns   = "running"
 	BrokerEnded  = "stopped"
@@ -41,7 +41,7 @@ const (
 	BrokerIsCut  = "cutOff"
 )
 
-// BrokerState is what an Operator knows of a broker.
+// BrokerState is a broker's state according to an Operator.
 type BrokerState struct {
 	ID      int
 	Address string
@@ -74,7 +74,7 @@ type BrokerInfo struct {
 	State     string   `json:"state" jsonschema:"running, stopped, paused or cutOff"`
 }
 
-// ListBrokers lists the cluster's brokers by their ids.
+// ListBrokers lists the cluster's brokers, ordered by ID.
 func (c *Control) ListBrokers(context.Context, rest.Nothing) ([]BrokerInfo, error) {
 	return c.listBrokers(), nil
 }
@@ -112,7 +112,7 @@ func (c *Control) stopBroker(_ context.Context, r BrokerRef) (BrokerInfo, error)
 	return c.operate(r.ID, func(o Operator) error { return o.Stop(r.ID) })
 }
 
-// killBroker ends a broker as kill -9 does.
+// killBroker stops a broker as kill -9 does.
 func (c *Control) killBroker(_ context.Context, r BrokerRef) (BrokerInfo, error) {
 	return c.operate(r.ID, func(o Operator) error { return o.Kill(r.ID) })
 }
@@ -127,7 +127,7 @@ func (c *Control) resumeBroker(_ context.Context, r BrokerRef) (BrokerInfo, erro
 	return c.operate(r.ID, func(o Operator) error { return o.Resume(r.ID) })
 }
 
-// CutOffRequest says from whom a broker is cut off.
+// CutOffRequest names a broker and the peers to cut it off from.
 type CutOffRequest struct {
 	ID   int  `json:"id" jsonschema:"the broker's node ID"`
 	From Side `json:"from,omitempty" jsonschema:"all (the default), clients or brokers"`
@@ -151,7 +151,7 @@ func (c *Control) connectBroker(_ context.Context, r BrokerRef) (BrokerInfo, err
 	return c.operate(r.ID, func(o Operator) error { return o.Connect(r.ID) })
 }
 
-// operate does something to a broker, and returns how the broker is then.
+// operate applies an action to a broker, and returns its new state.
 func (c *Control) operate(id int, do func(Operator) error) (BrokerInfo, error) {
 	if c.cfg.Operator == nil {
 		return BrokerInfo{}, &rest.Problem{Status: http.StatusConflict,

@@ -19,10 +19,10 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// errNotReady says that no broker runs: they start, stop, or are being reset.
+// errNotReady reports that no broker is running: they are starting, stopping or being reset.
 var errNotReady = &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker is ready"}
 
-// newest returns the running broker that has the newest metadata.
+// newest returns the running broker with the latest metadata.
 func (c *Control) newest() (Broker, error) {
 	if brokers := c.cfg.Brokers(); len(brokers) > 0 {
 		return newestOf(brokers), nil
@@ -30,7 +30,7 @@ func (c *Control) newest() (Broker, error) {
 	return nil, errNotReady
 }
 
-// view returns the running brokers, at least one, and the newest metadata that they have.
+// view returns the running brokers, at least one, and their latest metadata.
 func (c *Control) view() ([]Broker, *metadata.Image, error) {
 	brokers := c.cfg.Brokers()
 	if len(brokers) == 0 {
@@ -46,8 +46,8 @@ func newestOf(brokers []Broker) Broker {
 	})
 }
 
-// leaderOf returns a partition on the broker that leads it. A broker that is paused or cut off may still think that it
-// does, so the newest metadata decide.
+// leaderOf returns a partition on its leader. A paused or disconnected broker may still consider itself the leader, so
+// the latest metadata decides.
 func leaderOf(brokers []Broker, topic string, partition int32) (*replica.Partition, error) {
 	if len(brokers) == 0 {
 		return nil, errNotReady
@@ -70,19 +70,19 @@ func leaderOf(brokers []Broker, topic string, partition int32) (*replica.Partiti
 	return nil, leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable, Text: name + " is changing its leader"}}
 }
 
-// leaderMoves says that a broker is about to lead the partition.
+// leaderMoves reports that a partition's leader is changing.
 type leaderMoves struct{ *rest.Problem }
 
 func (l leaderMoves) Unwrap() error { return l.Problem }
 
-// errMoved says that a partition's leader has changed before anything was written.
+// errMoved reports that a partition's leader changed before anything was written.
 var errMoved = errors.New("the leader has changed")
 
-// leaderTime bounds how long a broker may take to lead a partition.
+// leaderTime is how long a broker may take to become a partition's leader.
 const leaderTime = 15 * time.Second
 
-// settled calls do with the running brokers, and again after each change while its error is one that passes. After
-// leaderTime it returns that error.
+// settled calls do with the running brokers, and again after each change while its error is transient. After leaderTime
+// it returns that error.
 func (c *Control) settled(ctx context.Context, do func([]Broker) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTime)
 	defer cancel()
@@ -99,7 +99,7 @@ func (c *Control) settled(ctx context.Context, do func([]Broker) error) (err err
 	return err
 }
 
-// onLeader calls do with a partition on its leader. If that is changing, it waits for the next one.
+// onLeader calls do with a partition on its leader. During a leader change, it waits for the new one.
 func (c *Control) onLeader(ctx context.Context, topic string, partition int32,
 	do func(*replica.Partition) error) error {
 	return c.settled(ctx, func(brokers []Broker) error {
@@ -111,7 +111,7 @@ func (c *Control) onLeader(ctx context.Context, topic string, partition int32,
 	})
 }
 
-// passes reports whether an error is over soon, without anybody's help: other brokers take over, or come into sync.
+// passes reports whether an error is transient: other brokers will take over, or catch up.
 func (c *Control) passes(err error) bool {
 	for _, soon := range []error{errMoved, replica.ErrNotEnoughReplicas, replica.ErrNotLeader,
 		replica.ErrOffsetNotAvailable, replica.ErrShuttingDown, coord.ErrNotCoordinator, coord.ErrLoading} {
@@ -124,7 +124,7 @@ func (c *Control) passes(err error) bool {
 	return hasEnded || errors.As(err, &leaderMoves{})
 }
 
-// elsewhere says that another process has what a call is about.
+// elsewhere returns the error for a resource on a broker in another process.
 func elsewhere(what string, broker int32) *rest.Problem {
 	return &rest.Problem{Status: http.StatusMisdirectedRequest,
 		Text: fmt.Sprintf("the leader of %s is broker %d, which runs in another process; send the request there",
@@ -139,7 +139,7 @@ func topicNamed(img *metadata.Image, name string) (*metadata.TopicInfo, error) {
 	return nil, rest.Missing("topic "+name, slices.DeleteFunc(slices.Clone(img.TopicNames()), metadata.IsInternalTopic))
 }
 
-// checkPartition refuses a partition that a topic doesn't have. nil means all.
+// checkPartition rejects a partition that the topic doesn't have. nil means all.
 func checkPartition(t *metadata.TopicInfo, partition *int32) error {
 	if partition != nil && (*partition < 0 || int(*partition) >= len(t.Partitions)) {
 		return rest.Refuse("topic %s has no partition %d; it has 0 to %d", t.Name, *partition, len(t.Partitions)-1)
@@ -147,7 +147,7 @@ func checkPartition(t *metadata.TopicInfo, partition *int32) error {
 	return nil
 }
 
-// explain makes a Problem of an error that tells a caller what was wrong with the request.
+// explain converts an error into a Problem that tells the caller what was wrong with the request.
 func explain(what string, err error) error {
 	var refused *metadata.Refusal
 	var kafka *kerr.Error
@@ -159,7 +159,7 @@ func explain(what string, err error) error {
 		return rest.Refuse("%s: %s", what, refused.Message)
 	case errors.As(err, &kafka):
 		return rest.Refuse("%s: %s", what, kafka.Description)
-	case errors.Is(err, replica.ErrShuttingDown): // also while its data are replaced
+	case errors.Is(err, replica.ErrShuttingDown): // also while its data is being replaced
 		return leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable,
 			Text: what + ": the broker is being reset or stopped"}}
 	case errors.Is(err, quorum.ErrNoController):

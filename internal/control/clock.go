@@ -19,10 +19,10 @@ func (c *Control) clockRoutes() []rest.Route {
 	}
 }
 
-// advanceTimeout is how long an advance waits for what became due, if the call doesn't say so.
+// advanceTimeout is how long an advance waits by default for the events that became due.
 const advanceTimeout = 30 * time.Second
 
-// ClockMove is the argument of MoveClock. Its parts are done in the order of its fields.
+// ClockMove is the argument of MoveClock. Its fields are applied in order.
 type ClockMove struct {
 	Reset   bool           `json:"reset,omitempty" jsonschema:"returns to the system time and unfreezes the clock"`
 	Freeze  bool           `json:"freeze,omitempty" jsonschema:"freezes the clock; only advance moves it"`
@@ -31,7 +31,7 @@ type ClockMove struct {
 	Timeout time.Duration  `json:"timeout,omitempty" jsonschema:"how long to wait for due tasks; 30s by default"`
 }
 
-// ClockState is what the clock shows.
+// ClockState is the clock's current state.
 type ClockState struct {
 	Now    time.Time     `json:"now" jsonschema:"the brokers' current time"`
 	Ahead  time.Duration `json:"ahead" jsonschema:"offset from the system time"`
@@ -40,13 +40,13 @@ type ClockState struct {
 	Due *ClockDue `json:"due,omitempty" jsonschema:"the tasks that became due and ran"`
 }
 
-// ClockDue is what an advance has brought about.
+// ClockDue counts what happened during an advance.
 type ClockDue struct {
 	Summary string `json:"summary" jsonschema:"the counts in words"`
 	clock.Due
 }
 
-// ShowClock returns what the clock shows.
+// ShowClock returns the clock's current state.
 func (c *Control) ShowClock(context.Context, rest.Nothing) (ClockState, error) {
 	k, err := c.clock()
 	if err != nil {

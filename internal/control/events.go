@@ -12,40 +12,40 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// events wakes those who wait for something, whenever anything may have changed that they can wait for. Brokers are
-// watched only while somebody waits.
+// events wakes waiting calls whenever something that they can wait for may have changed. Brokers are watched only while
+// a call is waiting.
 type events struct {
-	// waiters is replaced whenever one comes or goes; nil if there is none.
+	// waiters is replaced whenever one is added or removed. It is nil if there are none.
 	waiters atomic.Pointer[[]*waiter]
 
 	mu sync.Mutex // guards the rest, and the replacement of waiters. tell doesn't take it.
-	// nodes has the brokers that were watched last, and what ends that.
+	// nodes has the brokers that were last watched.
 	nodes map[*cluster.Node]*watched
 }
 
-// watched is a broker whose changes are followed.
+// watched is a broker whose changes are being watched.
 type watched struct {
-	// groups end the watching of groups; nil while nobody waits.
+	// groups has the functions that stop watching its groups. It is nil while no call is waiting.
 	groups []func()
 }
 
 // waiter is one call that waits. It watches partitions itself.
 type waiter struct {
-	woken      chan struct{} // has room for one signal
+	woken      chan struct{} // buffers one signal
 	partitions map[*replica.Partition]struct{}
 	counts     map[*replica.Partition]*recordCount
-	// others are what else wakes the waiter, each with what ends that.
+	// others has the waiter's other subscriptions, each with its cancel function.
 	others map[string]func()
 }
 
-// also has something else wake the waiter: watch begins that, and returns what ends it.
+// also subscribes the waiter to another source of events, once. watch subscribes and returns the cancel function.
 func (w *waiter) also(what string, watch func() (stop func())) {
 	if w.others[what] == nil {
 		w.others[what] = watch()
 	}
 }
 
-// tell wakes everybody. It is quick, and may be called with locks held.
+// tell wakes all waiters. It doesn't block, and may be called with locks held.
 func (e *events) tell() {
 	if all := e.waiters.Load(); all != nil {
 		for _, w := range *all {
@@ -105,7 +105,7 @@ func (n *watched) unfollow() {
 	n.groups = nil
 }
 
-// follow watches these brokers, and no others. Somebody waits.
+// follow watches exactly these brokers. It is called while a call is waiting.
 func (e *events) follow(brokers []Broker) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -123,13 +123,13 @@ func (e *events) follow(brokers []Broker) {
 			}
 			n = &watched{}
 			e.nodes[b.Node()] = n
-			b.Node().Subscribe(func(metadata.Delta, *metadata.Image) { e.tell() }) // for good: it costs next to nothing
+			b.Node().Subscribe(func(metadata.Delta, *metadata.Image) { e.tell() }) // never cancelled: it costs almost nothing
 			b.Node().OnServing(e.tell)
 		}
 		if n.groups == nil {
 			n.groups = []func(){
 				b.Groups().Runtime().Watch(func(bool) { e.tell() }),
-				b.ShareStates().Runtime().Watch(func(wrote bool) { // who looks at a group's lag reads there, too
+				b.ShareStates().Runtime().Watch(func(wrote bool) { // a group's lag also depends on these
 					if wrote {
 						e.tell()
 					}
@@ -140,7 +140,7 @@ func (e *events) follow(brokers []Broker) {
 	}
 }
 
-// await calls holds until it returns true or an error, or ctx ends: at once, and again after each change. It reports
+// await calls holds immediately and after each change, until it returns true or an error, or ctx ends. It reports
 // whether holds returned true.
 func (c *Control) await(ctx context.Context, holds func(w *waiter, brokers []Broker) (bool, error)) (bool, error) {
 	w := c.events.join()
@@ -159,6 +159,6 @@ func (c *Control) await(ctx context.Context, holds func(w *waiter, brokers []Bro
 	}
 }
 
-// BrokersChanged tells those who wait that Config.Brokers has others to offer: one has started or stopped, or its state
-// was replaced.
+// BrokersChanged notifies waiters that Config.Brokers has changed: a broker has started or stopped, or its state was
+// replaced.
 func (c *Control) BrokersChanged() { c.events.tell() }

@@ -23,20 +23,20 @@ type FaultID struct {
 	ID int `json:"id" jsonschema:"as returned by POST /v1/faults"`
 }
 
-// Removed says how many things a call has removed.
+// Removed is the number of items that a call has removed.
 type Removed struct {
 	Removed int `json:"removed"`
 }
 
-// Faults returns the rules by which brokers fail.
+// Faults returns the active faults.
 func (c *Control) Faults() *faults.List { return c.cfg.Faults }
 
-// Fail makes requests fail that come from now on.
+// Fail makes new requests fail.
 func (c *Control) Fail(_ context.Context, r faults.Rule) (faults.Fault, error) {
 	return c.cfg.Faults.Add(r)
 }
 
-// listFaults lists the faults, in the order in which they are tried.
+// listFaults lists the faults in the order of their evaluation.
 func (c *Control) listFaults(context.Context, rest.Nothing) ([]faults.Fault, error) {
 	return c.cfg.Faults.All(), nil
 }
@@ -46,7 +46,7 @@ func (c *Control) getFault(_ context.Context, of FaultID) (faults.Fault, error) 
 	return c.cfg.Faults.Get(of.ID)
 }
 
-// removeFault removes a fault, if it is still there.
+// removeFault removes a fault, if it exists.
 func (c *Control) removeFault(_ context.Context, of FaultID) (rest.Nothing, error) {
 	c.cfg.Faults.Remove(of.ID)
 	return rest.Nothing{}, nil

@@ -34,7 +34,7 @@ type Member struct {
 	InstanceID string `json:"instanceId,omitempty"`
 	ClientID   string `json:"clientId"`
 	Host       string `json:"host"`
-	// Partitions are those that the member has, by topic.
+	// Partitions is the member's assignment, by topic.
 	Partitions map[string][]int32 `json:"partitions"`
 }
 
@@ -49,12 +49,12 @@ type GroupPartition struct {
 
 const (
 	dead, stable = "Dead", "Stable"
-	// unknown is the state of a group whose coordinator can't be asked: it is changing, or in another process.
+	// unknown is the state of a group whose coordinator is unavailable: it is changing, or in another process.
 	unknown = "Unknown"
 )
 
-// lookAtGroup describes a group without its partitions, whatever its type is. If there is none, its state is Dead. b
-// coordinates it; nil if no broker in this process does.
+// lookAtGroup describes a group of any type, without its partitions. A group that doesn't exist has the state Dead. b
+// is its coordinator, or nil if that isn't in this process.
 func lookAtGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.CommittedOffset, b Broker) {
 	for _, b := range brokers {
 		err := b.Groups().Runtime().Look(b.Groups().PartitionFor(id), func(s *groupcoord.Shard) {
@@ -74,7 +74,7 @@ func lookAtGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.Com
 	return g, nil, nil
 }
 
-// askGroup is lookAtGroup for calls that need an answer: they wait for a coordinator that is changing.
+// askGroup is lookAtGroup for calls that need a result: it waits while the coordinator is changing.
 func (c *Control) askGroup(ctx context.Context, id string) (g Group, b Broker, err error) {
 	if _, err := c.newest(); err != nil {
 		return g, nil, err
@@ -163,7 +163,7 @@ func newMember(id string, instance *string, client, host string, partitions map[
 	return m
 }
 
-// classicPartitions reads the assignment of a classic consumer. Other programs have assignments of their own kinds.
+// classicPartitions decodes the assignment of a classic consumer. Other protocol types have their own formats.
 func classicPartitions(protocolType string, assignment []byte) map[string][]int32 {
 	has := map[string][]int32{}
 	a := kmsg.NewConsumerMemberAssignment()
@@ -204,11 +204,11 @@ func taskPartitions(img *metadata.Image, topology *kmsg.StreamsGroupDescribeResp
 	return has
 }
 
-// countedLag is how many records the lag of a group that is shown counts exactly.
+// countedLag is the lag up to which a described group's records are counted exactly.
 const countedLag = 1000
 
-// addPartitions adds all partitions of the topics that a group reads. Lags up to enough are exact. w, if not nil, is
-// woken when a partition has more. topic, if not empty, is counted even if the group hasn't come to it.
+// addPartitions adds all partitions of the topics that a group reads. Lags up to enough are exact. w, unless nil, is
+// woken when a partition gets new records. topic, unless empty, is counted even if the group hasn't read it yet.
 func (g *Group) addPartitions(brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset, topic string,
 	enough int64, w *waiter) {
 	if len(brokers) == 0 {
@@ -236,7 +236,7 @@ func (g *Group) addPartitions(brokers []Broker, b Broker, offsets []groupcoord.C
 		}
 	}
 	whole := []string{topic}
-	if g.Type != modern.Share { // it begins at the end of a partition that it hasn't come to
+	if g.Type != modern.Share { // a share group starts at the end of a partition that it hasn't read
 		whole = slices.AppendSeq(whole, maps.Keys(committed))
 	}
 	for _, name := range whole {
@@ -282,7 +282,7 @@ func (g *Group) addPartitions(brokers []Broker, b Broker, offsets []groupcoord.C
 	}
 }
 
-// addShareOffsets asks the share coordinator how far a share group is.
+// addShareOffsets gets a share group's offsets and lag from the share coordinator.
 func (g *Group) addShareOffsets(b Broker) {
 	ask := kmsg.NewDescribeShareGroupOffsetsRequestGroup()
 	ask.GroupID, ask.Topics = g.ID, []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{}
@@ -316,8 +316,7 @@ func (g *Group) addShareOffsets(b Broker) {
 	}
 }
 
-// assignedOf counts the partitions that members have: of one topic unless it is empty, and with one number unless it is
-// nil.
+// assignedOf counts the assigned partitions. topic and partition restrict the count unless they are empty or nil.
 func (g *Group) assignedOf(topic string, partition *int32) (n int) {
 	for _, m := range g.Members {
 		for name, partitions := range m.Partitions {

@@ -30,14 +30,14 @@ func (c *Control) groupRoutes() []rest.Route {
 	}
 }
 
-// ListGroups lists all groups by their ids.
+// ListGroups lists all groups, ordered by ID.
 func (c *Control) ListGroups(context.Context, rest.Nothing) ([]Group, error) {
 	brokers, all := c.cfg.Brokers(), []Group{}
 	for _, b := range brokers {
 		runtime := b.Groups().Runtime()
 		for _, p := range runtime.Partitions() {
 			var ids []string
-			_ = runtime.Look(p, func(s *groupcoord.Shard) { // one that this broker doesn't lead any more has none
+			_ = runtime.Look(p, func(s *groupcoord.Shard) { // a shard that this broker no longer leads has no groups
 				for _, g := range s.List(nil, nil) {
 					ids = append(ids, g.Group)
 				}
@@ -64,7 +64,7 @@ type GroupName struct {
 	Group string `json:"group"`
 }
 
-// ShowGroup shows a group.
+// ShowGroup describes a group.
 func (c *Control) ShowGroup(ctx context.Context, n GroupName) (Group, error) {
 	if _, _, err := c.coordinatorOf(ctx, n.Group); err != nil {
 		return Group{}, err
@@ -90,7 +90,7 @@ func (c *Control) coordinatorOf(ctx context.Context, group string) (Group, Broke
 	return g, b, err
 }
 
-// onCoordinator calls do with the coordinator of a group. If that is changing, it waits for the next one.
+// onCoordinator calls do with a group's coordinator. During a coordinator change, it waits for the new one.
 func (c *Control) onCoordinator(ctx context.Context, group string, do func(*groupcoord.Service) error) error {
 	return c.settled(ctx, func(brokers []Broker) error {
 		if _, _, b := lookAtGroup(brokers, group); b != nil {
@@ -121,14 +121,14 @@ func (c *Control) DeleteGroup(ctx context.Context, n GroupName) (rest.Nothing, e
 	})
 }
 
-// occupied says that something is possible only without members.
+// occupied returns the error for an operation that requires an inactive group.
 func occupied(g *Group) error {
 	return &rest.Problem{Status: http.StatusConflict, State: *g,
 		Text: fmt.Sprintf("group %s has %s: stop its clients, or evict them", g.ID, text.Counted(len(g.Members), "member"))}
 }
 
-// Rebalance makes all members of a classic group join again. It returns when the members have been told; wait for the
-// state Stable to see the end.
+// Rebalance makes all members of a classic group rejoin. It returns when the rebalance has started; wait for the state
+// Stable to see the result.
 func (c *Control) Rebalance(ctx context.Context, n GroupName) (Group, error) {
 	g, _, err := c.coordinatorOf(ctx, n.Group)
 	if err != nil {
@@ -152,7 +152,7 @@ type Eviction struct {
 	Member string `json:"member,omitempty" jsonschema:"a member ID, instance ID or client ID; by default all members"`
 }
 
-// Evict removes members of a group. Clients that live on join again.
+// Evict removes members of a group. Clients that are still running rejoin.
 func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 	g, _, err := c.coordinatorOf(ctx, e.Group)
 	if err != nil {
@@ -181,7 +181,7 @@ func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 	return viewGroup(c.cfg.Brokers(), e.Group), nil
 }
 
-// leaves is the epoch with which members of modern groups leave for good.
+// leaves is the member epoch that leaves a consumer, share or streams group permanently.
 const leaves = -1
 
 func evict(s *groupcoord.Service, g *Group, m *Member) error {
@@ -221,21 +221,21 @@ func evict(s *groupcoord.Service, g *Group, m *Member) error {
 	return kerr.ErrorForCode(<-code)
 }
 
-// NewOffsets says where a group goes on.
+// NewOffsets are the offsets to commit for a group.
 type NewOffsets struct {
 	Group   string      `json:"group"`
 	Type    string      `json:"type,omitempty" jsonschema:"share creates a share group if the group doesn't exist; other types need no value"`
 	Offsets []NewOffset `json:"offsets" rest:"body"`
 }
 
-// NewOffset says where a group goes on in a topic.
+// NewOffset is the offset to commit for a topic or partition.
 type NewOffset struct {
 	Topic     string `json:"topic"`
 	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions"`
 	Offset    string `json:"offset" jsonschema:"start, end, an offset, -5 for the last five, or a time"`
 }
 
-// SetOffsets sets committed offsets of a group that has no members. It makes the group if there is none.
+// SetOffsets sets the committed offsets of an inactive group, and creates the group if necessary.
 func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 	_, img, err := c.view()
 	if err != nil {

@@ -23,17 +23,17 @@ func (c *Control) leaderRoutes() []rest.Route {
 	}
 }
 
-// takeoverTime bounds how long another broker may take to lead.
+// takeoverTime is how long another broker may take to become the leader.
 const takeoverTime = 10 * time.Second
 
-// LeaderMove says which broker is to lead.
+// LeaderMove names the new leader of a partition.
 type LeaderMove struct {
 	Topic     string `json:"topic"`
 	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions"`
 	Broker    *int32 `json:"broker,omitempty" jsonschema:"by default another in-sync replica"`
 }
 
-// Moved says who has led a partition, and who does now.
+// Moved has a partition's previous and current leader.
 type Moved struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -41,7 +41,7 @@ type Moved struct {
 	After     int32  `json:"after"`
 }
 
-// MoveLeader makes another broker lead. It returns when that broker serves clients.
+// MoveLeader moves leadership to another broker. It returns when that broker serves clients.
 func (c *Control) MoveLeader(ctx context.Context, m LeaderMove) ([]Moved, error) {
 	_, img, err := c.view()
 	if err != nil {
@@ -65,7 +65,8 @@ func (c *Control) MoveLeader(ctx context.Context, m LeaderMove) ([]Moved, error)
 	return moves, c.move(ctx, img, moves)
 }
 
-// plan says who is to lead. Its error passes while the metadata don't yet know that a broker has ended or come back.
+// plan chooses the new leaders. Its error is transient while the metadata doesn't yet reflect a stopped or restarted
+// broker.
 func (c *Control) plan(img *metadata.Image, m LeaderMove) ([]Moved, error) {
 	t, err := topicNamed(img, m.Topic)
 	if err != nil {
@@ -99,13 +100,13 @@ func (c *Control) plan(img *metadata.Image, m LeaderMove) ([]Moved, error) {
 	return moves, nil
 }
 
-// nextLeader returns the broker that is to lead: the one that is wanted, or the next replica in sync.
+// nextLeader returns the requested broker, or else the next in-sync replica.
 func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted *int32) (int32, error) {
 	var inSync []string
 	after := int32(-1)
 	for _, id := range slices.Sorted(slices.Values(p.ISR)) {
 		inSync = append(inSync, strconv.Itoa(int(id)))
-		if id != p.Leader && (after < 0 || after < p.Leader && id > p.Leader) { // so all of them have their turn
+		if id != p.Leader && (after < 0 || after < p.Leader && id > p.Leader) { // so leadership rotates
 			after = id
 		}
 	}
@@ -169,15 +170,15 @@ func leads(brokers []Broker, m Moved) bool {
 	return err == nil && p.Serving() == nil
 }
 
-// CoordinatorMove says which broker is to coordinate a group or transactional id.
+// CoordinatorMove names the new coordinator of a group or transactional ID.
 type CoordinatorMove struct {
 	Group           string `json:"group,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
 	Broker          *int32 `json:"broker,omitempty" jsonschema:"by default another in-sync replica"`
 }
 
-// MoveCoordinator makes another broker the coordinator of a group or transactional id, and of all others that share its
-// partition of the coordinators' topic. It returns when that broker answers for them.
+// MoveCoordinator makes another broker the coordinator of a group or transactional ID, and of all others in the same
+// partition of the coordinator's topic. It returns when that broker serves them.
 func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved, error) {
 	if (m.Group == "") == (m.TransactionalID == "") {
 		return Moved{}, rest.Refuse("specify either group or transactionalId")
@@ -223,7 +224,7 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 	return moves[0], err
 }
 
-// makeCoordinator makes the topic that holds groups, if there is none, and waits until a group has a coordinator.
+// makeCoordinator creates __consumer_offsets if necessary, and waits until a group has a coordinator.
 func (c *Control) makeCoordinator(ctx context.Context, group string) error {
 	if _, err := c.newest(); err != nil {
 		return err
@@ -235,7 +236,7 @@ func (c *Control) makeCoordinator(ctx context.Context, group string) error {
 		if len(brokers) == 0 {
 			return false, nil
 		}
-		if err := newestOf(brokers).MakeOffsetsTopic(ctx); err != nil { // the controller changes, or a reset is under way
+		if err := newestOf(brokers).MakeOffsetsTopic(ctx); err != nil { // a new controller, or a reset
 			why = ": " + err.Error()
 			return false, nil
 		}

@@ -23,16 +23,16 @@ func (c *Control) requestRoutes() []rest.Route {
 	}
 }
 
-// Journal has the requests of clients.
+// Journal returns the request log.
 func (c *Control) Journal() *journal.Journal { return c.cfg.Journal }
 
-// defaultRequests is how many requests ListRequests returns if it isn't told.
+// defaultRequests is how many requests ListRequests returns by default.
 const defaultRequests = 1000
 
-// maxShownRecords bounds RequestQuery.Records.
+// maxShownRecords limits RequestQuery.Records.
 const maxShownRecords = 1000
 
-// RequestQuery says which requests are wanted, and how much of them.
+// RequestQuery selects requests, and how much of each to show.
 type RequestQuery struct {
 	journal.Filter
 	Limit   int `json:"limit,omitempty" jsonschema:"returns only the latest requests; 1000 by default"`
@@ -63,15 +63,15 @@ func (q RequestQuery) check() error {
 	return nil
 }
 
-// CountQuery says which requests are counted.
+// CountQuery selects the requests to count.
 type CountQuery struct {
 	journal.Filter
 	AtLeast int           `json:"atLeast,omitempty" jsonschema:"waits until this many requests match"`
 	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait; 10s by default, 0 doesn't wait"`
 }
 
-// CountRequests counts the last requests that match. If q wants more than there are, it waits for them. If they don't
-// come in time, the error is a *rest.Problem with status 504, whose State is a RequestCount.
+// CountRequests counts the matching requests, and waits until there are as many as q requires. After a timeout, the
+// error is a *rest.Problem with status 504, whose State is a RequestCount.
 func (c *Control) CountRequests(ctx context.Context, q CountQuery) (RequestCount, error) {
 	counter, err := c.cfg.Journal.Counter(q.Filter, c.journalView(0))
 	if err != nil {
@@ -87,7 +87,7 @@ func (c *Control) CountRequests(ctx context.Context, q CountQuery) (RequestCount
 	return is, nil
 }
 
-// ClearRequests forgets all requests. From now on, all are recorded.
+// ClearRequests clears the request log. From then on, all requests are recorded.
 func (c *Control) ClearRequests(context.Context, rest.Nothing) (rest.Nothing, error) {
 	c.cfg.Journal.RecordAll()
 	c.cfg.Journal.Clear()
@@ -99,7 +99,7 @@ func (c *Control) listClients(context.Context, rest.Nothing) ([]journal.Client, 
 	return c.cfg.Journal.Clients(), nil
 }
 
-// missed is the data of an event that says that others were left out.
+// missed is the data of an event that reports skipped requests.
 type missed struct {
 	Count uint64 `json:"count"`
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Routes lists all calls by HTTP.
+// Routes lists all HTTP routes.
 func (c *Control) Routes() []rest.Route {
 	return slices.Concat(
 		c.waitRoutes(),

@@ -32,7 +32,7 @@ func (c *Control) topicRoutes() []rest.Route {
 	}
 }
 
-// Topic is a topic as it is.
+// Topic describes a topic.
 type Topic struct {
 	Name       string            `json:"name"`
 	ID         string            `json:"id"`
@@ -56,7 +56,7 @@ type TopicFilter struct {
 	Internal bool `json:"internal,omitempty" jsonschema:"lists Kafka's internal topics too"`
 }
 
-// ListTopics lists topics by their names.
+// ListTopics lists the topics, ordered by name.
 func (c *Control) ListTopics(_ context.Context, f TopicFilter) ([]Topic, error) {
 	brokers, all := c.cfg.Brokers(), []Topic{}
 	if len(brokers) == 0 {
@@ -90,7 +90,7 @@ type TopicName struct {
 	Topic string `json:"topic"`
 }
 
-// showTopic shows a topic.
+// showTopic describes a topic.
 func (c *Control) showTopic(_ context.Context, n TopicName) (Topic, error) {
 	brokers, img, err := c.view()
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *Control) showTopic(_ context.Context, n TopicName) (Topic, error) {
 	return describeTopic(brokers, img, t), nil
 }
 
-// NewTopic is a topic to make.
+// NewTopic is a topic to create.
 type NewTopic struct {
 	Name       string            `json:"name"`
 	Partitions int32             `json:"partitions,omitempty" jsonschema:"0 uses num.partitions"`
@@ -112,8 +112,8 @@ type NewTopic struct {
 	Records    []NewRecord       `json:"records,omitempty" jsonschema:"written if the topic is new"`
 }
 
-// MakeTopics makes topics, and writes their records. If one can't be made or filled, none is. A topic that exists stays
-// as it is, and gets no records.
+// MakeTopics creates topics and produces their records, all or none. An existing topic is left unchanged and gets no
+// records.
 func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, error) {
 	b, err := c.newest()
 	if err != nil {
@@ -174,7 +174,7 @@ func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, e
 	return all, nil
 }
 
-// unmake deletes topics whose records can't be written. The next attempt would find them, and write no records.
+// unmake deletes new topics whose records can't be produced. Otherwise a retry would find them and produce nothing.
 func (c *Control) unmake(ctx context.Context, fresh map[string]bool) {
 	for name, made := range fresh {
 		if made {
@@ -183,7 +183,7 @@ func (c *Control) unmake(ctx context.Context, fresh map[string]bool) {
 	}
 }
 
-// orDefault makes 0 Kafka's -1, which stands for the broker's default.
+// orDefault converts 0 to Kafka's -1, which means the broker's default.
 func orDefault[N int16 | int32](n N) N {
 	if n == 0 {
 		return -1
@@ -226,7 +226,7 @@ func (c *Control) EmptyTopic(ctx context.Context, n TopicName) (Topic, error) {
 	return c.showTopic(ctx, n)
 }
 
-// Upkeep is what has become of a topic's records.
+// Upkeep is the result of compacting, retaining or rolling a topic.
 type Upkeep struct {
 	Removed int64 `json:"removed" jsonschema:"number of records removed"`
 	Topic   Topic `json:"topic"`
@@ -254,7 +254,7 @@ func (c *Control) RetainTopic(ctx context.Context, n TopicName) (Upkeep, error) 
 	return c.upkeep(ctx, n, func(node *cluster.Node) (cluster.RemovedRecords, error) { return node.RetainTopic(n.Topic) })
 }
 
-// RollTopic begins a new segment in each partition.
+// RollTopic starts a new segment in each partition.
 func (c *Control) RollTopic(ctx context.Context, n TopicName) (Topic, error) {
 	u, err := c.upkeep(ctx, n, func(node *cluster.Node) (r cluster.RemovedRecords, err error) {
 		return r, node.RollTopic(n.Topic)

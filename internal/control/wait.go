@@ -24,7 +24,7 @@ func (c *Control) waitRoutes() []rest.Route {
 	}
 }
 
-// defaultTimeout is how long a call waits if it doesn't say so. maxTimeout is the longest wait.
+// defaultTimeout is how long a call waits by default. maxTimeout is the longest wait.
 const defaultTimeout, maxTimeout = 10 * time.Second, time.Hour
 
 // maxConditions is how many conditions one call may have.
@@ -56,7 +56,7 @@ type Awaited struct {
 	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"10s by default; 0 checks once without waiting"`
 }
 
-// Reached is how things are when a wait ends.
+// Reached is the state when a wait completes.
 type Reached struct {
 	Topics []TopicState   `json:"topics,omitempty"`
 	Groups []Group        `json:"groups,omitempty"`
@@ -73,8 +73,8 @@ type TopicState struct {
 	EndOffset int64  `json:"endOffset" jsonschema:"the sum of the partitions' end offsets"`
 }
 
-// Wait waits until all conditions hold at the same time. If they don't in time, the error is a *rest.Problem with
-// status 504, whose State is a Reached.
+// Wait waits until all conditions hold at the same time. After a timeout, the error is a *rest.Problem with status 504,
+// whose State is a Reached.
 func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
 	conditions := a.All
 	if a.Condition != (Condition{}) {
@@ -112,7 +112,7 @@ func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
 	return now, err
 }
 
-// check refuses a condition that can never hold, or says nothing.
+// check rejects a condition that is empty or can never hold.
 func (m *Condition) check() error {
 	ofTopic := m.Records != nil || m.EndOffset != nil
 	ofGroup := m.State != "" || m.Members != nil || m.Assigned != nil || m.Lag != nil || m.Committed != nil
@@ -142,7 +142,7 @@ var groupStates = []string{"Stable", "Empty", "Dead", "PreparingRebalance", "Com
 
 func negative[N int | int64](n *N) bool { return n != nil && *n < 0 }
 
-// look compares a condition with how things are, and adds that to now.
+// look evaluates a condition, and adds the result to now.
 func (c *Control) look(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) error {
 	if m.Topic != "" && m.Group == "" || m.Records != nil || m.EndOffset != nil {
 		if err := m.lookAtTopic(brokers, w, now); err != nil {
@@ -206,7 +206,7 @@ func (m *Condition) lookAtTopic(brokers []Broker, w *waiter, now *Reached) error
 	return nil
 }
 
-// passing reports whether an error of a partition is over once its leader has changed, or something was deleted.
+// passing reports whether a partition's error is transient, caused by a leader change or a deletion.
 func passing(err error) bool {
 	return errors.Is(err, replica.ErrNotLeader) || errors.Is(err, replica.ErrUnknownTopicOrPartition) ||
 		errors.Is(err, replica.ErrShuttingDown) || errors.Is(err, replica.ErrOffsetNotAvailable)
@@ -285,7 +285,7 @@ func settled(ctx context.Context, b Broker, group string) error {
 	case <-ctx.Done():
 	}
 	select {
-	case err := <-done: // it was so from the beginning
+	case err := <-done: // it held from the start
 		return err
 	default:
 		return ctx.Err()
@@ -300,7 +300,7 @@ func timeoutOf(given time.Duration) time.Duration {
 	return min(given, maxTimeout)
 }
 
-// late says what was missing when a wait was over. caller is the context of the call, without the wait's own limit.
+// late returns the error for a wait that timed out. caller is the call's context, without the wait's own deadline.
 func late(caller context.Context, timeout time.Duration, missing string, state any) error {
 	if caller.Err() != nil {
 		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: "the wait was canceled: " + missing, State: state}

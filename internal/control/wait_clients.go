@@ -4,7 +4,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// lookAtFault compares the hits of a fault.
+// lookAtFault evaluates a condition on a fault's hits.
 func (c *Control) lookAtFault(m *Condition, w *waiter, now *Reached) {
 	w.also("faults", func() func() { return c.cfg.Faults.Watch(w.woken) })
 	wanted := 1
@@ -22,7 +22,7 @@ func (c *Control) lookAtFault(m *Condition, w *waiter, now *Reached) {
 	}
 }
 
-// lookAtClient says whether a client is connected.
+// lookAtClient evaluates whether a client is connected.
 func (c *Control) lookAtClient(m *Condition, w *waiter, now *Reached) {
 	w.also("clients", func() func() { return c.cfg.Journal.Watch(w.woken) })
 	if !c.cfg.Journal.HasClient(m.Client) {

@@ -10,9 +10,9 @@ import (
 	"github.com/kbroker/kbroker/internal/control/message"
 )
 
-// Topics tells about the topics of a cluster.
+// Topics looks up the topics of a cluster.
 type Topics interface {
-	// TopicName finds the name of a topic by its id; "" if there is none.
+	// TopicName returns the name of a topic by its ID, or "".
 	TopicName(id [16]byte) string
 	HasTopic(name string) bool
 }
@@ -26,16 +26,16 @@ type request struct {
 	body         kmsg.Request // nil for an ApiVersions request of an unknown version
 	topics       Topics
 	rows         []message.Row
-	// all says that the request is about all topics there are, without naming them.
+	// all is set if the request covers all topics without naming them.
 	all bool
 	hit func() Hit
 }
 
-// answersAll lists the APIs whose answers have rows that the request needn't name.
+// answersAll lists the APIs whose responses can have rows that the request doesn't name.
 var answersAll = map[int16]bool{int16(kmsg.Metadata): true, int16(kmsg.OffsetFetch): true,
 	int16(kmsg.DescribeTopicPartitions): true, int16(kmsg.DescribeLogDirs): true}
 
-// asksForAll reports whether a request wants to know about all topics.
+// asksForAll reports whether a request covers all topics.
 func asksForAll(req kmsg.Request) bool {
 	switch req := req.(type) {
 	case *kmsg.MetadataRequest:
@@ -66,7 +66,7 @@ type action struct {
 	// delay includes the jitter.
 	delay time.Duration
 	line  *line // nil: no bandwidth
-	// lasts ends when the fault is removed.
+	// lasts is cancelled when the fault is removed.
 	lasts context.Context
 }
 
@@ -130,14 +130,14 @@ func (c *checked) matches(q *request) bool {
 	})
 }
 
-// matchesRow reports whether the rule is about a row. The row has its topic's name.
+// matchesRow reports whether the rule selects a row. The row must have its topic's name.
 func (c *checked) matchesRow(r message.Row) bool {
 	return (c.Topic == "" || c.Topic == r.Topic) && (c.Partition == nil || *c.Partition == r.Partition) &&
 		(c.Group == "" || c.Group == r.Group) && (c.TransactionalID == "" || c.TransactionalID == r.TransactionalID) &&
 		(c.only == nil || c.only[partition{r.Topic, r.Partition}])
 }
 
-// named returns a row with the name of its topic, if it has only the id.
+// named returns the row with its topic's name, if it has only the ID.
 func named(r message.Row, topics Topics) message.Row {
 	if r.Topic == "" && r.TopicID != [16]byte{} {
 		r.Topic = topics.TopicName(r.TopicID)

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// line is the bandwidth that all requests of a fault share: they pass one after the other.
+// line is the bandwidth that all requests of a fault share. They are transferred one after the other.
 type line struct {
 	bytesPerSecond int64
 
 	mu   sync.Mutex
-	free time.Time // when all that was sent so far has passed
+	free time.Time // when everything sent so far will have been transferred
 }
 
-// send returns how long it takes from now until so many bytes have passed.
+// send returns how long from now it takes to transfer this many bytes.
 func (l *line) send(now time.Time, bytes int64) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// maxFaults is how many faults a List holds. Those that hit nothing more make room for new ones.
+	// maxFaults is how many faults a List holds. Exhausted faults are evicted for new ones.
 	maxFaults = 500
-	// maxHits is how many requests are listed of a fault.
+	// maxHits is how many requests are listed for each fault.
 	maxHits = 20
 	// maxRemoved is how many removed faults History has.
 	maxRemoved = 20
-	// maxRequestBytes bounds what is kept of a request. Larger ones are listed without their fields.
+	// maxRequestBytes limits what is kept of a request. Larger ones are listed without their fields.
 	maxRequestBytes = 8 << 10
 )
 
@@ -47,28 +47,28 @@ type Hit struct {
 	Request json.RawMessage `json:"request,omitempty" jsonschema:"the request's fields by name, with sizes and offsets in place of record batches"`
 }
 
-// List has the faults of a cluster. Any goroutine may use it. The zero value is empty and ready.
+// List has the faults of a cluster. It is safe for concurrent use. The zero value is ready for use.
 type List struct {
 	mu     sync.Mutex
 	faults []*fault
-	// removed are the last faults that were removed since Reset, the oldest first.
+	// removed has the latest faults that were removed since the last reset, oldest first.
 	removed  []Fault
 	lastID   int
 	watchers map[chan struct{}]struct{}
 	servers  []*server
 }
 
-// fault is a Fault at work. List.mu guards it.
+// fault is an active Fault. List.mu guards it.
 type fault struct {
 	checked
 	id      int
 	passed  int // matching requests that weren't hit because of Skip
 	hits    int
-	left    int // -1: no end
+	left    int // -1 means no limit
 	last    []Hit
 	chances *rand.Rand
 	line    *line
-	// end ends lasts, and so lets go what the fault holds back.
+	// end cancels lasts, which releases what the fault holds back.
 	lasts context.Context
 	end   context.CancelFunc
 }
@@ -77,7 +77,7 @@ func (f *fault) state() Fault {
 	return Fault{ID: f.id, Rule: f.Rule, Hits: f.hits, Left: f.left, Requests: append([]Hit{}, f.last...)}
 }
 
-// Add adds a rule behind the others. It holds for requests that arrive from now on.
+// Add appends a rule. It applies to requests that arrive from now on.
 func (l *List) Add(r Rule) (Fault, error) {
 	c, err := r.check()
 	if err != nil {
@@ -94,7 +94,7 @@ func (l *List) Add(r Rule) (Fault, error) {
 		l.remove(spent, spent+1)
 	}
 	if (c.Probability > 0 && c.Probability < 1 || c.Jitter > 0) && c.Seed == 0 {
-		c.Seed = uint64(rand.Uint32()) + 1 // shown, so that the same can be had again
+		c.Seed = uint64(rand.Uint32()) + 1 // reported, so that the run can be reproduced
 	}
 	l.lastID++
 	f := &fault{checked: c, id: l.lastID, left: int(c.Times), chances: rand.New(rand.NewPCG(c.Seed, 0))}
@@ -134,13 +134,13 @@ func (l *List) Get(id int) (Fault, error) {
 	return Fault{}, rest.Missing("fault "+strconv.Itoa(id), ids)
 }
 
-// find returns the place of a fault, or -1. l.mu is held.
+// find returns the index of a fault, or -1. l.mu is held.
 func (l *List) find(id int) int {
 	return slices.IndexFunc(l.faults, func(f *fault) bool { return f.id == id })
 }
 
-// Remove removes a fault, if it is still there. The answers that it has delayed are sent, and the connections end on
-// which it has left a request without an answer.
+// Remove removes a fault, if it exists. Delayed responses are sent, and connections with a withheld response are
+// closed.
 func (l *List) Remove(id int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,7 +160,7 @@ func (l *List) Clear() int {
 	return n
 }
 
-// remove removes the faults from one place to another. l.mu is held.
+// remove removes a range of faults. l.mu is held.
 func (l *List) remove(from, to int) {
 	for _, f := range l.faults[from:to] {
 		f.end()
@@ -170,7 +170,7 @@ func (l *List) remove(from, to int) {
 	l.faults = slices.Delete(l.faults, from, to)
 }
 
-// History lists the faults and the last ones that were removed, by their ids.
+// History lists the active and the recently removed faults, ordered by ID.
 func (l *List) History() []Fault {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -182,7 +182,7 @@ func (l *List) History() []Fault {
 	return all
 }
 
-// ForgetRemoved leaves only those faults in the History that are still there.
+// ForgetRemoved drops the removed faults from the History.
 func (l *List) ForgetRemoved() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -197,15 +197,14 @@ func (l *List) gone() {
 	l.tell()
 }
 
-// tell wakes those who watch. l.mu is held.
+// tell wakes the watchers. l.mu is held.
 func (l *List) tell() {
 	for w := range l.watchers {
 		wake.Signal(w)
 	}
 }
 
-// Watch signals woken, which needs room for one signal, after each hit and when a fault is removed, until stop is
-// called.
+// Watch signals woken, which must buffer one signal, after each hit and each removal, until stop is called.
 func (l *List) Watch(woken chan struct{}) (stop func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -220,8 +219,8 @@ func (l *List) Watch(woken chan struct{}) (stop func()) {
 	}
 }
 
-// Wait waits until a fault has hit so many requests. If ctx ends or the fault is removed first, it returns an error,
-// and the fault as it is if there is one.
+// Wait waits until a fault has hit this many requests. If ctx ends or the fault is removed first, it returns an error,
+// and the fault's current state if it still exists.
 func (l *List) Wait(ctx context.Context, id, hits int) (Fault, error) {
 	woken := make(chan struct{}, 1)
 	defer l.Watch(woken)()

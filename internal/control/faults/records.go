@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// maxBatchBytes bounds a compressed batch that rules look into. A larger one matches none of them.
+// maxBatchBytes limits the compressed batches that rules inspect. A larger one matches no rule.
 const maxBatchBytes = 64 << 20
 
-// ofRecords reports whether the rule names something that a record has.
+// ofRecords reports whether the rule selects by record contents.
 func (r *Rule) ofRecords() bool {
 	return r.Key != nil || r.Value != nil || r.Contains != "" || len(r.Headers) > 0
 }
@@ -40,7 +40,7 @@ type partition struct {
 
 var errFound = errors.New("a record matches")
 
-// narrowed returns the rule as it is for one request: about the partitions whose batch has a record that it names.
+// narrowed restricts the rule to the partitions of one request whose batch has a matching record.
 func (c *checked) narrowed(q *request) *checked {
 	produce, ok := q.body.(*kmsg.ProduceRequest)
 	if !ok || !c.ofRecords() {
@@ -54,7 +54,7 @@ func (c *checked) narrowed(q *request) *checked {
 			if !c.matchesRow(message.Row{Topic: name, Partition: p.Partition, TransactionalID: c.TransactionalID}) {
 				continue
 			}
-			if _, err := batch.Parse(p.Records); err != nil { // the handler refuses it
+			if _, err := batch.Parse(p.Records); err != nil { // the handler rejects it
 				continue
 			}
 			err := batch.EachRecord(p.Records, maxBatchBytes, func(_ int, r batch.Record) error {

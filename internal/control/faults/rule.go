@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Rule says which requests fail, and how. What isn't given doesn't matter. Exactly one of Error, Close, NoAnswer and
-// Observe may be given; Delay, Jitter, Bandwidth and Throttle are possible alone and with Error.
+// Rule selects requests and describes how they fail. A zero field matches every request. At most one of Error, Close,
+// NoAnswer and Observe may be set; Delay, Jitter, Bandwidth and Throttle work on their own or with Error.
 type Rule struct {
 	API             string `json:"api,omitempty" jsonschema:"name or key of an API, such as OffsetCommit"`
 	Version         *int16 `json:"version,omitempty" jsonschema:"request version"`
@@ -67,10 +67,10 @@ func (t *Times) UnmarshalJSON(b []byte) error {
 // MarshalJSON writes JSON, where 0 is Always.
 func (t Times) MarshalJSON() ([]byte, error) { return json.Marshal(int(max(t, 0))) }
 
-// Chance is a probability. 0 means that it doesn't matter, as 1 does.
+// Chance is a probability. 0 means unset, and behaves as 1.
 type Chance float64
 
-// UnmarshalJSON refuses 0, which would mean never in JSON.
+// UnmarshalJSON rejects 0, which a JSON user would expect to mean never.
 func (c *Chance) UnmarshalJSON(b []byte) error {
 	var p float64
 	if err := json.Unmarshal(b, &p); err != nil || !(p > 0 && p <= 1) {
@@ -80,33 +80,33 @@ func (c *Chance) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Moment says when a connection ends.
+// Moment is when a connection is closed.
 type Moment string
 
 const (
-	// Before the request is done: nobody ever sees it.
+	// Before the request is executed, so it has no effect.
 	Before Moment = "before"
-	// After the request was done: only its answer is lost.
+	// After the request was executed, so only its response is lost.
 	After Moment = "after"
 )
 
-// Sender is who sends the requests that a rule is about.
+// Sender is the origin of the requests that a rule selects.
 type Sender string
 
 const (
-	// Clients are meant if a rule doesn't say.
+	// Clients is the default.
 	Clients Sender = "clients"
-	// Brokers ask each other for records to replicate, and about transactions and share groups.
+	// Brokers send each other requests for replication, transactions and share groups.
 	Brokers Sender = "brokers"
 )
 
-// maxPatternBytes bounds the key, value and headers that a rule names, together.
+// maxPatternBytes limits the total size of a rule's key, value and headers.
 const maxPatternBytes = 1 << 20
 
-// maxDelay bounds delays and throttle times.
+// maxDelay limits delays and throttle times.
 const maxDelay = 24 * time.Hour
 
-// checked is a Rule that was checked.
+// checked is a validated Rule.
 type checked struct {
 	Rule
 	api  int16 // -1: any
@@ -115,7 +115,7 @@ type checked struct {
 	only map[partition]bool
 }
 
-// check checks a rule, and says what is wrong with it.
+// check validates a rule.
 func (r Rule) check() (c checked, err error) {
 	c = checked{Rule: r, api: -1}
 	if r.API == "" && r.ofRecords() {
@@ -148,7 +148,7 @@ func (r Rule) check() (c checked, err error) {
 	return c, r.checkAct()
 }
 
-// checkAct checks when something happens, and what.
+// checkAct validates the rule's trigger and effect.
 func (r Rule) checkAct() error {
 	ends := 0
 	for _, given := range []bool{r.Error != "", r.Close != "", r.NoAnswer, r.Observe} {
@@ -190,7 +190,7 @@ func (r Rule) checkAct() error {
 	return nil
 }
 
-// fits returns a problem if requests of the API say nothing about what the rule names.
+// fits returns a problem if the API's requests don't have a field that the rule selects by.
 func (r Rule) fits(api int16) error {
 	request := kmsg.RequestForKey(api)
 	if v := r.Version; v != nil && (*v < 0 || *v > request.MaxVersion()) && api != int16(kmsg.ApiVersions) {

@@ -12,14 +12,14 @@ import (
 type Entry struct {
 	Number uint64
 	Key    int16
-	// Frequent says that busy or waiting clients call this API all the time.
+	// Frequent is set for APIs that busy or waiting clients call continuously.
 	Frequent bool
 
 	e      *entry
 	filter *filter
 }
 
-// Newest returns all requests, the newest first, for people who page through them. Entry.Matches applies f.
+// Newest returns all requests, latest first, for paging. Entry.Matches applies f.
 func (j *Journal) Newest(f Filter, v View) (iter.Seq[Entry], error) {
 	checked, err := f.check(j.names(v))
 	if err != nil {
@@ -36,13 +36,13 @@ func (j *Journal) Newest(f Filter, v View) (iter.Seq[Entry], error) {
 	}, nil
 }
 
-// Matches reports whether the filter wants the request.
+// Matches reports whether the filter selects the request.
 func (e Entry) Matches() bool { return e.filter.matches(e.e) }
 
-// Failed reports whether the answer has an error, or the broker ended the connection in its place.
+// Failed reports whether the response has an error, or the broker closed the connection instead.
 func (e Entry) Failed() bool { return e.e.end == wire.Closed || len(errorsOf(e.e.decodeAnswer())) > 0 }
 
-// Rows lists what request and answer are about, with the names of topics.
+// Rows lists the resources of the request and response, with topic names.
 func (e Entry) Rows() []message.Row {
 	rows := append(rowsOf(e.e.decodeRequest()), rowsOf(e.e.decodeAnswer())...)
 	for i, r := range rows {
@@ -53,5 +53,5 @@ func (e Entry) Rows() []message.Row {
 	return rows
 }
 
-// Show returns the request with so many of its records.
+// Show returns the request with up to this many of its records.
 func (e Entry) Show(records int) Request { return e.e.show(e.filter.names, records) }

@@ -13,7 +13,7 @@ import (
 // bulkAPIs carry records. Recording them takes about as long as handling them.
 var bulkAPIs = [...]int16{int16(kmsg.Produce), int16(kmsg.Fetch), int16(kmsg.ShareFetch), int16(kmsg.ShareAcknowledge)}
 
-// bulk says what becomes of requests with records.
+// bulk tracks whether requests with records are recorded.
 type bulk struct {
 	recorded atomic.Bool
 	// missed has a bit for each of bulkAPIs whose requests weren't recorded since the journal was cleared.
@@ -47,7 +47,7 @@ func (j *Journal) Wants(key int16) bool {
 	return false
 }
 
-// missed lists the APIs with requests that the filter may want, but that weren't recorded.
+// missed lists the APIs whose requests could match the filter but weren't recorded.
 func (j *Journal) missed(f *filter) (apis []string) {
 	missed := j.bulk.missed.Load()
 	for i, key := range bulkAPIs {
@@ -59,7 +59,7 @@ func (j *Journal) missed(f *filter) (apis []string) {
 	return apis
 }
 
-// incomplete is the error of who wants to count requests of which some are missed.
+// incomplete is the error for counting requests of which some weren't recorded.
 func incomplete(apis []string) error {
 	return &rest.Problem{Status: http.StatusConflict, Text: "requests of " + strings.Join(apis, ", ") +
 		" are recorded only from now on; clear the requests (DELETE /v1/requests, or ClearRequests) before those that you " +

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Filter says which requests are wanted: those for which all that is given holds. The zero Filter wants all.
+// Filter selects the requests that match all of its non-zero fields.
 type Filter struct {
 	API string `json:"api,omitempty" jsonschema:"name or key of an API, such as OffsetCommit"`
 
@@ -24,10 +24,10 @@ type Filter struct {
 	Broker   *int32    `json:"broker,omitempty" jsonschema:"node ID of the broker that responded"`
 }
 
-// TopicNames finds the name of a topic by its id; "" if there is none.
+// TopicNames returns the name of a topic by its ID, or "".
 type TopicNames func(id [16]byte) string
 
-// filter is a Filter that was checked.
+// filter is a validated Filter.
 type filter struct {
 	Filter
 	api   *int16
@@ -96,7 +96,7 @@ func rowsOf(m message.Message) []message.Row {
 	return message.Rows(m)
 }
 
-// errorsOf lists the errors in an answer, each once.
+// errorsOf lists the distinct errors in a response.
 func errorsOf(m message.Message) (codes []int16) {
 	for _, r := range rowsOf(m) {
 		if r.ErrorCode != nil && *r.ErrorCode != 0 && !slices.Contains(codes, *r.ErrorCode) {
@@ -114,7 +114,7 @@ func (e *entry) decodeRequest() message.Message {
 	return decode(kmsg.RequestForKey(e.key), e.version, e.request.bytes)
 }
 
-// decodeAnswer returns the answer, or nil if there is none or it wasn't kept.
+// decodeAnswer returns the response, or nil if there is none or it wasn't kept.
 func (e *entry) decodeAnswer() message.Message {
 	if e.answer.bytes == nil {
 		return nil

@@ -1,15 +1,15 @@
-// Package journal keeps the last requests of clients, with their answers, so that tests and people can look at them.
+// Package journal is the request log: it keeps the latest client requests with their responses, for tests and the
+// console.
 //
-// A Journal belongs to a cluster, and Record connects it with a broker. Requests are kept encoded, as they came; only
-// who looks at them decodes them. Secrets aren't kept, nor are large batches of records, of which only numbers and
-// sizes are. A request is in the journal as soon as its answer is on its way: whoever has an answer finds the request.
+// A Journal belongs to a cluster, and Record connects it to a broker. Requests are stored encoded and decoded only when
+// they are read. Secrets aren't stored, and large record batches are reduced to counts and sizes. A request is added
+// before its response is sent, so a client that has the response finds the request.
 //
-// The newest maxRequests are kept, within maxBytes. Produce, fetches and heartbeats have a share of their own, so that
-// they can't push out what is rarer.
+// The latest maxRequests are kept, within maxBytes. Produce, Fetch and heartbeat requests have a separate buffer, so
+// that they can't evict rarer ones.
 //
-// Most requests are always recorded, so that a test can ask about them afterwards. Those that carry records are
-// recorded only once somebody has asked for any request, since that slows them down. The journal refuses to count them
-// if some were missed.
+// Most requests are always recorded, so that a test can query them afterwards. Those that carry records are recorded
+// only after the first query, since recording slows them down. Counting them fails if some were missed.
 package journal
 
 import (
@@ -24,40 +24,40 @@ import (
 )
 
 const (
-	// maxRequests is how many requests each share holds.
+	// maxRequests is how many requests each buffer holds.
 	maxRequests = 5000
-	// maxBytes bounds the bytes of a share's requests and answers.
+	// maxBytes limits the size of a buffer's requests and responses.
 	maxBytes = 4 << 20
-	// maxMessageBytes bounds a single request or answer. Larger ones aren't kept.
+	// maxMessageBytes limits a single request or response. Larger ones aren't kept.
 	maxMessageBytes = 64 << 10
-	// keptRecordBytes is up to what size record batches are kept as they are.
+	// keptRecordBytes is the size up to which record batches are kept unchanged.
 	keptRecordBytes = 4 << 10
-	// outlineBytes is up to what size the batches of an answer are read, to learn their offsets.
+	// outlineBytes is the size up to which a response's batches are read for their offsets.
 	outlineBytes = 64 << 10
 )
 
-// Journal has the last requests. Any goroutine may use it.
+// Journal has the latest requests. It is safe for concurrent use.
 type Journal struct {
 	bulk bulk
-	// attached says that some broker records its requests here.
+	// attached is set once a broker records its requests here.
 	attached atomic.Bool
 	// positions is nil unless a reset waits for members.
 	positions atomic.Pointer[Positions]
 
 	mu       sync.Mutex
-	last     uint64 // number of the newest request
+	last     uint64 // sequence number of the latest request
 	shares   [2]share
 	watchers map[chan struct{}]struct{}
 	clients  map[*wire.Conn]*client
-	// deleted has the names of deleted topics by their ids; deletedIDs lists these ids, the oldest first.
+	// deleted has the names of deleted topics by ID; deletedIDs lists these IDs, oldest first.
 	deleted    map[[16]byte]string
 	deletedIDs [][16]byte
 }
 
-// New makes an empty Journal.
+// New returns an empty Journal.
 func New() *Journal { return &Journal{} }
 
-// entry is a request that has ended. It doesn't change.
+// entry is a completed request. It is immutable.
 type entry struct {
 	number       uint64
 	time         time.Time
@@ -71,22 +71,22 @@ type entry struct {
 	answer       body
 }
 
-// body is an encoded request or answer.
+// body is an encoded request or response.
 type body struct {
 	version int16
 	bytes   []byte
-	// left says that the body was too large to be kept.
+	// left is set if the body was too large to keep.
 	left bool
 }
 
 // size is about how many bytes an entry takes.
 func (e *entry) size() int { return 250 + len(e.request.bytes) + len(e.answer.bytes) }
 
-// share is a part of the journal: the newest requests of some APIs, the oldest first.
+// share is one buffer of the journal: the latest requests of some APIs, oldest first.
 type share struct {
 	entries []*entry
 	bytes   int
-	gone    uint64 // how many have left entries
+	gone    uint64 // how many were evicted from entries
 	cleared uint64 // the value of gone when the journal was last cleared
 }
 
@@ -101,14 +101,14 @@ func (s *share) add(e *entry) {
 	}
 }
 
-// frequent lists the APIs that a busy or a waiting client calls all the time.
+// frequent lists the APIs that a busy or waiting client calls continuously.
 var frequent = map[int16]bool{
 	int16(kmsg.Produce): true, int16(kmsg.Fetch): true, int16(kmsg.Heartbeat): true,
 	int16(kmsg.ConsumerGroupHeartbeat): true, int16(kmsg.ShareGroupHeartbeat): true, int16(kmsg.ShareFetch): true,
 	int16(kmsg.ShareAcknowledge): true, int16(kmsg.StreamsGroupHeartbeat): true,
 }
 
-// add takes up a request and wakes who waits for one.
+// add stores a request and wakes the watchers.
 func (j *Journal) add(e *entry) {
 	s := &j.shares[0]
 	if frequent[e.key] {
@@ -122,15 +122,14 @@ func (j *Journal) add(e *entry) {
 	j.tell()
 }
 
-// tell wakes those who watch. j.mu is held.
+// tell wakes the watchers. j.mu is held.
 func (j *Journal) tell() {
 	for w := range j.watchers {
 		wake.Signal(w)
 	}
 }
 
-// Watch signals woken, which needs room for one signal, after each request and when a client has gone, until stop is
-// called.
+// Watch signals woken, which must buffer one signal, after each request and each disconnect, until stop is called.
 func (j *Journal) Watch(woken chan struct{}) (stop func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -145,7 +144,7 @@ func (j *Journal) Watch(woken chan struct{}) (stop func()) {
 	}
 }
 
-// Clear forgets all requests.
+// Clear removes all requests.
 func (j *Journal) Clear() {
 	j.bulk.missed.Store(0)
 	j.mu.Lock()
@@ -158,10 +157,10 @@ func (j *Journal) Clear() {
 	}
 }
 
-// reader is how far somebody has read.
+// reader is a read position in the journal.
 type reader struct{ next [2]uint64 }
 
-// read returns the requests that came since the last call, the oldest first, and how many of them are gone already.
+// read returns the requests since the last call, oldest first, and how many of them were already evicted.
 func (j *Journal) read(r *reader) (entries []*entry, gone uint64) {
 	j.mu.Lock()
 	for i := range j.shares {

@@ -15,8 +15,7 @@ import (
 // maxLineNames is how many groups and topics a line names.
 const maxLineNames = 4
 
-// Lines describes the last n requests in one line each, the oldest first. It leaves out heartbeats and fetches that
-// went well and got no records.
+// Lines describes the last n requests in one line each, oldest first. It omits successful heartbeats and empty fetches.
 func (j *Journal) Lines(v View, n int) (lines []string) {
 	names := j.names(v)
 	entries, _ := j.read(new(reader))

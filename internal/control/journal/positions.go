@@ -14,14 +14,14 @@ import (
 // maxQuestions is how many partitions Positions keeps, each counted once for a connection.
 const maxQuestions = 100_000
 
-// Question is a partition that a client has asked about. Newer requests have the topic's id in place of its name.
+// Question identifies a partition in a client's request. Newer request versions have the topic ID instead of the name.
 type Question struct {
 	ClientID, Topic string
 	TopicID         [16]byte
 	Partition       int32
 }
 
-// Positions notes when clients show that they know where they are in a partition: they fetch from it, or have got its
+// Positions records when clients show that they know their position in a partition, by fetching from it or listing its
 // offsets.
 type Positions struct {
 	mu    sync.Mutex
@@ -32,11 +32,11 @@ type Positions struct {
 // shown is when a connection last showed a position.
 type shown struct {
 	time time.Time
-	// fetch says that it did so by a fetch; again, that it is one without a session, which the next fetch repeats.
+	// fetch is set if that was a fetch; again, if it had no session, so that the next fetch repeats the partition.
 	fetch, again bool
 }
 
-// WatchPositions notes positions until stop is called, and wakes those who Watch. It returns nil if no broker records
+// WatchPositions records positions until stop is called, and wakes the watchers. It returns nil if no broker records
 // requests.
 func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	if !j.attached.Load() {
@@ -66,7 +66,7 @@ func (p *Positions) Shown(q Question, joined []time.Time) bool {
 	return n >= len(joined)
 }
 
-// notePositions looks at a request that has arrived.
+// notePositions inspects an arriving request.
 func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 	var asked []Question
 	now := shown{time: r.Received}
@@ -107,7 +107,7 @@ func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 	}
 }
 
-// ClientIDs returns the ids of the clients that are connected; nil if no broker records requests.
+// ClientIDs returns the IDs of the connected clients, or nil if no broker records requests.
 func (j *Journal) ClientIDs() map[string]bool {
 	if !j.attached.Load() {
 		return nil

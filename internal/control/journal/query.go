@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// View says how requests are looked at.
+// View describes how requests are shown.
 type View struct {
 	// TopicNames finds the names of topics that exist.
 	TopicNames TopicNames
-	// Records is how many records are shown of a request, and of an answer.
+	// Records is how many records are shown for each request and response.
 	Records int
 }
 
@@ -36,7 +36,7 @@ type List struct {
 	Missed   []string  `json:"missed,omitempty" jsonschema:"APIs that weren't recorded from the start: requests with records are recorded only after the first query"`
 }
 
-// List returns the newest requests that match, at most limit, the oldest first.
+// List returns up to limit of the latest matching requests, oldest first.
 func (j *Journal) List(f Filter, v View, limit int) (List, error) {
 	checked, err := f.check(j.names(v))
 	if err != nil {
@@ -70,7 +70,7 @@ type Counter struct {
 	gone   uint64
 }
 
-// Counter returns a counter of the requests that match. It begins with those that are in the journal already.
+// Counter returns a counter of matching requests, including those that are already in the journal.
 func (j *Journal) Counter(f Filter, v View) (*Counter, error) {
 	checked, err := f.check(j.names(v))
 	if err != nil {
@@ -95,7 +95,7 @@ func (c *Counter) Count() int {
 	return c.n
 }
 
-// Gone returns how many requests of any kind left the journal before Count could look at them.
+// Gone returns how many requests of any kind were evicted before Count could inspect them.
 func (c *Counter) Gone() uint64 { return c.gone }
 
 // Await waits until Count returns n or more, and reports whether it does. It gives up when ctx ends.
@@ -112,9 +112,9 @@ func (c *Counter) Await(ctx context.Context, n int) bool {
 	return true
 }
 
-// Follow calls each with every request that matches and that ends from now on, until ctx ends or each returns an error.
-// begin is called first, when no request can be missed any more. If requests come faster than each takes them, the
-// journal lets old ones go: gone then says how many of any kind were passed over before r.
+// Follow calls each for every matching request that completes from now on, until ctx ends or each returns an error.
+// begin is called first, once no request can be missed. If requests arrive faster than each handles them, old ones are
+// evicted; gone is then the number of requests of any kind that were skipped before r.
 func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() error,
 	each func(r *Request, gone uint64) error) error {
 	checked, err := f.check(j.names(v))
@@ -153,7 +153,7 @@ func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() err
 	}
 }
 
-// HasClient reports whether a client with this id is connected.
+// HasClient reports whether a client with this ID is connected.
 func (j *Journal) HasClient(id string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -183,11 +183,11 @@ var ofMembers = map[int16]bool{
 	int16(kmsg.StreamsGroupHeartbeat): true,
 }
 
-// maxAPIs is how many APIs are listed of a client.
+// maxAPIs is how many APIs are listed for each client.
 const maxAPIs = 10
 
-// Clients lists the clients that are connected. Connections of the same client id, software, user and host are taken
-// for one client. What it has called is taken from the journal.
+// Clients lists the connected clients. Connections with the same client ID, software, user and host count as one
+// client. Its APIs are taken from the journal.
 func (j *Journal) Clients() []Client {
 	entries, _ := j.read(new(reader))
 	type identity struct{ id, software, version, user, host string }

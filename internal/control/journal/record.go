@@ -15,8 +15,8 @@ import (
 // maxNames is how many deleted topics are remembered by name.
 const maxNames = 10_000
 
-// Record returns what has to stand at wire.ClientSide of a broker's server, for the APIs that Wants names, so that the
-// journal gets its requests.
+// Record returns the interceptor that adds a broker's requests to the journal. It belongs at wire.ClientSide, for the
+// APIs that Wants selects.
 func (j *Journal) Record(broker int32) wire.Interceptor {
 	j.attached.Store(true)
 	return func(r *wire.Request, handle func(*wire.Request)) {
@@ -58,14 +58,13 @@ func encode(m message.Message) body {
 	return body{version: m.GetVersion(), bytes: slices.Clone(encoded)}
 }
 
-// client is who is at the other end of a connection. It doesn't change: when more becomes known, another one takes its
-// place.
+// client identifies the peer of a connection. It is immutable, and replaced when more becomes known.
 type client struct {
 	id, software, version, address string
 	session                        *auth.Session
 }
 
-// clientOf returns who has sent a request.
+// clientOf returns the sender of a request.
 func (j *Journal) clientOf(r *wire.Request) *client {
 	conn := r.Conn
 	hello, isHello := r.Body.(*kmsg.ApiVersionsRequest)
@@ -101,7 +100,7 @@ func (j *Journal) clientOf(r *wire.Request) *client {
 	return c
 }
 
-// KeepName remembers the name of a topic that was deleted, so that requests with its id are still found by its name.
+// KeepName remembers the name of a deleted topic, so that requests with its ID can still be found by name.
 func (j *Journal) KeepName(id [16]byte, name string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

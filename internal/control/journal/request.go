@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// Request is a request of a client, and how it ended.
+// Request is a client request and its outcome.
 type Request struct {
 	Number  uint64    `json:"number" jsonschema:"increases with each completed request"`
 	Time    time.Time `json:"time" jsonschema:"when it arrived"`
@@ -26,7 +26,7 @@ type Request struct {
 	User            string `json:"user,omitempty"`
 
 	Took time.Duration `json:"took" jsonschema:"time from arrival to response"`
-	// Unanswered is empty if there is an answer.
+	// Unanswered is empty if there is a response.
 	Unanswered string   `json:"unanswered,omitempty" jsonschema:"why there was no response: notWanted (acks=0), closed (by the broker) or disconnected"`
 	Errors     []string `json:"errors,omitempty" jsonschema:"the distinct error names in the response"`
 
@@ -34,7 +34,7 @@ type Request struct {
 	Response json.RawMessage `json:"response,omitempty" jsonschema:"the response's fields, in the same form"`
 }
 
-// show returns an entry for people. records is how many records are shown in a request or answer.
+// show returns an entry in readable form, with up to records records for each request or response.
 func (e *entry) show(names TopicNames, records int) Request {
 	r := Request{
 		Number: e.number, Time: e.time, Broker: e.broker, API: message.APIName(e.key), Version: e.version,
@@ -50,7 +50,7 @@ func (e *entry) show(names TopicNames, records int) Request {
 	return r
 }
 
-// unanswered says why a request has no answer; "" if it has one.
+// unanswered returns why a request has no response, or "".
 func unanswered(end wire.Outcome) string {
 	switch end {
 	case wire.Silent:

@@ -7,15 +7,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// About lists what requests of an API can be about: topic, partition, group, transactionalId.
+// About lists the kinds of resources that an API's requests can name: topic, partition, group, transactionalId.
 func About(req kmsg.Request) []string {
 	found := map[role]bool{}
 	collectRoles(reflect.TypeOf(req).Elem(), found)
-	if hasPartitionErrors(reflect.TypeOf(req.ResponseKind()).Elem()) { // Metadata has them, but isn't asked for them
+	if hasPartitionErrors(reflect.TypeOf(req.ResponseKind()).Elem()) { // only in Metadata's response
 		found[partition] = true
 	}
 	switch req.(type) {
-	case *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest: // rows of their answers say nothing of what they are about
+	case *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest: // the rows of their responses don't identify a resource
 		return nil
 	}
 	resources := found[resourceName]
@@ -45,7 +45,7 @@ func collectRoles(t reflect.Type, found map[role]bool) {
 	}
 }
 
-// hasPartitionErrors reports whether an answer can have errors of partitions.
+// hasPartitionErrors reports whether a response can have partition-level errors.
 func hasPartitionErrors(t reflect.Type) bool {
 	fields := fieldsOf(t)
 	has := func(r role) bool { return slices.ContainsFunc(fields, func(f field) bool { return f.role == r }) }

@@ -1,7 +1,7 @@
-// Package message reads requests and answers of any API by the names of their fields: what they are about (Rows), and
-// as JSON for people (AppendJSON). Redact and Condense make them fit to be kept.
+// Package message inspects requests and responses of any API by their field names: the resources that they name (Rows),
+// and their readable JSON form (AppendJSON). Redact and Condense prepare them for storage.
 //
-// It knows kmsg's types by reflection only, so a new API needs nothing here. Fields that a message's version doesn't
+// It knows kmsg's types only by reflection, so a new API needs no change here. Fields that a message's version doesn't
 // have aren't shown.
 package message
 
@@ -23,7 +23,7 @@ type Message interface {
 	ReadFrom(from []byte) error
 }
 
-// role is what a field says about its row.
+// role is what a field identifies in its row.
 type role int8
 
 const (
@@ -59,10 +59,10 @@ type field struct {
 
 var tagsType = reflect.TypeFor[kmsg.Tags]()
 
-// structs remembers fieldsOf by type.
+// structs caches fieldsOf by type.
 var structs sync.Map
 
-// fieldsOf lists the fields of a struct, without the tags that nobody knows and the version of a whole message.
+// fieldsOf lists the fields of a struct, except unknown tags and the message's version.
 func fieldsOf(t reflect.Type) []field {
 	if known, ok := structs.Load(t); ok {
 		return known.([]field)

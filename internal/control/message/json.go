@@ -13,15 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxShownBytes is how much is shown of a field whose bytes mean nothing to Kafka.
+// maxShownBytes is how much is shown of a field that is opaque to Kafka.
 const maxShownBytes = 1 << 10
 
-// maxDecodedBytes bounds subscriptions and assignments that are decoded.
+// maxDecodedBytes limits the subscriptions and assignments that are decoded.
 const maxDecodedBytes = 64 << 10
 
-// View says what is shown beside the fields themselves.
+// View describes what is shown in addition to the fields.
 type View struct {
-	// TopicName returns the name of a topic by its id, or "". Unless nil, names are shown with ids.
+	// TopicName returns the name of a topic by its ID, or "". Unless it is nil, names are shown beside IDs.
 	TopicName func(id [16]byte) string
 	// Records is how many records are shown of a message.
 	Records int
@@ -29,9 +29,9 @@ type View struct {
 
 // AppendJSON appends a message as a JSON object.
 //
-// Fields have kmsg's names in camelCase. Error codes and other numbers with a name have this name. Record batches are
-// shown as their number, size and offsets. What clients of the classic group protocol say to each other is decoded.
-// Passwords and tokens are left out.
+// Fields have kmsg's names in camelCase. Error codes and other enums are shown by name. Record batches are shown as
+// their count, size and offsets. Subscriptions and assignments of the classic group protocol are decoded. Passwords and
+// tokens are omitted.
 func (v View) AppendJSON(to []byte, m Message) []byte {
 	w := writer{View: v, b: to, has: knownOf(m)}
 	w.object(reflect.ValueOf(m).Elem())
@@ -154,11 +154,11 @@ func (w *writer) value(v reflect.Value) {
 
 // text appends a JSON string.
 func (w *writer) text(s string) {
-	document, _ := json.Marshal(s) // a string is always possible
+	document, _ := json.Marshal(s) // encoding a string can't fail
 	w.b = append(w.b, document...)
 }
 
-// bytes appends what consumers say to each other as an object.
+// bytes appends a consumer's subscription or assignment as an object.
 func (w *writer) bytes(b []byte) {
 	if m := clientsMessage(b); m != nil {
 		has := w.has
@@ -175,7 +175,7 @@ func (w *writer) opaque(b []byte) {
 	shown := b[:min(len(b), maxShownBytes)]
 	rest := ""
 	if len(shown) < len(b) {
-		for i := 1; i < utf8.UTFMax && !utf8.Valid(shown); i++ { // the cut may have split a letter
+		for i := 1; i < utf8.UTFMax && !utf8.Valid(shown); i++ { // truncation may have split a character
 			shown = shown[:len(shown)-1]
 		}
 		rest = fmt.Sprintf("... (%d bytes)", len(b))

@@ -6,8 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Merge puts the rows of a refusal into the answer to the rest of the request. Rows that the answer has already are
-// replaced.
+// Merge adds the rows of a rejection to the response for the rest of the request, replacing existing ones.
 func Merge(answer, refused kmsg.Response) {
 	merge(reflect.ValueOf(answer).Elem(), reflect.ValueOf(refused).Elem())
 }
@@ -40,7 +39,7 @@ func failed(row reflect.Value) bool {
 	return code.IsValid() && code.Int() != 0
 }
 
-// find returns the place of the row that is about the same as this one, or -1.
+// find returns the index of the row for the same resource, or -1.
 func find(rows, row reflect.Value) int {
 	for i := range rows.Len() {
 		if same(rows.Index(i), row) {
@@ -50,7 +49,8 @@ func find(rows, row reflect.Value) int {
 	return -1
 }
 
-// same compares what rows are about. One of them may have a name and an id where the other has only one of the two.
+// same reports whether two rows name the same resource. One may have a name and an ID where the other has only one of
+// the two.
 func same(a, b reflect.Value) bool {
 	equal := false
 	for _, f := range fieldsOf(a.Type()) {
@@ -72,7 +72,7 @@ func same(a, b reflect.Value) bool {
 var kept = map[string]bool{"IsInternal": true, "Replicas": true, "ISR": true, "OfflineReplicas": true,
 	"EligibleLeaderReplicas": true, "LastKnownELR": true}
 
-// Mark turns those rows of an answer into errors that are about a matching topic or partition, or else directory.
+// Mark turns the response rows for a matching topic, partition or directory into errors.
 func (f Refusal) Mark(answer kmsg.Response) {
 	f.mark(reflect.ValueOf(answer).Elem(), Row{Partition: -1})
 }

@@ -12,8 +12,7 @@ import (
 // lastErrorCode is far above those of Kafka's errors.
 const lastErrorCode = 1000
 
-// APIKey finds an API by its name or number. Upper and lower case don't matter, nor underscores: InitProducerId and
-// INIT_PRODUCER_ID are the same.
+// APIKey finds an API by name or key, ignoring case and underscores: InitProducerId and INIT_PRODUCER_ID are the same.
 func APIKey(name string) (key int16, ok bool) {
 	if n, err := strconv.ParseInt(name, 10, 16); err == nil {
 		return int16(n), kmsg.RequestForKey(int16(n)) != nil
@@ -29,7 +28,7 @@ func APIKey(name string) (key int16, ok bool) {
 
 // APIName returns Kafka's name of an API.
 func APIName(key int16) string {
-	if key == int16(kmsg.AlterPartitionAssignments) { // the only one that kmsg calls otherwise
+	if key == int16(kmsg.AlterPartitionAssignments) { // the only one that kmsg names differently
 		return "AlterPartitionReassignments"
 	}
 	return kmsg.NameForKey(key)

@@ -14,23 +14,23 @@ import (
 // isRecords names the fields that hold record batches, where they are bytes.
 var isRecords = map[string]bool{"Records": true, "RecordBatches": true}
 
-// maxShownRecordBytes bounds what compressed records may become when they are shown.
+// maxShownRecordBytes limits the decompressed size of records that are shown.
 const maxShownRecordBytes = 1 << 20
 
 // maxShownHeaders is how many headers are shown of a record.
 const maxShownHeaders = 100
 
-// summary says what a field with record batches holds.
+// summary describes the record batches in a field.
 type summary struct {
 	Bytes, Batches, Records int64
-	// FirstOffset and LastOffset are those of whole batches. In a request, they begin with 0.
+	// FirstOffset and LastOffset are those of whole batches. In a request, they start at 0.
 	FirstOffset, LastOffset int64
 }
 
-// summaryMark begins a field that holds a summary instead of batches. As a batch's offset it would be negative.
+// summaryMark starts a field that holds a summary instead of batches. As a batch's offset it would be negative.
 var summaryMark int64 = -0x73756d6d61727900
 
-// summarize reads the headers of record batches. The last batch of an answer may be cut off.
+// summarize reads the headers of record batches. The last batch of a response may be truncated.
 func summarize(records []byte) summary {
 	var s summary
 	if len(records) == 8+binary.Size(s) && int64(binary.BigEndian.Uint64(records)) == summaryMark {

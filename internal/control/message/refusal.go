@@ -10,15 +10,15 @@ import (
 // Refusal is an error for a request or for a part of it.
 type Refusal struct {
 	Code int16
-	// Message stands beside the code where answers have a text.
+	// Message accompanies the code where responses have an error message.
 	Message string
-	// Whole puts the code as high up as the answer's version has one. Otherwise each refused row has it.
+	// Whole puts the code at the highest level that the response version has. Otherwise each rejected row has it.
 	Whole bool
-	// Match says which rows are refused.
+	// Match selects the rows to reject.
 	Match func(Row) bool
 }
 
-// counterparts has the lists of requests that answers have by another name.
+// counterparts maps request lists to the response lists that have another name.
 var counterparts = map[string]string{
 	"TopicNames": "Topics", "GroupIDs": "Groups", "TransactionalIDs": "TransactionStates",
 	"CoordinatorKeys": "Coordinators",
@@ -27,7 +27,7 @@ var counterparts = map[string]string{
 	"FeatureUpdates": "Results",
 }
 
-// identity are the fields by which a row of an answer belongs to one of the request.
+// identity lists the fields that match a response row to a request row.
 var identity = map[string]bool{
 	"Topic": true, "TopicID": true, "Partition": true, "Group": true, "GroupID": true, "TransactionalID": true,
 	"Key": true, "ResourceType": true, "ResourceName": true, "MemberID": true, "InstanceID": true, "User": true,
@@ -35,8 +35,7 @@ var identity = map[string]bool{
 	"Entity":  true, "ProducerID": true,
 }
 
-// Answer returns an answer that refuses the rows that match, and has no others; nil if there are none. The request
-// isn't changed.
+// Answer returns a response with only the rejected rows, or nil if none match. The request isn't changed.
 func (f Refusal) Answer(req kmsg.Request) kmsg.Response {
 	resp, _ := f.divide(req, false)
 	return resp
@@ -63,8 +62,8 @@ type division struct {
 	asks, answers known // the fields of the version
 }
 
-// part divides a struct of the request, which is in a row. resp is its counterpart in the answer. hit and rest report
-// whether anything of it is refused, and whether anything isn't.
+// part splits a struct of the request within a row. resp is its counterpart in the response. hit and rest report
+// whether any of it is rejected, and whether any isn't.
 func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 	for _, f := range fieldsOf(req.Type()) {
 		if f.role != noRole {
@@ -75,7 +74,7 @@ func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 	hasCode := d.answers.has(resp.Type(), "ErrorCode")
 	match := d.Match
 	if whole, is := req.Addr().Interface().(kmsg.Request); is && len(lists) == 0 {
-		// What it is about may stand further down.
+		// The resource may be named further down.
 		match = func(Row) bool { return slices.ContainsFunc(Rows(whole), d.Match) }
 	}
 	if (len(lists) == 0 || d.Whole) && hasCode && match(in) {
@@ -92,10 +91,10 @@ func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 	return hit, rest
 }
 
-// list is a list of the request whose elements have rows of their own in the answer.
+// list is a request list whose elements have their own rows in the response.
 type list struct {
 	field
-	to string // the answer's list; "" if the rows are in the same struct
+	to string // the response's list; "" if the rows are in the same struct
 }
 
 func (d *division) lists(req, resp reflect.Value) (all []list) {
@@ -104,7 +103,7 @@ func (d *division) lists(req, resp reflect.Value) (all []list) {
 		if of.Kind() != reflect.Slice || of.Type() == bytesType || !d.asks.has(req.Type(), f.name) {
 			continue
 		}
-		if f.name == "Dirs" { // AlterReplicaLogDirs answers by topic
+		if f.name == "Dirs" { // AlterReplicaLogDirs responds by topic
 			all = append(all, list{f, ""})
 			continue
 		}
@@ -174,7 +173,7 @@ func setDefaults(v reflect.Value) {
 	}
 }
 
-// identify makes an answer's row one for a row of a request, which may be a mere name or number.
+// identify copies the identity of a request row, which may be just a name or number, to a response row.
 func identify(answer, asked reflect.Value) {
 	for _, f := range fieldsOf(answer.Type()) {
 		if !identity[f.name] {
@@ -220,7 +219,7 @@ var unknown = map[string]bool{
 	"ProducerID": true, "ProducerEpoch": true,
 }
 
-// fail puts the error into a new row of an answer, or into a whole new answer.
+// fail puts the error into a new response row, or into a whole new response.
 func (f Refusal) fail(v reflect.Value) {
 	_, whole := v.Addr().Interface().(kmsg.Response)
 	if whole {

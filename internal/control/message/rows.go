@@ -6,20 +6,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Row is a part of a request or answer, and what it is about, by itself or by what it is in.
+// Row is a part of a request or response, with the resource that it or its enclosing structs name.
 type Row struct {
-	// Topic is empty if there is none, or only its id.
+	// Topic is empty if there is none, or only its ID.
 	Topic   string
 	TopicID [16]byte
 	// Partition is -1 if the row isn't about one.
 	Partition              int32
 	Group, TransactionalID string
-	// ErrorCode points into the answer; nil if the row has none.
+	// ErrorCode points into the response. It is nil if the row has none.
 	ErrorCode *int16
 }
 
-// Rows lists the rows of a message, in order: everything that has an error of its own, and what has no further rows in
-// it. A message about nothing in particular has one row.
+// Rows lists the rows of a message, in order: every struct that has its own error code or no nested rows. A message
+// that names no resource has one row.
 func Rows(m Message) []Row {
 	var rows []Row
 	collect(reflect.ValueOf(m).Elem(), Row{Partition: -1}, &rows)
@@ -73,7 +73,7 @@ func each(v reflect.Value, f func(reflect.Value)) {
 	}
 }
 
-// read takes over what a single field of the struct v says.
+// read copies what a single field of the struct v identifies.
 func (r *Row) read(v reflect.Value, f field) {
 	of := v.Field(f.index)
 	if of.Kind() == reflect.Pointer {

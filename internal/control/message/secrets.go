@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// secrets are the fields with passwords, tokens and what is made of them.
+// secrets lists the fields with passwords, tokens and values derived from them.
 var secrets = map[string]bool{"SASLAuthBytes": true, "HMAC": true, "Salt": true, "SaltedPassword": true}
 
 // isSecret reports whether a struct's field must not be shown.
@@ -23,7 +23,7 @@ func isSecret(in reflect.Value, f field) bool {
 	return name.IsValid() && name.Kind() == reflect.String && isSecretSetting(name.String())
 }
 
-// isSecretSetting reports whether a setting has a password. An unknown one may have.
+// isSecretSetting reports whether a config is sensitive. Unknown configs count as sensitive.
 func isSecretSetting(name string) bool {
 	for _, scope := range []config.Scope{config.Topic, config.Broker, config.Group, config.ClientMetrics} {
 		if k, ok := config.Lookup(scope, name); ok {
@@ -63,7 +63,7 @@ func hasSecrets(v reflect.Value) (found bool) {
 	return found
 }
 
-// secretive remembers mayHaveSecrets by type.
+// secretive caches mayHaveSecrets by type.
 var secretive sync.Map
 
 // mayHaveSecrets reports whether a struct, or one in it, has a field that can be secret.

@@ -2,7 +2,7 @@ package message
 
 import "reflect"
 
-// LargerThan reports whether m takes more than about so many bytes. It needs no memory, and stops counting there.
+// LargerThan reports whether m exceeds about this many bytes. It doesn't allocate, and stops counting at the limit.
 func LargerThan(m Message, bytes int) bool { return spend(reflect.ValueOf(m).Elem(), bytes) < 0 }
 
 // spend subtracts the size of v from left, as long as anything is left.

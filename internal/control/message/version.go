@@ -5,20 +5,20 @@ import (
 	"sync"
 )
 
-// version is a version of a request or answer.
+// version is a version of a request or response.
 type version struct {
 	of     reflect.Type
 	number int16
 }
 
-// known says which fields the structs of a version have, in the order of fieldsOf.
+// known records which fields the structs of a version have, in the order of fieldsOf.
 type known map[reflect.Type][]bool
 
-// versions remembers knownOf.
+// versions caches knownOf.
 var versions sync.Map
 
-// knownOf finds out which fields the version of m has: those that are still there after a message with all fields was
-// written and read.
+// knownOf determines which fields the version of m has: those that survive encoding and decoding a message with all
+// fields set.
 func knownOf(m Message) known {
 	v := version{reflect.TypeOf(m).Elem(), m.GetVersion()}
 	if k, ok := versions.Load(v); ok {

@@ -105,7 +105,7 @@ func (c *components) operation(r rest.Route) (object, error) {
 	return call, err
 }
 
-// responses describes the answers of a call. waits says that it can end too late.
+// responses describes the responses of a call. waits is set if it can time out.
 func (c *components) responses(r rest.Route, waits bool) (object, error) {
 	failure := ref("Failure")
 	asJSON := func(schema any) object { return object{"application/json": object{"schema": schema}} }
@@ -141,7 +141,7 @@ func bytesOf(media string) object {
 	return object{media: file, "application/octet-stream": file}
 }
 
-// operationID makes a name such as postTopicsEmpty, for generated clients.
+// operationID builds a name such as postTopicsEmpty, for generated clients.
 func operationID(r rest.Route) string {
 	name := strings.ToLower(r.Method)
 	for part := range strings.SplitSeq(r.Path, "/") {

@@ -41,7 +41,7 @@ var simple = map[reflect.Type]*jsonschema.Schema{
 	reflect.TypeFor[control.Side]():    ref("Side"),
 }
 
-// renamed has the types whose Go names say too little without their packages, or are taken in other languages.
+// renamed has the types whose Go names are unclear without their packages, or reserved in other languages.
 var renamed = map[reflect.Type]string{
 	reflect.TypeFor[faults.Rule]():     "FaultRule",
 	reflect.TypeFor[faults.Hit]():      "FaultHit",
@@ -56,7 +56,7 @@ var renamed = map[reflect.Type]string{
 type components struct {
 	schemas map[string]*jsonschema.Schema
 	types   map[string]reflect.Type
-	// answers has the names of those that are in answers.
+	// answers has the names of those that appear in responses.
 	answers map[string]bool
 }
 
@@ -128,7 +128,7 @@ func (c *components) unnamed(t reflect.Type, answer bool) (*jsonschema.Schema, e
 	}
 	withoutNull(s)
 	if t.Kind() == reflect.Struct {
-		s.AdditionalProperties = nil // generated clients would refuse the fields of later versions
+		s.AdditionalProperties = nil // generated clients would reject the fields of later versions
 	}
 	return s, nil
 }
@@ -162,7 +162,7 @@ func (c *components) add(name string, t reflect.Type, s *jsonschema.Schema) (*js
 	return ref(name), nil
 }
 
-// addDurations adds the fields that stand beside each duration of an answer.
+// addDurations adds the fields that accompany each duration in a response.
 func addDurations(s *jsonschema.Schema) {
 	var order []string
 	for _, name := range s.PropertyOrder {
@@ -181,7 +181,7 @@ func addDurations(s *jsonschema.Schema) {
 	s.PropertyOrder = order
 }
 
-// withoutNull says that what can be nil in Go is left out in JSON, or an empty list, but never null.
+// withoutNull declares that a value that can be nil in Go is omitted in JSON, or an empty list, but never null.
 func withoutNull(s *jsonschema.Schema) {
 	if len(s.Types) == 2 && s.Types[0] == "null" {
 		s.Type, s.Types = s.Types[1], nil

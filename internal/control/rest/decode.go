@@ -16,10 +16,10 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// maxBodyBytes bounds the JSON body of a call.
+// maxBodyBytes limits the JSON body of a call.
 const maxBodyBytes = 32 << 20
 
-// argument reads a call's argument from the body, the query and the path. The path counts most.
+// argument reads a call's argument from the body, the query and the path. The path takes precedence.
 func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error) {
 	t := reflect.TypeFor[In]()
 	given, err := body(w, r)
@@ -46,7 +46,7 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 // of one object.
 func withAddress(given json.RawMessage, t reflect.Type, r *http.Request) (json.RawMessage, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil { // what can't be read would be left out
+	if err != nil { // unparsable parameters would be dropped
 		return nil, Refuse("malformed query: %v; escape %% as %%25 and ; as %%3B", err)
 	}
 	if t.Kind() == reflect.Slice {
@@ -60,7 +60,7 @@ func withAddress(given json.RawMessage, t reflect.Type, r *http.Request) (json.R
 	}
 	all := map[string]json.RawMessage{}
 	if t.Kind() != reflect.Struct || given != nil && json.Unmarshal(given, &all) != nil {
-		return given, nil // fit says what is wrong
+		return given, nil // fit reports the error
 	}
 	for name, values := range query {
 		f, err := known(t, name)
@@ -103,7 +103,7 @@ func isJSON(r *http.Request) bool {
 // readBody reads a body of up to maxBytes.
 func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
 	content, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // when it passes, the request's context ends
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // when it expires, the request's context is cancelled
 	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
 		return nil, &Problem{Status: http.StatusRequestEntityTooLarge,
 			Text: fmt.Sprintf("the body is larger than %d bytes", maxBytes)}
@@ -142,7 +142,7 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	return given, nil
 }
 
-// known returns a struct's field by its JSON name; upper and lower case don't matter.
+// known returns a struct's field by its JSON name, ignoring case.
 func known(t reflect.Type, name string) (field, error) {
 	var names []string
 	for _, f := range fields(t) {

@@ -50,7 +50,7 @@ func appendObject[V any](d []byte, object map[string]V) []byte {
 	return append(d, '}')
 }
 
-// Text reads a string of JSON. Half a surrogate pair is an error; json.Unmarshal would put U+FFFD in its place.
+// Text decodes a JSON string. An unpaired surrogate is an error; json.Unmarshal would replace it with U+FFFD.
 func Text(given []byte) (s string, err error) {
 	if err := json.Unmarshal(given, &s); err != nil {
 		return "", err
@@ -78,7 +78,7 @@ func Text(given []byte) (s string, err error) {
 	return s, nil
 }
 
-// checkUTF8 refuses text in another encoding, whose letters would all become U+FFFD.
+// checkUTF8 rejects text in another encoding, whose characters would become U+FFFD.
 func checkUTF8(what, s string) error {
 	for at, r := range s {
 		if _, size := utf8.DecodeRuneInString(s[at:]); r == utf8.RuneError && size == 1 {

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// encode is json.Marshal, but durations become text such as "5s". Beside a field took stand tookMillis and tookIso.
+// encode is json.Marshal, but durations become text such as "5s". A field took is accompanied by tookMillis and
+// tookIso.
 func encode(v any) ([]byte, error) {
 	var b bytes.Buffer
 	if err := write(&b, reflect.ValueOf(v)); err != nil {
@@ -130,7 +131,7 @@ type field struct {
 	name      string
 	index     []int
 	omitEmpty bool
-	// body says that the field takes the whole body of a call.
+	// body is set if the field takes the whole body of a call.
 	body bool
 	of   reflect.Type
 }

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// eventTime bounds how long a client may take to receive an event.
+	// eventTime is how long a client may take to receive an event.
 	eventTime = time.Minute
-	// breath is the longest time without a sign of life in a stream, so that neither end takes it for dead.
+	// breath is the keep-alive interval of a stream, so that neither end considers it dead.
 	breath = 15 * time.Second
 )
 
-// Send sends an event. An event without a name only shows that the stream has begun.
+// Send sends an event. An event without a name only signals that the stream has started.
 type Send func(name string, data any) error
 
-// WithEvents returns a Route that answers with a stream of server-sent events to whoever accepts text/event-stream, and
-// as route to all others. follow sends events until its context ends; that is no error.
+// WithEvents returns a Route that responds with server-sent events if the client accepts text/event-stream, and like
+// route otherwise. follow sends events until its context ends, which isn't an error.
 func WithEvents[In any](route Route, follow func(ctx context.Context, in In, send Send) error) Route {
 	once := route.serve
 	route.Events = true
@@ -53,7 +53,7 @@ func WithEvents[In any](route Route, follow func(ctx context.Context, in In, sen
 		}()
 		err = s.write(followed, cancel)
 		if s.begun {
-			return nil // the client knows no other sign of an error than the end
+			return nil // closing the stream is the only way to signal an error
 		}
 		return err
 	}
@@ -76,7 +76,7 @@ type stream struct {
 	begun  bool
 }
 
-// write sends what comes until followed has something. If the client doesn't take it, stop is called.
+// write sends events until followed yields. If the client doesn't read them, it calls stop.
 func (s *stream) write(followed <-chan error, stop context.CancelCauseFunc) error {
 	quiet := time.NewTicker(breath)
 	defer quiet.Stop()

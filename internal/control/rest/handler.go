@@ -56,7 +56,7 @@ func Handler(routes func() []Route, describe func() []byte, log *slog.Logger) ht
 	})
 }
 
-// failure is the body of an answer with an error.
+// failure is the body of an error response.
 type failure struct {
 	Error   string   `json:"error"`
 	Allowed []string `json:"allowed,omitempty"`
@@ -74,7 +74,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 	_ = answer(w, p.Status, failure{text.Printable(p.Text), p.Allowed, p.State})
 }
 
-// answer writes a result as JSON with a line end, for programs and for people who look at it in a terminal.
+// answer writes a result as JSON with a trailing newline, for terminals.
 func answer(w http.ResponseWriter, status int, result any) error {
 	document, err := encode(result)
 	if err != nil {
@@ -87,7 +87,7 @@ func answer(w http.ResponseWriter, status int, result any) error {
 	return nil
 }
 
-// plainError turns the mux's own answers, 404 and 405, into JSON.
+// plainError turns the mux's own responses, 404 and 405, into JSON.
 type plainError struct {
 	http.ResponseWriter
 	to *http.Request

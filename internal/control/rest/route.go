@@ -29,12 +29,12 @@ type Route struct {
 	Media string
 	// Upload is the type of a body that isn't JSON; empty if there is none.
 	Upload string
-	// Events says that whoever accepts text/event-stream gets a stream of events.
+	// Events is set if clients that accept text/event-stream get a stream of events.
 	Events bool
 	serve  func(w http.ResponseWriter, r *http.Request) error
 }
 
-// Call makes a Route of a function.
+// Call builds a Route from a function.
 func Call[In, Out any](method, path, summary string, do func(context.Context, In) (Out, error)) Route {
 	return Route{Method: method, Path: path, Summary: summary, In: reflect.TypeFor[In](), Out: reflect.TypeFor[Out](),
 		serve: func(w http.ResponseWriter, r *http.Request) error {
@@ -50,8 +50,8 @@ func Call[In, Out any](method, path, summary string, do func(context.Context, In
 		}}
 }
 
-// Stream makes a Route of a function that writes the answer itself, for example a file. An error after it has written
-// something only ends the answer.
+// Stream builds a Route from a function that writes the response itself, for example a file. An error after the first
+// write only ends the response.
 func Stream[In any](method, path, summary, media string,
 	do func(w http.ResponseWriter, r *http.Request, in In) error) Route {
 	return Route{Method: method, Path: path, Summary: summary, In: reflect.TypeFor[In](), Media: media,
@@ -64,7 +64,7 @@ func Stream[In any](method, path, summary, media string,
 		}}
 }
 
-// Upload makes a Route of a function that also takes a file of up to maxBytes: the body, whatever type it says it has.
+// Upload builds a Route from a function that also takes a file of up to maxBytes: the body, whatever its content type.
 // The file is empty if there is no body, or only JSON.
 func Upload[In, Out any](method, path, summary, media string, maxBytes int64,
 	do func(ctx context.Context, in In, file []byte) (Out, error)) Route {
@@ -98,9 +98,9 @@ type Nothing struct{}
 type Problem struct {
 	Status int
 	Text   string
-	// Allowed lists what would have been right; empty if that can't be listed.
+	// Allowed lists the valid values, if they can be listed.
 	Allowed []string
-	// State is what there is instead of what was wanted; nil if that says nothing.
+	// State is the actual state, if that helps the caller. It may be nil.
 	State any
 }
 
@@ -111,7 +111,7 @@ func Refuse(format string, args ...any) *Problem {
 	return &Problem{Status: http.StatusBadRequest, Text: fmt.Sprintf(format, args...)}
 }
 
-// Missing returns a Problem with status 404: what was named doesn't exist. allowed lists what does.
+// Missing returns a Problem with status 404 for a resource that doesn't exist. allowed lists those that do.
 func Missing(what string, allowed []string) *Problem {
 	return &Problem{Status: http.StatusNotFound, Text: "there is no " + what, Allowed: allowed}
 }
