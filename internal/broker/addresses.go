@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// routeTime limits the lookup of the local address that routes to the other brokers.
-	routeTime = time.Second
-	// nameTime is how long a broker waits for its own host name to resolve. Under orchestrators, DNS names often appear
-	// later than the machines.
-	nameTime = time.Minute
-	// namePause is the backoff between two lookups.
-	namePause = 500 * time.Millisecond
+	// routeLookupTimeout limits the lookup of the local address that routes to the other brokers.
+	routeLookupTimeout = time.Second
+	// nameResolveTimeout is how long a broker waits for its own host name to resolve. Under orchestrators, DNS names often
+	// appear later than the machines.
+	nameResolveTimeout = time.Minute
+	// nameLookupBackoff is the backoff between two lookups.
+	nameLookupBackoff = 500 * time.Millisecond
 )
 
 // findAddresses determines the addresses at which other brokers reach this one's gossip and internal ports.
@@ -72,7 +72,7 @@ func (d *gossipDiscovery) hostIP(ctx context.Context, host string) (netip.Addr, 
 		if err == nil {
 			err = fmt.Errorf("%s has no address", host)
 		}
-		if time.Since(began) >= nameTime {
+		if time.Since(began) >= nameResolveTimeout {
 			return netip.Addr{}, err
 		}
 		if !told {
@@ -81,7 +81,7 @@ func (d *gossipDiscovery) hostIP(ctx context.Context, host string) (netip.Addr, 
 		select {
 		case <-ctx.Done():
 			return netip.Addr{}, context.Cause(ctx)
-		case <-time.After(namePause):
+		case <-time.After(nameLookupBackoff):
 		}
 	}
 }
@@ -97,7 +97,7 @@ func shortIP(ip net.IP) net.IP {
 // ownAddress returns the address from which this machine reaches the brokers to join. If there is none, it returns the
 // first address of an interface that isn't loopback, or else loopback.
 func ownAddress(ctx context.Context, join []string) netip.Addr {
-	ctx, cancel := context.WithTimeout(ctx, routeTime)
+	ctx, cancel := context.WithTimeout(ctx, routeLookupTimeout)
 	defer cancel()
 	for _, name := range join {
 		c, err := (&net.Dialer{}).DialContext(ctx, "udp", name) // UDP: no packet is sent

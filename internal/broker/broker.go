@@ -48,12 +48,12 @@ import (
 )
 
 const (
-	// drainTime is how long Stop waits for slow clients to receive their responses.
-	drainTime = 5 * time.Second
-	// commitTime is the part of drainTime in which Stop waits for appended records to be committed.
-	commitTime = 2 * time.Second
-	// togetherTime replaces commitTime when the whole cluster shuts down.
-	togetherTime = 100 * time.Millisecond
+	// drainTimeout is how long Stop waits for slow clients to receive their responses.
+	drainTimeout = 5 * time.Second
+	// commitTimeout is the part of drainTime in which Stop waits for appended records to be committed.
+	commitTimeout = 2 * time.Second
+	// clusterStopCommitTimeout replaces commitTime when the whole cluster shuts down.
+	clusterStopCommitTimeout = 100 * time.Millisecond
 )
 
 // Broker is a running broker. What it holds itself lives as long as the process: addresses, connections, keys and HTTP.
@@ -154,11 +154,11 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 	b.parts, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
 	b.view.memorySpent = b.memorySpent
 	first := newState(b)
-	first.rely()
+	first.propagateFailure()
 	b.current.Store(first)
 	b.control = options.Control
 	if b.control == nil {
-		b.control = control.New(control.Config{Brokers: b.steered, States: b, Clusters: options.Clusters,
+		b.control = control.New(control.Config{Brokers: b.controlledBrokers, States: b, Clusters: options.Clusters,
 			Operator: b.ownOperator(), Logger: loggers.Logger("httpapi")})
 	}
 	if b.startErr = b.start(ctx); b.startErr != nil {
@@ -170,7 +170,7 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 func (b *Broker) start(ctx context.Context) (err error) {
 	began := time.Now()
 	b.logSettings()
-	if err := checkLogins(b.cfg); err != nil {
+	if err := checkSASL(b.cfg); err != nil {
 		return err
 	}
 	if b.reserved, err = b.options.reserve(ctx, listenerSpecs(b.cfg)); err != nil {
@@ -221,7 +221,7 @@ func (b *Broker) openToClients(ctx context.Context, s *state) (err error) {
 		return err
 	}
 	s.newHandlers()
-	if b.logins, err = b.newLogins(); err != nil { // a configured file may be gone by now
+	if b.logins, err = b.newSASLServers(); err != nil { // a configured file may be gone by now
 		return err
 	}
 	if err := s.serve(ctx); err != nil {
@@ -259,16 +259,16 @@ func (b *Broker) admit(address netip.Addr) time.Duration {
 	return b.current.Load().handlers.Admit(address)
 }
 
-// follow subscribes to dynamic config changes and starts recording requests.
-func (b *Broker) follow(node *cluster.Node) {
+// watchNode subscribes to dynamic config changes and starts recording requests.
+func (b *Broker) watchNode(node *cluster.Node) {
 	node.Settings().OnChange(b.applySettings)
-	b.record(node)
+	b.recordRequests(node)
 }
 
 // applySettings applies broker configs to the parts that outlive states: connection limits and TLS keys.
 func (b *Broker) applySettings(l config.Layers) {
 	b.changeLimits(l)
-	b.encryption.follow(l)
+	b.encryption.applyConfigs(l)
 }
 
 // Addrs lists the addresses of the Kafka listeners.
@@ -302,15 +302,15 @@ func (b *Broker) stop() error {
 	if b.server != nil && b.failed.Err() == nil {
 		s.handOver()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	if b.server != nil {
-		committed, cancel := context.WithTimeout(ctx, commitTime)
+		committed, cancel := context.WithTimeout(ctx, commitTimeout)
 		b.server.Drain(committed)
 		s.awaitCommits(committed)
 		cancel()
 	}
-	s.answerParked()
+	s.completeParked()
 	var err error
 	if b.server != nil {
 		if e := b.server.Shutdown(ctx); e != nil && !errors.Is(e, context.DeadlineExceeded) {

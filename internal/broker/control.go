@@ -14,8 +14,8 @@ import (
 // Control returns the control API for tests.
 func (b *Broker) Control() *control.Control { return b.control }
 
-// steered returns the brokers under the control API: this one, once it is up.
-func (b *Broker) steered() []control.Broker {
+// controlledBrokers returns the brokers under the control API: this one, once it is up.
+func (b *Broker) controlledBrokers() []control.Broker {
 	if live := b.live(); live != nil {
 		return []control.Broker{steeredState{live}}
 	}

@@ -101,7 +101,7 @@ func (t deadLetterTopics) Append(ctx context.Context, topic string, partition in
 	case leader == t.b.cfg.NodeID:
 		p, err := t.b.node.Partition(topic, partition)
 		if err != nil {
-			return tryAgain(err)
+			return markRetriable(err)
 		}
 		parsed, err := batch.Parse(raw)
 		if err != nil {
@@ -109,7 +109,7 @@ func (t deadLetterTopics) Append(ctx context.Context, topic string, partition in
 		}
 		info, err := p.Append(replica.AppendRequest{Batch: parsed, Acks: -1})
 		if err != nil {
-			return tryAgain(err)
+			return markRetriable(err)
 		}
 		if already, _ := p.AwaitCommitted(info.LastOffset, info.LeaderEpoch, func(err error) { appended <- err }); already {
 			return nil
@@ -125,14 +125,14 @@ func (t deadLetterTopics) Append(ctx context.Context, topic string, partition in
 	}
 	select {
 	case err := <-appended:
-		return tryAgain(err)
+		return markRetriable(err)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// tryAgain marks the errors of a leader change as retriable.
-func tryAgain(err error) error {
+// markRetriable marks the errors of a leader change as retriable.
+func markRetriable(err error) error {
 	if errors.Is(err, replica.ErrNotLeader) || errors.Is(err, kerr.NotLeaderForPartition) ||
 		errors.Is(err, replica.ErrNotEnoughReplicas) || errors.Is(err, kerr.NotEnoughReplicas) {
 		return errors.Join(deadletter.ErrTryAgain, err)
@@ -143,13 +143,13 @@ func tryAgain(err error) error {
 // produceVersion is the Produce version that is sent. Later versions add nothing that is needed.
 const produceVersion = 9
 
-// commitPatience is how long another broker may take to commit dead letters. It is much longer than fencing a dead
-// follower takes, because a retry can duplicate them.
-const commitPatience = 30 * time.Second
+// deadLetterCommitTimeout is how long another broker may take to commit dead letters. It is much longer than fencing a
+// dead follower takes, because a retry can duplicate them.
+const deadLetterCommitTimeout = 30 * time.Second
 
 func produceOf(topic string, partition int32, raw []byte) *kmsg.ProduceRequest {
 	r := kmsg.NewPtrProduceRequest()
-	r.Version, r.Acks, r.TimeoutMillis = produceVersion, -1, int32(commitPatience.Milliseconds())
+	r.Version, r.Acks, r.TimeoutMillis = produceVersion, -1, int32(deadLetterCommitTimeout.Milliseconds())
 	p := kmsg.NewProduceRequestTopicPartition()
 	p.Partition, p.Records = partition, raw
 	t := kmsg.NewProduceRequestTopic()

@@ -81,7 +81,7 @@ func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
 			return err
 		}
 	}
-	b.encryption.follow(layers)
+	b.encryption.applyConfigs(layers)
 	if e := b.encryption; e.sharesAuthority() {
 		e.node = func() *cluster.Node { return b.current.Load().node }
 		awaitAuthority(b.failed, e.node())
@@ -111,7 +111,7 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 	e := &encryption{cfg: cfg, own: cfg.TLS(), log: log, keepers: map[string]*tlskeys.Keeper{},
 		rules:  map[string]subject.Rules{},
 		layers: layers, warned: map[string]time.Time{}}
-	if err := e.makeCertificate(); err != nil {
+	if err := e.generateCertificate(); err != nil {
 		return nil, fmt.Errorf("--tls: failed to create a certificate: %w; pass your own with --tls-cert and --tls-key", err)
 	}
 	for _, l := range cfg.Listeners {

@@ -35,7 +35,7 @@ func (b *state) offsetsElsewhere(partitions []httpapi.PartitionID, at int64) map
 	var answers sync.WaitGroup
 	for leader, ids := range byLeader {
 		answers.Add(1)
-		b.questions.Request(leader, askOffsets(ids, at), func(r kmsg.Response, err error) {
+		b.questions.Request(leader, listRemoteOffsets(ids, at), func(r kmsg.Response, err error) {
 			defer answers.Done()
 			if resp, ok := r.(*kmsg.ListOffsetsResponse); ok && err == nil {
 				mu.Lock()
@@ -51,7 +51,7 @@ func (b *state) offsetsElsewhere(partitions []httpapi.PartitionID, at int64) map
 // listOffsetsVersion is the version of ListOffsets that is sent. Later versions have more fields, which aren't needed.
 const listOffsetsVersion = 7
 
-func askOffsets(partitions []httpapi.PartitionID, timestamp int64) *kmsg.ListOffsetsRequest {
+func listRemoteOffsets(partitions []httpapi.PartitionID, timestamp int64) *kmsg.ListOffsetsRequest {
 	r := kmsg.NewPtrListOffsetsRequest()
 	r.Version, r.ReplicaID = listOffsetsVersion, -1
 	at := map[string]int{}

@@ -19,7 +19,7 @@ var loginModules = map[string]string{sasl.PLAIN: sasl.PlainModule, sasl.ScramSHA
 
 // jaas returns the login module of one mechanism: that of the listener's setting, or else of the JAAS file that
 // Java's options name. found is false if neither has one. Errors name the place, but no secrets.
-func (l loginSettings) jaas(mechanism string) (entry sasl.JAAS, found bool, err error) {
+func (l saslSettings) jaas(mechanism string) (entry sasl.JAAS, found bool, err error) {
 	module := loginModules[mechanism]
 	if value, set := l.own(mechanism, jaasSetting); set {
 		entry, err := onlyEntry(value, module)
@@ -48,7 +48,7 @@ func (l loginSettings) jaas(mechanism string) (entry sasl.JAAS, found bool, err 
 }
 
 // fileEntries returns the listener's login modules in the JAAS file; none without a file.
-func (l loginSettings) fileEntries() ([]sasl.JAAS, error) {
+func (l saslSettings) fileEntries() ([]sasl.JAAS, error) {
 	file := l.cfg.JAAS()
 	if errors.Is(file.Err, fs.ErrNotExist) && len(l.cfg.ImageUsers()) > 0 {
 		return nil, nil // Bitnami's image would have written it
@@ -72,12 +72,12 @@ func (l loginSettings) fileEntries() ([]sasl.JAAS, error) {
 	return nil, nil
 }
 
-// uselessError reports that no client could authenticate with a mechanism. That is acceptable if the listener has other
-// mechanisms.
-type uselessError struct{ error }
+// unusableMechanismError reports that no client could authenticate with a mechanism. That is acceptable if the listener
+// has other mechanisms.
+type unusableMechanismError struct{ error }
 
 // noUsers reports that no client could authenticate with PLAIN.
-func (l loginSettings) noUsers() error {
+func (l saslSettings) noUsers() error {
 	if place := l.cfg.JAAS().Place; place != "" {
 		return fmt.Errorf(`%s: no section %s or %s.%s defines PLAIN users; add %s required user_NAME="PASSWORD";`, place,
 			jaasSection, strings.ToLower(l.listener.Name), jaasSection, sasl.PlainModule)

@@ -29,7 +29,7 @@ func optionLogins(t *testing.T, text string, args ...string) (map[string]*sasl.S
 		"--set=listener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT"}, args...)))
 	cfg, err := config.Load(flags)
 	testkit.Check(t, err)
-	return loginsOf(cfg, scramUsers{}, slog.New(slog.DiscardHandler))
+	return saslServersOf(cfg, scramUsers{}, slog.New(slog.DiscardHandler))
 }
 
 func TestLogins_SASL_15_users_in_the_JAAS_file_of_KAFKA_OPTS(t *testing.T) {

@@ -6,8 +6,9 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// record adds client requests to the control API's request log, if that is enabled. It is called for each new state.
-func (b *Broker) record(node *cluster.Node) {
+// recordRequests adds client requests to the control API's request log, if that is enabled. It is called for each new
+// state.
+func (b *Broker) recordRequests(node *cluster.Node) {
 	if !b.cfg.Control {
 		return
 	}

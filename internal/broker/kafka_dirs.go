@@ -13,9 +13,9 @@ import (
 	"github.com/kbroker/kbroker/internal/offline/adopt"
 )
 
-// takeOverKafkas handles data directories that Apache Kafka wrote, before anything is written to them. It adopts them
+// adoptKafkaDirs handles data directories that Apache Kafka wrote, before anything is written to them. It adopts them
 // if --adopt is set, and rejects them otherwise.
-func (b *state) takeOverKafkas(ctx context.Context) error {
+func (b *state) adoptKafkaDirs(ctx context.Context) error {
 	if b.cfg.InMemory() {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (b *state) takeOverKafkas(ctx context.Context) error {
 			"data-dir: the adoption of %s from Kafka is incomplete; start with --adopt to resume it",
 			strings.Join(b.cfg.DataDirs, ","))
 	default:
-		return kafkasProblem(theirs, b.cfg.Static)
+		return kafkaDirsError(theirs, b.cfg.Static)
 	}
 	b.log.Info("adopting Kafka's data directories in place", "dirs", b.dirs)
 	done, err := adopt.InPlace(ctx, adopt.Options{
@@ -59,8 +59,8 @@ func (b *state) takeOverKafkas(ctx context.Context) error {
 	return nil
 }
 
-// kafkasProblem returns the error that rejects Kafka's directories. It names the command that adopts them.
-func kafkasProblem(theirs []cluster.KafkaDir, static *config.Static) error {
+// kafkaDirsError returns the error that rejects Kafka's directories. It names the command that adopts them.
+func kafkaDirsError(theirs []cluster.KafkaDir, static *config.Static) error {
 	command, partitions := "kbroker adopt", 0
 	for _, s := range static.Settings() {
 		if s.Origin.Kind == config.FromFile {

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// keysEvery is how often key and certificate files are checked for changes.
-	keysEvery = 10 * time.Second
-	// warnEvery is how often a warning is logged for a certificate that expires soon.
-	warnEvery = 24 * time.Hour
+	// keyCheckInterval is how often key and certificate files are checked for changes.
+	keyCheckInterval = 10 * time.Second
+	// expiryWarningInterval is how often a warning is logged for a certificate that expires soon.
+	expiryWarningInterval = 24 * time.Hour
 )
 
-// follow applies dynamic configs. Unusable ones change nothing.
-func (e *encryption) follow(layers config.Layers) {
+// applyConfigs applies dynamic configs. Unusable ones change nothing.
+func (e *encryption) applyConfigs(layers config.Layers) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	before := e.layers
@@ -52,7 +52,7 @@ func (e *encryption) run(ctx context.Context) error {
 	if len(e.keepers) == 0 && e.http == nil {
 		return nil
 	}
-	ticker := time.NewTicker(keysEvery)
+	ticker := time.NewTicker(keyCheckInterval)
 	defer ticker.Stop()
 	for {
 		e.renew(time.Now())
@@ -89,14 +89,15 @@ func (e *encryption) refresh(now time.Time) {
 			delete(e.warned, listener)
 		}
 		if k.Certificate() == nil {
-			if now.Sub(e.warned[listener]) >= warnEvery {
+			if now.Sub(e.warned[listener]) >= expiryWarningInterval {
 				e.log.Warn("TLS listener has no key and rejects all connections", "listener", listener, "missing",
 					config.ListenerName(listener, tlskeys.KeystoreLocation))
 				e.warned[listener] = now
 			}
 			continue
 		}
-		if warning := tlskeys.Warning(k.Certificate(), now); warning != "" && now.Sub(e.warned[listener]) >= warnEvery {
+		if warning := tlskeys.Warning(k.Certificate(), now); warning != "" &&
+			now.Sub(e.warned[listener]) >= expiryWarningInterval {
 			e.log.Warn("TLS certificate needs renewal", "listener", listener, "reason", warning)
 			e.warned[listener] = now
 		}

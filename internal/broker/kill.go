@@ -26,7 +26,7 @@ func (b *Broker) kill() {
 	s.stopBrokers()
 	s.membership.cut()
 	b.stopHTTP()
-	s.answerParked() // these responses reach no client
+	s.completeParked() // these responses reach no client
 	s.end()
 	_ = b.parts.Wait() // whatever failed, the broker is gone
 	b.encryption.close()

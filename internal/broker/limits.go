@@ -20,8 +20,8 @@ const (
 	// frameMemoryShare limits the frames of requests to 1/frameMemoryShare of the memory budget. A single frame may
 	// exceed that, so that the largest request gets through even on the smallest machine.
 	frameMemoryShare = 4
-	// lookupTime limits the lookup of one host in max.connections.per.ip.overrides.
-	lookupTime = time.Second
+	// hostLookupTimeout limits the lookup of one host in max.connections.per.ip.overrides.
+	hostLookupTimeout = time.Second
 )
 
 // connectionSettings are the dynamic connection limits.
@@ -102,7 +102,7 @@ func connectionOverrides(ctx context.Context, value string) (map[netip.Addr]int,
 			limits[a.Unmap()] = n
 			continue
 		}
-		lookup, cancel := context.WithTimeout(ctx, lookupTime)
+		lookup, cancel := context.WithTimeout(ctx, hostLookupTimeout)
 		addrs, lookupErr := net.DefaultResolver.LookupNetIP(lookup, "ip", host)
 		cancel()
 		if lookupErr != nil {

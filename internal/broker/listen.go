@@ -43,8 +43,8 @@ func cantListen(setting, address string, err error, allowed string) error {
 	return fmt.Errorf("%s: can't listen on %s: %w; use HOST:PORT with an address of this machine", setting, address, err)
 }
 
-// aFreeAddress is the remedy for an address that is in use.
-const aFreeAddress = "choose a free HOST:PORT"
+// freeAddressRemedy is the remedy for an address that is in use.
+const freeAddressRemedy = "choose a free HOST:PORT"
 
 // reservation is an address that is bound but doesn't accept connections yet. Clients that come now are refused.
 type reservation struct {
@@ -83,7 +83,7 @@ func reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation,
 				reserved = append(reserved, reservation{listenerSpec: spec, address: address, socket: s})
 			}
 			if err != nil {
-				return reserved, cantListen(spec.setting, address, err, aFreeAddress)
+				return reserved, cantListen(spec.setting, address, err, freeAddressRemedy)
 			}
 		}
 	}
@@ -239,7 +239,7 @@ func open(reserved []reservation) (listeners []wire.Listener, err error) {
 			for _, l := range listeners {
 				l.Net.Close()
 			}
-			return nil, cantListen(r.setting, r.address, err, aFreeAddress)
+			return nil, cantListen(r.setting, r.address, err, freeAddressRemedy)
 		}
 		listeners = append(listeners, wire.Listener{Name: r.name, Net: sharing(l, r.shared)})
 	}

@@ -17,10 +17,10 @@ import (
 const (
 	// unknownMachineBudget is the default memory budget, in bytes, if the system doesn't report its memory size.
 	unknownMachineBudget = 1 << 30
-	// reliefPause is the minimum interval between two attempts to free memory.
-	reliefPause = 50 * time.Millisecond
-	// quietTime is how long no write may be rejected before the budget counts as available again.
-	quietTime = time.Second
+	// freeMemoryInterval is the minimum interval between two attempts to free memory.
+	freeMemoryInterval = 50 * time.Millisecond
+	// memoryRecoveryTime is how long no write may be rejected before the budget counts as available again.
+	memoryRecoveryTime = time.Second
 	// relievedBelow is the share of the budget, in percent, that must not be exceeded for that.
 	relievedBelow = 95
 )
@@ -33,10 +33,10 @@ func memoryBudget(cfg *config.Config) int64 {
 	return unknownMachineBudget
 }
 
-// memoryKeeper enforces the memory budget when records are kept in memory. When a write exceeds it, it logs that once,
+// memoryMonitor enforces the memory budget when records are kept in memory. When a write exceeds it, it logs that once,
 // and applies retention repeatedly until memory is available. Deleted files are removed immediately:
 // file.delete.delay.ms exists for programs that still have a file open on disk.
-type memoryKeeper struct {
+type memoryMonitor struct {
 	fs      *vfs.Mem
 	budget  int64
 	refused chan struct{} // signals a rejected write; buffers one signal
@@ -45,8 +45,8 @@ type memoryKeeper struct {
 	log   *slog.Logger
 }
 
-func newMemoryKeeper(budget int64, log *slog.Logger) *memoryKeeper {
-	k := &memoryKeeper{budget: budget, refused: make(chan struct{}, 1), spent: new(atomic.Bool), log: log}
+func newMemoryMonitor(budget int64, log *slog.Logger) *memoryMonitor {
+	k := &memoryMonitor{budget: budget, refused: make(chan struct{}, 1), spent: new(atomic.Bool), log: log}
 	k.fs = vfs.NewMem(vfs.MemOptions{Budget: budget, Refused: func() {
 		k.spent.Store(true)
 		wake.Signal(k.refused)
@@ -61,7 +61,7 @@ func (b *Broker) memorySpent() bool {
 }
 
 // run frees memory after each rejected write until ctx ends.
-func (k *memoryKeeper) run(ctx context.Context, node *cluster.Node, manager *dirs.Manager) error {
+func (k *memoryMonitor) run(ctx context.Context, node *cluster.Node, manager *dirs.Manager) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -73,7 +73,7 @@ func (k *memoryKeeper) run(ctx context.Context, node *cluster.Node, manager *dir
 			"the memory budget is exceeded; produce requests get KAFKA_STORAGE_ERROR until records or topics are deleted or "+
 				"--memory-budget is raised",
 			"budget_bytes", k.budget, "used_bytes", k.fs.Used())
-		if !k.awaitRelief(ctx, node, manager) {
+		if !k.freeUntilAvailable(ctx, node, manager) {
 			return nil
 		}
 		k.spent.Store(false)
@@ -81,17 +81,17 @@ func (k *memoryKeeper) run(ctx context.Context, node *cluster.Node, manager *dir
 	}
 }
 
-// awaitRelief frees memory, immediately and after each rejected write, until memory is available and no write was
-// rejected for quietTime. It returns false if ctx ends.
-func (k *memoryKeeper) awaitRelief(ctx context.Context, node *cluster.Node, manager *dirs.Manager) bool {
-	quiet := time.NewTimer(quietTime)
+// freeUntilAvailable frees memory, immediately and after each rejected write, until memory is available and no write
+// was rejected for quietTime. It returns false if ctx ends.
+func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.Node, manager *dirs.Manager) bool {
+	quiet := time.NewTimer(memoryRecoveryTime)
 	pause := time.NewTimer(0)
 	defer quiet.Stop()
 	defer pause.Stop()
 	for {
 		node.Retain(ctx)
 		k.removeDeleted(manager)
-		pause.Reset(reliefPause)
+		pause.Reset(freeMemoryInterval)
 		select {
 		case <-ctx.Done():
 			return false
@@ -101,18 +101,18 @@ func (k *memoryKeeper) awaitRelief(ctx context.Context, node *cluster.Node, mana
 		case <-ctx.Done():
 			return false
 		case <-k.refused:
-			quiet.Reset(quietTime)
+			quiet.Reset(memoryRecoveryTime)
 		case <-quiet.C:
 			if k.fs.Used() < k.budget/100*relievedBelow {
 				return true
 			}
-			quiet.Reset(quietTime) // retention may free memory as time passes
+			quiet.Reset(memoryRecoveryTime) // retention may free memory as time passes
 		}
 	}
 }
 
 // removeDeleted frees the memory of deleted logs.
-func (k *memoryKeeper) removeDeleted(manager *dirs.Manager) {
+func (k *memoryMonitor) removeDeleted(manager *dirs.Manager) {
 	if err := manager.RemoveDeleted(math.MaxInt64); err != nil {
 		k.log.Error("failed to remove the files of deleted logs", "error", err)
 	}

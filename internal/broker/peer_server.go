@@ -27,7 +27,7 @@ func (b *state) serveBrokers(ctx context.Context) error {
 	wireCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopBrokers = stop
 	context.AfterFunc(wireCtx, b.control.Faults().AttachPeers(server, b.cfg.NodeID, func() faults.Broker {
-		return failing{b}
+		return faultTarget{b}
 	}))
 	b.running.Go(func() error {
 		if err := server.Serve(wireCtx, listeners); !errors.Is(err, wire.ErrServed) {

@@ -21,7 +21,7 @@ func keepAddresses(reserved []reservation) error {
 			continue
 		}
 		if err := keepAddress(r.socket.fd); err != nil {
-			return cantListen(r.setting, r.address, err, aFreeAddress)
+			return cantListen(r.setting, r.address, err, freeAddressRemedy)
 		}
 	}
 	return nil
@@ -41,8 +41,8 @@ func keepAddress(fd int) error {
 	)
 }
 
-// openUp allows listening on the reserved addresses even if connections of an earlier process linger there.
-func openUp(reserved []reservation) {
+// allowReuse allows listening on the reserved addresses even if connections of an earlier process linger there.
+func allowReuse(reserved []reservation) {
 	for _, r := range reserved {
 		if r.given != nil {
 			continue

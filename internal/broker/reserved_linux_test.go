@@ -31,7 +31,7 @@ func TestReserve_nobody_else_gets_the_port(t *testing.T) {
 			if _, err := net.Dial("tcp", "127.0.0.1:"+port); !errors.Is(err, syscall.ECONNREFUSED) {
 				t.Errorf("a client isn't refused: %v", err)
 			}
-			openUp(reserved)
+			allowReuse(reserved)
 			listeners, err := open(reserved)
 			testkit.Check(t, err)
 			client, err := net.Dial("tcp", "127.0.0.1:"+port)

@@ -5,4 +5,4 @@ package broker
 // keepAddresses does nothing: on these systems, no other program can take an address that is bound.
 func keepAddresses([]reservation) error { return nil }
 
-func openUp([]reservation) {}
+func allowReuse([]reservation) {}

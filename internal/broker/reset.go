@@ -156,7 +156,7 @@ func (s *swap) Resume()                           { s.pause.End() }
 
 func (s *swap) FailParked(ctx context.Context) {
 	s.old.watchShards()
-	s.old.answerParked()
+	s.old.completeParked()
 	s.b.server.LetGo()
 	s.pause.AwaitAnswers(ctx)
 }
@@ -222,7 +222,7 @@ func (s *swap) locate(where reset.Location) error {
 		s.next.continueFrom(s.old)
 		return stash.Recover()
 	case cfg.InMemory():
-		s.next.memory, s.next.metadataFS = newMemoryKeeper(memoryBudget(cfg), s.b.log), vfs.NewMem(vfs.MemOptions{})
+		s.next.memory, s.next.metadataFS = newMemoryMonitor(memoryBudget(cfg), s.b.log), vfs.NewMem(vfs.MemOptions{})
 		return nil
 	}
 	s.stash = s.old.newStash(cfg.Durability == config.DurabilityFsync)
@@ -232,7 +232,7 @@ func (s *swap) locate(where reset.Location) error {
 func (s *swap) Discard() {
 	if next := s.next; next != nil {
 		s.next = nil
-		next.answerParked()
+		next.completeParked()
 		next.end()
 		next.abandon()
 	}
@@ -241,11 +241,11 @@ func (s *swap) Discard() {
 func (s *swap) Activate() {
 	b, next := s.b, s.next
 	b.applySettings(next.node.Image().Layers(b.cfg.Static, b.cfg.NodeID, ""))
-	b.follow(next.node)
+	b.watchNode(next.node)
 	if metadata, ok := next.metadataFS.(*vfs.Mem); ok {
 		b.options.Memory.replace(next.memory, metadata)
 	}
-	next.rely()
+	next.propagateFailure()
 	b.current.Store(next)
 	if s.stash.Dirs == nil {
 		return

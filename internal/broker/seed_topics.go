@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// seedBrokersTime is how long an almost ready broker waits for others that start at the same time.
-const seedBrokersTime = 10 * time.Second
+// seedBrokersTimeout is how long an almost ready broker waits for others that start at the same time.
+const seedBrokersTimeout = 10 * time.Second
 
 // awaitSeedBrokers waits, before a cluster's first topics are created, until there are enough brokers for their
 // replicas. In a new cluster it waits for all brokers that form it, since clients may create topics as soon as one of
@@ -24,7 +24,7 @@ func (b *state) awaitSeedBrokers(ctx context.Context) {
 	if b.membership == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, seedBrokersTime)
+	ctx, cancel := context.WithTimeout(ctx, seedBrokersTimeout)
 	defer cancel()
 	_ = b.node.AwaitImage(ctx, b.enoughSeedBrokers) // too few after that time: the topics get fewer replicas
 }

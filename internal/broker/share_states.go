@@ -72,8 +72,8 @@ func (c *shareCluster) Leader(partition int32) (node int32, ok bool) {
 	return c.b.leaderOf(storage.TopicPartition{Topic: sharecoord.StateTopic, Partition: partition})
 }
 
-// stateTopicPatience is how long the controller may take to create the state topic.
-const stateTopicPatience = 3 * time.Second
+// stateTopicTimeout is how long the controller may take to create the state topic.
+const stateTopicTimeout = 3 * time.Second
 
 func (c *shareCluster) CreateTopic(done func()) {
 	c.mu.Lock()
@@ -97,7 +97,7 @@ func (c *shareCluster) close() {
 }
 
 func (c *shareCluster) createTopic() {
-	ctx, cancel := context.WithTimeout(c.ctx, stateTopicPatience)
+	ctx, cancel := context.WithTimeout(c.ctx, stateTopicTimeout)
 	defer cancel()
 	topic, _ := metadata.InternalTopic(sharecoord.StateTopic, c.b.cfg.Static, c.b.node.Image())
 	result, err := c.b.node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{topic}})

@@ -109,7 +109,7 @@ func TestStop_fetches_that_wait_are_answered(t *testing.T) {
 	<-parked
 	began := time.Now()
 	testkit.Check(t, b.Stop())
-	if took := time.Since(began); took > drainTime/2 {
+	if took := time.Since(began); took > drainTimeout/2 {
 		t.Errorf("stopping took %s: the fetch wasn't answered", took)
 	}
 	cl.Close()

@@ -26,7 +26,7 @@ type state struct {
 	succession
 	fs       vfs.FS
 	dirs     []string
-	memory   *memoryKeeper // nil if the data is on disk
+	memory   *memoryMonitor // nil if the data is on disk
 	manager  *dirs.Manager
 	metadata io.Closer // lock of a metadata directory that isn't a data directory
 	// metadataFS and metadataDir say where the metadata log is.
@@ -57,9 +57,9 @@ func newState(b *Broker) *state {
 	return s
 }
 
-// rely makes the Broker fail if a part of the state fails. For a replacement state, it is called only after a
-// successful start.
-func (b *state) rely() {
+// propagateFailure makes the Broker fail if a part of the state fails. For a replacement state, it is called only after
+// a successful start.
+func (b *state) propagateFailure() {
 	b.parts.Go(func() error {
 		<-b.broken.Done()
 		if err := context.Cause(b.broken); b.failsBroker(err) {
@@ -83,7 +83,7 @@ func (b *state) open(ctx context.Context) error {
 	if err := b.checkDirs(); err != nil {
 		return err
 	}
-	if err := b.takeOverKafkas(ctx); err != nil {
+	if err := b.adoptKafkaDirs(ctx); err != nil {
 		return err
 	}
 	if err := b.putContents(); err != nil {
@@ -207,7 +207,7 @@ func (b *state) handOver() {
 func (b *state) awaitCommits(ctx context.Context) {
 	if b.node.StopsAlone() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, togetherTime)
+		ctx, cancel = context.WithTimeout(ctx, clusterStopCommitTimeout)
 		defer cancel()
 	}
 	var left sync.WaitGroup
@@ -229,8 +229,8 @@ func (b *state) awaitCommits(ctx context.Context) {
 	left.Wait()
 }
 
-// answerParked responds to all parked requests, and unloads the coordinators.
-func (b *state) answerParked() {
+// completeParked responds to all parked requests, and unloads the coordinators.
+func (b *state) completeParked() {
 	b.stopReqs()
 	b.sharePartitions.close()
 	b.coordinators.close()

@@ -16,7 +16,7 @@ func TestState_that_fails_before_it_is_used(t *testing.T) {
 		testkit.Check(t, err)
 		next := newState(b)
 		if used {
-			next.rely()
+			next.propagateFailure()
 		}
 		next.running.Go(func() error { return errors.New("its node failed") })
 		_ = next.running.Wait()

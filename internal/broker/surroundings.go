@@ -30,7 +30,7 @@ type Surroundings struct {
 }
 
 // Steered returns this broker as the control API sees it, or nothing until it is up.
-func (b *Broker) Steered() []control.Broker { return b.steered() }
+func (b *Broker) Steered() []control.Broker { return b.controlledBrokers() }
 
 // reserve binds every address of every listener, or none.
 func (s *Surroundings) reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
@@ -42,7 +42,7 @@ func (s *Surroundings) reserve(ctx context.Context, specs []listenerSpec) (reser
 			l, err := s.Listen(spec.name, address)
 			if err != nil {
 				release(reserved)
-				return nil, cantListen(spec.setting, address, err, aFreeAddress)
+				return nil, cantListen(spec.setting, address, err, freeAddressRemedy)
 			}
 			reserved = append(reserved, reservation{listenerSpec: spec, address: address, given: l})
 		}
@@ -65,7 +65,7 @@ type Cluster struct {
 // Memory holds the data of an in-memory broker across restarts. The zero Memory is empty and ready for use. Only one
 // broker may use it at a time.
 type Memory struct {
-	records  *memoryKeeper
+	records  *memoryMonitor
 	metadata *vfs.Mem
 }
 
@@ -73,19 +73,19 @@ type Memory struct {
 func (m *Memory) Clear() { m.replace(nil, nil) }
 
 // replace sets the data that the next start finds; nil means none. A nil Memory keeps nothing.
-func (m *Memory) replace(records *memoryKeeper, metadata *vfs.Mem) {
+func (m *Memory) replace(records *memoryMonitor, metadata *vfs.Mem) {
 	if m != nil {
 		m.records, m.metadata = records, metadata
 	}
 }
 
 // keeper returns the monitor of the records' file system. A nil Memory returns a new, empty one each time.
-func (m *Memory) keeper(budget int64, log *slog.Logger) *memoryKeeper {
+func (m *Memory) keeper(budget int64, log *slog.Logger) *memoryMonitor {
 	if m == nil {
-		return newMemoryKeeper(budget, log)
+		return newMemoryMonitor(budget, log)
 	}
 	if m.records == nil {
-		m.records = newMemoryKeeper(budget, log)
+		m.records = newMemoryMonitor(budget, log)
 	}
 	k := *m.records
 	k.log = log

@@ -23,11 +23,11 @@ func (b *Broker) startWire(ctx context.Context) error {
 	})
 	s := b.current.Load()
 	b.use(s)
-	b.follow(s.node)
+	b.watchNode(s.node)
 	b.up.Store(true)
 	reserved := b.reserved
 	b.reserved = nil
-	openUp(reserved)
+	allowReuse(reserved)
 	bound, err := open(reserved)
 	if err != nil {
 		return err
@@ -39,8 +39,8 @@ func (b *Broker) startWire(ctx context.Context) error {
 	b.listeners = bound
 	wireCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopWire = stop
-	b.runLogins(wireCtx)
-	b.obeyFaults(wireCtx)
+	b.runSASL(wireCtx)
+	b.injectFaults(wireCtx)
 	b.parts.Go(func() error { return b.encryption.run(wireCtx) })
 	b.parts.Go(func() error {
 		err := b.server.Serve(wireCtx, bound)

@@ -107,7 +107,7 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 		now = Reached{}
 		for _, id := range ids {
 			at := time.Now()
-			g, _, _ := lookAtGroup(brokers, id)
+			g, _, _ := describeGroup(brokers, id)
 			if g.State != stable || len(g.Members) < expected[id] {
 				changing[id] = at
 				now.miss("group %s is %s and has %d of %s", id, g.State, len(g.Members), text.Counted(expected[id], "member"))
@@ -122,7 +122,7 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 	limited, cancel = context.WithTimeout(limited, positionTimeout)
 	defer cancel()
 	_, _ = c.await(limited, func(w *waiter, brokers []Broker) (bool, error) {
-		w.also("clients", func() func() { return c.cfg.Journal.Watch(w.woken) })
+		w.subscribe("clients", func() func() { return c.cfg.Journal.Watch(w.woken) })
 		if len(brokers) == 0 {
 			return false, nil
 		}

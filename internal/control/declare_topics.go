@@ -17,7 +17,7 @@ func (c *Control) declareTopics(ctx context.Context, topics []NewTopic) error {
 	if err != nil {
 		return err
 	}
-	b, err := c.newest()
+	b, err := c.latestBroker()
 	if err != nil {
 		return err
 	}

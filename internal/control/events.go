@@ -38,15 +38,15 @@ type waiter struct {
 	others map[string]func()
 }
 
-// also subscribes the waiter to another source of events, once. watch subscribes and returns the cancel function.
-func (w *waiter) also(what string, watch func() (stop func())) {
+// subscribe subscribes the waiter to another source of events, once. watch subscribes and returns the cancel function.
+func (w *waiter) subscribe(what string, watch func() (stop func())) {
 	if w.others[what] == nil {
 		w.others[what] = watch()
 	}
 }
 
-// tell wakes all waiters. It doesn't block, and may be called with locks held.
-func (e *events) tell() {
+// wakeAll wakes all waiters. It doesn't block, and may be called with locks held.
+func (e *events) wakeAll() {
 	if all := e.waiters.Load(); all != nil {
 		for _, w := range *all {
 			wake.Signal(w.woken)
@@ -123,18 +123,18 @@ func (e *events) follow(brokers []Broker) {
 			}
 			n = &watched{}
 			e.nodes[b.Node()] = n
-			b.Node().Subscribe(func(metadata.Delta, *metadata.Image) { e.tell() }) // never cancelled: it costs almost nothing
-			b.Node().OnServing(e.tell)
+			b.Node().Subscribe(func(metadata.Delta, *metadata.Image) { e.wakeAll() }) // never cancelled: it costs almost nothing
+			b.Node().OnServing(e.wakeAll)
 		}
 		if n.groups == nil {
 			n.groups = []func(){
-				b.Groups().Runtime().Watch(func(bool) { e.tell() }),
+				b.Groups().Runtime().Watch(func(bool) { e.wakeAll() }),
 				b.ShareStates().Runtime().Watch(func(wrote bool) { // a group's lag also depends on these
 					if wrote {
-						e.tell()
+						e.wakeAll()
 					}
 				}),
-				b.Transactions().Runtime().Watch(func(bool) { e.tell() }),
+				b.Transactions().Runtime().Watch(func(bool) { e.wakeAll() }),
 			}
 		}
 	}
@@ -161,4 +161,4 @@ func (c *Control) await(ctx context.Context, holds func(w *waiter, brokers []Bro
 
 // BrokersChanged notifies waiters that Config.Brokers has changed: a broker has started or stopped, or its state was
 // replaced.
-func (c *Control) BrokersChanged() { c.events.tell() }
+func (c *Control) BrokersChanged() { c.events.wakeAll() }

@@ -53,9 +53,9 @@ const (
 	unknown = "Unknown"
 )
 
-// lookAtGroup describes a group of any type, without its partitions. A group that doesn't exist has the state Dead. b
+// describeGroup describes a group of any type, without its partitions. A group that doesn't exist has the state Dead. b
 // is its coordinator, or nil if that isn't in this process.
-func lookAtGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.CommittedOffset, b Broker) {
+func describeGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.CommittedOffset, b Broker) {
 	for _, b := range brokers {
 		err := b.Groups().Runtime().Look(b.Groups().PartitionFor(id), func(s *groupcoord.Shard) {
 			g, offsets = groupIn(s, b.Node().Image(), id)
@@ -74,20 +74,20 @@ func lookAtGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.Com
 	return g, nil, nil
 }
 
-// askGroup is lookAtGroup for calls that need a result: it waits while the coordinator is changing.
-func (c *Control) askGroup(ctx context.Context, id string) (g Group, b Broker, err error) {
-	if _, err := c.newest(); err != nil {
+// awaitGroupDescription is lookAtGroup for calls that need a result: it waits while the coordinator is changing.
+func (c *Control) awaitGroupDescription(ctx context.Context, id string) (g Group, b Broker, err error) {
+	if _, err := c.latestBroker(); err != nil {
 		return g, nil, err
 	}
-	if g, _, b = lookAtGroup(c.cfg.Brokers(), id); g.State != unknown {
+	if g, _, b = describeGroup(c.cfg.Brokers(), id); g.State != unknown {
 		return g, b, nil
 	}
-	if err := c.makeCoordinator(ctx, id); err != nil {
+	if err := c.ensureCoordinator(ctx, id); err != nil {
 		return g, nil, err
 	}
 	brokers, _, err := c.view()
 	if err == nil {
-		g, _, b = lookAtGroup(brokers, id)
+		g, _, b = describeGroup(brokers, id)
 	}
 	return g, b, err
 }

@@ -54,7 +54,7 @@ func (c *Control) ListGroups(context.Context, rest.Nothing) ([]Group, error) {
 }
 
 func viewGroup(brokers []Broker, id string) Group {
-	g, offsets, b := lookAtGroup(brokers, id)
+	g, offsets, b := describeGroup(brokers, id)
 	g.addPartitions(brokers, b, offsets, "", countedLag, nil)
 	return g
 }
@@ -83,7 +83,7 @@ func (c *Control) noGroup(ctx context.Context, id string) error {
 
 // coordinatorOf returns the broker that coordinates a group.
 func (c *Control) coordinatorOf(ctx context.Context, group string) (Group, Broker, error) {
-	g, b, err := c.askGroup(ctx, group)
+	g, b, err := c.awaitGroupDescription(ctx, group)
 	if err == nil && (b == nil || g.State == dead) {
 		err = c.noGroup(ctx, group)
 	}
@@ -93,7 +93,7 @@ func (c *Control) coordinatorOf(ctx context.Context, group string) (Group, Broke
 // onCoordinator calls do with a group's coordinator. During a coordinator change, it waits for the new one.
 func (c *Control) onCoordinator(ctx context.Context, group string, do func(*groupcoord.Service) error) error {
 	return c.settled(ctx, func(brokers []Broker) error {
-		if _, _, b := lookAtGroup(brokers, group); b != nil {
+		if _, _, b := describeGroup(brokers, group); b != nil {
 			return do(b.Groups())
 		}
 		return explain("group "+group, kerr.NotCoordinator)
@@ -102,7 +102,7 @@ func (c *Control) onCoordinator(ctx context.Context, group string, do func(*grou
 
 // DeleteGroup deletes a group, if it exists.
 func (c *Control) DeleteGroup(ctx context.Context, n GroupName) (rest.Nothing, error) {
-	g, b, err := c.askGroup(ctx, n.Group)
+	g, b, err := c.awaitGroupDescription(ctx, n.Group)
 	if err != nil || b == nil || g.State == dead {
 		return rest.Nothing{}, err
 	}
@@ -113,7 +113,7 @@ func (c *Control) DeleteGroup(ctx context.Context, n GroupName) (rest.Nothing, e
 		s.DeleteGroups(groupcoord.Caller{}, req, func(r *kmsg.DeleteGroupsResponse) { answer <- r })
 		switch err := kerr.ErrorForCode((<-answer).Groups[0].ErrorCode); {
 		case errors.Is(err, kerr.NonEmptyGroup):
-			return occupied(&g)
+			return groupNotEmpty(&g)
 		case !errors.Is(err, kerr.GroupIDNotFound):
 			return explain("group "+n.Group+" can't be deleted", err)
 		}
@@ -121,8 +121,8 @@ func (c *Control) DeleteGroup(ctx context.Context, n GroupName) (rest.Nothing, e
 	})
 }
 
-// occupied returns the error for an operation that requires an inactive group.
-func occupied(g *Group) error {
+// groupNotEmpty returns the error for an operation that requires an inactive group.
+func groupNotEmpty(g *Group) error {
 	return &rest.Problem{Status: http.StatusConflict, State: *g,
 		Text: fmt.Sprintf("group %s has %s: stop its clients, or evict them", g.ID, text.Counted(len(g.Members), "member"))}
 }
@@ -181,8 +181,8 @@ func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 	return viewGroup(c.cfg.Brokers(), e.Group), nil
 }
 
-// leaves is the member epoch that leaves a consumer, share or streams group permanently.
-const leaves = -1
+// leaveEpoch is the member epoch that leaves a consumer, share or streams group permanently.
+const leaveEpoch = -1
 
 func evict(s *groupcoord.Service, g *Group, m *Member) error {
 	var instance *string
@@ -193,15 +193,15 @@ func evict(s *groupcoord.Service, g *Group, m *Member) error {
 	switch g.Type {
 	case modern.Consumer:
 		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-		r.Version, r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = 1, g.ID, m.ID, instance, leaves
+		r.Version, r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = 1, g.ID, m.ID, instance, leaveEpoch
 		s.ConsumerGroupHeartbeat(groupcoord.Caller{}, r, func(a *kmsg.ConsumerGroupHeartbeatResponse) { code <- a.ErrorCode })
 	case modern.Share:
 		r := kmsg.NewPtrShareGroupHeartbeatRequest()
-		r.Version, r.GroupID, r.MemberID, r.MemberEpoch = 1, g.ID, m.ID, leaves
+		r.Version, r.GroupID, r.MemberID, r.MemberEpoch = 1, g.ID, m.ID, leaveEpoch
 		s.ShareGroupHeartbeat(groupcoord.Caller{}, r, func(a *kmsg.ShareGroupHeartbeatResponse) { code <- a.ErrorCode })
 	case modern.Streams:
 		r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.ID, m.ID, instance, leaves
+		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.ID, m.ID, instance, leaveEpoch
 		s.StreamsGroupHeartbeat(groupcoord.Caller{}, r,
 			func(a *kmsg.StreamsGroupHeartbeatResponse, _ []metadata.NewTopic) { code <- a.ErrorCode })
 	default:
@@ -244,20 +244,20 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 	if n.Group == "" || len(n.Offsets) == 0 {
 		return Group{}, rest.Refuse(`no offsets given; send {"topic": "orders", "offset": "start"} or a list of these`)
 	}
-	g, b, err := c.askGroup(ctx, n.Group)
+	g, b, err := c.awaitGroupDescription(ctx, n.Group)
 	if err != nil {
 		return Group{}, err
 	}
 	switch {
 	case len(g.Members) > 0:
-		return Group{}, occupied(&g)
+		return Group{}, groupNotEmpty(&g)
 	case g.State == dead && n.Type != "":
 		g.Type = strings.ToLower(n.Type)
 	case g.State != dead && n.Type != "" && !strings.EqualFold(n.Type, g.Type):
 		return Group{}, &rest.Problem{Status: http.StatusConflict, Text: "group " + n.Group + " has the type " + g.Type}
 	}
 	if b == nil {
-		if err := c.makeCoordinator(ctx, n.Group); err != nil {
+		if err := c.ensureCoordinator(ctx, n.Group); err != nil {
 			return Group{}, err
 		}
 	}

@@ -117,7 +117,7 @@ func (c *Control) keepGroup(ctx context.Context, ended EndedState, g *EndedGroup
 			offsets = append(offsets, groupcoord.CommittedOffset{Topic: tp.Topic, Partition: tp.Partition, Offset: end})
 		}
 	}
-	if err := c.makeCoordinator(ctx, g.ID); err != nil {
+	if err := c.ensureCoordinator(ctx, g.ID); err != nil {
 		return false, err
 	}
 	return true, c.onCoordinator(ctx, g.ID, func(s *groupcoord.Service) error {

@@ -23,8 +23,8 @@ func (c *Control) leaderRoutes() []rest.Route {
 	}
 }
 
-// takeoverTime is how long another broker may take to become the leader.
-const takeoverTime = 10 * time.Second
+// takeoverTimeout is how long another broker may take to become the leader.
+const takeoverTimeout = 10 * time.Second
 
 // LeaderMove names the new leader of a partition.
 type LeaderMove struct {
@@ -91,7 +91,7 @@ func (c *Control) plan(img *metadata.Image, m LeaderMove) ([]Moved, error) {
 			return runs[id] && !slices.Contains(p.ISR, id) && (m.Broker == nil || *m.Broker == id)
 		})
 		if problem := (*rest.Problem)(nil); errors.As(err, &problem) && catchesUp {
-			return nil, leaderMoves{problem}
+			return nil, leaderChanging{problem}
 		} else if err != nil {
 			return nil, err
 		}
@@ -125,7 +125,7 @@ func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted
 
 // move makes brokers the preferred leaders of partitions, elects them, and waits until they lead.
 func (c *Control) move(ctx context.Context, img *metadata.Image, moves []Moved) error {
-	b, err := c.newest()
+	b, err := c.latestBroker()
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (c *Control) move(ctx context.Context, img *metadata.Image, moves []Moved) 
 			return explain("the leader can't be moved", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, takeoverTime)
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
 	moved, err := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
 		return !slices.ContainsFunc(moves, func(m Moved) bool { return !leads(brokers, m) }), nil
@@ -184,7 +184,7 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 		return Moved{}, rest.Refuse("specify either group or transactionalId")
 	}
 	if m.Group != "" {
-		if err := c.makeCoordinator(ctx, m.Group); err != nil { // a group may come later
+		if err := c.ensureCoordinator(ctx, m.Group); err != nil { // a group may come later
 			return Moved{}, err
 		}
 	}
@@ -205,7 +205,7 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 	if err != nil {
 		return Moved{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, takeoverTime)
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
 	ready, err := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
 		return slices.ContainsFunc(brokers, func(b Broker) bool {
@@ -224,12 +224,12 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 	return moves[0], err
 }
 
-// makeCoordinator creates __consumer_offsets if necessary, and waits until a group has a coordinator.
-func (c *Control) makeCoordinator(ctx context.Context, group string) error {
-	if _, err := c.newest(); err != nil {
+// ensureCoordinator creates __consumer_offsets if necessary, and waits until a group has a coordinator.
+func (c *Control) ensureCoordinator(ctx context.Context, group string) error {
+	if _, err := c.latestBroker(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, takeoverTime)
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
 	why := ""
 	ready, _ := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {

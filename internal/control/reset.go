@@ -211,7 +211,7 @@ func (c *Control) bringUp(ctx context.Context) error {
 
 // countTopics counts the topics that a reset removes.
 func (c *Control) countTopics() (n int) {
-	b, err := c.newest()
+	b, err := c.latestBroker()
 	if err != nil {
 		return 0
 	}

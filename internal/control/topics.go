@@ -115,7 +115,7 @@ type NewTopic struct {
 // MakeTopics creates topics and produces their records, all or none. An existing topic is left unchanged and gets no
 // records.
 func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, error) {
-	b, err := c.newest()
+	b, err := c.latestBroker()
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, e
 	for _, t := range topics {
 		if fresh[t.Name] && len(t.Records) > 0 {
 			if _, err := c.Produce(ctx, Production{Topic: t.Name, Records: t.Records}); err != nil {
-				c.unmake(context.WithoutCancel(ctx), fresh)
+				c.deleteNewTopics(context.WithoutCancel(ctx), fresh)
 				return nil, err
 			}
 		}
@@ -174,8 +174,9 @@ func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, e
 	return all, nil
 }
 
-// unmake deletes new topics whose records can't be produced. Otherwise a retry would find them and produce nothing.
-func (c *Control) unmake(ctx context.Context, fresh map[string]bool) {
+// deleteNewTopics deletes new topics whose records can't be produced. Otherwise a retry would find them and produce
+// nothing.
+func (c *Control) deleteNewTopics(ctx context.Context, fresh map[string]bool) {
 	for name, made := range fresh {
 		if made {
 			_, _ = c.DeleteTopic(ctx, TopicName{name})
@@ -193,7 +194,7 @@ func orDefault[N int16 | int32](n N) N {
 
 // DeleteTopic deletes a topic, if it exists. Its name is free afterwards.
 func (c *Control) DeleteTopic(ctx context.Context, n TopicName) (rest.Nothing, error) {
-	b, err := c.newest()
+	b, err := c.latestBroker()
 	if err != nil {
 		return rest.Nothing{}, err
 	}

@@ -213,7 +213,7 @@ func passing(err error) bool {
 }
 
 func (m *Condition) lookAtGroup(ctx context.Context, brokers []Broker, w *waiter, now *Reached) {
-	g, offsets, b := lookAtGroup(brokers, m.Group)
+	g, offsets, b := describeGroup(brokers, m.Group)
 	if g.State == unknown {
 		now.Groups = append(now.Groups, g)
 		now.miss("group %s has no coordinator in this process", g.ID)

@@ -6,7 +6,7 @@ import (
 
 // lookAtFault evaluates a condition on a fault's hits.
 func (c *Control) lookAtFault(m *Condition, w *waiter, now *Reached) {
-	w.also("faults", func() func() { return c.cfg.Faults.Watch(w.woken) })
+	w.subscribe("faults", func() func() { return c.cfg.Faults.Watch(w.woken) })
 	wanted := 1
 	if m.Hits != nil {
 		wanted = *m.Hits
@@ -24,7 +24,7 @@ func (c *Control) lookAtFault(m *Condition, w *waiter, now *Reached) {
 
 // lookAtClient evaluates whether a client is connected.
 func (c *Control) lookAtClient(m *Condition, w *waiter, now *Reached) {
-	w.also("clients", func() func() { return c.cfg.Journal.Watch(w.woken) })
+	w.subscribe("clients", func() func() { return c.cfg.Journal.Watch(w.woken) })
 	if !c.cfg.Journal.HasClient(m.Client) {
 		now.miss("client %s isn't connected", m.Client)
 	}

@@ -65,7 +65,7 @@ type action struct {
 	*checked
 	// delay includes the jitter.
 	delay time.Duration
-	line  *line // nil: no bandwidth
+	line  *sharedBandwidth // nil: no bandwidth
 	// lasts is cancelled when the fault is removed.
 	lasts context.Context
 }
@@ -97,7 +97,7 @@ func (l *List) decide(q *request) *action {
 			f.last = slices.Delete(f.last, 0, 1)
 		}
 		f.last = append(f.last, q.hit())
-		l.tell()
+		l.wakeWatchers()
 		if !f.Observe {
 			a := &action{checked: c, delay: f.Delay, line: f.line, lasts: f.lasts}
 			if f.Jitter > 0 {

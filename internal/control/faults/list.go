@@ -67,7 +67,7 @@ type fault struct {
 	left    int // -1 means no limit
 	last    []Hit
 	chances *rand.Rand
-	line    *line
+	line    *sharedBandwidth
 	// end cancels lasts, which releases what the fault holds back.
 	lasts context.Context
 	end   context.CancelFunc
@@ -100,7 +100,7 @@ func (l *List) Add(r Rule) (Fault, error) {
 	f := &fault{checked: c, id: l.lastID, left: int(c.Times), chances: rand.New(rand.NewPCG(c.Seed, 0))}
 	f.lasts, f.end = context.WithCancel(context.Background())
 	if c.Bandwidth > 0 {
-		f.line = &line{bytesPerSecond: c.Bandwidth}
+		f.line = &sharedBandwidth{bytesPerSecond: c.Bandwidth}
 	}
 	l.faults = append(l.faults, f)
 	if len(l.faults) == 1 {
@@ -194,11 +194,11 @@ func (l *List) gone() {
 	if len(l.faults) == 0 {
 		l.intercept()
 	}
-	l.tell()
+	l.wakeWatchers()
 }
 
-// tell wakes the watchers. l.mu is held.
-func (l *List) tell() {
+// wakeWatchers wakes the watchers. l.mu is held.
+func (l *List) wakeWatchers() {
 	for w := range l.watchers {
 		wake.Signal(w)
 	}

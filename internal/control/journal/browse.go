@@ -40,11 +40,13 @@ func (j *Journal) Newest(f Filter, v View) (iter.Seq[Entry], error) {
 func (e Entry) Matches() bool { return e.filter.matches(e.e) }
 
 // Failed reports whether the response has an error, or the broker closed the connection instead.
-func (e Entry) Failed() bool { return e.e.end == wire.Closed || len(errorsOf(e.e.decodeAnswer())) > 0 }
+func (e Entry) Failed() bool {
+	return e.e.end == wire.Closed || len(errorsOf(e.e.decodeResponse())) > 0
+}
 
 // Rows lists the resources of the request and response, with topic names.
 func (e Entry) Rows() []message.Row {
-	rows := append(rowsOf(e.e.decodeRequest()), rowsOf(e.e.decodeAnswer())...)
+	rows := append(rowsOf(e.e.decodeRequest()), rowsOf(e.e.decodeResponse())...)
 	for i, r := range rows {
 		if r.Topic == "" && r.TopicID != [16]byte{} {
 			rows[i].Topic = e.filter.names(r.TopicID)

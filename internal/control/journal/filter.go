@@ -67,14 +67,14 @@ func (f *filter) matches(e *entry) bool {
 		rows := rowsOf(e.decodeRequest())
 		switch e.key {
 		case int16(kmsg.Fetch), int16(kmsg.ShareFetch): // a request in a session names only what is new
-			rows = append(rows, rowsOf(e.decodeAnswer())...)
+			rows = append(rows, rowsOf(e.decodeResponse())...)
 		}
 		if !slices.ContainsFunc(rows, f.matchesRow) {
 			return false
 		}
 	}
 	if f.error != nil {
-		errors := errorsOf(e.decodeAnswer())
+		errors := errorsOf(e.decodeResponse())
 		return slices.Contains(errors, *f.error) || *f.error == 0 && len(errors) == 0
 	}
 	return true
@@ -114,8 +114,8 @@ func (e *entry) decodeRequest() message.Message {
 	return decode(kmsg.RequestForKey(e.key), e.version, e.request.bytes)
 }
 
-// decodeAnswer returns the response, or nil if there is none or it wasn't kept.
-func (e *entry) decodeAnswer() message.Message {
+// decodeResponse returns the response, or nil if there is none or it wasn't kept.
+func (e *entry) decodeResponse() message.Message {
 	if e.answer.bytes == nil {
 		return nil
 	}

@@ -46,7 +46,7 @@ type Journal struct {
 
 	mu       sync.Mutex
 	last     uint64 // sequence number of the latest request
-	shares   [2]share
+	shares   [2]buffer
 	watchers map[chan struct{}]struct{}
 	clients  map[*wire.Conn]*client
 	// deleted has the names of deleted topics by ID; deletedIDs lists these IDs, oldest first.
@@ -82,15 +82,15 @@ type body struct {
 // size is about how many bytes an entry takes.
 func (e *entry) size() int { return 250 + len(e.request.bytes) + len(e.answer.bytes) }
 
-// share is one buffer of the journal: the latest requests of some APIs, oldest first.
-type share struct {
+// buffer is one buffer of the journal: the latest requests of some APIs, oldest first.
+type buffer struct {
 	entries []*entry
 	bytes   int
 	gone    uint64 // how many were evicted from entries
 	cleared uint64 // the value of gone when the journal was last cleared
 }
 
-func (s *share) add(e *entry) {
+func (s *buffer) add(e *entry) {
 	s.entries = append(s.entries, e)
 	s.bytes += e.size()
 	for len(s.entries) > maxRequests || s.bytes > maxBytes {
@@ -119,11 +119,11 @@ func (j *Journal) add(e *entry) {
 	j.last++
 	e.number = j.last
 	s.add(e)
-	j.tell()
+	j.wakeWatchers()
 }
 
-// tell wakes the watchers. j.mu is held.
-func (j *Journal) tell() {
+// wakeWatchers wakes the watchers. j.mu is held.
+func (j *Journal) wakeWatchers() {
 	for w := range j.watchers {
 		wake.Signal(w)
 	}

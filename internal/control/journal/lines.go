@@ -35,7 +35,7 @@ func (e *entry) routine() bool {
 	if !frequent[e.key] || e.key == int16(kmsg.Produce) || e.key == int16(kmsg.ShareAcknowledge) || e.end == wire.Closed {
 		return false
 	}
-	answer := e.decodeAnswer()
+	answer := e.decodeResponse()
 	records := false
 	switch fetched := answer.(type) {
 	case *kmsg.FetchResponse:
@@ -56,7 +56,7 @@ func (e *entry) routine() bool {
 
 func (e *entry) line(names TopicNames) string {
 	var about []string
-	for _, r := range slices.Concat(rowsOf(e.decodeRequest()), rowsOf(e.decodeAnswer())) {
+	for _, r := range slices.Concat(rowsOf(e.decodeRequest()), rowsOf(e.decodeResponse())) {
 		if r.Topic == "" && r.TopicID != [16]byte{} {
 			r.Topic = names(r.TopicID)
 		}
@@ -67,7 +67,7 @@ func (e *entry) line(names TopicNames) string {
 		}
 	}
 	var outcome []string
-	for _, code := range errorsOf(e.decodeAnswer()) {
+	for _, code := range errorsOf(e.decodeResponse()) {
 		outcome = append(outcome, message.ErrorName(code))
 	}
 	return fmt.Sprintf("%s %s: %s: %s", e.time.Format("15:04:05.000"), cmp.Or(e.clientID, e.client.address),

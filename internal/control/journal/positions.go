@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// maxQuestions is how many partitions Positions keeps, each counted once for a connection.
-const maxQuestions = 100_000
+// maxTrackedPartitions is how many partitions Positions keeps, each counted once for a connection.
+const maxTrackedPartitions = 100_000
 
 // Question identifies a partition in a client's request. Newer request versions have the topic ID instead of the name.
 type Question struct {
@@ -73,7 +73,7 @@ func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 	note := func() {
 		p.mu.Lock()
 		for _, q := range asked {
-			if _, known := p.known[q][r.Conn]; !known && p.n >= maxQuestions {
+			if _, known := p.known[q][r.Conn]; !known && p.n >= maxTrackedPartitions {
 				continue
 			} else if !known {
 				p.n++
@@ -86,7 +86,7 @@ func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 		p.mu.Unlock()
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		j.tell()
+		j.wakeWatchers()
 	}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:

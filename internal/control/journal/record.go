@@ -94,7 +94,7 @@ func (j *Journal) clientOf(r *wire.Request) *client {
 			j.mu.Lock()
 			defer j.mu.Unlock()
 			delete(j.clients, conn)
-			j.tell()
+			j.wakeWatchers()
 		})
 	}
 	return c

@@ -41,7 +41,7 @@ func (e *entry) show(names TopicNames, records int) Request {
 		ClientID: e.clientID, Software: e.client.software, SoftwareVersion: e.client.version, Address: e.client.address,
 		User: e.client.user(), Took: e.took, Unanswered: unanswered(e.end),
 	}
-	answer := e.decodeAnswer()
+	answer := e.decodeResponse()
 	for _, code := range errorsOf(answer) {
 		r.Errors = append(r.Errors, message.ErrorName(code))
 	}

@@ -63,12 +63,12 @@ func hasSecrets(v reflect.Value) (found bool) {
 	return found
 }
 
-// secretive caches mayHaveSecrets by type.
-var secretive sync.Map
+// secretsByType caches mayHaveSecrets by type.
+var secretsByType sync.Map
 
 // mayHaveSecrets reports whether a struct, or one in it, has a field that can be secret.
 func mayHaveSecrets(t reflect.Type) bool {
-	if known, ok := secretive.Load(t); ok {
+	if known, ok := secretsByType.Load(t); ok {
 		return known.(bool)
 	}
 	found := false
@@ -81,7 +81,7 @@ func mayHaveSecrets(t reflect.Type) bool {
 		}
 		found = found || f.rows && mayHaveSecrets(of)
 	}
-	secretive.Store(t, found)
+	secretsByType.Store(t, found)
 	return found
 }
 

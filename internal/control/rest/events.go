@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// eventTime is how long a client may take to receive an event.
-	eventTime = time.Minute
-	// breath is the keep-alive interval of a stream, so that neither end considers it dead.
-	breath = 15 * time.Second
+	// eventWriteTimeout is how long a client may take to receive an event.
+	eventWriteTimeout = time.Minute
+	// keepAliveInterval is the keep-alive interval of a stream, so that neither end considers it dead.
+	keepAliveInterval = 15 * time.Second
 )
 
 // Send sends an event. An event without a name only signals that the stream has started.
@@ -78,7 +78,7 @@ type stream struct {
 
 // write sends events until followed yields. If the client doesn't read them, it calls stop.
 func (s *stream) write(followed <-chan error, stop context.CancelCauseFunc) error {
-	quiet := time.NewTicker(breath)
+	quiet := time.NewTicker(keepAliveInterval)
 	defer quiet.Stop()
 	for {
 		var event []byte
@@ -102,7 +102,7 @@ func (s *stream) send(event []byte) error {
 		s.w.Header().Set("Content-Type", "text/event-stream")
 		s.w.Header().Set("Cache-Control", "no-store")
 	}
-	_ = s.c.SetWriteDeadline(time.Now().Add(eventTime))
+	_ = s.c.SetWriteDeadline(time.Now().Add(eventWriteTimeout))
 	if _, err := s.w.Write(event); err != nil {
 		return err
 	}

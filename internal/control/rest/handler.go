@@ -14,8 +14,8 @@ import (
 const (
 	// maxCalls is how many calls may run at the same time. Most of them wait for something.
 	maxCalls = 1000
-	// bodyTime is how long a client may take to send a body.
-	bodyTime = time.Minute
+	// bodyReadTimeout is how long a client may take to send a body.
+	bodyReadTimeout = time.Minute
 )
 
 // Handler serves routes. They are looked up at the first request, so an unused Handler costs nothing. describe returns
@@ -48,7 +48,7 @@ func Handler(routes func() []Route, describe func() []byte, log *slog.Logger) ht
 		}
 		c := http.NewResponseController(w) // calls may wait longer than other pages take
 		_ = c.SetWriteDeadline(time.Time{})
-		_ = c.SetReadDeadline(time.Now().Add(bodyTime))
+		_ = c.SetReadDeadline(time.Now().Add(bodyReadTimeout))
 		if _, pattern := mux().Handler(r); pattern == "" {
 			w = &plainError{ResponseWriter: w, to: r}
 		}

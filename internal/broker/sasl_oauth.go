@@ -33,7 +33,7 @@ var (
 
 // oauth creates the OAUTHBEARER mechanism. Signatures are verified if the configuration has the provider's keys, or
 // names Kafka's validating class.
-func (l loginSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
+func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	entry, _, err := l.jaas(oauth.Name)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (l loginSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 
 // signedTokens accepts tokens that the provider has signed. As in Kafka, their audience and issuer must match, unless
 // the configuration disables that check.
-func (l loginSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *slog.Logger) (sasl.Mechanism, error) {
+func (l saslSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *slog.Logger) (sasl.Mechanism, error) {
 	name := l.listener.Name
 	s := &oauth.Signed{
 		Audiences: config.SplitList(layers.OfListener(name, audienceSetting)), Issuer: layers.OfListener(name, issuerSetting),
@@ -102,7 +102,7 @@ var javaTrustStore = map[string]string{tlskeys.TruststoreLocation: "javax.net.ss
 
 // providerTLS returns the TLS configuration for fetching the provider's keys. As in Kafka, it comes from the JAAS
 // entry's ssl.* options, not from the listener's settings.
-func (l loginSettings) providerTLS(url string, entry sasl.JAAS) (*tls.Config, error) {
+func (l saslSettings) providerTLS(url string, entry sasl.JAAS) (*tls.Config, error) {
 	if !strings.HasPrefix(strings.ToLower(url), "https:") {
 		return nil, nil
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// makeCertificate generates a certificate for this machine if one is needed and none is configured.
-func (e *encryption) makeCertificate() error {
+// generateCertificate generates a certificate for this machine if one is needed and none is configured.
+func (e *encryption) generateCertificate() error {
 	if e.own.CertFile != "" || !e.own.On && !(e.own.HTTP && !e.hasStore()) {
 		return nil
 	}
@@ -41,12 +41,12 @@ func (e *encryption) makeCertificate() error {
 	return nil
 }
 
-// renewEvery is how often the generated certificate is checked for expiry and for missing host names.
-const renewEvery = time.Hour
+// renewalCheckInterval is how often the generated certificate is checked for expiry and for missing host names.
+const renewalCheckInterval = time.Hour
 
 // renew generates a new certificate if one is needed. refresh then loads it.
 func (e *encryption) renew(now time.Time) {
-	if e.made == nil || now.Sub(e.renewed) < renewEvery {
+	if e.made == nil || now.Sub(e.renewed) < renewalCheckInterval {
 		return
 	}
 	e.renewed = now

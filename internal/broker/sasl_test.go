@@ -21,7 +21,7 @@ func clientLogins(t *testing.T, settings ...string) (*sasl.Server, error) {
 	}
 	static, err := config.NewStatic(list...)
 	testkit.Check(t, err)
-	logins, err := loginsOf(&config.Config{Static: static, Listeners: []config.Listener{
+	logins, err := saslServersOf(&config.Config{Static: static, Listeners: []config.Listener{
 		{Name: "PLAINTEXT"}, {Name: "CLIENTS", Protocol: config.SASLPlaintext},
 	}}, scramUsers{}, slog.New(slog.DiscardHandler))
 	if logins["PLAINTEXT"] != nil {

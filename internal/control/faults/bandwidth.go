@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// line is the bandwidth that all requests of a fault share. They are transferred one after the other.
-type line struct {
+// sharedBandwidth is the bandwidth that all requests of a fault share. They are transferred one after the other.
+type sharedBandwidth struct {
 	bytesPerSecond int64
 
 	mu   sync.Mutex
@@ -14,7 +14,7 @@ type line struct {
 }
 
 // send returns how long from now it takes to transfer this many bytes.
-func (l *line) send(now time.Time, bytes int64) time.Duration {
+func (l *sharedBandwidth) send(now time.Time, bytes int64) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	own := time.Duration(min(float64(bytes)/float64(l.bytesPerSecond), maxDelay.Seconds()) * float64(time.Second))

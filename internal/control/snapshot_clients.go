@@ -24,7 +24,7 @@ func (c *Control) Vacate(ctx context.Context, inUse func(transactionalID string)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, takeoverTime)
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
 	if err := c.evictAll(ctx, img); err != nil {
 		return err

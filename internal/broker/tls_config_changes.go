@@ -51,7 +51,7 @@ func (n keyedNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	}
 	result, err := n.Node.Do(ctx, alter)
 	if err == nil && !alter.ValidateOnly {
-		n.keys.readAgain(named)
+		n.keys.reloadKeys(named)
 	}
 	return result, err
 }
@@ -95,9 +95,9 @@ func (e *encryption) changeProblem(listener string, err error) string {
 	return err.Error()
 }
 
-// readAgain reloads the keys of listeners whose configs were sent. Setting the same value means that the file has
+// reloadKeys reloads the keys of listeners whose configs were sent. Setting the same value means that the file has
 // changed.
-func (e *encryption) readAgain(listeners []string) {
+func (e *encryption) reloadKeys(listeners []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, listener := range listeners {

@@ -26,8 +26,8 @@ const (
 // knownMechanisms are those that a listener may have.
 var knownMechanisms = []string{sasl.PLAIN, sasl.ScramSHA256, sasl.ScramSHA512, oauth.Name}
 
-// loginSettings reads the SASL configuration of one listener.
-type loginSettings struct {
+// saslSettings reads the SASL configuration of one listener.
+type saslSettings struct {
 	cfg      *config.Config
 	listener config.Listener
 	// credentials are those of SCRAM.
@@ -35,17 +35,17 @@ type loginSettings struct {
 	log         *slog.Logger
 }
 
-// newLogins returns the SASL server of each listener that requires authentication, by listener name.
-func (b *Broker) newLogins() (map[string]*sasl.Server, error) {
+// newSASLServers returns the SASL server of each listener that requires authentication, by listener name.
+func (b *Broker) newSASLServers() (map[string]*sasl.Server, error) {
 	own, err := newOwnUsers(b.cfg.Users(), b.current.Load().node.Image(), b.parts.Go)
 	if err != nil {
 		return nil, err
 	}
-	return loginsOf(b.cfg, scramUsers{own, b.current.Load}, b.log)
+	return saslServersOf(b.cfg, scramUsers{own, b.current.Load}, b.log)
 }
 
-// runLogins runs the mechanisms' background tasks until ctx ends.
-func (b *Broker) runLogins(ctx context.Context) {
+// runSASL runs the mechanisms' background tasks until ctx ends.
+func (b *Broker) runSASL(ctx context.Context) {
 	for _, s := range b.logins {
 		for _, m := range s.Mechanisms {
 			if r, ok := m.(interface{ Run(context.Context) error }); ok {
@@ -55,20 +55,20 @@ func (b *Broker) runLogins(ctx context.Context) {
 	}
 }
 
-// checkLogins validates the SASL configuration before anything starts.
-func checkLogins(cfg *config.Config) error {
-	_, err := loginsOf(cfg, nil, slog.New(slog.DiscardHandler))
+// checkSASL validates the SASL configuration before anything starts.
+func checkSASL(cfg *config.Config) error {
+	_, err := saslServersOf(cfg, nil, slog.New(slog.DiscardHandler))
 	return err
 }
 
-// loginsOf creates the SASL servers of all listeners. Unsupported settings are errors, which contain no secrets.
-func loginsOf(cfg *config.Config, c sasl.Credentials, log *slog.Logger) (map[string]*sasl.Server, error) {
+// saslServersOf creates the SASL servers of all listeners. Unsupported settings are errors, which contain no secrets.
+func saslServersOf(cfg *config.Config, c sasl.Credentials, log *slog.Logger) (map[string]*sasl.Server, error) {
 	logins := map[string]*sasl.Server{}
 	for _, l := range cfg.Listeners {
 		if !l.Protocol.SASL() {
 			continue
 		}
-		s, err := loginSettings{cfg, l, c, log}.server()
+		s, err := saslSettings{cfg, l, c, log}.server()
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +77,7 @@ func loginsOf(cfg *config.Config, c sasl.Credentials, log *slog.Logger) (map[str
 	return logins, nil
 }
 
-func (l loginSettings) server() (*sasl.Server, error) {
+func (l saslSettings) server() (*sasl.Server, error) {
 	static := l.cfg.Static
 	s := &sasl.Server{
 		MaxFrameBytes: static.Int(maxReceiveSetting),
@@ -94,7 +94,7 @@ func (l loginSettings) server() (*sasl.Server, error) {
 	var useless []error
 	for _, name := range names {
 		m, err := l.mechanism(name)
-		if errors.As(err, &uselessError{}) {
+		if errors.As(err, &unusableMechanismError{}) {
 			useless = append(useless, err)
 			continue
 		}
@@ -121,7 +121,7 @@ func (l loginSettings) server() (*sasl.Server, error) {
 
 // mechanisms lists the listener's SASL mechanisms. Kafka's default is GSSAPI only, which isn't supported. So by
 // default, the listener has the mechanisms that it has users or keys for.
-func (l loginSettings) mechanisms() ([]string, error) {
+func (l saslSettings) mechanisms() ([]string, error) {
 	layers := config.Layers{Static: l.cfg.Static}
 	setting := config.ListenerName(l.listener.Name, mechanismsSetting)
 	if !l.cfg.Static.IsSet(setting) {
@@ -152,15 +152,15 @@ func (l loginSettings) mechanisms() ([]string, error) {
 }
 
 // own returns the value that a setting has for one mechanism of the listener.
-func (l loginSettings) own(mechanism, setting string) (value string, set bool) {
+func (l saslSettings) own(mechanism, setting string) (value string, set bool) {
 	return l.cfg.Static.Get(l.ownName(mechanism, setting))
 }
 
-func (l loginSettings) ownName(mechanism, setting string) string {
+func (l saslSettings) ownName(mechanism, setting string) string {
 	return config.ListenerName(l.listener.Name, strings.ToLower(mechanism)+"."+setting)
 }
 
-func (l loginSettings) mechanism(name string) (sasl.Mechanism, error) {
+func (l saslSettings) mechanism(name string) (sasl.Mechanism, error) {
 	switch name {
 	case sasl.PLAIN:
 		return l.plain()
@@ -169,19 +169,19 @@ func (l loginSettings) mechanism(name string) (sasl.Mechanism, error) {
 	case oauth.Name:
 		return l.oauth(l.log)
 	case "GSSAPI":
-		return nil, uselessError{l.problem(mechanismsSetting, "Kerberos (GSSAPI) isn't available")}
+		return nil, unusableMechanismError{l.problem(mechanismsSetting, "Kerberos (GSSAPI) isn't available")}
 	}
 	return nil, l.problem(mechanismsSetting, "mechanism %s is not supported", name)
 }
 
 // problem describes what is wrong with the listener's mechanisms.
-func (l loginSettings) problem(setting, format string, args ...any) error {
+func (l saslSettings) problem(setting, format string, args ...any) error {
 	return fmt.Errorf("%s: listener %s uses %s, but %s; choose from %s", setting, l.listener.Name, l.listener.Protocol,
 		fmt.Sprintf(format, args...), strings.Join(knownMechanisms, ", "))
 }
 
 // maxSession returns how long a session of a mechanism is valid; 0 means no limit.
-func (l loginSettings) maxSession(mechanism string) time.Duration {
+func (l saslSettings) maxSession(mechanism string) time.Duration {
 	layers := config.Layers{Static: l.cfg.Static}
 	name := maxReauthSetting
 	if _, set := l.own(mechanism, maxReauthSetting); set {
@@ -191,13 +191,13 @@ func (l loginSettings) maxSession(mechanism string) time.Duration {
 }
 
 // plain creates the PLAIN mechanism with the users from the listener's JAAS entry, an image's variables and --user.
-func (l loginSettings) plain() (sasl.Mechanism, error) {
+func (l saslSettings) plain() (sasl.Mechanism, error) {
 	entry, found, err := l.jaas(sasl.PLAIN)
 	if err != nil {
 		return nil, err
 	}
 	if !found && len(l.cfg.Users())+len(l.cfg.ImageUsers()) == 0 {
-		return nil, uselessError{l.noUsers()}
+		return nil, unusableMechanismError{l.noUsers()}
 	}
 	users := entry.Users()
 	for _, more := range []map[string]config.Secret{l.cfg.ImageUsers(), l.cfg.Users()} {
@@ -214,7 +214,7 @@ func (l loginSettings) plain() (sasl.Mechanism, error) {
 
 // scram creates a SCRAM mechanism. Its users are in the cluster's metadata, so the JAAS entry that Kafka requires is
 // optional.
-func (l loginSettings) scram(name string) (sasl.Mechanism, error) {
+func (l saslSettings) scram(name string) (sasl.Mechanism, error) {
 	if _, _, err := l.jaas(name); err != nil {
 		return nil, err
 	}

@@ -22,8 +22,8 @@ import (
 // errNotReady reports that no broker is running: they are starting, stopping or being reset.
 var errNotReady = &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker is ready"}
 
-// newest returns the running broker with the latest metadata.
-func (c *Control) newest() (Broker, error) {
+// latestBroker returns the running broker with the latest metadata.
+func (c *Control) latestBroker() (Broker, error) {
 	if brokers := c.cfg.Brokers(); len(brokers) > 0 {
 		return newestOf(brokers), nil
 	}
@@ -58,22 +58,23 @@ func leaderOf(brokers []Broker, topic string, partition int32) (*replica.Partiti
 	case info == nil:
 		return nil, rest.Missing(name, nil)
 	case info.Leader < 0:
-		return nil, leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable, Text: name + " has no leader"}}
+		return nil, leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable, Text: name + " has no leader"}}
 	}
 	i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Node().NodeID() == info.Leader })
 	if i < 0 {
-		return nil, elsewhere(name, info.Leader)
+		return nil, inOtherProcess(name, info.Leader)
 	}
 	if p, err := brokers[i].Node().Partition(topic, partition); err == nil && p.Serving() == nil {
 		return p, nil
 	}
-	return nil, leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable, Text: name + " is changing its leader"}}
+	return nil, leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable,
+		Text: name + " is changing its leader"}}
 }
 
-// leaderMoves reports that a partition's leader is changing.
-type leaderMoves struct{ *rest.Problem }
+// leaderChanging reports that a partition's leader is changing.
+type leaderChanging struct{ *rest.Problem }
 
-func (l leaderMoves) Unwrap() error { return l.Problem }
+func (l leaderChanging) Unwrap() error { return l.Problem }
 
 // errMoved reports that a partition's leader changed before anything was written.
 var errMoved = errors.New("the leader has changed")
@@ -121,11 +122,11 @@ func (c *Control) passes(err error) bool {
 	}
 	p := (*rest.Problem)(nil)
 	hasEnded := c.cfg.Operator != nil && errors.As(err, &p) && p.Status == http.StatusMisdirectedRequest
-	return hasEnded || errors.As(err, &leaderMoves{})
+	return hasEnded || errors.As(err, &leaderChanging{})
 }
 
-// elsewhere returns the error for a resource on a broker in another process.
-func elsewhere(what string, broker int32) *rest.Problem {
+// inOtherProcess returns the error for a resource on a broker in another process.
+func inOtherProcess(what string, broker int32) *rest.Problem {
 	return &rest.Problem{Status: http.StatusMisdirectedRequest,
 		Text: fmt.Sprintf("the leader of %s is broker %d, which runs in another process; send the request there",
 			what, broker)}
@@ -154,13 +155,14 @@ func explain(what string, err error) error {
 	switch {
 	case errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress),
 		errors.Is(err, kerr.CoordinatorNotAvailable):
-		return leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable, Text: what + ": its coordinator is changing"}}
+		return leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable,
+			Text: what + ": its coordinator is changing"}}
 	case errors.As(err, &refused) && refused.Message != "":
 		return rest.Refuse("%s: %s", what, refused.Message)
 	case errors.As(err, &kafka):
 		return rest.Refuse("%s: %s", what, kafka.Description)
 	case errors.Is(err, replica.ErrShuttingDown): // also while its data is being replaced
-		return leaderMoves{&rest.Problem{Status: http.StatusServiceUnavailable,
+		return leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable,
 			Text: what + ": the broker is being reset or stopped"}}
 	case errors.Is(err, quorum.ErrNoController):
 		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: what + ": too few brokers are running to elect a " +
