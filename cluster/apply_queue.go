@@ -64,8 +64,8 @@ func (n *Node) superseded(p *replica.Partition, leaderEpoch int32) bool {
 	return info == nil || info.LeaderEpoch != leaderEpoch || img.Topic(p.Name().Topic).ID != p.TopicID()
 }
 
-// run calls carryOut for one change after the other until stop is closed.
-func (q *applyQueue) run(stop <-chan struct{}, carryOut func(metadata.Delta, *metadata.Image)) {
+// run calls apply for one change after the other until stop is closed.
+func (q *applyQueue) run(stop <-chan struct{}, apply func(metadata.Delta, *metadata.Image)) {
 	for {
 		q.mu.Lock()
 		items := q.items
@@ -81,7 +81,7 @@ func (q *applyQueue) run(stop <-chan struct{}, carryOut func(metadata.Delta, *me
 				return
 			default:
 			}
-			carryOut(item.Delta, item.Image)
+			apply(item.Delta, item.Image)
 			if item.Proposal != nil {
 				item.Proposal.Finish(item.Result, nil)
 			}

@@ -27,7 +27,7 @@ func (n *Node) probeFollower(ctx context.Context, broker int32, done func(connec
 	})
 }
 
-func (n *Node) answerFollowerProbe(body []byte) (connected bool, err error) {
+func (n *Node) handleFollowerProbe(body []byte) (connected bool, err error) {
 	var probe followerProbe
 	if err := json.Unmarshal(body, &probe); err != nil {
 		return false, fmt.Errorf("%w: %w", errBadCall, err)

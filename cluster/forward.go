@@ -191,7 +191,7 @@ func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) 
 
 // Call handles another node's request (peers.Handler).
 func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
-	a, err := n.answer(ctx, request)
+	a, err := n.handleCall(ctx, request)
 	if errors.Is(err, replica.ErrShuttingDown) {
 		err = quorum.ErrNotController // the request had no effect here, so the caller tries the next controller
 	}
@@ -208,8 +208,8 @@ func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 
 var errBadCall = errors.New("a request of another node can't be understood")
 
-// answer handles a request by its kind.
-func (n *Node) answer(ctx context.Context, request []byte) (a controllerAnswer, err error) {
+// handleCall handles a request by its kind.
+func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerAnswer, err error) {
 	if len(request) == 0 {
 		return a, errBadCall
 	}
@@ -217,7 +217,7 @@ func (n *Node) answer(ctx context.Context, request []byte) (a controllerAnswer, 
 	result := any(nil)
 	switch kind {
 	case callOperation:
-		return n.answerOperation(ctx, body)
+		return n.handleOperation(ctx, body)
 	case callHeartbeat:
 		var h quorum.Heartbeat
 		if err := json.Unmarshal(body, &h); err != nil {
@@ -233,7 +233,7 @@ func (n *Node) answer(ctx context.Context, request []byte) (a controllerAnswer, 
 	case callQuorum:
 		result, err = n.quorumHere(ctx)
 	case callFollowerProbe:
-		result, err = n.answerFollowerProbe(body)
+		result, err = n.handleFollowerProbe(body)
 	case callStopping:
 		var other stoppingBroker
 		if err := json.Unmarshal(body, &other); err != nil || n.life == nil {
@@ -251,7 +251,7 @@ func (n *Node) answer(ctx context.Context, request []byte) (a controllerAnswer, 
 	return a, err
 }
 
-func (n *Node) answerOperation(ctx context.Context, body []byte) (a controllerAnswer, err error) {
+func (n *Node) handleOperation(ctx context.Context, body []byte) (a controllerAnswer, err error) {
 	var c operationCall
 	if err := json.Unmarshal(body, &c); err != nil {
 		return a, fmt.Errorf("%w: %w", errBadCall, err)

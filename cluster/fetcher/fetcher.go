@@ -419,23 +419,23 @@ func (f *Fetcher) Answered(now int64, body []byte, work []Work) ([]Work, error) 
 		if err := resp.ReadFrom(body); err != nil {
 			return work, fmt.Errorf("decoding a ListOffsets response: %w", err)
 		}
-		return f.answeredLookup(now, resp, work)
+		return f.handleLookupResponse(now, resp, work)
 	}
 	f.response.SetVersion(fetchVersion)
 	if err := f.response.ReadFrom(body); err != nil {
 		return work, fmt.Errorf("decoding a Fetch response: %w", err)
 	}
-	return f.answeredFetch(now, &f.response, work)
+	return f.handleFetchResponse(now, &f.response, work)
 }
 
-// answeredFetch is Answered for a decoded Fetch response. The records in work are parts of resp.
-func (f *Fetcher) answeredFetch(now int64, resp *kmsg.FetchResponse, work []Work) ([]Work, error) {
+// handleFetchResponse is Answered for a decoded Fetch response. The records in work are parts of resp.
+func (f *Fetcher) handleFetchResponse(now int64, resp *kmsg.FetchResponse, work []Work) ([]Work, error) {
 	sent, err := f.oldest()
 	if err != nil {
 		return work, err
 	}
 	if sent.serial == 0 {
-		return work, errWrongAnswer
+		return work, errUnexpectedResponse
 	}
 	f.fetches--
 	began := sent.session == 0 && f.opening
@@ -443,7 +443,7 @@ func (f *Fetcher) answeredFetch(now int64, resp *kmsg.FetchResponse, work []Work
 		f.opening = false
 	}
 	if resp.ErrorCode != 0 {
-		f.refused(now, sent, resp.ErrorCode)
+		f.handleRequestError(now, sent, resp.ErrorCode)
 		return work, nil
 	}
 	if began {
@@ -461,30 +461,30 @@ func (f *Fetcher) answeredFetch(now int64, resp *kmsg.FetchResponse, work []Work
 			if p == nil {
 				continue
 			}
-			work = f.answeredRow(now, sent.serial, p, row, work)
+			work = f.handlePartitionResponse(now, sent.serial, p, row, work)
 		}
 	}
 	return work, nil
 }
 
 var (
-	errWrongAnswer = errors.New("the leader sent an unexpected response")
-	errNoSession   = errors.New("the leader did not create a fetch session")
+	errUnexpectedResponse = errors.New("the leader sent an unexpected response")
+	errNoSession          = errors.New("the leader did not create a fetch session")
 )
 
 // oldest removes and returns the oldest request in flight.
 func (f *Fetcher) oldest() (sentRequest, error) {
 	if len(f.inFlight) == 0 {
-		return sentRequest{}, errWrongAnswer
+		return sentRequest{}, errUnexpectedResponse
 	}
 	sent := f.inFlight[0]
 	f.inFlight = slices.Delete(f.inFlight, 0, 1)
 	return sent, nil
 }
 
-// refused handles an error for a whole request: the next request creates a new session. If only the session was lost,
-// that happens immediately, but not twice in a row; any other error causes a backoff.
-func (f *Fetcher) refused(now int64, sent sentRequest, code int16) {
+// handleRequestError handles an error for a whole request: the next request creates a new session. If only the session
+// was lost, that happens immediately, but not twice in a row; any other error causes a backoff.
+func (f *Fetcher) handleRequestError(now int64, sent sentRequest, code int16) {
 	if sent.session != f.session {
 		return // its session was given up already
 	}
@@ -500,9 +500,9 @@ func (f *Fetcher) refused(now int64, sent sentRequest, code int16) {
 	}
 }
 
-// answeredRow processes one partition of a response.
-func (f *Fetcher) answeredRow(now, serial int64, p *followedPartition, row *kmsg.FetchResponseTopicPartition,
-	work []Work) []Work {
+// handlePartitionResponse processes one partition of a response.
+func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartition,
+	row *kmsg.FetchResponseTopicPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: row.HighWatermark,
 		logStart: row.LogStartOffset}
 	if p.state != followedRequested || serial < p.named { // the response is for an outdated position

@@ -113,7 +113,7 @@ func (d *driver) command(c scenario.Command, rows []string) {
 		if d.f.lookupDue() {
 			d.answered(d.f.Answered(d.now, resp.AppendTo(nil), nil))
 		} else {
-			d.answered(d.f.answeredLookup(d.now, resp, nil))
+			d.answered(d.f.handleLookupResponse(d.now, resp, nil))
 		}
 	case "done":
 		_, key, offset := d.place(c.Words[0])

@@ -54,14 +54,14 @@ func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
 // lookupTimestamps ask for the start of the leader's log, then for its end.
 var lookupTimestamps = [...]int64{-4, -1}
 
-// answeredLookup processes the response to the oldest request in flight, which must be a lookup.
-func (f *Fetcher) answeredLookup(now int64, resp *kmsg.ListOffsetsResponse, work []Work) ([]Work, error) {
+// handleLookupResponse processes the response to the oldest request in flight, which must be a lookup.
+func (f *Fetcher) handleLookupResponse(now int64, resp *kmsg.ListOffsetsResponse, work []Work) ([]Work, error) {
 	sent, err := f.oldest()
 	if err != nil {
 		return work, err
 	}
 	if sent.serial != 0 {
-		return work, errWrongAnswer
+		return work, errUnexpectedResponse
 	}
 	for _, a := range sent.asked {
 		p := f.partitions[a.key]
@@ -79,7 +79,7 @@ func (f *Fetcher) answeredLookup(now int64, resp *kmsg.ListOffsetsResponse, work
 			continue
 		}
 		p.leaderEnd, p.leaderEndEpoch = row.Offset, row.LeaderEpoch
-		work = f.meet(now, p, work)
+		work = f.reconcileRange(now, p, work)
 	}
 	return work, nil
 }
@@ -98,10 +98,10 @@ func lookupRow(resp *kmsg.ListOffsetsResponse, tp storage.TopicPartition) *kmsg.
 	return nil
 }
 
-// meet decides how a partition continues whose offset was out of the leader's range. If the leader's log starts later,
-// or ends before the follower's start, the follower's log restarts there. If the leader's log ends earlier, the
-// follower's is truncated. If the offset is in range by now, the fetch is retried.
-func (f *Fetcher) meet(now int64, p *followedPartition, work []Work) []Work {
+// reconcileRange decides how a partition continues whose offset was out of the leader's range. If the leader's log
+// starts later, or ends before the follower's start, the follower's log restarts there. If the leader's log ends
+// earlier, the follower's is truncated. If the offset is in range by now, the fetch is retried.
+func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: -1, logStart: -1}
 	switch {
 	case p.leaderStart > p.at.offset:

@@ -20,7 +20,7 @@ func (f *Fetcher) nextFetch() *kmsg.FetchRequest {
 	r.MaxWaitMillis, r.MinBytes, r.MaxBytes = f.cfg.MaxWaitMillis, f.cfg.MinBytes, f.cfg.ResponseMaxBytes
 	r.SessionID, r.SessionEpoch = f.session, f.epoch
 	for _, p := range f.changed {
-		f.name(p)
+		f.addToRequest(p)
 	}
 	clear(f.changed)
 	f.changed = f.changed[:0]
@@ -61,8 +61,8 @@ func (f *Fetcher) clearRequest() {
 	clear(f.places)
 }
 
-// name adds a partition to the request.
-func (f *Fetcher) name(p *followedPartition) {
+// addToRequest adds a partition to the request.
+func (f *Fetcher) addToRequest(p *followedPartition) {
 	r := &f.request
 	i := f.placeOf(p.key.topic)
 	if i < 0 {

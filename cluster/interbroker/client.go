@@ -30,8 +30,8 @@ const (
 	DefaultTimeout = 3 * time.Second
 	// defaultMaxRequests is how many requests to one broker may be in flight.
 	defaultMaxRequests = 64
-	// maxAnswerBytes limits the size of a response. Responses between brokers are about as large as their requests.
-	maxAnswerBytes = 64 << 20
+	// maxResponseBytes limits the size of a response. Responses between brokers are about as large as their requests.
+	maxResponseBytes = 64 << 20
 )
 
 // Config configures a Client.
@@ -102,7 +102,7 @@ func (c *Client) linkTo(node int32) *link {
 	var least *link
 	fewest := 0
 	for _, l := range c.byNode[node] {
-		if n := l.underWay(); least == nil || n < fewest {
+		if n := l.inFlight(); least == nil || n < fewest {
 			least, fewest = l, n
 		}
 	}

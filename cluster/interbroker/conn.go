@@ -14,9 +14,9 @@ import (
 // Conn is a connection to another broker. Requests may be sent while earlier ones wait for their responses, which come
 // in the same order. One goroutine may send while another one reads. Conn supports only flexible versions.
 type Conn struct {
-	nc             net.Conn
-	clientID       string
-	maxAnswerBytes int
+	nc               net.Conn
+	clientID         string
+	maxResponseBytes int
 	// KeepLargeBuffer is for how many consecutive small responses a large read buffer is kept. Growing it again for each
 	// large response costs more than copying the records. Set it only where responses keep coming.
 	KeepLargeBuffer int
@@ -47,7 +47,7 @@ var (
 
 // NewConn wraps a connection. Its deadlines for reading are the caller's.
 func NewConn(nc net.Conn, clientID string, maxAnswerBytes int) *Conn {
-	return &Conn{nc: nc, clientID: clientID, maxAnswerBytes: maxAnswerBytes}
+	return &Conn{nc: nc, clientID: clientID, maxResponseBytes: maxAnswerBytes}
 }
 
 // Close closes the connection. It may be called at any time.
@@ -93,7 +93,7 @@ func (c *Conn) Next() ([]byte, error) {
 		return nil, fmt.Errorf("waiting for a response: %w", err)
 	}
 	size := int(int32(binary.BigEndian.Uint32(c.in)))
-	if size < 5 || size > c.maxAnswerBytes {
+	if size < 5 || size > c.maxResponseBytes {
 		return nil, fmt.Errorf("%w: %d bytes", errFrame, size)
 	}
 	if err := c.fill(4 + size); err != nil {

@@ -46,8 +46,8 @@ func (l *link) take(x call) bool {
 	return true
 }
 
-// underWay returns how many requests wait for a response.
-func (l *link) underWay() int {
+// inFlight returns how many requests wait for a response.
+func (l *link) inFlight() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.calls)
@@ -76,7 +76,7 @@ func (l *link) serve() error {
 		}
 		return err
 	}
-	conn := NewConn(nc, l.c.cfg.ClientID, maxAnswerBytes)
+	conn := NewConn(nc, l.c.cfg.ClientID, maxResponseBytes)
 	defer context.AfterFunc(l.c.ctx, conn.Close)()
 	if l.c.cfg.ChecksVersions {
 		if err := l.askVersions(conn); err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	errSilent   = errors.New("idle timeout")
+	errIdle     = errors.New("idle timeout")
 	errForgot   = errors.New("the node is no longer known")
 	errNoFrame  = errors.New("it sent a malformed frame")
 	errReplaced = errors.New("superseded by newer connections from the node")
@@ -313,8 +313,8 @@ func (p *Peers) sweep() {
 }
 
 func (c *conn) sweep(now int64) {
-	if now-c.lastRead.Load() > int64(silentAfter) {
-		c.end(errSilent, false)
+	if now-c.lastRead.Load() > int64(idleTimeout) {
+		c.end(errIdle, false)
 		return
 	}
 	if c.node >= 0 && c.p.cfg.Replaced(c.node, c.directory) {

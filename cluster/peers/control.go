@@ -142,7 +142,7 @@ func (c *caller) dial() (*conn, error) {
 	}
 	conn := c.p.newConn(made, control, true)
 	conn.kept, conn.calls = true, newPendingCalls()
-	if err := c.p.adopt(conn, func() { c.p.readAnswers(conn) }); err != nil {
+	if err := c.p.adopt(conn, func() { c.p.readResponses(conn) }); err != nil {
 		_ = conn.raw.Close()
 		return nil, err
 	}
@@ -231,13 +231,13 @@ func (c *conn) request(ctx context.Context, request []byte) ([]byte, error) {
 	}
 }
 
-// readAnswers passes the responses that arrive on a dialed connection to its calls.
-func (p *Peers) readAnswers(c *conn) {
+// readResponses passes the responses that arrive on a dialed connection to its calls.
+func (p *Peers) readResponses(c *conn) {
 	c.readFrames(maxControlMessage, func(b []byte) error {
-		if len(b) < answerHead {
+		if len(b) < responseHead {
 			return errNoFrame
 		}
-		c.calls.answer(binary.BigEndian.Uint64(b), b[answerHead:])
+		c.calls.answer(binary.BigEndian.Uint64(b), b[responseHead:])
 		return nil
 	})
 }
@@ -290,10 +290,10 @@ func (p *Peers) serveCall(c *conn, b []byte) {
 	ctx, cancel := context.WithTimeout(c.serving, min(time.Duration(millis)*time.Millisecond, maxCallTime))
 	defer cancel()
 	answer := (*p.handler.Load()).Call(ctx, c.node, b[requestHead:])
-	if len(answer) > maxControlMessage-answerHead {
+	if len(answer) > maxControlMessage-responseHead {
 		p.log.Error("response to another broker is too large", "node", c.node, "bytes", len(answer))
 		c.end(errTooLarge, true)
 		return
 	}
-	c.putWait(answerFrame(id, answer))
+	c.putWait(responseFrame(id, answer))
 }

@@ -49,7 +49,7 @@
 //
 // After the hello, a Kafka connection carries Kafka's protocol. On the others, both sides send frames: a uint32 length
 // and that many bytes. An empty frame is a keepalive. A side sends one when it has sent nothing else for pingEvery, and
-// closes the connection when it has received nothing for silentAfter. So a broken link is replaced soon, while TCP
+// closes the connection when it has received nothing for idleTimeout. So a broken link is replaced soon, while TCP
 // would wait much longer. Raft: each frame from the dialer is a message. Control: a request is a uint64 ID that the
 // dialer chooses, its timeout in milliseconds as a uint32, and the body. A response is the ID and the body; responses
 // come in any order.

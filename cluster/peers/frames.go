@@ -18,8 +18,8 @@ type frame struct {
 
 // requestHead and answerHead are the sizes of the headers of requests and answers.
 const (
-	requestHead = 8 + 4
-	answerHead  = 8
+	requestHead  = 8 + 4
+	responseHead = 8
 )
 
 func messageFrame(message []byte) frame {
@@ -36,9 +36,9 @@ func requestFrame(id uint64, timeoutMillis uint32, request []byte) frame {
 	return f
 }
 
-func answerFrame(id uint64, answer []byte) frame {
-	f := frame{n: 4 + answerHead, body: answer}
-	binary.BigEndian.PutUint32(f.head[:], uint32(answerHead+len(answer)))
+func responseFrame(id uint64, answer []byte) frame {
+	f := frame{n: 4 + responseHead, body: answer}
+	binary.BigEndian.PutUint32(f.head[:], uint32(responseHead+len(answer)))
 	binary.BigEndian.PutUint64(f.head[4:], id)
 	return f
 }

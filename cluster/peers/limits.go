@@ -44,8 +44,8 @@ const (
 	handshakeTime = 3 * time.Second
 	// pingEvery is how long a side may send nothing before it sends an empty frame.
 	pingEvery = 500 * time.Millisecond
-	// silentAfter is the idle timeout of a connection.
-	silentAfter = 3 * time.Second
+	// idleTimeout is the idle timeout of a connection.
+	idleTimeout = 3 * time.Second
 	// sweepEvery is how often the connections are checked.
 	sweepEvery = 250 * time.Millisecond
 	// minBackoff and maxBackoff are the shortest and the longest pause between two attempts to connect.

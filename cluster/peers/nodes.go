@@ -16,8 +16,8 @@ type node struct {
 	again     bool // another connection has closed since: probe again
 }
 
-// living returns how many connections of an instance are left.
-func (n *node) living(instance uint64) int {
+// connectionsOf returns how many connections of an instance are left.
+func (n *node) connectionsOf(instance uint64) int {
 	living := 0
 	for c := range n.conns {
 		if c.instance == instance {
@@ -66,7 +66,7 @@ func (p *Peers) recordInstance(id int32, instance uint64) bool {
 			p.mu.Unlock()
 			return true
 		}
-		if left := n.living(old); left > 0 && waited < replacedWait {
+		if left := n.connectionsOf(old); left > 0 && waited < replacedWait {
 			p.mu.Unlock()
 			if !p.pause(time.Millisecond, nil) {
 				return true
@@ -115,7 +115,7 @@ func (p *Peers) gone(id int32, address string, instance uint64, reason string) {
 	p.mu.Lock()
 	n := p.nodes[id]
 	lost := !p.closed && n != nil && n.instance != 0 && n.instance != instance && !n.gone && n.reachedAt == address &&
-		n.living(n.instance) == 0
+		n.connectionsOf(n.instance) == 0
 	exit := Exit{Node: id, Replaced: instance != 0}
 	if lost {
 		n.gone, exit.Instance = true, n.instance

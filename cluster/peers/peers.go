@@ -260,7 +260,7 @@ func (p *Peers) CallAddress(ctx context.Context, address string, request []byte)
 	}
 	c := p.newConn(made, control, true)
 	c.calls = newPendingCalls()
-	if err := p.adopt(c, func() { p.readAnswers(c) }); err != nil {
+	if err := p.adopt(c, func() { p.readResponses(c) }); err != nil {
 		_ = c.raw.Close()
 		return nil, err
 	}

@@ -14,13 +14,13 @@ type link struct {
 	to   int32
 	kick chan struct{} // connect now, without waiting any longer
 
-	mu     sync.Mutex
-	conn   *conn
-	queue  [][]byte // messages that wait for a connection
-	bytes  int
-	paused bool // messages are dropped: the node can't be reached
-	said   string
-	saidAt time.Time
+	mu          sync.Mutex
+	conn        *conn
+	queue       [][]byte // messages that wait for a connection
+	bytes       int
+	paused      bool // messages are dropped: the node can't be reached
+	lastError   string
+	lastErrorAt time.Time
 }
 
 // linkTo returns the link to a node and creates it if necessary; nil if there are too many or after Close.
@@ -122,8 +122,8 @@ func (l *link) connect(address string) (*conn, error) {
 		c.put(messageFrame(message))
 	}
 	l.queue, l.bytes = nil, 0
-	again := l.said != ""
-	l.said = ""
+	again := l.lastError != ""
+	l.lastError = ""
 	l.mu.Unlock()
 	if err := l.p.adopt(c, func() { c.readFrames(0, nil) }); err != nil {
 		l.mu.Lock()
@@ -160,9 +160,9 @@ func (l *link) logFailure(address string, err error) {
 	}
 	text, now := err.Error(), time.Now()
 	l.mu.Lock()
-	same := l.said == text && now.Sub(l.saidAt) < refusalEvery
+	same := l.lastError == text && now.Sub(l.lastErrorAt) < refusalEvery
 	if !same {
-		l.said, l.saidAt = text, now
+		l.lastError, l.lastErrorAt = text, now
 	}
 	l.mu.Unlock()
 	if same {

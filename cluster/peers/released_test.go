@@ -30,7 +30,7 @@ func TestReleased_hello(t *testing.T) {
 func TestReleased_frames(t *testing.T) {
 	for name, f := range map[string]frame{
 		"frame-message.bin": messageFrame([]byte("a message")), "frame-request.bin": requestFrame(7, 2000,
-			[]byte("a request")), "frame-answer.bin": answerFrame(7, []byte("an answer")),
+			[]byte("a request")), "frame-answer.bin": responseFrame(7, []byte("an answer")),
 	} {
 		var b bytes.Buffer
 		w := bufio.NewWriter(&b)

@@ -60,8 +60,8 @@ type controller struct {
 	// readIndex is the highest commit index that the leader has returned for askReadIndex or ask; 0 before the first. Once
 	// it is applied, this node has everything that was committed at the time of the request.
 	readIndex uint64
-	// answered is the latest response to askReadIndex or ask.
-	answered raft.ReadState
+	// lastReadState is the latest response to askReadIndex or ask.
+	lastReadState raft.ReadState
 
 	// newcomer is set while a node that joined an existing cluster catches up. It neither votes nor campaigns: a former
 	// node with the same ID may have voted, and acknowledged entries that this node is missing. The log may even start
@@ -324,7 +324,7 @@ func (c *controller) commitIndexIsStale() bool {
 // knows reports whether this node has applied everything that was committed when the request called name was sent. Only
 // the latest response counts.
 func (c *controller) knows(name []byte) bool {
-	return bytes.Equal(c.answered.RequestCtx, name) && c.applied >= c.answered.Index
+	return bytes.Equal(c.lastReadState.RequestCtx, name) && c.applied >= c.lastReadState.Index
 }
 
 // CaughtUp reports whether this node has applied everything that was committed when askReadIndex got its response or,
@@ -388,7 +388,7 @@ func (c *controller) hasWork() bool { return c.raft.HasReady() }
 func (c *controller) work() (out controllerOutput, err error) {
 	rd := c.raft.Ready()
 	for _, r := range rd.ReadStates {
-		c.readIndex, c.answered = max(c.readIndex, r.Index), r
+		c.readIndex, c.lastReadState = max(c.readIndex, r.Index), r
 	}
 	w := c.writeOf(rd)
 	for _, m := range rd.Messages {

@@ -98,16 +98,16 @@ func (p *peerTracker) heard(now int64, node int32, leads bool) {
 	}
 }
 
-// misses records the overdue brokers from a heartbeat response.
-func (p *peerTracker) misses(now int64, list []Silence) {
+// recordOverdue records the overdue brokers from a heartbeat response.
+func (p *peerTracker) recordOverdue(now int64, list []Silence) {
 	clear(p.silent)
 	for _, s := range list {
 		p.silent[s.BrokerID] = lastContact{now - s.Millis, s.BrokerEpoch}
 	}
 }
 
-// gone reports whether a node's process has exited and no new one has registered in img since.
-func (p *peerTracker) gone(node int32, img *metadata.Image) bool {
+// hasExited reports whether a node's process has exited and no new one has registered in img since.
+func (p *peerTracker) hasExited(node int32, img *metadata.Image) bool {
 	l, lost := p.losses[node]
 	b := img.Broker(node)
 	return lost && l.exit.Concerns(img) && (b == nil || uint64(b.Epoch) <= l.index)
@@ -131,7 +131,7 @@ func (p *peerTracker) onLost(now int64, exit ProcessExit, img *metadata.Image, q
 // turn returns how many voters campaign before this one.
 func (p *peerTracker) turn(img *metadata.Image, q Quorum) (turn int64) {
 	for _, id := range q.Voters {
-		if id < p.self && !p.gone(id, img) {
+		if id < p.self && !p.hasExited(id, img) {
 			turn++
 		}
 	}
@@ -215,7 +215,7 @@ func (p *peerTracker) takeover(now int64, img *metadata.Image) (silent []Silence
 		silent = append(silent, Silence{BrokerID: p.leader, Millis: max(now-p.leaderHeard, 0)})
 	}
 	for _, id := range slices.Sorted(maps.Keys(p.losses)) {
-		if p.gone(id, img) && now-p.losses[id].at < exitMemoryMillis {
+		if p.hasExited(id, img) && now-p.losses[id].at < exitMemoryMillis {
 			lost = append(lost, id)
 		}
 	}

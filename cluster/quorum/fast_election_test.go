@@ -135,7 +135,7 @@ func TestFastElection(t *testing.T) {
 func TestFastElection_what_the_next_controller_is_told(t *testing.T) {
 	p := newPeerTracker(1)
 	p.heard(5000, 3, true)
-	p.misses(5000, []Silence{{BrokerID: 2, Millis: 700}, {BrokerID: 3, Millis: 5}})
+	p.recordOverdue(5000, []Silence{{BrokerID: 2, Millis: 700}, {BrokerID: 3, Millis: 5}})
 	// Older news, which the last controller has acted on.
 	p.onLost(1000, ProcessExit{Node: 5}, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
 	p.onLost(6000, ProcessExit{Node: 3}, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
@@ -151,7 +151,7 @@ func TestFastElection_what_the_next_controller_is_told(t *testing.T) {
 	if _, lost = p.takeover(6100, back); err != nil || len(lost) != 0 {
 		t.Errorf("a broker that has registered since is taken for lost: %v, %v", lost, err)
 	}
-	p.misses(6200, nil)
+	p.recordOverdue(6200, nil)
 	if silent, _ = p.takeover(6200, &metadata.Image{}); len(silent) != 1 {
 		t.Errorf("nobody is missed any more, but the leader before: %v", silent)
 	}

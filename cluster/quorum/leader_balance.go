@@ -59,7 +59,7 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 		}
 	}
 	l.lookAt = s.at + balanceCheckMillis
-	ready, waiting := strayLeaders(img)
+	ready, waiting := misplacedLeaders(img)
 	if ready == 0 && waiting == 0 {
 		l.pending = false
 		return false
@@ -76,9 +76,9 @@ func doubled(millis int64, times int, most int64) int64 {
 	return millis
 }
 
-// strayLeaders counts the partitions whose preferred replica could lead them and doesn't: ready are those where it is
-// in sync, waiting those where it isn't yet.
-func strayLeaders(img *metadata.Image) (ready, waiting int) {
+// misplacedLeaders counts the partitions whose preferred replica could lead them and doesn't: ready are those where it
+// is in sync, waiting those where it isn't yet.
+func misplacedLeaders(img *metadata.Image) (ready, waiting int) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
 			preferred := p.Replicas[0]

@@ -94,22 +94,22 @@ type Lifecycle struct {
 	ready    bool
 	full     bool
 	stalled  bool
-	// leased is the length of the last lease; 0 if the broker never had one. toldFenced is set if the controller has
+	// leased is the length of the last lease; 0 if the broker never had one. knownFenced is set if the controller has
 	// reported the broker as fenced since.
-	leased     int64
-	toldFenced bool
+	leased      int64
+	knownFenced bool
 	// info is this broker in the applied image; nil if it is not registered there. unfenced is set if it may lead
 	// according to that.
-	info     *metadata.BrokerInfo
-	unfenced bool
-	mayStop  bool
-	drainAt  int64 // when the broker was told to stop
-	drain    bool
-	answerAt int64 // when the latest response arrived
+	info           *metadata.BrokerInfo
+	unfenced       bool
+	mayStop        bool
+	drainAt        int64 // when the broker was told to stop
+	drain          bool
+	lastResponseAt int64 // when the latest response arrived
 	// others are the other active brokers according to this node's metadata. stopping are the brokers that have announced
 	// their shutdown. Both map IDs to epochs.
 	others, stopping map[int32]int64
-	toldIndex        uint64 // the value of applied in the latest heartbeat
+	reportedIndex    uint64 // the value of applied in the latest heartbeat
 }
 
 // lifecycleStep is what the shell has to do.
@@ -176,7 +176,7 @@ func (l *Lifecycle) Standing(now int64) Standing {
 	switch {
 	case l.leased == 0 || l.MayLead(now):
 		return StandingCurrent
-	case l.toldFenced:
+	case l.knownFenced:
 		return StandingFenced
 	default:
 		return StandingLeaseExpired
@@ -187,7 +187,7 @@ func (l *Lifecycle) Standing(now int64) Standing {
 func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 	step.WakeAt = now + l.heartbeat
 	if l.drain && !l.mayStop {
-		from := max(l.drainAt, l.answerAt)
+		from := max(l.drainAt, l.lastResponseAt)
 		if l.epoch < 0 || l.Alone() || now-l.drainAt >= drainMillis || now-from >= drainSilenceMillis {
 			l.mayStop = true
 		}
@@ -212,7 +212,7 @@ func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 		due = l.sent + HeartbeatTimeoutMillis
 	}
 	if now >= due {
-		step.Heartbeat, step.Sent = l.beat(now), now
+		step.Heartbeat, step.Sent = l.nextHeartbeat(now), now
 		step.TimeoutMillis = max(l.session, l.leased) / 2 // a later response would not extend the session
 		step.TimeoutMillis = max(step.TimeoutMillis, 2*HeartbeatTimeoutMillis)
 		l.sent, l.waiting, l.nextAt = now, true, now+l.interval()
@@ -234,19 +234,19 @@ func (l *Lifecycle) interval() int64 {
 	return l.heartbeat
 }
 
-// beat returns the next heartbeat.
-func (l *Lifecycle) beat(now int64) *Heartbeat {
+// nextHeartbeat returns the next heartbeat.
+func (l *Lifecycle) nextHeartbeat(now int64) *Heartbeat {
 	h := &Heartbeat{BrokerID: l.nodeID, BrokerEpoch: l.epoch, Applied: l.applied, Ready: l.ready, WantDrain: l.drain,
 		Full: l.full, Stalled: l.stalled, HeardMillis: -1}
 	if l.heard {
 		h.HeardMillis = max(now-l.heardAt, 0)
 	}
-	l.toldIndex = l.applied
+	l.reportedIndex = l.applied
 	return h
 }
 
-// soon makes the next heartbeat due immediately, or as soon as the one in flight completes.
-func (l *Lifecycle) soon(now int64) { l.nextAt = min(l.nextAt, now) }
+// sendSoon makes the next heartbeat due immediately, or as soon as the one in flight completes.
+func (l *Lifecycle) sendSoon(now int64) { l.nextAt = min(l.nextAt, now) }
 
 // Registered takes the outcome of a registration.
 func (l *Lifecycle) Registered(now, epoch int64, err error) {
@@ -288,7 +288,7 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 		l.nextAt = now + min(heartbeatAgainMillis, l.interval())
 		return
 	}
-	l.answerAt = max(l.answerAt, now)
+	l.lastResponseAt = max(l.lastResponseAt, now)
 	if a.MayStop && l.drain {
 		l.mayStop = true
 	}
@@ -298,14 +298,14 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 	// The controller ignores a heartbeat that reports such an old response, so send another one.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
-	l.toldFenced = a.Fenced && l.leased > 0
+	l.knownFenced = a.Fenced && l.leased > 0
 	if a.Fenced {
 		l.leaseEnd = 0
 	} else if end := sent + a.LeaseMillis; a.LeaseMillis > 0 && now < end {
 		l.leaseEnd, l.leased = max(l.leaseEnd, end), a.LeaseMillis
 	}
-	if late || l.applied != l.toldIndex && l.drain {
-		l.soon(now)
+	if late || l.applied != l.reportedIndex && l.drain {
+		l.sendSoon(now)
 	}
 }
 
@@ -333,7 +333,7 @@ func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.Brok
 	own := info != nil && info.Epoch == l.epoch
 	unfenced := own && !info.Fenced
 	if fresh || unfenced != l.unfenced || l.drain {
-		l.soon(now)
+		l.sendSoon(now)
 	}
 	l.unfenced = unfenced
 	if own && info.Fenced {
@@ -342,13 +342,13 @@ func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.Brok
 }
 
 // Awaited reports that another broker's controlled shutdown waits for this one to report its applied index.
-func (l *Lifecycle) Awaited(now int64) { l.soon(now) }
+func (l *Lifecycle) Awaited(now int64) { l.sendSoon(now) }
 
 // SetReady reports that the broker can serve clients.
 func (l *Lifecycle) SetReady(now int64) {
 	if !l.ready {
 		l.ready = true
-		l.soon(now)
+		l.sendSoon(now)
 	}
 }
 
@@ -356,7 +356,7 @@ func (l *Lifecycle) SetReady(now int64) {
 func (l *Lifecycle) SetFull(now int64, full bool) {
 	if l.full != full {
 		l.full = full
-		l.soon(now)
+		l.sendSoon(now)
 	}
 }
 
@@ -364,7 +364,7 @@ func (l *Lifecycle) SetFull(now int64, full bool) {
 func (l *Lifecycle) SetStalled(now int64, stalled bool) {
 	if l.stalled != stalled {
 		l.stalled = stalled
-		l.soon(now)
+		l.sendSoon(now)
 	}
 }
 
@@ -408,7 +408,7 @@ func (l *Lifecycle) Alone() bool {
 // Stop starts the controlled shutdown.
 func (l *Lifecycle) Stop(now int64) {
 	if !l.drain {
-		l.drain, l.drainAt, l.answerAt = true, now, now
+		l.drain, l.drainAt, l.lastResponseAt = true, now, now
 		l.waiting, l.nextAt = false, now // the heartbeat in flight does not request the shutdown yet
 	}
 }

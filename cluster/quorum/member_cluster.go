@@ -377,7 +377,7 @@ func (m *Member) Successor() *VoterChange {
 	m.sup.advance(now)
 	m.sup.syncBrokers(img)
 	m.sup.voters.update(m.sup, now, img, q)
-	q.Voters = slices.DeleteFunc(q.Voters, func(id int32) bool { return m.peers.gone(id, img) })
+	q.Voters = slices.DeleteFunc(q.Voters, func(id int32) bool { return m.peers.hasExited(id, img) })
 	if heir := m.sup.voters.successor(m.sup, img, q); heir >= 0 {
 		return &VoterChange{Kind: handOver, Node: heir}
 	}
@@ -400,7 +400,7 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatAnswer {
 }
 
 // Misses records the overdue brokers from a heartbeat response.
-func (m *Member) Misses(silent []Silence) { m.peers.misses(m.cfg.NowMillis(), silent) }
+func (m *Member) Misses(silent []Silence) { m.peers.recordOverdue(m.cfg.NowMillis(), silent) }
 
 // Described returns the state of the quorum with each node's progress, which only the controller knows. Times are in ms
 // since 1970.

@@ -80,7 +80,7 @@ func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) er
 			return err
 		}
 		if bad := s.skipGood(b); bad < len(b) {
-			return s.judge(i, b, bad)
+			return s.classify(i, b, bad)
 		}
 	}
 	return nil
@@ -138,8 +138,8 @@ func (s *corruptionSearch) nextGood(b []byte, bad int) (pos int, offset int64) {
 	return len(b), -1
 }
 
-// judge applies the table above to segment i, whose batch at position bad isn't the next entry.
-func (s *corruptionSearch) judge(i int, b []byte, bad int) error {
+// classify applies the table above to segment i, whose batch at position bad isn't the next entry.
+func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	good, offset := s.nextGood(b, bad)
 	last := i == len(s.bases)-1
 	_, whole := wholeBatch(b[bad:])

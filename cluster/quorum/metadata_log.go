@@ -103,7 +103,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	var state controllerState
 	var damaged snapshotPoint
 	open := func() (err error) {
-		if err := m.makeFolder(); err != nil {
+		if err := m.createDir(); err != nil {
 			return err
 		}
 		if state.Snapshot, damaged, err = m.newestSnapshot(); err != nil {
@@ -136,9 +136,9 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	return m, state, nil
 }
 
-// makeFolder creates the directory if necessary, and keeps other users out of it: the metadata contain keys and
+// createDir creates the directory if necessary, and keeps other users out of it: the metadata contain keys and
 // secrets.
-func (m *MetadataLog) makeFolder() error {
+func (m *MetadataLog) createDir() error {
 	err := errors.Join(vfs.MakeDurableDir(m.fs, path.Dir(m.dir)), m.fs.MkdirAll(m.dir))
 	if err == nil && m.sync { // votes survive a crash only if the directory does; the log syncs it for its entries
 		err = m.fs.SyncDir(path.Dir(m.dir))

@@ -71,12 +71,12 @@ func (m *Member) endReads(ended error) {
 	r.ended = ended
 	r.mu.Unlock()
 	m.readIndex.waiters = append(m.readIndex.waiters, r.take()...)
-	m.answerReads(ended)
+	m.completeReads(ended)
 }
 
-// answerReads completes the callers that wait for the current request. They run in the background: the Member must not
-// wait for them.
-func (m *Member) answerReads(err error) {
+// completeReads completes the callers that wait for the current request. They run in the background: the Member must
+// not wait for them.
+func (m *Member) completeReads(err error) {
 	askers := m.readIndex.waiters
 	m.readIndex.waiters = nil
 	if len(askers) == 0 {
@@ -103,10 +103,10 @@ func (m *Member) read(ctx context.Context, now int64) error {
 			}
 			q.since = now
 		case m.core.knows(q.name):
-			m.answerReads(nil)
+			m.completeReads(nil)
 			continue
 		case now-q.since >= readIndexTimeoutMillis:
-			m.answerReads(ErrNoController)
+			m.completeReads(ErrNoController)
 			continue
 		case q.leader == m.leader && now-q.askedAt < readIndexRetry.Milliseconds():
 			return nil

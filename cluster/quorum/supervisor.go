@@ -168,7 +168,7 @@ func newSupervisor(cfg supervisorConfig, now int64, img *metadata.Image) *superv
 		}
 	}
 	for _, id := range cfg.Lost {
-		s.gone(id)
+		s.markExited(id)
 	}
 	return s
 }
@@ -264,12 +264,12 @@ func (r recentTimes) recent(at int64) (n int) {
 func (s *supervisor) lost(now int64, node int32) {
 	s.advance(now)
 	if node != s.cfg.NodeID {
-		s.gone(node)
+		s.markExited(node)
 	}
 }
 
-// gone marks the broker as lost. After too many false alarms it only shortens the broker's session.
-func (s *supervisor) gone(node int32) {
+// markExited marks the broker as lost. After too many false alarms it only shortens the broker's session.
+func (s *supervisor) markExited(node int32) {
 	b := s.brokers[node]
 	if b == nil {
 		return
@@ -299,7 +299,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 		return HeartbeatAnswer{Status: HeartbeatStaleEpoch, Fenced: true}
 	}
 	b := s.brokers[h.BrokerID]
-	a := HeartbeatAnswer{Fenced: info.Fenced, Silent: s.silent(h.BrokerID)}
+	a := HeartbeatAnswer{Fenced: info.Fenced, Silent: s.overdueBrokers(h.BrokerID)}
 	if b.lost && s.at-b.lostAt < lostGuardMillis {
 		return a // the heartbeat may have been sent before the process exited
 	}
@@ -331,8 +331,8 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 	return a
 }
 
-// silent lists the brokers other than asker whose heartbeats are overdue.
-func (s *supervisor) silent(asker int32) (list []Silence) {
+// overdueBrokers lists the brokers other than asker whose heartbeats are overdue.
+func (s *supervisor) overdueBrokers(asker int32) (list []Silence) {
 	for id, b := range s.brokers {
 		if age := s.at - b.contact; id != asker && !b.fenced && (b.lost || age > s.cfg.SessionMillis/4) {
 			list = append(list, Silence{BrokerID: id, BrokerEpoch: b.epoch, Millis: age})

@@ -125,7 +125,7 @@ type ISRRemoval struct {
 func (l *leader) removals() (removals []ISRRemoval) {
 	for i := range l.members {
 		m := &l.members[i]
-		if !m.leaving || l.change.back {
+		if !m.leaving || l.change.reverting {
 			continue
 		}
 		reason := "it has not caught up within replica.lag.time.max.ms"

@@ -155,7 +155,7 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 			answer = &rows[i]
 		}
 		p.ISRAnswered(now, changes[i], answer)
-		if changeAnswerOf(answer) == changeTaken {
+		if changeOutcomeOf(answer) == changeTaken {
 			removed.add(p, removals[i])
 		}
 	}
@@ -165,8 +165,8 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	return true
 }
 
-// changeAnswerOf translates a row of the controller's response, nil if there is none, for the leader's core.
-func changeAnswerOf(row *metadata.AlteredPartition) changeAnswer {
+// changeOutcomeOf translates a row of the controller's response, nil if there is none, for the leader's core.
+func changeOutcomeOf(row *metadata.AlteredPartition) changeOutcome {
 	if row == nil {
 		return changeUnknown
 	}
@@ -243,7 +243,7 @@ func (p *Partition) ISRAnswered(now int64, a metadata.AlterPartition, answer *me
 	p.mu.Lock()
 	if p.leads {
 		before := p.leader.highWatermark
-		w.readable = p.leader.answered(now, a.LeaderEpoch, a.PartitionEpoch, changeAnswerOf(answer))
+		w.readable = p.leader.answered(now, a.LeaderEpoch, a.PartitionEpoch, changeOutcomeOf(answer))
 		p.settle(l, before, &w)
 	}
 	p.mu.Unlock()

@@ -15,9 +15,9 @@ type isrChange struct {
 	// partitionEpoch is the partition epoch that the change is based on.
 	partitionEpoch int32
 	recovered      bool
-	// back is set once the controller has rejected the change for a transient reason. The leader then requests the
+	// reverting is set once the controller has rejected the change for a transient reason. The leader then requests the
 	// unchanged ISR. Once that is accepted, the controller rejects any copy of the first request that is still in flight.
-	back bool
+	reverting bool
 	// retryMillis is when the change may be sent again. If there is none, it is when the next one may be proposed.
 	retryMillis int64
 }
@@ -84,7 +84,7 @@ func (l *leader) take() (metadata.AlterPartition, bool) {
 		Recovered: l.change.recovered}
 	a.ISR = append(a.ISR, metadata.ISRMember{BrokerID: l.self, BrokerEpoch: -1})
 	for i := range l.members {
-		if m := &l.members[i]; m.inISR && (!m.leaving || l.change.back) || m.joining && !l.change.back {
+		if m := &l.members[i]; m.inISR && (!m.leaving || l.change.reverting) || m.joining && !l.change.reverting {
 			a.ISR = append(a.ISR, metadata.ISRMember{BrokerID: m.id, BrokerEpoch: m.brokerEpoch})
 		}
 	}
@@ -92,12 +92,12 @@ func (l *leader) take() (metadata.AlterPartition, bool) {
 	return a, true
 }
 
-// changeAnswer is the controller's response to a change.
-type changeAnswer int8
+// changeOutcome is the controller's response to a change.
+type changeOutcome int8
 
 const (
 	// changeTaken: accepted; this node's metadata include the change already.
-	changeTaken changeAnswer = iota
+	changeTaken changeOutcome = iota
 	// changeStale: the controller has a newer leader epoch or partition epoch. It rejects this request, but may have
 	// accepted an earlier copy.
 	changeStale
@@ -109,7 +109,7 @@ const (
 )
 
 // answered handles the response to the request that was based on partitionEpoch in leaderEpoch.
-func (l *leader) answered(now int64, leaderEpoch, partitionEpoch int32, a changeAnswer) (readable int64) {
+func (l *leader) answered(now int64, leaderEpoch, partitionEpoch int32, a changeOutcome) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
 	if l.change.state != changeSent || leaderEpoch != l.epoch || partitionEpoch != l.change.partitionEpoch {
 		return 0
@@ -121,8 +121,8 @@ func (l *leader) answered(now int64, leaderEpoch, partitionEpoch int32, a change
 		l.change.state = changeAwaited
 	case changeIneligible:
 		l.again()
-		if !l.change.back {
-			l.change.back, l.change.retryMillis = true, l.nowMillis
+		if !l.change.reverting {
+			l.change.reverting, l.change.retryMillis = true, l.nowMillis
 		}
 	case changeUnknown:
 		l.again()

@@ -114,7 +114,7 @@ func (l *leader) resign() {
 // follow applies changed metadata of the same leader epoch.
 func (l *leader) follow(info *metadata.PartitionInfo, minISR int, eligible eligibility) (readable int64) {
 	if info.PartitionEpoch != l.partitionEpoch || info.LeaderEpoch != l.epoch {
-		l.settle(l.change.back) // the partition epoch advanced: the change was accepted, or can't be any more
+		l.settle(l.change.reverting) // the partition epoch advanced: the change was accepted, or can't be any more
 	}
 	l.partitionEpoch, l.minISR, l.recovering = info.PartitionEpoch, minISR, info.Recovering
 	l.isrSize = len(info.ISR)

@@ -49,7 +49,7 @@ type leaderDriver struct {
 	events   scenario.Events
 }
 
-var changeAnswers = map[string]changeAnswer{"taken": changeTaken, "stale": changeStale, "ineligible": changeIneligible,
+var changeAnswers = map[string]changeOutcome{"taken": changeTaken, "stale": changeStale, "ineligible": changeIneligible,
 	"unknown": changeUnknown}
 
 func (d *leaderDriver) run(line string) []string {

@@ -32,8 +32,8 @@ func (p *Partition) AppendTogether(rs []AppendRequest, done []storage.Appended) 
 	}
 }
 
-// sentAway records that clients are about to send batches again.
-func sentAway(l *storage.Log, rs []AppendRequest) {
+// recordRejected records that clients are about to send batches again.
+func recordRejected(l *storage.Log, rs []AppendRequest) {
 	for i := range rs {
 		if rs[i].Origin == storage.OriginClient {
 			l.SentAway(&rs[i].Batch.Header)
@@ -56,7 +56,7 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	}
 	if err != nil {
 		// The client may have learned of this node's leadership before the node itself. Its next batch can come later.
-		sentAway(l, rs)
+		recordRejected(l, rs)
 		refuse(done, err)
 		return
 	}
@@ -66,7 +66,7 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 		return
 	}
 	if err := p.admit(s, rs); err != nil {
-		sentAway(l, rs)
+		recordRejected(l, rs)
 		refuse(done, err)
 		return
 	}

@@ -11,7 +11,7 @@ import (
 
 // After a crash, everything after a log's recovery point has to be read again, which can take minutes. Only callers
 // that need nothing but this partition wait for that. Metadata that arrive meanwhile are applied when the log is open
-// (takeUp). Callers that also work on other partitions get ErrRecovering and try again.
+// (activate). Callers that also work on other partitions get ErrRecovering and try again.
 
 // recovery is what the partitions of a node share after a crash.
 type recovery struct {

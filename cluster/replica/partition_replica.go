@@ -209,7 +209,7 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark, logStart int64) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		if records = lacking(records, l.LogEndOffset()); len(records) > 0 {
+		if records = withoutAppended(records, l.LogEndOffset()); len(records) > 0 {
 			if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
 				return err
 			}
@@ -238,9 +238,9 @@ func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) erro
 	return l.Reset(h.BaseOffset)
 }
 
-// lacking returns records without the leading batches that a log ending at end already has. A follower is sent batches
-// again that it appended but could not sync.
-func lacking(records []byte, end int64) []byte {
+// withoutAppended returns records without the leading batches that a log ending at end already has. A follower is sent
+// batches again that it appended but could not sync.
+func withoutAppended(records []byte, end int64) []byte {
 	for len(records) > 0 {
 		b, more, ok, err := batch.Split(records)
 		if err != nil || !ok {

@@ -22,13 +22,13 @@ import (
 // each broker that leads a partition that is followed here. The goroutine of Run assigns partitions to fetchers. Follow
 // only queues a partition, so that applying metadata never waits for a log or a connection.
 type Replicator struct {
-	cfg    Config
-	syncs  chan struct{} // limits how many logs are synced or truncated concurrently
-	looked chan struct{} // signals that partitions are queued
-	quota  replica.ReplicationQuota
+	cfg          Config
+	syncs        chan struct{} // limits how many logs are synced or truncated concurrently
+	queueChanged chan struct{} // signals that partitions are queued
+	quota        replica.ReplicationQuota
 
 	mu       sync.Mutex
-	looking  []fetcher.Key                      // queued partitions, oldest first
+	queued   []fetcher.Key                      // queued partitions, oldest first
 	replicas map[fetcher.Key]*replica.Partition // replica of each queued partition; nil: removed from this node
 	placed   map[fetcher.Key]placedReplica
 	fetchers map[int32]*leaderFetcher
@@ -83,7 +83,7 @@ const (
 // New returns a Replicator that does nothing until Run.
 func New(cfg Config) *Replicator {
 	r := &Replicator{
-		cfg: cfg, syncs: make(chan struct{}, replicaSyncs), looked: make(chan struct{}, 1),
+		cfg: cfg, syncs: make(chan struct{}, replicaSyncs), queueChanged: make(chan struct{}, 1),
 		replicas: map[fetcher.Key]*replica.Partition{}, placed: map[fetcher.Key]placedReplica{},
 		fetchers: map[int32]*leaderFetcher{},
 		syncing:  map[fetcher.Key]bool{}, truncating: map[fetcher.Key]*replica.Partition{},
@@ -93,26 +93,26 @@ func New(cfg Config) *Replicator {
 
 // Follow queues a partition that is new, or whose leader, ISR or settings may have changed. It doesn't wait.
 func (r *Replicator) Follow(p *replica.Partition) {
-	r.look(fetcher.KeyOf(p.TopicID(), p.Name().Partition), p)
+	r.enqueue(fetcher.KeyOf(p.TopicID(), p.Name().Partition), p)
 }
 
 // Unfollow stops following a partition that this node doesn't host any more.
 func (r *Replicator) Unfollow(topic metadata.TopicID, partition int32) {
-	r.look(fetcher.KeyOf(topic, partition), nil)
+	r.enqueue(fetcher.KeyOf(topic, partition), nil)
 }
 
-func (r *Replicator) look(key fetcher.Key, p *replica.Partition) {
+func (r *Replicator) enqueue(key fetcher.Key, p *replica.Partition) {
 	r.mu.Lock()
 	if p != nil && p.Gone() { // there may be another replica of that name by now
 		r.mu.Unlock()
 		return
 	}
 	if _, queued := r.replicas[key]; !queued {
-		r.looking = append(r.looking, key)
+		r.queued = append(r.queued, key)
 	}
 	r.replicas[key] = p
 	r.mu.Unlock()
-	wake.Signal(r.looked)
+	wake.Signal(r.queueChanged)
 }
 
 // ConnectedTo reports whether this node has a connection for fetching from a leader.
@@ -140,11 +140,11 @@ func (r *Replicator) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.looked:
+		case <-r.queueChanged:
 		}
 		r.mu.Lock()
-		looking, replicas := r.looking, r.replicas
-		r.looking, r.replicas = nil, map[fetcher.Key]*replica.Partition{}
+		looking, replicas := r.queued, r.replicas
+		r.queued, r.replicas = nil, map[fetcher.Key]*replica.Partition{}
 		r.mu.Unlock()
 		touched := map[*leaderFetcher]bool{}
 		for _, key := range looking {
@@ -360,13 +360,13 @@ func (f *leaderFetcher) serve(c *interbroker.Conn, polls *pollConn) error {
 		f.send()
 		polls.poll = time.Duration(f.r.cfg.Fetcher.MaxWaitMillis) * time.Millisecond
 		body, err := c.Next()
-		if errors.Is(err, os.ErrDeadlineExceeded) && !f.answersDue() {
+		if errors.Is(err, os.ErrDeadlineExceeded) && !f.responsesDue() {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		if err := f.answered(body); err != nil {
+		if err := f.handleResponse(body); err != nil {
 			return err
 		}
 		if f.lost {
@@ -380,15 +380,15 @@ func (f *leaderFetcher) serve(c *interbroker.Conn, polls *pollConn) error {
 	}
 }
 
-// answered passes a response to the core, which fills f.work.
-func (f *leaderFetcher) answered(body []byte) (err error) {
+// handleResponse passes a response to the core, which fills f.work.
+func (f *leaderFetcher) handleResponse(body []byte) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.work, err = f.core.Answered(f.r.cfg.Now(), body, f.work[:0])
 	return err
 }
 
-func (f *leaderFetcher) answersDue() bool {
+func (f *leaderFetcher) responsesDue() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.core.AnswersDue()
