@@ -11,15 +11,15 @@ import (
 
 // Clusters runs further clusters in this process, each with a Control of its own.
 type Clusters interface {
-	// Make starts a cluster, unless there is one with its id.
+	// Make starts a cluster, unless one with its ID exists.
 	Make(ctx context.Context, r ClusterRequest) (ClusterInfo, error)
-	// List lists the clusters by their ids.
+	// List lists the clusters, ordered by ID.
 	List() []ClusterInfo
 	// Close stops a cluster and discards its data.
 	Close(id string) error
 	// CloseWith waits until a cluster stops, and stops it if ctx ends first.
 	CloseWith(ctx context.Context, id string)
-	// Handler serves the calls for one of the clusters; nil if there is none with this id.
+	// Handler returns the control API of a cluster, or nil for an unknown ID.
 	Handler(id string) http.Handler
 }
 
@@ -126,7 +126,7 @@ func (c *Control) holdCluster(w http.ResponseWriter, r *http.Request, in Cluster
 	return nil
 }
 
-// withClusters passes on the calls below /clusters/{id} to that cluster, and all others to own.
+// withClusters routes calls below /clusters/{id} to that cluster, and all others to own.
 func (c *Control) withClusters(own http.Handler) http.Handler {
 	if c.cfg.Clusters == nil {
 		return own
@@ -138,7 +138,7 @@ func (c *Control) withClusters(own http.Handler) http.Handler {
 					http.StripPrefix("/clusters/"+id, h).ServeHTTP(w, r)
 					return
 				}
-				r = r.Clone(r.Context()) // the response to GET /clusters/{id} says which clusters there are
+				r = r.Clone(r.Context()) // the response to GET /clusters/{id} lists the existing clusters
 				r.Method, r.URL.Path, r.URL.RawPath, r.URL.RawQuery = http.MethodGet, "/clusters/"+id, "", ""
 			}
 		}

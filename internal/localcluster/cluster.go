@@ -49,9 +49,9 @@ type member struct {
 	// forClients and forBrokers are where its connections pass.
 	forClients, forBrokers gate
 
-	turn sync.Mutex // held by whoever starts or ends the broker
-	// links has the listener for the other brokers' connections. A cluster has all of these before its first broker
-	// starts, since that one connects to the others at once.
+	turn sync.Mutex // held while the broker starts or stops
+	// links has the listener for the other brokers' connections. All listeners exist before the first broker starts, since
+	// that one connects to the others immediately.
 	links   broker.Cluster
 	mu      sync.Mutex // guards the fields below
 	running *broker.Broker
@@ -379,7 +379,7 @@ func (m *member) gone() *broker.Broker {
 	return b
 }
 
-// internalAddress returns a broker's address in the network between brokers: its id is the port.
+// internalAddress returns a broker's address in the inter-broker network. The port is its node ID.
 func internalAddress(id int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(id)) }
 
 // dialBroker connects this broker to another one.

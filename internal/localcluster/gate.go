@@ -13,7 +13,7 @@ type gate struct {
 	paused atomic.Bool // whether resumed is set, for a check without the lock
 
 	mu      sync.Mutex
-	resumed chan struct{} // closed when the pause ends; nil: there is no pause
+	resumed chan struct{} // closed when the pause ends; nil if not paused
 	cut     bool
 	conns   map[*gatedConn]struct{}
 }

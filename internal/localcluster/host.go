@@ -21,7 +21,7 @@ import (
 const (
 	// maxClusters is how many clusters a Host runs at the same time.
 	maxClusters = 100
-	// maxClusterName is how long the id of a cluster may be.
+	// maxClusterName is the maximum length of a cluster ID.
 	maxClusterName = 64
 )
 
@@ -29,17 +29,17 @@ const (
 type Host struct {
 	// Address is the host at which the clusters' brokers listen; empty: 127.0.0.1.
 	Address string
-	Logger  *slog.Logger // nil: none
+	Logger  *slog.Logger // may be nil
 
 	mu       sync.Mutex
 	clusters map[string]*hosted
-	made     int // how many ids were given
+	made     int // how many IDs were generated
 }
 
 // hosted is a cluster of a Host.
 type hosted struct {
 	ready   chan struct{} // closed when the fields below are set
-	cluster *Cluster      // nil: it couldn't start
+	cluster *Cluster      // nil if it failed to start
 	handler http.Handler
 	info    control.ClusterInfo
 	err     error
@@ -109,8 +109,7 @@ func (c *Cluster) handler() http.Handler {
 	})
 }
 
-// enter returns the cluster with the request's id, or a new entry that the caller has to fill. A request without an id
-// gets one.
+// enter returns the cluster with the request's ID, or a new entry that the caller must fill. It generates a missing ID.
 func (h *Host) enter(r *control.ClusterRequest) (c *hosted, first bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -152,7 +151,7 @@ func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, e
 	return c, nil
 }
 
-// validName reports whether an id can stand in a path; "" is one that isn't chosen yet.
+// validName reports whether an ID can be used in a path. "" is valid, and means that one is generated.
 func validName(id string) bool {
 	return len(id) <= maxClusterName && !strings.ContainsFunc(id, func(r rune) bool {
 		return (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z') && r != '-' && r != '_'
@@ -186,7 +185,7 @@ func (h *Host) find(id string) *hosted {
 	return nil
 }
 
-// List lists the clusters that are ready, by their ids.
+// List lists the clusters that are ready, ordered by ID.
 func (h *Host) List() []control.ClusterInfo {
 	h.mu.Lock()
 	ids := make([]string, 0, len(h.clusters))
@@ -204,7 +203,7 @@ func (h *Host) List() []control.ClusterInfo {
 	return all
 }
 
-// Handler serves the control API of a cluster; nil if there is none with this id.
+// Handler returns the control API of a cluster, or nil for an unknown ID.
 func (h *Host) Handler(id string) http.Handler {
 	if c := h.find(id); c != nil {
 		return c.handler

@@ -14,7 +14,7 @@ import (
 type clientListeners struct {
 	network *memnet.Network
 	private bool
-	gate    *gate // nil: the broker gets connections as they are
+	gate    *gate // if nil, connections reach the broker directly
 
 	mu    sync.Mutex
 	taken map[listenerKey]string // the address that each listener got at the first start

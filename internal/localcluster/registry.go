@@ -18,7 +18,7 @@ import (
 
 var errRegistryOff = errors.New("the schema registry is disabled. Enable it with the flag registry=on")
 
-// Schema is a version of a subject that a cluster begins with.
+// Schema is a subject version that a cluster starts with.
 type Schema struct {
 	Subject string
 	catalog.Content
@@ -44,7 +44,7 @@ func (c *Cluster) registryBroker() (found *broker.Broker) {
 	return found
 }
 
-// fillSchemas registers the schemas that the cluster begins with.
+// fillSchemas registers the cluster's initial schemas.
 func (c *Cluster) fillSchemas(ctx context.Context, schemas []Schema) error {
 	for _, s := range schemas {
 		b := c.registryBroker()
@@ -100,7 +100,7 @@ func (c *Cluster) RegistryURL() (string, error) {
 		Refuse: rejectRegistryRequest}})
 	ctx, cancel := context.WithCancel(context.Background())
 	var served sync.WaitGroup
-	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // if the port fails, clients say so
+	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // clients report a failed port
 	u := url.URL{Scheme: "http", Host: l.Addr().String()}
 	if s := c.Security(); c.members[0].spec.Security != "" && s != nil && s.Username != "" {
 		u.User = url.UserPassword(s.Username, s.Password)

@@ -16,8 +16,7 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 	return c.replace(ctx, func(t *reset.Cluster) error { return t.Reset(ctx, r) })
 }
 
-// replace calls do with the brokers, none of which changes meanwhile. Those that are paused or cut off can be reached
-// again.
+// replace calls do while no broker can start or stop. Paused and disconnected brokers become reachable again.
 func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) error {
 	for _, m := range c.members {
 		m.turn.Lock()
@@ -87,7 +86,7 @@ func (m *member) connect() {
 	m.disturb()
 }
 
-// disturb does to the clients of a plain broker what its gate says. Their connections don't pass the gate.
+// disturb applies the gate's state to the clients of a plain broker, whose connections don't pass the gate.
 func (m *member) disturb() {
 	if b := m.cluster.Broker(m.id); b != nil && m.spec.Plain {
 		b.Disturb(m.forClients.paused.Load(), m.forClients.isCut())

@@ -16,18 +16,18 @@ import (
 const (
 	// MaxBrokers is how many brokers a cluster may have.
 	MaxBrokers = config.MaxBootstrapExpect
-	// DefaultMemoryBudget is how much memory a broker's records may take, in bytes, unless the settings say it. Requests
-	// may take another quarter of it.
+	// DefaultMemoryBudget is the default memory limit for a broker's records, in bytes. Requests may take another quarter
+	// of it.
 	DefaultMemoryBudget = 256 << 20
 )
 
 // Spec describes a cluster. The zero Spec is a single broker with the default settings.
 type Spec struct {
-	// Brokers is how many there are, MaxBrokers at most; 0: one. Their node ids are 1, 2, and so on.
+	// Brokers is the number of brokers, at most MaxBrokers; 0 means one. Their node IDs are 1, 2, and so on.
 	Brokers int
 	// Topics exist when Start returns, and after each reset.
 	Topics []config.SeedTopic
-	// Filled are further such topics, which may have settings and records.
+	// Filled are additional such topics, which may have configs and records.
 	Filled []control.NewTopic
 	// Schemas are registered when Start returns, and after each reset.
 	Schemas []Schema
@@ -37,7 +37,7 @@ type Spec struct {
 	Flags    map[string][]string
 	// Security is the security.protocol for clients; see NewSecurity.
 	Security string
-	// Port is the port of broker 1, and the others have the next ones; 0: what the settings say, or free ones.
+	// Port is the port of broker 1; the others use the following ones. 0 means the configured ports, or free ones.
 	Port int
 	// InProcess: only clients that use Dial can connect. No port is used, and no goroutine waits for anything outside the
 	// process, so a testing/synctest bubble can hold the cluster with its clients.
@@ -45,7 +45,7 @@ type Spec struct {
 	// Plain: clients' connections pass no gate, and are as fast as those of a broker of its own. The broker itself keeps
 	// them waiting during a pause.
 	Plain bool
-	// Logger gets the lines of all brokers, each with its node id if there are several; nil: none.
+	// Logger, unless nil, gets the log lines of all brokers, with the node ID if there are several.
 	Logger *slog.Logger
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// formerProducer is the producer that a transactional id had before a reset.
+// formerProducer is the producer that a transactional ID had before a reset.
 type formerProducer struct {
 	txncoord.Owner
 	// adopting is set while the coordinator re-creates the ID. waiting has the requests that arrived in the meantime;
@@ -144,7 +144,7 @@ func (f formerAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	f.once(r.ID, func() { f.Admission.VerifyPartitions(r) }, sameCode(r))
 }
 
-// once calls then once the id's coordinator can be found.
+// once calls then as soon as the ID's coordinator can be found.
 func (f formerAdmission) once(id string, then func(), reject func(code int16)) {
 	if !f.producers.past.awaits(id) {
 		then()

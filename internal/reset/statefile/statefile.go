@@ -200,7 +200,7 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 	return brokers, nil
 }
 
-// plain reports whether a name stays in the folder that it is unpacked into: FILE or FOLDER/FILE.
+// plain reports whether a name stays in the directory that it is unpacked into: FILE or DIRECTORY/FILE.
 func plain(name string) bool {
 	parts := strings.Split(name, "/")
 	for _, p := range parts {
