@@ -45,7 +45,7 @@ type benchMember struct {
 	id    string
 	epoch int32
 	has   []kmsg.ConsumerGroupHeartbeatRequestTopic
-	// tells says that the member has changed what it has, and must say so.
+	// tells is set if the member's partitions have changed and it must report them.
 	tells bool
 }
 
@@ -94,7 +94,7 @@ func (g *benchGroup) beat(m *benchMember, epoch int32) {
 	g.longest = max(g.longest, time.Since(began))
 }
 
-// settle lets all members send heartbeats, every 5 seconds and when they have something to tell, until the group is
+// settle has all members send heartbeats, every 5 seconds and when they have a change to report, until the group is
 // stable.
 func (g *benchGroup) settle(b *testing.B) {
 	for range 100 {

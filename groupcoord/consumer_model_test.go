@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestConsumerGroup_NGRP_10_NGRP_31 lets members, topics and the coordinator do what they like, and answers get lost.
-// No partition ever has two owners, and once all is quiet each has one.
+// TestConsumerGroup_NGRP_10_NGRP_31 changes members, topics and the coordinator at random, and drops responses. No
+// partition ever has two owners, and once the changes stop, each has one.
 func TestConsumerGroup_NGRP_10_NGRP_31_model(t *testing.T) {
 	seeds := uint64(100)
 	if testing.Short() {
@@ -36,8 +36,8 @@ func TestConsumerGroup_NGRP_10_NGRP_31_model(t *testing.T) {
 
 var modelTopics = []string{"a", "b", "c"}
 
-// consumerModel is a group as its clients see it. They behave as Java's consumer does: after a lost answer the next
-// heartbeat says everything again.
+// consumerModel is a group as its clients see it. They behave like Java's consumer: after a lost response, the next
+// heartbeat is a full one.
 type consumerModel struct {
 	*driver
 	rand    *rand.Rand
@@ -53,7 +53,8 @@ type modelClient struct {
 	regex    bool
 	epoch    int32
 	owns     map[modelPartition]bool
-	// tells says that the next heartbeat names what the client owns, full that it names everything: an answer was lost.
+	// tells is set if the next heartbeat reports the owned partitions, and full if it has all fields because a response
+	// was lost.
 	tells, full bool
 }
 
@@ -138,7 +139,7 @@ func (m *consumerModel) leave(i int) {
 	c.id, c.epoch = fmt.Sprintf("m%d", m.made), 0
 }
 
-// beat sends a client's heartbeat. If the answer is lost, the client knows nothing new.
+// beat sends a client's heartbeat. If the response is lost, the client's state is unchanged.
 func (m *consumerModel) beat(c *modelClient, lost bool) {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.Version, r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = 1, "g", c.id, c.instance, c.epoch
@@ -167,7 +168,7 @@ func (m *consumerModel) beat(c *modelClient, lost bool) {
 			c.epoch = 0
 			clear(c.owns)
 			return
-		case kerr.UnreleasedInstanceID.Code: // the answer to its first heartbeat was lost; its client gives up
+		case kerr.UnreleasedInstanceID.Code: // its first response was lost; the client gives up
 			c.instance, c.id = nil, c.id+"x"
 			return
 		default:

@@ -139,7 +139,7 @@ func (d *driver) describeConsumer(group string) {
 	}
 }
 
-// These texts stand in the keys of records, where a length has two bytes.
+// These strings are in record keys, where a length has two bytes.
 func TestConsumerGroupHeartbeat_refuses_ids_beyond_32767_bytes(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		long := strings.Repeat("x", 1<<15)

@@ -153,8 +153,8 @@ func TestMoved_CGRP_41_CGRP_40_parked_joins_go_to_the_next_coordinator(t *testin
 	}
 }
 
-// Another broker may already have accepted newer offsets. So this broker answers only after it knows that it still
-// coordinates. It also must not answer with offsets that it read before.
+// Another broker may already have accepted newer offsets. So this broker responds only once it knows that it is still
+// the coordinator, and never with offsets that it read earlier.
 func TestOffsetFetch_OFFS_01_asks_whether_another_one_coordinates(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		var asked []func(error)

@@ -66,5 +66,5 @@ func TestRecords_OFFS_19_have_Kafka_s_versions(t *testing.T) {
 	}
 }
 
-// anyTopic says that every topic exists. All have the same id.
+// anyTopic reports that every topic exists. All have the same ID.
 func anyTopic(string) (id [16]byte, ok bool) { return [16]byte{1}, true }

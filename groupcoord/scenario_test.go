@@ -308,7 +308,7 @@ func (d *driver) commit(a scenario.Command) {
 	})
 }
 
-// txn commits an offset in a transaction. A refusal is recorded as an event.
+// txn commits an offset in a transaction. A rejection is recorded as an event.
 func (d *driver) txn(a scenario.Command) {
 	topic, p, o := topicPartition(a.Words[2])
 	r := kmsg.NewPtrTxnOffsetCommitRequest()

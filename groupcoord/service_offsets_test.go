@@ -100,8 +100,8 @@ func TestOffsetFetch_OFFS_10_errors_are_per_group(t *testing.T) {
 	})
 }
 
-// If a topic was deleted and created again, its old offsets must not be returned, whichever way the client asks, even
-// if they couldn't be deleted yet.
+// If a topic was deleted and re-created, its old offsets must not be returned for any form of request, even if they
+// couldn't be deleted yet.
 func TestOffsetFetch_OFFS_07_OFFS_18_offsets_of_a_topic_that_was_made_again(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		w.commit(t, "g", "t", 0, 7)
@@ -224,8 +224,8 @@ func TestOffsetCommit_OFFS_01_fails_after_the_commit_timeout(t *testing.T) {
 	})
 }
 
-// If there is no room for a commit, it gets an error that makes the client retry. It leaves nothing behind, and
-// succeeds once there is room.
+// If there is no capacity for a commit, it gets a retriable error. It leaves no state behind, and succeeds once there
+// is capacity.
 func TestOffsetCommit_OFFS_01_LOG_02_a_full_disk(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		w.commit(t, "g", "t", 0, 1)
@@ -251,8 +251,8 @@ func TestOffsetCommit_OFFS_01_LOG_02_a_full_disk(t *testing.T) {
 	})
 }
 
-// TestOffsetCommit_register checks that a fetch returns the newest acknowledged commit, or one that is under way, while
-// coordinators change (a fetch returns the latest acknowledged commit).
+// TestOffsetCommit_register checks that while coordinators change, a fetch returns the latest acknowledged commit or
+// one that is in flight.
 func TestOffsetCommit_register(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()

@@ -65,7 +65,7 @@ func (t topicTable) TopicsVersion() uint64 {
 
 func (t topicTable) GroupSettings(string) config.Layers { return config.Layers{} }
 
-// Expected returns all topics whose names begin with "later". Each has the id that it gets with 9 partitions.
+// Expected returns all topics whose names start with "later". Each has the ID that it gets with 9 partitions.
 func (t topicTable) Expected(name string) (e metadata.ExpectedTopic, ok bool) {
 	return metadata.ExpectedTopic{ID: topicTable{name: 9}.id(name), TakenMillis: expectedSince}, strings.HasPrefix(name,
 		"later")
@@ -106,7 +106,7 @@ func (w *world) restart() {
 	w.Runtime().AwaitLoads()
 }
 
-// call sends a request and waits for the answer.
+// call sends a request and waits for the response.
 func call[Req any, Resp any](ask func(Caller, Req, func(Resp)), r Req) Resp {
 	answer := make(chan Resp, 2)
 	ask(Caller{ClientID: "c", ClientHost: "/127.0.0.1"}, r, func(resp Resp) { answer <- resp })
@@ -357,7 +357,7 @@ func TestService_CGRP_40_goes_on_after_a_restart(t *testing.T) {
 		}
 		time.Sleep(9 * time.Second)
 		w.restart()
-		time.Sleep(9 * time.Second) // the session timeouts have started anew
+		time.Sleep(9 * time.Second) // the session timeouts have restarted
 		for g, m := range groups {
 			b := kmsg.NewPtrHeartbeatRequest()
 			b.Group, b.MemberID, b.Generation = g, m.id, m.generation

@@ -16,7 +16,7 @@ import (
 // "GROUP/TOPICID/PARTITION".
 type shareStates struct {
 	offsets map[string]int64
-	// delay is how long an answer takes. refused is the error of all answers; nil for none.
+	// delay is how long a response takes. refused is the error in all responses, or nil.
 	delay   time.Duration
 	refused *kerr.Error
 	asked   int
@@ -125,8 +125,8 @@ func numShared(resp *kmsg.ShareGroupHeartbeatResponse) (n int) {
 	return n
 }
 
-// TestShareGroupHeartbeat_SHARE_01_first_partitions: members that join together have partitions with their first
-// answer, unless the share coordinator is slow.
+// TestShareGroupHeartbeat_SHARE_01_first_partitions: members that join at the same time get partitions in their first
+// response, unless the share coordinator is slow.
 func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, states := newShareWorld()
@@ -157,7 +157,7 @@ func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
 func TestShareGroup_coordinator_fails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, states := newShareWorld()
-		states.delay = time.Hour // the answer comes to a coordinator that is gone
+		states.delay = time.Hour // the response arrives after the shard is unloaded
 		resp := call(w.ShareGroupHeartbeat, shareBeat("a", 0, "t"))
 		w.restart()
 		defer func() { w.Close() }()
@@ -244,8 +244,8 @@ func TestShareGroupOffsets_SHARE_22(t *testing.T) {
 	}
 }
 
-// TestDeleteShareGroupOffsets_SHARE_22: each topic has its own answer. One that the share coordinator didn't forget can
-// be deleted again.
+// TestDeleteShareGroupOffsets_SHARE_22: each topic has its own result. If the share coordinator failed to delete one,
+// that can be retried.
 func TestDeleteShareGroupOffsets_SHARE_22(t *testing.T) {
 	w, states := newShareWorld()
 	defer w.Close()
@@ -284,7 +284,7 @@ func TestDeleteShareGroupOffsets_SHARE_22(t *testing.T) {
 	}
 }
 
-// TestModernGroups_no_room: a broker that has no room for another group says so, not that the group is missing.
+// TestModernGroups_no_room: a broker that has reached its limit of groups reports that, not that the group is missing.
 func TestModernGroups_no_room(t *testing.T) {
 	w, states := newShareWorld()
 	w.cfg.Limits.GroupsPerShard = 1
@@ -309,7 +309,7 @@ func TestModernGroups_no_room(t *testing.T) {
 	})
 }
 
-// TestModernGroups_describe_others: a description says whether a group is missing or has another type.
+// TestModernGroups_describe_others: a description distinguishes a missing group from one of another type.
 func TestModernGroups_describe_others(t *testing.T) {
 	w, _ := newShareWorld()
 	defer w.Close()

@@ -33,7 +33,7 @@ type result struct {
 	ran         *config.Config // the configuration that the broker was run with
 }
 
-// execute runs the command line with a broker that ends at once with err.
+// execute runs the command line with a broker that returns err immediately.
 func execute(t *testing.T, err error, args ...string) result {
 	t.Helper()
 	for _, entry := range os.Environ() {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestRandomGroups_NGRP_10_NGRP_17_SHARE_02 lets groups live, and looks at each assignment: nobody has what they don't
-// read, each partition has its owner, and nothing moves without need.
+// TestRandomGroups_NGRP_10_NGRP_17_SHARE_02 changes groups at random and checks each assignment: members get only
+// subscribed topics, each partition has an owner, and nothing moves needlessly.
 func TestRandomGroups_NGRP_10_NGRP_17_SHARE_02(t *testing.T) {
 	for name := range assignors {
 		t.Run(name, func(t *testing.T) {

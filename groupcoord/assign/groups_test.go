@@ -100,7 +100,7 @@ func (w *world) step() (Group, map[string]Partitions) {
 	return g, result
 }
 
-// limit leaves partitions out that nobody has yet.
+// limit omits partitions that aren't assigned yet.
 func (w *world) limit(g *Group) {
 	g.Ready = Partitions{}
 	for id, n := range g.NumPartitions {

@@ -12,8 +12,8 @@ import (
 
 const table = "testdata/kafka.txt"
 
-// TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02 compares with what Apache Kafka 4.4.0 made of some groups: each line of
-// a group is followed by one of its result.
+// TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02 compares with the results of Apache Kafka 4.4.0. Each line with a group
+// is followed by a line with its result.
 func TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02(t *testing.T) {
 	b, err := os.ReadFile(table)
 	if err != nil {
@@ -68,8 +68,8 @@ func TestKafkasAssignors(t *testing.T) {
 	}
 }
 
-// withoutUnread takes topics that nobody reads out of the last assignment. Kafka's assignor of share groups never does
-// where members read different topics.
+// withoutUnread removes topics without subscribers from the last assignment. Kafka's share group assignor never does
+// that if members have different subscriptions.
 func withoutUnread(g Group) Group {
 	g.Members = slices.Clone(g.Members)
 	for i, m := range g.Members {

@@ -12,7 +12,7 @@ type someTopics struct{ modern.Topics }
 func (someTopics) TopicNames() []string  { return []string{"a", "b"} }
 func (someTopics) TopicsVersion() uint64 { return 1 }
 
-// An expression that other members have, and that can't be read, fails nobody's heartbeat.
+// An invalid expression of other members doesn't fail any heartbeat.
 func TestMatch_NGRP_19_fails_only_for_the_client_s_own_expression(t *testing.T) {
 	for _, asked := range []*string{nil, new("a.*")} {
 		m, err := Match([]string{"(", "a.*"}, asked, someTopics{}, nil, 5)

@@ -149,7 +149,7 @@ func (d *driver) beat(member string, epoch int32, named map[string]string) {
 	})
 }
 
-// ask shows what the share coordinator is asked to begin with, and keeps it for "initialized".
+// ask prints the initialization request to the share coordinator, and keeps it for "initialized".
 func (d *driver) ask(r *kmsg.InitializeShareGroupStateRequest) {
 	if r == nil {
 		return

@@ -31,8 +31,8 @@ func crowd(n int) (members []*member) {
 	return members
 }
 
-// TestAssign_STRM_05 lets members come and go. Every task is active once, with its copies on other processes; nobody
-// has more than a fair share; and nothing moves without need.
+// TestAssign_STRM_05 has members join and leave. Every task is active once, with its standbys on other processes; no
+// member has more than a fair share; and nothing moves needlessly.
 func TestAssign_STRM_05(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 0))

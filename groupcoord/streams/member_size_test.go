@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A static member that comes back reports the state that it has had before. The group has room for that once.
+// A static member that rejoins reports the state that it had before. The group's size limit counts that only once.
 func TestHeartbeat_counts_a_replaced_member_once(t *testing.T) {
 	d := newDriver(t)
 	var offsets []string

@@ -16,11 +16,11 @@ type instance struct {
 	id, process string
 	epoch       int32
 	has         [numRoles][]kmsg.TaskIDs
-	// told says that the coordinator has heard of what it has.
+	// told is set if the member has reported its tasks to the coordinator.
 	told bool
 }
 
-// beat sends a heartbeat. The answer may be lost. A member that is fenced gives up its tasks, and joins again.
+// beat sends a heartbeat, whose response may be lost. A fenced member drops its tasks and rejoins.
 func (m *instance) beat(d *driver, lost bool) {
 	r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	r.Version, r.Group, r.MemberID, r.MemberEpoch = 1, "g", m.id, m.epoch
@@ -78,9 +78,9 @@ func retarget(d *driver, rnd *rand.Rand, members []*instance, all []task) {
 	})
 }
 
-// STRM-05, STRM-14: while tasks move, in any order of heartbeats and with lost answers, a task is active on one member
-// only, and a process has it once. In the end each member has what the target gives to it. New coordinators change
-// nothing.
+// STRM-05, STRM-14: while tasks move, in any order of heartbeats and with lost responses, a task is active on only one
+// member, and a process has it only once. In the end each member has its target. Coordinator changes have no effect on
+// this.
 func TestTasks_move_in_any_role(t *testing.T) {
 	const partitions = 3
 	for seed := range uint64(100) {

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// withProviders returns a start with all three providers and a folder of secrets, which {dir} stands for.
+// withProviders returns a configuration with all three providers and a directory of secrets, which replaces {dir}.
 func withProviders(t *testing.T, lines ...string) given {
 	t.Helper()
 	dir := t.TempDir()

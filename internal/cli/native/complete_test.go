@@ -16,7 +16,7 @@ func (s shell) completions(line string) []string {
 		s.t.Fatalf("%s: %v", line, err)
 	}
 	offered := strings.Split(strings.TrimSpace(out), "\n")
-	return offered[:len(offered)-1] // the last line says that there are no names of files
+	return offered[:len(offered)-1] // the last line disables file name completion
 }
 
 func TestCompletion_offers_topics_and_groups_that_exist(t *testing.T) {

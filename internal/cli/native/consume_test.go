@@ -65,7 +65,7 @@ func TestConsume_ends_where_the_last_offsets_have_no_records(t *testing.T) {
 	}
 	end := func(client *kgo.Client, how kgo.TransactionEndTry, records int64) {
 		testkit.Check(t, client.EndTransaction(t.Context(), how))
-		for out := ""; !strings.Contains(out, fmt.Sprintf(`"endOffset":%d`, records)); { // the marker follows the answer
+		for out := ""; !strings.Contains(out, fmt.Sprintf(`"endOffset":%d`, records)); { // the marker is written later
 			out, _ = s.run("", "topic", "show", "orders", "--json")
 		}
 	}
@@ -99,7 +99,7 @@ func TestConsume_leaves_partitions_to_the_other_members(t *testing.T) {
 	for p := range int32(2) {
 		b.Produce(t, "orders", kbrokertest.NewRecord{Value: []byte("a record"), Partition: &p})
 	}
-	// This member gives up a partition only in a second rebalance.
+	// This member revokes a partition only in a second rebalance.
 	testkit.ClientOf(t, b.Addr(), kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("billing"),
 		kgo.DisableAutoCommit(), kgo.HeartbeatInterval(400*time.Millisecond))
 	b.Wait(t, kbrokertest.Group("billing").Assigned(2))
