@@ -110,7 +110,7 @@ type core struct {
 	started             int64
 	tried               bool
 	loggedAt            int64
-	told                string
+	lastLogged          string
 	ownSince            int64 // when a node with data first heard of its own cluster; 0: it hasn't
 	// checked are the members with this node's identity that were asked who they are, and aren't another process of it.
 	checked map[DirectoryID]bool
@@ -146,12 +146,12 @@ type output struct {
 func newCore(cfg coreConfig, now int64) *core {
 	c := &core{cfg: cfg, state: cfg.state, open: map[uint64]sent{}, started: now, joinBackoff: joinMillis, heard: now,
 		began: now, checked: map[DirectoryID]bool{}}
-	c.forget()
+	c.resetProposalState()
 	return c
 }
 
-// forget resets everything that belongs to a single proposal.
-func (c *core) forget() {
+// resetProposalState resets everything that belongs to a single proposal.
+func (c *core) resetProposalState() {
 	c.promised, c.accepted, c.vetoed, c.never = map[DirectoryID]bool{}, map[DirectoryID]bool{}, map[DirectoryID]bool{},
 		map[DirectoryID]bool{}
 	c.nextAsk = map[DirectoryID]int64{}
@@ -166,21 +166,21 @@ func (c *core) take() output {
 
 func (c *core) self() DirectoryID { return c.state.Directory }
 
-func (c *core) say(format string, args ...any) {
+func (c *core) logf(format string, args ...any) {
 	c.out.lines = append(c.out.lines, fmt.Sprintf(format, args...))
 }
 
 // waiting logs what the node waits for: when that changes, and every logIntervalMillis.
 func (c *core) waiting(now int64, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	c.tell(now, text, text)
+	c.logThrottled(now, text, text)
 }
 
-// tell logs a text, unless the last one was about the same thing and less than logIntervalMillis ago.
-func (c *core) tell(now int64, about, text string) {
-	if about != c.told || now >= c.loggedAt+logIntervalMillis {
-		c.told, c.loggedAt = about, now
-		c.say("%s", text)
+// logThrottled logs a text, unless the last one was about the same thing and less than logIntervalMillis ago.
+func (c *core) logThrottled(now int64, about, text string) {
+	if about != c.lastLogged || now >= c.loggedAt+logIntervalMillis {
+		c.lastLogged, c.loggedAt = about, now
+		c.logf("%s", text)
 	}
 	c.wake(c.loggedAt + logIntervalMillis)
 }
@@ -229,9 +229,9 @@ func (c *core) refuse(format string, args ...any) {
 	c.out.refused = fmt.Sprintf(format, args...)
 }
 
-// ask sends a request to a node, unless another one is outstanding there or completed less than retryMillis
+// sendRequest sends a request to a node, unless another one is outstanding there or completed less than retryMillis
 // ago.
-func (c *core) ask(now int64, to peer, r request) {
+func (c *core) sendRequest(now int64, to peer, r request) {
 	for _, s := range c.open {
 		if s.to.Directory == to.Directory {
 			return
@@ -250,8 +250,8 @@ func (c *core) ask(now int64, to peer, r request) {
 	c.out.calls = append(c.out.calls, call{id: c.lastID, address: to.Internal, request: r})
 }
 
-// answered processes the response to a call; failed is true if there was none.
-func (c *core) answered(now int64, id uint64, a answer, failed bool) {
+// onResponse processes the response to a call; failed is true if there was none.
+func (c *core) onResponse(now int64, id uint64, a response, failed bool) {
 	s, ok := c.open[id]
 	delete(c.open, id)
 	if !ok || c.decided || c.out.refused != "" {

@@ -81,15 +81,15 @@ type Formation struct {
 	cfg Config
 	log *slog.Logger
 
-	mu      sync.Mutex // guards the fields below; held while the state is stored, so that nothing is sent before that
-	core    *core
-	failed  error
-	joiner  Joiner
-	answers chan struct{} // holds a value for each request that may still be accepted
-	wake    chan struct{}
-	pending output // what Run still has to do
-	hasLog  bool
-	said    string // the last line that was logged
+	mu         sync.Mutex // guards the fields below; held while the state is stored, so that nothing is sent before that
+	core       *core
+	failed     error
+	joiner     Joiner
+	answers    chan struct{} // holds a value for each request that may still be accepted
+	wake       chan struct{}
+	pending    output // what Run still has to do
+	hasLog     bool
+	lastLogged string // the last line that was logged
 }
 
 // Open reads to which node the directories belong. It returns ErrRefused if this isn't the configured node.
@@ -300,8 +300,8 @@ func (f *Formation) Known() (nodeID int32, clusterID string) {
 	return f.core.cfg.nodeID, f.core.cfg.clusterID
 }
 
-// settle stores the state and logs, as the core wants, and keeps the rest for Run. mu is held.
-func (f *Formation) settle() error {
+// applyOutput stores the state and logs, as the core wants, and keeps the rest for Run. mu is held.
+func (f *Formation) applyOutput() error {
 	if f.failed != nil {
 		return f.failed
 	}
@@ -313,7 +313,7 @@ func (f *Formation) settle() error {
 		}
 	}
 	for _, line := range o.lines {
-		f.said = line
+		f.lastLogged = line
 		f.log.Info("cluster formation", "state", line)
 	}
 	p := &f.pending
@@ -348,7 +348,7 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 	for {
 		f.mu.Lock()
 		f.core.members(nowMillis(), f.peersOf(members.All()), isTried)
-		err := f.settle()
+		err := f.applyOutput()
 		p := f.pending
 		f.pending = output{}
 		f.mu.Unlock()
@@ -413,10 +413,10 @@ func (f *Formation) call(ctx context.Context, c call) {
 	}
 	callCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var a answer
+	var a response
 	b, err := f.cfg.Call(callCtx, c.address, c.request.encode())
 	if err == nil {
-		a, err = decodeAnswer(b)
+		a, err = decodeResponse(b)
 	}
 	if ctx.Err() != nil {
 		return
@@ -425,8 +425,8 @@ func (f *Formation) call(ctx context.Context, c call) {
 		f.log.Debug("formation request failed", "address", c.address, "error", err)
 	}
 	f.mu.Lock()
-	f.core.answered(nowMillis(), c.id, a, err != nil)
-	_ = f.settle() // Run returns the error
+	f.core.onResponse(nowMillis(), c.id, a, err != nil)
+	_ = f.applyOutput() // Run returns the error
 	f.mu.Unlock()
 	wake.Signal(f.wake)
 }
@@ -455,8 +455,8 @@ func (f *Formation) Answer(ctx context.Context, b []byte) []byte {
 		return f.admit(ctx, r).encode()
 	}
 	f.mu.Lock()
-	a := f.core.asked(nowMillis(), r)
-	err = f.settle()
+	a := f.core.handleRequest(nowMillis(), r)
+	err = f.applyOutput()
 	f.mu.Unlock()
 	wake.Signal(f.wake)
 	if err != nil {
@@ -467,35 +467,35 @@ func (f *Formation) Answer(ctx context.Context, b []byte) []byte {
 }
 
 // admit forwards a join request to the controller.
-func (f *Formation) admit(ctx context.Context, r request) answer {
+func (f *Formation) admit(ctx context.Context, r request) response {
 	f.mu.Lock()
 	joiner, formed := f.joiner, f.core.state.Formed
 	f.mu.Unlock()
 	if joiner == nil || formed == nil {
-		return answer{Said: saidLater, Reason: "it is not ready"}
+		return response{Said: saidLater, Reason: "it is not ready"}
 	}
 	if r.ClusterID != "" && formed.ClusterID != "" && r.ClusterID != formed.ClusterID {
-		return answer{Said: saidLater, Reason: "it belongs to cluster " + formed.ClusterID}
+		return response{Said: saidLater, Reason: "it belongs to cluster " + formed.ClusterID}
 	}
 	joined, err := joiner(ctx, cluster.JoinRequest{NodeID: r.Join.NodeID, Directory: r.Join.Directory.Bytes(),
 		Internal: r.Join.Internal, New: true})
 	if err != nil {
 		return rejection(err)
 	}
-	return answer{Said: saidJoined, Joined: &Formed{ClusterID: joined.ClusterID, NodeID: joined.NodeID,
+	return response{Said: saidJoined, Joined: &Formed{ClusterID: joined.ClusterID, NodeID: joined.NodeID,
 		Voters: joined.Voters}}
 }
 
 // rejection distinguishes a permanent rejection from a transient error.
-func rejection(err error) answer {
+func rejection(err error) response {
 	if errors.Is(err, cluster.ErrNodeIDTaken) {
-		return answer{Said: saidRefused, Reason: err.Error() + ". Use another --node-id, or omit it"}
+		return response{Said: saidRefused, Reason: err.Error() + ". Use another --node-id, or omit it"}
 	}
 	var refusal *metadata.Refusal
 	if errors.As(err, &refusal) && refusal.Kafka != nil && !kerr.IsRetriable(refusal.Kafka) {
-		return answer{Said: saidRefused, Reason: or(refusal.Message, refusal.Kafka.Message)}
+		return response{Said: saidRefused, Reason: or(refusal.Message, refusal.Kafka.Message)}
 	}
-	return answer{Said: saidLater, Reason: err.Error()}
+	return response{Said: saidLater, Reason: err.Error()}
 }
 
 // Waiting returns what this node is waiting for, or "" once it knows its identity.
@@ -505,7 +505,7 @@ func (f *Formation) Waiting() string {
 	if f.core.decided {
 		return ""
 	}
-	return f.said
+	return f.lastLogged
 }
 
 // HasData reports whether the node has data of a cluster to resume with.

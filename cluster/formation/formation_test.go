@@ -220,7 +220,7 @@ func TestFormation_a_promise_is_on_disk_before_it_is_answered(t *testing.T) {
 	p := &Proposal{Ballot: Ballot{1, dir("other")}, ClusterID: "C",
 		Founders: []Founder{{dir("other"), 1, "b:1"}, {self, 2, "a:1"}}}
 	said := func(f *Formation, k Kind) verdict {
-		a, err := decodeAnswer(f.Answer(t.Context(), request{kind: k, Proposal: p}.encode()))
+		a, err := decodeResponse(f.Answer(t.Context(), request{kind: k, Proposal: p}.encode()))
 		testkit.Check(t, err)
 		return a.Said
 	}
@@ -310,8 +310,8 @@ func TestFormation_who_asks_to_be_let_in(t *testing.T) {
 	fs := vfs.NewMem(vfs.MemOptions{})
 	s, err := open(t, n, fs, "a:1", expect(1))
 	testkit.Check(t, err)
-	ask := func(clusterID string) answer {
-		a, err := decodeAnswer(s.Answer(t.Context(),
+	ask := func(clusterID string) response {
+		a, err := decodeResponse(s.Answer(t.Context(),
 			request{kind: kindJoin, ClusterID: clusterID,
 				Join: &joinRequest{NodeID: -1, Directory: DirectoryText(dirs.NewDirectoryID()), Internal: "b:1"}}.encode()))
 		testkit.Check(t, err)
@@ -395,7 +395,7 @@ func FuzzAnswer(f *testing.F) {
 		if err != nil || r.kind == kindJoin {
 			return
 		}
-		a := c.asked(1, r)
+		a := c.handleRequest(1, r)
 		if c.state.Formed != nil {
 			t.Errorf("one request forms it: %+v", a)
 		}

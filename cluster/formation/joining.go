@@ -40,12 +40,12 @@ func (c *core) join(now int64) bool {
 	}
 	to := members[c.joinTurn%len(members)]
 	c.nextAsk[to.Directory] = 0
-	c.ask(now, to, request{kind: kindJoin, ClusterID: to.ClusterID,
+	c.sendRequest(now, to, request{kind: kindJoin, ClusterID: to.ClusterID,
 		Join: &joinRequest{NodeID: c.cfg.nodeID, Directory: c.self(), Internal: c.cfg.internal}})
 	return true
 }
 
-func (c *core) onJoinResponse(now int64, s sent, a answer, failed bool) {
+func (c *core) onJoinResponse(now int64, s sent, a response, failed bool) {
 	switch {
 	case !failed && a.Said == saidJoined && a.Joined != nil && a.Joined.ClusterID != "" && a.Joined.NodeID >= 0 &&
 		len(a.Joined.Voters) > 0 &&
@@ -63,7 +63,7 @@ func (c *core) onJoinResponse(now int64, s sent, a answer, failed bool) {
 	if failed {
 		reason = "no response"
 	}
-	c.tell(now, "joining "+s.to.ClusterID, fmt.Sprintf("asking the broker at %s to join cluster %s: %s",
+	c.logThrottled(now, "joining "+s.to.ClusterID, fmt.Sprintf("asking the broker at %s to join cluster %s: %s",
 		s.to.Internal, s.to.ClusterID, reason))
 	c.joinTurn++
 	c.joinAt, c.joinBackoff = now+c.joinBackoff, min(2*c.joinBackoff, maxJoinMillis)
@@ -86,7 +86,7 @@ func (c *core) resume(now int64) {
 		double := p.Directory == c.self() || p.NodeID == c.state.Formed.NodeID
 		if double && !c.checked[p.Directory] && p.Internal != c.cfg.internal {
 			// Ask it: it may be gone, and gossip learns of that late.
-			c.ask(now, p, request{kind: kindWho})
+			c.sendRequest(now, p, request{kind: kindWho})
 			return
 		}
 		own = own || !double
@@ -117,7 +117,7 @@ func (c *core) resume(now int64) {
 }
 
 // onWhoResponse processes the response of a node that has this node's identity according to gossip.
-func (c *core) onWhoResponse(s sent, a answer, failed bool) {
+func (c *core) onWhoResponse(s sent, a response, failed bool) {
 	f := c.state.Formed
 	c.checked[s.to.Directory] = true
 	if failed || a.Said != saidHere || a.ClusterID != f.ClusterID || a.NodeID != f.NodeID {

@@ -47,8 +47,8 @@ type testCall struct {
 	life     *core
 	id       uint64
 	r        request
-	back     bool    // it is on the way back
-	answer   *answer // nil: it times out
+	back     bool      // it is on the way back
+	answer   *response // nil: it times out
 }
 
 // dir returns a directory id for a name; ids sort like names.
@@ -172,39 +172,39 @@ func (w *world) deliver(c *testCall) {
 		if w.exchanged != nil {
 			w.exchanged(c)
 		}
-		from.core.answered(w.now, c.id, *cmp.Or(c.answer, &answer{}), c.answer == nil)
+		from.core.onResponse(w.now, c.id, *cmp.Or(c.answer, &response{}), c.answer == nil)
 		w.settle(from)
 	}
 	w.gossip()
 }
 
 // answer returns a node's answer as it arrives.
-func (w *world) answer(n *testNode, r request) (a answer) {
+func (w *world) answer(n *testNode, r request) (a response) {
 	if r.kind == kindJoin {
 		a = w.admit(n, r)
 	} else {
-		a = n.core.asked(w.now, r)
+		a = n.core.handleRequest(w.now, r)
 		w.settle(n)
 	}
-	a, err := decodeAnswer(a.encode())
+	a, err := decodeResponse(a.encode())
 	testkit.Check(w.t, err)
 	return a
 }
 
 // admit answers a request to join. That takes a controller, so a quorum of the cluster's first voters has to be running
 // and formed. A node that has no first voters was alone, and is its own controller.
-func (w *world) admit(to *testNode, r request) answer {
+func (w *world) admit(to *testNode, r request) response {
 	f := to.core.state.Formed
 	if f == nil {
-		return answer{Said: saidLater, Reason: "it is not ready"}
+		return response{Said: saidLater, Reason: "it is not ready"}
 	}
 	if r.Join.NodeID == f.NodeID {
-		return answer{Said: saidRefused, Reason: "the node id is taken"}
+		return response{Said: saidRefused, Reason: "the node id is taken"}
 	}
 	if len(f.Voters) == 0 {
 		f = &Formed{ClusterID: f.ClusterID, Voters: []int32{f.NodeID}}
 	} else if !w.works(f) {
-		return answer{Said: saidLater, Reason: "there is no controller"}
+		return response{Said: saidLater, Reason: "there is no controller"}
 	}
 	id := r.Join.NodeID
 	for _, founder := range f.Founders {
@@ -215,7 +215,7 @@ func (w *world) admit(to *testNode, r request) answer {
 	if id < 0 {
 		id = 100 + int32(slices.Index(w.names, r.Join.Internal))
 	}
-	return answer{Said: saidJoined, Joined: &Formed{ClusterID: f.ClusterID, NodeID: id, Voters: f.Voters}}
+	return response{Said: saidJoined, Joined: &Formed{ClusterID: f.ClusterID, NodeID: id, Voters: f.Voters}}
 }
 
 // works reports whether a quorum of a cluster's first voters is running and formed.

@@ -145,8 +145,8 @@ const (
 	saidHere     verdict = "here"     // who: Directory, NodeID and ClusterID say who
 )
 
-// answer is the response to a request.
-type answer struct {
+// response is the result of a request.
+type response struct {
 	Said      verdict     `json:"said"`
 	Seen      Ballot      `json:"seen,omitzero"`
 	Held      *Proposal   `json:"held,omitempty"`
@@ -208,7 +208,7 @@ func decodeRequest(b []byte) (r request, err error) {
 // maxFounders is the most founders that a proposal may have.
 const maxFounders = 64
 
-func (a answer) encode() []byte {
+func (a response) encode() []byte {
 	b, err := json.Marshal(a)
 	if err != nil {
 		panic("cannot encode a response: " + err.Error())
@@ -216,7 +216,7 @@ func (a answer) encode() []byte {
 	return b
 }
 
-func decodeAnswer(b []byte) (a answer, err error) {
+func decodeResponse(b []byte) (a response, err error) {
 	if len(b) == 0 || len(b) > maxMessageBytes {
 		return a, errBadMessage
 	}

@@ -2,10 +2,10 @@ package formation
 
 import "fmt"
 
-// asked handles another node's request. If the output requires it, the state must be stored before the response is
-// sent.
-func (c *core) asked(now int64, r request) answer {
-	var a answer
+// handleRequest handles another node's request. If the output requires it, the state must be stored before the response
+// is sent.
+func (c *core) handleRequest(now int64, r request) response {
+	var a response
 	switch p := r.Proposal; r.kind {
 	case kindPromise:
 		a = c.handlePromise(now, p)
@@ -14,7 +14,7 @@ func (c *core) asked(now int64, r request) answer {
 	case kindQuery:
 		a = c.handleQuery(now, p, r.Release)
 	default:
-		a = answer{Said: saidHere}
+		a = response{Said: saidHere}
 	}
 	a.Directory = c.self()
 	a.NodeID = c.cfg.nodeID
@@ -26,40 +26,40 @@ func (c *core) asked(now int64, r request) answer {
 }
 
 // handlePromise decides whether this node promises to a proposal.
-func (c *core) handlePromise(now int64, p *Proposal) answer {
+func (c *core) handlePromise(now int64, p *Proposal) response {
 	if f := c.state.Formed; f != nil {
-		return answer{Said: saidFormed}
+		return response{Said: saidFormed}
 	}
 	held := c.state.Promised
 	if held != nil && held.Ballot == p.Ballot {
 		if c.state.Released {
-			return answer{Said: saidNever, Seen: c.state.Seen}
+			return response{Said: saidNever, Seen: c.state.Seen}
 		}
 		c.heard = now
-		return answer{Said: saidPromised}
+		return response{Said: saidPromised}
 	}
 	if p.Ballot.compare(c.state.Seen) <= 0 {
-		return answer{Said: saidNever, Seen: c.state.Seen}
+		return response{Said: saidNever, Seen: c.state.Seen}
 	}
 	if reason := c.unfit(p); reason != "" {
-		c.see(p.Ballot)
-		return answer{Said: saidUnfit, Seen: c.state.Seen, Reason: reason}
+		c.recordBallot(p.Ballot)
+		return response{Said: saidUnfit, Seen: c.state.Seen, Reason: reason}
 	}
 	if held != nil {
 		own := held.Ballot.Proposer == c.self() && !c.state.Decided
 		if !own || p.Ballot.Proposer > c.self() {
 			c.nextAsk[held.Ballot.Proposer] = 0 // ask soon whether that proposal still stands
 			c.heard = min(c.heard, now-decisionTimeoutMillis)
-			return answer{Said: saidBusy, Held: held, Seen: c.state.Seen}
+			return response{Said: saidBusy, Held: held, Seen: c.state.Seen}
 		}
 		c.abandonProposal(now, "a candidate with higher priority is also proposing")
 	}
 	c.promise(now, p)
-	return answer{Said: saidPromised}
+	return response{Said: saidPromised}
 }
 
-// see remembers a ballot, so that this node never promises to it or an earlier one.
-func (c *core) see(b Ballot) {
+// recordBallot remembers a ballot, so that this node never promises to it or an earlier one.
+func (c *core) recordBallot(b Ballot) {
 	if c.state.Seen.compare(b) < 0 {
 		c.state.Seen, c.out.store = b, true
 	}
@@ -69,7 +69,7 @@ func (c *core) promise(now int64, p *Proposal) {
 	c.state.Promised, c.state.Decided, c.state.Released = p, false, false
 	c.state.Seen = later(c.state.Seen, p.Ballot)
 	c.out.store = true
-	c.forget()
+	c.resetProposalState()
 	c.heard, c.began = now, now
 }
 
@@ -77,7 +77,7 @@ func (c *core) promise(now int64, p *Proposal) {
 func (c *core) dropPromise() {
 	c.state.Promised, c.state.Decided, c.state.Released = nil, false, false
 	c.out.store = true
-	c.forget()
+	c.resetProposalState()
 }
 
 // unfit returns why this node can't be the founder that a proposal wants, "" if it can.
@@ -97,38 +97,38 @@ func (c *core) unfit(p *Proposal) string {
 	return ""
 }
 
-func (c *core) handleCommit(p *Proposal) answer {
+func (c *core) handleCommit(p *Proposal) response {
 	switch held := c.state.Promised; {
 	case c.state.Formed != nil && c.state.Formed.ClusterID == p.ClusterID:
-		return answer{Said: saidFormed}
+		return response{Said: saidFormed}
 	case c.state.Formed == nil && held != nil && held.Ballot == p.Ballot && !c.state.Released:
 		c.form(held.formed(c.self()))
-		return answer{Said: saidFormed}
+		return response{Said: saidFormed}
 	}
-	c.see(p.Ballot)
-	return answer{Said: saidNever, Seen: c.state.Seen}
+	c.recordBallot(p.Ballot)
+	return response{Said: saidNever, Seen: c.state.Seen}
 }
 
-func (c *core) handleQuery(now int64, p *Proposal, release bool) answer {
+func (c *core) handleQuery(now int64, p *Proposal, release bool) response {
 	if f := c.state.Formed; f != nil && f.ClusterID == p.ClusterID {
-		return answer{Said: saidFormed}
+		return response{Said: saidFormed}
 	}
 	held := c.state.Promised
 	if c.state.Formed != nil {
 		// It may have promised and then joined another cluster; the other members may have been formed without it.
-		return answer{Said: saidNever, Seen: c.state.Seen}
+		return response{Said: saidNever, Seen: c.state.Seen}
 	}
 	if held == nil || held.Ballot != p.Ballot {
-		c.see(p.Ballot)
-		return answer{Said: saidGone, Seen: c.state.Seen}
+		c.recordBallot(p.Ballot)
+		return response{Said: saidGone, Seen: c.state.Seen}
 	}
 	if release && !c.state.Released && p.Ballot.Proposer != c.self() && now >= c.heard+goneMillis {
 		c.state.Released, c.out.store = true, true
 	}
 	if c.state.Released {
-		return answer{Said: saidNever, Seen: c.state.Seen}
+		return response{Said: saidNever, Seen: c.state.Seen}
 	}
-	return answer{Said: saidPromised}
+	return response{Said: saidPromised}
 }
 
 // stepPromised does what a node has to do while it is promised to a proposal.
@@ -157,7 +157,7 @@ func (c *core) await(now int64) {
 		}
 		c.never[c.self()] = true
 		if len(c.never) >= p.veto() {
-			c.say("abandoned the proposal of cluster %s: its proposer is gone", p.ClusterID)
+			c.logf("abandoned the proposal of cluster %s: its proposer is gone", p.ClusterID)
 			c.dropPromise()
 			c.joinOrPropose(now)
 			return
@@ -170,7 +170,7 @@ func (c *core) await(now int64) {
 	gone := now >= c.heard+goneMillis
 	if gone && !c.state.Released {
 		c.state.Released, c.out.store = true, true
-		c.say("the broker that proposed cluster %s is unreachable; asking the others to abandon the proposal", p.ClusterID)
+		c.logf("the broker that proposed cluster %s is unreachable; asking the others to abandon the proposal", p.ClusterID)
 		c.await(now)
 		return
 	}
@@ -180,7 +180,7 @@ func (c *core) await(now int64) {
 	c.waiting(now, "waiting for the outcome of the proposal of cluster %s", p.ClusterID)
 	for _, other := range c.others(p) {
 		if !c.never[other.Directory] {
-			c.ask(now, other, request{kind: kindQuery, Proposal: p, Release: gone})
+			c.sendRequest(now, other, request{kind: kindQuery, Proposal: p, Release: gone})
 		}
 	}
 }

@@ -144,13 +144,13 @@ func (c *core) collect(now int64) {
 		len(p.Founders))
 	for _, other := range c.others(p) {
 		if !c.promised[other.Directory] {
-			c.ask(now, other, request{kind: kindPromise, Proposal: p})
+			c.sendRequest(now, other, request{kind: kindPromise, Proposal: p})
 		}
 	}
 }
 
 // onProposalResponse processes the response to a promise, commit or query about the current proposal.
-func (c *core) onProposalResponse(now int64, s sent, a answer) {
+func (c *core) onProposalResponse(now int64, s sent, a response) {
 	p := c.state.Promised
 	from := s.to.Directory
 	if a.Directory != "" && a.Directory != from {
@@ -170,7 +170,7 @@ func (c *core) onProposalResponse(now int64, s sent, a answer) {
 			c.abandonProposal(now, "a candidate with higher priority is also proposing")
 		}
 	case s.kind == kindPromise && (a.Said == saidNever || a.Said == saidUnfit || a.Said == saidFormed):
-		c.see(a.Seen)
+		c.recordBallot(a.Seen)
 		why := "a candidate has received another proposal"
 		if a.Said == saidFormed {
 			why = "the broker at " + s.to.Internal + " already belongs to a cluster"
@@ -198,7 +198,7 @@ func (c *core) onProposalResponse(now int64, s sent, a answer) {
 
 // abandonProposal ends this node's own proposal before it is decided.
 func (c *core) abandonProposal(now int64, why string) {
-	c.say("abandoned the proposal of cluster %s: %s", c.state.Promised.ClusterID, why)
+	c.logf("abandoned the proposal of cluster %s: %s", c.state.Promised.ClusterID, why)
 	c.dropPromise()
 	c.notBefore = now + proposalBackoffMillis
 }
@@ -211,7 +211,7 @@ func (c *core) sendDecision(now int64) {
 		c.form(p.formed(c.self()))
 		return
 	case len(c.vetoed) >= p.veto():
-		c.say("the proposal of cluster %s came too late: its members have abandoned it", p.ClusterID)
+		c.logf("the proposal of cluster %s came too late: its members have abandoned it", p.ClusterID)
 		c.dropPromise()
 		c.notBefore = now + proposalBackoffMillis
 		c.joinOrPropose(now)
@@ -220,7 +220,7 @@ func (c *core) sendDecision(now int64) {
 	c.waiting(now, "forming cluster %s: %d of %d brokers have accepted", p.ClusterID, len(c.accepted)+1, len(p.Founders))
 	for _, other := range c.others(p) {
 		if !c.accepted[other.Directory] && !c.vetoed[other.Directory] {
-			c.ask(now, other, request{kind: kindCommit, Proposal: p})
+			c.sendRequest(now, other, request{kind: kindCommit, Proposal: p})
 		}
 	}
 }

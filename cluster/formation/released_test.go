@@ -65,7 +65,7 @@ func TestReleased_requests(t *testing.T) {
 func TestReleased_answers(t *testing.T) {
 	p := releasedProposal()
 	var all []any
-	for _, a := range []answer{
+	for _, a := range []response{
 		{Said: "promised"}, {Said: "busy", Seen: p.Ballot, Held: p}, {Said: "never", Seen: p.Ballot}, {Said: "gone"},
 		{Said: "unfit", Reason: "another cluster's"},
 		{Said: "formed", Joined: p.formed(dir("a"))}, {Said: "joined", Joined: p.formed(dir("a"))},
@@ -73,7 +73,7 @@ func TestReleased_answers(t *testing.T) {
 		{Said: "here", Directory: dir("a"), NodeID: 1, ClusterID: p.ClusterID},
 	} {
 		name := "answer-" + string(a.Said) + ".txt"
-		got, err := decodeAnswer(released.Form(t, name, append(a.encode(), '\n')))
+		got, err := decodeResponse(released.Form(t, name, append(a.encode(), '\n')))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -84,7 +84,7 @@ func TestReleased_answers(t *testing.T) {
 	said := [...]verdict{saidPromised, saidBusy, saidNever, saidGone, saidUnfit, saidFormed, saidJoined, saidLater,
 		saidRefused, saidHere}
 	for i, v := range said {
-		if want := all[i].(answer).Said; v != want {
+		if want := all[i].(response).Said; v != want {
 			t.Errorf("%q is what released versions say, %q this one", want, v)
 		}
 	}

@@ -112,7 +112,7 @@ func (d *driver) note(c *testCall) {
 	if p := c.r.Proposal; p != nil {
 		text += " " + p.ClusterID
 	}
-	text += ": " + string(cmp.Or(c.answer, &answer{Said: "no answer"}).Said)
+	text += ": " + string(cmp.Or(c.answer, &response{Said: "no answer"}).Said)
 	if d.last[c.from+c.to] == text {
 		return
 	}

@@ -259,12 +259,12 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 }
 
 // NotifyJoin is called for a new member, or one that is back.
-func (d delegate) NotifyJoin(n *memberlist.Node) { d.heard(n, true) }
+func (d delegate) NotifyJoin(n *memberlist.Node) { d.updateMember(n, true) }
 
 // NotifyUpdate is called when a member's data have changed.
-func (d delegate) NotifyUpdate(n *memberlist.Node) { d.heard(n, false) }
+func (d delegate) NotifyUpdate(n *memberlist.Node) { d.updateMember(n, false) }
 
-func (d delegate) heard(n *memberlist.Node, joined bool) {
+func (d delegate) updateMember(n *memberlist.Node, joined bool) {
 	g := d.g
 	if n.Name == g.name {
 		return

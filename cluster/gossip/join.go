@@ -41,14 +41,14 @@ const (
 type joiner struct {
 	g        *Gossip
 	list     *memberlist.Memberlist
-	complain map[string]time.Time // names and addresses whose errors were logged, and when
+	loggedAt map[string]time.Time // names and addresses whose errors were logged, and when
 	// seedless is true if there are names to join, and that no member was at any of them in the last round.
 	seedless bool
 }
 
 // joinOthers joins other members and looks for missing ones, until ctx ends.
 func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
-	j := &joiner{g: g, list: list, complain: map[string]time.Time{}}
+	j := &joiner{g: g, list: list, loggedAt: map[string]time.Time{}}
 	tried := sync.OnceFunc(func() { close(g.tried) })
 	defer tried()
 	pause := firstRetry
@@ -204,18 +204,18 @@ func (j *joiner) logJoinFailure(address string, err error) {
 
 // shouldLog reports whether an error of a name or address may be logged: at most one in logInterval.
 func (j *joiner) shouldLog(about string) bool {
-	if at, said := j.complain[about]; said && time.Since(at) < logInterval {
+	if at, said := j.loggedAt[about]; said && time.Since(at) < logInterval {
 		return false
 	}
-	if len(j.complain) >= maxMembers {
+	if len(j.loggedAt) >= maxMembers {
 		oldest := ""
-		for a, at := range j.complain {
-			if oldest == "" || cmp.Or(at.Compare(j.complain[oldest]), strings.Compare(a, oldest)) < 0 {
+		for a, at := range j.loggedAt {
+			if oldest == "" || cmp.Or(at.Compare(j.loggedAt[oldest]), strings.Compare(a, oldest)) < 0 {
 				oldest = a
 			}
 		}
-		delete(j.complain, oldest)
+		delete(j.loggedAt, oldest)
 	}
-	j.complain[about] = time.Now()
+	j.loggedAt[about] = time.Now()
 	return true
 }

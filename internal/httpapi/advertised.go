@@ -33,7 +33,7 @@ type change struct {
 
 const auto = "auto"
 
-// getAdvertised answers with the address that each listener advertises.
+// getAdvertised responds with the address that each listener advertises.
 func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
 	if s.deps.Advertised == nil {
 		answer(w, http.StatusNotFound, "there are no listeners")
@@ -47,8 +47,8 @@ func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
 	answerJSON(w, document, err)
 }
 
-// advertise returns what answers PUT /advertised. Clients bring their passwords where it sends them, so it is for those
-// who may use the control API.
+// advertise returns the handler of PUT /advertised. Clients send their passwords to the advertised address, so it needs
+// the same permission as the control API.
 func (s *Server) advertise() http.Handler {
 	if s.deps.Advertised == nil || !s.deps.AdvertisedAtRunTime {
 		return off("the advertised address can be changed at run time only in the dev profile with the control API " +
@@ -131,7 +131,7 @@ func parseChange(body []byte) (c change, err error) {
 		c.host = ""
 		return c, nil
 	}
-	if a, err := netip.ParseAddr(c.host); c.host == "" || strings.ContainsFunc(c.host, notOfHosts) ||
+	if a, err := netip.ParseAddr(c.host); c.host == "" || strings.ContainsFunc(c.host, invalidInHost) ||
 		(err == nil && a.IsUnspecified()) {
 		return c, fmt.Errorf("clients can't connect to the host %q", c.host)
 	}
@@ -143,5 +143,5 @@ func parseChange(body []byte) (c change, err error) {
 	return c, nil
 }
 
-// notOfHosts says whether r can't be part of a host name. The host is sent to clients and appears in logs.
-func notOfHosts(r rune) bool { return r <= ' ' || r == '/' || r == 0x7f || !unicode.IsPrint(r) }
+// invalidInHost reports whether r is invalid in a host name. The host is sent to clients and appears in logs.
+func invalidInHost(r rune) bool { return r <= ' ' || r == '/' || r == 0x7f || !unicode.IsPrint(r) }

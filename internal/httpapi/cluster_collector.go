@@ -13,7 +13,7 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 	if !ok {
 		return
 	}
-	m := sheet{page}
+	m := metricWriter{page}
 	m.gauge("kbroker_partition_leaders", "Partitions that this broker leads.", float64(s.Leaders))
 	m.gauge("kbroker_partition_replicas", "Partitions that have a replica on this broker.", float64(s.Replicas))
 	m.gauge("kbroker_under_replicated_partitions", "Partitions led by this broker that have a replica out of sync.",
@@ -24,7 +24,7 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 		float64(s.Offline))
 	m.gauge("kbroker_fenced_brokers", "Registered brokers that are fenced.", float64(s.Fenced))
 	m.gauge("kbroker_active_brokers", "Registered brokers that are not fenced.", float64(s.Active))
-	m.gauge("kbroker_active_controller", "1 if this node is the active controller.", truth(s.ActiveController))
+	m.gauge("kbroker_active_controller", "1 if this node is the active controller.", boolValue(s.ActiveController))
 	m.counter("kbroker_isr_shrinks_total", "Times that a replica left the ISR of a partition led by this broker.",
 		float64(s.ISRShrinks))
 	m.counter("kbroker_isr_expands_total", "Times that a replica joined the ISR of a partition led by this broker.",

@@ -24,7 +24,7 @@ type stateCollector struct {
 func newStateCollector(deps Deps) *stateCollector { return &stateCollector{deps, maxPartitionsShown} }
 
 func (c *stateCollector) collect(page *prom.Page) {
-	m, left, ends := sheet{page}, 0, map[PartitionID]int64{}
+	m, left, ends := metricWriter{page}, 0, map[PartitionID]int64{}
 	if c.deps.Topics != nil {
 		collectBrokers(m, c.deps.Topics.Brokers())
 		collectTopics(m, c.deps.Topics)
@@ -53,7 +53,7 @@ func (c *stateCollector) collect(page *prom.Page) {
 		"Partitions, groups and offsets that were omitted from this response because of its size limit.", float64(left))
 }
 
-func (s ConnectionStats) collect(m sheet) {
+func (s ConnectionStats) collect(m metricWriter) {
 	m.gauge("kbroker_connections", "Open Kafka connections.", float64(s.Open))
 	m.gauge("kbroker_parked_requests", "Requests that are waiting for data or for a commit.", float64(s.ParkedRequests))
 	m.counter("kbroker_connections_accepted_total", "Kafka connections that were accepted.", float64(s.Accepted))
@@ -69,7 +69,7 @@ func (s ConnectionStats) collect(m sheet) {
 	}
 }
 
-func (s DiskStats) collect(m sheet) {
+func (s DiskStats) collect(m metricWriter) {
 	m.gauge("kbroker_disk_used_bytes",
 		"Bytes of this broker's logs: batches, indexes, and deleted files that still exist.", float64(s.UsedBytes))
 	m.gauge("kbroker_disk_budget_bytes", "Value of --disk-budget; 0 if it is not set.", float64(s.BudgetBytes))
@@ -80,10 +80,10 @@ func (s DiskStats) collect(m sheet) {
 	m.gauge("kbroker_disk_offline_directories",
 		"Data directories that have failed; their partitions are offline until the next restart.", float64(s.OfflineDirs))
 	m.gauge("kbroker_disk_full", "1 while produce requests are rejected because the disk or its budget is full.",
-		truth(s.Full))
+		boolValue(s.Full))
 }
 
-func (s CleanerStats) collect(m sheet) {
+func (s CleanerStats) collect(m metricWriter) {
 	m.counter("kbroker_log_cleaner_runs_total", "Completed log compaction runs.", float64(s.Runs))
 	m.counter("kbroker_log_cleaner_read_bytes_total", "Bytes read by log compaction.", float64(s.BytesRead))
 	m.counter("kbroker_log_cleaner_written_bytes_total", "Bytes written by log compaction.", float64(s.BytesWritten))
@@ -95,7 +95,7 @@ func (s CleanerStats) collect(m sheet) {
 		"Compacted partitions that are corrupt and no longer compacted.", float64(s.UncleanablePartitions))
 }
 
-func (s TransactionStats) collect(m sheet) {
+func (s TransactionStats) collect(m metricWriter) {
 	ids := m.gauges("kbroker_transactional_ids", "Transactional IDs that this broker coordinates, by state.", "state")
 	for state, n := range s.IDs {
 		ids(float64(n), state)
@@ -105,7 +105,7 @@ func (s TransactionStats) collect(m sheet) {
 		"Age of the oldest transaction that is open or completing; 0 if there is none.", s.OldestOpenSeconds)
 }
 
-func collectBudgets(m sheet, budgets []Budget) {
+func collectBudgets(m metricWriter, budgets []Budget) {
 	inUse := m.gauges("kbroker_memory_budget_used_bytes", "Used part of a memory budget.", "budget")
 	size := m.gauges("kbroker_memory_budget_bytes", "Size of a memory budget.", "budget")
 	for _, b := range budgets {
@@ -115,14 +115,14 @@ func collectBudgets(m sheet, budgets []Budget) {
 	}
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}
 	return 0
 }
 
-func collectBrokers(m sheet, brokers []Broker) {
+func collectBrokers(m metricWriter, brokers []Broker) {
 	m.gauge("kafka_brokers", "Active brokers in the cluster.", float64(len(brokers)))
 	info := m.gauges("kafka_broker_info", "1 for each active broker in the cluster.", "id", "address")
 	for _, b := range brokers {
@@ -143,7 +143,7 @@ var topicCounters = []struct {
 		func(s *replica.TopicStats) int64 { return s.BytesOut.Load() }},
 }
 
-func collectTopics(m sheet, topics Topics) {
+func collectTopics(m metricWriter, topics Topics) {
 	partitions := m.gauges("kafka_topic_partitions", "Partitions of a topic.", "topic")
 	counters := make([]sample, len(topicCounters))
 	for i, row := range topicCounters {
@@ -162,7 +162,7 @@ func collectTopics(m sheet, topics Topics) {
 
 // collectPartitions exports partitions. It stores the high watermarks in ends, and returns how many partitions were
 // left out.
-func (c *stateCollector) collectPartitions(m sheet, ends map[PartitionID]int64) (left int) {
+func (c *stateCollector) collectPartitions(m metricWriter, ends map[PartitionID]int64) (left int) {
 	gauges := func(name, help string) sample { return m.gauges(name, help, "topic", "partition") }
 	logEnd := gauges("kbroker_log_end_offset", "Offset after the last record of a partition's log on this broker.")
 	logSize := gauges("kbroker_log_size_bytes", "Size of a partition's log on this broker.")
@@ -198,8 +198,8 @@ func (c *stateCollector) collectPartitions(m sheet, ends map[PartitionID]int64) 
 		leader(float64(p.Leader), p.Topic, number)
 		replicas(float64(p.Replicas), p.Topic, number)
 		inSync(float64(p.InSync), p.Topic, number)
-		preferred(truth(p.Leader == p.PreferredLeader && p.Leader >= 0), p.Topic, number)
-		underReplicated(truth(p.InSync < p.Replicas), p.Topic, number)
+		preferred(boolValue(p.Leader == p.PreferredLeader && p.Leader >= 0), p.Topic, number)
+		underReplicated(boolValue(p.InSync < p.Replicas), p.Topic, number)
 		if p.Hosted {
 			current(float64(p.HighWatermark), p.Topic, number)
 			oldest(float64(p.LogStartOffset), p.Topic, number)
@@ -231,7 +231,7 @@ func (c *stateCollector) addRemoteEnds(groups []Group, ends map[PartitionID]int6
 }
 
 // collectGroups exports groups with their offsets and lags. It returns how many groups and offsets were left out.
-func (c *stateCollector) collectGroups(m sheet, groups []Group, ends map[PartitionID]int64) (left int) {
+func (c *stateCollector) collectGroups(m metricWriter, groups []Group, ends map[PartitionID]int64) (left int) {
 	byState := m.gauges("kbroker_consumergroups", "Groups that this broker coordinates, by state.", "state")
 	members := m.gauges("kafka_consumergroup_members", "Members of a group.", "consumergroup")
 	offset := m.gauges("kafka_consumergroup_current_offset", "Committed offset of a group.",

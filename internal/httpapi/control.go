@@ -4,7 +4,7 @@ import "net/http"
 
 const controlOff = "the control API for tests is disabled; enable it with --control=on"
 
-// control returns what answers below /v1. It gets past all rights, so even reading is for admins.
+// control returns the handler of /v1. It bypasses all ACLs, so even reading is restricted to administrators.
 func (s *Server) control() http.Handler {
 	if s.deps.Control == nil {
 		return off(controlOff)
@@ -12,7 +12,7 @@ func (s *Server) control() http.Handler {
 	return s.deps.Door.Admin(http.StripPrefix("/v1", s.deps.Control), answer)
 }
 
-// off answers for a part that isn't served.
+// off returns the handler of a disabled feature.
 func off(reason string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusForbidden, reason) })
 }

@@ -10,29 +10,29 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// sheet adds metrics to a page, each with its name, help and value in one place. Each name may be used once.
-type sheet struct{ page *prom.Page }
+// metricWriter adds metrics to a page, each with its name, help and value in one place. Each name may be used once.
+type metricWriter struct{ page *prom.Page }
 
 // gauge adds a gauge without labels.
-func (s sheet) gauge(name, help string, v float64) { s.gauges(name, help)(v) }
+func (s metricWriter) gauge(name, help string, v float64) { s.gauges(name, help)(v) }
 
 // counter adds a counter without labels.
-func (s sheet) counter(name, help string, v float64) { s.counters(name, help)(v) }
+func (s metricWriter) counter(name, help string, v float64) { s.counters(name, help)(v) }
 
 // gauges describes a gauge with labels. It is on the page once it has a sample.
-func (s sheet) gauges(name, help string, labels ...string) sample {
+func (s metricWriter) gauges(name, help string, labels ...string) sample {
 	return samples(s.page.Gauge, prom.New(name, help, labels...))
 }
 
 // counters describes a counter with labels. It is on the page once it has a sample.
-func (s sheet) counters(name, help string, labels ...string) sample {
+func (s metricWriter) counters(name, help string, labels ...string) sample {
 	return samples(s.page.Counter, prom.New(name, help, labels...))
 }
 
 // sample adds a metric's value for these values of its labels.
 type sample func(v float64, labels ...string)
 
-// samples makes labels valid UTF-8: Prometheus would refuse the whole page for a single invalid one.
+// samples makes labels valid UTF-8, because Prometheus rejects the whole page for a single invalid one.
 func samples(add func(*prom.Metric, float64, ...string), m *prom.Metric) sample {
 	return func(v float64, labels ...string) {
 		for i := range labels {

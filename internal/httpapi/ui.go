@@ -2,7 +2,7 @@ package httpapi
 
 import "net/http"
 
-// console returns what answers /ui and the paths below it.
+// console returns the handler of /ui and the paths below it.
 func (s *Server) console() http.Handler {
 	if s.deps.Console == nil {
 		return off("the console is disabled; enable it with --ui read or --ui write")

@@ -15,12 +15,12 @@ const (
 	maxElapsed = 290 * year
 )
 
-// ErrMove is the error of a move that a clock refuses.
+// ErrMove is returned for a move that a clock rejects.
 var ErrMove = errors.New("invalid clock advance")
 
-// Advance moves the clock forward by d, and returns what became due on the way, once all of that is done. Meanwhile the
-// clock stands still at each deadline; afterwards it runs on, unless it is frozen. If ctx ends earlier, the clock stays
-// where it is by then.
+// Advance moves the clock forward by d, waits for all work that became due on the way, and returns a summary of it. The
+// clock pauses at each deadline, and resumes afterwards unless it is frozen. If ctx is cancelled, the clock stays at
+// the time that it has reached.
 func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if d < 0 {
 		return Due{}, fmt.Errorf("%w: %v is negative; the clock only moves forward, and a reset returns it to the system "+
@@ -65,7 +65,7 @@ func (c *Clock) pass(ctx context.Context, target time.Duration) error {
 		if err := c.holds.settle(ctx); err != nil {
 			return err
 		}
-		changes, more := c.outlook(target)
+		changes, more := c.dueBy(target)
 		if changes != planned || fired && !more {
 			c.planRounds(target)
 			planned = changes
@@ -79,8 +79,8 @@ func (c *Clock) pass(ctx context.Context, target time.Duration) error {
 	}
 }
 
-// outlook returns how often something has changed, and whether a timer is due by target.
-func (c *Clock) outlook(target time.Duration) (changes int, more bool) {
+// dueBy returns the number of changes so far, and whether a timer is due by target.
+func (c *Clock) dueBy(target time.Duration) (changes int, more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.earliest()
@@ -100,8 +100,8 @@ func (c *Clock) next(target time.Duration) (firing, bool) {
 	return firing{t, c.Hold()}, true
 }
 
-// planRounds has each of the rounds begin when it has something to do next, as things are. It is called again when
-// something has changed, and at the end.
+// planRounds schedules each periodic task for its next round that has work. It is called again after each change, and
+// at the end of an advance.
 func (c *Clock) planRounds(target time.Duration) {
 	type planned struct {
 		t  *Timer

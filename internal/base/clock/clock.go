@@ -6,38 +6,38 @@ import (
 	"time"
 )
 
-// Clock is a time of day and a monotonic time, with timers.
+// Clock provides wall-clock time, monotonic time and timers.
 type Clock struct {
 	started time.Time
 	// shift is nil until the clock is moved or stopped for the first time.
 	shift atomic.Pointer[shift]
 
-	// mu guards what follows, and writes of shift. No function of a user is called while it is held.
+	// mu guards the fields below, and writes to shift. No callback runs while it is held.
 	mu sync.Mutex
-	// frozen says that the clock was stopped by Freeze. During an advance it stands still in any case.
+	// frozen is true after Freeze. During an advance, the clock is stopped in any case.
 	frozen bool
-	// advancing says that an advance is running; due is what it has brought about so far.
+	// advancing is true during an advance; due is what that has triggered so far.
 	advancing bool
 	due       Due
-	// changes counts what may give rounds something to do.
+	// changes counts the events that may give a periodic task work.
 	changes int
 	timers  timerHeap
 	rounds  timerHeap
 	seq     uint64
-	// alarm is the machine's timer for the earliest deadline. alarmAt is when it rings, on this clock; 0: never.
+	// alarm is the system timer for the earliest deadline. alarmAt is when it fires, on this clock, or 0 if it is not set.
 	alarm   *time.Timer
 	alarmAt time.Duration
 
-	// turn has room for one advance.
+	// turn is a semaphore that admits one advance at a time.
 	turn  chan struct{}
 	holds holds
 }
 
-// shift is how a clock differs from the machine's.
+// shift is how a clock differs from the system clock.
 type shift struct {
-	// wall and elapsed are how far the time of day and the monotonic time are ahead.
+	// wall and elapsed are how far the wall-clock and the monotonic time are ahead.
 	wall, elapsed time.Duration
-	// stopped is the machine's time at which the clock stands still; zero: it runs.
+	// stopped is the system time at which the clock was stopped, or zero if it is running.
 	stopped time.Time
 }
 
@@ -48,19 +48,19 @@ func (s *shift) machine() time.Time {
 	return s.stopped
 }
 
-// New returns a clock that shows the machine's time. It has no goroutine, and needn't be closed.
+// New returns a clock that shows the system time. It has no goroutine and need not be closed.
 func New() *Clock { return &Clock{started: time.Now(), turn: make(chan struct{}, 1)} }
 
-// Now returns the time of day.
+// Now returns the wall-clock time.
 func (c *Clock) Now() time.Time {
 	s := c.shift.Load()
 	if s == nil {
 		return time.Now()
 	}
-	return s.machine().Round(0).Add(s.wall) // Round: differences count in time of day
+	return s.machine().Round(0).Add(s.wall) // Round strips the monotonic reading
 }
 
-// NowMillis returns the time of day in ms since 1970.
+// NowMillis returns the wall-clock time in Unix milliseconds.
 func (c *Clock) NowMillis() int64 {
 	if c.shift.Load() == nil {
 		return time.Now().UnixMilli()
@@ -88,7 +88,7 @@ func (c *Clock) Freeze() {
 	c.stop()
 }
 
-// Resume lets a frozen clock go on from where it stands.
+// Resume restarts a frozen clock at its current time.
 func (c *Clock) Resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,7 +98,7 @@ func (c *Clock) Resume() {
 	}
 }
 
-// Reset sets the time of day back to the machine's and lets the clock run. Timers keep the time that they have left.
+// Reset returns to the system's wall-clock time and restarts the clock. Timers keep their remaining time.
 func (c *Clock) Reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,7 +113,7 @@ func (c *Clock) Reset() {
 	}
 }
 
-// State is what a clock shows.
+// State is a snapshot of a clock.
 type State struct {
 	Now time.Time `json:"now" jsonschema:"the broker's current time"`
 	// Ahead is negative after the clock was frozen for a while.
@@ -121,7 +121,7 @@ type State struct {
 	Frozen bool          `json:"frozen" jsonschema:"whether the clock is frozen"`
 }
 
-// State returns what the clock shows.
+// State returns a snapshot of the clock.
 func (c *Clock) State() State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -135,7 +135,7 @@ func (c *Clock) State() State {
 	return s
 }
 
-// stop makes the clock stand still. The caller holds mu.
+// stop stops the clock. The caller holds mu.
 func (c *Clock) stop() {
 	next := shift{}
 	if s := c.shift.Load(); s != nil {
@@ -149,7 +149,7 @@ func (c *Clock) stop() {
 	c.arm()
 }
 
-// run lets the clock go on from where it stands. The caller holds mu.
+// run restarts the clock at its current time. The caller holds mu.
 func (c *Clock) run() {
 	s := c.shift.Load()
 	if s == nil || s.stopped.IsZero() {

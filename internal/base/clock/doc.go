@@ -1,21 +1,22 @@
-// Package clock is the time that a broker goes by where its users see it: group sessions, transactions, retention,
-// expiry, timestamps of records. Tests can stop it and move it forward. Several brokers may share a clock.
+// Package clock provides the time that users of a broker can observe: group sessions, transactions, retention, expiry
+// and record timestamps. Tests can freeze and advance it. Several brokers may share a clock.
 //
-// While nobody moves a Clock, it is the machine's: Now costs one atomic load more than time.Now, and timers are the
-// runtime's. All methods may be called from any goroutine.
+// Until it is moved, a Clock is the system clock: Now costs one atomic load more than time.Now, and timers are the
+// runtime's. All methods are safe for concurrent use.
 //
 // # Advance
 //
-// Advance passes through every deadline on its way, and fires each timer at its own time. So a timer that another one
-// starts at minute 3 can be due at minute 5 of the same advance. Before the clock moves on, and before Advance returns,
-// everything that became due has ended: a timer's function has returned, and whatever it began elsewhere and marked
-// with Hold is done.
+// Advance stops at every deadline on its way and fires each timer at its own time. A timer that another one starts at
+// minute 3 can therefore fire at minute 5 of the same advance. Before the clock moves on, and before Advance returns,
+// everything that became due has completed: a timer's function has returned, and any work that it started elsewhere and
+// marked with Hold is done.
 //
-// Work that is repeated (Rounds) tells when it has something to do. An advance skips the rounds without any, so that a
-// week takes milliseconds.
+// A periodic task (Rounds) reports when it has work. An advance skips the rounds without any, so that a week takes
+// milliseconds.
 //
-// # What doesn't go by it
+// # What uses the system clock
 //
-// Whatever waits for another broker, a client or a disk goes by the machine's time: Raft, broker sessions, replication,
-// parked requests, retries. So a clock that stands still makes nobody hang, and moving it ends no connection.
+// Everything that waits for another broker, a client or a disk uses the system clock: Raft, broker sessions,
+// replication, parked requests and retries. A frozen clock therefore blocks nothing, and advancing it closes no
+// connection.
 package clock

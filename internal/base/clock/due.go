@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Due counts what an advance has brought about.
+// Due counts what an advance has triggered.
 type Due struct {
 	MembersExpired      int `json:"membersExpired" jsonschema:"group members whose session expired"`
 	Rebalances          int `json:"rebalances" jsonschema:"groups that started a rebalance"`
@@ -20,7 +20,7 @@ type Due struct {
 	TokensExpired       int `json:"tokensExpired" jsonschema:"delegation tokens that expired"`
 }
 
-// Note counts something that time has brought about. Only an advance reports it.
+// Note counts an event that the passing of time has triggered. Only an advance reports it.
 func (c *Clock) Note(d Due) {
 	if d == (Due{}) {
 		return
@@ -45,7 +45,7 @@ func (d *Due) counts() []*int {
 		&d.LogsCompacted, &d.OffsetsExpired, &d.GroupsExpired, &d.ProducersExpired, &d.IDsExpired, &d.TokensExpired}
 }
 
-// words has a name for one and for more of each count.
+// words has the singular and the plural description of each count.
 var words = [...][2]string{
 	{"member timed out", "members timed out"}, {"rebalance", "rebalances"},
 	{"transaction aborted", "transactions aborted"},
@@ -55,7 +55,7 @@ var words = [...][2]string{
 	{"transactional id expired", "transactional ids expired"}, {"token expired", "tokens expired"},
 }
 
-// String says it in words: "1 session ended, 2 transactions aborted".
+// String describes the counts: "1 session ended, 2 transactions aborted".
 func (d Due) String() string {
 	var all []string
 	for i, n := range d.counts() {

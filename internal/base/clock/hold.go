@@ -11,9 +11,9 @@ type Hold struct {
 	wave uint64
 }
 
-// Hold says that work has begun that an advance must wait for, because it may belong to something that became due: a
-// write until it is committed, a transaction's markers. Its end is told with Release. Work that continues elsewhere
-// takes its own Hold before the first one is released.
+// Hold marks the start of work that an advance must wait for, because it may result from something that became due: a
+// write until it is committed, or a transaction's markers. Release marks its end. Work that continues elsewhere takes
+// its own Hold before the first one is released.
 func (c *Clock) Hold() Hold { return c.holds.add() }
 
 // Release ends a hold. Call it once.
@@ -27,15 +27,14 @@ func (h Hold) Release() {
 // The longest is a transaction that times out: timer, decision, barrier, markers, their shard, end.
 const longestChain = 8
 
-// holds counts the work that an advance waits for. Clients keep beginning new work of the same kinds, so there may be
-// no moment without any. So the work is counted in waves: an advance begins a new one and waits for the earlier ones,
-// as often as a chain is long.
+// holds counts the work that an advance waits for. Clients keep starting new work, so the count may never reach zero.
+// Work is therefore counted in waves: an advance starts a new wave and waits for the earlier ones, longestChain times.
 type holds struct {
 	mu   sync.Mutex
 	wave uint64
 	// open counts the holds of each wave that has any.
 	open map[uint64]int
-	// ended is closed when a wave has ended; nil: nobody waits.
+	// ended is closed when a wave has completed. It is nil if no advance is waiting.
 	ended chan struct{}
 }
 
@@ -63,7 +62,7 @@ func (h *holds) release(wave uint64) {
 	}
 }
 
-// settle waits until the work that has begun, and whatever follows from it, has ended.
+// settle waits until the work in progress, and all work that it causes, has completed.
 func (h *holds) settle(ctx context.Context) error {
 	for range longestChain {
 		h.mu.Lock()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Rounds is work that is repeated, such as a search for what has expired. The goroutine that does it receives from C
-// and calls Over when a round has ended.
+// Rounds is a periodic task, such as a scan for expired entries. Its goroutine receives from C, and calls Over at the
+// end of each round.
 type Rounds struct {
 	// C has a value when a round is due.
 	C <-chan struct{}
@@ -18,17 +18,18 @@ type Rounds struct {
 
 	mu      sync.Mutex
 	stopped bool
-	first   time.Duration // when the next round begins, unless an advance skips it
+	first   time.Duration // when the next round starts, unless an advance skips it
 	hold    Hold          // until Over
-	// vain says that the last round had nothing to do although it was due. An advance then doesn't repeat it at once.
-	vain bool
+	// wasIdle is true if the last round was due but had no work. An advance then does not repeat it immediately.
+	wasIdle bool
 }
 
-// Rounds begins rounds: the first one after first, the next ones interval after the end of the last.
+// Rounds starts a periodic task. Its first round comes after first, and each further one interval after the end of the
+// previous.
 //
-// An advance skips the rounds that have nothing to do, and ends with one for what has become due since the last. due
-// says whether a round would have something to do at a time of day: once true, it must stay true until the work is
-// done. It is called with no lock held. If due is nil, no round is skipped.
+// An advance skips the rounds that have no work, and ends with a round for what has become due since the last one. due
+// reports whether a round would have work at a wall-clock time. Once true, it must stay true until that work is done.
+// It is called with no lock held. If due is nil, no round is skipped.
 func (c *Clock) Rounds(first, interval time.Duration, due func(wallMillis int64) bool) *Rounds {
 	r := &Rounds{c: make(chan struct{}, 1), interval: max(interval, time.Millisecond), due: due}
 	r.C = r.c
@@ -39,7 +40,7 @@ func (c *Clock) Rounds(first, interval time.Duration, due func(wallMillis int64)
 	return r
 }
 
-// begins sets the next round. The caller holds mu.
+// begins schedules the next round. The caller holds mu.
 func (r *Rounds) begins(after time.Duration) {
 	r.timer.Reset(after)
 	r.first = r.timer.deadline()
@@ -48,15 +49,15 @@ func (r *Rounds) begins(after time.Duration) {
 func (r *Rounds) begin(h Hold) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.stopped || r.hold != (Hold{}) { // the round that was announced last isn't over
+	if r.stopped || r.hold != (Hold{}) { // the previous round is not over
 		h.Release()
 		return
 	}
 	r.hold = h
-	r.c <- struct{}{} // there is room: Over has emptied it
+	r.c <- struct{}{} // does not block: Over has emptied it
 }
 
-// Begin begins a round that C hasn't announced. In a round it does nothing.
+// Begin starts a round that C has not announced. It does nothing during a round.
 func (r *Rounds) Begin() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -73,7 +74,7 @@ func (r *Rounds) SetInterval(d time.Duration) {
 	r.interval = max(d, time.Millisecond)
 }
 
-// Over ends a round. worked says that there was something to do.
+// Over ends a round. worked is true if the round had work.
 func (r *Rounds) Over(worked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -84,13 +85,13 @@ func (r *Rounds) Over(worked bool) {
 	case <-r.c:
 	default:
 	}
-	r.vain = !worked
+	r.wasIdle = !worked
 	r.begins(r.interval)
 	r.hold.Release()
 	r.hold = Hold{}
 }
 
-// Stop ends the rounds. An advance waits for none of them any more.
+// Stop stops the task. An advance no longer waits for it.
 func (r *Rounds) Stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,12 +104,12 @@ func (r *Rounds) Stop() {
 	r.hold = Hold{}
 }
 
-// next returns the first round, from now on, that has something to do. An advance ends with a round for what is due
-// only then. If there is nothing to do up to target, next returns the first round after target. wallMillis converts the
-// clock's monotonic time to the time of day.
+// next returns the time of the next round that has work. An advance ends with a round for what becomes due only then.
+// If there is no work up to target, next returns the first round after target. wallMillis converts the clock's
+// monotonic time to wall-clock time.
 func (r *Rounds) next(now, target time.Duration, wallMillis func(time.Duration) int64) time.Duration {
 	r.mu.Lock()
-	at, interval, due, vain := r.first, r.interval, r.due, r.vain
+	at, interval, due, vain := r.first, r.interval, r.due, r.wasIdle
 	r.mu.Unlock()
 	if at < now {
 		at += (now - at + interval - 1) / interval * interval

@@ -18,15 +18,15 @@ type Timer struct {
 	rounds *Rounds
 }
 
-// AfterFunc calls f after d, in another goroutine than the caller's. f must not wait for anything but locks: an advance
-// goes on when it has returned.
+// AfterFunc calls f after d, in another goroutine. f must not block except on locks, because an advance waits for it to
+// return.
 func (c *Clock) AfterFunc(d time.Duration, f func()) *Timer {
 	t := &Timer{c: c, f: f, in: &c.timers}
 	t.Reset(d)
 	return t
 }
 
-// Stop prevents the call. It returns false if it has begun already, or was stopped.
+// Stop prevents the call. It returns false if the call has already started or the timer was stopped.
 func (t *Timer) Stop() bool {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
@@ -36,7 +36,7 @@ func (t *Timer) Stop() bool {
 	return was
 }
 
-// Reset makes the call come after d from now on. It returns whether the timer was set.
+// Reset reschedules the call to d from now. It reports whether the timer was active.
 func (t *Timer) Reset(d time.Duration) bool {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
@@ -68,7 +68,7 @@ func (t *Timer) deadline() time.Duration {
 // take removes a timer from its heap, if it is there. The caller holds mu.
 func (c *Clock) take(t *Timer) { t.in.Remove(&t.entry) }
 
-// earliest returns the timer that fires next; nil: none. The caller holds mu.
+// earliest returns the timer that fires next, or nil. The caller holds mu.
 func (c *Clock) earliest() *Timer {
 	switch {
 	case len(c.timers) == 0 && len(c.rounds) == 0:
@@ -80,8 +80,8 @@ func (c *Clock) earliest() *Timer {
 	}
 }
 
-// arm sets the machine's timer for the earliest deadline. If that deadline has moved to a later time, the alarm stays
-// and rings once for nothing. The caller holds mu.
+// arm sets the system timer for the earliest deadline. If that deadline has moved to a later time, the alarm is kept
+// and fires once without effect. The caller holds mu.
 func (c *Clock) arm() {
 	t := c.earliest()
 	if s := c.shift.Load(); t == nil || s != nil && !s.stopped.IsZero() {

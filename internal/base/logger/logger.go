@@ -68,13 +68,13 @@ type Set struct {
 	loggers map[string]*entry // the map never changes after New
 }
 
-// entry is the level of one logger. own says that it was set for this logger, not taken from root.
+// entry is the level of one logger. own is true if it was set for this logger rather than inherited from root.
 type entry struct {
 	effective slog.LevelVar
 	own       bool
 }
 
-// New makes a Set with root, at the given level, and with loggers that follow root.
+// New returns a Set with root at the given level, and with loggers that inherit it.
 func New(handler slog.Handler, level slog.Level, names ...string) *Set {
 	s := &Set{handler: handler, loggers: map[string]*entry{}}
 	for _, name := range append(names, Root) {
@@ -117,7 +117,7 @@ func (s *Set) SetLevel(name string, level slog.Level) {
 	}
 }
 
-// Unset makes a logger follow root again. It does nothing for root itself.
+// Unset makes a logger inherit root's level again. It does nothing for root itself.
 func (s *Set) Unset(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

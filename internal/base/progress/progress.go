@@ -1,5 +1,5 @@
-// Package progress says how far long work is: with a bar on a terminal, with a line a minute in a log, and not at all
-// where the output is piped to another program. Work that ends within a second shows nothing.
+// Package progress shows the progress of long operations: as a bar on a terminal, as one line per minute in a log, and
+// not at all if the output is piped to another program. An operation that takes less than a second shows nothing.
 package progress
 
 import (
@@ -20,7 +20,7 @@ const (
 	barWidth     = 20
 )
 
-// style is how a Meter shows itself.
+// style is how a Meter is displayed.
 type style int
 
 const (
@@ -41,7 +41,7 @@ func styleOf(mode fs.FileMode, getenv func(string) string, pid int) style {
 	return silent
 }
 
-// Meter shows one piece of work. It is safe for concurrent use. A nil Meter shows nothing.
+// Meter shows the progress of one operation. It is safe for concurrent use. A nil Meter shows nothing.
 type Meter struct {
 	out    io.Writer
 	style  style
@@ -87,10 +87,10 @@ func start(out io.Writer, s style, label string, amount func(int64) string) *Met
 // Add counts work that is done.
 func (m *Meter) Add(n int64) { m.change(func() { m.done += n }) }
 
-// Expect says how much work is left from now on. It may be an estimate.
+// Expect sets the amount of remaining work, which may be an estimate.
 func (m *Meter) Expect(left int64) { m.change(func() { m.total = m.done + left }) }
 
-// Set says how much is done, and of how much.
+// Set sets the completed and the total amount of work.
 func (m *Meter) Set(done, total int64) { m.change(func() { m.done, m.total = done, total }) }
 
 // Close removes the bar. The Meter shows nothing more.
@@ -156,7 +156,7 @@ func (m *Meter) show() {
 	m.timer.Reset(barInterval)
 }
 
-// state returns the share that is done, from 0 to 1, and the words for it.
+// state returns the completed fraction, from 0 to 1, and its description.
 func (m *Meter) state() (share float64, text string) {
 	if m.total <= 0 {
 		return 0, m.amount(m.done) + " so far"
@@ -171,7 +171,7 @@ func (m *Meter) state() (share float64, text string) {
 	return share, text
 }
 
-// Count formats a number of things.
+// Count formats a count.
 func Count(n int64) string { return strconv.FormatInt(n, 10) }
 
 // Bytes formats a size.

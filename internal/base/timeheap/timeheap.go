@@ -1,22 +1,22 @@
-// Package timeheap keeps things in the order in which they are due. It is the heap below every kind of timer.
+// Package timeheap is a heap ordered by deadline. All kinds of timers are built on it.
 package timeheap
 
 import "container/heap"
 
-// Entry is a thing that is due at a time, in a unit of its owner's choice. It is in at most one Heap.
+// Entry is an item with a deadline, in a unit that its owner chooses. It is in at most one Heap.
 type Entry[T any] struct {
-	// At and Order may change while the entry is in a heap if Put follows. Order decides between equal times.
+	// At and Order may change while the entry is in a heap, provided that Put is called afterwards. Order breaks ties.
 	At    int64
 	Order uint64
 	Value T
-	// place is its index in the heap plus 1; 0: it is in none.
+	// place is its index in the heap plus 1, or 0 if it is in no heap.
 	place int
 }
 
-// Queued says whether the entry is in a heap.
+// Queued reports whether the entry is in a heap.
 func (e *Entry[T]) Queued() bool { return e.place > 0 }
 
-// Before says whether e is due before other.
+// Before reports whether e is due before other.
 func (e *Entry[T]) Before(other *Entry[T]) bool {
 	return e.At < other.At || e.At == other.At && e.Order < other.Order
 }
@@ -32,7 +32,7 @@ func (h Heap[T]) First() *Entry[T] {
 	return h[0]
 }
 
-// Put adds an entry, or moves it to the place of its new time.
+// Put adds an entry, or reorders it after its deadline has changed.
 func (h *Heap[T]) Put(e *Entry[T]) {
 	if e.Queued() {
 		heap.Fix((*ordered[T])(h), e.place-1)
@@ -41,7 +41,7 @@ func (h *Heap[T]) Put(e *Entry[T]) {
 	}
 }
 
-// Remove takes an entry out, and says whether it was there.
+// Remove removes an entry, and reports whether it was in the heap.
 func (h *Heap[T]) Remove(e *Entry[T]) bool {
 	if !e.Queued() {
 		return false
@@ -50,7 +50,7 @@ func (h *Heap[T]) Remove(e *Entry[T]) bool {
 	return true
 }
 
-// ordered is a Heap as package heap needs it.
+// ordered implements heap.Interface.
 type ordered[T any] []*Entry[T]
 
 func (h ordered[T]) Len() int           { return len(h) }

@@ -1,4 +1,4 @@
-// Package wake has two ways to tell goroutines that something changed, and a sleep that a context ends.
+// Package wake has two ways to notify goroutines of a change, and a cancellable sleep.
 package wake
 
 import (
@@ -14,7 +14,7 @@ type Broadcaster struct {
 	c  chan struct{}
 }
 
-// NewBroadcaster returns a Broadcaster that nobody waits for yet.
+// NewBroadcaster returns a Broadcaster without waiters.
 func NewBroadcaster() *Broadcaster { return &Broadcaster{c: make(chan struct{})} }
 
 // Wait returns a channel that the next Broadcast closes.
@@ -24,7 +24,7 @@ func (b *Broadcaster) Wait() <-chan struct{} {
 	return b.c
 }
 
-// Broadcast wakes everyone who waits.
+// Broadcast wakes all waiters.
 func (b *Broadcaster) Broadcast() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,7 +40,7 @@ func Signal(c chan struct{}) {
 	}
 }
 
-// Sleep waits for d. It returns false if ctx has ended first.
+// Sleep waits for d. It returns false if ctx is cancelled first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil

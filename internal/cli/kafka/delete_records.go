@@ -14,7 +14,7 @@ func deleteRecordsTool() tool {
 		(*call).deleteRecords}
 }
 
-// deletions are the offsets below which records go.
+// deletions are the offsets below which records are deleted.
 type deletions struct {
 	Partitions []struct {
 		Topic     *string `json:"topic"`

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// group looks a group up. Its errors are in the original's words.
+// group describes a group. Its errors have the wording of Kafka's tool.
 func (c *call) group(name string) (kafkaclient.Group, error) {
 	if name == "" {
 		return kafkaclient.Group{}, errors.New("org.apache.kafka.common.errors.InvalidGroupIdException: The group id is invalid.")
@@ -29,7 +29,7 @@ func (c *call) group(name string) (kafkaclient.Group, error) {
 	return g, errors.New(explained(g.Err))
 }
 
-// epochIn writes an epoch of a group or its member; - in the older protocol.
+// epochIn formats the epoch of a group or member, or "-" for the classic protocol.
 func epochIn(g kafkaclient.Group, epoch int32) string {
 	if g.Classic {
 		return "-"
@@ -37,7 +37,7 @@ func epochIn(g kafkaclient.Group, epoch int32) string {
 	return strconv.Itoa(int(epoch))
 }
 
-// whyNoGroup returns the broker's words for a group that doesn't exist, or is one of another kind.
+// whyNoGroup returns the broker's message for a group that does not exist or is of another type.
 func (c *call) whyNoGroup(name string) string {
 	request := kmsg.NewPtrConsumerGroupDescribeRequest()
 	request.Groups = []string{name}
@@ -131,7 +131,7 @@ func (c *call) printMembers(g kafkaclient.Group) {
 	}
 }
 
-// assigned writes partitions as orders:0,1;users:2, and - for none.
+// assigned formats partitions as orders:0,1;users:2, or "-" if there are none.
 func assigned(set kadm.TopicsSet) string {
 	var all []string
 	for _, t := range set.Sorted() {

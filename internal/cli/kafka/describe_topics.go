@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// maxRows is how many partitions are asked for at once.
+// maxRows is how many partitions one request describes.
 const maxRows = 2000
 
 func (c *call) describeTopics() error {
@@ -75,7 +75,7 @@ func overrides(all kadm.ResourceConfigs, topic string) (own string, minimum int)
 	return strings.Join(list, ","), minimum
 }
 
-// inTrouble says whether a partition is one of those that the options ask for.
+// inTrouble reports whether a partition matches the options that select unhealthy partitions.
 func (c *call) inTrouble(p kadm.PartitionDetail, minimum int) bool {
 	return c.has("under-replicated-partitions") && len(p.ISR) < len(p.Replicas) ||
 		c.has("unavailable-partitions") && p.Leader < 0 ||
@@ -83,11 +83,10 @@ func (c *call) inTrouble(p kadm.PartitionDetail, minimum int) bool {
 		c.has("at-min-isr-partitions") && len(p.ISR) == minimum
 }
 
-// eligibleLeaders returns the columns with the replicas that may lead though they aren't in sync. Older brokers don't
-// say.
+// eligibleLeaders returns the ELR columns (KIP-966). Older brokers do not report them.
 func (c *call) eligibleLeaders(topics []string) map[place]string {
 	columns := map[place]string{}
-	if c.has("topic-id") { // as the original, which then asks otherwise
+	if c.has("topic-id") { // like Kafka's tool, which uses another API then
 		return columns
 	}
 	request := kmsg.NewPtrDescribeTopicPartitionsRequest()

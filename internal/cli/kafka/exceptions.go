@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// oddExceptions are Java's exceptions whose names don't follow from the name of their error.
-var oddExceptions = map[string]string{"UNKNOWN_SERVER_ERROR": "UnknownServer", "CORRUPT_MESSAGE": "CorruptRecord",
+// irregularExceptions are the Java exceptions whose names cannot be derived from the name of their error code.
+var irregularExceptions = map[string]string{"UNKNOWN_SERVER_ERROR": "UnknownServer", "CORRUPT_MESSAGE": "CorruptRecord",
 	"REQUEST_TIMED_OUT": "Timeout", "MESSAGE_TOO_LARGE": "RecordTooLarge", "RECORD_LIST_TOO_LARGE": "RecordBatchTooLarge",
 	"TOPIC_ALREADY_EXISTS": "TopicExists", "INVALID_CONFIG": "InvalidConfiguration", "NON_EMPTY_GROUP": "GroupNotEmpty",
 	"OUT_OF_ORDER_SEQUENCE_NUMBER": "OutOfOrderSequence", "INVALID_PRODUCER_ID_MAPPING": "InvalidPidMapping",
@@ -22,10 +22,10 @@ func exceptionClass(e *kerr.Error) string {
 	for word := range strings.SplitSeq(strings.TrimSuffix(strings.TrimSuffix(e.Message, "_EXCEPTION"), "_FAILED"), "_") {
 		name.WriteString(word[:1] + strings.ToLower(word[1:]))
 	}
-	return "org.apache.kafka.common.errors." + cmp.Or(oddExceptions[e.Message], name.String()) + "Exception"
+	return "org.apache.kafka.common.errors." + cmp.Or(irregularExceptions[e.Message], name.String()) + "Exception"
 }
 
-// refusalText returns what an answer says of its error, or else what Kafka says of all errors with this code.
+// refusalText returns the error message of a response, or else Kafka's default message for its code.
 func refusalText(code int16, message *string) string {
 	if message != nil && *message != "" {
 		return *message
@@ -33,7 +33,8 @@ func refusalText(code int16, message *string) string {
 	return kerr.TypedErrorForCode(code).Description
 }
 
-// exception returns the error of an answer as Java prints it, which scripts look for; nil if there is none.
+// exception returns the error of a response as Java prints it, because scripts match that text. It is nil if there is
+// none.
 func exception(code int16, message *string) error {
 	if code == 0 {
 		return nil
@@ -41,7 +42,7 @@ func exception(code int16, message *string) error {
 	return errors.New(exceptionClass(kerr.TypedErrorForCode(code)) + ": " + refusalText(code, message))
 }
 
-// explained writes a broker's error with the name of Java's exception.
+// explained formats a broker's error with the name of its Java exception.
 func explained(err error) string {
 	if e, ok := errors.AsType[*kerr.Error](err); ok {
 		return exception(e.Code, nil).Error()

@@ -1,8 +1,8 @@
-// Package kafka has Kafka's command-line tools: the names, options, output and exit codes that scripts rely on, without
-// a JVM. Call runs one of them. They work with any Kafka.
+// Package kafka implements Kafka's command-line tools without a JVM, with the names, options, output and exit codes
+// that scripts rely on. Call runs one of them. They work with any Kafka cluster.
 //
-// What scripts read is on standard output, as the original writes it; errors for people are shorter. Lists that Kafka's
-// tools print in no order are sorted.
+// Standard output matches that of the original tools. Error messages are shorter, and lists that Kafka's tools print in
+// arbitrary order are sorted.
 package kafka
 
 import (
@@ -23,14 +23,14 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// kafkaVersion is the version of Kafka's tools that these follow.
+// kafkaVersion is the version of Kafka's tools that these imitate.
 const kafkaVersion = "4.4.0"
 
 // IO is what a tool reads and writes.
 type IO struct {
 	In       io.Reader
 	Out, Err io.Writer
-	// Version is that of the program.
+	// Version is kbroker's version.
 	Version string
 }
 
@@ -47,7 +47,7 @@ type call struct {
 	arguments
 	name     string // of the tool
 	ctx      context.Context
-	patience time.Duration // how long to wait for a broker; 0 for the usual time
+	patience time.Duration // how long to wait for a broker; 0 for the default
 	client   *kgo.Client
 	admin    *kadm.Client // uses client
 }
@@ -122,7 +122,7 @@ func run(ctx context.Context, name string, args []string, io IO) int {
 		c.client.Close()
 	}
 	if several := (*kadm.ShardErrors)(nil); errors.As(err, &several) && len(several.Errs) > 0 {
-		err = several.Errs[0].Err // without the client's words about it
+		err = several.Errs[0].Err // drops the client library's prefix
 	}
 	u := usage{}
 	switch {
@@ -137,29 +137,29 @@ func run(ctx context.Context, name string, args []string, io IO) int {
 	return 1
 }
 
-// lastCounts are the tools that take the last value of an option that is given twice. The others refuse it.
-var lastCounts = []string{"kafka-cluster", "kafka-storage", "kafka-metadata-quorum", "kafka-producer-perf-test",
+// lastValueWins are the tools that use the last value of a repeated option. The others reject it.
+var lastValueWins = []string{"kafka-cluster", "kafka-storage", "kafka-metadata-quorum", "kafka-producer-perf-test",
 	"kafka-transactions", "kafka-features", "kafka-verifiable-producer", "kafka-verifiable-consumer"}
 
-// HasOption says whether a tool has an option of this name.
+// HasOption reports whether a tool has an option with this name.
 func HasOption(tool, name string) bool { return indexOf(tools()[tool].options, name) >= 0 }
 
-// errSaid is a failure that the tool has already explained.
+// errSaid is a failure that the tool has already printed.
 var errSaid = errors.New("said")
 
 func (t tool) start(c *call, args []string) (err error) {
 	known := slices.Concat(t.options, []option{{"help", "", "Print usage information."},
 		{"version", "", "Display Kafka version."}})
-	if len(args) > 0 && indexOf(known, args[0]) >= 0 { // kafka-cluster and kafka-storage begin with a command
+	if len(args) > 0 && indexOf(known, args[0]) >= 0 { // kafka-cluster and kafka-storage start with a subcommand
 		args = append([]string{"--" + args[0]}, args[1:]...)
 	}
 	if c.arguments, err = parse(known, args); err != nil {
 		return err
 	}
 	for _, word := range c.arguments[stray] {
-		if i := indexOf(known, word); i >= 0 && !known[i].takes() && slices.Contains(lastCounts, c.name) {
-			c.arguments[word] = []string{""} // these tools have their command behind the connection's options
-		} else if word != "" { // "" comes of a variable that is empty
+		if i := indexOf(known, word); i >= 0 && !known[i].takes() && slices.Contains(lastValueWins, c.name) {
+			c.arguments[word] = []string{""} // these tools take their subcommand after the connection options
+		} else if word != "" { // "" comes from an empty shell variable
 			fmt.Fprintf(c.Err, "%q is ignored: it belongs to no option\n", word)
 		}
 	}
@@ -172,7 +172,7 @@ func (t tool) start(c *call, args []string) (err error) {
 		t.help(c.Out)
 		return nil
 	}
-	if !slices.Contains(lastCounts, c.name) {
+	if !slices.Contains(lastValueWins, c.name) {
 		if err := c.unambiguous(t.options); err != nil {
 			return err
 		}
@@ -192,14 +192,14 @@ func (t tool) help(w io.Writer) {
 	}
 }
 
-// connection are the options of the tools that talk to brokers.
+// connection are the options of all tools that connect to brokers.
 var connection = []option{
 	{"bootstrap-server", "<HOST:PORT,...>", "The brokers to connect to."},
 	{"command-config", "<FILE>", "Properties of the client: security.protocol, sasl.*, ssl.*."},
 }
 
-// clientProperties returns the properties of the client. files are options that name files of properties, over which
-// the values of the options named by lines count.
+// clientProperties returns the client's properties. files are the options that name properties files, and lines those
+// with single properties, which take precedence.
 func (c *call) clientProperties(files, lines []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, name := range files {
@@ -222,7 +222,7 @@ func (c *call) clientProperties(files, lines []string) (map[string]string, error
 	return all, nil
 }
 
-// connect makes the client with its properties.
+// connect creates the client from its properties.
 func (c *call) connect(given map[string]string, opts ...kgo.Opt) (err error) {
 	if err := c.need("bootstrap-server"); err != nil {
 		return err
@@ -239,7 +239,7 @@ func (c *call) connect(given map[string]string, opts ...kgo.Opt) (err error) {
 	return err
 }
 
-// administer connects for a tool that changes or describes things. former are older names of --command-config.
+// administer connects an admin tool. former are older names of --command-config.
 func (c *call) administer(former ...string) error {
 	given, err := c.clientProperties(append(former, "command-config"), nil)
 	if err != nil {
@@ -255,7 +255,7 @@ const adminTime = 30 * time.Second
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// reason returns what a broker says of an error, in Kafka's words.
+// reason returns the broker's message for an error, or else the error's own.
 func reason(err error, message string) string {
 	if message != "" {
 		return message

@@ -76,7 +76,7 @@ func (c *call) describeLogDirs() error {
 	return nil
 }
 
-// logDirs returns the directories of a broker, with the replicas of some topics, or of all if there are none.
+// logDirs returns the log directories of a broker, with the replicas of the given topics, or of all if none is given.
 func (c *call) logDirs(broker int32, topics []string) ([]logDir, error) {
 	response, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(c.ctx, c.client.Broker(int(broker)))
 	if err == nil {

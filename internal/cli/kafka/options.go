@@ -10,8 +10,8 @@ import (
 // option is an option of a tool.
 type option struct {
 	name string
-	// argument is what stands behind the option in the usage text; "" for a switch. In brackets it may be left out, and
-	// with ... there may be several.
+	// argument follows the option in the usage text, and is "" for a switch. In brackets it is optional, and with ... it
+	// may be repeated.
 	argument string
 	doc      string
 }
@@ -20,10 +20,10 @@ func (o option) takes() bool    { return o.argument != "" }
 func (o option) optional() bool { return strings.HasPrefix(o.argument, "[") }
 func (o option) several() bool  { return strings.HasSuffix(o.argument, "...") }
 
-// repeatable is what help says of an option that may be given with several values.
+// repeatable reports whether the option may have several values.
 func (o option) repeatable() bool { return o.several() || strings.HasSuffix(o.doc, "Repeatable.") }
 
-// usage is a wrong command line. Its text is followed by the options.
+// usage is an invalid command line. Its message is followed by the list of options.
 type usage struct{ text string }
 
 func (u usage) Error() string { return u.text }
@@ -33,15 +33,15 @@ func wrong(format string, args ...any) error { return usage{fmt.Sprintf(format, 
 // arguments are the options of one call, with all their values.
 type arguments map[string][]string
 
-// formerNames are options by the names that Kafka's tools had before 4.0. Scripts still use them.
+// formerNames maps the option names before Kafka 4.0, which scripts still use, to the current ones.
 var formerNames = map[string]string{"broker-list": "bootstrap-server", "whitelist": "include",
 	"messages": "num-records"}
 
-// stray is the name under which arguments has the words that belong to no option.
+// stray is the key in arguments for positional arguments.
 const stray = ""
 
-// parse reads options as Kafka's tools do: --name VALUE or --name=VALUE, with one hyphen or two, in any order. Words
-// that belong to no option are no error.
+// parse reads options as Kafka's tools do: --name VALUE or --name=VALUE, with one or two hyphens, in any order.
+// Positional arguments are not an error.
 func parse(known []option, args []string) (arguments, error) {
 	found := arguments{}
 	for len(args) > 0 {
@@ -77,7 +77,7 @@ func parse(known []option, args []string) (arguments, error) {
 			return nil, wrong("Option %s requires an argument", name)
 		}
 		found[o.name] = append(found[o.name], value)
-		if o.name == "entity-default" { // its place among the names says which type it belongs to
+		if o.name == "entity-default" { // its position among the names determines its entity type
 			found["entity-name"] = append(found["entity-name"], "")
 		}
 		for o.several() && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
@@ -87,14 +87,14 @@ func parse(known []option, args []string) (arguments, error) {
 	return found, nil
 }
 
-// indexOf returns the place of an option, -1 if there is none of this name.
+// indexOf returns the index of an option, or -1 if there is none with this name.
 func indexOf(known []option, name string) int {
 	return slices.IndexFunc(known, func(o option) bool { return o.name == name })
 }
 
 func (a arguments) has(name string) bool { return len(a[name]) > 0 }
 
-// text returns the last value of an option, "" without it.
+// text returns the last value of an option, or "" if it is not given.
 func (a arguments) text(name string) string {
 	if values := a[name]; len(values) > 0 {
 		return values[len(values)-1]
@@ -114,7 +114,7 @@ func (a arguments) list(name string) (all []string) {
 	return all
 }
 
-// number returns an option's number, or otherwise without the option.
+// number returns an option's value as a number, or otherwise if it is not given.
 func (a arguments) number(name string, otherwise int64) (int64, error) {
 	if !a.has(name) {
 		return otherwise, nil
@@ -126,7 +126,7 @@ func (a arguments) number(name string, otherwise int64) (int64, error) {
 	return n, nil
 }
 
-// int32 is number for options whose number has 32 bits.
+// int32 is like number for 32-bit values.
 func (a arguments) int32(name string, otherwise int32) (int32, error) {
 	n, err := a.number(name, int64(otherwise))
 	if err == nil && n != int64(int32(n)) {
@@ -135,7 +135,7 @@ func (a arguments) int32(name string, otherwise int32) (int32, error) {
 	return int32(n), err
 }
 
-// only checks that an action has the options that it needs, and beside those of the connection only those it takes.
+// only checks that an action has its required options, and no others than those it takes and the connection options.
 func (a arguments) only(action string, needs, takes []string) error {
 	for _, name := range sortedKeys(a) {
 		if name != stray && name != action && indexOf(connection, name) < 0 && !slices.Contains(needs, name) &&
@@ -146,7 +146,7 @@ func (a arguments) only(action string, needs, takes []string) error {
 	return a.need(needs...)
 }
 
-// need says which of the options is missing.
+// need returns an error for the first of the options that is missing.
 func (a arguments) need(names ...string) error {
 	for _, name := range names {
 		if !a.has(name) {
@@ -156,7 +156,7 @@ func (a arguments) need(names ...string) error {
 	return nil
 }
 
-// needOne refuses several values of an option that counts once: all but the last would be forgotten.
+// needOne rejects several values of a single-valued option, of which all but the last would be ignored.
 func (a arguments) needOne(name string) error {
 	if len(a[name]) > 1 {
 		return wrong("Found multiple arguments for option %s, but you asked for only one", name)
@@ -164,7 +164,7 @@ func (a arguments) needOne(name string) error {
 	return nil
 }
 
-// unambiguous refuses different values of the options that count once.
+// unambiguous rejects conflicting values of single-valued options.
 func (a arguments) unambiguous(known []option) error {
 	for _, o := range known {
 		if !o.repeatable() && o.doc != ignored && len(slices.Compact(slices.Clone(a[o.name]))) > 1 {
@@ -174,7 +174,7 @@ func (a arguments) unambiguous(known []option) error {
 	return nil
 }
 
-// one returns the only one of several actions that was given.
+// one returns the action that was given. There must be exactly one.
 func (a arguments) one(actions ...string) (string, error) {
 	var given []string
 	for _, name := range actions {
@@ -188,7 +188,7 @@ func (a arguments) one(actions ...string) (string, error) {
 	return given[0], nil
 }
 
-// properties reads values such as name=value.
+// properties parses values of the form name=value.
 func properties(values []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, v := range values {

@@ -39,7 +39,7 @@ func byTopic(places []place) map[string][]int32 {
 	return all
 }
 
-// joined writes things with a separator between them.
+// joined formats values with a separator between them.
 func joined[T any](things []T, separator string) string {
 	texts := make([]string, len(things))
 	for i, t := range things {
@@ -48,10 +48,10 @@ func joined[T any](things []T, separator string) string {
 	return strings.Join(texts, separator)
 }
 
-// javaList writes things as Java writes a list: [a, b].
+// javaList formats values as Java prints a list: [a, b].
 func javaList[T any](things []T) string { return "[" + joined(things, ", ") + "]" }
 
-// plural is the ending of a noun for so many things.
+// plural returns the suffix of a noun for this count.
 func plural(n int) string {
 	if n == 1 {
 		return ""
@@ -59,7 +59,7 @@ func plural(n int) string {
 	return "s"
 }
 
-// repeated returns the things that are there more than once, in their order.
+// repeated returns the values that occur more than once, in order.
 func repeated[T comparable](things []T) (twice []T) {
 	seen := map[T]int{}
 	for _, t := range things {
@@ -71,7 +71,7 @@ func repeated[T comparable](things []T) (twice []T) {
 	return twice
 }
 
-// maxPlan is the size of the largest file that says what to do.
+// maxPlan is the maximum size of a JSON input file.
 const maxPlan = 16 << 20
 
 // planText returns the text of the file that an option names.
@@ -95,16 +95,16 @@ func (c *call) readPlan(option string, into any) error {
 	return nil
 }
 
-// jsonText returns a value as JSON in one line, without the escapes that are meant for web pages.
+// jsonText returns a value as one line of JSON, without HTML escapes.
 func jsonText(value any) string {
 	var b strings.Builder
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(value) // the tools' values are plain ones
+	_ = encoder.Encode(value) // the tools' values always encode
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// printTable prints rows with a tab behind each cell, and each column as wide as its widest cell.
+// printTable prints rows with a tab after each cell, padding each column to its widest cell.
 func (c *call) printTable(rows [][]string) {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {

@@ -96,7 +96,7 @@ func (c *call) printQuorum(q kmsg.DescribeQuorumResponseTopicPartition, nodes []
 	return nil
 }
 
-// replicas lists nodes as JSON, with their directories and addresses where they are known.
+// replicas formats nodes as JSON, with their directory IDs and endpoints if these are known.
 func replicas(all []kmsg.DescribeQuorumResponseTopicPartitionReplicaState,
 	nodes []kmsg.DescribeQuorumResponseNode) string {
 	shown := make([]string, 0, len(all))
@@ -120,7 +120,7 @@ func replicas(all []kmsg.DescribeQuorumResponseTopicPartitionReplicaState,
 	return "[" + strings.Join(shown, ", ") + "]"
 }
 
-// printReplication shows how far each node is, the leader first.
+// printReplication prints the replication state of each node, the leader first.
 func (c *call) printReplication(q kmsg.DescribeQuorumResponseTopicPartition) error {
 	rows := [][]string{{"NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp",
 		"Status"}}

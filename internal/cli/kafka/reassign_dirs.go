@@ -37,8 +37,8 @@ func brokersOf(m map[replica]string) (ids []int32) {
 // replicaDir is the directory that a replica is in, and the one that it is being copied to, if any.
 type replicaDir struct{ current, future string }
 
-// replicaDirs asks brokers where their replicas of topics are, of all if there are none. Brokers that are down are
-// left out: moving partitions away from them must be possible.
+// replicaDirs returns the directories of the replicas of the given topics, or of all if none is given. Brokers that are
+// down are skipped, so that partitions can be moved away from them.
 func (c *call) replicaDirs(brokers []int32, topics []string) (map[replica]replicaDir, error) {
 	up, err := c.brokerIDs()
 	if err != nil {
@@ -69,12 +69,12 @@ func (c *call) replicaDirs(brokers []int32, topics []string) (map[replica]replic
 }
 
 const (
-	// defaultMoveMillis is how long a broker may take to get a replica that is to go to one of its directories.
+	// defaultMoveMillis is how long a broker may take to create a replica that is assigned to one of its directories.
 	defaultMoveMillis = 10_000
 	movePause         = 100 * time.Millisecond
 )
 
-// moveToDirs has brokers copy replicas to directories. A replica that is just being added is asked for again.
+// moveToDirs moves replicas to log directories. It retries for a replica that the broker does not have yet.
 func (c *call) moveToDirs(wanted map[replica]string) error {
 	millis, err := c.number("timeout", defaultMoveMillis)
 	if err != nil {
@@ -114,7 +114,7 @@ func (c *call) moveToDirs(wanted map[replica]string) error {
 	}
 }
 
-// verifyDirs prints how far replicas are on their way to directories, and says whether one is still being copied.
+// verifyDirs prints the state of the moves between directories, and reports whether one is still in progress.
 func (c *call) verifyDirs(wanted map[replica]string) (copying bool, err error) {
 	dirs, err := c.replicaDirs(brokersOf(wanted), nil)
 	if err != nil {
@@ -145,7 +145,7 @@ func (c *call) verifyDirs(wanted map[replica]string) (copying bool, err error) {
 	return copying, nil
 }
 
-// cancelDirs lets replicas that are being copied stay where they are.
+// cancelDirs cancels the moves between directories that are in progress.
 func (c *call) cancelDirs(wanted map[replica]string) error {
 	dirs, err := c.replicaDirs(brokersOf(wanted), nil)
 	if err != nil {
@@ -158,7 +158,7 @@ func (c *call) cancelDirs(wanted map[replica]string) error {
 		}
 	}
 	if len(back) == 0 {
-		c.printf("None of the specified partition moves are active.") // the original doesn't end this line
+		c.printf("None of the specified partition moves are active.") // Kafka's tool prints no newline here
 	}
 	return c.moveToDirs(back)
 }

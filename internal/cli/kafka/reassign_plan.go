@@ -25,7 +25,7 @@ func (a assignments) brokers() []int32 {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// anyDir stands in a plan for a replica whose broker chooses the directory.
+// anyDir is the directory in a plan of a replica whose broker chooses it.
 const anyDir = "any"
 
 // planFile is a plan as JSON.
@@ -40,7 +40,7 @@ type plannedPartition struct {
 	Dirs     []string `json:"log_dirs"`
 }
 
-// json writes assignments as a plan, with the directories that are known.
+// json formats assignments as a plan, with the directories that are known.
 func (a assignments) json(dirs map[replica]replicaDir) string {
 	file := planFile{Version: 1, Partitions: []plannedPartition{}}
 	for _, at := range sortedPlaces(a) {
@@ -57,7 +57,7 @@ func (a assignments) json(dirs map[replica]replicaDir) string {
 	return jsonText(file)
 }
 
-// plan says where partitions should be.
+// plan is the target assignment of partitions.
 type plan struct {
 	replicas assignments
 	dirs     map[replica]string // only those that aren't anyDir
@@ -94,7 +94,7 @@ func (c *call) plan() (plan, error) {
 	return p, nil
 }
 
-// check refuses a plan that can't be carried out.
+// check rejects a plan that cannot be executed.
 func (p plan) check() error {
 	if len(p.named) == 0 {
 		return errors.New("Partition reassignment list cannot be empty")
@@ -183,7 +183,7 @@ func (c *call) proposeMoves() error {
 	return nil
 }
 
-// racksOf returns the rack of each broker; "" where racks don't count.
+// racksOf returns the rack of each broker, or "" if racks are ignored.
 func (c *call) racksOf(brokers kadm.BrokerDetails) (map[int32]string, error) {
 	racks, known := map[int32]string{}, 0
 	for _, b := range brokers {
@@ -200,8 +200,9 @@ func (c *call) racksOf(brokers kadm.BrokerDetails) (map[int32]string, error) {
 	return racks, nil
 }
 
-// propose places partitions anew on brokers, with as many replicas as they have. Leaders go round the brokers. A
-// follower goes to a rack that has the fewest of the partition's replicas, and there to the broker that has the least.
+// propose assigns partitions to brokers from scratch, keeping their replication factors. Leaders are assigned
+// round-robin. A follower goes to a rack with the fewest replicas of the partition, and there to the broker with the
+// fewest replicas.
 func propose(current assignments, racks map[int32]string) (assignments, error) {
 	brokers := slices.Sorted(maps.Keys(racks))
 	places := sortedPlaces(current)
@@ -219,7 +220,7 @@ func propose(current assignments, racks map[int32]string) (assignments, error) {
 		for len(proposed[at]) < len(current[at]) {
 			best := int32(-1)
 			for step := range brokers {
-				// Each round begins elsewhere, so that a broker's partitions don't all fail over to the same other.
+				// Each round has another starting point, so that a broker's partitions do not all fail over to the same broker.
 				id := brokers[(i+1+i/len(brokers)+step)%len(brokers)]
 				if !slices.Contains(proposed[at], id) && (best < 0 || inRack[racks[id]] < inRack[racks[best]] ||
 					inRack[racks[id]] == inRack[racks[best]] && load[id] < load[best]) {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The settings that slow a reassignment down: the rates are a broker's, the replicas a topic's.
+// The settings that throttle a reassignment. The rates belong to brokers, and the replica lists to topics.
 const (
 	leaderRate       = "leader.replication.throttled.rate"
 	followerRate     = "follower.replication.throttled.rate"
@@ -18,7 +18,7 @@ const (
 	followerReplicas = "follower.replication.throttled.replicas"
 )
 
-// throttles are bytes a second; negative for no limit.
+// throttles are in bytes per second; negative for no limit.
 type throttles struct{ betweenBrokers, betweenDirs int64 }
 
 func (c *call) throttles() (t throttles, err error) {
@@ -28,7 +28,7 @@ func (c *call) throttles() (t throttles, err error) {
 	return t, err
 }
 
-// throttle limits how fast the partitions of a plan are copied, and those that are moving already.
+// throttle limits the copying for the partitions of a plan, and for those that are already moving.
 func (c *call) throttle(t throttles, p plan, current assignments, moves map[place]move) error {
 	if t.betweenBrokers < 0 && t.betweenDirs < 0 {
 		return nil
@@ -61,7 +61,7 @@ func (c *call) throttle(t throttles, p plan, current assignments, moves map[plac
 	return nil
 }
 
-// copies returns from which brokers and to which the partitions are copied that are planned to move, or are moving.
+// copies returns the source and target brokers of the planned and ongoing moves.
 func copies(planned, current assignments, moves map[place]move) (sources, targets assignments) {
 	without := func(all, some []int32) []int32 {
 		return slices.DeleteFunc(slices.Clone(all), func(id int32) bool { return slices.Contains(some, id) })
@@ -79,7 +79,7 @@ func copies(planned, current assignments, moves map[place]move) (sources, target
 	return sources, targets
 }
 
-// throttled returns the replicas of each topic as its settings name them: PARTITION:BROKER,...
+// throttled returns the replicas of each topic in the format of its settings: PARTITION:BROKER,...
 func (a assignments) throttled() map[string]string {
 	all := map[string]string{}
 	for topic, partitions := range byTopic(sortedPlaces(a)) {

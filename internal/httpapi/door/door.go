@@ -1,9 +1,8 @@
-// Package door is the one rule for all that a broker serves by HTTP: from where a request may come, who its caller is,
-// and what that caller may do. docs/running/security.md states it for users.
+// Package door authorizes all HTTP requests of a broker: where a request may come from, who its caller is, and what
+// that caller may do. docs/running/security.md describes the rules for users.
 //
-// Guard stands before every path and refuses what web pages of other sites make a browser send. Login stands before
-// the paths that show records or change something. Behind it, CallerOf returns who asks, and Caller.May what the
-// cluster's access control lists allow them.
+// Guard wraps every path and rejects cross-site browser requests. Login wraps the paths that show records or change
+// something. In their handlers, CallerOf returns the authenticated caller, and Caller.May checks the cluster's ACLs.
 package door
 
 import (
@@ -16,29 +15,29 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// Config says who may come in. The zero value has no users and no rights, and knows no names.
+// Config configures a Door. The zero value has no users, no ACLs and no host names.
 type Config struct {
-	// Names are the host names under which browsers may reach the broker, beside those that no site can have.
+	// Names are the host names at which browsers may reach the broker, in addition to those that no public site can have.
 	Names []string
-	// Password says whether a user has this password. nil: there are no users, and callers are anonymous.
+	// Password reports whether a user has this password. If it is nil, there are no users and callers are anonymous.
 	Password func(user, password string) bool
-	// Allowed says whether a client may do op on a resource. nil: everybody may do everything.
+	// Allowed reports whether a client may perform op on a resource. If it is nil, everything is allowed.
 	Allowed func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
 }
 
-// Door lets requests in. It is safe for concurrent use.
+// Door authorizes requests. It is safe for concurrent use.
 type Door struct{ cfg Config }
 
-// New makes a Door.
+// New returns a Door.
 func New(cfg Config) *Door { return &Door{cfg: cfg} }
 
-// Refusal answers a request that isn't let in, in the form that its path has for errors.
+// Refusal writes the response to a rejected request, in the error format of its path.
 type Refusal func(w http.ResponseWriter, status int, reason string)
 
-// Guard passes on all requests but those that come from a web page of another site.
+// Guard rejects requests from web pages of other sites, and passes on all others.
 func (d *Door) Guard(next http.Handler, refuse Refusal) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if reason := d.foreign(r); reason != "" {
+		if reason := d.crossSiteReason(r); reason != "" {
 			refuse(w, http.StatusForbidden, reason)
 			return
 		}
@@ -67,8 +66,8 @@ func (d *Door) Login(next http.Handler, refuse Refusal) http.Handler {
 	})
 }
 
-// Admin is Login for paths that get past all rights, such as those that steer tests. A user needs Alter on the
-// cluster, with which they could give themselves any other right, too.
+// Admin is Login for paths that bypass all ACLs, such as the control API. The user needs Alter on the cluster, which
+// would let them grant themselves any other permission too.
 func (d *Door) Admin(next http.Handler, refuse Refusal) http.Handler {
 	return d.Login(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
@@ -80,9 +79,9 @@ func (d *Door) Admin(next http.Handler, refuse Refusal) http.Handler {
 	}), refuse)
 }
 
-// Caller is who sent a request.
+// Caller is the sender of a request.
 type Caller struct {
-	// Session is the caller as a Kafka connection would know them.
+	// Session is the caller's identity, as on a Kafka connection.
 	Session auth.Session
 	// LoggedIn is false for the anonymous callers of a broker without users.
 	LoggedIn bool
@@ -91,13 +90,13 @@ type Caller struct {
 
 type callerKey struct{}
 
-// CallerOf returns the caller of a request that has passed Login. For any other it returns one who may do nothing.
+// CallerOf returns the caller of a request that has passed Login. For any other request, the result has no permissions.
 func CallerOf(ctx context.Context) Caller {
 	c, _ := ctx.Value(callerKey{}).(Caller)
 	return c
 }
 
-// May says whether the caller may do op on a resource.
+// May reports whether the caller may perform op on a resource.
 func (c Caller) May(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	return c.door != nil && (c.door.cfg.Allowed == nil || c.door.cfg.Allowed(&c.Session, op, kind, name))
 }

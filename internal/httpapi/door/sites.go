@@ -11,15 +11,16 @@ import (
 
 const otherSite = "cross-site requests are not allowed"
 
-// privateDomains are those below which nobody can register a name in the internet's DNS.
+// privateDomains are the domains under which no name can be registered in the public DNS.
 var privateDomains = []string{".localhost", ".local", ".internal", ".localdomain", ".home.arpa", ".test", ".svc"}
 
-// foreign says why a request counts as one from another site's page; empty if it doesn't.
-func (d *Door) foreign(r *http.Request) string {
+// crossSiteReason returns why a request counts as cross-site, or "" if it does not.
+func (d *Door) crossSiteReason(r *http.Request) string {
 	if !fromBrowser(r.Header) {
 		return ""
 	}
-	// A site can point its own name at this broker. Its pages are then of the same origin, and only Host tells.
+	// DNS rebinding: a site can point its own name at this broker. Its pages then have the same origin, and only Host
+	// reveals it.
 	host := hostOf(r.Host)
 	if !d.named(host) && !private(host) {
 		return fmt.Sprintf("unknown host name %q; if it is this broker's, start the broker with --http-host %s", host, host)
@@ -38,7 +39,7 @@ func (d *Door) foreign(r *http.Request) string {
 	return ""
 }
 
-// ownOrigin says whether a page is the broker's own, or one that a developer serves on this machine as localhost.
+// ownOrigin reports whether a page is the broker's own, or one that a developer serves from localhost.
 func (d *Door) ownOrigin(origin string, r *http.Request) bool {
 	u, err := url.Parse(origin)
 	switch {
@@ -52,8 +53,8 @@ func (d *Door) ownOrigin(origin string, r *http.Request) bool {
 	return hostOf(u.Host) == "localhost" && loopback(hostOf(r.Host))
 }
 
-// fromBrowser says whether a request may be a browser's. A page's script can change some of these headers, but can't
-// leave Accept-Language out or add Sec-Fetch-Mode. Node's fetch sends both, and no Sec-Fetch-Site; PowerShell calls
+// fromBrowser reports whether a request may come from a browser. A page's script can change some of these headers, but
+// cannot omit Accept-Language or add Sec-Fetch-Mode. Node's fetch sends both, and no Sec-Fetch-Site; PowerShell calls
 // itself Mozilla.
 func fromBrowser(h http.Header) bool {
 	has := func(name string) bool { _, ok := h[name]; return ok }
@@ -67,7 +68,7 @@ func hostOf(address string) string {
 	return strings.TrimSuffix(strings.ToLower((&url.URL{Host: address}).Hostname()), ".")
 }
 
-// named says whether the broker's settings have this name. "*.example.com" stands for all names below example.com.
+// named reports whether the broker's settings have this name. "*.example.com" matches all names under example.com.
 func (d *Door) named(host string) bool {
 	return slices.ContainsFunc(d.cfg.Names, func(name string) bool {
 		if domain, wild := strings.CutPrefix(name, "*"); wild {
@@ -77,7 +78,7 @@ func (d *Door) named(host string) bool {
 	})
 }
 
-// private says whether host is an address, or a name that no site in the internet can have.
+// private reports whether host is an IP address, or a name that no public site can have.
 func private(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil || !strings.Contains(host, ".") {
 		return true
