@@ -111,7 +111,7 @@ func (h *Handlers) fetch(r *wire.Request) {
 	f.park()
 }
 
-// resolve finds the partitions that the request asks for, and that the client may read.
+// resolve finds the partitions that the request names, and that the client may read.
 func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 	f.all = make([]fetchRow, len(asked))
 	type missing struct {
@@ -119,7 +119,7 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 		code int16
 	}
 	var unknownIDs, unknown []missing // unknown includes the unauthorized ones
-	rights := topicRights{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
+	rights := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
 	isReplica := f.replicaID >= 0
 	unauthorizedReplica := isReplica && !f.h.mayCluster(f.r, kmsg.ACLOperationClusterAction)
 	found := 0
@@ -257,7 +257,7 @@ func (f *fetchCall) reauthorize() {
 	if f.h.Authorizer == nil || f.replicaID >= 0 {
 		return
 	}
-	rights := topicRights{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
+	rights := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
 	for i := range f.rows {
 		row := &f.rows[i]
 		name := row.ask.topic

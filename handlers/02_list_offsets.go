@@ -64,7 +64,7 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 		}
 	}
 	rowsOf := map[string]int{} // as in Kafka, the response has one entry for each topic that has partitions
-	rights := topicRights{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	var rejected []kmsg.ListOffsetsResponseTopic
 	for i := range req.Topics {
 		t := &req.Topics[i]

@@ -22,7 +22,7 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
 	img := h.Metadata.Image()
-	rights := topicRights{h: h, r: r, op: kmsg.ACLOperationDelete}
+	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDelete}
 	before := map[storage.TopicPartition]int64{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {

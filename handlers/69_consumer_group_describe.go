@@ -46,7 +46,7 @@ const hiddenTopics = "The group has described topic(s) that the client is not au
 
 // hideConsumerGroups hides groups that have a topic which the client may not describe.
 func (h *Handlers) hideConsumerGroups(r *wire.Request, resp *kmsg.ConsumerGroupDescribeResponse) {
-	rights := topicRights{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	hidden := func(a kmsg.Assignment) bool {
 		return slices.ContainsFunc(a.TopicPartitions,
 			func(t kmsg.AssignmentTopicPartition) bool { return !rights.may(t.Topic) })

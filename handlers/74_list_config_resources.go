@@ -11,7 +11,7 @@ import (
 
 // ListConfigResources (key 74).
 //
-//	v0  client metrics subscriptions   v1  the types that are asked for, all if none is (KIP-1142)
+//	v0  client metrics subscriptions   v1  the requested types, or all (KIP-1142)
 func (h *Handlers) listConfigResources(r *wire.Request) {
 	req := r.Body.(*kmsg.ListConfigResourcesRequest)
 	resp := req.ResponseKind().(*kmsg.ListConfigResourcesResponse)

@@ -41,7 +41,7 @@ func (h *Handlers) shareGroupDescribe(r *wire.Request) {
 
 // hideShareGroups hides groups that have a topic which the client may not describe.
 func (h *Handlers) hideShareGroups(r *wire.Request, resp *kmsg.ShareGroupDescribeResponse) {
-	rights := topicRights{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	for i := range resp.Groups {
 		g := &resp.Groups[i]
 		if slices.ContainsFunc(g.Members, func(m kmsg.ShareGroupDescribeResponseGroupMember) bool {

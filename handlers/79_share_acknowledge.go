@@ -49,7 +49,7 @@ func (h *Handlers) answerShareAcknowledge(r *wire.Request, resp *kmsg.ShareAckno
 	result := int16(0)
 	for i := range a.partitions {
 		p := &a.partitions[i]
-		if p.silent {
+		if p.omitted {
 			continue
 		}
 		if result == 0 {

@@ -49,7 +49,7 @@ func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 
 // hideStreamsGroups hides groups whose topology has a topic which the client may not describe.
 func (h *Handlers) hideStreamsGroups(r *wire.Request, resp *kmsg.StreamsGroupDescribeResponse) {
-	rights := topicRights{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	hidden := func(topic string) bool { return !rights.may(topic) }
 	hiddenInfo := func(t kmsg.TopicInfo) bool { return !rights.may(t.Topic) }
 	for i := range resp.Groups {

@@ -28,7 +28,7 @@ func (f *fetchCall) park() {
 		f.rows[i].part.Watch(p)
 	}
 	p.enter(f.h, f.maxWait, p.expire)
-	current := p.ctx.parks(p)
+	current := p.ctx.setParked(p)
 	p.mu.Unlock()
 	f.r.OnGone(p.gone) // without the mutex: OnGone calls gone immediately if the connection is closed
 	if !current {
@@ -111,5 +111,5 @@ func (p *parkedFetch) discard() {
 
 func (p *parkedFetch) end() {
 	p.unwatch()
-	p.ctx.ends(p)
+	p.ctx.clearParked(p)
 }

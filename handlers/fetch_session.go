@@ -196,7 +196,7 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 		for j := range t.Partitions {
 			ask := askedFor(t, &t.Partitions[j])
 			if at := s.find(ask.topic, ask.id, ask.partition); at >= 0 {
-				s.order[at].take(&ask)
+				s.order[at].applyRequest(&ask)
 				continue
 			}
 			s.add(&ask)
@@ -226,8 +226,8 @@ func (c *fetchContext) finish(rows *[]fetchRow) (id int32, code int16) {
 	}
 }
 
-// parks records that p is waiting. It returns false if a later request of the session has arrived.
-func (c *fetchContext) parks(p *parkedFetch) bool {
+// setParked records that p is waiting. It returns false if a later request of the session has arrived.
+func (c *fetchContext) setParked(p *parkedFetch) bool {
 	if c.session == nil {
 		return true
 	}
@@ -240,8 +240,8 @@ func (c *fetchContext) parks(p *parkedFetch) bool {
 	return true
 }
 
-// ends records that p is no longer waiting.
-func (c *fetchContext) ends(p *parkedFetch) {
+// clearParked records that p is no longer waiting.
+func (c *fetchContext) clearParked(p *parkedFetch) {
 	if c.session == nil {
 		return
 	}
@@ -266,7 +266,7 @@ func (s *fetchSession) finish(epoch int32, rows *[]fetchRow) (id int32, code int
 			kept = append(kept, row)
 			continue
 		}
-		if s.order[at].tell(&row) {
+		if s.order[at].recordSent(&row) {
 			kept = append(kept, row)
 		} else {
 			row.release()
@@ -331,7 +331,7 @@ func (c *fetchState) create(ctx *fetchContext, rows []fetchRow) int32 {
 		if len(rows[i].ask.topic) > maxSessionTopicName {
 			return 0
 		}
-		s.add(rows[i].ask).tell(&rows[i])
+		s.add(rows[i].ask).recordSent(&rows[i])
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -84,7 +84,7 @@ func (s *sessionPartitions) add(ask *fetchPartition) *sessionPartition {
 	s.partitions[place] = int32(len(s.order))
 	s.order = append(s.order, sessionPartition{sessionPlace: place, highWatermark: -1, logStart: -1})
 	p := &s.order[len(s.order)-1]
-	p.take(ask)
+	p.applyRequest(ask)
 	return p
 }
 
@@ -125,8 +125,8 @@ func (s *sessionPartitions) sweep() {
 	s.order = kept
 }
 
-// take stores the partition's fields from a request.
-func (p *sessionPartition) take(ask *fetchPartition) {
+// applyRequest stores the partition's fields from a request.
+func (p *sessionPartition) applyRequest(ask *fetchPartition) {
 	p.offset, p.maxBytes = ask.offset, ask.maxBytes
 	p.currentLeaderEpoch, p.lastFetchedEpoch = ask.currentLeaderEpoch, ask.lastFetchedEpoch
 }
@@ -139,8 +139,8 @@ func (p *sessionPartition) asked(t *sessionTopic) fetchPartition {
 	}
 }
 
-// tell stores the state that is sent to the client, and reports whether it has changed (SESS-08, SESS-09).
-func (p *sessionPartition) tell(row *fetchRow) bool {
+// recordSent stores the state that is sent to the client, and reports whether it has changed (SESS-08, SESS-09).
+func (p *sessionPartition) recordSent(row *fetchRow) bool {
 	if row.code != 0 {
 		p.highWatermark = -1 // so that the next response without an error counts as a change
 		return true

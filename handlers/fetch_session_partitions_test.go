@@ -27,7 +27,7 @@ func TestSessionPartitions_are_those_of_a_plain_list(t *testing.T) {
 			want = append(want, ask)
 		case at < 0:
 		case what == 0:
-			s.order[at].take(&ask)
+			s.order[at].applyRequest(&ask)
 			want[i] = ask
 		case what == 1:
 			s.moveToEnd(at)

@@ -11,7 +11,7 @@ import (
 // base offsets of the segments that were last written before the timestamp. Here the log counts as one segment.
 func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) {
 	resp := kmsg.NewPtrListOffsetsResponse()
-	rights := topicRights{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	for _, t := range req.Topics {
 		topic := kmsg.NewListOffsetsResponseTopic()
 		topic.Topic = t.Topic

@@ -31,9 +31,9 @@ func (h *Handlers) mayTopic(r *wire.Request, op kmsg.ACLOperation, topic string)
 	return h.may(r, op, kmsg.ACLResourceTypeTopic, topic)
 }
 
-// topicRights caches mayTopic for one request and one operation. A request may name a topic for each of its partitions,
-// but the authorizer is called once per topic.
-type topicRights struct {
+// topicPermissions caches mayTopic for one request and one operation. A request may name a topic for each of its
+// partitions, but the authorizer is called once per topic.
+type topicPermissions struct {
 	h  *Handlers
 	r  *wire.Request
 	op kmsg.ACLOperation
@@ -44,7 +44,7 @@ type topicRights struct {
 	before  map[string]bool // all earlier ones, once there are two
 }
 
-func (t *topicRights) may(topic string) bool {
+func (t *topicPermissions) may(topic string) bool {
 	if t.h.Authorizer == nil || t.asked && t.last == topic {
 		return t.h.Authorizer == nil || t.allowed
 	}

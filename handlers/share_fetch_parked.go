@@ -54,7 +54,7 @@ func (p *parkedShareFetch) reauthorize() {
 		return
 	}
 	img := p.h.Metadata.Image()
-	rights := topicRights{h: p.h, r: p.r, op: kmsg.ACLOperationRead}
+	rights := topicPermissions{h: p.h, r: p.r, op: kmsg.ACLOperationRead}
 	for _, i := range p.readable {
 		row := &p.rows[i]
 		if topic := img.TopicByID(row.Topic); row.code == 0 && topic != nil && !rights.may(topic.Name) {

@@ -87,7 +87,7 @@ func (f *shareFetching) named() []shareRow {
 		}
 		for i := range f.acks.partitions {
 			p := &f.acks.partitions[i]
-			if p.silent {
+			if p.omitted {
 				continue
 			}
 			j, ok := at[p.Key]

@@ -40,7 +40,7 @@ func (h *Handlers) shareOffsetsRefusal(r *wire.Request, op kmsg.ACLOperation, gr
 	return nil
 }
 
-// hasShareGroups says whether the cluster has share groups: administrators may have turned the feature off.
+// hasShareGroups reports whether the feature share.version is enabled.
 func (h *Handlers) hasShareGroups() bool {
 	return h.featureLevel(h.Metadata.Image(), "share.version") > 0
 }

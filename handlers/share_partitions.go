@@ -73,15 +73,15 @@ type shareAckPartition struct {
 	share.Key
 	acks []share.Acknowledgement
 	code int16
-	// told is set if the response includes an error message. Kafka sends one only after it has checked the records.
-	told bool
-	// silent is set if the response omits the partition.
-	silent bool
+	// hasMessage is set if the response includes an error message. Kafka sends one only after it has checked the records.
+	hasMessage bool
+	// omitted is set if the response omits the partition.
+	omitted bool
 }
 
 // message is the text of the error, nil for none.
 func (p *shareAckPartition) message() *string {
-	if err := kerr.TypedErrorForCode(p.code); err != nil && p.told {
+	if err := kerr.TypedErrorForCode(p.code); err != nil && p.hasMessage {
 		return &err.Description
 	}
 	return nil
@@ -123,10 +123,10 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 		case p.Partition < 0 || int(p.Partition) >= len(topic.Partitions):
 			p.code = kerr.UnknownTopicOrPartition.Code
 		case len(p.acks) == 0:
-			p.silent = true
+			p.omitted = true
 		default:
 			asked++
-			p.told = true
+			p.hasMessage = true
 			if held[i] = h.SharePartitions.Loaded(a.group, p.Key); held[i] == nil {
 				p.code = h.notShared(topic.Name, p.Partition)
 			}
@@ -134,7 +134,7 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 	}
 	if asked > 0 { // as in Kafka, the response then includes these partitions too
 		for i := range a.partitions {
-			a.partitions[i].silent = false
+			a.partitions[i].omitted = false
 		}
 	}
 	a.left.Store(int32(len(a.partitions)) + 1)

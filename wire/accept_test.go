@@ -130,7 +130,7 @@ func TestAccept_QUOTA_01_connections_that_are_too_many_end_later(t *testing.T) {
 	})
 }
 
-func TestAccept_CONN_18_a_lower_limit_ends_those_that_are_silent(t *testing.T) {
+func TestAccept_CONN_18_a_lower_limit_closes_idle_connections(t *testing.T) {
 	limits := DefaultLimits()
 	s := start(t, limits, nil)
 	var clients []*client

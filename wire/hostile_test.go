@@ -241,7 +241,7 @@ func TestBudget_CONN_22_who_has_begun_comes_first(t *testing.T) {
 	}
 }
 
-func TestTimeout_a_frame_that_takes_too_long_ends_its_connection(t *testing.T) {
+func TestTimeout_a_slow_frame_closes_its_connection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
 		limits.FrameTimeout = 100 * time.Millisecond
@@ -288,7 +288,7 @@ func TestTimeout_CONN_14_idle_connections_are_closed_but_not_parked_ones(t *test
 	})
 }
 
-func TestTimeout_peers_that_take_no_answers_are_closed_and_block_no_one(t *testing.T) {
+func TestTimeout_peers_that_do_not_read_are_closed_without_blocking_others(t *testing.T) {
 	limits := DefaultLimits()
 	limits.WriteTimeout = time.Hour
 	large := make([]byte, 32<<20)
@@ -375,7 +375,7 @@ func TestQueue_the_end_of_a_peer_is_noticed_while_its_requests_are_held_back(t *
 	eventually(t, "the connection ends", func() bool { return gone.count() == 1 && s.Stats().Connections == 0 })
 }
 
-func TestQueue_ready_answers_behind_a_parked_one_have_a_bound(t *testing.T) {
+func TestQueue_ready_responses_behind_a_parked_request_are_bounded(t *testing.T) {
 	limits := DefaultLimits()
 	limits.MaxQueuedBytes = 100_000
 	text := string(make([]byte, 10_000))
@@ -484,7 +484,7 @@ func TestBudget_CONN_22_parked_requests_are_in_it(t *testing.T) {
 	eventually(t, "all is given back", func() bool { return s.Stats().FrameMemoryInUse == 0 })
 }
 
-func TestFlush_ready_answers_do_not_wait_for_slow_handlers(t *testing.T) {
+func TestFlush_ready_responses_do_not_wait_for_slow_handlers(t *testing.T) {
 	entered, goOn := make(chan struct{}, 1), make(chan struct{})
 	c := start(t, DefaultLimits(), func(r *Request) {
 		switch {

@@ -62,7 +62,7 @@ type input struct {
 	buf  *buffer
 	r, w int // buf.b[r:w] isn't handled yet
 	// need is the size of the frame at r, including its size prefix, if that size is known and the frame isn't
-	// complete; else 0.
+	// complete; otherwise 0.
 	need int
 	// class is the initial buffer size. It is derived from recent frames, never from a size that a peer has only
 	// declared.

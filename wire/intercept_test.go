@@ -87,7 +87,7 @@ func TestInterceptors_stand_between_clients_and_the_handler(t *testing.T) {
 	}
 }
 
-func TestInterceptor_answers_itself_or_ends_the_connection(t *testing.T) {
+func TestInterceptor_responds_itself_or_closes_the_connection(t *testing.T) {
 	var handled atomic.Int32
 	s := start(t, Limits{}, func(r *Request) { handled.Add(1); answerEmpty(r) })
 	c := s.dial()
@@ -110,7 +110,7 @@ func TestInterceptor_answers_itself_or_ends_the_connection(t *testing.T) {
 	}
 }
 
-func TestInterceptor_ends_the_connection_after_the_work_was_done(t *testing.T) {
+func TestInterceptor_closes_the_connection_after_the_handler(t *testing.T) {
 	handled := make(chan struct{}, 1)
 	s := start(t, Limits{}, func(r *Request) { handled <- struct{}{}; answerEmpty(r) })
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
@@ -123,7 +123,7 @@ func TestInterceptor_ends_the_connection_after_the_work_was_done(t *testing.T) {
 	c.wantClosed()
 }
 
-func TestInterceptor_that_withholds_an_answer_keeps_the_connection_until_the_server_ends(t *testing.T) {
+func TestInterceptor_that_withholds_a_response_keeps_the_connection_until_shutdown(t *testing.T) {
 	later := make(chan struct{}, 1)
 	s := start(t, Limits{}, func(r *Request) {
 		answerEmpty(r)
@@ -149,7 +149,7 @@ func TestInterceptor_that_withholds_an_answer_keeps_the_connection_until_the_ser
 	c.wantClosed()
 }
 
-func TestInterceptor_delays_an_answer(t *testing.T) {
+func TestInterceptor_delays_a_response(t *testing.T) {
 	s := start(t, Limits{}, nil)
 	var delay atomic.Int64
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
@@ -193,7 +193,7 @@ func (s *running) answersHeldBack() int {
 	return n
 }
 
-func TestServer_lets_answers_go_that_are_held_back(t *testing.T) {
+func TestServer_releases_held_responses(t *testing.T) {
 	s := start(t, Limits{}, nil)
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
 		r.OnAnswer(func(a *Answer) {
@@ -214,7 +214,7 @@ func TestServer_lets_answers_go_that_are_held_back(t *testing.T) {
 	never.wantClosed()
 }
 
-func TestServer_lets_answers_go_that_come_later(t *testing.T) {
+func TestServer_releases_pending_responses(t *testing.T) {
 	park := newParking(3)
 	s := start(t, Limits{}, park.handle)
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
@@ -301,7 +301,7 @@ func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
 }
 
 // An answer may wait for long behind another one. What an interceptor knows of it mustn't take memory meanwhile.
-func TestInterceptor_leaves_nothing_at_an_answer_that_waits(t *testing.T) {
+func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 	park, answered := newParking(3), make(chan *Request, 1)
 	s := start(t, Limits{}, func(r *Request) {
 		park.handle(r)

@@ -82,7 +82,7 @@ func TestQueue_CONN_22_connections_that_have_ended_take_no_memory(t *testing.T) 
 }
 
 // One small request can have a large answer. Once that is known, connections don't make one each.
-func TestQueue_CONN_22_large_answers_to_small_requests_have_the_same_bound(t *testing.T) {
+func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const conns, responseBytes = 100, 100 << 10
 		limits := DefaultLimits()

@@ -22,7 +22,7 @@ func charging(q Quota, handle func(*Request)) Config {
 	return Config{APIs: table(), Limits: DefaultLimits(), Handle: func(r *Request) { r.Charge(q, func() { handle(r) }) }}
 }
 
-func TestMute_QUOTA_03_answers_come_at_once_and_the_next_request_waits(t *testing.T) {
+func TestMute_QUOTA_03_responds_immediately_and_delays_the_next_request(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pause = 20 * time.Second
 		c := startPipe(t, throttling(pause))
@@ -48,7 +48,7 @@ func versioned(req kmsg.Request, version int16) kmsg.Request {
 	return req
 }
 
-func TestMute_QUOTA_03_encoded_answers_and_requests_without_one(t *testing.T) {
+func TestMute_QUOTA_03_encoded_responses_and_requests_without_one(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pauses := map[int64]time.Duration{NoAnswer: 2 * time.Second, 12: 3 * time.Second} // by the answer's size
 		quota := func(_ *Request, bytes int64) time.Duration { return pauses[bytes] }
@@ -83,7 +83,7 @@ func TestMute_QUOTA_03_encoded_answers_and_requests_without_one(t *testing.T) {
 }
 
 // A client may keep to a pause that is longer than the idle timeout.
-func TestMute_QUOTA_03_a_client_that_pauses_is_not_idle(t *testing.T) {
+func TestMute_QUOTA_03_a_throttled_client_is_not_idle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pause = time.Hour
 		c := startPipe(t, throttling(pause))
@@ -108,7 +108,7 @@ func TestMute_QUOTA_03_notices_that_the_peer_is_gone(t *testing.T) {
 	eventually(t, "the connections end", func() bool { return s.Stats().Connections == 0 })
 }
 
-func TestMute_QUOTA_03_does_not_hold_up_a_server_that_ends(t *testing.T) {
+func TestMute_QUOTA_03_does_not_delay_a_shutdown(t *testing.T) {
 	s := startConfig(t, throttling(time.Hour))
 	c := s.dial()
 	c.write(append(c.frame(versioned(metadata(), 1)), c.frame(versioned(metadata(), 1))...))

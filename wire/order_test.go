@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestOrder_CONN_08_answers_leave_in_the_order_of_the_requests(t *testing.T) {
+func TestOrder_CONN_08_responses_are_sent_in_request_order(t *testing.T) {
 	park := newParking(3)
 	c := start(t, Limits{}, park.handle).dial()
 	var ids []int32
@@ -39,7 +39,7 @@ func TestOrder_CONN_08_answers_leave_in_the_order_of_the_requests(t *testing.T) 
 	}
 }
 
-func TestOrder_CONN_08_any_order_of_answers_from_any_goroutine(t *testing.T) {
+func TestOrder_CONN_08_responding_in_any_order_from_any_goroutine(t *testing.T) {
 	const requests = 3000
 	park := newParking(3)
 	c := start(t, Limits{}, park.handle).dial()
@@ -116,7 +116,7 @@ func TestReply_CONN_17_no_reply_sends_no_bytes(t *testing.T) {
 	}
 }
 
-func TestReply_only_the_first_answer_counts(t *testing.T) {
+func TestReply_only_the_first_response_counts(t *testing.T) {
 	c := start(t, Limits{}, func(r *Request) {
 		answerEmpty(r)
 		answerEmpty(r)
@@ -127,7 +127,7 @@ func TestReply_only_the_first_answer_counts(t *testing.T) {
 	c.want(c.send(1, metadata()))
 }
 
-func TestClose_lets_earlier_answers_leave_and_drops_later_requests(t *testing.T) {
+func TestClose_sends_earlier_responses_and_drops_later_requests(t *testing.T) {
 	park := newParking(3)
 	var later atomic.Int32
 	s := start(t, Limits{}, func(r *Request) {
@@ -291,7 +291,7 @@ func (s *piped) dial() *client { return newClient(s.t, s.l.Dial(s.t)) }
 // startPipe runs a server and returns its only connection, an in-memory pipe.
 func startPipe(t *testing.T, cfg Config) *client { return startPiped(t, cfg).dial() }
 
-func TestShutdown_answers_what_is_in_flight(t *testing.T) {
+func TestShutdown_completes_requests_in_flight(t *testing.T) {
 	park := newParking(3)
 	var handled atomic.Int32
 	s := start(t, Limits{}, func(r *Request) { park.handle(r); handled.Add(1) })
@@ -316,7 +316,7 @@ func TestShutdown_answers_what_is_in_flight(t *testing.T) {
 	}
 }
 
-func TestShutdown_ends_with_its_context(t *testing.T) {
+func TestShutdown_returns_when_its_context_is_done(t *testing.T) {
 	park := newParking(3)
 	s := start(t, Limits{}, park.handle)
 	c := s.dial()
@@ -335,7 +335,7 @@ func TestShutdown_ends_with_its_context(t *testing.T) {
 
 // If a connection closes in an orderly way before its first answer, clients take it for a refusal, and some fail their
 // records because of it.
-func TestShutdown_resets_who_had_no_answer_yet(t *testing.T) {
+func TestShutdown_resets_connections_without_a_response_yet(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		use  func(c *client, park *parking)
@@ -363,7 +363,7 @@ func TestShutdown_resets_who_had_no_answer_yet(t *testing.T) {
 	}
 }
 
-func TestHandle_a_panic_ends_its_connection_only(t *testing.T) {
+func TestHandle_a_panic_closes_only_its_connection(t *testing.T) {
 	s := start(t, Limits{}, func(r *Request) {
 		if r.Key == 3 {
 			panic("no")

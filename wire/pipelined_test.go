@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestFollowing sends requests at once. A handler that takes those behind it answers them in any order.
-func TestFollowing(t *testing.T) {
+// TestNextPipelined sends requests at once. A handler that takes those behind it answers them in any order.
+func TestNextPipelined(t *testing.T) {
 	var taken []int // by each call of the handler
 	handle := func(r *Request) {
 		all := []*Request{r}

@@ -137,7 +137,7 @@ func (s *loginTest) wantRefused() {
 	}
 }
 
-func TestLogin_before_it(t *testing.T) {
+func TestSASL_before_authentication(t *testing.T) {
 	withLogin(t, "SASL_01 versions may be asked for, once", func(t *testing.T, s *loginTest) {
 		s.want(s.send(2, apiVersions()))
 		s.wantHandled("ApiVersions User:ANONYMOUS")
@@ -196,7 +196,7 @@ func TestLogin_before_it(t *testing.T) {
 	})
 }
 
-func TestLogin_SASL_02_tokens(t *testing.T) {
+func TestSASL_SASL_02_tokens(t *testing.T) {
 	withLogin(t, "in requests", func(t *testing.T, s *loginTest) {
 		s.handshake(1, "NAME")
 		if r := s.token("more"); string(r.SASLAuthBytes) != "who?" {
@@ -260,7 +260,7 @@ func TestLogin_SASL_02_tokens(t *testing.T) {
 	})
 }
 
-func TestLogin_again(t *testing.T) {
+func TestSASL_reauthentication(t *testing.T) {
 	withLogin(t, "SASL_13 without an end the handler refuses it", func(t *testing.T, s *loginTest) {
 		s.login("alice")
 		if r := s.handshake(1, "NAME"); r.ErrorCode != kerr.IllegalSaslState.Code {

@@ -103,7 +103,7 @@ func TestHostile_CONN_22_frames_that_trickle_give_their_memory_to_those_who_wait
 	})
 }
 
-func TestTimeout_an_answer_over_a_slow_link_may_take_as_long_as_it_needs(t *testing.T) {
+func TestTimeout_a_response_over_a_slow_link_does_not_time_out(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
 		c := startPipe(t, Config{APIs: table(), Limits: DefaultLimits(), Handle: func(r *Request) {

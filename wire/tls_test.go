@@ -74,7 +74,7 @@ func TestTLS_TLS_04_clients_are_served_and_anonymous_without_a_certificate(t *te
 	}
 }
 
-func TestTLS_TLS_02_a_certificate_says_who_the_client_is(t *testing.T) {
+func TestTLS_TLS_02_a_certificate_sets_the_principal(t *testing.T) {
 	seen := make(chan *auth.Session, 1)
 	own, authority := certified("alice")
 	s := startTLS(t, func(r *Request) {
@@ -102,7 +102,7 @@ func TestTLS_TLS_02_a_certificate_says_who_the_client_is(t *testing.T) {
 	}
 }
 
-func TestTLS_TLS_05_a_client_without_TLS_is_cut_off_at_once(t *testing.T) {
+func TestTLS_TLS_05_a_plaintext_client_is_disconnected_immediately(t *testing.T) {
 	s := startTLS(t, nil, nil)
 	c := s.dial()
 	c.send(4, apiVersions())

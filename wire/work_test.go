@@ -63,7 +63,7 @@ func TestWork_CONN_22_few_large_requests_are_worked_on_at_a_time(t *testing.T) {
 	})
 }
 
-func TestWork_CONN_22_a_request_that_would_take_far_too_much_is_refused(t *testing.T) {
+func TestWork_CONN_22_a_request_that_needs_too_much_memory_is_rejected(t *testing.T) {
 	c := startConfig(t, Config{APIs: rowsOf(1 << 10), Limits: DefaultLimits(), Handle: answerEmpty}).dial()
 	c.want(c.send(1, wideMetadata(60_000)))
 	c.send(1, wideMetadata(70_000))
@@ -71,7 +71,7 @@ func TestWork_CONN_22_a_request_that_would_take_far_too_much_is_refused(t *testi
 }
 
 // Unread answers hold memory. If others wait for it, their connections are closed.
-func TestWork_CONN_22_answers_that_nobody_reads_give_their_memory_to_those_who_wait(t *testing.T) {
+func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
 		limits.FrameMemory = 1 << 20
