@@ -28,8 +28,8 @@ func (i *Image) AuthorityRestored() bool {
 	return i.Configs(ConfigResource{Type: resourceAuthority})[authorityRestoredKey] != ""
 }
 
-// ShareAuthority makes a CA the cluster's, unless the cluster has another one in use. If it is the cluster's CA already,
-// the encrypted key is replaced, which is needed after the cluster key has changed. It has no result.
+// ShareAuthority makes a CA the cluster's, unless the cluster has another one in use. If it is the cluster's CA
+// already, the encrypted key is replaced, which is needed after the cluster key has changed. It has no result.
 type ShareAuthority struct {
 	Certificate string `json:"Certificate"`
 	SealedKey   string `json:"SealedKey"`

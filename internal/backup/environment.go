@@ -40,7 +40,8 @@ func (e environment) uniqueID() string {
 }
 
 // forEach calls f for all items, with up to the given number of workers, and stops at the first error.
-func forEach[T any](ctx context.Context, e environment, workers int, items []T, f func(context.Context, T) error) error {
+func forEach[T any](ctx context.Context, e environment, workers int, items []T,
+	f func(context.Context, T) error) error {
 	if e.sequential {
 		for _, item := range items {
 			if err := f(ctx, item); err != nil {

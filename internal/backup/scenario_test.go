@@ -315,7 +315,8 @@ func (s *script) runRestore(c scenario.Command) {
 		if c.Has("metadata") {
 			resource := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: name}
 			p := result.image.Partition(name, 0)
-			records += fmt.Sprintf(" %v leader %d epoch %d isr %v", result.image.Configs(resource), p.Leader, p.LeaderEpoch, p.ISR)
+			records += fmt.Sprintf(" %v leader %d epoch %d isr %v", result.image.Configs(resource), p.Leader,
+				p.LeaderEpoch, p.ISR)
 		}
 		s.Add("%s", strings.TrimRight(fmt.Sprintf("  %s [%d,%d) %s", name, l.start, l.end, records), " "))
 	}

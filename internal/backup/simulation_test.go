@@ -30,6 +30,8 @@ type simulation struct {
 
 	maxProcesses, keep     int
 	faults, rot, deletions bool
+	// backlog makes the cleaner work through old segments, a few at a time, instead of catching up with the log end.
+	backlog bool
 	// promised is the start of the latest command that succeeded.
 	promised int64
 	// rotten means that a file was corrupted, so that older backups may be damaged.
@@ -57,6 +59,8 @@ func simulate(t *testing.T, seed uint64, counts map[string]int) {
 	s := &simulation{world: newWorld(t), random: random, counts: counts, maxProcesses: 1 + random.IntN(3),
 		keep: random.IntN(3), faults: random.IntN(3) == 0, rot: random.IntN(4) == 0, deletions: random.IntN(2) == 0}
 	s.ignoresPauses = random.IntN(3) > 0
+	s.backlog = seed%3 == 0
+	s.ignoresPauses = s.ignoresPauses || s.backlog
 	s.chunkBytes = []int{100, 400, 20_000}[random.IntN(3)]
 	s.createTopic("table", map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "0"})
 	s.createTopic("events", map[string]string{"retention.ms": "-1"})
@@ -73,7 +77,7 @@ func simulate(t *testing.T, seed uint64, counts map[string]int) {
 		}
 	}
 	// Without further trouble, everything completes, and nothing is left over a day later.
-	s.faults = false
+	s.faults, s.backlog = false, false
 	for len(s.processes) > 0 {
 		s.runProcess()
 	}
@@ -102,6 +106,11 @@ func (s *simulation) changeCluster() {
 	case n < 78:
 		kind := []batch.ControlType{batch.ControlCommit, batch.ControlAbort}[s.random.IntN(2)]
 		s.endTransaction(1+s.random.Int64N(2), kind)
+	case n < 92 && s.backlog: // it is compacted in runProcess
+		for range 4 {
+			s.produceRandom(table)
+			testkit.Must(table.log.RollActive(s.tick(), 0))
+		}
 	case n < 92:
 		for range 1 + s.random.IntN(3) { // it takes two passes to remove a tombstone
 			s.produceRandom(table)
@@ -116,6 +125,18 @@ func (s *simulation) changeCluster() {
 			s.flipBit(chunkDir + "/" + files[s.random.IntN(len(files))].Name)
 			s.rotten = true
 		}
+	}
+}
+
+// compactBacklog compacts the older half of the dirty records, and then a few more, which removes tombstones.
+func (s *simulation) compactBacklog() {
+	table := s.topics["table"]
+	dirty := view(table.written).from(table.log.FirstDirtyOffset())
+	for i := len(dirty) / 2; i < min(len(dirty)/2+9, len(dirty)); i += 4 {
+		cfg := table.log.Config()
+		cfg.MinCompactionLagMillis = s.millis + 1 - dirty[i].millis
+		table.log.SetConfig(cfg)
+		s.compact(table)
 	}
 }
 
@@ -161,6 +182,9 @@ func (s *simulation) runProcess() {
 			if strings.HasPrefix(p.next, "get") && s.random.IntN(2) == 0 {
 				p.fault = storetest.FlipBit
 			}
+		}
+		if s.backlog && strings.HasPrefix(p.next, "read table") && s.random.IntN(8) == 0 {
+			s.compactBacklog()
 		}
 		request := p.next
 		p.step()
@@ -215,7 +239,7 @@ func (s *simulation) checkExit(p *process) {
 	}
 	result, err := s.restore(RestoreOptions{Name: m.Name, NodeID: -1})
 	testkit.Check(s.t, err)
-	warned := slices.ContainsFunc(p.taken.Warnings, func(w string) bool { return strings.Contains(w, "were deleted before") })
+	warned := strings.Contains(fmt.Sprint(p.taken.Warnings), "were deleted before")
 	s.compare(result, m.Time.UnixMilli(), warned)
 }
 

@@ -140,7 +140,8 @@ func (c *testCluster) produce(topic *testTopic, producer, skew int64, records ..
 			bytes = []byte(value)
 		}
 		b.Append(now+skew, []byte(key), bytes)
-		topic.written = append(topic.written, modelRecord{topic.log.LogEndOffset() + int64(i), now, key, value, c.open[producer]})
+		offset := topic.log.LogEndOffset() + int64(i)
+		topic.written = append(topic.written, modelRecord{offset, now, key, value, c.open[producer]})
 	}
 	topic.append(b.Build(), now)
 }

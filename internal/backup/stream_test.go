@@ -52,7 +52,8 @@ func TestVerifyStream(t *testing.T) {
 			t.Errorf("got %+v, want %q", results, want)
 		}
 	}
-	for size, want := range map[int]string{0: "no manifest", 2048: "no manifest", 100: "not a complete tar", 1550: "truncated"} {
+	for size, want := range map[int]string{0: "no manifest", 2048: "no manifest",
+		100: "not a complete tar", 1550: "truncated"} {
 		_, err := verify(archive[:size])
 		wantError(t, err, want)
 	}
@@ -85,7 +86,8 @@ func TestRestoreStreamIntoDirectories(t *testing.T) {
 		testkit.Check(t, os.Mkdir(name, 0o700))
 	}
 	testkit.Check(t, restore(archive))
-	for _, name := range append(leftovers, data+"/"+spoolDir, data+"/"+restored.InProgressFile, meta+"/"+restored.InProgressFile) {
+	for _, name := range append(leftovers, data+"/"+spoolDir, data+"/"+restored.InProgressFile,
+		meta+"/"+restored.InProgressFile) {
 		if exists(name) {
 			t.Errorf("%s is left", name)
 		}
@@ -125,7 +127,8 @@ func TestTakeKeepsToItsRate(t *testing.T) {
 		w.createTopic("t", nil)
 		w.produce(w.topics["t"], 0, 0, "a:1")
 		taken := testkit.Must(Take(t.Context(), TakeOptions{From: w.source(), To: w.store, BytesPerSecond: 10}))
-		if got, want := time.Since(started).Round(time.Millisecond), time.Duration(taken.WrittenBytes)*time.Second/10; got != want {
+		got, want := time.Since(started).Round(time.Millisecond), time.Duration(taken.WrittenBytes)*time.Second/10
+		if got != want {
 			t.Fatalf("the backup took %v, want %v", got, want)
 		}
 	})

@@ -74,8 +74,8 @@ func TestReadLog(t *testing.T) {
 	}
 	l.SetHighWatermark(6)
 	read := func(r ReadRequest) Response { return testkit.Must(ReadLog(l, 7, r, readBytes)) }
-	if all, one := read(ReadRequest{End: 6}), read(ReadRequest{End: 6, One: true}); len(all.Batches) != 2*len(one.Batches) ||
-		all.More || all.Gap || all.CleanerState != (CleanerState{Broker: 7}) {
+	all, one := read(ReadRequest{End: 6}), read(ReadRequest{End: 6, One: true})
+	if len(all.Batches) != 2*len(one.Batches) || all.More || all.Gap || all.CleanerState != (CleanerState{Broker: 7}) {
 		t.Fatalf("got %+v and %+v", all, one)
 	}
 	first := read(ReadRequest{Offset: 4, End: 6})
