@@ -1,5 +1,5 @@
-// Package auth has the words that all parts of the broker share for who a client is. The packages below it find that
-// out and decide what follows: logins, certificates, access control lists, quotas.
+// Package auth has the words that all parts of the broker share for who a client is. The packages below it determine
+// that and apply it: authentication, certificates, access control lists, quotas.
 package auth
 
 import (
@@ -35,19 +35,19 @@ func ParsePrincipal(s string) (Principal, error) {
 	return Principal{Type: kind, Name: name}, nil
 }
 
-// Session is what a connection knows of its client. It is never changed: a new login makes a new one.
+// Session is what a connection knows of its client. It is never changed: reauthentication creates a new one.
 type Session struct {
 	Principal Principal
 	// Host is the client's address.
 	Host netip.Addr
-	// TLS says that the connection is encrypted.
+	// TLS reports that the connection is encrypted.
 	TLS bool
-	// Certificate says that the client showed a valid certificate.
+	// Certificate reports that the client showed a valid certificate.
 	Certificate bool
-	// Mechanism is the SASL mechanism of the login; empty without one.
+	// Mechanism is the SASL mechanism that the client authenticated with; empty without SASL.
 	Mechanism string
-	// Token is the id of the delegation token that the client logged in with; empty for any other login.
+	// Token is the ID of the delegation token that the client authenticated with, if any.
 	Token string
-	// Ends is when the client has to log in again; zero for never.
+	// Ends is when the client has to reauthenticate; zero for never.
 	Ends time.Time
 }

@@ -12,7 +12,7 @@ type Alarms struct {
 	calls  map[*Alarm]func(closed bool)
 }
 
-// After calls f exactly once, with no lock held: after d in real time, or when Close is called. closed says which.
+// After calls f exactly once, with no lock held: after d in real time, or when Close is called. closed reports which.
 func (a *Alarms) After(h Host, d time.Duration, f func(closed bool)) {
 	a.mu.Lock()
 	if a.closed {

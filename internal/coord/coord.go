@@ -16,12 +16,13 @@
 //     for the earliest wait of the machine and of the writes that aren't committed yet.
 //
 // A shard belongs to one leader epoch of its partition. Follow loads the shard when this broker starts to lead under
-// that epoch, and unloads it when the metadata say that the epoch is over. The partition may know that earlier than the
-// shard. In between, the partition refuses the shard's batches, new requests are turned away, and requests that are
-// already running are answered only after a barrier (a Write without records) has checked that the epoch goes on.
+// that epoch, and unloads it when the metadata show that the epoch has ended. The partition may know that earlier than
+// the shard. In between, the partition rejects the shard's batches, new requests are rejected, and requests that are
+// already running get their responses only after a barrier (a Write without records) has checked that the epoch
+// continues.
 //
-// A loading shard answers ErrLoading. If its log can't be read, the load is retried and the answer stays ErrLoading. A
-// shard that this broker doesn't have, or has unloaded, answers ErrNotCoordinator.
+// A loading shard returns ErrLoading. If its log can't be read, the load is retried and the response stays ErrLoading.
+// A shard that this broker doesn't have, or has unloaded, returns ErrNotCoordinator.
 package coord
 
 import (
@@ -32,27 +33,27 @@ import (
 )
 
 var (
-	// ErrNotCoordinator says that this broker doesn't coordinate the shard, or no longer does.
+	// ErrNotCoordinator reports that this broker doesn't coordinate the shard, or no longer does.
 	ErrNotCoordinator = errors.New("not the coordinator")
-	// ErrLoading says that the shard's log is still being replayed.
+	// ErrLoading reports that the shard's log is still being replayed.
 	ErrLoading = errors.New("the coordinator is loading")
-	// ErrTimeout says that a write wasn't committed in time. It may still be committed later.
+	// ErrTimeout reports that a write wasn't committed in time. It may still be committed later.
 	ErrTimeout = errors.New("the write was not committed in time")
-	// ErrTooLarge says that the records of one write don't fit into a batch.
+	// ErrTooLarge reports that the records of one write don't fit into a batch.
 	ErrTooLarge = errors.New("the records are too large for one batch")
 )
 
 // Record is one record for a shard's log. A nil Value is a tombstone.
 type Record struct{ Key, Value []byte }
 
-// Position is where a replayed record stands in the log.
+// Position is where a replayed record is in the log.
 type Position struct {
 	Offset int64
 	// ProducerID is -1 where the record isn't part of a transaction.
 	ProducerID int64
 }
 
-// Machine is the state of one shard. It has no goroutine and no clock: the time comes with the Output.
+// Machine is the state of one shard. It has no goroutine and no clock: the time is passed in the Output.
 type Machine interface {
 	// Replay applies a record that is in the log. Key and value must not be kept. An error ends the load.
 	Replay(at Position, key, value []byte) error
@@ -60,7 +61,7 @@ type Machine interface {
 	EndTransaction(producerID int64, committed bool)
 	// Loaded is called once, after the log was replayed and before the first operation.
 	Loaded(out *Output)
-	// Unloaded is called once, after the last operation. It must answer all parked requests.
+	// Unloaded is called once, after the last operation. It must respond to all parked requests.
 	Unloaded(out *Output)
 	// Deadline is the Output.Now at which Tick must be called next; ok is false if there is no deadline.
 	Deadline() (nowMillis int64, ok bool)
@@ -83,7 +84,7 @@ type Log interface {
 	// AwaitCommitted calls done once the high watermark is beyond offset, or with the reason why it never will be. If
 	// it already is, AwaitCommitted returns true and doesn't call done. withdraw cancels the wait.
 	AwaitCommitted(offset int64, done func(error)) (already bool, withdraw func())
-	// Leads returns nil while this broker leads the partition under the leader epoch that this Log was made for.
+	// Leads returns nil while this broker leads the partition under the leader epoch that this Log was created for.
 	Leads() error
 	// MaxBatchBytes is the largest batch that the log takes.
 	MaxBatchBytes() int
@@ -95,7 +96,7 @@ type Batch struct {
 	// Verified and RaisedEpoch have the same meaning as in storage.LeaderAppend.
 	Verified    *storage.TxnPoint
 	RaisedEpoch bool
-	// Lazy says that nobody waits for the commit.
+	// Lazy reports that no caller waits for the commit.
 	Lazy bool
 }
 
@@ -103,8 +104,8 @@ type Batch struct {
 type Transaction struct {
 	ProducerID int64
 	Epoch      int16
-	// Verified is the producer's position in the shard's log when the transaction's coordinator was asked about it; nil
-	// if the coordinator needn't be asked.
+	// Verified is the producer's position in the shard's log when the transaction's coordinator was queried; nil if the
+	// coordinator needn't be queried.
 	Verified *storage.TxnPoint
 }
 
@@ -114,9 +115,9 @@ type Marker struct {
 	Epoch            int16
 	Commit           bool
 	CoordinatorEpoch int32
-	// RaisedEpoch says that Epoch is higher than the epoch of the transaction's records.
+	// RaisedEpoch reports that Epoch is higher than the epoch of the transaction's records.
 	RaisedEpoch bool
-	// Lazy says that the marker has to be in the log, but not committed. It is committed together with later records.
+	// Lazy reports that the marker has to be in the log, but not committed. It is committed together with later records.
 	Lazy bool
 }
 
@@ -136,8 +137,8 @@ type Write struct {
 	Lazy bool
 	// NoReplay is for records of state that the machine has already updated itself. Only a load replays them.
 	NoReplay bool
-	// ReserveBytes is the room that must be left in the batch, so that a later, larger record of the same state still
-	// fits. Without that room, the write fails with ErrTooLarge.
+	// ReserveBytes is the space that must remain in the batch, so that a later, larger record of the same state still
+	// fits. Without that space, the write fails with ErrTooLarge.
 	ReserveBytes int
 	// Appended is called right after the append and the replay, before the next operation. May be nil.
 	Appended func(out *Output)
@@ -152,14 +153,14 @@ type Output struct {
 	Now int64
 	// Wall is in milliseconds since 1970, for timestamps. It moves with Now.
 	Wall int64
-	// Real is in milliseconds on a monotonic clock that nobody moves or stops, for waits and retries.
+	// Real is in milliseconds on a monotonic clock that tests cannot move or stop, for waits and retries.
 	Real int64
 	// Due counts what was due because of the time.
 	Due clock.Due
 
 	writes  []Write
 	replies []func()
-	// leading are records that the next write begins with.
+	// leading are records that the next write starts with.
 	leading []Record
 }
 
@@ -171,7 +172,7 @@ func (o *Output) Write(w Write) {
 	o.writes = append(o.writes, w)
 }
 
-// Lead notes records that the next write with records begins with. If there is none, they are dropped.
+// Lead notes records that the next write with records starts with. If there is none, they are dropped.
 func (o *Output) Lead(records ...Record) { o.leading = append(o.leading, records...) }
 
 // Reply calls f after the shard's mutex is released.

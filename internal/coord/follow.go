@@ -17,13 +17,13 @@ type Topic struct {
 	Failed func(partition int32, err error)
 }
 
-// Follow applies a metadata change to a runtime's shards. It loads a partition that this broker leads
-// now, under its leader epoch. It unloads one at once that this broker led under another epoch or no longer leads.
+// Follow applies a metadata change to a runtime's shards. It loads a partition that this broker leads now, under its
+// leader epoch. It immediately unloads a shard that this broker led under another epoch or no longer leads.
 //
 // Follow compares the change with the shards that the runtime has, not with the previous state that the change names.
-// So merged changes have the same result as single ones. Calls must not overlap, and must come in the order of the
-// changes. newInCluster says that a partition that is new in this change is new in the cluster. When a broker starts,
-// the partition's log may already have records from an earlier run.
+// So merged changes have the same result as single ones. Calls must not overlap, and must be made in the order of the
+// changes. newInCluster reports that a partition that is new in this change is new in the cluster. When a broker
+// starts, the partition's log may already have records from an earlier run.
 func Follow[M Machine](r *Runtime[M], t *Topic, d metadata.Delta, newInCluster bool) {
 	for _, topic := range d.DeletedTopics {
 		if topic.Name != t.Name {

@@ -14,13 +14,13 @@ type Host struct {
 	NowMillis, WallMillis func() int64
 	// AfterFunc calls f once after d, on the clock of NowMillis.
 	AfterFunc func(d time.Duration, f func()) Alarm
-	// RealMillis and AfterReal are a monotonic clock that nobody moves. What waits for others goes by it: answers,
-	// commits, retries.
+	// RealMillis and AfterReal are a monotonic clock that tests cannot move. Waits for responses, commits and retries use
+	// it.
 	RealMillis func() int64
 	AfterReal  func(d time.Duration, f func()) Alarm
-	// Go runs f in a goroutine that group waits for. A simulation runs f at once.
+	// Go runs f in a goroutine that group waits for. A simulation runs f immediately.
 	Go func(group *sync.WaitGroup, f func())
-	// Clock waits for what became due, and counts it; nil: nobody moves the time.
+	// Clock waits for what became due, and counts it; nil if the time is never moved.
 	Clock *clock.Clock
 }
 
@@ -57,7 +57,7 @@ type alarm struct {
 
 func (a alarm) Reset(d time.Duration) bool { return a.Timer.Reset(d - pastMilli(a.clock)) }
 
-// pastMilli is the part of the clock's time that NowMillis leaves out.
+// pastMilli is the part of the clock's time that NowMillis omits.
 func pastMilli(c *clock.Clock) time.Duration { return c.Elapsed() % time.Millisecond }
 
 func process() Host {
@@ -68,7 +68,7 @@ func process() Host {
 		Go: func(group *sync.WaitGroup, f func()) { group.Go(f) }}
 }
 
-// Hold says that work has begun that may belong to something that became due.
+// Hold reports that work has started that may belong to something that became due.
 func (h *Host) Hold() clock.Hold {
 	if h.Clock == nil {
 		return clock.Hold{}

@@ -18,7 +18,7 @@ const (
 )
 
 // loadLines decide when shards load, so that most groups needn't wait for the few shards that take seconds: these have
-// a line of their own, in which the shortest log comes first.
+// their own queue, ordered by log length.
 type loadLines struct {
 	openings, short chan struct{}
 	long            longLine
@@ -93,7 +93,7 @@ func (l *longLine) enter(bytes int64, over <-chan struct{}) (leave func()) {
 	defer l.mu.Unlock()
 	if i := slices.Index(l.waiting, load); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
-	} else { // its turn has come meanwhile
+	} else { // it has reached the front of the queue meanwhile
 		l.free++
 		l.next()
 	}
@@ -107,7 +107,7 @@ func (l *longLine) leave() {
 	l.next()
 }
 
-// next begins the first loads that wait, as long as there is room. l.mu is held.
+// next starts the first waiting loads, up to the limit. l.mu is held.
 func (l *longLine) next() {
 	for l.free > 0 && len(l.waiting) > 0 {
 		close(l.waiting[0].turn)

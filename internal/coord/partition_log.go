@@ -52,7 +52,7 @@ func (l *partitionLog) Size() int64 {
 }
 
 // HighWatermark returns 0 if this broker no longer leads under the epoch: the high watermark of a later epoch doesn't
-// say which of this epoch's records are committed. It never syncs: what waits for a commit calls AwaitCommitted.
+// show which of this epoch's records are committed. It never syncs: what waits for a commit calls AwaitCommitted.
 func (l *partitionLog) HighWatermark() int64 {
 	_, highWatermark, _ := l.p.Marks()
 	if l.Leads() != nil { // checked after the read, so that the high watermark is from this epoch

@@ -16,7 +16,7 @@ func JavaHash(s string) int32 {
 	return h
 }
 
-// PartitionFor returns which of a coordinator topic's n partitions a key (group id or transactional id) belongs to.
+// PartitionFor returns which of a coordinator topic's n partitions a key (group ID or transactional ID) belongs to.
 func PartitionFor(key string, n int32) int32 {
 	h := JavaHash(key)
 	switch {

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ResponseCode returns the error code that tells clients why a coordinator's write failed. They then try again, with
-// this coordinator or with the one that has replaced it (Kafka's CoordinatorRuntime and TransactionStateManager).
+// ResponseCode returns the error code that tells clients why a coordinator's write failed. They then retry, with this
+// coordinator or with the one that has replaced it (Kafka's CoordinatorRuntime and TransactionStateManager).
 func ResponseCode(err error) int16 {
 	if err == nil {
 		return 0

@@ -29,8 +29,8 @@ type Config struct {
 
 const (
 	defaultParallelLoads = 4
-	// loadPatience is how long requests wait for a load, counted from when the partition was taken over. After that
-	// they are told to try again. Most loads end sooner than a client would come back.
+	// loadPatience is how long requests wait for a load, counted from when the partition was taken over. After that they
+	// get a retriable error. Most loads finish before a client would retry.
 	loadPatience = 200 * time.Millisecond
 	// roomlessLoadRetry is the wait before a load is retried that had no memory or disk space to open the log. Such a
 	// retry costs nothing.
@@ -39,7 +39,7 @@ const (
 	failedLoadRetry = time.Minute
 	// loadReadBytes is how much of a log a load reads at a time.
 	loadReadBytes = 1 << 20
-	// maxDecompressedBytes bounds one compressed batch of an internal topic.
+	// maxDecompressedBytes limits one compressed batch of an internal topic.
 	maxDecompressedBytes = 64 << 20
 )
 
@@ -58,7 +58,7 @@ type Runtime[M Machine] struct {
 	closed bool
 }
 
-// New makes a Runtime without shards. newMachine makes an empty machine for a partition under a leader epoch.
+// New returns a Runtime without shards. newMachine creates an empty machine for a partition under a leader epoch.
 func New[M Machine](cfg Config, newMachine func(partition, leaderEpoch int32) M) *Runtime[M] {
 	cfg.Host = cfg.Host.OrProcess()
 	if cfg.ParallelLoads <= 0 {
@@ -83,9 +83,9 @@ func (r *Runtime[M]) LoadEmpty(partition, leaderEpoch int32, log Log) {
 	}
 }
 
-// Load takes over a partition under a leader epoch. It replays the log in the background, when its turn has come or a
-// request comes for the partition. An earlier shard of the partition is unloaded, even while it loads; the new shard
-// uses nothing of it.
+// Load takes over a partition under a leader epoch. It replays the log in the background, when it reaches the front of
+// the queue or a request arrives for the partition. An earlier shard of the partition is unloaded, even while it loads;
+// the new shard uses nothing of it.
 func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 	s := r.add(partition, leaderEpoch, log)
 	if s == nil {
@@ -101,7 +101,7 @@ func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 		}
 		defer leave()
 		s.load()
-		<-s.loaded // a request may have begun the load
+		<-s.loaded // a request may have started the load
 	})
 }
 
@@ -191,7 +191,7 @@ func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error 
 
 // Do runs a client's request on a shard. If this broker may no longer lead the partition, Do returns ErrNotCoordinator
 // without running it: another broker may coordinate the shard by now, and know more. While the shard loads, Do waits
-// until loadPatience after the load was asked for, then returns ErrLoading.
+// until loadPatience after the load was requested, then returns ErrLoading.
 func (r *Runtime[M]) Do(partition int32, op func(m M, out *Output)) error {
 	r.mu.RLock()
 	s := r.shards[partition]

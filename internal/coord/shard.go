@@ -31,16 +31,16 @@ type shard[M Machine] struct {
 	log         Log
 
 	taken int64 // when Load or LoadEmpty was called, in the host's real time
-	// claimed says that a goroutine runs the load, or is about to.
+	// claimed reports that a goroutine runs the load, or is about to.
 	claimed atomic.Bool
 	// loaded is closed when the first load has ended, successfully or not, or the shard is unloaded.
 	loaded   chan struct{}
 	loadOver sync.Once
-	hold     clock.Hold // until loaded is closed: what the log says may be due
+	hold     clock.Hold // until loaded is closed: timers restored from the log may be due
 
 	// gone is set by unload before it takes mu, so that a running load ends soon.
 	gone atomic.Bool
-	// signal says that a commit was reported while mu was held. Whoever holds mu then looks for committed writes.
+	// signal reports that a commit was reported while mu was held. The holder of mu then checks for committed writes.
 	signal atomic.Bool
 
 	mu      sync.Mutex
@@ -49,7 +49,7 @@ type shard[M Machine] struct {
 	// lastOffset is the log's last offset, known from the load and the shard's own appends; -1 if the log is empty.
 	lastOffset int64
 	pending    []*pendingWrite // in the order of their offsets
-	// deadline and patience ring for what the machine has to do, and patience for the pending writes, too.
+	// deadline and patience fire for the machine's timers, and patience for the pending writes, too.
 	deadline, patience bell
 }
 
@@ -59,7 +59,7 @@ type bell struct {
 	at    int64 // when it rings; MaxInt64: never
 }
 
-// set makes the bell ring at a time. If it would ring earlier, it stays as it is and rings once for nothing.
+// set schedules the timer. If it would ring earlier, it stays as it is and rings once for nothing.
 func (b *bell) set(after func(time.Duration, func()) Alarm, now, at int64, ring func()) {
 	if at >= b.at {
 		return
@@ -129,7 +129,7 @@ func (s *shard[M]) do(op func(M, *Output), asked bool) error {
 	return nil
 }
 
-// awaitLoad starts the load if it hasn't begun, and waits for it until loadPatience is over.
+// awaitLoad starts the load if it hasn't started, and waits for it until loadPatience has elapsed.
 func (s *shard[M]) awaitLoad() {
 	left := loadPatience - time.Duration(s.runtime.cfg.Host.RealMillis()-s.taken)*time.Millisecond
 	if left <= 0 {
@@ -146,7 +146,7 @@ func (s *shard[M]) awaitLoad() {
 	}
 }
 
-// finish carries out what an operation asked for, releases the mutex and delivers the replies.
+// finish executes an operation's output, releases the mutex and delivers the replies.
 func (s *shard[M]) finish(out *Output) {
 	wrote := false
 	func() {
@@ -162,7 +162,7 @@ func (s *shard[M]) finish(out *Output) {
 	}
 }
 
-// settle carries out writes until there are none left, and reports whether any of them had records.
+// settle executes writes until there are none left, and reports whether any of them had records.
 func (s *shard[M]) settle(out *Output) (wrote bool) {
 	for {
 		writes := out.Writes()
@@ -313,8 +313,8 @@ func (s *shard[M]) completePending(out *Output) {
 		return
 	}
 	highWatermark := s.log.HighWatermark()
-	// The high watermark counts only if it was reached under the shard's epoch: in a later epoch, other records may
-	// stand at these offsets.
+	// The high watermark counts only if it was reached under the shard's epoch: in a later epoch, other records may be at
+	// these offsets.
 	deposed := s.log.Leads()
 	kept := s.pending[:0]
 	var ready []*pendingWrite
@@ -395,7 +395,7 @@ func (s *shard[M]) unload() {
 		(*look)(s.partition, s.leaderEpoch, s.machine)
 	}
 	s.machine.Unloaded(out)
-	// Nothing is written any more. Fail what the machine still asked for.
+	// Nothing is written any more. Fail the machine's remaining writes.
 	for writes := out.Writes(); len(writes) > 0; writes = out.Writes() {
 		for _, w := range writes {
 			if w.Done != nil {
@@ -461,7 +461,7 @@ func (s *shard[M]) loadAgain(err error) {
 		return
 	}
 	wait := failedLoadRetry
-	// The partition reports lack of disk space or memory itself.
+	// The partition reports a shortage of disk space or memory itself.
 	if errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrMemoryBudget) {
 		wait = roomlessLoadRetry
 	} else if s.log.Leads() == nil {
@@ -517,7 +517,7 @@ func (s *shard[M]) replayAll(m M) (records int, end int64, err error) {
 	return records, end, nil
 }
 
-// replayBatch replays a batch's records, beginning with offset from.
+// replayBatch replays a batch's records, starting with offset from.
 func replayBatch[M Machine](m M, b []byte, h batch.Header, from int64) (records int, err error) {
 	producerID := int64(-1)
 	if h.IsTransactional() {

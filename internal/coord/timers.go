@@ -3,7 +3,7 @@ package coord
 import "github.com/kbroker/kbroker/internal/base/timeheap"
 
 // Timer is one deadline of a machine. Every heartbeat moves one to a later time. That costs nothing: the timer keeps
-// its place in the heap, and is moved when that place comes up.
+// its place in the heap, and is moved when it reaches the top.
 type Timer struct {
 	at int64 // Output.Now or Output.Real at which it fires
 	// entry has its place in the heap, which is never later than at.
@@ -14,14 +14,14 @@ type Timer struct {
 
 type timerHeap = timeheap.Heap[*Timer]
 
-// NewTimer makes a timer that isn't set.
+// NewTimer returns a timer that isn't set.
 func NewTimer(fire func(out *Output)) *Timer {
 	t := &Timer{fire: fire}
 	t.entry.Value = t
 	return t
 }
 
-// Pending says that the timer is set and hasn't fired.
+// Pending reports that the timer is set and hasn't fired.
 func (t *Timer) Pending() bool { return t != nil && t.entry.Queued() }
 
 // Timers are the deadlines of a machine. Timers that are due at the same time fire in the order in which they were set.

@@ -7,7 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// watchers are told when shards may have changed. While there are none, that costs one atomic load for each operation.
+// watchers are notified when shards may have changed. While there are none, that costs one atomic load for each
+// operation.
 type watchers struct {
 	mu  sync.Mutex // held to replace the list
 	all atomic.Pointer[[]*func(wrote bool)]
@@ -37,7 +38,7 @@ func (w *watchers) replace(next func(all []*func(bool)) []*func(bool)) {
 }
 
 // Watch calls changed after every operation on a shard, when its replies are delivered, until stop is called. wrote
-// says that the operation wrote records. No lock is held; changed must be quick, and there are needless calls.
+// reports that the operation wrote records. No lock is held; changed must be quick, and there are needless calls.
 func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 	r.watchers.replace(func(all []*func(bool)) []*func(bool) { return append(all, &changed) })
 	return func() {
@@ -47,8 +48,8 @@ func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 	}
 }
 
-// Look lets a watcher see a shard's machine, which it must not change. Watchers aren't told. Errors: ErrNotCoordinator,
-// ErrLoading.
+// Look lets a watcher see a shard's machine, which it must not change. Watchers aren't notified. Errors:
+// ErrNotCoordinator, ErrLoading.
 func (r *Runtime[M]) Look(partition int32, look func(m M)) error {
 	r.mu.RLock()
 	s := r.shards[partition]
@@ -73,6 +74,6 @@ func (r *Runtime[M]) Look(partition int32, look func(m M)) error {
 	return nil
 }
 
-// OnUnload lets look see the machine of each loaded shard that is given up, as it is after its last answer. It replaces
-// an earlier function. The shard's lock is held, so look must not call the Runtime.
+// OnUnload calls look with the machine of each loaded shard that is unloaded, as it is after its last response. It
+// replaces an earlier function. The shard's lock is held, so look must not call the Runtime.
 func (r *Runtime[M]) OnUnload(look func(partition, leaderEpoch int32, m M)) { r.unloading.Store(&look) }

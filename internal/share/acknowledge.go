@@ -15,7 +15,7 @@ const (
 	Renew   int8 = 4 // prolongs the lock (KIP-1222)
 )
 
-// Acknowledgement says what a member did with the records from First to Last. Types has one element for all of them, or
+// Acknowledgement is a member's outcome for the records from First to Last. Types has one element for all of them, or
 // one for each.
 type Acknowledgement struct {
 	First, Last int64
@@ -83,7 +83,7 @@ func (p *Partition) acknowledge(member string, acks []Acknowledgement, now time.
 	return save, nil
 }
 
-// check says whether the member holds all the records.
+// check reports whether the member holds all the records.
 func (p *Partition) check(member string, a *Acknowledgement, rules *Rules) *kerr.Error {
 	if a.Last >= p.end {
 		if len(p.runs) == 0 {
@@ -167,7 +167,7 @@ func (p *Partition) takeWrite() (w write, ok bool) {
 	return w, len(w.Ranges) > 0
 }
 
-// saved says whether the last write was stored. If it wasn't, its records are as they were before they were
+// saved reports whether the last write was stored. If it wasn't, its records are as they were before they were
 // acknowledged. It returns whether records have become available, or may now be acquired because the start offset
 // moved.
 func (p *Partition) saved(ok bool) (more bool) {

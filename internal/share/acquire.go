@@ -8,11 +8,11 @@ import (
 // Batch is the range of offsets of a record batch in the log.
 type Batch struct {
 	First, Last int64
-	// Aborted says that the batch belongs to an aborted transaction and that the group reads committed records only.
+	// Aborted reports that the batch belongs to an aborted transaction and that the group reads committed records only.
 	Aborted bool
 }
 
-// Acquisition asks for records for a member.
+// Acquisition requests records for a member.
 type Acquisition struct {
 	Member string
 	Now    time.Duration
@@ -22,9 +22,9 @@ type Acquisition struct {
 	Exact      bool
 	// BatchSize is the number of new records that are acquired, and later released, together if possible.
 	BatchSize int64
-	// Offset is where Next said to read.
+	// Offset is the offset that Next returned.
 	Offset int64
-	// Batches is what the log has from there on, at least up to where Next said.
+	// Batches is what the log has from there on, at least up to the end that Next returned.
 	Batches []Batch
 }
 
@@ -34,7 +34,7 @@ type Delivery struct {
 	Deliveries  int16
 }
 
-// acquiring is an Acquisition that is being carried out.
+// acquiring is an Acquisition that is being executed.
 type acquiring struct {
 	*Acquisition
 	p *Partition
@@ -46,8 +46,8 @@ type acquiring struct {
 }
 
 // acquire gives records to a member, first those that were released, and returns them in order (SHARE-05, SHARE-16). A
-// record that was delivered often already comes with few others, on its last delivery alone, so that one that breaks
-// its consumer doesn't take others with it.
+// record that has been delivered often is sent with few others, and by itself on its last delivery, so that a poison
+// record doesn't fail others too.
 func (p *Partition) acquire(a Acquisition) []Delivery {
 	n := len(a.Batches)
 	if a.MaxRecords <= 0 || n == 0 || a.Batches[n-1].Last < p.start {

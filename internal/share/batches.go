@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// scanBuffer is how many bytes of records are read at once to find their batches. Of large batches only the headers are
-// read.
+// scanBuffer is how many bytes of records are read at a time to find their batches. Of large batches only the headers
+// are read.
 const scanBuffer = 8 << 10
 
 var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
@@ -73,7 +73,7 @@ func abortedByProducer(aborted []storage.AbortedTxn) abortedTxns {
 	return txns
 }
 
-// have says whether a batch belongs to one of the transactions.
+// have reports whether a batch belongs to one of the transactions.
 func (t abortedTxns) have(h *batch.Header) bool {
 	if t == nil || !h.IsTransactional() || h.IsControl() {
 		return false

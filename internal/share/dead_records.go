@@ -1,10 +1,10 @@
 package share
 
-// DeadRecords are records that nobody gets any more, and that belong into the group's dead-letter topic (KIP-1191).
+// DeadRecords are records that are no longer delivered and belong in the group's dead-letter topic (KIP-1191).
 type DeadRecords struct {
 	First, Last int64
 	Deliveries  int16
-	// Rejected says that a member has rejected them. Otherwise they were delivered as often as is allowed.
+	// Rejected reports that a member has rejected them. Otherwise they were delivered as often as is allowed.
 	Rejected bool
 }
 

@@ -1,10 +1,10 @@
 // Package share hands out the records of a partition to share groups (KIP-932): any member of a group may get any
-// record, and says of each one whether it is done with it.
+// record, and acknowledges each one individually.
 //
 //	Partition   the core: what one group has of one partition. No I/O, no goroutine, no clock
 //	Sessions    the share sessions of a broker, one for each member of a group
 //	Service     the shell: the partitions that this broker leads, loaded from the share coordinator at first use and
-//	            written through it before an acknowledgement is answered
+//	            written through it before an acknowledgement succeeds
 //
 // # What becomes of a record
 //

@@ -44,14 +44,14 @@ type GroupPartition struct {
 	state      *Partition  // nil while it is being loaded
 	failed     *kerr.Error // why it isn't of use any more
 	stateEpoch int32
-	// saving says that the share coordinator is storing something. What is acknowledged meanwhile is stored together.
+	// saving reports that the share coordinator is storing something. What is acknowledged meanwhile is stored together.
 	saving bool
-	// saveAgain says that there may be more to store after that.
+	// saveAgain reports that there may be more to store after that.
 	saveAgain bool
 	// saved are called once what is being stored is stored; unsaved wait for the next write.
 	saved, unsaved []func(*kerr.Error)
-	// mayBury says that there may be records for the dead-letter topic; burying counts the ranges that are being written
-	// there.
+	// mayBury reports that there may be records for the dead-letter topic; burying counts the ranges that are being
+	// written there.
 	mayBury bool
 	burying int
 
@@ -61,13 +61,13 @@ type GroupPartition struct {
 	// waiters are the parked fetches (Waiter), the one that has waited longest first.
 	waiters list.List
 	waiting atomic.Int32 // their number
-	// serving says that a goroutine serves the waiters, again that there may be more for them.
+	// serving reports that a goroutine serves the waiters, again that there may be more for them.
 	serving, again bool
 }
 
 // Waiter is a fetch that waits for records.
 type Waiter interface {
-	// Look makes the fetch look again for records. It may answer the fetch and end its waits.
+	// Look makes the fetch look again for records. It may complete the fetch and end its waits.
 	Look()
 }
 
@@ -99,7 +99,7 @@ func (p *GroupPartition) Wake(more int64, now bool) {
 	}
 }
 
-// checkLeadership drops the partition if this broker doesn't lead it any more, or leads it anew.
+// checkLeadership drops the partition if this broker doesn't lead it any more, or leads it in a new epoch.
 func (p *GroupPartition) checkLeadership() {
 	if p.log.Serving() != nil || p.log.LeaderEpoch() != p.epoch {
 		p.fail(kerr.NotLeaderForPartition)
@@ -166,7 +166,7 @@ func (p *GroupPartition) serveWaiters() {
 	}
 }
 
-// hasMore says whether a fetch would find something: records, or an error.
+// hasMore reports whether a fetch would find something: records, or an error.
 func (p *GroupPartition) hasMore() bool {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {
@@ -187,7 +187,7 @@ func (p *GroupPartition) hasMore() bool {
 	return offset < readable(&r, g.Isolation)
 }
 
-// FetchRequest asks for records for a member.
+// FetchRequest requests records for a member.
 type FetchRequest struct {
 	Member string
 	// MaxBytes is exceeded by the first batch if AtLeastOne is set.
@@ -253,7 +253,7 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 				Release: r.Records.Release}
 			return got, nil
 		}
-		r.Records.Release() // all of it was aborted; or somebody's lock has ended, so there is something before it
+		r.Records.Release() // all of it was aborted; or a member's lock has expired, so there is something before it
 	}
 }
 
@@ -297,7 +297,7 @@ func (p *GroupPartition) logStartsAt(offset int64) {
 	}
 }
 
-// batchLists is room for the batches that a fetch finds.
+// batchLists is a buffer for the batches that a fetch finds.
 type batchLists struct {
 	found   []foundBatch
 	batches []Batch
@@ -322,7 +322,7 @@ func (b *batchLists) around(deliveries []Delivery) (from, to int64) {
 	return max(from, 0), to
 }
 
-// setTimer makes sure that the locks that end at the given time are ended.
+// setTimer schedules the release of the locks that expire at the given time.
 func (p *GroupPartition) setTimer(at time.Duration) {
 	if at == 0 || p.timerAt != 0 && p.timerAt <= at || p.failed != nil {
 		return
@@ -355,7 +355,7 @@ func (p *GroupPartition) expire() {
 }
 
 // Available returns how many bytes a member could acquire that wants at least enough and at most most. It returns
-// enough if waiting wouldn't bring more at once, and if there is an error to be reported.
+// enough if waiting wouldn't yield more right away, and if there is an error to be reported.
 func (p *GroupPartition) Available(enough, most int64) int64 {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {

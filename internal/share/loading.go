@@ -16,7 +16,7 @@ const (
 	loadBackoff = 50 * time.Millisecond
 )
 
-// load asks the share coordinator for the partition's state. tries counts the earlier attempts.
+// load requests the partition's state from the share coordinator. tries counts the earlier attempts.
 func (p *GroupPartition) load(tries int) {
 	req := kmsg.NewPtrReadShareGroupStateRequest()
 	row := kmsg.NewReadShareGroupStateRequestTopicPartition()

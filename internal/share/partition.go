@@ -17,9 +17,9 @@ type Rules struct {
 	// MaxInFlight is how many records may lie between the start offset and the last acquired one
 	// (share.partition.max.record.locks).
 	MaxInFlight int64
-	// Renewals says whether members may prolong their locks (share.renew.acknowledge.enable).
+	// Renewals reports whether members may prolong their locks (share.renew.acknowledge.enable).
 	Renewals bool
-	// DeadLetters says whether rejected records go to a dead-letter topic.
+	// DeadLetters reports whether rejected records go to a dead-letter topic.
 	DeadLetters bool
 }
 
@@ -31,7 +31,7 @@ func (r *Rules) giveUp() State {
 	return Archived
 }
 
-// released is what becomes of a record that nobody was done with.
+// released is the next state of a record that was not acknowledged as done.
 func (r *Rules) released(deliveries int16) State {
 	if deliveries >= r.DeliveryLimit {
 		return r.giveUp()
@@ -45,9 +45,9 @@ type Partition struct {
 	// runs cover the offsets from start to end, in order.
 	runs       []run
 	start, end int64
-	// mayHave says that there may be available records before end. If it isn't set, there are none.
+	// mayHave reports that there may be available records before end. If it isn't set, there are none.
 	mayHave bool
-	spare   []run // room for rewrite
+	spare   []run // buffer for rewrite
 }
 
 // Stored is a range of records as the share coordinator stores it.
@@ -60,7 +60,7 @@ type Stored struct {
 var errStored = errors.New("invalid stored share partition state")
 
 // New returns the partition that the share coordinator has stored. Offsets between the stored ranges were delivered,
-// but nobody knows what became of them: they are available, as if they were new.
+// but their outcome is unknown: they are available, as if they were new.
 func New(start int64, stored []Stored) (*Partition, error) {
 	p := &Partition{start: start, end: start}
 	for _, s := range stored {

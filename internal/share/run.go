@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// State says what has become of a record, with the numbers that the share coordinator stores.
+// State is a record's delivery state, with the numbers that the share coordinator stores.
 type State int8
 
 // The states of a record.
@@ -21,7 +21,7 @@ const (
 	unchanged State = -1
 )
 
-// finished says whether nothing more happens to a record.
+// finished reports whether nothing more happens to a record.
 func (s State) finished() bool { return s == Acknowledged || s == Archived }
 
 // run is a range of records that were treated alike.
@@ -31,11 +31,12 @@ type run struct {
 	// next is the state that the records get once it is stored, or unchanged. It is the same as state for records whose
 	// last lock has ended.
 	next State
-	// writing says that the share coordinator is storing next.
+	// writing reports that the share coordinator is storing next.
 	writing bool
-	// unsaved says that the share coordinator doesn't know yet that the records are available again.
+	// unsaved reports that the share coordinator doesn't know yet that the records are available again.
 	unsaved bool
-	// rejected says that a member has rejected the records; buried that they are being written to the dead-letter topic.
+	// rejected reports that a member has rejected the records; buried that they are being written to the dead-letter
+	// topic.
 	rejected, buried bool
 	deliveries       int16
 	// batch and size are the first offset and the number of the records that were first acquired together: they are
@@ -47,7 +48,7 @@ type run struct {
 	deadline time.Duration
 }
 
-// idle says whether no change of state has to be stored first.
+// idle reports whether no change of state has to be stored first.
 func (r *run) idle() bool { return r.next == unchanged }
 
 func (r *run) available() bool { return r.state == Available && r.idle() }
@@ -63,7 +64,7 @@ func (r *run) become(s State) {
 	}
 }
 
-// sameTreatment says whether two runs differ only in their offsets.
+// sameTreatment reports whether two runs differ only in their offsets.
 func (r run) sameTreatment(o run) bool {
 	r.first, r.last = o.first, o.last
 	return r == o
@@ -113,7 +114,7 @@ func (p *Partition) rewrite(first, last int64, fn func(r run, add func(run))) {
 	}
 }
 
-// maxSpareRuns is how many runs a partition keeps room for between two changes.
+// maxSpareRuns is how many runs a partition keeps capacity for between two changes.
 const maxSpareRuns = 256
 
 // advance moves the start offset over finished records. It stops at those that the share coordinator may not know to be

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// saveRetry is the wait before the share coordinator is asked again to store what it couldn't.
+// saveRetry is the wait before a failed write to the share coordinator is retried.
 const saveRetry = time.Second
 
 // Acknowledge takes a member's acknowledgements. done is called once, with nil after the share coordinator has stored
@@ -18,7 +18,7 @@ func (p *GroupPartition) Acknowledge(member string, acks []Acknowledgement, done
 		why := p.failed
 		p.mu.Unlock()
 		if why == nil {
-			why = kerr.InvalidRecordState // nobody can hold records of a partition that isn't loaded
+			why = kerr.InvalidRecordState // no member can hold records of a partition that isn't loaded
 		}
 		done(why)
 		return
@@ -118,14 +118,14 @@ func (p *GroupPartition) stored(err *kerr.Error) {
 	case err == nil:
 	case fences(err):
 		p.fail(err)
-	case usable: // nobody else would write again what is finished without an acknowledgement
+	case usable: // nothing else would retry the write for records that finished without an acknowledgement
 		p.svc.host.AfterReal(saveRetry, p.save)
 	}
 	answer(done, err)
 	p.bury(dead)
 	if again {
 		hold := p.svc.host.Hold()
-		p.svc.start(func() { // not here: the coordinator may answer at once, again and again
+		p.svc.start(func() { // not here: the coordinator may respond synchronously, which would recurse
 			defer hold.Release()
 			p.save()
 		})
@@ -182,7 +182,7 @@ func stateError(code int16) *kerr.Error {
 	}
 }
 
-// fences says whether the state is another one now, so that it has to be loaded again.
+// fences reports whether the state is another one now, so that it has to be loaded again.
 func fences(err *kerr.Error) bool {
 	return err == kerr.NotLeaderForPartition || err == kerr.GroupIDNotFound || err == kerr.UnknownTopicOrPartition
 }

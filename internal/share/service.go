@@ -21,7 +21,7 @@ type States interface {
 }
 
 // DeadLetterTopics writes records to the dead-letter topics of share groups. done is called exactly once, from any
-// goroutine, when that is done or given up.
+// goroutine, when that has succeeded or failed.
 type DeadLetterTopics interface {
 	Bury(d DeadLetters, done func())
 }
@@ -38,7 +38,7 @@ type DeadLetters struct {
 type Settings struct {
 	Rules
 	Isolation replica.Isolation
-	// Reset says where a group begins that has never read a partition.
+	// Reset is where a group starts that has never read a partition.
 	Reset Reset
 }
 
@@ -65,7 +65,7 @@ type Service struct {
 	deadLetters DeadLetterTopics
 	settingsOf  func(group string) *Settings
 	host        coord.Host
-	// background has the service's goroutines. They are short, and nobody waits for them.
+	// background has the service's goroutines. They are short, and nothing waits for them.
 	background sync.WaitGroup
 
 	mu     sync.Mutex // locked before that of a GroupPartition
@@ -84,15 +84,15 @@ type group struct {
 	partitions map[Key]*GroupPartition
 }
 
-// NewService makes the service. settings returns a group's current settings. maxSessions is
+// NewService returns the service. settings returns a group's current settings. maxSessions is
 // group.share.max.share.sessions.
 func NewService(states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
 	return NewHosted(coord.Host{}, states, deadLetters, settings, maxSessions)
 }
 
-// NewHosted makes a service whose time, timers and goroutines come from a host. Go must not run the function before it
-// returns.
+// NewHosted returns a service whose time, timers and goroutines come from a host. Go must not run the function before
+// it returns.
 func NewHosted(host coord.Host, states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
 	return &Service{states: states, deadLetters: deadLetters, settingsOf: settings, maxSessions: maxSessions,
@@ -116,7 +116,7 @@ func (s *Service) Settings(id string) *Settings {
 	return s.settingsOf(id)
 }
 
-// SettingsChanged reads the settings of a group again, or of all if id is "".
+// SettingsChanged reads the settings of a group again, or of all if ID is "".
 func (s *Service) SettingsChanged(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,7 +172,7 @@ func (s *Service) Loaded(groupID string, key Key) *GroupPartition {
 	return nil
 }
 
-// drop forgets a partition, so that the next fetch loads it again.
+// drop evicts a partition, so that the next fetch loads it again.
 func (s *Service) drop(p *GroupPartition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -182,15 +182,15 @@ func (s *Service) drop(p *GroupPartition) {
 	}
 }
 
-// forget drops a group of which there is nothing left.
+// forget drops a group that has no state left.
 func (s *Service) forget(g *group) {
 	if len(g.sessions) == 0 && len(g.partitions) == 0 && s.groups[g.id] == g {
 		delete(s.groups, g.id)
 	}
 }
 
-// retire drops a partition whose group has no session any more, once everything is stored: until somebody reads again,
-// an administrator may change where the group is.
+// retire drops a partition whose group has no session any more, once everything is stored: until a member reads again,
+// an administrator may change the group's offsets.
 func (s *Service) retire(p *GroupPartition) {
 	if p.group.members.Load() > 0 { // almost always; when the last session ends, it calls retire again
 		return
@@ -209,7 +209,7 @@ func (s *Service) retire(p *GroupPartition) {
 	}
 }
 
-// Close ends all locks and waits. The share coordinator must still answer.
+// Close ends all locks and waits. The share coordinator must still respond.
 func (s *Service) Close() {
 	s.mu.Lock()
 	s.closed = true

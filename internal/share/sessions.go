@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// maxSessionPartitions bounds the partitions of all sessions together.
+	// maxSessionPartitions limits the partitions of all sessions together.
 	maxSessionPartitions = 300_000
-	// maxGroupID is the longest group id in bytes, as in Kafka's other requests.
+	// maxGroupID is the longest group ID in bytes, as in Kafka's other requests.
 	maxGroupID = math.MaxInt16
 
 	// OpenEpoch opens a session, FinalEpoch closes it.
@@ -31,12 +31,12 @@ type session struct {
 // SessionPartition is a partition of a session.
 type SessionPartition struct {
 	Key
-	// Added says that the request has added the partition, so that its answer has to name it.
+	// Added reports that the request has added the partition, so that its response has to name it.
 	Added bool
 }
 
-// Open opens a member's session, in the place of one that it had. That one goes on if there is no room for the new one.
-// onClose registers a function for the end of the member's connection.
+// Open opens a member's session, in the place of one that it had. That one continues if there is no capacity for the
+// new one. onClose registers a function for the end of the member's connection.
 func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) (cancel func())) *kerr.Error {
 	if len(groupID) > maxGroupID {
 		return kerr.InvalidRequest
@@ -66,7 +66,7 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 	x := &session{group: g, member: member, epoch: 1}
 	x.change(keys, nil)
 	for i := range x.partitions {
-		x.partitions[i].Added = false // the first answer is about all of them
+		x.partitions[i].Added = false // the first response is about all of them
 	}
 	g.sessions[member] = x
 	g.members.Store(int32(len(g.sessions)))
@@ -85,7 +85,7 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 	return nil
 }
 
-// remove forgets a session. What the member holds stays locked.
+// remove deletes a session. What the member holds stays locked.
 func (s *Service) remove(x *session) {
 	delete(x.group.sessions, x.member)
 	x.group.members.Store(int32(len(x.group.sessions)))
@@ -96,7 +96,7 @@ func (s *Service) remove(x *session) {
 	}
 }
 
-// find returns a member's session if the epoch is the one that comes next.
+// find returns a member's session if the epoch is the expected one.
 func (s *Service) find(groupID, member string, epoch int32) (*session, *kerr.Error) {
 	var x *session
 	if g := s.groups[groupID]; g != nil {
@@ -118,7 +118,7 @@ func (x *session) next() {
 	x.epoch++
 }
 
-// Continue goes on with a session: it adds and removes partitions, and returns all that the member reads. With
+// Continue continues with a session: it adds and removes partitions, and returns all that the member reads. With
 // FinalEpoch there are none.
 func (s *Service) Continue(groupID, member string, epoch int32, add, forget []Key) ([]SessionPartition, *kerr.Error) {
 	s.mu.Lock()
@@ -176,7 +176,7 @@ func (x *session) change(add, forget []Key) {
 	}
 }
 
-// Reported notes that the member was told of errors: the next answer names these partitions too.
+// Reported records that errors were sent to the member: the next response names these partitions too.
 func (s *Service) Reported(groupID, member string, failed []Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,7 +192,7 @@ func (s *Service) Reported(groupID, member string, failed []Key) {
 	}
 }
 
-// Acknowledges goes on with a session that only acknowledges.
+// Acknowledges continues with a session that only acknowledges.
 func (s *Service) Acknowledges(groupID, member string, epoch int32) *kerr.Error {
 	if epoch == OpenEpoch {
 		return kerr.InvalidShareSessionEpoch

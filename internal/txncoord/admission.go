@@ -12,23 +12,23 @@ import (
 )
 
 const (
-	// admissionPatienceMillis is how long an Admission looks for a coordinator that can answer. It is shorter than the
+	// admissionPatienceMillis is how long an Admission looks for a coordinator that can respond. It is shorter than the
 	// time that a producer waits for its broker.
 	admissionPatienceMillis = 5_000
 	// concurrentPatienceMillis is how long an Admission waits for the previous transaction's markers. A coordinator on
 	// this broker waits equally long (Limits.ParkMillis).
 	concurrentPatienceMillis = 1_000
-	// admissionRetryMin is the first wait before a coordinator is asked again; each further wait is twice as long.
+	// admissionRetryMin is the first wait before a coordinator is queried again; each further wait is twice as long.
 	// Kafka's add.partitions.to.txn.retry.backoff.ms has the same value.
 	admissionRetryMin = 20 * time.Millisecond
 	// admissionRetryMax is the longest such wait.
 	admissionRetryMax = 320 * time.Millisecond
 	// maxAdmissions is how many requests may wait for coordinators.
 	maxAdmissions = 10_000
-	// maxTransactionsPerRequest is how many transactions one request to a coordinator may ask about.
+	// maxTransactionsPerRequest is how many transactions one request to a coordinator may name.
 	maxTransactionsPerRequest = 500
-	// admissionVersion is the version of AddPartitionsToTxn that brokers send each other. Clients of the newest
-	// protocol use it, too.
+	// admissionVersion is the version of AddPartitionsToTxn that brokers send each other. Clients of the latest protocol
+	// use it, too.
 	admissionVersion = 5
 )
 
@@ -39,13 +39,13 @@ type Coordinator interface {
 	VerifyPartitions(r *VerifyPartitions)
 }
 
-// Admission asks a transaction's coordinator before this broker appends a record of the transaction to a partition
-// (KIP-890). It asks to add the partition to the transaction, or whether the transaction has it already. The
+// Admission queries a transaction's coordinator before this broker appends a record of the transaction to a partition
+// (KIP-890). It either adds the partition to the transaction, or verifies that the transaction has it already. The
 // coordinator may be on any broker.
 //
-// Questions for the same other broker share a request (AddPartitionsToTxn). While the coordinator moves, or writes the
-// previous transaction's markers, Admission asks again. After some time it gives up and returns the coordinator's last
-// answer.
+// Queries for the same other broker share a request (AddPartitionsToTxn). While the coordinator moves, or writes the
+// previous transaction's markers, Admission queries again. After some time it gives up and returns the coordinator's
+// last response.
 type Admission struct {
 	nodeID int32
 	local  Coordinator
@@ -57,22 +57,22 @@ type Admission struct {
 	repeats coord.Alarms
 }
 
-// question is a question to a coordinator.
+// question is a pending query to a coordinator.
 type question struct {
 	id         string
 	producer   Producer
 	partitions []TopicPartition
-	// add says that the partitions are to be added to the transaction, not only looked up.
+	// add reports that the partitions are to be added to the transaction, not only looked up.
 	add   bool
 	reply func(codes []int16)
-	begun int64         // when the question was first asked, in ms on the host's clock
-	wait  time.Duration // how long to wait before it is asked again
+	begun int64         // when the query was first sent, in ms on the host's clock
+	wait  time.Duration // how long to wait before the next attempt
 }
 
 func (x *question) all(code int16) []int16 { return slices.Repeat([]int16{code}, len(x.partitions)) }
 
-// NewAdmission makes an Admission. leader returns the broker that leads a partition of the state topic, or -1 if it has
-// no leader; ok is false if the topic doesn't exist. The zero Host uses the process's own.
+// NewAdmission returns an Admission. leader returns the broker that leads a partition of the state topic, or -1 if it
+// has no leader; ok is false if the topic doesn't exist. The zero Host uses the process's own.
 func NewAdmission(nodeID int32, local Coordinator, leader func(partition int32) (node int32, ok bool),
 	peers interbroker.Requester, host coord.Host) *Admission {
 	a := &Admission{nodeID: nodeID, local: local, leader: leader, host: host.OrProcess()}
@@ -81,7 +81,7 @@ func NewAdmission(nodeID int32, local Coordinator, leader func(partition int32) 
 	return a
 }
 
-// AddPartitions adds partitions to a transaction. If any of them fail, the last one's error code is the answer.
+// AddPartitions adds partitions to a transaction. If any of them fail, the last one's error code is the response.
 func (a *Admission) AddPartitions(r *AddPartitions) {
 	a.begin(&question{id: r.ID, producer: r.Producer, partitions: r.Partitions, add: true, reply: func(codes []int16) {
 		code := int16(0)
@@ -94,7 +94,7 @@ func (a *Admission) AddPartitions(r *AddPartitions) {
 	}})
 }
 
-// VerifyPartitions asks which of the partitions are part of a transaction.
+// VerifyPartitions checks which of the partitions are part of a transaction.
 func (a *Admission) VerifyPartitions(r *VerifyPartitions) {
 	a.begin(&question{id: r.ID, producer: r.Producer, partitions: r.Partitions, reply: r.Reply})
 }
@@ -113,13 +113,13 @@ func (a *Admission) finish(x *question, codes []int16) {
 	x.reply(codes)
 }
 
-// ask sends a question to the current coordinator.
+// ask sends a query to the current coordinator.
 func (a *Admission) ask(x *question) {
 	node, ok := a.leader(a.local.PartitionFor(x.id))
 	answered := a.answered
 	switch {
 	case !ok:
-		// No transaction has ever begun. This broker's coordinator gives the right error for that.
+		// No transaction has ever been started. This broker's coordinator gives the right error for that.
 		answered = a.finish
 	case node < 0:
 		answered(x, x.all(kerr.CoordinatorNotAvailable.Code))
@@ -137,7 +137,7 @@ func (a *Admission) ask(x *question) {
 		Reply: func(codes []int16) { answered(x, codes) }})
 }
 
-// answered answers a question, or asks it again later if the coordinator may soon answer differently.
+// answered completes a query, or retries it later if the coordinator may soon respond differently.
 func (a *Admission) answered(x *question, codes []int16) {
 	patience := int64(0)
 	for _, code := range codes {
@@ -158,8 +158,7 @@ func (a *Admission) answered(x *question, codes []int16) {
 	})
 }
 
-// patienceFor returns how long a question is repeated that a coordinator answers with code. It is 0 if a later answer
-// would be the same.
+// patienceFor returns how long a query is retried after the error code. It is 0 if a later response would be the same.
 func patienceFor(code int16) (millis int64) {
 	switch code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code,
@@ -171,7 +170,7 @@ func patienceFor(code int16) (millis int64) {
 	return 0
 }
 
-// answeredRemotely passes another broker's answer on.
+// answeredRemotely passes another broker's response on.
 func (a *Admission) answeredRemotely(questions []*question, resp kmsg.Response, err error) {
 	for i, x := range questions {
 		codes := x.all(kerr.CoordinatorNotAvailable.Code)
@@ -182,7 +181,7 @@ func (a *Admission) answeredRemotely(questions []*question, resp kmsg.Response, 
 	}
 }
 
-// admissionRequest makes a request of the first n questions.
+// admissionRequest builds a request from the first n queries.
 func admissionRequest(questions []*question) (r kmsg.Request, n int) {
 	n = min(len(questions), maxTransactionsPerRequest)
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
@@ -230,6 +229,6 @@ func admissionCodes(resp *kmsg.AddPartitionsToTxnResponse, i int, x *question) [
 	return codes
 }
 
-// Close answers the questions that wait to be repeated. Those under way are answered by the coordinator, or when the
+// Close completes the queries that await a retry. Those in progress are completed by the coordinator, or when the
 // client for other brokers is closed.
 func (a *Admission) Close() { a.repeats.Close() }

@@ -5,18 +5,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Owner is the producer that has a transactional id.
+// Owner is the producer that has a transactional ID.
 type Owner struct {
 	TransactionalID string
 	Producer
-	// LastEpoch is the epoch before the last raise, which the producer still has if the answer was lost; -1: none.
+	// LastEpoch is the epoch before the last raise, which the producer still has if the response was lost; -1: none.
 	LastEpoch     int16
 	TimeoutMillis int32
-	// Open says that its transaction is open.
+	// Open reports that its transaction is open.
 	Open bool
 }
 
-// Owners lists the producers of all transactional ids.
+// Owners lists the producers of all transactional IDs.
 func (s *Shard) Owners() []Owner {
 	all := make([]Owner, 0, len(s.transactions))
 	for _, id := range s.ids() {
@@ -26,7 +26,7 @@ func (s *Shard) Owners() []Owner {
 	return all
 }
 
-// Adopt gives a transactional id the producer that it had with an earlier coordinator, since that producer lives on.
+// Adopt gives a transactional ID the producer that it had with an earlier coordinator, since that producer lives on.
 // Its last transaction counts as aborted. done gets an error code.
 func (s *Service) Adopt(o Owner, done func(code int16)) {
 	if err := s.do(o.TransactionalID, func(m *Shard, out *coord.Output) { m.adopt(out, o, done) }); err != nil {
@@ -34,7 +34,7 @@ func (s *Service) Adopt(o Owner, done func(code int16)) {
 	}
 }
 
-// adopt is Service.Adopt. If the id exists, as it was at an earlier time, an open transaction is aborted first.
+// adopt is Service.Adopt. If the ID exists, as it was at an earlier time, an open transaction is aborted first.
 func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	id, p := o.TransactionalID, o.Producer
 	t := s.transactions[id]

@@ -12,24 +12,23 @@ type Config struct {
 	Limits              Limits
 }
 
-// Limits bounds what clients can make a coordinator keep, and how long requests wait. Kafka has no such limits. They
-// are far above what well-behaved clients need.
+// Limits caps the state that clients can create in a coordinator, and how long requests wait. Kafka has no such limits.
+// They are far above what well-behaved clients need.
 type Limits struct {
-	// IDsPerShard is how many transactional ids a shard holds. When it is full, the ids that were idle longest are
-	// removed early.
+	// IDsPerShard is how many transactional IDs a shard holds. When it is full, the IDs that were idle longest are removed
+	// early.
 	IDsPerShard int
 	// PartitionsPerTransaction is how many partitions a transaction may have.
 	PartitionsPerTransaction int
 	// ParkedPerTransaction is how many requests may wait for a transaction's markers.
 	ParkedPerTransaction int
-	// ParkMillis is how long such a request waits before it is answered with CONCURRENT_TRANSACTIONS.
+	// ParkMillis is how long such a request waits before it fails with CONCURRENT_TRANSACTIONS.
 	ParkMillis int64
-	// EndPatienceMillis is how long EndTxn's answer waits for the markers.
+	// EndPatienceMillis is how long the response to EndTxn waits for the markers.
 	EndPatienceMillis int64
 	// RetryMillis is how long the coordinator waits before it retries a failed write.
 	RetryMillis int64
-	// AbortRetryMillis is how long the coordinator waits before it tries again to abort a transaction that has timed
-	// out.
+	// AbortRetryMillis is how long the coordinator waits before it retries to abort a transaction that has timed out.
 	AbortRetryMillis int64
 }
 

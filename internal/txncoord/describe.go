@@ -1,6 +1,6 @@
 package txncoord
 
-// Description is the current state of a transactional id.
+// Description is the current state of a transactional ID.
 type Description struct {
 	ID            string
 	Producer      Producer
@@ -11,7 +11,7 @@ type Description struct {
 	Partitions  []TopicPartition // sorted; not to be changed
 }
 
-// describe returns the current state of a transactional id; false if the shard doesn't have it.
+// describe returns the current state of a transactional ID; false if the shard doesn't have it.
 func (s *Shard) describe(id string) (Description, bool) {
 	t := s.transactions[id]
 	if t == nil {
@@ -21,7 +21,7 @@ func (s *Shard) describe(id string) (Description, bool) {
 		StartMillis: t.startWall, Partitions: t.partitions}, true
 }
 
-// List returns all transactional ids, sorted.
+// List returns all transactional IDs, sorted.
 func (s *Shard) List() []Description {
 	list := make([]Description, 0, len(s.transactions))
 	for _, id := range s.ids() {
@@ -31,16 +31,16 @@ func (s *Shard) List() []Description {
 	return list
 }
 
-// Stats counts the transactional ids of a shard.
+// Stats counts the transactional IDs of a shard.
 type Stats struct {
 	IDs map[State]int
-	// Open counts the ids whose transaction is open or being ended.
+	// Open counts the IDs whose transaction is open or being ended.
 	Open int
 	// OldestStartMillis is when the oldest of those transactions began, in ms since 1970.
 	OldestStartMillis int64
 }
 
-// stats counts the shard's transactional ids.
+// stats counts the shard's transactional IDs.
 func (s *Shard) stats() Stats {
 	stats := Stats{IDs: map[State]int{}}
 	for _, t := range s.transactions {

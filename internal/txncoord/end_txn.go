@@ -16,13 +16,13 @@ type EndTxn struct {
 	ID       string
 	Producer Producer
 	Commit   bool
-	// V2 says that the client speaks the second protocol (TXN-14).
+	// V2 reports that the client speaks the second protocol (TXN-14).
 	V2 bool
-	// Fresh is an unused producer id, in case the client needs a new one; -1 for none.
+	// Fresh is an unused producer ID, in case the client needs a new one; -1 for none.
 	Fresh int64
 	// Reply is called once, with the producer that the client must use from now on.
 	Reply func(p Producer, code int16)
-	// NeedsID is called instead of Reply if a new producer id is needed and Fresh is -1.
+	// NeedsID is called instead of Reply if a new producer ID is needed and Fresh is -1.
 	NeedsID func()
 }
 
@@ -67,7 +67,7 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	}
 }
 
-// done answers an EndTxn whose result is already recorded: the request is a repeated one. In the first protocol it may
+// done responds to an EndTxn whose result is already recorded: the request is a retry. In the first protocol it may
 // also be the end of a later transaction, known only to a newer coordinator on another broker. So the state is written
 // again. That succeeds only if this broker still leads, confirmed by all in-sync replicas.
 func (s *Shard) done(out *coord.Output, t *transaction, r *EndTxn) {
@@ -86,8 +86,8 @@ func (s *Shard) done(out *coord.Output, t *transaction, r *EndTxn) {
 	})
 }
 
-// validEpoch says whether the epoch of an EndTxn of the second protocol is valid: the current one, or the previous one
-// if the request is a repeated one.
+// validEpoch reports whether the epoch of an EndTxn of the second protocol is valid: the current one, or the previous
+// one if the request is a repeated one.
 func (s *Shard) validEpoch(t *transaction, r *EndTxn, again bool) bool {
 	current := t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch
 	switch t.state {
@@ -175,7 +175,7 @@ func (s *Shard) decide(out *coord.Output, t *transaction, next image, last int16
 	}, done)
 }
 
-// decided starts to carry out a decision that is in the log.
+// decided starts to execute a decision that is in the log.
 func (s *Shard) decided(out *coord.Output, t *transaction) {
 	t.decision++
 	t.lazy, t.begun = false, nil
@@ -219,7 +219,7 @@ func (s *Shard) markers(t *transaction, partitions []TopicPartition) Markers {
 	}
 }
 
-// begun reports partitions that have refused their marker because the next transaction has begun there. So an earlier
+// begun reports partitions that have rejected their marker because the next transaction has begun there. So an earlier
 // coordinator has written the marker already.
 func (s *Shard) begun(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
 	if s.awaits(id, decision) {
@@ -229,7 +229,7 @@ func (s *Shard) begun(out *coord.Output, id string, decision uint64, partitions 
 	}
 }
 
-// marked reports partitions whose markers are committed, or that are gone for good (TXN-23).
+// marked reports partitions whose markers are committed, or that are gone permanently (TXN-23).
 func (s *Shard) marked(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
 	if !s.awaits(id, decision) {
 		return
@@ -243,14 +243,14 @@ func (s *Shard) marked(out *coord.Output, id string, decision uint64, partitions
 	}
 }
 
-// awaits says whether a decision still waits for markers.
+// awaits reports whether a decision still waits for markers.
 func (s *Shard) awaits(id string, decision uint64) bool {
 	t := s.transactions[id]
 	return t != nil && t.decision == decision && t.deciding()
 }
 
 // complete records that all markers of a decision are written. If the next transaction has begun already, it is open
-// and its time begins anew.
+// and its timeout restarts.
 func (s *Shard) complete(out *coord.Output, t *transaction) {
 	if s.busy(out, t, func(out *coord.Output) { s.complete(out, t) }, func(*coord.Output, int16) {}) || !t.deciding() {
 		return
@@ -260,7 +260,7 @@ func (s *Shard) complete(out *coord.Output, t *transaction) {
 	if t.state == PrepareCommit {
 		next.state = CompleteCommit
 	}
-	if t.nextProducerID >= 0 { // the epochs of the producer id are used up (TXN-06)
+	if t.nextProducerID >= 0 { // the epochs of the producer ID are used up (TXN-06)
 		next.previousProducerID, next.producerID, next.nextProducerID, next.producerEpoch = t.producerID, t.nextProducerID,
 			noProducerID, 0
 	}

@@ -7,14 +7,14 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// awake starts the regular search for expired ids if it isn't running. A shard without ids has no timer.
+// awake starts the regular search for expired IDs if it isn't running. A shard without IDs has no timer.
 func (s *Shard) awake(out *coord.Output) {
 	if !s.cleanup.Pending() {
 		s.timers.Set(s.cleanup, out.Now+s.cfg.RemoveExpiredIntervalMillis)
 	}
 }
 
-// expireIDs removes ids that were idle for transactional.id.expiration.ms (TXN-26).
+// expireIDs removes IDs that were idle for transactional.id.expiration.ms (TXN-26).
 func (s *Shard) expireIDs(out *coord.Output) {
 	expired := s.idleFor(out, s.cfg.IDExpirationMillis)
 	s.forget(out, expired)
@@ -25,14 +25,14 @@ func (s *Shard) expireIDs(out *coord.Output) {
 }
 
 const (
-	// earlyIdleMillis is how long an id must have been idle before it may be removed early.
+	// earlyIdleMillis is how long an ID must have been idle before it may be removed early.
 	earlyIdleMillis = 3600 * 1000
-	// fullMillis is how long a full shard refuses new ids before it looks for idle ones again.
+	// fullMillis is how long a full shard rejects new IDs before it looks for idle ones again.
 	fullMillis = 1000
 )
 
-// makeRoom says whether there is room for another id. If every producer uses an id of its own, a shard fills up before
-// the first id expires. Then the ids that were idle longest are removed early, some at a time.
+// makeRoom reports whether there is capacity for another ID. If every producer uses an ID of its own, a shard fills up
+// before the first ID expires. Then the IDs that were idle longest are removed early, some at a time.
 func (s *Shard) makeRoom(out *coord.Output) bool {
 	most := s.cfg.Limits.IDsPerShard
 	if len(s.transactions) < most {
@@ -63,7 +63,7 @@ func (s *Shard) idleFor(out *coord.Output, millis int64) (idle []*transaction) {
 	return idle
 }
 
-// forget removes the ids of idle transactions, also from the log.
+// forget removes the IDs of idle transactions, also from the log.
 func (s *Shard) forget(out *coord.Output, idle []*transaction) {
 	if len(idle) == 0 {
 		return

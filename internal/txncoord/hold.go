@@ -17,8 +17,8 @@ type hold struct {
 	waiting []EndTxn
 }
 
-// HoldEnds delays EndTxn requests until ReleaseEnds, but for limit at most. The coordinator's logs then soon stand
-// still, which a backup needs for a moment. It promises nothing: timeouts and new producers still end transactions.
+// HoldEnds delays EndTxn requests until ReleaseEnds, but for limit at most. The coordinator's logs then stop growing,
+// which a backup briefly needs. It promises nothing: timeouts and new producers still end transactions.
 func (s *Service) HoldEnds(limit time.Duration) {
 	h := &s.hold
 	h.mu.Lock()
@@ -28,7 +28,7 @@ func (s *Service) HoldEnds(limit time.Duration) {
 	}
 }
 
-// ReleaseEnds carries out the requests that HoldEnds has delayed.
+// ReleaseEnds executes the requests that HoldEnds has delayed.
 func (s *Service) ReleaseEnds() {
 	h := &s.hold
 	h.mu.Lock()

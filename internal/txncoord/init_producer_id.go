@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Producer is a producer id and its epoch. Both are -1 for no producer.
+// Producer is a producer ID and its epoch. Both are -1 for no producer.
 type Producer struct {
 	ID    int64
 	Epoch int16
@@ -13,17 +13,17 @@ type Producer struct {
 
 var noProducer = Producer{noProducerID, noProducerEpoch}
 
-// InitProducerID is a request for the producer of a transactional id.
+// InitProducerID is a request for the producer of a transactional ID.
 type InitProducerID struct {
 	ID            string
 	TimeoutMillis int32
 	// Expected is the producer that the client already has (KIP-360); noProducer if it has none.
 	Expected Producer
-	// Fresh is an unused producer id, in case a new one is needed; -1 for none.
+	// Fresh is an unused producer ID, in case a new one is needed; -1 for none.
 	Fresh int64
 	// Reply is called once.
 	Reply func(p Producer, code int16)
-	// NeedsID is called instead of Reply if a new producer id is needed and Fresh is -1.
+	// NeedsID is called instead of Reply if a new producer ID is needed and Fresh is -1.
 	NeedsID func()
 }
 
@@ -31,7 +31,7 @@ func (r *InitProducerID) answer(out *coord.Output, p Producer, code int16) {
 	answerProducer(out, r.Reply, p, code)
 }
 
-// answerProducer answers with p, or with no producer if code is an error.
+// answerProducer responds with p, or with no producer if code is an error.
 func answerProducer(out *coord.Output, reply func(p Producer, code int16), p Producer, code int16) {
 	if code != 0 {
 		p = noProducer
@@ -39,7 +39,7 @@ func answerProducer(out *coord.Output, reply func(p Producer, code int16), p Pro
 	out.Reply(func() { reply(p, code) })
 }
 
-// initProducerID gives a transactional id a producer with an unused epoch, which fences the id's earlier producer
+// initProducerID gives a transactional ID a producer with an unused epoch, which fences the ID's earlier producer
 // (TXN-02). An open transaction is aborted first (TXN-03).
 func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
 	t := s.transactions[r.ID]
@@ -101,13 +101,13 @@ func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
 	}, initDone(r, next))
 }
 
-// initIdle raises the epoch of an id without an open transaction. If its epochs are used up, the id gets a new producer
-// id (TXN-06).
+// initIdle raises the epoch of an ID without an open transaction. If its epochs are used up, the ID gets a new producer
+// ID (TXN-06).
 func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 	next, last := t.image, noProducerEpoch
 	expected := r.Expected != noProducer
-	// again says that the client repeats a request whose answer was lost. No other client has asked since: that would
-	// have set lastProducerEpoch to -1.
+	// again reports that the client repeats a request whose response was lost. No other client has sent a request since:
+	// that would have set lastProducerEpoch to -1.
 	again := expected && r.Expected.Epoch != t.producerEpoch && r.Expected.Epoch == t.lastProducerEpoch
 	switch {
 	case t.exhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), again && t.producerEpoch > epochLimit:

@@ -71,8 +71,8 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 	}
 }
 
-// begunOr returns done with ErrBegun in place of the log's refusal if that means that the producer's next transaction
-// has begun: its records have the marker's epoch.
+// begunOr returns done with ErrBegun in place of the log's error if that means that the producer's next transaction has
+// begun: its records have the marker's epoch.
 func begunOr(done func(error), p MarkerPartition, m coord.Marker) func(error) {
 	return func(err error) {
 		if errors.Is(err, storage.ErrInvalidProducerEpoch) {
@@ -84,7 +84,7 @@ func begunOr(done func(error), p MarkerPartition, m coord.Marker) func(error) {
 	}
 }
 
-// lastMarker returns the offset of a producer's last marker in a partition. If the log has forgotten the producer, that
+// lastMarker returns the offset of a producer's last marker in a partition. If the log has expired the producer, that
 // is the log's last offset.
 func lastMarker(p MarkerPartition, producerID int64) (int64, error) {
 	point, _ := p.TxnPoint(producerID, batch.NoProducerEpoch, batch.NoSequence)

@@ -2,9 +2,9 @@ package txncoord
 
 import "sync"
 
-// MarkerOrder makes sure that another broker's markers are written in the order in which it sent them. A coordinator
-// that gets no answer repeats its request over a new connection. The old request may still arrive, after the new one
-// was answered and the producer's next transaction has begun. In the first protocol, nothing distinguishes its marker
+// MarkerOrder ensures that another broker's markers are written in the order in which it sent them. A coordinator that
+// gets no response repeats its request over a new connection. The old request may still arrive, after the new one was
+// acknowledged and the producer's next transaction has begun. In the first protocol, nothing distinguishes its marker
 // from the next transaction's.
 //
 // So a request counts only if the same broker has sent none over a newer connection. The zero value is ready for use. A
@@ -17,10 +17,10 @@ type MarkerOrder struct {
 // markerSender is another broker that sends markers.
 type markerSender struct {
 	mu     sync.Mutex
-	newest uint64 // the newest connection that a request came over
+	newest uint64 // the latest connection that a request came over
 }
 
-// maxMarkerSenders bounds how many senders are remembered. No cluster has that many brokers.
+// maxMarkerSenders limits how many senders are remembered. No cluster has that many brokers.
 const maxMarkerSenders = 10_000
 
 // Write calls write, which appends the markers of one request. If the sender has already used a newer connection, Write

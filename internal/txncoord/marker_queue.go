@@ -11,10 +11,10 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// ErrGone says that a partition needs no marker: it was deleted, or its producer already has a later epoch there.
+// ErrGone reports that a partition needs no marker: it was deleted, or its producer already has a later epoch there.
 var ErrGone = errors.New("the partition needs no marker")
 
-// ErrBegun says that a partition has the marker already, and that the producer's next transaction has begun there.
+// ErrBegun reports that a partition has the marker already, and that the producer's next transaction has begun there.
 var ErrBegun = fmt.Errorf("%w: the producer's next transaction has begun in the partition",
 	storage.ErrInvalidProducerEpoch)
 
@@ -70,13 +70,13 @@ func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 	})
 }
 
-// needless says whether an error means that the marker isn't needed: the partition is gone, or a later epoch of the
+// needless reports whether an error means that the marker isn't needed: the partition is gone, or a later epoch of the
 // producer was written there. That can only happen after the transaction has ended.
 func needless(err error) bool {
 	return errors.Is(err, ErrGone) || errors.Is(err, storage.ErrInvalidProducerEpoch)
 }
 
-// report tells the shard which markers are written, and where the next transaction has begun.
+// report reports to the shard which markers are written, and where the next transaction has begun.
 func (q *markerQueue) report(m Markers, done, begun []TopicPartition) {
 	if len(done)+len(begun) == 0 {
 		return
@@ -95,7 +95,7 @@ func (q *markerQueue) report(m Markers, done, begun []TopicPartition) {
 	}
 }
 
-// writtenMarker says where a marker is.
+// writtenMarker is the position of a marker.
 type writtenMarker struct {
 	tp     TopicPartition
 	offset int64
@@ -130,7 +130,7 @@ func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
 	after(unreadMarkerPatience, unread)
 }
 
-// await reports to the shard once all markers are committed. If some can't be, the shard asks again a little later.
+// await reports to the shard once all markers are committed. If some can't be, the shard retries shortly.
 func (q *markerQueue) await(m Markers) {
 	var mu sync.Mutex
 	left, failed := len(m.Partitions), false

@@ -3,8 +3,8 @@ package txncoord
 import "github.com/twmb/franz-go/pkg/kerr"
 
 // OffsetRules decide about a TxnOffsetCommit, as ProduceRules do about a Produce (KIP-890). The offsets become records
-// in the group's partition of __consumer_offsets. The shells refuse the request with NOT_COORDINATOR unless this broker
-// serves that partition as its leader. Then Verification says when to ask the transaction's coordinator.
+// in the group's partition of __consumer_offsets. The shells reject the request with NOT_COORDINATOR unless this broker
+// serves that partition as its leader. Then Verification decides when to query the transaction's coordinator.
 type OffsetRules struct {
 	// Version is the request's.
 	Version int16
@@ -12,14 +12,14 @@ type OffsetRules struct {
 	Verify bool
 }
 
-// Adds says what the transaction's coordinator is asked: to add the partition to the transaction (TXN-15), or else
-// whether the client has added it (TXN-16).
+// Adds reports whether the transaction's coordinator is to add the partition to the transaction (TXN-15), rather than
+// verify that the client has added it (TXN-16).
 func (r OffsetRules) Adds() bool { return r.Version >= 5 }
 
 // Verification returns the Verification of the request. Offsets have no sequence numbers, so none has to be the first.
 func (r OffsetRules) Verification() Verification { return Verification{needed: r.Adds() || r.Verify} }
 
-// Refusal translates the coordinator's answer into the error code for the client. It is 0 if the offsets may be
+// Refusal translates the coordinator's response into the error code for the client. It is 0 if the offsets may be
 // appended.
 func (r OffsetRules) Refusal(code int16) int16 {
 	switch code {

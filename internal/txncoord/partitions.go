@@ -13,11 +13,11 @@ type AddPartitions struct {
 	ID         string
 	Producer   Producer
 	Partitions []TopicPartition
-	// Implicit says that the partition's leader asks, right before it appends a record of the transaction. If it doesn't,
-	// the transaction can do without the partition.
+	// Implicit reports that the partition's leader sends the request, right before it appends a record of the transaction.
+	// If it doesn't, the transaction can do without the partition.
 	Implicit bool
-	// NoWait answers CONCURRENT_TRANSACTIONS at once while the previous transaction's markers are being written. It is
-	// for brokers that ask about several transactions in one request: none may delay the others.
+	// NoWait returns CONCURRENT_TRANSACTIONS immediately while the previous transaction's markers are being written. It is
+	// for brokers that name several transactions in one request: none may delay the others.
 	NoWait bool
 	// Reply is called once, when the partitions are committed as part of the transaction or can't be added.
 	Reply func(code int16)
@@ -103,7 +103,7 @@ func addCode(err error) int16 {
 	return coord.ResponseCode(err)
 }
 
-// VerifyPartitions is a question whether partitions are part of a producer's transaction (KIP-890, part 1).
+// VerifyPartitions is a request to check whether partitions are part of a producer's transaction (KIP-890, part 1).
 type VerifyPartitions struct {
 	ID         string
 	Producer   Producer
@@ -114,7 +114,7 @@ type VerifyPartitions struct {
 	Reply func(codes []int16)
 }
 
-// verifyPartitions says which partitions are part of the transaction (TXN-16).
+// verifyPartitions reports which partitions are part of the transaction (TXN-16).
 func (s *Shard) verifyPartitions(out *coord.Output, r *VerifyPartitions) {
 	answer := func(out *coord.Output, all int16) {
 		out.Reply(func() { r.Reply(slices.Repeat([]int16{all}, len(r.Partitions))) })

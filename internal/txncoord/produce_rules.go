@@ -6,16 +6,16 @@ import (
 )
 
 // ProduceRules decide about the transactional batches of a Produce request (KIP-890). They are a core. The handler
-// refuses a transactional batch unless this broker serves the partition as its leader. Then its Verification says when
-// to ask the transaction's coordinator, and Refusal what the answer means.
+// rejects a transactional batch unless this broker serves the partition as its leader. Then its Verification decides
+// when to query the transaction's coordinator, and Refusal what the response means.
 type ProduceRules struct {
-	// V2 says that the client uses the second protocol: its first record adds the partition to the transaction
+	// V2 reports that the client uses the second protocol: its first record adds the partition to the transaction
 	// (TXN-15). So the coordinator is asked to add it. In the first protocol, the client has added it before, and the
-	// coordinator is asked whether that is so (TXN-16).
+	// coordinator verifies that (TXN-16).
 	V2 bool
 	// Verify is transaction.partition.verification.enable. It only matters for the first protocol.
 	Verify bool
-	// KnowsAbortable says that the client knows TRANSACTION_ABORTABLE.
+	// KnowsAbortable reports that the client knows TRANSACTION_ABORTABLE.
 	KnowsAbortable bool
 }
 
@@ -27,8 +27,8 @@ func (r ProduceRules) Verification() Verification {
 	return Verification{needed: r.Apply(), point: storage.TxnPoint{FromZero: r.V2}}
 }
 
-// Refusal translates the coordinator's answer into the error that Produce returns for the batch, and a message for the
-// client, which may be empty (TXN-17; ReplicaManager.handleProduceAppend). The error is nil if the batch may be
+// Refusal translates the coordinator's response into the error that Produce returns for the batch, and a message for
+// the client, which may be empty (TXN-17; ReplicaManager.handleProduceAppend). The error is nil if the batch may be
 // appended.
 func (r ProduceRules) Refusal(code int16) (message string, err error) {
 	if code == 0 {

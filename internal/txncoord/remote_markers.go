@@ -31,7 +31,7 @@ type MarkerWriter interface {
 // ClusterMarkers is the MarkersWriter of a cluster. It sends WriteTxnMarkers to the leaders of other brokers'
 // partitions, and writes into those of this broker meanwhile.
 //
-// ClusterMarkers doesn't retry. When its caller does, the marker goes to whoever leads the partition by then.
+// ClusterMarkers doesn't retry. When its caller does, the marker goes to the partition's current leader.
 type ClusterMarkers struct {
 	nodeID int32
 	local  MarkerWriter
@@ -39,8 +39,8 @@ type ClusterMarkers struct {
 	remote interbroker.Queue[queuedMarker]
 }
 
-// NewClusterMarkers makes a ClusterMarkers. local writes into this broker's partitions. leader returns the broker that
-// leads a partition, or -1 if it has no leader; ok is false if the partition doesn't exist.
+// NewClusterMarkers returns a ClusterMarkers. local writes into this broker's partitions. leader returns the broker
+// that leads a partition, or -1 if it has no leader; ok is false if the partition doesn't exist.
 func NewClusterMarkers(nodeID int32, local MarkerWriter, leader func(tp TopicPartition) (node int32, ok bool),
 	peers interbroker.Requester) *ClusterMarkers {
 	c := &ClusterMarkers{nodeID: nodeID, local: local, leader: leader}
@@ -83,7 +83,7 @@ func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done
 	}
 }
 
-// markersAnswered tells the writers of markers another broker's answer.
+// markersAnswered passes another broker's response to the writers of the markers.
 func markersAnswered(markers []queuedMarker, resp kmsg.Response, err error) {
 	var codes map[markerRow]int16
 	if err == nil {
@@ -112,7 +112,7 @@ type markerRow struct {
 // partition, so a request can't carry two different markers for the same pair.
 //
 // That pair can occur twice: an earlier coordinator's marker may still wait when a later coordinator's marker for the
-// next transaction comes. If both went into one request, the error for the fenced marker could be taken for the other
+// next transaction arrives. If both went into one request, the error for the fenced marker could be taken for the other
 // one's, which would then never be written.
 func countForRequest(waiting []queuedMarker) (n int) {
 	seen := map[markerRow]coord.Marker{}
@@ -128,7 +128,7 @@ func countForRequest(waiting []queuedMarker) (n int) {
 	return n
 }
 
-// markersRequest makes a request of the first n markers. It groups partitions with the same marker.
+// markersRequest builds a request from the first n markers. It groups partitions with the same marker.
 func markersRequest(waiting []queuedMarker) (r kmsg.Request, n int) {
 	n = countForRequest(waiting)
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
@@ -178,7 +178,7 @@ func markerCodes(resp *kmsg.WriteTxnMarkersResponse) map[markerRow]int16 {
 }
 
 // markerError converts a leader's error code. It never returns ErrGone: a partition that the leader doesn't know may be
-// newer than the leader's metadata. Only this broker's own metadata tell that a partition is gone.
+// newer than the leader's metadata. Only this broker's own metadata show that a partition is gone.
 func markerError(code int16) error {
 	switch code {
 	case 0:

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// StateTopic is the internal topic that holds the transactional ids.
+// StateTopic is the internal topic that holds the transactional IDs.
 const StateTopic = "__transaction_state"
 
-// ProducerIDs hands out producer ids. It never hands out the same one twice.
+// ProducerIDs hands out producer IDs. It never hands out the same one twice.
 type ProducerIDs interface {
 	NextProducerID(ctx context.Context) (int64, error)
 }
@@ -27,15 +27,15 @@ type MarkersWriter interface {
 	WriteMarkers(tps []TopicPartition, m coord.Marker, done func(tp TopicPartition, err error))
 }
 
-// OwnMarkers says what became of markers in the partitions that this broker leads.
+// OwnMarkers reports the state of markers in the partitions that this broker leads.
 type OwnMarkers interface {
 	// Committed reports whether a producer's last marker in a partition is committed. It is if the partition was deleted.
 	Committed(tp TopicPartition, producerID int64) bool
-	// LastMarker returns the offset of that marker; -1 if the partition can't tell.
+	// LastMarker returns the offset of that marker; -1 if the partition doesn't know it.
 	LastMarker(tp TopicPartition, producerID int64) int64
 	// AwaitCommitted calls done once the marker is committed, or with the reason why it can't be now.
 	AwaitCommitted(tp TopicPartition, producerID int64, done func(error))
-	// HasReaders reports whether clients may wait to read a partition. Offsets of groups are answered from memory.
+	// HasReaders reports whether clients may wait to read a partition. Offsets of groups are served from memory.
 	HasReaders(tp TopicPartition) bool
 }
 
@@ -45,7 +45,7 @@ type Deps struct {
 	Partitions  func() int32
 	ProducerIDs ProducerIDs
 	Markers     MarkersWriter
-	// Own are the partitions of this broker if it is alone; nil if there may be others. Then the coordinator leaves out
+	// Own are the partitions of this broker if it is standalone; nil if there may be others. Then the coordinator omits
 	// records and syncs that other brokers would need.
 	Own OwnMarkers
 	// Host defaults to the process's own.
@@ -62,10 +62,10 @@ type Service struct {
 	runtime *coord.Runtime[*Shard]
 	// lives numbers the shards, see Shard.life.
 	lives atomic.Uint32
-	// ctx ends when Close is called.
+	// ctx is canceled when Close is called.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// background counts the goroutines that fetch producer ids. None starts after closed is set.
+	// background counts the goroutines that fetch producer IDs. None starts after closed is set.
 	background sync.WaitGroup
 	mu         sync.Mutex
 	closed     bool
@@ -73,7 +73,7 @@ type Service struct {
 	hold       hold
 }
 
-// New makes a coordinator that has no shards yet.
+// New returns a coordinator that has no shards yet.
 func New(cfg Config, log *slog.Logger, deps Deps) *Service {
 	deps.Host = deps.Host.OrProcess()
 	s := &Service{cfg: cfg, log: log, deps: deps}
@@ -94,7 +94,7 @@ func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 // Close fails the parked requests and stops writing markers. Later requests get NOT_COORDINATOR.
 func (s *Service) Close() {
 	for _, partition := range s.runtime.Partitions() {
-		// What a shard leaves out that is loading, the next coordinator finds out.
+		// What a shard omits that is loading, the next coordinator finds out.
 		_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.WriteOut(out) })
 	}
 	s.cancel()
@@ -106,7 +106,7 @@ func (s *Service) Close() {
 	s.background.Wait()
 }
 
-// PartitionFor returns the partition of the state topic that is responsible for a transactional id (TXN-01).
+// PartitionFor returns the partition of the state topic that is responsible for a transactional ID (TXN-01).
 func (s *Service) PartitionFor(id string) int32 {
 	n := s.cfg.NumPartitions
 	if has := s.deps.Partitions(); has > 0 {
@@ -119,10 +119,10 @@ func (s *Service) do(id string, op func(m *Shard, out *coord.Output)) error {
 	return s.runtime.Do(s.PartitionFor(id), op)
 }
 
-// producerIDPatience is how long to wait for the controller when a new block of producer ids is needed.
+// producerIDPatience is how long to wait for the controller when a new block of producer IDs is needed.
 const producerIDPatience = 3 * time.Second
 
-// withID gets a new producer id and calls then with it. If there is none, it calls fail with the error code for the
+// withID gets a new producer ID and calls then with it. If there is none, it calls fail with the error code for the
 // client.
 func (s *Service) withID(then func(id int64), fail func(code int16)) {
 	s.mu.Lock()
@@ -145,14 +145,14 @@ func (s *Service) withID(then func(id int64), fail func(code int16)) {
 			then(id)
 		case s.ctx.Err() != nil:
 			fail(kerr.NotCoordinator.Code)
-		default: // the controller can't hand out ids now; as in Kafka, clients retry
+		default: // the controller can't hand out IDs now; as in Kafka, clients retry
 			s.log.Warn("failed to allocate a producer ID for a transactional ID", "error", err)
 			fail(kerr.CoordinatorLoadInProgress.Code)
 		}
 	})
 }
 
-// InitProducerID gives a transactional id its producer. The caller sets only ID, TimeoutMillis, Expected and Reply.
+// InitProducerID gives a transactional ID its producer. The caller sets only ID, TimeoutMillis, Expected and Reply.
 func (s *Service) InitProducerID(r InitProducerID) {
 	r.Fresh = noProducerID
 	s.initProducerID(&r)
@@ -178,7 +178,7 @@ func (s *Service) AddPartitions(r *AddPartitions) {
 	}
 }
 
-// VerifyPartitions says which of the partitions are part of a transaction.
+// VerifyPartitions reports which of the partitions are part of a transaction.
 func (s *Service) VerifyPartitions(r *VerifyPartitions) {
 	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.verifyPartitions(out, r) }); err != nil {
 		r.Reply(slices.Repeat([]int16{coord.ResponseCode(err)}, len(r.Partitions)))
@@ -206,14 +206,14 @@ func (s *Service) endTxn(r *EndTxn) {
 	}
 }
 
-// Describe returns the state of a transactional id. found is false if there is no such id; err says why the coordinator
-// can't tell.
+// Describe returns the state of a transactional ID. found is false if there is no such ID; err is why the state is
+// unknown.
 func (s *Service) Describe(id string) (d Description, found bool, err error) {
 	err = s.do(id, func(m *Shard, _ *coord.Output) { d, found = m.describe(id) })
 	return d, found, err
 }
 
-// List returns the transactional ids of all shards on this broker. loading says that some shards couldn't be asked yet.
+// List returns the transactional IDs of all shards on this broker. loading reports that some shards are still loading.
 func (s *Service) List() (list []Description, loading bool) {
 	for _, partition := range s.runtime.Partitions() {
 		if err := s.runtime.Do(partition, func(m *Shard, _ *coord.Output) { list = append(list, m.List()...) }); err != nil {
@@ -223,10 +223,10 @@ func (s *Service) List() (list []Description, loading bool) {
 	return list, loading
 }
 
-// Stats counts the transactional ids of each loaded shard on this broker.
+// Stats counts the transactional IDs of each loaded shard on this broker.
 func (s *Service) Stats() (stats []Stats) {
 	for _, partition := range s.runtime.Partitions() {
-		// Shards that are loading or being unloaded are left out.
+		// Shards that are loading or being unloaded are omitted.
 		_ = s.runtime.DoLoaded(partition, func(m *Shard, _ *coord.Output) { stats = append(stats, m.stats()) })
 	}
 	return stats

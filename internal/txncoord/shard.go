@@ -12,10 +12,10 @@ import (
 
 // Markers are the markers to write for one decision. Shard.marked reports the partitions where they are written.
 type Markers struct {
-	// Shard is the partition of __transaction_state that holds the transactional id.
+	// Shard is the partition of __transaction_state that holds the transactional ID.
 	Shard int32
-	// CoordinatorEpoch is the leader epoch under which the shard was loaded. By it, partitions refuse a coordinator
-	// that was replaced.
+	// CoordinatorEpoch is the leader epoch under which the shard was loaded. By it, partitions reject a coordinator that
+	// was replaced.
 	CoordinatorEpoch int32
 	ID               string
 	// Decision distinguishes this decision from the transaction's others.
@@ -27,11 +27,11 @@ type Markers struct {
 	// epoch of the transaction's records.
 	TransactionVersion int16
 	Partitions         []TopicPartition
-	// Lazy asks only that the markers are in the logs of their partitions.
+	// Lazy requires only that the markers are in the logs of their partitions.
 	Lazy bool
 }
 
-// effects is what a shard makes happen outside itself.
+// effects are a shard's side effects.
 type effects interface {
 	// WriteMarkers writes markers, and reports the written ones with Shard.marked until all partitions are reported. It is
 	// called with no lock held.
@@ -44,7 +44,7 @@ type effects interface {
 	Alone() bool
 }
 
-// Shard holds the transactional ids of one partition of __transaction_state. It is the coordinator's core: what it does
+// Shard holds the transactional IDs of one partition of __transaction_state. It is the coordinator's core: what it does
 // depends only on its state and its arguments. It is not safe for concurrent use.
 type Shard struct {
 	cfg       Config
@@ -59,13 +59,13 @@ type Shard struct {
 
 	transactions map[string]*transaction
 	timers       coord.Timers
-	// cleanup removes expired ids.
+	// cleanup removes expired IDs.
 	cleanup *coord.Timer
-	// fullUntil is the Output.Real until which a full shard refuses new ids without looking for idle ones.
+	// fullUntil is the Output.Real until which a full shard rejects new IDs without looking for idle ones.
 	fullUntil int64
 }
 
-// newShard makes an empty shard for a partition under a leader epoch. life must differ from that of every other shard
+// newShard returns an empty shard for a partition under a leader epoch. life must differ from that of every other shard
 // of the partition in this process.
 func newShard(cfg Config, log *slog.Logger, partition, leaderEpoch int32, life uint32, effects effects) *Shard {
 	s := &Shard{cfg: cfg, log: log, partition: partition, leaderEpoch: leaderEpoch, life: life, effects: effects,
@@ -87,7 +87,7 @@ func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
 func (s *Shard) EndTransaction(int64, bool) {}
 
 // Replay is part of coord.Machine. Only loads call it: an active shard has already applied its changes when it writes
-// them. A record that can't be read is logged and skipped, so that it doesn't cost the shard's other ids.
+// them. A record that can't be read is logged and skipped, so that it doesn't cost the shard's other IDs.
 func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	id, m, err := decodeRecord(key, value)
 	switch {
@@ -109,7 +109,7 @@ func (s *Shard) newTransaction(id string, m image) *transaction {
 	return t
 }
 
-// Loaded is part of coord.Machine. It carries out pending decisions (TXN-27) and restarts the timeouts of open
+// Loaded is part of coord.Machine. It executes pending decisions (TXN-27) and restarts the timeouts of open
 // transactions, which still count from their start.
 func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.transactions) > 0 {
@@ -153,8 +153,7 @@ func (s *Shard) write(out *coord.Output, t *transaction, next image, then func(o
 	done func(out *coord.Output, err error)) {
 	next.updateWall = out.Wall
 	t.writing = true
-	// An open transaction must leave room for the record of its end. Otherwise it could be neither committed nor
-	// aborted.
+	// An open transaction must leave space for the record of its end. Otherwise it could be neither committed nor aborted.
 	reserve, applied := 0, false
 	if next.state == Ongoing {
 		reserve = endReserveBytes
@@ -187,9 +186,9 @@ func (s *Shard) write(out *coord.Output, t *transaction, next image, then func(o
 // partition, because of its tagged fields.
 const endReserveBytes = 64
 
-// busy delays an operation if an earlier one has asked to write the transaction's next image, and that isn't in the log
-// yet. again runs the operation after that write; end is called if it can't run. busy returns false, and calls neither,
-// if there is no such write.
+// busy delays an operation if an earlier one has requested a write of the transaction's next image, and that isn't in
+// the log yet. again runs the operation after that write; end is called if it can't run. busy returns false, and calls
+// neither, if there is no such write.
 func (s *Shard) busy(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !t.writing {
@@ -255,8 +254,8 @@ func (s *Shard) armWake(t *transaction) {
 	s.timers.SetReal(t.wake, next)
 }
 
-// wake answers parked requests that have waited too long, retries a decision that couldn't be carried out, and writes
-// what was left out.
+// wake fails parked requests that have waited too long, retries a decision that couldn't be executed, and writes what
+// was omitted.
 func (s *Shard) wake(out *coord.Output, t *transaction) {
 	waiting := t.parked
 	t.parked = nil

@@ -33,7 +33,7 @@ func (s State) String() string {
 	return stateNames[s]
 }
 
-// KnownState says whether name is the name of a state, as Kafka writes it. Case matters.
+// KnownState reports whether name is the name of a state, as Kafka writes it. Case matters.
 func KnownState(name string) bool { return slices.Contains(stateNames[:], name) }
 
 const (
@@ -46,7 +46,7 @@ const (
 // TopicPartition names a partition.
 type TopicPartition = storage.TopicPartition
 
-// image is what a record holds about a transactional id. It is copied, changed and written as a whole.
+// image is what a record holds about a transactional ID. It is copied, changed and written as a whole.
 type image struct {
 	producerID         int64
 	previousProducerID int64
@@ -64,28 +64,28 @@ type image struct {
 
 func (m *image) producer() Producer { return Producer{m.producerID, m.producerEpoch} }
 
-// transaction is what a shard holds about a transactional id.
+// transaction is what a shard holds about a transactional ID.
 type transaction struct {
 	id string
 	image
-	// lastProducerEpoch is the epoch before the last raise. A client that got no answer may repeat its request with it.
+	// lastProducerEpoch is the epoch before the last raise. A client that got no response may repeat its request with it.
 	// -1 if no client may. As in Kafka, it isn't in the log.
 	lastProducerEpoch int16
 
-	// unmarked are the partitions whose markers are still to be written, while a decision is carried out.
+	// unmarked are the partitions whose markers are still to be written, while a decision is executed.
 	unmarked map[TopicPartition]struct{}
 	// decision is the number of the last decision. It distinguishes reports about its markers from those of earlier
 	// decisions.
 	decision uint64
 	parked   []parked
-	// writing says that an operation has asked to write the next image, and that it isn't in the log yet.
+	// writing reports that an operation has requested a write of the next image, and that it isn't in the log yet.
 	writing bool
-	// timeout aborts an open transaction. wake answers parked requests that waited too long, and carries on a decision
-	// at retryAt.
+	// timeout aborts an open transaction. wake fails parked requests that waited too long, and retries a decision at
+	// retryAt.
 	timeout, wake *coord.Timer
 	retryAt       int64 // Output.Real at which to carry on the decision; 0: nothing to retry
 
-	// lazy says that markers of the decision may be in their logs without being committed.
+	// lazy reports that markers of the decision may be in their logs without being committed.
 	lazy bool
 	// begun are partitions where the next transaction has begun, as the decision's markers found out.
 	begun []TopicPartition
@@ -95,16 +95,16 @@ type transaction struct {
 
 // parked is a request that waits for a transaction's markers.
 type parked struct {
-	at int64 // Output.Real at which the request gives up
+	at int64 // Output.Real at which the request times out
 	// resume continues the request once the markers are written.
 	resume func(out *coord.Output)
-	// end answers the request with an error code instead.
+	// end fails the request with an error code instead.
 	end func(out *coord.Output, code int16)
 }
 
 func (t *transaction) exhausted() bool { return t.producerEpoch >= epochLimit }
 
-// deciding says that the transaction is decided, but not all of its markers are written yet.
+// deciding reports that the transaction is decided, but not all of its markers are written yet.
 func (t *transaction) deciding() bool { return t.state == PrepareCommit || t.state == PrepareAbort }
 
 // successor returns the producer that replaces this one once the markers of a decision are written.
@@ -115,13 +115,13 @@ func (m *image) successor() Producer {
 	return m.producer()
 }
 
-// becomes says whether p becomes the transaction's producer once its markers are written. In the second protocol, the
-// answer to EndTxn already names p.
+// becomes reports whether p becomes the transaction's producer once its markers are written. In the second protocol,
+// the response to EndTxn already names p.
 func (t *transaction) becomes(p Producer) bool {
 	return t.deciding() && t.version == ProtocolV2 && p == t.successor()
 }
 
-// idle says that the transactional id has no open transaction.
+// idle reports that the transactional ID has no open transaction.
 func (t *transaction) idle() bool {
 	return t.state == Empty || t.state == CompleteCommit || t.state == CompleteAbort
 }

@@ -8,26 +8,26 @@ import (
 
 // unwritten is a transaction's state that isn't in the log yet: the last record there is still that of its last
 // decision. The log may do without the decision's completion, and without the next transaction's beginning if all of
-// its partitions had markers of that decision. A coordinator that comes up and finds the decision writes these markers
-// again. A partition where the next transaction has begun refuses its marker, and so tells the coordinator of it
+// its partitions had markers of that decision. A coordinator that starts and finds the decision writes these markers
+// again. A partition where the next transaction has begun rejects its marker, and so notifies the coordinator
 // (ErrBegun).
 //
 // That needs the second protocol, where the next transaction's records have the same epoch as these markers. A client
-// that has added a partition by a request of its own can rely on it without writing there, so that isn't left out.
+// that has added a partition by a request of its own can rely on it without writing there, so that isn't omitted.
 type unwritten struct {
 	// partitions had markers of the decision.
 	partitions []TopicPartition
 	// writeAt is the Output.Real at which the state is written.
 	writeAt int64
-	// awaited says that the shard will be told when the decision's markers are committed.
+	// awaited reports that the shard will be notified when the decision's markers are committed.
 	awaited bool
 }
 
 // unwrittenMillis is how long a state may stay unwritten.
 const unwrittenMillis = 1000
 
-// mayLeaveOut says whether the records after a transaction's decision may be left out. Other brokers may be older ones,
-// whose coordinators wouldn't understand what the partitions tell them.
+// mayLeaveOut reports whether the records after a transaction's decision may be omitted. Other brokers may be older
+// ones, whose coordinators wouldn't understand what the partitions report.
 func (s *Shard) mayLeaveOut(t *transaction) bool {
 	return t.version == ProtocolV2 && t.nextProducerID == noProducerID && s.effects.Alone()
 }
@@ -39,7 +39,7 @@ func (s *Shard) leaveOut(out *coord.Output, t *transaction, next image) {
 	t.image = next
 }
 
-// coversAll says whether all partitions had markers of the decision.
+// coversAll reports whether all partitions had markers of the decision.
 func (u *unwritten) coversAll(partitions []TopicPartition) bool {
 	for _, p := range partitions {
 		if _, ok := slices.BinarySearchFunc(u.partitions, p, TopicPartition.Compare); !ok {
@@ -49,15 +49,15 @@ func (u *unwritten) coversAll(partitions []TopicPartition) bool {
 	return true
 }
 
-// owes says whether a loss of power could still take markers of the last decision, although later records may be left
-// out. Until they are committed, that decision must stay the last record.
+// owes reports whether a power loss could still lose markers of the last decision, although later records may be
+// omitted. Until they are committed, that decision must stay the last record.
 func (s *Shard) owes(t *transaction) bool {
 	return t.unwritten != nil && !s.effects.MarkersCommitted(t.producerID, t.unwritten.partitions)
 }
 
-// owesMarkers delays an operation that may write a record while the transaction owes markers. again runs the
-// operation after that; end is called if that takes too long. owesMarkers returns false, and calls neither, if there
-// is nothing to wait for.
+// owesMarkers delays an operation that may write a record while the transaction has unsynced markers. again runs the
+// operation after that; end is called if that takes too long. owesMarkers returns false, and calls neither, if there is
+// nothing to wait for.
 func (s *Shard) owesMarkers(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !s.owes(t) {
@@ -72,7 +72,7 @@ func (s *Shard) owesMarkers(out *coord.Output, t *transaction, again func(out *c
 	return true
 }
 
-// markersAwaited goes on with what waited for a decision's markers to be committed. If they still aren't, it waits
+// markersAwaited continues with what waited for a decision's markers to be committed. If they still aren't, it waits
 // again.
 func (s *Shard) markersAwaited(out *coord.Output, id string, decision uint64) {
 	t := s.transactions[id]

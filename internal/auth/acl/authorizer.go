@@ -1,8 +1,8 @@
 // Package acl decides what clients may do, by Kafka's rules (StandardAuthorizer).
 //
-// An Authorizer is a core: it is told of every change of the metadata and answers questions from an immutable index,
-// which has the entries by the name that they are about. A question takes no lock and allocates nothing, and costs the
-// same for ten entries and for ten thousand.
+// An Authorizer is a core: it is given every metadata change and decides from an immutable index, which has the entries
+// by resource name. A check takes no lock and allocates nothing, and costs the same for ten entries and for ten
+// thousand.
 package acl
 
 import (
@@ -14,17 +14,17 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// Authorizer answers whether a client may do something. Its methods can be called from any goroutine, but Follow only
-// from one at a time.
+// Authorizer decides whether a client may perform an operation. Its methods can be called from any goroutine, but
+// Follow only from one at a time.
 type Authorizer struct {
 	cfg   Config
 	super principals[bool]
 	index atomic.Pointer[index]
 }
 
-// Config has what the broker's settings say.
+// Config holds the broker's authorization settings.
 type Config struct {
-	// SuperUsers may do everything, whatever the ACLs say.
+	// SuperUsers may do everything, regardless of the ACLs.
 	SuperUsers []auth.Principal
 	// OpenWithoutACL allows everybody everything on a resource that no ACL applies to.
 	OpenWithoutACL bool
@@ -40,7 +40,7 @@ func New(cfg Config) *Authorizer {
 	return a
 }
 
-// Follow takes over the ACLs that a change of the metadata touches. Questions asked after it returns see them.
+// Follow takes over the ACLs that a change of the metadata touches. Checks made after it returns see them.
 func (a *Authorizer) Follow(d metadata.Delta, img *metadata.Image) {
 	var changed []metadata.ACLPattern
 	for _, r := range d.Configs {

@@ -99,7 +99,7 @@ func newEntries(of iter.Seq[metadata.ACLEntry]) *entries {
 	return e
 }
 
-// answer adds what the entries say to the answer.
+// answer adds the entries' decisions to the result.
 func (e *entries) answer(q *question) {
 	if e == nil {
 		return
@@ -113,7 +113,7 @@ func (e *entries) answer(q *question) {
 	}
 }
 
-// rules say what a principal may do and must not do, depending on the client's address.
+// rules are what a principal is allowed and denied, depending on the client's address.
 type rules struct {
 	anywhere rule
 	ranges   map[netip.Prefix]rule

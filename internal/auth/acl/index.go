@@ -15,7 +15,7 @@ const numKinds = int(kmsg.ACLResourceTypeUser) + 1
 // index has all ACLs. It is immutable.
 type index struct {
 	kinds [numKinds]kindIndex
-	// onAny remembers answers of allowsAny.
+	// onAny caches results of allowsAny.
 	onAny *anyAnswers
 }
 
@@ -28,13 +28,13 @@ type kindIndex struct {
 	prefixes prefixes
 }
 
-// question is what a client wants to do.
+// question is an authorization check.
 type question struct {
 	principal auth.Principal
 	host      netip.Addr
 	op        operations
 
-	// found says that there is an entry for the resource, whoever it is about.
+	// found reports that there is an entry for the resource, for any principal.
 	found           bool
 	allowed, denied bool
 }
@@ -43,7 +43,7 @@ func newQuestion(s *auth.Session, op kmsg.ACLOperation) question {
 	return question{principal: s.Principal, host: s.Host.Unmap(), op: bit(op)}
 }
 
-// ask has the entries for a resource answer a question.
+// ask evaluates a check against a resource's entries.
 func (x *index) ask(q *question, kind kmsg.ACLResourceType, name string) {
 	if kind < 0 || int(kind) >= numKinds {
 		return

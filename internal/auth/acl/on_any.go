@@ -9,10 +9,10 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// maxAnyAnswers is how many answers of allowsAny are remembered.
+// maxAnyAnswers is how many results of allowsAny are cached.
 const maxAnyAnswers = 10_000
 
-// anyAnswers remembers answers of allowsAny, because finding one takes a look at all entries.
+// anyAnswers caches results of allowsAny, because computing one scans all entries.
 type anyAnswers struct {
 	mu      sync.Mutex
 	answers map[anyQuestion]bool

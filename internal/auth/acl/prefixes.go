@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// prefixes are the entries for names that begin with something. They are immutable.
+// prefixes are the entries for names that start with something. They are immutable.
 type prefixes struct {
 	list []prefix // sorted by name
-	// heads has the first bytes of each name, so that a search has to look at few names.
+	// heads has the first bytes of each name, so that a search compares few names.
 	heads []uint64
 }
 
 type prefix struct {
 	name    string
 	entries *entries
-	// shorter is the index of the longest other prefix that this one begins with, -1 if there is none.
+	// shorter is the index of the longest other prefix that this one starts with, -1 if there is none.
 	shorter int
 }
 
@@ -39,7 +39,7 @@ func (p *prefixes) longestOf(name string) int {
 	if len(p.list) == 0 {
 		return -1
 	}
-	// What lies between name's longest prefix and name in the order begins with that prefix, too.
+	// What lies between name's longest prefix and name in the order starts with that prefix, too.
 	head := headOf(name)
 	low, high := 0, len(p.heads)
 	for low < high {
@@ -57,7 +57,7 @@ func (p *prefixes) longestOf(name string) int {
 	return at
 }
 
-// answer answers a question from the entries of a prefix and of all shorter ones.
+// answer evaluates a check against the entries of a prefix and of all shorter ones.
 func (p *prefixes) answer(q *question, longest int) {
 	for at := longest; at >= 0 && !q.denied; at = p.list[at].shorter {
 		p.list[at].entries.answer(q)
@@ -79,7 +79,7 @@ func (p *prefixes) with(changed map[string]*entries) prefixes {
 	}
 	slices.SortFunc(next, func(a, b prefix) int { return cmp.Compare(a.name, b.name) })
 	heads := make([]uint64, len(next))
-	var open []int // the last prefix and all that it begins with, shortest first
+	var open []int // the last prefix and all that it starts with, shortest first
 	for i := range next {
 		heads[i] = headOf(next[i].name)
 		for len(open) > 0 && !strings.HasPrefix(next[i].name, next[open[len(open)-1]].name) {

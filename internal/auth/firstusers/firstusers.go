@@ -1,5 +1,6 @@
-// Package firstusers keeps users who are made before a broker's first start, so that clients can log in from its first
-// moment. kafka-storage format --add-scram leaves them in the metadata directory, and the next start takes them over.
+// Package firstusers stores users that are created before a broker's first start, so that clients can authenticate as
+// soon as it is up. kafka-storage format --add-scram leaves them in the metadata directory, and the next start imports
+// them.
 //
 // The file fileName is a JSON array of User, with bytes in base64. It has no passwords, only what SCRAM needs to check
 // them.
@@ -22,7 +23,7 @@ import (
 // fileName is the name of the file with the users.
 const fileName = "first-users.json"
 
-// maxFile bounds the size of the file, in bytes.
+// maxFile limits the size of the file, in bytes.
 const maxFile = 1 << 20
 
 // Kafka's bounds for the number of iterations.
@@ -39,7 +40,7 @@ type User struct {
 }
 
 // Parse reads a user as kafka-storage --add-scram takes it, such as SCRAM-SHA-512=[name=alice,password=secret] (Kafka's
-// ScramParser). newSalt makes a salt where the text has none. No error has any part of a password.
+// ScramParser). newSalt generates a salt where the text has none. No error has any part of a password.
 func Parse(text string, newSalt func() []byte) (User, error) {
 	mechanism, list, _ := strings.Cut(strings.TrimSpace(text), "=")
 	u := User{Mechanism: strings.TrimSpace(mechanism), Iterations: sasl.ScramIterations}
@@ -105,7 +106,7 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	return u, nil
 }
 
-// Save writes the users into a metadata directory, which it makes if necessary. They replace those that are there.
+// Save writes the users into a metadata directory, which it creates if necessary. They replace those that are there.
 func Save(dir string, users []User) error {
 	content, err := json.Marshal(users)
 	if err != nil {
@@ -141,5 +142,5 @@ func Read(dir string) (users []User, err error) {
 	return users, nil
 }
 
-// Remove forgets the users of a metadata directory.
+// Remove deletes the users of a metadata directory.
 func Remove(dir string) error { return os.Remove(filepath.Join(dir, fileName)) }

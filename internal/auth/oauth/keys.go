@@ -20,45 +20,45 @@ import (
 )
 
 const (
-	// maxKeySetBytes bounds a provider's answer.
+	// maxKeySetBytes limits a provider's response.
 	maxKeySetBytes = 1 << 20
-	// maxUnknownKeys is how many ids of unknown keys are remembered.
+	// maxUnknownKeys is how many IDs of unknown keys are remembered.
 	maxUnknownKeys = 1000
-	// askAgainAfter is how long the provider isn't asked again for the same unknown key, as in Kafka.
+	// askAgainAfter is how long the provider isn't queried again for the same unknown key, as in Kafka.
 	askAgainAfter = time.Minute
-	// fetchTime bounds one request to the provider.
+	// fetchTime limits one request to the provider.
 	fetchTime = 30 * time.Second
 	// fileInterval is how often it is looked whether a file with keys has changed.
 	fileInterval = 5 * time.Second
-	// firstFetchTime bounds how long a login waits for the first keys.
+	// firstFetchTime limits how long an authentication waits for the first keys.
 	firstFetchTime = 5 * time.Second
 )
 
-// KeysConfig says where a provider's keys are. See RFC 7517.
+// KeysConfig describes where a provider's keys are. See RFC 7517.
 type KeysConfig struct {
-	// URL begins with https://, http:// or file://.
+	// URL starts with https://, http:// or file://.
 	URL string
 	// Refresh is how often the keys are fetched again.
 	Refresh time.Duration
-	// Retry and MaxRetry are the first and the longest pause before a failed fetch is repeated.
+	// Retry and MaxRetry are the first and the longest backoff before a failed fetch is repeated.
 	Retry, MaxRetry time.Duration
-	// TLS says which providers are trusted; nil trusts the authorities of this machine.
+	// TLS determines which providers are trusted; nil trusts the system's CAs.
 	TLS    *tls.Config
 	Logger *slog.Logger
 }
 
-// Keys are a provider's public keys. Run keeps them up to date; logins read what there is. Only those that come right
-// after the start wait, until the first fetch has ended.
+// Keys are a provider's public keys. Run keeps them up to date; authentications use the current set. Only those right
+// after startup wait, until the first fetch has finished.
 type Keys struct {
 	cfg    KeysConfig
-	file   string // empty if the keys come by HTTP
+	file   string // empty if the keys are fetched over HTTP
 	client http.Client
-	ask    chan struct{} // holds a value when the keys are to be fetched at once
+	ask    chan struct{} // holds a value when the keys are to be fetched immediately
 	asked  chan struct{} // closed when the first fetch has ended
 
 	mu      sync.Mutex
 	keys    []jose.JSONWebKey
-	unknown map[string]time.Time // when an unknown key was asked for
+	unknown map[string]time.Time // when an unknown key was last requested
 }
 
 // NewKeys checks the configuration. If the keys are in a file, it reads them.
@@ -85,7 +85,7 @@ func NewKeys(cfg KeysConfig) (*Keys, error) {
 	return nil, fmt.Errorf("%q is not a JWKS URL; it must start with https://, http:// or file:///", cfg.URL)
 }
 
-// Run fetches the keys, at once and then regularly, until ctx ends.
+// Run fetches the keys, immediately and then periodically, until ctx is canceled.
 func (k *Keys) Run(ctx context.Context) error {
 	pause, changed := k.cfg.Retry, k.modified()
 	failed := false
@@ -156,7 +156,7 @@ func (k *Keys) fetch(ctx context.Context) error {
 	var keys []jose.JSONWebKey
 	for _, raw := range set.Keys {
 		var key jose.JSONWebKey
-		// Keys of unknown kinds are left out (RFC 7517, section 5), as are those that don't check signatures.
+		// Keys of unknown kinds are omitted (RFC 7517, section 5), as are those that don't check signatures.
 		if key.UnmarshalJSON(raw) == nil && key.Valid() && key.IsPublic() && (key.Use == "" || key.Use == "sig") {
 			keys = append(keys, key)
 		}
@@ -203,8 +203,8 @@ func readKeySet(r io.Reader) ([]byte, error) {
 	return b, err
 }
 
-// verify checks a token's signature and reads its claims. If its key is unknown, the provider is asked, and a later
-// login may succeed.
+// verify checks a token's signature and reads its claims. If its key is unknown, the keys are refreshed, and a later
+// authentication may succeed.
 func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 	select {
 	case <-k.asked:
@@ -235,7 +235,7 @@ func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 	return err
 }
 
-// miss has the keys fetched at once, unless the same key was missing a short time ago.
+// miss triggers an immediate fetch, unless the same key was missing a short time ago.
 func (k *Keys) miss(id string, now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

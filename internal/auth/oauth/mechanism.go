@@ -1,5 +1,5 @@
-// Package oauth is OAUTHBEARER (RFC 7628): clients log in with a token that somebody else gave them. A Checker decides
-// about tokens: Signed asks for a provider's signature, Unsigned, which is for tests, believes every token.
+// Package oauth is OAUTHBEARER (RFC 7628): clients authenticate with a token from an identity provider. A Checker
+// decides about tokens: Signed requires a provider's signature, Unsigned, which is for tests, accepts every token.
 package oauth
 
 import (
@@ -20,12 +20,12 @@ const Name = "OAUTHBEARER"
 
 // Checker decides about tokens.
 type Checker interface {
-	// Check returns the user whom a token names, and when the token ends. It doesn't wait. The reason for which a token is
-	// bad is for the log; a *refusal also tells the client something.
+	// Check returns the user whom a token names, and when the token ends. It doesn't wait. The error is for the log; a
+	// *refusal is also sent to the client.
 	Check(token string, now time.Time) (user string, ends time.Time, err error)
 }
 
-// refusal is a refusal of which a client learns more than that the token isn't valid.
+// refusal is a rejection of which a client learns more than that the token isn't valid.
 type refusal struct {
 	// Status is a code of RFC 6750.
 	Status string
@@ -45,7 +45,7 @@ func (mechanism) Name() string { return Name }
 
 func (m mechanism) Begin() sasl.Exchange { return &exchange{checker: m.checker} }
 
-// Run keeps up to date what the checker needs, until ctx ends.
+// Run keeps up to date what the checker needs, until ctx is canceled.
 func (m mechanism) Run(ctx context.Context) error {
 	if c, ok := m.checker.(interface {
 		Run(ctx context.Context) error
@@ -55,14 +55,14 @@ func (m mechanism) Run(ctx context.Context) error {
 	return nil
 }
 
-// exchange is one login. A refused token is answered with the reason. The client confirms that it has read it, and only
-// then has the login failed.
+// exchange is one authentication. The client is sent the reason for a rejection. The client confirms that it has read
+// it, and only then does the authentication fail.
 type exchange struct {
 	checker Checker
-	refused string // the reason that the client was told
+	refused string // the reason that was sent to the client
 }
 
-// confirmation is how a client confirms a refusal.
+// confirmation is how a client confirms a rejection.
 const confirmation = "\x01"
 
 var errResponse = errors.New("malformed OAUTHBEARER initial client response")

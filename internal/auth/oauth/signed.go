@@ -62,10 +62,10 @@ func (s *Signed) Check(token string, now time.Time) (string, time.Time, error) {
 	return user, ends, err
 }
 
-// Run keeps the provider's keys up to date until ctx ends.
+// Run keeps the provider's keys up to date until ctx is canceled.
 func (s *Signed) Run(ctx context.Context) error { return s.Keys.Run(ctx) }
 
-// claims are what a token says. go-jose refuses a token that says a thing twice.
+// claims are a token's payload. go-jose rejects a token with a duplicate claim.
 type claims map[string]any
 
 // time returns a claim that is a time in seconds.

@@ -10,8 +10,8 @@ import (
 	"github.com/go-jose/go-jose/v4/json"
 )
 
-// Unsigned believes every token that has no signature, as Kafka does unless it is told where a provider's keys are. It
-// is for tests: anyone can log in as anyone.
+// Unsigned accepts every token that has no signature, as Kafka does unless a JWKS endpoint is configured. It is for
+// tests: anyone can authenticate as anyone.
 type Unsigned struct {
 	// UserClaim and ScopeClaim name the token's claims with the user and the scope.
 	UserClaim, ScopeClaim string

@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// maxAccounts is how many clients a book knows. Clients choose their ids, so there can be any number. One more makes it
-// forget the client that has used nothing for the longest time, which then begins anew.
+// maxAccounts is how many clients a book tracks. Clients choose their IDs, so there can be any number. One more evicts
+// the client that has been idle longest, which resets its usage.
 const maxAccounts = 50_000
 
 // book has the quotas, and what clients have used of them. It isn't safe for concurrent use. Times are since a fixed
@@ -58,8 +58,8 @@ func (b *book) Set(e metadata.QuotaEntity, quotas map[string]float64) {
 // limited reports whether anybody has a quota of a kind.
 func (b *book) limited(kind Kind) bool { return b.limits[kind].entities > 0 }
 
-// use counts what a client has used, and returns for how long it has to pause. A negative amount takes back what wasn't
-// used after all.
+// use counts what a client has used, and returns its throttle time. A negative amount takes back what wasn't used after
+// all.
 func (b *book) use(kind Kind, c Client, amount float64, now time.Duration) time.Duration {
 	perSecond, together, ok := b.limits[kind].find(c)
 	if !ok {
@@ -79,8 +79,8 @@ func (b *book) use(kind Kind, c Client, amount float64, now time.Duration) time.
 	return wait
 }
 
-// mutate counts Mutations that a client wants to make, however many they are. If earlier ones have used up its credit,
-// it counts nothing and returns after which time the client may try again.
+// mutate counts Mutations that a client requests, however many. If earlier ones have used up its credit, it counts
+// nothing and returns after which time the client may retry.
 func (b *book) mutate(c Client, mutations int, now time.Duration) time.Duration {
 	wait := b.use(Mutations, c, 0, now)
 	if wait == 0 {
@@ -89,8 +89,8 @@ func (b *book) mutate(c Client, mutations int, now time.Duration) time.Duration 
 	return wait
 }
 
-// Most returns what a client may use at once, if it has used nothing before, without having to pause for the rest of
-// the windows. ok is false if it has no quota.
+// Most returns what a client may use in one burst, after being idle, without being throttled for the rest of the
+// windows. ok is false if it has no quota.
 func (b *book) Most(kind Kind, c Client) (amount float64, ok bool) {
 	perSecond, _, ok := b.limits[kind].find(c)
 	return perSecond * float64(b.windows.Number-1) * b.windows.Size.Seconds(), ok

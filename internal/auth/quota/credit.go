@@ -14,7 +14,7 @@ type credit struct {
 	known bool          // false: it is full
 }
 
-// refill adds what has come since the last call.
+// refill adds the credit that has accrued since the last call.
 func (c *credit) refill(w rate.Windows, perSecond float64, now time.Duration) {
 	most := w.All().Seconds() * perSecond
 	if !c.known {

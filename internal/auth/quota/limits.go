@@ -10,7 +10,7 @@ type Kind uint8
 const (
 	// Produced are the bytes of produce requests.
 	Produced Kind = iota
-	// Fetched are the bytes of answers with records.
+	// Fetched are the bytes of responses with records.
 	Fetched
 	// Time is the time that requests take, in percent of one thread.
 	Time
@@ -27,7 +27,7 @@ var quotaNames = [kinds]string{metadata.ProducerByteRate, metadata.ConsumerByteR
 // Client is whose use is counted.
 type Client struct {
 	User, ID string
-	// Address is for Connections alone.
+	// Address applies only to Connections.
 	Address string
 }
 
@@ -48,14 +48,14 @@ const (
 	scopes
 )
 
-// sharers says who counts together under a quota of each scope: what is true is what they have in common.
+// sharers defines which clients share a quota of each scope: what is true is what they have in common.
 var sharers = [scopes]struct{ user, id, address bool }{
 	ofUserAndID: {user: true, id: true}, ofUserAndAnyID: {user: true, id: true}, ofUser: {user: true},
 	ofAnyUserAndID: {user: true, id: true}, ofAnyUserAndAnyID: {user: true, id: true}, ofAnyUser: {user: true},
 	ofID: {id: true}, ofAnyID: {id: true}, ofAddress: {address: true}, ofAnyAddress: {address: true},
 }
 
-// named says which names an entity of each scope has.
+// named defines which names an entity of each scope has.
 var named = [scopes]struct{ user, id, address bool }{
 	ofUserAndID: {user: true, id: true}, ofUserAndAnyID: {user: true}, ofUser: {user: true}, ofAnyUserAndID: {id: true},
 	ofID: {id: true}, ofAddress: {address: true},
@@ -80,7 +80,7 @@ type limits struct {
 	entities  int
 }
 
-// find returns the quota that holds for a client, and who counts together under it.
+// find returns the quota that applies to a client, and which clients share it.
 func (l *limits) find(c Client) (perSecond float64, together Client, ok bool) {
 	for s := range scopes {
 		if of := l.perSecond[s]; len(of) > 0 {

@@ -9,10 +9,10 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// Quotas is a book for many goroutines. While nobody has a quota, each question costs one atomic load. A nil *Quotas
-// limits nothing.
+// Quotas is a book for many goroutines. While no quota is set, each call costs one atomic load. A nil *Quotas limits
+// nothing.
 type Quotas struct {
-	limited atomic.Uint32 // bit n: somebody has a quota of Kind n
+	limited atomic.Uint32 // bit n: a quota of Kind n is set
 	clock   func() time.Time
 	start   time.Time
 
@@ -97,8 +97,8 @@ func (q *Quotas) Most(kind Kind, c Client) (amount float64, ok bool) {
 	return q.book.Most(kind, c)
 }
 
-// Connect counts a new connection of an address. If the address has made too many, the connection isn't counted, and
-// has to end after the time that is returned.
+// Connect counts a new connection of an address. If the address has opened too many, the connection isn't counted, and
+// must be closed after the returned time.
 func (q *Quotas) Connect(address string) time.Duration {
 	if !q.Limits(Connections) {
 		return 0

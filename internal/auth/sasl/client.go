@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Password is how a client logs in with a password.
+// Password holds a client's credentials for PLAIN or SCRAM.
 type Password struct {
 	// Mechanisms are those to try, in this order. PLAIN sends the password; SCRAM doesn't, and it makes the server prove
 	// that it knows the user.
@@ -43,8 +43,8 @@ func ClientPassword(e JAAS, mechanism string) (Password, error) {
 	return p, nil
 }
 
-// Begin starts a login. Each call of next takes the server's answer to the last token, nil at first, and returns the
-// next token. The login is done when it returns none.
+// Begin starts an authentication. Each call of next takes the server's response to the last token, nil at first, and
+// returns the next token. It is complete when it returns none.
 func (p Password) Begin(mechanism string) (next func(answer []byte) (token []byte, err error)) {
 	if mechanism == PLAIN {
 		token := []byte("\x00" + p.User + "\x00" + p.Password)

@@ -15,7 +15,7 @@ const (
 	ScramSHA512 = "SCRAM-SHA-512"
 )
 
-// ScramIterations is how often passwords are hashed where nobody says how often, as with Kafka's tools.
+// ScramIterations is the default iteration count, as with Kafka's tools.
 const ScramIterations = 4096
 
 // Credential is what a server keeps of a password for one of the SCRAM mechanisms. The password can't be read from it,
@@ -42,7 +42,7 @@ func mac(h func() hash.Hash, key []byte, text string) []byte {
 	return m.Sum(nil)
 }
 
-// NewCredential makes a credential of a password that was salted and hashed already, as clients send new ones.
+// NewCredential returns a credential of a password that was salted and hashed already, as clients send new ones.
 func NewCredential(mechanism string, saltedPassword, salt []byte, iterations int) Credential {
 	h := hashOf(mechanism)
 	stored := h()
@@ -51,7 +51,7 @@ func NewCredential(mechanism string, saltedPassword, salt []byte, iterations int
 		Iterations: iterations}
 }
 
-// PasswordCredential makes the credential of a password. It takes about a millisecond.
+// PasswordCredential derives the credential from a password. It takes about a millisecond.
 func PasswordCredential(mechanism, password string, salt []byte) (Credential, error) {
 	salted, err := SaltedPassword(mechanism, password, salt, ScramIterations)
 	if err != nil {
@@ -82,8 +82,8 @@ func unknown(key []byte, mechanism, name string) Credential {
 	return c
 }
 
-// NewSaltKey makes a key for the salts of unknown users. secret is something that clients never learn and can't guess,
-// the same on all brokers of a cluster and after a restart.
+// NewSaltKey returns a key for the salts of unknown users. secret is something that clients never learn and can't
+// guess, the same on all brokers of a cluster and after a restart.
 func NewSaltKey(secret string) []byte {
 	return mac(sha256.New, []byte(secret), "salts of unknown users")
 }

@@ -10,7 +10,7 @@ import (
 //
 //	MODULE required NAME="VALUE" NAME="VALUE";
 type JAAS struct {
-	// Module is the Java class that logs in. It says for which mechanism the entry is.
+	// Module is the Java login module. It determines the entry's mechanism.
 	Module string
 	// Options are the options by name. They may be secret.
 	Options map[string]string
@@ -23,7 +23,7 @@ const (
 	OAuthModule = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule"
 )
 
-// maxJAASEntries bounds how many entries ParseJAAS reads.
+// maxJAASEntries limits how many entries ParseJAAS reads.
 const maxJAASEntries = 100
 
 // ParseJAAS reads the entries of a JAAS configuration. It reads quotes, escapes and comments as Kafka does (Java's

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// maxJAASSections bounds how many sections ParseJAASFile reads.
+// maxJAASSections limits how many sections ParseJAASFile reads.
 const maxJAASSections = 100
 
 // ParseJAASFile reads a JAAS file, as Java's property java.security.auth.login.config names it:

@@ -14,13 +14,13 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// Credentials finds what clients need to log in by SCRAM. It is asked at each login, so changes hold for the next one.
+// Credentials looks up SCRAM credentials. It is called for each authentication, so changes apply to the next one.
 type Credentials interface {
 	// User returns a user's credential for one of the SCRAM mechanisms.
 	User(mechanism, name string) (Credential, bool)
-	// Token returns the credential of a delegation token, and the login that it allows.
+	// Token returns the credential of a delegation token, and the Login that it allows.
 	Token(mechanism, id string) (Credential, Login, bool)
-	// SaltKey returns the key that makes the salts of unknown users (NewSaltKey).
+	// SaltKey returns the key that derives the salts of unknown users (NewSaltKey).
 	SaltKey() []byte
 }
 
@@ -30,19 +30,19 @@ type scramMechanism struct {
 	credentials Credentials
 }
 
-// NewScram returns one of the SCRAM mechanisms. Unknown users can't be told from users with another password: they have
-// a salt, too, and fail at the second token.
+// NewScram returns one of the SCRAM mechanisms. Unknown users can't be distinguished from users with another password:
+// they have a salt, too, and fail at the second token.
 func NewScram(name string, c Credentials) Mechanism { return &scramMechanism{name, c} }
 
 func (m *scramMechanism) Name() string { return m.name }
 
 func (m *scramMechanism) Begin() Exchange { return &scramExchange{mechanism: m} }
 
-// scramExchange is a login by SCRAM: the client sends its name, the server a salt, the client its proof, and the server
-// its own (RFC 5802). There is no channel binding.
+// scramExchange is a SCRAM authentication: the client sends its name, the server a salt, the client its proof, and the
+// server its own (RFC 5802). There is no channel binding.
 type scramExchange struct {
 	mechanism *scramMechanism
-	// header begins the client's first message. It says whom the client wants to be.
+	// header begins the client's first message. It holds the authorization ID.
 	header, authorizationID string
 	user                    string
 	credential              Credential
@@ -78,7 +78,7 @@ func (e *scramExchange) Next(token []byte, _ time.Time) ([]byte, *Login, error) 
 	return answer, &e.login, nil
 }
 
-// greet answers the first message: n,[a=AUTHORIZATION ID],n=USER,r=NONCE[,EXTENSION]...
+// greet responds to the first message: n,[a=AUTHORIZATION ID],n=USER,r=NONCE[,EXTENSION]...
 func (e *scramExchange) greet(message string) ([]byte, error) {
 	parts := strings.Split(message, ",")
 	if len(parts) < 4 || parts[0] != "n" && parts[0] != "y" {
@@ -105,7 +105,7 @@ func (e *scramExchange) greet(message string) ([]byte, error) {
 	return []byte(answer), nil
 }
 
-// find looks for the credential that the client has to prove. An unknown name has one, too. byToken says that the
+// find looks for the credential that the client has to prove. An unknown name has one, too. byToken reports that the
 // client named a delegation token instead of a user (KIP-48).
 func (e *scramExchange) find(byToken bool) {
 	m := e.mechanism
@@ -121,7 +121,7 @@ func (e *scramExchange) find(byToken bool) {
 	}
 }
 
-// check answers the last message, c=HEADER,r=NONCE[,EXTENSION]...,p=PROOF. The proof is the client's key XOR a
+// check responds to the last message, c=HEADER,r=NONCE[,EXTENSION]...,p=PROOF. The proof is the client's key XOR a
 // signature made with the stored key, which is a hash of the client's key.
 func (e *scramExchange) check(message string) ([]byte, error) {
 	end := strings.LastIndex(message, ",p=")

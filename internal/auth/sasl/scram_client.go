@@ -27,7 +27,7 @@ type scramClient struct {
 
 var errScramServer = errors.New("the server's answer isn't one of SCRAM")
 
-// next returns the token after the server's answer, as Password.Begin describes.
+// next returns the token after the server's response, as Password.Begin describes.
 func (c *scramClient) next(answer []byte) ([]byte, error) {
 	const header = "n,,"
 	switch {
@@ -48,7 +48,7 @@ func (c *scramClient) next(answer []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// prove returns the last message, which begins with binding, for the server's first: r=NONCE,s=SALT,i=ITERATIONS.
+// prove returns the last message, which starts with binding, for the server's first: r=NONCE,s=SALT,i=ITERATIONS.
 func (c *scramClient) prove(answer, binding string) (string, error) {
 	parts := strings.Split(answer, ",")
 	if len(parts) < 3 || !strings.HasPrefix(parts[0], "r="+c.nonce) || !strings.HasPrefix(parts[1], "s=") ||

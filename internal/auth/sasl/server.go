@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// Server is how clients log in on one listener. Only its counters change.
+// Server is the SASL configuration of one listener. Only its counters change.
 type Server struct {
 	// Mechanisms are those that clients may choose.
 	Mechanisms []Mechanism
 	// MaxFrameBytes is the largest frame that a client may send before it has logged in (sasl.server.max.receive.size).
 	MaxFrameBytes int
-	// FailureDelay is how long a client waits to learn that its login has failed
+	// FailureDelay is how long a client waits to learn that its authentication has failed
 	// (connection.failed.authentication.delay.ms).
 	FailureDelay time.Duration
-	// MaxSession is how long a login is good for, by mechanism (connections.max.reauth.ms). Without an entry it has no
-	// end of its own.
+	// MaxSession is how long a session is valid, by mechanism (connections.max.reauth.ms). Without an entry it has no end
+	// of its own.
 	MaxSession map[string]time.Duration
 
-	// Succeeded and Failed count logins.
+	// Succeeded and Failed count authentications.
 	Succeeded, Failed atomic.Uint64
-	// Expired counts connections that were closed because the client didn't log in again in time.
+	// Expired counts connections that were closed because the client didn't reauthenticate in time.
 	Expired atomic.Uint64
 }
 
@@ -43,8 +43,8 @@ func (s *Server) Mechanism(name string) Mechanism {
 	return s.Mechanisms[i]
 }
 
-// Lifetime returns how long a login is good for: until the client's credential ends, or for MaxSession if that is less.
-// limited is false if the login has no end.
+// Lifetime returns how long a session is valid: until the client's credential expires, or for MaxSession if that is
+// less. limited is false if it never expires.
 func (s *Server) Lifetime(mechanism string, l *Login, now time.Time) (d time.Duration, limited bool) {
 	d = s.MaxSession[mechanism]
 	limited = d > 0

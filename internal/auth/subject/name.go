@@ -1,4 +1,4 @@
-// Package subject makes users of TLS clients' certificates, as Kafka's DefaultKafkaPrincipalBuilder does: the
+// Package subject derives principals from TLS clients' certificates, as Kafka's DefaultKafkaPrincipalBuilder does: the
 // certificate's subject in the text form that Java gives it, which then passes the rules of
 // ssl.principal.mapping.rules. Access control lists and super.users have these names, so they must be the same to the
 // last character.

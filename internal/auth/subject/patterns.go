@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// checkPattern refuses what both Java and Go's package regexp accept, but with different meanings: clients would get
+// checkPattern rejects what both Java and Go's package regexp accept, but with different meanings: clients would get
 // other names than in Kafka. What only Java accepts fails when it is compiled.
 func checkPattern(p string) error {
 	class := -1 // where the first member of the open class is

@@ -16,7 +16,7 @@ type Rules struct{ rules []rule }
 type rule struct {
 	whole, part *regexp.Regexp // nil for DEFAULT
 	replacement []piece
-	// again says that the pattern also matches the empty text at the end of a name. Java then replaces that, too.
+	// again reports that the pattern also matches the empty text at the end of a name. Java then replaces that, too.
 	again   bool
 	convert func(string) string
 }

@@ -18,13 +18,13 @@ import (
 	"time"
 )
 
-// Made says where the files of a certificate are that this program made itself.
+// Made holds the paths of a certificate that the broker generated.
 type Made struct {
 	// Authority is the certificate that clients have to trust.
 	Authority string
 	// Certificate and Key are the server's.
 	Certificate, Key string
-	// NewAuthority says that the authority wasn't there before.
+	// NewAuthority reports that the CA was just created.
 	NewAuthority bool
 }
 
@@ -40,12 +40,12 @@ const (
 	renewBefore = 60 * 24 * time.Hour
 )
 
-// AuthorityIn returns where the certificate of the authority is that Make has made in a directory.
+// AuthorityIn returns the path of the CA certificate that Make has created in a directory.
 func AuthorityIn(dir string) string { return filepath.Join(dir, authorityFile) }
 
-// Make makes a certificate authority and a certificate for the given host names and addresses in a directory. What is
-// there already stays, unless it ends soon or the names have changed. An authority keeps its key and its name for ever:
-// clients that have its earlier certificate accept what it signs.
+// Make creates a CA and a certificate for the given host names and addresses in a directory. What is there already
+// stays, unless it ends soon or the names have changed. A CA keeps its key and its name permanently: clients that have
+// its earlier certificate accept what it signs.
 func Make(dir string, names []string, now time.Time) (Made, error) {
 	m := Made{Authority: AuthorityIn(dir), Certificate: filepath.Join(dir, certificateFile),
 		Key: filepath.Join(dir, keyFile)}
@@ -61,7 +61,7 @@ func Make(dir string, names []string, now time.Time) (Made, error) {
 	if err != nil {
 		return m, err
 	}
-	// A certificate that can't be read is made again: the process may have ended between its two files.
+	// A certificate that can't be read is generated again: the process may have exited between its two files.
 	own, _, err := readPair(m.Certificate, m.Key)
 	if err == nil && own.NotAfter.Sub(now) >= renewBefore && own.CheckSignatureFrom(ca) == nil && hasNames(own, names) {
 		return m, nil
@@ -80,7 +80,7 @@ func Make(dir string, names []string, now time.Time) (Made, error) {
 	return m, err
 }
 
-// Renew is Make for a broker that runs: the certificate keeps the names that clients may be using.
+// Renew is Make for a running broker: the certificate keeps the names that clients may be using.
 func (m Made) Renew(names []string, now time.Time) error {
 	if _, err := os.Stat(m.Authority); err != nil { // clients wouldn't know a new one
 		return err
@@ -95,7 +95,7 @@ func (m Made) Renew(names []string, now time.Time) error {
 	return err
 }
 
-// prolong writes a new certificate for an authority.
+// prolong writes a new certificate for a CA.
 func prolong(path string, ca *x509.Certificate, signer crypto.Signer, now time.Time) (*x509.Certificate, error) {
 	next := *ca
 	next.SerialNumber, next.NotAfter = nil, now.Add(authorityLife)
@@ -110,14 +110,14 @@ func prolong(path string, ca *x509.Certificate, signer crypto.Signer, now time.T
 }
 
 func makeAuthority(certificate, key string, now time.Time) (*x509.Certificate, crypto.Signer, error) {
-	host, _ := os.Hostname() // only to tell several authorities apart
+	host, _ := os.Hostname() // only to distinguish several CAs
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "kbroker authority " + host},
 		NotAfter: now.Add(authorityLife),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true}
 	return makePair(certificate, key, template, nil, nil, now)
 }
 
-// makePair makes a key and its certificate, signed by ca, or by itself if ca is nil, and writes both.
+// makePair generates a key and its certificate, signed by ca, or by itself if ca is nil, and writes both.
 func makePair(certificate, key string, template, ca *x509.Certificate, signer crypto.Signer, now time.Time) (
 	*x509.Certificate, crypto.Signer, error) {
 	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -140,7 +140,7 @@ func makePair(certificate, key string, template, ca *x509.Certificate, signer cr
 	if err != nil {
 		return nil, nil, err
 	}
-	// The certificate comes last: without it the next start makes both again.
+	// The certificate is written last: without it the next start generates both again.
 	if err := replaceFile(key, keyBlock, keyDER, 0o600); err != nil {
 		return nil, nil, err
 	}

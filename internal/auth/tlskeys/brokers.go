@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// Brokers tells the certificates of a cluster's brokers from the others that the same authority has signed.
+// Brokers distinguishes the certificates of a cluster's brokers from the others that the same CA has signed.
 type Brokers struct {
-	// Names are patterns for brokers' names, in which * stands for any text without a dot. If there are any, they alone
-	// decide.
+	// Names are patterns for brokers' names, in which * stands for any text without a dot. If there are any, only they
+	// apply.
 	Names []string
 	// Hosts, unless there are none, are all hosts that a broker's certificate may be for.
 	Hosts []string
 }
 
 // Check returns why a certificate isn't a broker's. own is this broker's certificate. Without Names, it shows what
-// brokers' certificates are like: if it is for a server or for a host, those of clients that aren't are refused.
+// brokers' certificates are like: if it is for a server or for a host, those of clients that aren't are rejected.
 func (b Brokers) Check(own, peer *x509.Certificate) error {
 	var problem string
 	switch {
@@ -90,7 +90,7 @@ func Certificates(setting, file string) ([]*x509.Certificate, error) {
 }
 
 // Trusts reports whether the trust store of the settings accepts a certificate, which is followed by those that signed
-// it. Without a store, the machine's authorities count.
+// it. Without a store, the system's CAs are used.
 func Trusts(s Settings, chain []*x509.Certificate) (bool, error) {
 	trusted, err := trustStore(s)
 	if err != nil {

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// EndpointIdentification is the setting that says whether a client compares the server's name with its certificate:
+// EndpointIdentification is the setting that reports whether a client compares the server's name with its certificate:
 // https if so, else empty.
 const EndpointIdentification = "ssl.endpoint.identification.algorithm"
 
-// Client makes the TLS configuration of a client of Kafka. Its caller sets ServerName for each connection.
+// Client returns the TLS configuration of a Kafka client. Its caller sets ServerName for each connection.
 func Client(s Settings) (*tls.Config, error) {
 	pairs, err := keyStore(s)
 	if err != nil {
@@ -37,7 +37,7 @@ func Client(s Settings) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// verifyNameless checks that a server's certificate leads to an authority, whatever its names are.
+// verifyNameless checks that a server's certificate chains to a CA, regardless of its names.
 func verifyNameless(state tls.ConnectionState, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 {
 		return errors.New("the server has no certificate")

@@ -15,14 +15,14 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/subject"
 )
 
-// The settings that say what may change when a certificate is replaced.
+// The settings that control what may change when a certificate is replaced.
 const (
 	allowNameChanges    = "ssl.allow.dn.changes"
 	allowAltNameChanges = "ssl.allow.san.changes"
 )
 
 // Keeper has the TLS configuration of one listener. It replaces it when settings or files change; connections that are
-// open keep theirs. What can't be used is refused, and changes nothing.
+// open keep theirs. What can't be used is rejected, and changes nothing.
 type Keeper struct {
 	current atomic.Pointer[tls.Config]
 
@@ -75,7 +75,7 @@ func (k *Keeper) Replace(s Settings) error {
 }
 
 // Refresh reads the files again if one of them has changed, and reports whether that was so. After an error the old
-// keys stay in use, and the next call tries again.
+// keys stay in use, and the next call retries.
 func (k *Keeper) Refresh() (changed bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -96,8 +96,8 @@ func (k *Keeper) replace(s Settings, files map[string]os.FileInfo) error {
 	return nil
 }
 
-// next makes the configuration that is to follow the current one. Like Kafka, it refuses a certificate that is for
-// somebody else, because that is more often a mistake than a wish.
+// next builds the configuration that replaces the current one. Like Kafka, it rejects a certificate with another
+// identity, because that is more often a mistake than intended.
 func (k *Keeper) next(s Settings) (*tls.Config, error) {
 	cfg, err := Server(s)
 	if err != nil {
@@ -153,7 +153,7 @@ func altNames(c *x509.Certificate) (names []string) {
 	return names
 }
 
-// stat looks at the files that settings name. A missing one has no entry.
+// stat checks the files that settings name. A missing one has no entry.
 func stat(s Settings) map[string]os.FileInfo {
 	files := map[string]os.FileInfo{}
 	for _, name := range []string{KeystoreLocation, TruststoreLocation, CertificateFile, KeyFile} {
@@ -170,7 +170,7 @@ func sameFile(a, b os.FileInfo) bool {
 	return a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && os.SameFile(a, b)
 }
 
-// Warning says that a certificate has ended or will end soon; "" if it won't.
+// Warning reports that a certificate has ended or will end soon; "" if it won't.
 func Warning(c *x509.Certificate, now time.Time) string {
 	switch left := c.NotAfter.Sub(now); {
 	case now.Before(c.NotBefore):

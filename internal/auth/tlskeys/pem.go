@@ -79,7 +79,7 @@ func pemCertificates(setting, text string) (certs []*x509.Certificate, err error
 	return certs, nil
 }
 
-// pemPair reads a key and its certificates. keySetting and chainSetting say where they come from.
+// pemPair reads a key and its certificates. keySetting and chainSetting name their settings.
 func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]tls.Certificate, error) {
 	certs, err := pemCertificates(chainSetting, chainText)
 	if err != nil {

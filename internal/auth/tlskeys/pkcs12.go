@@ -16,8 +16,8 @@ import (
 	"slices"
 )
 
-// The library for PKCS#12 reads a store with one key, or one with trusted certificates alone. Java's stores may have
-// any number of both (RFC 7292). This file reads those, after the library has checked the store's password.
+// The library for PKCS#12 reads a store with one key, or one with only trusted certificates. Java's stores may have any
+// number of both (RFC 7292). This file reads those, after the library has checked the store's password.
 
 // contents is what a PKCS#12 store has.
 type contents struct {
@@ -38,7 +38,7 @@ const (
 	oidPBES2       = "1.2.840.113549.1.5.13"
 )
 
-// maxStoreParts bounds the keys of a store, and its encrypted parts: each is decrypted by itself.
+// maxStoreParts limits the keys of a store, and its encrypted parts: each is decrypted by itself.
 const maxStoreParts = 100
 
 // tagged is a value with its kind, which is how a store wraps everything.
@@ -144,7 +144,7 @@ func openPart(part tagged, password string) ([]byte, error) {
 var errOldEncryption = errors.New("it has several kinds of entries and legacy encryption; convert it with keytool " +
 	"-importkeystore from Java 17 or later")
 
-// pbes2 decrypts data whose key PBKDF2 makes of a password, with AES (RFC 8018).
+// pbes2 decrypts data whose key PBKDF2 derives from a password, with AES (RFC 8018).
 func (e encryptedKey) pbes2(password string) ([]byte, error) {
 	var params struct {
 		Derivation struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// errPassword says that a password doesn't fit.
+// errPassword reports that a password doesn't fit.
 var errPassword = errors.New("wrong password")
 
 // oidTripleDES is pbeWithSHAAnd3-KeyTripleDES-CBC, the one form of encrypted keys that Kafka on Java 17 reads.
@@ -77,7 +77,7 @@ func (e encryptedKey) tripleDES(password string) ([]byte, error) {
 	return decryptBlocks(block, pkcs12Key(password, params.Salt, params.Iterations, 2, des.BlockSize), e.Data)
 }
 
-// maxIterations bounds the work that a key file can ask for.
+// maxIterations limits the work that a key file can demand.
 const maxIterations = 10_000_000
 
 // pkcs12Key derives a key of at most 40 bytes from a password, as RFC 7292, appendix B.2, has it for SHA-1. purpose is

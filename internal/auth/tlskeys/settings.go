@@ -1,13 +1,13 @@
-// Package tlskeys reads TLS keys and certificates from wherever Kafka's settings say they are: PEM files, PEM text in
-// the settings themselves, PKCS#12 and JKS stores. From them and the other ssl.* settings it makes the configuration of
-// a server.
+// Package tlskeys reads TLS keys and certificates from the places that Kafka's settings name: PEM files, PEM text in
+// the settings themselves, PKCS#12 and JKS stores. From them and the other ssl.* settings it builds the configuration
+// of a server.
 //
-// Every error is one line that begins with the name of the setting at fault (SettingError). No error, and no String
+// Every error is one line that starts with the name of the setting at fault (SettingError). No error, and no String
 // method, has a password or a part of a key in it.
 //
 // Left out: settings that name Java classes, providers and algorithms (ssl.provider, ssl.keymanager.algorithm and so
-// on) have no meaning here. The exception is ssl.engine.factory.class, which is refused, because such a class may check
-// more than this package does.
+// on) have no meaning here. The exception is ssl.engine.factory.class, which is rejected, because such a class may
+// check more than this package does.
 package tlskeys
 
 import (
@@ -51,7 +51,7 @@ const (
 	allowedClientAuthText = "must be none, requested or required"
 )
 
-// SettingError says which setting is at fault, and why.
+// SettingError reports which setting is at fault, and why.
 type SettingError struct {
 	Setting string
 	Err     error
@@ -66,10 +66,10 @@ func wrong(setting, format string, args ...any) error {
 	return &SettingError{Setting: setting, Err: fmt.Errorf(format, args...)}
 }
 
-// errNoKey says that no setting names a key.
+// errNoKey reports that no setting names a key.
 var errNoKey = errors.New("it isn't set, but a server needs a key; set it to a PEM, PKCS12 or JKS file")
 
-// Server makes the TLS configuration of a listener.
+// Server returns the TLS configuration of a listener.
 func Server(s Settings) (*tls.Config, error) {
 	if class := s(EngineFactory); class != "" && class != defaultEngineFactory {
 		return nil, wrong(EngineFactory, "Java classes can't be loaded; leave it empty")
@@ -82,12 +82,12 @@ func Server(s Settings) (*tls.Config, error) {
 		return nil, &SettingError{KeystoreLocation, errNoKey}
 	}
 	cfg := &tls.Config{Certificates: pairs, MinVersion: tls.VersionTLS12,
-		// Clients of Kafka read whole answers, so nothing is gained by beginning with small records.
+		// Kafka clients read whole responses, so nothing is gained by starting with small records.
 		DynamicRecordSizingDisabled: true}
 	if err := protocols(cfg, s); err != nil {
 		return nil, err
 	}
-	trusted, err := trustStore(s) // read even where no client is asked: a broken one is reported at the start
+	trusted, err := trustStore(s) // read even without client authentication: a broken one is reported at startup
 	if err != nil {
 		return nil, err
 	}
@@ -105,9 +105,9 @@ func Server(s Settings) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// authorities returns the pool of trusted certificates. Without any it is nil, and the machine's own authorities count,
-// as Java's do for Kafka. As in Java, an authority is trusted because it is in the store, also after its own
-// certificate has ended; the certificates that it has signed have to be valid.
+// authorities returns the pool of trusted certificates. Without any it is nil, and the system's CAs apply, as Java's do
+// for Kafka. As in Java, a CA is trusted because it is in the store, also after its own certificate has expired; the
+// certificates that it has signed have to be valid.
 func authorities(trusted []*x509.Certificate) *x509.CertPool {
 	if len(trusted) == 0 {
 		return nil
@@ -195,7 +195,7 @@ func filePair(certificates, key, password string) ([]tls.Certificate, error) {
 	return pemPair(KeyFile, CertificateFile, string(keyText), string(chainText), password)
 }
 
-// pemPassword is what Kafka says as well.
+// pemPassword is Kafka's message for the same case.
 func pemPassword(setting string) error {
 	return wrong(setting, "a PEM store has no password; leave it empty, and use %s for the key's password", KeyPassword)
 }
@@ -255,7 +255,7 @@ func protocols(cfg *tls.Config, s Settings) error {
 			version = tls.VersionTLS12
 		case "TLSv1.3":
 			version = tls.VersionTLS13
-		case "TLSv1", "TLSv1.1", "SSLv3", "SSLv2Hello": // Java 17 refuses them too
+		case "TLSv1", "TLSv1.1", "SSLv3", "SSLv2Hello": // Java 17 rejects them too
 			continue
 		default:
 			return wrong(EnabledProtocols, "unknown value %q; it %s", name, allowedProtocols)

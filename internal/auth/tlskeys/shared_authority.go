@@ -15,19 +15,19 @@ import (
 	"path/filepath"
 )
 
-// Shared is an authority as the brokers of a cluster give it to each other.
+// Shared is a CA in the form in which a cluster's brokers share it.
 type Shared struct {
 	// Certificate is in PEM.
 	Certificate string
-	// SealedKey is the private key in PKCS#8, encrypted by AES-GCM with a key that HKDF-SHA256 makes of the cluster's
+	// SealedKey is the private key in PKCS#8, encrypted by AES-GCM with a key that HKDF-SHA256 derives from the cluster's
 	// key, behind its nonce, in base64. So a dump of the metadata doesn't show it.
 	SealedKey string
 }
 
-// ErrSealed says that an authority's key was encrypted with another cluster key.
+// ErrSealed reports that a CA's key was encrypted with another cluster key.
 var ErrSealed = errors.New("the private key of the cluster's CA is encrypted with a different cluster key")
 
-// formerPrefix begins the names of the files of an authority that the cluster's has replaced.
+// formerPrefix is the file name prefix of a CA that the cluster's has replaced.
 const formerPrefix = "former-"
 
 func sealer(clusterKey string) (cipher.AEAD, error) {
@@ -46,7 +46,7 @@ func (m Made) authorityKey() string {
 	return filepath.Join(filepath.Dir(m.Authority), authorityKeyFile)
 }
 
-// Share returns the authority for the other brokers.
+// Share returns the CA for the other brokers.
 func (m Made) Share(clusterKey string) (Shared, error) {
 	ca, signer, err := readPair(m.Authority, m.authorityKey())
 	if err != nil {
@@ -64,15 +64,15 @@ func (m Made) Share(clusterKey string) (Shared, error) {
 		SealedKey: base64.StdEncoding.EncodeToString(aead.Seal(nil, nil, der, nil))}, nil
 }
 
-// Has reports whether the shared authority is this one. Renewals don't change an authority's key.
+// Has reports whether the shared CA is this one. Renewals don't change a CA's key.
 func (m Made) Has(s Shared) bool {
 	own, err := Certificates("", m.Authority)
 	shared, err2 := pemCertificates("", s.Certificate)
 	return err == nil && err2 == nil && bytes.Equal(own[0].RawSubjectPublicKeyInfo, shared[0].RawSubjectPublicKeyInfo)
 }
 
-// Adopt makes the shared authority the one in the directory, and reports whether it was another before. Renew then
-// makes a certificate of it. An authority that clients may know is kept under another name.
+// Adopt installs the shared CA in the directory, and reports whether it replaced another. Renew then issues a
+// certificate from it. A CA that clients may know is kept under another name.
 func (m Made) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 	aead, err := sealer(clusterKey)
 	if err != nil {
@@ -94,7 +94,7 @@ func (m Made) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	// The certificate goes first and comes last: without it, the next start begins anew.
+	// The certificate is removed first and written last: without it, the next start starts over.
 	for _, path := range []string{m.Authority, m.authorityKey()} {
 		if m.NewAuthority {
 			err = os.Remove(path)

@@ -91,8 +91,8 @@ func storePairs(content []byte, path, password, keyPassword string) (pairs []tls
 	return pairs, nil
 }
 
-// pkcs12Pairs reads the keys of a PKCS#12 file. Of several, a client gets the first one that is for the name that it
-// asks for and that it can use, or else the first.
+// pkcs12Pairs reads the keys of a PKCS#12 file. Of several, a client gets the first one that matches the requested name
+// and that it can use, or else the first.
 func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tls.Certificate, err error) {
 	key, own, others, err := pkcs12.DecodeChain(content, password)
 	if err == nil {
@@ -125,7 +125,7 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 	return pairs, nil
 }
 
-// mixedStore reads a PKCS#12 file that the library has refused with an error.
+// mixedStore reads a PKCS#12 file that the library has rejected with an error.
 func mixedStore(content []byte, password string, refusal error) (contents, error) {
 	if errors.Is(refusal, pkcs12.ErrIncorrectPassword) {
 		return contents{}, refusal
@@ -201,7 +201,7 @@ func latin1(password string) []byte {
 	return b
 }
 
-// storeProblem says what is wrong with a store: its password or its content.
+// storeProblem describes what is wrong with a store: its password or its content.
 func storeProblem(location, passwordSetting, path string, err error) error {
 	if errors.Is(err, pkcs12.ErrIncorrectPassword) {
 		return wrong(passwordSetting, "wrong password for %s", path)

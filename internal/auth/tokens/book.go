@@ -1,5 +1,5 @@
-// Package tokens finds delegation tokens (KIP-48) by their secrets. A token's secret is the HMAC of its id with the key
-// that all brokers share, so only ids are stored.
+// Package tokens finds delegation tokens (KIP-48) by their secrets. A token's secret is the HMAC of its ID with the key
+// that all brokers share, so only IDs are stored.
 package tokens
 
 import (
@@ -31,10 +31,10 @@ func (b *Book) Secret(id string) []byte {
 	return mac.Sum(nil)
 }
 
-// Password returns a token's secret as clients send it, as the password of a SCRAM login.
+// Password returns a token's secret as clients send it, as the password of a SCRAM authentication.
 func (b *Book) Password(id string) string { return base64.StdEncoding.EncodeToString(b.Secret(id)) }
 
-// Find returns the id of the token with this secret; ok is false if there is none.
+// Find returns the ID of the token with this secret; ok is false if there is none.
 func (b *Book) Find(token []byte) (id string, ok bool) {
 	if len(token) != sha512.Size {
 		return "", false

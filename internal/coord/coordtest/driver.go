@@ -19,7 +19,7 @@ type Logged struct {
 // Take is called.
 type Driver[M coord.Machine] struct {
 	Machine M
-	// NewMachine makes an empty machine. Restart needs it.
+	// NewMachine returns an empty machine. Restart needs it.
 	NewMachine func() M
 	// Now is the machine's time in ms, for all of its clocks.
 	Now int64
@@ -110,7 +110,7 @@ func (d *Driver[M]) replay(i int) {
 // Hold keeps writes uncommitted until Release or Complete is called.
 func (d *Driver[M]) Hold() { d.holding = true }
 
-// Release commits the held writes, and all later ones at once.
+// Release commits the held writes, and all later ones immediately.
 func (d *Driver[M]) Release() {
 	d.holding = false
 	d.Complete(nil)
@@ -188,7 +188,7 @@ func (d *Driver[M]) Control(c scenario.Command) {
 	}
 }
 
-// Player returns the scenario.Driver that has run carry out each command.
+// Player returns the scenario.Driver that has run execute each command.
 func (d *Driver[M]) Player(run func(command string)) scenario.Driver {
 	return func(command string) []string {
 		run(command)

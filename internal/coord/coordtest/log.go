@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Log is a coord.Log in memory. The zero value is empty, commits at once and accepts batches of up to 1 MiB.
+// Log is a coord.Log in memory. The zero value is empty, commits immediately and accepts batches of up to 1 MiB.
 type Log struct {
 	mu            sync.Mutex
 	batches       [][]byte
@@ -37,7 +37,7 @@ func (l *Log) Hold() {
 	l.held = true
 }
 
-// Release moves the high watermark to the log's end. Later appends are committed at once.
+// Release moves the high watermark to the log's end. Later appends are committed immediately.
 func (l *Log) Release() {
 	l.mu.Lock()
 	l.held = false

@@ -23,7 +23,7 @@ import (
 type Replicas struct {
 	t     testing.TB
 	topic map[string]*metadata.TopicInfo
-	nodes []*replicaNode // the index is the node id
+	nodes []*replicaNode // the index is the node ID
 
 	copying sync.Mutex
 	work    chan struct{}
@@ -42,7 +42,7 @@ type replicaNode struct {
 	follow []func(d metadata.Delta)
 }
 
-// NewReplicas makes topics with the given numbers of partitions, all led by broker 0.
+// NewReplicas returns topics with the given numbers of partitions, all led by broker 0.
 func NewReplicas(t testing.TB, nodes int, topics map[string]int) *Replicas {
 	r := &Replicas{t: t, topic: map[string]*metadata.TopicInfo{}, work: make(chan struct{}, 1), cut: map[int32]bool{}}
 	var all []int32

@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// maxBatchBytes bounds the size of a batch that is read as a whole, from an internal topic or the metadata.
+	// maxBatchBytes limits the size of a batch that is read as a whole, from an internal topic or the metadata.
 	maxBatchBytes = 128 << 20
-	// maxRecordBytes bounds the decompressed size of such a batch.
+	// maxRecordBytes limits the decompressed size of such a batch.
 	maxRecordBytes = 256 << 20
 	// supportedMagic is the only supported format of batches.
 	supportedMagic = 2
 )
 
-// errEndsHere says that there is no complete batch where one should be.
+// errEndsHere reports that there is no complete batch where one should be.
 var errEndsHere = errors.New("incomplete batch")
 
 // walkBatches calls fn at each batch of a .log file, in order, without reading its records. If the file ends within a
@@ -70,9 +70,9 @@ func eachBatch(fsys vfs.FS, name string, fn func(h batch.Header, b []byte) error
 	})
 }
 
-// eachBatchIn calls fn for the good batches of a partition's folder, in the order of their offsets.
+// eachBatchIn calls fn for the valid batches of a partition's directory, in the order of their offsets.
 func eachBatchIn(fsys vfs.FS, dir string, fn func(h batch.Header, b []byte) error) error {
-	entries, err := fsys.ReadDir(dir) // sorted by name, which begins with the offset
+	entries, err := fsys.ReadDir(dir) // sorted by name, which starts with the offset
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ var (
 )
 
 // Read adds the settings in a text. It understands lines with NAME:KEY=VALUE, and the output of kafka-configs
-// --describe and kafka-topics --describe. It ignores empty lines and lines that begin with #.
+// --describe and kafka-topics --describe. It ignores empty lines and lines that start with #.
 func (s *TopicSettings) Read(text string) error {
 	of, number := "", 0 // the topic that the following lines belong to; number of the line
 	for line := range strings.Lines(text) {

@@ -1,13 +1,13 @@
-// Package adopt takes over topic partitions from the data directories of a stopped Kafka.
+// Package adopt imports topic partitions from the data directories of a stopped Kafka.
 //
-// Kafka and kbroker use the same format for a partition's folder, so adopt takes the files as they are. Everything else
-// comes from these sources:
+// Kafka and kbroker use the same format for a partition's directory, so adopt takes the files as they are. Everything
+// else comes from these sources:
 //
-//	topics       Names, ids, settings, leader epochs and the next producer id come from Kafka's metadata log
+//	topics       Names, IDs, settings, leader epochs and the next producer ID come from Kafka's metadata log
 //	             (__cluster_metadata-0), if one of the directories has it. Otherwise they come from
 //	             partition.metadata, the checkpoints and the caller. A topic with unknown settings gets settings
 //	             that delete nothing.
-//	producer ids New ids start above all that the directories contain, with a gap for ids that left no trace.
+//	producer IDs New IDs start above all that the directories contain, with a gap for IDs that left no trace.
 //	offsets      __consumer_offsets is taken like any topic, so groups continue where they were. It keeps its number
 //	             of partitions, because that decides which partition a group belongs to. A later run for other topics
 //	             takes the groups' offsets for these topics.
@@ -22,14 +22,14 @@
 //
 //  1. It builds each partition in <data directory>/adopting/<name>.partial. Files are copied, or hard linked if nothing
 //     can be written to them any more. It opens the log there, which recovers it if Kafka was killed, and closes it. A
-//     file <name>.source records what the partition was made from. Then the folder is renamed to adopting/<name>.
-//  2. It adds the partitions' offsets to the checkpoint files, and moves the folders to their places.
+//     file <name>.source records what the partition was made from. Then the directory is renamed to adopting/<name>.
+//  2. It adds the partitions' offsets to the checkpoint files, and moves the directories to their places.
 //  3. It registers all topics in the metadata with one operation, durably. From then on they exist.
 //  4. It removes adopting/.
 //
 // Each step is durable before the next one starts. So after a crash, Run can simply be run again. It uses what was
-// already built, unless the source has changed. If step 2 has moved folders and step 3 never ran, a broker sets them
-// aside as strays and doesn't delete them.
+// already built, unless the source has changed. If step 2 has moved directories and step 3 never ran, a broker sets
+// them aside as strays and doesn't delete them.
 //
 // # The source is never written to
 //

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Suffixes of Kafka's files in a partition's folder.
+// Suffixes of Kafka's files in a partition's directory.
 const (
 	suffixLog     = ".log"
 	suffixCleaned = ".cleaned"
@@ -25,7 +25,7 @@ const (
 	partitionMetadataFile = "partition.metadata"
 )
 
-// sourceFile is a file to take over, and its new name.
+// sourceFile is a file to adopt, and its new name.
 type sourceFile struct {
 	name, as string
 	size     int64
@@ -33,17 +33,17 @@ type sourceFile struct {
 	base int64
 }
 
-// folder lists the files to take over from a partition's folder.
+// folder lists the files to adopt from a partition's directory.
 type folder struct {
 	files []sourceFile
 	// bases are the base offsets of the segments, in ascending order.
 	bases []int64
 	bytes int64
-	// fingerprint changes whenever the folder changes.
+	// fingerprint changes whenever the directory changes.
 	fingerprint string
 }
 
-// readFolder lists the files to take over from a partition's folder. It leaves out files that wait for deletion, and
+// readFolder lists the files to adopt from a partition's directory. It omits files that wait for deletion, and
 // unfinished results of compaction. If a crash interrupted a compaction whose result was complete (.swap), it finishes
 // the compaction as Kafka would: the result replaces the segments that it was made from.
 func readFolder(fsys vfs.FS, dir string) (folder, error) {
@@ -146,8 +146,8 @@ func eachHeader(fsys vfs.FS, name string, fn func(batch.Header)) error {
 	return err
 }
 
-// lastEpoch returns the newest leader epoch in a folder's leader-epoch-checkpoint, even if no record has that epoch; -1
-// if there is none.
+// lastEpoch returns the latest leader epoch in a directory's leader-epoch-checkpoint, even if no record has that epoch;
+// -1 if there is none.
 func lastEpoch(fsys vfs.FS, dir string) int32 {
 	last := int32(-1)
 	for _, line := range epochEntries(fsys, dir) {
@@ -170,8 +170,8 @@ func epochEntries(fsys vfs.FS, dir string) []string {
 	return lines[min(headerLines, len(lines)):]
 }
 
-// closedBelow says whether a segment ends at or below an offset. Nothing will then be appended to it or truncated from
-// it.
+// closedBelow reports whether a segment ends at or below an offset. Nothing will then be appended to it or truncated
+// from it.
 func (f *folder) closedBelow(base, offset int64) bool {
 	i, found := slices.BinarySearch(f.bases, base)
 	return found && i+1 < len(f.bases) && f.bases[i+1] <= offset

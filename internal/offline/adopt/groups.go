@@ -16,14 +16,14 @@ import (
 type groupState struct {
 	// groups holds the names of the groups that have offsets or members.
 	groups map[string]bool
-	// topics holds the topics that have committed offsets, with their ids. An id is zero if no offset contains it.
+	// topics holds the topics that have committed offsets, with their IDs. An ID is zero if no offset contains it.
 	topics map[string]storage.TopicID
 }
 
-// read adds the contents of a partition of __consumer_offsets. Every key there begins with the kind of record and the
+// read adds the contents of a partition of __consumer_offsets. Every key there starts with the kind of record and the
 // name of the group.
 func (g *groupState) read(fsys vfs.FS, dir string) error {
-	live := map[string]storage.TopicID{} // all keys that have a value, with the topic id in that value
+	live := map[string]storage.TopicID{} // all keys that have a value, with the topic ID in that value
 	err := eachBatchIn(fsys, dir, func(h batch.Header, b []byte) error {
 		if h.IsControl() {
 			return nil
@@ -54,10 +54,10 @@ func (g *groupState) read(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// isOffset says whether a key of __consumer_offsets belongs to a committed offset: its kind is 0 or 1.
+// isOffset reports whether a key of __consumer_offsets belongs to a committed offset: its kind is 0 or 1.
 func isOffset(key []byte) bool { return len(key) >= 2 && binary.BigEndian.Uint16(key) <= 1 }
 
-// offsetTopicID returns the topic id that a committed offset contains.
+// offsetTopicID returns the topic ID that a committed offset contains.
 func offsetTopicID(r batch.Record) (id storage.TopicID) {
 	v := kmsg.NewOffsetCommitValue()
 	if isOffset(r.Key) && v.ReadFrom(r.Value) == nil {
@@ -67,7 +67,7 @@ func offsetTopicID(r batch.Record) (id storage.TopicID) {
 }
 
 // expectedTopics returns the topics that groups have offsets for, or that share groups have read, but that this run
-// doesn't take over. A later run may take them over; their groups then continue where they were.
+// doesn't adopt. A later run may adopt them; their groups then continue where they were.
 func (r *run) expectedTopics(offsets map[string]storage.TopicID,
 	shared map[storage.TopicID]bool) map[string]metadata.ExpectedTopic {
 	ids := map[string]storage.TopicID{}

@@ -15,26 +15,27 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// KeptDir is the folder, in each of Kafka's data directories, where Kafka's files stay after kbroker has taken them
-// over in place. They are unchanged, so it is possible to go back to Kafka.
+// KeptDir is the directory, in each of Kafka's data directories, where Kafka's files stay after kbroker has adopted
+// them in place. They are unchanged, so it is possible to go back to Kafka.
 const KeptDir = "kafka-data"
 
-// These are the folder's names until everything is done. While Kafka's files are being moved into movingDir, all other
-// files in the directory still belong to Kafka.
+// These are the directory's names until everything is done. While Kafka's files are being moved into movingDir, all
+// other files in the directory still belong to Kafka.
 const (
 	movingDir   = KeptDir + ".moving"
 	adoptingDir = KeptDir + ".adopting"
 )
 
-// InPlace takes over data directories in place. DataDirs, and MetadataDir if that is another directory, were Kafka's
-// and become kbroker's. It ignores From and Link. If the directories aren't Kafka's, it does nothing and returns false.
-// If it fails before the first change, nothing has changed. After a later error, or a crash, it can be run again and
+// InPlace adopts data directories in place. DataDirs, and MetadataDir if that is another directory, were Kafka's and
+// become kbroker's. It ignores From and Link. If the directories aren't Kafka's, it does nothing and returns false. If
+// it fails before the first change, nothing has changed. After a later error, or a crash, it can be run again and
 // continues.
 //
 //  1. It makes a plan, as Run does, and stops if that finds a problem.
-//  2. In each directory, it moves Kafka's files into kafka-data.moving, and renames that folder to kafka-data.adopting.
-//  3. Run takes them over from there, with hard links if possible. So only the newest segments take up space twice.
-//  4. It renames the folders to kafka-data.
+//  2. In each directory, it moves Kafka's files into kafka-data.moving, and renames that directory to
+//     kafka-data.adopting.
+//  3. Run adopts them from there, with hard links if possible. So only the latest segments take up space twice.
+//  4. It renames the directories to kafka-data.
 func InPlace(ctx context.Context, o Options) (done bool, err error) {
 	o.DataDirs, o.MetadataDir = slices.Clone(o.DataDirs), path.Clean(o.MetadataDir)
 	for i, dir := range o.DataDirs {
@@ -65,10 +66,10 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 	if o.From, err = keptDirs(o.FS, paths); err != nil {
 		return false, err
 	}
-	o.LockSource = nil // no Kafka can use these folders: no configuration names them
+	o.LockSource = nil // no Kafka can use these directories: no configuration names them
 	o.Link, o.CopyWithoutLinks = true, true
 	for _, dir := range o.From {
-		// Without the old id, the cluster would assign a new number.
+		// Without the old ID, the cluster would assign a new number.
 		if id, err := dirs.ReadIdentity(o.FS, dir); o.NodeID < 0 && err == nil {
 			o.NodeID = id.NodeID
 		}
@@ -84,7 +85,7 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 	return true, nil
 }
 
-// Unfinished says whether InPlace has started in one of these directories and hasn't finished.
+// Unfinished reports whether InPlace has started in one of these directories and hasn't finished.
 func Unfinished(fsys vfs.FS, paths []string) (bool, error) {
 	for _, dir := range paths {
 		for _, name := range []string{movingDir, adoptingDir} {
@@ -96,7 +97,7 @@ func Unfinished(fsys vfs.FS, paths []string) (bool, error) {
 	return false, nil
 }
 
-// checkInPlace checks whether everything can be taken over. It changes nothing.
+// checkInPlace checks whether everything can be adopted. It changes nothing.
 func checkInPlace(ctx context.Context, o Options, paths []string, theirs []cluster.KafkaDir) error {
 	o.From, o.DryRun, o.Link, o.DataDirs = nil, true, true, slices.Clone(o.DataDirs)
 	for _, k := range theirs {
@@ -132,11 +133,11 @@ func checkInPlace(ctx context.Context, o Options, paths []string, theirs []clust
 	return nil
 }
 
-// plannedDir returns a folder that takes a directory's place in the check. It doesn't exist, because the directory will
-// be empty when Run takes the files over.
+// plannedDir returns a directory that takes a directory's place in the check. It doesn't exist, because the directory
+// will be empty when Run adopts the files.
 func plannedDir(dir string) string { return dir + "/" + adoptingDir + "/planned" }
 
-// setKafkaAside moves the files in a directory into its folder kafka-data.adopting, unless that is already done.
+// setKafkaAside moves the files in a directory into its directory kafka-data.adopting, unless that is already done.
 func setKafkaAside(o Options, dir string) error {
 	for _, name := range []string{adoptingDir, KeptDir} {
 		if there, err := exists(o.FS, dir+"/"+name); err != nil || there {
@@ -184,7 +185,7 @@ func renameIfThere(fsys vfs.FS, dir, from, to string) error {
 	return fsys.SyncDir(dir)
 }
 
-// keptDirs returns the folders that contain Kafka's files now.
+// keptDirs returns the directories that contain Kafka's files now.
 func keptDirs(fsys vfs.FS, paths []string) (kept []string, err error) {
 	for _, dir := range paths {
 		for _, name := range []string{adoptingDir, KeptDir} {

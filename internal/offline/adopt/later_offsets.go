@@ -17,9 +17,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Topics can be taken over one after the other, while Kafka continues to serve the rest. The groups of those topics
-// then commit further offsets, which are missing in the __consumer_offsets that came with the first topics. So each
-// later topic's offsets are taken over together with the topic.
+// Topics can be adopted one after the other, while Kafka continues to serve the rest. The groups of those topics then
+// commit further offsets, which are missing in the __consumer_offsets that came with the first topics. So each later
+// topic's offsets are adopted together with the topic.
 
 // committedOffset is a record of __consumer_offsets that contains an offset.
 type committedOffset struct {
@@ -73,9 +73,9 @@ func (r *offsetReplay) end(producerID int64, commit bool) {
 // writeBatchBytes is the approximate size of a batch of records that are written.
 const writeBatchBytes = 256 << 10
 
-// takeLaterOffsets copies committed offsets for newly taken topics into kbroker's __consumer_offsets, if an earlier run
-// has already taken that topic. It does so before the new topics are registered, so that an interrupted run does it
-// again.
+// takeLaterOffsets copies committed offsets for newly adopted topics into kbroker's __consumer_offsets, if an earlier
+// run has already adopted that topic. It does so before the new topics are registered, so that an interrupted run does
+// it again.
 func (r *run) takeLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	fresh := map[string]bool{}
 	for _, t := range r.topics {
@@ -109,7 +109,7 @@ func (r *run) takeLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	return err
 }
 
-// eachEarlier calls f with each partition of an internal topic that an earlier run has taken over and the source still
+// eachEarlier calls f with each partition of an internal topic that an earlier run has adopted and the source still
 // has.
 func (r *run) eachEarlier(topic string, f func(p *partition) error) error {
 	for _, t := range r.topics {
@@ -128,7 +128,7 @@ func (r *run) eachEarlier(topic string, f func(p *partition) error) error {
 	return nil
 }
 
-// eachSourceBatch calls f with the good batches of a partition in Kafka's directory, in the order of their offsets.
+// eachSourceBatch calls f with the valid batches of a partition in Kafka's directory, in the order of their offsets.
 func (r *run) eachSourceBatch(p *partition, f func(h batch.Header, b []byte) error) error {
 	for _, file := range p.folder.files { // sorted by offset
 		if !strings.HasSuffix(file.as, suffixLog) {

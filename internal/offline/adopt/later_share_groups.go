@@ -19,8 +19,8 @@ const (
 	classicGroup  = 2
 	consumerGroup = 3
 	shareGroup    = 11
-	// sharedTopics lists the partitions of which __share_group_state has something for a share group. The group begins
-	// the others anew.
+	// sharedTopics lists the partitions of which __share_group_state has something for a share group. The group starts the
+	// others from scratch.
 	sharedTopics = 15
 	streamsGroup = 17
 )
@@ -79,8 +79,8 @@ func (g groupRecords) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// takeLaterShareGroups lets share groups continue where they were with newly taken topics, if an earlier run has
-// already taken __consumer_offsets. A group that has begun since then comes, too.
+// takeLaterShareGroups lets share groups continue where they were with newly adopted topics, if an earlier run has
+// already adopted __consumer_offsets. A group that was created since then is included.
 func (r *run) takeLaterShareGroups(ctx context.Context, node *cluster.Node) error {
 	fresh := r.freshIDs()
 	if len(fresh) == 0 {

@@ -15,7 +15,7 @@ import (
 )
 
 // What a share group has done with a partition is in __share_group_state: a snapshot, then updates, each with the topic
-// id in its key. Like committed offsets, it is taken over again together with a topic that comes later.
+// ID in its key. Like committed offsets, it is adopted again together with a topic that is adopted later.
 
 const (
 	shareSnapshot = 0
@@ -35,7 +35,7 @@ func (p *sharePartition) Fields(c *schema.Codec) {
 	c.Int32(&p.partition)
 }
 
-// readSharedTopics adds the ids of the topics of which a partition of __share_group_state has something.
+// readSharedTopics adds the IDs of the topics of which a partition of __share_group_state has something.
 func readSharedTopics(fsys vfs.FS, dir string, topics map[storage.TopicID]bool) error {
 	replay := shareReplay{wanted: func(storage.TopicID) bool { return true }, live: map[sharePartition][]keyValue{},
 		keysOnly: true}
@@ -55,7 +55,7 @@ func readSharedTopics(fsys vfs.FS, dir string, topics map[storage.TopicID]bool) 
 type shareReplay struct {
 	wanted func(topic storage.TopicID) bool
 	live   map[sharePartition][]keyValue
-	// keysOnly leaves out the updates and the contents of the snapshots.
+	// keysOnly omits the updates and the contents of the snapshots.
 	keysOnly bool
 }
 
@@ -83,8 +83,8 @@ func (r *shareReplay) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// takeLaterShareStates copies what share groups have done with newly taken topics into kbroker's __share_group_state,
-// if an earlier run has already taken that topic. It does so before the new topics are registered, so that an
+// takeLaterShareStates copies what share groups have done with newly adopted topics into kbroker's __share_group_state,
+// if an earlier run has already adopted that topic. It does so before the new topics are registered, so that an
 // interrupted run does it again.
 func (r *run) takeLaterShareStates(ctx context.Context, node *cluster.Node) error {
 	fresh := r.freshIDs()
@@ -104,7 +104,7 @@ func (r *run) takeLaterShareStates(ctx context.Context, node *cluster.Node) erro
 	})
 }
 
-// freshIDs returns the ids of the topics that this run takes over.
+// freshIDs returns the IDs of the topics that this run adopts.
 func (r *run) freshIDs() map[storage.TopicID]bool {
 	fresh := map[storage.TopicID]bool{}
 	for _, t := range r.topics {

@@ -19,11 +19,11 @@ import (
 type kafkaMetadata struct {
 	topics  map[storage.TopicID]*kafkaTopic
 	configs map[metadata.ConfigResource]map[string]string
-	// nextProducerID is the first producer id that was never assigned.
+	// nextProducerID is the first producer ID that was never assigned.
 	nextProducerID int64
-	// epoch is the controller epoch of the newest entry.
+	// epoch is the controller epoch of the latest entry.
 	epoch int32
-	// end is the offset after the newest entry.
+	// end is the offset after the latest entry.
 	end int64
 	kafkaSecurity
 }
@@ -43,14 +43,14 @@ type kafkaPartition struct {
 	eligible []int32
 }
 
-// complete says whether a node's replica has all committed records.
+// complete reports whether a node's replica has all committed records.
 func (p *kafkaPartition) complete(node int32) bool {
 	return slices.Contains(p.isr, node) || slices.Contains(p.eligible, node) || slices.Equal(p.replicas, []int32{node})
 }
 
 const checkpointSuffix = ".checkpoint"
 
-// readMetadata reads Kafka's metadata log in a data directory: the newest snapshot and the entries after it. It returns
+// readMetadata reads Kafka's metadata log in a data directory: the latest snapshot and the entries after it. It returns
 // nil if the directory has no metadata log. Like Kafka, it ignores an incomplete batch at the end, which a crash leaves
 // behind.
 func readMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
@@ -145,7 +145,7 @@ func readMetadataFrom(fsys vfs.FS, folder, snapshot string, logs []string) (*kaf
 	return m, nil
 }
 
-// newer says whether this metadata log is newer than that of another node of the same cluster.
+// newer reports whether this metadata log is newer than that of another node of the same cluster.
 func (m *kafkaMetadata) newer(other *kafkaMetadata) bool {
 	return other == nil || m.epoch > other.epoch || m.epoch == other.epoch && m.end > other.end
 }
@@ -162,7 +162,7 @@ type metadataReplay struct {
 // controlSnapshotFooter is the type of the control record that ends a snapshot.
 const controlSnapshotFooter = 4
 
-// batch applies a batch's records, beginning with offset from.
+// batch applies a batch's records, starting with offset from.
 func (r *metadataReplay) batch(h batch.Header, b []byte, from int64) error {
 	return batch.EachRecord(b, maxRecordBytes, func(i int, record batch.Record) error {
 		if h.IsControl() {

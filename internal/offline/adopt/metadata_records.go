@@ -83,7 +83,7 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 		r.leader, r.leaderEpoch = d.Int32(), d.Int32()
 		d.Int32() // the partition epoch
 		if version >= 1 {
-			d.Span(max(int(d.CompactArrayLen()), 0) * len(r.id)) // the ids of directories
+			d.Span(max(int(d.CompactArrayLen()), 0) * len(r.id)) // the IDs of directories
 		}
 		d.tags(func(tag uint32, v *decoder) {
 			if tag == 1 {
@@ -109,7 +109,7 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	case kindRemoveTopic:
 		r.id = d.Uuid()
 	case kindProducerIDs:
-		d.Int32() // the broker that owns the block of ids
+		d.Int32() // the broker that owns the block of IDs
 		d.Int64()
 		r.nextProducer = d.Int64()
 	case kindACL:
@@ -124,9 +124,9 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 		r.user = d.scramUser()
 	case kindToken:
 		d.string() // the owner
-		d.string() // who asked for it
+		d.string() // the requester
 		d.skipStrings()
-		d.Span(3 * 8) // when it was made, when it ends for good, when it ends unless it is renewed
+		d.Span(3 * 8) // the issue, maximum and expiry timestamps
 		r.name = d.string()
 	case kindRemoveToken:
 		r.name = d.string()

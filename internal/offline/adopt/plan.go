@@ -14,21 +14,21 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// topic is a topic to take over.
+// topic is a topic to adopt.
 type topic struct {
 	name       string
 	id         storage.TopicID
 	configs    map[string]string
 	partitions []*partition
-	// unsettled says that the topic's settings aren't known, so that none of its records may be deleted.
+	// unsettled reports that the topic's settings aren't known, so that none of its records may be deleted.
 	unsettled bool
 	// tiered reports that the topic has remote.storage.enable=true in Kafka.
 	tiered bool
-	// registered says that an earlier run has already registered the topic.
+	// registered reports that an earlier run has already registered the topic.
 	registered bool
 }
 
-// partition is a partition to take over.
+// partition is a partition to adopt.
 type partition struct {
 	tp     storage.TopicPartition
 	id     storage.TopicID
@@ -36,9 +36,9 @@ type partition struct {
 	folder folder
 	// dir is kbroker's data directory for the partition.
 	dir string
-	// inPlace says that an earlier run has already moved the folder to its final place.
+	// inPlace reports that an earlier run has already moved the directory to its final place.
 	inPlace bool
-	// epoch is the newest leader epoch that Kafka may have used for the partition.
+	// epoch is the latest leader epoch that Kafka may have used for the partition.
 	epoch int32
 	log   logState
 }
@@ -60,7 +60,7 @@ func (p *partition) sourceDir() string { return p.from.dir + "/" + partitionName
 
 var errNothing = errors.New("from: the directories hold no topic to adopt")
 
-// makePlan decides what to take over, and finds every reason why that can't work.
+// makePlan decides what to adopt, and finds every reason why that can't work.
 func (r *run) makePlan() error {
 	if err := r.chooseTopics(); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (r *run) makePlan() error {
 	return r.keepLonger()
 }
 
-// wanted says whether to take over a topic.
+// wanted reports whether to adopt a topic.
 func (r *run) wanted(name string) bool {
 	switch {
 	case name == quorum.MetadataTopic:
@@ -100,7 +100,7 @@ func (r *run) wanted(name string) bool {
 	return r.o.Topics == nil || r.o.Topics.MatchString(name)
 }
 
-// chooseTopics lists the topics to take over, without their partitions.
+// chooseTopics lists the topics to adopt, without their partitions.
 func (r *run) chooseTopics() error {
 	byName := map[string]*kafkaTopic{}
 	if r.metadata != nil {
@@ -157,7 +157,7 @@ func (r *run) chooseTopics() error {
 	return nil
 }
 
-// choosePartitions finds the folder of each partition.
+// choosePartitions finds the directory of each partition.
 func (r *run) choosePartitions() error {
 	found := map[string]int32{} // the number of partitions that the directories prove, by topic
 	for _, s := range r.sources {
@@ -244,7 +244,7 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 	return nil
 }
 
-// readPartition reads what files a partition's folder has, and its newest leader epoch.
+// readPartition reads what files a partition's directory has, and its latest leader epoch.
 func (r *run) readPartition(p *partition) (err error) {
 	if p.folder, err = readFolder(r.o.FS, p.sourceDir()); err != nil {
 		return fmt.Errorf("%v: %w", p.tp, err)

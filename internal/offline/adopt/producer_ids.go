@@ -16,14 +16,14 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// producerIDGap is the distance between Kafka's producer ids and the first new one. The gap contains ids that Kafka has
-// assigned but that have left no trace yet. It also contains ids that Kafka will still assign, if it continues to serve
-// other topics that may be taken over later. Two producers must never have the same id: the records of one would be
+// producerIDGap is the distance between Kafka's producer IDs and the first new one. The gap contains IDs that Kafka has
+// assigned but that have left no trace yet. It also contains IDs that Kafka will still assign, if it continues to serve
+// other topics that may be adopted later. Two producers must never have the same ID: the records of one would be
 // discarded as duplicates.
 const producerIDGap = 1 << 30
 
-// findProducerIDs finds the largest producer id in Kafka's directories. Kafka's metadata know all ids that were ever
-// assigned. Without them, it reads all partitions, also those that aren't taken over.
+// findProducerIDs finds the largest producer ID in Kafka's directories. Kafka's metadata know all IDs that were ever
+// assigned. Without them, it reads all partitions, also those that aren't adopted.
 func (r *run) findProducerIDs(ctx context.Context) error {
 	if r.metadata != nil {
 		r.maxProducerID = r.metadata.nextProducerID - 1
@@ -49,8 +49,8 @@ func (r *run) findProducerIDs(ctx context.Context) error {
 	return nil
 }
 
-// producerIDsOf calls saw with the producer ids in a partition's folder. It skips damaged files: finding damage isn't
-// its task.
+// producerIDsOf calls saw with the producer IDs in a partition's directory. It skips corrupt files: detecting
+// corruption isn't its task.
 func (r *run) producerIDsOf(ctx context.Context, dir, topic string, saw func(int64)) error {
 	entries, err := r.o.FS.ReadDir(dir)
 	if err != nil {
@@ -89,15 +89,15 @@ func eachSnapshotEntry(fsys vfs.FS, name string, fn func(storage.ProducerSnapsho
 	}
 	defer f.Close()
 	_ = storage.ReadProducerSnapshot(f, func(e storage.ProducerSnapshotEntry) error {
-		// Errors are ignored: nothing uses a damaged snapshot.
+		// Errors are ignored: nothing uses a corrupt snapshot.
 		fn(e)
 		return nil
 	})
 	return nil
 }
 
-// eachTransactionalID calls saw with the producer ids in a .log file of __transaction_state. These ids are in use as
-// long as their transactional ids, even if no record has them.
+// eachTransactionalID calls saw with the producer IDs in a .log file of __transaction_state. These IDs are in use as
+// long as their transactional IDs, even if no record has them.
 func eachTransactionalID(fsys vfs.FS, name string, saw func(int64)) error {
 	return eachBatch(fsys, name, func(_ batch.Header, b []byte) error {
 		return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {

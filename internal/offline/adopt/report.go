@@ -54,7 +54,7 @@ func (r *run) printPlan() {
 	r.noteSecurity()
 }
 
-// maxNamed bounds how many groups or topics are listed by name.
+// maxNamed limits how many groups or topics are listed by name.
 const maxNamed = 20
 
 // printSummary prints what Run has done.

@@ -70,7 +70,7 @@ func (r *run) keepLonger() error {
 	return nil
 }
 
-// hadOlder says whether the oldest segment of a partition was already older than age when Kafka was stopped.
+// hadOlder reports whether the oldest segment of a partition was already older than age when Kafka was stopped.
 func (r *run) hadOlder(p *partition, age time.Duration) (bool, error) {
 	if p.from == nil || len(p.folder.bases) == 0 || !p.from.Clean &&
 		!p.folder.closedBelow(p.folder.bases[0], p.from.recoveryPoint(p.tp)) {

@@ -19,7 +19,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Options say what to take over, and where to put it.
+// Options describe what to adopt, and where to put it.
 type Options struct {
 	// FS contains Kafka's directories and kbroker's.
 	FS vfs.FS
@@ -29,7 +29,7 @@ type Options struct {
 	// MetadataDir is kbroker's directory for the metadata log.
 	MetadataDir string
 	NodeID      int32
-	// ClusterID is the cluster id for new directories; empty uses Kafka's.
+	// ClusterID is the cluster ID for new directories; empty uses Kafka's.
 	ClusterID string
 	Static    *config.Static
 	// Topics selects topics by their full name; nil selects all.
@@ -44,8 +44,8 @@ type Options struct {
 	CopyWithoutLinks bool
 	// MissingEmpty lets partitions that none of the directories has start empty.
 	MissingEmpty bool
-	// AcceptLoss also takes over partitions whose files are damaged, so that their logs end before the offset that
-	// Kafka had synced, and partitions whose oldest records are only in tiered storage.
+	// AcceptLoss also adopts partitions whose files are corrupt, so that their logs end before the offset that Kafka had
+	// synced, and partitions whose oldest records are only in tiered storage.
 	AcceptLoss bool
 	// DryRun prints the plan and changes nothing.
 	DryRun bool
@@ -53,17 +53,17 @@ type Options struct {
 	LockSource func(dir string) (io.Closer, error)
 	// Out receives the plan, the progress and the summary.
 	Out io.Writer
-	// Meter counts the bytes that are taken over. It may be nil.
+	// Meter counts the bytes that are adopted. It may be nil.
 	Meter *progress.Meter
 	// Logger receives what storage reports.
 	Logger *slog.Logger
 	Now    func() time.Time
 }
 
-// Summary says what a run has done.
+// Summary describes what a run has done.
 type Summary struct {
 	Topics, Partitions int
-	// Bytes is the size of all files that were taken over. Linked is the size of those that were hard linked.
+	// Bytes is the size of all files that were adopted. Linked is the size of those that were hard linked.
 	Bytes, Linked int64
 	// Groups are the consumer groups that have offsets or members, sorted by name.
 	Groups []string
@@ -77,15 +77,15 @@ type run struct {
 	metadata    *kafkaMetadata // nil if no directory has a metadata log
 	metadataDir string
 	topics      []*topic
-	// maxProducerID is the largest producer id in Kafka's directories; -1 if there is none.
+	// maxProducerID is the largest producer ID in Kafka's directories; -1 if there is none.
 	maxProducerID int64
-	// expected are topics that aren't taken over, although their groups' progress is.
+	// expected are topics that aren't adopted, although their groups' progress is.
 	expected map[string]metadata.ExpectedTopic
 	// notes are messages for the user.
 	notes []string
 	// image is kbroker's metadata before the run.
 	image *metadata.Image
-	// fresh says that image has no topics.
+	// fresh reports that image has no topics.
 	fresh bool
 	// logs is the number of partitions in each of DataDirs.
 	logs []int
@@ -100,8 +100,8 @@ func (r *run) note(format string, args ...any) {
 
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.o.Out, format, args...) }
 
-// Run takes over partitions. If it fails before the first change, the error contains every reason why the plan can't
-// work. After a later error, or a crash, it can be run again and continues.
+// Run adopts partitions. If it fails before the first change, the error contains every reason why the plan can't work.
+// After a later error, or a crash, it can be run again and continues.
 func Run(ctx context.Context, o Options) (Summary, error) {
 	r := &run{o: o}
 	for i, dir := range r.o.DataDirs {
@@ -169,7 +169,7 @@ func (r *run) ours() error {
 	return nil
 }
 
-// fitTogether refuses the directories that a start would refuse, unless an earlier run has left them half done.
+// fitTogether rejects the directories that a start would refuse, unless an earlier run has left them half done.
 func (r *run) fitTogether() error {
 	for _, dir := range r.o.DataDirs {
 		if begun, err := exists(r.o.FS, dir+"/"+stagingDir); err != nil || begun {
@@ -179,7 +179,7 @@ func (r *run) fitTogether() error {
 	return dirs.Check(dirs.Layout{FS: r.o.FS, Data: r.o.DataDirs, Metadata: path.Clean(r.o.MetadataDir)}, dirs.Alone)
 }
 
-// takeOver carries out the plan.
+// takeOver executes the plan.
 func (r *run) takeOver(ctx context.Context) (err error) {
 	clusterID := r.o.ClusterID
 	if clusterID == "" && r.image.ClusterID == "" && r.fresh && !r.identified() {
@@ -218,7 +218,7 @@ func (r *run) takeOver(ctx context.Context) (err error) {
 	return r.removeStaging()
 }
 
-// identified says whether one of kbroker's directories already belongs to a cluster.
+// identified reports whether one of kbroker's directories already belongs to a cluster.
 func (r *run) identified() bool {
 	for _, dir := range r.o.DataDirs {
 		if id, err := dirs.ReadIdentity(r.o.FS, dir); err == nil && id.ClusterID != "" {
@@ -301,7 +301,7 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 	return nil
 }
 
-// takeDefaults takes over the Kafka cluster's dynamic settings for all brokers and for groups. It is for new clusters,
+// takeDefaults adopts the Kafka cluster's dynamic settings for all brokers and for groups. It is for new clusters,
 // which have no such settings yet.
 func (r *run) takeDefaults(ctx context.Context, node *cluster.Node) error {
 	if r.metadata == nil {

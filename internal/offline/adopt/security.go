@@ -13,14 +13,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// kafkaSecurity is what a Kafka cluster's metadata log says about users: who may do what and how much, and how they log
-// in.
+// kafkaSecurity is what a Kafka cluster's metadata log holds about users: ACLs, quotas and credentials.
 type kafkaSecurity struct {
-	acls map[storage.TopicID]metadata.ACL // by the id that Kafka gave the entry
+	acls map[storage.TopicID]metadata.ACL // by the ID that Kafka gave the entry
 	// quotas has the quotas of each entity by the entity's text.
 	quotas map[string]*metadata.QuotaAlteration
 	scrams map[scramUser]metadata.ScramCredential
-	tokens map[string]bool // the ids of delegation tokens, which aren't taken over
+	tokens map[string]bool // the IDs of delegation tokens, which aren't adopted
 }
 
 func newKafkaSecurity() kafkaSecurity {
@@ -116,7 +115,7 @@ func (d *decoder) skipStrings() {
 	}
 }
 
-// noteSecurity says what becomes of ACLs, quotas, SCRAM credentials and delegation tokens.
+// noteSecurity prints what happens to ACLs, quotas, SCRAM credentials and delegation tokens.
 func (r *run) noteSecurity() {
 	if r.metadata == nil {
 		return
@@ -135,7 +134,7 @@ func (r *run) noteSecurity() {
 	}
 }
 
-// takeSecurity takes over ACLs, quotas and SCRAM credentials. Like takeDefaults, it is for new clusters.
+// takeSecurity adopts ACLs, quotas and SCRAM credentials. Like takeDefaults, it is for new clusters.
 func (r *run) takeSecurity(ctx context.Context, node *cluster.Node) error {
 	if r.metadata == nil {
 		return nil
@@ -162,8 +161,7 @@ func (r *run) takeSecurity(ctx context.Context, node *cluster.Node) error {
 	return r.takeScrams(ctx, node)
 }
 
-// takeScrams takes over the SCRAM credentials, one mechanism after the other, since an operation may name a user only
-// once.
+// takeScrams adopts the SCRAM credentials, one mechanism after the other, since an operation may name a user only once.
 func (r *run) takeScrams(ctx context.Context, node *cluster.Node) error {
 	users := slices.SortedFunc(maps.Keys(r.metadata.scrams), func(a, b scramUser) int {
 		return cmp.Or(cmp.Compare(a.mechanism, b.mechanism), cmp.Compare(a.name, b.name))
@@ -189,10 +187,10 @@ func (r *run) takeScrams(ctx context.Context, node *cluster.Node) error {
 	return nil
 }
 
-// maxPerOperation is how many ACLs, quotas or credentials are taken over at once.
+// maxPerOperation is how many ACLs, quotas or credentials are adopted per operation.
 const maxPerOperation = 1000
 
-// doRows does an operation whose result has a refusal, or nil, for each of its rows, and reports the refused ones.
+// doRows does an operation whose result has a rejection, or nil, for each of its rows, and reports the rejected ones.
 func (r *run) doRows(ctx context.Context, node *cluster.Node, op metadata.Operation, name func(row int) string) error {
 	result, err := node.Do(ctx, op)
 	if err != nil {

@@ -55,7 +55,7 @@ func (r *run) chooseConfigs(t *topic) error {
 	return nil
 }
 
-// unsupportedConfig says why a Kafka setting can't be taken over; "" if it can.
+// unsupportedConfig returns why a Kafka setting can't be adopted; "" if it can.
 func unsupportedConfig(key, value string) string {
 	k, known := config.Lookup(config.Topic, key)
 	if !known {

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// ErrRunning says that a running broker uses a data directory.
+// ErrRunning reports that a running broker uses a data directory.
 var ErrRunning = errors.New("a running broker uses it; stop it first")
 
 // source is one of Kafka's data directories.
@@ -80,7 +80,7 @@ func (r *run) closeSources() {
 	}
 }
 
-// state says how Kafka was stopped.
+// state describes how Kafka was stopped.
 func (s *source) state() string {
 	if s.Clean {
 		return "stopped cleanly"
@@ -91,18 +91,18 @@ func (s *source) state() string {
 // recoveryPoint returns the offset below which a partition's log is synced to disk.
 func (s *source) recoveryPoint(tp storage.TopicPartition) int64 { return s.RecoveryPoints[tp] }
 
-// madeUpID returns an id for a topic that was created before Kafka 2.8, which had no topic ids. The same topic always
-// gets the same id, so that a second run recognizes what the first one made.
+// madeUpID returns an ID for a topic that was created before Kafka 2.8, which had no topic IDs. The same topic always
+// gets the same ID, so that a second run recognizes what the first one created.
 func madeUpID(clusterID, topic string) (id storage.TopicID) {
 	sum := sha256.Sum256([]byte(clusterID + "/" + topic))
 	copy(id[:], sum[:])
-	id[0] &= 0x7f // so that the id's text doesn't begin with a dash
+	id[0] &= 0x7f // so that the ID's text doesn't start with a dash
 	id[6] = id[6]&0x0f | 0x40
 	id[8] = id[8]&0x3f | 0x80
 	return id
 }
 
-// exists says whether a file or folder exists.
+// exists reports whether a file or directory exists.
 func exists(fsys vfs.FS, name string) (bool, error) {
 	_, err := fsys.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -19,17 +19,17 @@ import (
 )
 
 const (
-	// stagingDir is the folder in which partitions are built. It is in the data directory where they will stay.
+	// stagingDir is the directory in which partitions are built. It is in the data directory where they will stay.
 	stagingDir = "adopting"
 	// sourceSuffix ends the name of the file that records what a partition was made from.
 	sourceSuffix = ".source"
-	// partialSuffix ends the name of a partition's folder that isn't complete yet.
+	// partialSuffix ends the name of a partition's directory that isn't complete yet.
 	partialSuffix = ".partial"
 	// stagedAtOnce is how many partitions are copied at the same time.
 	stagedAtOnce = 4
 	// copyBuffer is the size of the buffer for copying, in bytes.
 	copyBuffer = 1 << 20
-	// maxSourceFile bounds the size of the file that records what a partition was made from.
+	// maxSourceFile limits the size of the file that records what a partition was made from.
 	maxSourceFile = 4096
 	// spare is how many bytes must stay free on a disk after copying.
 	spare = 64 << 20
@@ -120,7 +120,7 @@ func (r *run) copied(p *partition, f sourceFile) int64 {
 	return 0
 }
 
-// linked says whether a file is hard linked. That is the case for segments that can't change any more.
+// linked reports whether a file is hard linked. That is the case for segments that can't change any more.
 func (r *run) linked(p *partition, f sourceFile) bool {
 	if !r.o.Link || !strings.HasSuffix(f.as, suffixLog) {
 		return false
@@ -128,7 +128,7 @@ func (r *run) linked(p *partition, f sourceFile) bool {
 	return p.folder.closedBelow(f.base, p.from.recoveryPoint(p.tp))
 }
 
-// taken says whether a file is taken over at all. Indexes of segments that must be recovered aren't: they are rebuilt,
+// taken reports whether a file is adopted at all. Indexes of segments that must be recovered aren't: they are rebuilt,
 // and after a crash Kafka's are 10 MB of zeros.
 func (p *partition) taken(f sourceFile) bool {
 	if p.from.Clean || !strings.HasSuffix(f.as, ".index") && !strings.HasSuffix(f.as, ".timeindex") {
@@ -209,7 +209,7 @@ func (r *run) stageAll(ctx context.Context) error {
 	return nil
 }
 
-// where returns the partition's folder in kbroker's data directory.
+// where returns the partition's directory in kbroker's data directory.
 func (p *partition) where() string {
 	if p.inPlace {
 		return p.dir + "/" + partitionName(p.tp)
@@ -217,7 +217,7 @@ func (p *partition) where() string {
 	return p.staged()
 }
 
-// stage builds a partition's folder, unless an earlier run has done so, and reads the state of its log.
+// stage builds a partition's directory, unless an earlier run has done so, and reads the state of its log.
 func (r *run) stage(ctx context.Context, p *partition) error {
 	fsys := r.o.FS
 	made := r.stagedFrom(p.dir, p.tp) == p.folder.fingerprint

@@ -9,7 +9,7 @@ import (
 // originals reads records again, for letters that carry them. It keeps the records of one batch.
 type originals struct {
 	log share.Log
-	// maxBytes bounds a batch, as it is stored and unpacked: larger records don't fit into a letter.
+	// maxBytes limits a batch, as it is stored and unpacked: larger records don't fit into a letter.
 	maxBytes    int
 	first, last int64 // the offsets of the batch
 	records     map[int64]batch.Record

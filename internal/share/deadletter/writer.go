@@ -1,12 +1,13 @@
-// Package deadletter writes records that a share group has given up to the group's dead-letter topic (KIP-1191).
+// Package deadletter writes records that a share group has rejected or could not process to the group's dead-letter
+// topic (KIP-1191).
 //
-// A dead letter's headers say where the record was, how often it was delivered and why it was given up. Its key and
-// value are the record's own if the group wants that, else null. The letters of a partition all go to one partition of
-// the topic.
+// A dead letter's headers state where the record was, how often it was delivered and why it failed. Its key and value
+// are the record's own if the group wants that, else null. The letters of a partition all go to one partition of the
+// topic.
 //
 // Each group has one goroutine while it has letters, so one group's broken topic holds up no other group. How many
 // letters wait is bounded by how many records the group may have in flight. A letter may be written twice, if the
-// broker dies before the share coordinator knows of it, and is given up if the topic can't take it.
+// broker dies before the share coordinator knows of it, and is dropped if the topic rejects it.
 package deadletter
 
 import (
@@ -37,22 +38,23 @@ type Topic struct {
 	Partitions int32
 	// MaxBatchBytes is the topic's max.message.bytes.
 	MaxBatchBytes int
-	// CopyRecords says that letters have the records' keys and values (errors.deadletterqueue.copy.record.enable).
+	// CopyRecords reports that letters have the records' keys and values (errors.deadletterqueue.copy.record.enable).
 	CopyRecords bool
 }
 
-// Cluster is what a Writer needs of the broker. Its methods may block until ctx ends.
+// Cluster is what a Writer needs of the broker. Its methods may block until ctx is canceled.
 type Cluster interface {
-	// Topic returns the dead-letter topic of a group, and makes it if that is allowed. The error says why there is none.
+	// Topic returns the dead-letter topic of a group, and creates it if that is allowed. The error explains why there is
+	// none.
 	Topic(ctx context.Context, group string) (Topic, error)
-	// TopicName returns the name of a topic, or its id if it was deleted.
+	// TopicName returns the name of a topic, or its ID if it was deleted.
 	TopicName(id [16]byte) string
 	// Append appends a batch to a partition, whichever broker leads it, and waits until it is committed. ErrTryAgain
 	// means that this may work later.
 	Append(ctx context.Context, topic string, partition int32, batch []byte) error
 }
 
-// ErrTryAgain says that a partition can't take records at the moment.
+// ErrTryAgain reports that a partition can't take records at the moment.
 var ErrTryAgain = errors.New("the dead-letter partition has no leader")
 
 // Writer writes dead letters (share.DeadLetterTopics).
@@ -72,7 +74,7 @@ type letters struct {
 	done func()
 }
 
-// New makes a writer. It gives up all letters when ctx ends.
+// New returns a writer. It drops all letters when ctx is canceled.
 func New(ctx context.Context, cluster Cluster, log *slog.Logger, now func() time.Time) *Writer {
 	return &Writer{ctx: ctx, cluster: cluster, log: log, now: now, groups: map[string][]letters{}}
 }

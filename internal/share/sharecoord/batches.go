@@ -18,19 +18,19 @@ type Batch struct {
 	Count int16
 }
 
-// alike compares what two batches say about their records. The greater one is the later: a record's delivery count
-// never falls, and within a delivery the state only rises.
+// alike compares the states of two batches. The greater one is the later: a record's delivery count never falls, and
+// within a delivery the state only rises.
 func alike(a, b Batch) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), cmp.Compare(a.State, b.State))
 }
 
 // combine adds newer batches to the batches of a share partition, and drops everything below start (-1: nothing). Where
-// batches overlap, the later one counts. The result is in order, without overlaps, and neighbours that say the same are
-// one batch (Kafka's PersisterStateBatchCombiner). known must have that form, newer may have any. known's memory is
-// used again.
+// batches overlap, the later one counts. The result is in order, without overlaps, and adjacent batches with the same
+// state are one batch (Kafka's PersisterStateBatchCombiner). known must have that form, newer may have any. known's
+// memory is reused.
 //
-// The result doesn't depend on the order in which batches come, and adding one twice changes nothing. So a write may be
-// repeated when it is unclear whether it arrived.
+// The result doesn't depend on the order in which batches arrive, and adding one twice changes nothing. So a write may
+// be repeated when it is unclear whether it arrived.
 func combine(known, newer []Batch, start int64) []Batch {
 	gone := 0
 	for gone < len(known) && known[gone].Last < start {

@@ -20,8 +20,8 @@ type Config struct {
 	Limits Limits
 }
 
-// Limits bounds what requests can make a coordinator keep. Kafka has no such limits. They are far above what share
-// groups need.
+// Limits caps the state that requests can create in a coordinator. Kafka has no such limits. They are far above what
+// share groups need.
 type Limits struct {
 	// PartitionsPerShard is how many share partitions a shard holds.
 	PartitionsPerShard int

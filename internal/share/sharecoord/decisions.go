@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// maxTogetherBytes is how many bytes of records operations that come together may write as one batch.
+// maxTogetherBytes is how many bytes of records concurrent operations may write as one batch.
 const maxTogetherBytes = 256 << 10
 
-// Do carries out operations in order. As many as possible share a batch of records. Each is answered when everything
-// that it saw or wrote is committed.
+// Do executes operations in order. As many as possible share a batch of records. Each completes when everything that it
+// saw or wrote is committed.
 func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 	if len(ops) == 0 {
 		return
@@ -58,7 +58,7 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 	}})
 }
 
-// decide returns an operation's answer, and the record that it writes, if any.
+// decide returns an operation's result, and the record that it writes, if any.
 func (s *Shard) decide(out *coord.Output, op *Operation) (Answer, *coord.Record) {
 	if op.Key.Partition < 0 {
 		return refusal(kerr.InvalidRequest, "The partition id cannot be a negative number."), nil
@@ -90,7 +90,7 @@ func (s *Shard) decide(out *coord.Output, op *Operation) (Answer, *coord.Record)
 	}
 }
 
-// refuse answers operations that the state doesn't allow, in the order of Kafka's checks. Its Code is 0 for others.
+// refuse rejects operations that the state doesn't allow, in the order of Kafka's checks. Its Code is 0 for others.
 func (s *Shard) refuse(op *Operation) Answer {
 	reads := op.Kind == Read || op.Kind == Write
 	sets := op.Kind == Initialize || op.Kind == Write
@@ -118,8 +118,8 @@ func (st *state) answer() Answer {
 }
 
 // used reports whether a partition's leader has read or written the state since it was initialized. Every use raises
-// the group's epoch before its offsets can be set again. So if an Initialize comes with the epoch of a state in use, it
-// was sent before and has arrived late, and must not undo what was written since. Kafka does undo it.
+// the group's epoch before its offsets can be set again. So if an Initialize has the epoch of a state in use, it was
+// sent before and has arrived late, and must not undo what was written since. Kafka does undo it.
 func (st *state) used() bool {
 	return st.updates > 0 || st.leaderEpoch > 0 || len(st.batches) > 0 || st.completeCount > 0
 }
@@ -142,7 +142,7 @@ func (s *Shard) initialize(out *coord.Output, op *Operation, st *state) (Answer,
 	return Answer{}, new(next.record(op.Key))
 }
 
-// read answers what a new leader needs. From then on, earlier leaders are fenced.
+// read returns what a new leader needs. From then on, earlier leaders are fenced.
 func (s *Shard) read(out *coord.Output, op *Operation, st *state) (Answer, *coord.Record) {
 	a := st.answer()
 	a.Batches = slices.Clone(st.batches)

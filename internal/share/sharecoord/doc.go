@@ -3,21 +3,21 @@
 // partition of that topic. Service is the shell around it, for the shards that this broker leads. Router finds the
 // coordinator of a share partition, on whichever broker it is.
 //
-// # Who asks
+// # Callers
 //
 // A share partition is what a share group has of a topic's partition: a start offset, below which everything is
-// finished, and state batches, which say what has become of records from there on. The partition's leader decides about
-// records, and writes down what it decided before it answers consumers. A group's coordinator begins, resets, describes
-// and deletes share partitions.
+// finished, and state batches, which hold the delivery states of records from there on. The partition's leader decides
+// about records, and persists its decisions before it responds to consumers. A group's coordinator begins, resets,
+// describes and deletes share partitions.
 //
 // Two epochs fence those who don't know yet that they were replaced. The leader epoch is that of the topic's partition:
 // a new leader reads the state first, and from then on earlier leaders can neither read nor write. The state epoch
-// rises when a group's offsets are set anew.
+// rises when a group's offsets are reset.
 //
 // # Batches
 //
-// Operations that come while others are written share the next batch of records, and those for another broker the next
-// request. Nothing waits for others to come.
+// Operations that arrive while others are written share the next batch of records, and those for another broker the
+// next request. Nothing waits for more to arrive.
 //
 // # The log
 //
@@ -25,6 +25,6 @@
 // (share.coordinator.snapshot.update.records.per.snapshot), then the next snapshot. Updates only have what changed, and
 // applying one twice or late does no harm: see combine.
 //
-// The topic isn't compacted. What stands before the oldest snapshot that still counts is deleted from time to time. So
-// that a share partition without changes doesn't hold that up, its snapshot is written again.
+// The topic isn't compacted. Records before the oldest live snapshot are deleted periodically. So that a share
+// partition without changes doesn't hold that up, its snapshot is written again.
 package sharecoord

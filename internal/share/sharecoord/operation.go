@@ -14,9 +14,9 @@ const (
 	Read
 	// Write adds to the state.
 	Write
-	// Delete forgets the share partition.
+	// Delete deletes the share partition.
 	Delete
-	// Summarize tells how far the group is.
+	// Summarize returns the group's progress.
 	Summarize
 )
 
@@ -34,7 +34,7 @@ type Operation struct {
 	// CompleteCount is how many records at or after the start offset are finished; -1 if unknown. Write.
 	CompleteCount int32
 	Batches       []Batch // Write
-	// Done is called exactly once, with no lock held. The answer is for everybody to keep.
+	// Done is called exactly once, with no lock held. The response is for everybody to keep.
 	Done func(Answer)
 }
 
@@ -52,8 +52,8 @@ type Answer struct {
 
 func refusal(e *kerr.Error, message string) Answer { return Answer{Code: e.Code, Message: message} }
 
-// failed is the answer for an operation whose outcome is an error of the coordinator. In Kafka, the name of the
-// operation stands before the error's own text.
+// failed is the response for an operation whose outcome is an error of the coordinator. In Kafka, the name of the
+// operation precedes the error's own text.
 func (k Kind) failed(code int16) Answer {
 	var doing string
 	switch k {

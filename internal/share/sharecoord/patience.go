@@ -9,12 +9,12 @@ import (
 )
 
 // RemotePatience is how long another broker's request waits until its operations are committed. Then those that aren't
-// get COORDINATOR_NOT_AVAILABLE. So one slow partition doesn't hold up the answers for all others, which share a
+// get COORDINATOR_NOT_AVAILABLE. So one slow partition doesn't hold up the responses for all others, which share a
 // connection.
 const RemotePatience = time.Second
 
-// Within returns a function that carries out operations by do, but answers those that take longer than patience itself.
-// They may still be carried out.
+// Within returns a function that executes operations with do, and fails those that exceed the timeout. They may still
+// be executed.
 func Within(patience time.Duration, host coord.Host, do func(ops []*Operation)) func(ops []*Operation) {
 	host = host.OrProcess()
 	return func(ops []*Operation) {

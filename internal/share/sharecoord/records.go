@@ -7,7 +7,7 @@ import (
 
 // Kinds of records in __share_group_state.
 const (
-	// snapshotRecord has all that is known of a share partition. Without a value it says that the partition is gone.
+	// snapshotRecord has all that is known of a share partition. Without a value it is a tombstone for the partition.
 	snapshotRecord int16 = 0
 	// updateRecord has what changed since the snapshot, or an update, before it.
 	updateRecord int16 = 1

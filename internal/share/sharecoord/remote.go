@@ -37,7 +37,7 @@ func together(waiting []*routed) (n int) {
 	return n
 }
 
-// request makes a request of the first n operations. Each has a topic of its own in it, though some may be the same.
+// request builds a request from the first n operations. Each has a topic of its own in it, though some may be the same.
 func request(waiting []*routed) (r kmsg.Request, n int) {
 	n = together(waiting)
 	ops, group := waiting[:n], waiting[0].Key.Group
@@ -93,7 +93,7 @@ func request(waiting []*routed) (r kmsg.Request, n int) {
 	}
 }
 
-// answersOf returns the answers in a response.
+// answersOf returns the results in a response.
 func answersOf(resp kmsg.Response) map[row]Answer {
 	answers := map[row]Answer{}
 	add := func(id [16]byte, partition int32, code int16, message *string, a Answer) {

@@ -6,14 +6,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Requests answers Kafka's requests for the state of share groups by Operations, one for each partition. A request
-// without a group or without partitions gets an empty answer, as in Kafka.
+// Requests handles Kafka's requests for the state of share groups with Operations, one for each partition. A request
+// without a group or without partitions gets an empty response, as in Kafka.
 type Requests struct {
-	// Do carries out operations and answers each of them.
+	// Do executes operations and returns a result for each.
 	Do func(ops []*Operation)
 }
 
-// run carries out operations, and calls done with their answers.
+// run executes operations, and calls done with their responses.
 func (r Requests) run(ops []*Operation, done func(answers []Answer)) {
 	if len(ops) == 0 {
 		done(nil)
@@ -33,7 +33,7 @@ func (r Requests) run(ops []*Operation, done func(answers []Answer)) {
 	r.Do(ops)
 }
 
-// operations makes an operation for each partition of each topic. It returns none if a topic has no partitions.
+// operations creates an operation for each partition of each topic. It returns none if a topic has no partitions.
 func operations[T, P any](group string, topics []T, partitions func(*T) ([16]byte, []P),
 	operation func(op *Operation, p *P)) (ops []*Operation) {
 	if group == "" {
@@ -61,8 +61,8 @@ func operations[T, P any](group string, topics []T, partitions func(*T) ([16]byt
 	return ops
 }
 
-// rows makes a response's topics. topic begins one, row adds the answer of one of its partitions. A partition that the
-// request has twice is answered once, with the last outcome.
+// rows builds a response's topics. topic starts one, row adds the response of one of its partitions. A partition that
+// the request has twice appears once, with the last outcome.
 func rows(ops []*Operation, answers []Answer, topic func(id [16]byte), row func(partition int32, a *Answer)) {
 	last := make(map[Key]int, len(answers))
 	for i := range answers {
@@ -90,7 +90,7 @@ func (a *Answer) message() *string {
 	return &a.Message
 }
 
-// Initialize answers InitializeShareGroupState.
+// Initialize handles InitializeShareGroupState.
 func (r Requests) Initialize(req *kmsg.InitializeShareGroupStateRequest,
 	done func(*kmsg.InitializeShareGroupStateResponse)) {
 	ops := operations(req.GroupID, req.Topics,
@@ -113,7 +113,7 @@ func (r Requests) Initialize(req *kmsg.InitializeShareGroupStateRequest,
 	})
 }
 
-// Read answers ReadShareGroupState.
+// Read handles ReadShareGroupState.
 func (r Requests) Read(req *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse)) {
 	ops := operations(req.GroupID, req.Topics,
 		func(t *kmsg.ReadShareGroupStateRequestTopic) ([16]byte, []kmsg.ReadShareGroupStateRequestTopicPartition) {
@@ -139,7 +139,7 @@ func (r Requests) Read(req *kmsg.ReadShareGroupStateRequest, done func(*kmsg.Rea
 	})
 }
 
-// Write answers WriteShareGroupState.
+// Write handles WriteShareGroupState.
 func (r Requests) Write(req *kmsg.WriteShareGroupStateRequest, done func(*kmsg.WriteShareGroupStateResponse)) {
 	ops := operations(req.GroupID, req.Topics,
 		func(t *kmsg.WriteShareGroupStateRequestTopic) ([16]byte, []kmsg.WriteShareGroupStateRequestTopicPartition) {
@@ -165,7 +165,7 @@ func (r Requests) Write(req *kmsg.WriteShareGroupStateRequest, done func(*kmsg.W
 	})
 }
 
-// Delete answers DeleteShareGroupState.
+// Delete handles DeleteShareGroupState.
 func (r Requests) Delete(req *kmsg.DeleteShareGroupStateRequest, done func(*kmsg.DeleteShareGroupStateResponse)) {
 	ops := operations(req.GroupID, req.Topics,
 		func(t *kmsg.DeleteShareGroupStateRequestTopic) ([16]byte, []kmsg.DeleteShareGroupStateRequestTopicPartition) {
@@ -186,7 +186,7 @@ func (r Requests) Delete(req *kmsg.DeleteShareGroupStateRequest, done func(*kmsg
 	})
 }
 
-// Summary answers ReadShareGroupStateSummary.
+// Summary handles ReadShareGroupStateSummary.
 func (r Requests) Summary(req *kmsg.ReadShareGroupStateSummaryRequest,
 	done func(*kmsg.ReadShareGroupStateSummaryResponse)) {
 	ops := operations(req.GroupID, req.Topics,

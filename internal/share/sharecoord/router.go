@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// routePatienceMillis is how long a Router looks for a coordinator that can answer.
+	// routePatienceMillis is how long a Router looks for a coordinator that can respond.
 	routePatienceMillis = 5_000
-	// routeRetryMin is the first wait before a coordinator is asked again; each further wait is twice as long.
+	// routeRetryMin is the first wait before a coordinator is retried; each further wait is twice as long.
 	routeRetryMin = 20 * time.Millisecond
 	// routeRetryMax is the longest such wait.
 	routeRetryMax = 320 * time.Millisecond
 	// maxRouted is how many operations may wait for coordinators.
 	maxRouted = 100_000
-	// Lanes is how many requests to another broker may be under way. A request is for one group, and a group always
-	// uses the same lane, so its operations stay in order.
+	// Lanes is how many requests to another broker may be in progress. A request is for one group, and a group always uses
+	// the same lane, so its operations stay in order.
 	Lanes = 256
 )
 
@@ -31,14 +31,14 @@ type Cluster interface {
 	// Leader returns the broker that leads a partition of the state topic, or -1 if it has no leader. ok is false if
 	// the topic doesn't exist.
 	Leader(partition int32) (node int32, ok bool)
-	// CreateTopic creates the state topic. It doesn't block, and calls done when the topic exists or can't be made.
+	// CreateTopic creates the state topic. It doesn't block, and calls done when the topic exists or can't be created.
 	CreateTopic(done func())
 }
 
-// Router carries out operations on every share partition, whichever broker coordinates it. The first operation creates
-// the state topic.
+// Router executes operations on every share partition, whichever broker coordinates it. The first operation creates the
+// state topic.
 //
-// While a coordinator moves, the Router asks again. After some time it gives up and returns the last answer. A Write
+// While a coordinator moves, the Router retries. After some time it gives up and returns the last response. A Write
 // that is repeated does no harm if the first one arrives, too, even late. An Initialize or Delete would, so these
 // aren't repeated if it is unknown whether they arrived.
 type Router struct {
@@ -56,12 +56,12 @@ type Router struct {
 type routed struct {
 	Operation
 	done  func(Answer)
-	begun int64         // when it was first asked, in ms on the host's clock
-	wait  time.Duration // how long to wait before it is asked again
+	begun int64         // when it was first sent, in ms on the host's clock
+	wait  time.Duration // how long to wait before the next attempt
 }
 
-// NewRouter makes a Router for a broker with its own coordinator. peers must refuse what another broker doesn't serve,
-// as earlier versions don't serve share groups. The zero Host uses the process's own.
+// NewRouter returns a Router for a broker with its own coordinator. peers must refuse what another broker doesn't
+// serve, as earlier versions don't serve share groups. The zero Host uses the process's own.
 func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.Requester, host coord.Host) *Router {
 	r := &Router{nodeID: nodeID, local: local, cluster: cluster, host: host.OrProcess()}
 	r.remote.Peers, r.remote.MaxWaiting = peers, maxRouted
@@ -69,7 +69,7 @@ func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.
 	return r
 }
 
-// Do carries out operations. Those of one group are carried out in the order of the calls, unless one is repeated.
+// Do executes operations. Those of one group are executed in the order of the calls, unless one is repeated.
 func (r *Router) Do(ops []*Operation) {
 	all := make([]*routed, len(ops))
 	for i, op := range ops {
@@ -125,7 +125,7 @@ func (r *Router) unavailable(x *routed) {
 	r.answered(x, x.Kind.failed(kerr.CoordinatorNotAvailable.Code))
 }
 
-// answered answers an operation, or asks again later if the coordinator may soon answer differently.
+// answered completes an operation, or retries it later if the coordinator may soon respond differently.
 func (r *Router) answered(x *routed, a Answer) {
 	switch a.Code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code:
@@ -148,7 +148,7 @@ func (r *Router) answered(x *routed, a Answer) {
 	})
 }
 
-// answeredRemotely passes another broker's answer on.
+// answeredRemotely passes another broker's response on.
 func (r *Router) answeredRemotely(asked []*routed, resp kmsg.Response, err error) {
 	if err == nil {
 		answers := answersOf(resp)
@@ -172,6 +172,6 @@ func (r *Router) answeredRemotely(asked []*routed, resp kmsg.Response, err error
 	}
 }
 
-// Close answers the operations that wait to be repeated. Those under way are answered by the coordinator, or when the
+// Close completes the operations that await a retry. Those in progress are completed by the coordinator, or when the
 // client for other brokers is closed.
 func (r *Router) Close() { r.repeats.Close() }

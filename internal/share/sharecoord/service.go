@@ -21,16 +21,16 @@ type Deps struct {
 	// Partitions returns how many partitions the state topic has; 0 if it doesn't exist yet.
 	Partitions func() int32
 	Topics     Topics
-	// Expected may be nil if no topic is expected to come.
+	// Expected may be nil if no topic is expected to be adopted.
 	Expected Expected
-	// Prune deletes the records of a partition of the state topic that stand before an offset.
+	// Prune deletes the records of a partition of the state topic before an offset.
 	Prune func(partition int32, before int64)
 	// Host defaults to the process's own.
 	Host coord.Host
 }
 
-// Service is the share coordinator of a broker. It carries out operations on the share partitions whose part of the
-// state topic this broker leads; others get NOT_COORDINATOR. All methods are safe for concurrent use.
+// Service is the share coordinator of a broker. It executes operations on the share partitions whose part of the state
+// topic this broker leads; others get NOT_COORDINATOR. All methods are safe for concurrent use.
 type Service struct {
 	cfg     Config
 	deps    Deps
@@ -46,11 +46,11 @@ type Service struct {
 // shardQueue has the operations that wait for a shard. While some are written, others gather, and share the next batch.
 type shardQueue struct {
 	waiting []*Operation
-	// busy says that a goroutine takes operations from the queue until it is empty.
+	// busy reports that a goroutine takes operations from the queue until it is empty.
 	busy bool
 }
 
-// New makes a coordinator that has no shards yet.
+// New returns a coordinator that has no shards yet.
 func New(cfg Config, log *slog.Logger, deps Deps) *Service {
 	deps.Host = deps.Host.OrProcess()
 	if deps.Expected == nil {
@@ -79,7 +79,7 @@ func (s *Service) Close() {
 	s.drains.Wait()
 }
 
-// String returns the key as FindCoordinator has it: group, topic id and partition (Kafka's SharePartitionKey).
+// String returns the key as FindCoordinator has it: group, topic ID and partition (Kafka's SharePartitionKey).
 func (k Key) String() string {
 	return k.Group + ":" + base64.RawURLEncoding.EncodeToString(k.TopicID[:]) + ":" + strconv.Itoa(int(k.Partition))
 }
@@ -93,7 +93,7 @@ func (s *Service) PartitionFor(k Key) int32 {
 	return coord.PartitionFor(k.String(), n)
 }
 
-// Do carries out operations. Those on the same share partition are carried out in the order of the calls.
+// Do executes operations. Those on the same share partition are executed in the order of the calls.
 func (s *Service) Do(ops []*Operation) {
 	if len(ops) == 1 {
 		s.queue(s.PartitionFor(ops[0].Key), ops)
@@ -129,7 +129,7 @@ func (s *Service) queue(shard int32, ops []*Operation) {
 	if busy || !s.carryOut(shard, q) {
 		return
 	}
-	// Others have come meanwhile. They are left to a goroutine, so that the caller goes on.
+	// Others have arrived meanwhile. They are left to a goroutine, so that the caller continues.
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
@@ -150,7 +150,7 @@ func (s *Service) queue(shard int32, ops []*Operation) {
 	})
 }
 
-// carryOut carries out the waiting operations. It returns false if no others have come meanwhile.
+// carryOut executes the waiting operations. It returns false if no others have arrived meanwhile.
 func (s *Service) carryOut(shard int32, q *shardQueue) (more bool) {
 	s.mu.Lock()
 	ops := q.waiting
@@ -175,7 +175,7 @@ func fail(ops []*Operation, code int16) {
 	}
 }
 
-// DeletedTopics forgets the share partitions of deleted topics.
+// DeletedTopics removes the share partitions of deleted topics.
 func (s *Service) DeletedTopics(ids map[[16]byte]bool) {
 	for _, shard := range s.runtime.Partitions() {
 		// A shard that is loading looks for deleted topics later.

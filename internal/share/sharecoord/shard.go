@@ -9,10 +9,10 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Topics returns how many partitions the topic with an id has; ok is false if there is no such topic.
+// Topics returns how many partitions the topic with an ID has; ok is false if there is no such topic.
 type Topics func(id [16]byte) (partitions int32, ok bool)
 
-// Expected returns the ids of topics that are expected to come (metadata.ExpectedTopic).
+// Expected returns the IDs of topics that are expected to be adopted (metadata.ExpectedTopic).
 type Expected func() map[[16]byte]bool
 
 // Shard holds the share partitions of one partition of __share_group_state. It is the coordinator's core: what it does
@@ -47,7 +47,7 @@ type state struct {
 	at int64
 }
 
-// newShard makes an empty shard for a partition of __share_group_state. prune is called, with no lock held, when the
+// newShard returns an empty shard for a partition of __share_group_state. prune is called, with no lock held, when the
 // records below an offset aren't needed any more; everything that replaces them is committed.
 func newShard(cfg Config, log *slog.Logger, partition int32, topics Topics, expected Expected,
 	prune func(before int64)) *Shard {
@@ -155,7 +155,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 // Unloaded is part of coord.Machine.
 func (s *Shard) Unloaded(*coord.Output) { s.states, s.ofTopic, s.batches = nil, nil, 0 }
 
-// deletedTopics forgets the share partitions of deleted topics.
+// deletedTopics removes the share partitions of deleted topics.
 func (s *Shard) deletedTopics(out *coord.Output, ids map[[16]byte]bool) {
 	found := false
 	for id := range ids {

@@ -52,9 +52,9 @@ func (s *Shard) keepUp(out *coord.Output) {
 	}})
 }
 
-// forgetMissing forgets topics that were deleted while nobody coordinated the shard. It isn't called right after a
-// load: a broker that has just started may not know the newest topics yet. It keeps the state of topics that are
-// expected to come.
+// forgetMissing removes topics that were deleted while no broker coordinated the shard. It isn't called right after a
+// load: a broker that has just started may not know the latest topics yet. It keeps the state of topics that are
+// expected to be adopted.
 func (s *Shard) forgetMissing(out *coord.Output) {
 	gone := map[[16]byte]bool{}
 	for id := range s.ofTopic {
@@ -81,7 +81,7 @@ func (s *Shard) oldest() int64 {
 // wordy reports whether more than half of the records since the oldest snapshot are outdated.
 func (s *Shard) wordy() bool { return s.end-s.oldest() > 2*int64(len(s.states)) }
 
-// idle returns new snapshots of share partitions whose last one is old, the oldest first. more says that there are
+// idle returns new snapshots of share partitions whose last one is old, the oldest first. more reports that there are
 // others.
 func (s *Shard) idle(out *coord.Output) (records []coord.Record, more bool) {
 	type idle struct {
