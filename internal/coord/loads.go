@@ -17,21 +17,21 @@ const (
 	shortLogBytes = 16 << 20
 )
 
-// loadLines decide when shards load, so that most groups needn't wait for the few shards that take seconds: these have
+// loadQueues decide when shards load, so that most groups needn't wait for the few shards that take seconds: these have
 // their own queue, ordered by log length.
-type loadLines struct {
+type loadQueues struct {
 	openings, short chan struct{}
-	long            longLine
+	long            longLoadQueue
 }
 
-func newLoadLines(parallel int) *loadLines {
-	return &loadLines{openings: make(chan struct{}, parallelOpenings), short: make(chan struct{}, parallel),
-		long: longLine{free: parallelLongLoads}}
+func newLoadQueues(parallel int) *loadQueues {
+	return &loadQueues{openings: make(chan struct{}, parallelOpenings), short: make(chan struct{}, parallel),
+		long: longLoadQueue{free: parallelLongLoads}}
 }
 
 // enter opens a log and waits until it may be loaded. The caller then calls leave. If over is closed first, leave is
 // nil. isLong is called before the wait for a long load.
-func (l *loadLines) enter(log Log, over <-chan struct{}, isLong func()) (leave func()) {
+func (l *loadQueues) enter(log Log, over <-chan struct{}, isLong func()) (leave func()) {
 	if !enterSlot(l.openings, over) {
 		return nil
 	}
@@ -64,8 +64,8 @@ func enterSlot(slots chan struct{}, over <-chan struct{}) bool {
 	}
 }
 
-// longLine lets a few loads of long logs run at a time, the shortest first.
-type longLine struct {
+// longLoadQueue lets a few loads of long logs run at a time, the shortest first.
+type longLoadQueue struct {
 	mu      sync.Mutex
 	free    int
 	waiting []*longLoad // by size
@@ -76,7 +76,7 @@ type longLoad struct {
 	turn  chan struct{} // closed when the load may begin
 }
 
-func (l *longLine) enter(bytes int64, over <-chan struct{}) (leave func()) {
+func (l *longLoadQueue) enter(bytes int64, over <-chan struct{}) (leave func()) {
 	load := &longLoad{bytes: bytes, turn: make(chan struct{})}
 	l.mu.Lock()
 	// Behind those of the same size.
@@ -100,7 +100,7 @@ func (l *longLine) enter(bytes int64, over <-chan struct{}) (leave func()) {
 	return nil
 }
 
-func (l *longLine) leave() {
+func (l *longLoadQueue) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.free++
@@ -108,7 +108,7 @@ func (l *longLine) leave() {
 }
 
 // next starts the first waiting loads, up to the limit. l.mu is held.
-func (l *longLine) next() {
+func (l *longLoadQueue) next() {
 	for l.free > 0 && len(l.waiting) > 0 {
 		close(l.waiting[0].turn)
 		l.waiting = slices.Delete(l.waiting, 0, 1)

@@ -17,7 +17,7 @@ func (s sized) Size() int64 { return s.bytes }
 
 func TestLoadLines_short_logs_do_not_wait_for_long_ones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lines := newLoadLines(1)
+		lines := newLoadQueues(1)
 		var begun []string
 		leaves := map[string]func(){}
 		over := map[string]chan struct{}{}

@@ -29,12 +29,12 @@ type Config struct {
 
 const (
 	defaultParallelLoads = 4
-	// loadPatience is how long requests wait for a load, counted from when the partition was taken over. After that they
-	// get a retriable error. Most loads finish before a client would retry.
-	loadPatience = 200 * time.Millisecond
-	// roomlessLoadRetry is the wait before a load is retried that had no memory or disk space to open the log. Such a
+	// loadWaitTimeout is how long requests wait for a load, counted from when the partition was taken over. After that
+	// they get a retriable error. Most loads finish before a client would retry.
+	loadWaitTimeout = 200 * time.Millisecond
+	// noSpaceLoadRetry is the wait before a load is retried that had no memory or disk space to open the log. Such a
 	// retry costs nothing.
-	roomlessLoadRetry = time.Second
+	noSpaceLoadRetry = time.Second
 	// failedLoadRetry is the wait before a load is retried that failed for any other reason.
 	failedLoadRetry = time.Minute
 	// loadReadBytes is how much of a log a load reads at a time.
@@ -47,7 +47,7 @@ const (
 type Runtime[M Machine] struct {
 	cfg        Config
 	newMachine func(partition, leaderEpoch int32) M
-	lines      *loadLines
+	lines      *loadQueues
 	loads      sync.WaitGroup
 	shortLoads sync.WaitGroup // loads that aren't known to be long
 	watchers   watchers
@@ -66,7 +66,7 @@ func New[M Machine](cfg Config, newMachine func(partition, leaderEpoch int32) M)
 	}
 	return &Runtime[M]{
 		cfg: cfg, newMachine: newMachine,
-		lines: newLoadLines(cfg.ParallelLoads), shards: map[int32]*shard[M]{},
+		lines: newLoadQueues(cfg.ParallelLoads), shards: map[int32]*shard[M]{},
 	}
 }
 
@@ -191,7 +191,7 @@ func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error 
 
 // Do runs a client's request on a shard. If this broker may no longer lead the partition, Do returns ErrNotCoordinator
 // without running it: another broker may coordinate the shard by now, and know more. While the shard loads, Do waits
-// until loadPatience after the load was requested, then returns ErrLoading.
+// until loadWaitTimeout after the load was requested, then returns ErrLoading.
 func (r *Runtime[M]) Do(partition int32, op func(m M, out *Output)) error {
 	r.mu.RLock()
 	s := r.shards[partition]

@@ -292,7 +292,7 @@ func TestLoad_begins_when_somebody_asks(t *testing.T) {
 		if took := time.Since(start); took != 0 {
 			t.Errorf("waited %v", took)
 		}
-		// A request for the slow partition waits for loadPatience after the load was asked for. Later requests don't
+		// A request for the slow partition waits for loadWaitTimeout after the load was asked for. Later requests don't
 		// wait.
 		for _, want := range []time.Duration{200 * time.Millisecond, 0} {
 			start = time.Now()

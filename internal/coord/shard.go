@@ -50,17 +50,17 @@ type shard[M Machine] struct {
 	lastOffset int64
 	pending    []*pendingWrite // in the order of their offsets
 	// deadline and patience fire for the machine's timers, and patience for the pending writes, too.
-	deadline, patience bell
+	deadline, patience shardTimer
 }
 
-// bell is a timer of a shard.
-type bell struct {
+// shardTimer is a timer of a shard.
+type shardTimer struct {
 	alarm Alarm
 	at    int64 // when it rings; MaxInt64: never
 }
 
 // set schedules the timer. If it would ring earlier, it stays as it is and rings once for nothing.
-func (b *bell) set(after func(time.Duration, func()) Alarm, now, at int64, ring func()) {
+func (b *shardTimer) set(after func(time.Duration, func()) Alarm, now, at int64, ring func()) {
 	if at >= b.at {
 		return
 	}
@@ -73,7 +73,7 @@ func (b *bell) set(after func(time.Duration, func()) Alarm, now, at int64, ring 
 	}
 }
 
-func (b *bell) stop() {
+func (b *shardTimer) stop() {
 	if b.alarm != nil {
 		b.alarm.Stop()
 	}
@@ -129,9 +129,9 @@ func (s *shard[M]) do(op func(M, *Output), asked bool) error {
 	return nil
 }
 
-// awaitLoad starts the load if it hasn't started, and waits for it until loadPatience has elapsed.
+// awaitLoad starts the load if it hasn't started, and waits for it until loadWaitTimeout has elapsed.
 func (s *shard[M]) awaitLoad() {
-	left := loadPatience - time.Duration(s.runtime.cfg.Host.RealMillis()-s.taken)*time.Millisecond
+	left := loadWaitTimeout - time.Duration(s.runtime.cfg.Host.RealMillis()-s.taken)*time.Millisecond
 	if left <= 0 {
 		return
 	}
@@ -156,7 +156,7 @@ func (s *shard[M]) finish(out *Output) {
 	}()
 	s.runtime.cfg.Host.Note(out.Due)
 	out.Deliver()
-	s.runtime.watchers.tell(wrote)
+	s.runtime.watchers.notify(wrote)
 	if s.signal.Load() {
 		s.committed()
 	}
@@ -304,7 +304,7 @@ func (s *shard[M]) committed() {
 		s.mu.Unlock()
 		s.runtime.cfg.Host.Note(out.Due)
 		out.Deliver()
-		s.runtime.watchers.tell(false)
+		s.runtime.watchers.notify(false)
 	}
 }
 
@@ -407,7 +407,7 @@ func (s *shard[M]) unload() {
 	s.machine = none
 	s.mu.Unlock()
 	out.Deliver()
-	s.runtime.watchers.tell(true)
+	s.runtime.watchers.notify(true)
 }
 
 // endLoad wakes the requests that wait for the load.
@@ -463,7 +463,7 @@ func (s *shard[M]) loadAgain(err error) {
 	wait := failedLoadRetry
 	// The partition reports a shortage of disk space or memory itself.
 	if errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrMemoryBudget) {
-		wait = roomlessLoadRetry
+		wait = noSpaceLoadRetry
 	} else if s.log.Leads() == nil {
 		s.runtime.cfg.Logger.Error("failed to load coordinator partition; retrying", "partition",
 			s.partition, "error", err)

@@ -14,8 +14,8 @@ type watchers struct {
 	all atomic.Pointer[[]*func(wrote bool)]
 }
 
-// tell calls the watchers. The caller holds no lock.
-func (w *watchers) tell(wrote bool) {
+// notify calls the watchers. The caller holds no lock.
+func (w *watchers) notify(wrote bool) {
 	if all := w.all.Load(); all != nil {
 		for _, changed := range *all {
 			(*changed)(wrote)

@@ -65,7 +65,7 @@ func (p *GroupPartition) save() {
 	p.unsaved = nil
 	if !ok { // the log has dropped the records meanwhile, or the last write had the changes
 		p.mu.Unlock()
-		answer(done, nil)
+		completeAll(done, nil)
 		p.svc.retire(p) // the last session may have ended during the last write
 		return
 	}
@@ -95,7 +95,7 @@ func (p *GroupPartition) save() {
 	})
 }
 
-func answer(done []func(*kerr.Error), err *kerr.Error) {
+func completeAll(done []func(*kerr.Error), err *kerr.Error) {
 	for _, f := range done {
 		f(err)
 	}
@@ -121,7 +121,7 @@ func (p *GroupPartition) stored(err *kerr.Error) {
 	case usable: // nothing else would retry the write for records that finished without an acknowledgement
 		p.svc.host.AfterReal(saveRetry, p.save)
 	}
-	answer(done, err)
+	completeAll(done, err)
 	p.bury(dead)
 	if again {
 		hold := p.svc.host.Hold()

@@ -178,12 +178,12 @@ func (s *Service) drop(p *GroupPartition) {
 	defer s.mu.Unlock()
 	if p.group.partitions[p.key] == p {
 		delete(p.group.partitions, p.key)
-		s.forget(p.group)
+		s.evictGroup(p.group)
 	}
 }
 
-// forget drops a group that has no state left.
-func (s *Service) forget(g *group) {
+// evictGroup drops a group that has no state left.
+func (s *Service) evictGroup(g *group) {
 	if len(g.sessions) == 0 && len(g.partitions) == 0 && s.groups[g.id] == g {
 		delete(s.groups, g.id)
 	}
@@ -201,7 +201,7 @@ func (s *Service) retire(p *GroupPartition) {
 	p.mu.Unlock()
 	if over {
 		delete(p.group.partitions, p.key)
-		s.forget(p.group)
+		s.evictGroup(p.group)
 	}
 	s.mu.Unlock()
 	if over {

@@ -240,7 +240,7 @@ func (s *Service) end(x *session) {
 			}
 		}
 	}
-	s.forget(x.group)
+	s.evictGroup(x.group)
 	s.mu.Unlock()
 	for _, p := range held {
 		p.release(x.member, func() { s.retire(p) })

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// admissionPatienceMillis is how long an Admission looks for a coordinator that can respond. It is shorter than the
+	// admissionTimeoutMillis is how long an Admission looks for a coordinator that can respond. It is shorter than the
 	// time that a producer waits for its broker.
-	admissionPatienceMillis = 5_000
-	// concurrentPatienceMillis is how long an Admission waits for the previous transaction's markers. A coordinator on
+	admissionTimeoutMillis = 5_000
+	// concurrentTimeoutMillis is how long an Admission waits for the previous transaction's markers. A coordinator on
 	// this broker waits equally long (Limits.ParkMillis).
-	concurrentPatienceMillis = 1_000
+	concurrentTimeoutMillis = 1_000
 	// admissionRetryMin is the first wait before a coordinator is queried again; each further wait is twice as long.
 	// Kafka's add.partitions.to.txn.retry.backoff.ms has the same value.
 	admissionRetryMin = 20 * time.Millisecond
@@ -53,12 +53,12 @@ type Admission struct {
 	host   coord.Host
 
 	waiting atomic.Int32
-	remote  interbroker.Queue[*question]
+	remote  interbroker.Queue[*coordinatorQuery]
 	repeats coord.Alarms
 }
 
-// question is a pending query to a coordinator.
-type question struct {
+// coordinatorQuery is a pending query to a coordinator.
+type coordinatorQuery struct {
 	id         string
 	producer   Producer
 	partitions []TopicPartition
@@ -69,7 +69,9 @@ type question struct {
 	wait  time.Duration // how long to wait before the next attempt
 }
 
-func (x *question) all(code int16) []int16 { return slices.Repeat([]int16{code}, len(x.partitions)) }
+func (x *coordinatorQuery) all(code int16) []int16 {
+	return slices.Repeat([]int16{code}, len(x.partitions))
+}
 
 // NewAdmission returns an Admission. leader returns the broker that leads a partition of the state topic, or -1 if it
 // has no leader; ok is false if the topic doesn't exist. The zero Host uses the process's own.
@@ -77,46 +79,47 @@ func NewAdmission(nodeID int32, local Coordinator, leader func(partition int32) 
 	peers interbroker.Requester, host coord.Host) *Admission {
 	a := &Admission{nodeID: nodeID, local: local, leader: leader, host: host.OrProcess()}
 	a.remote.Peers, a.remote.MaxWaiting = peers, maxAdmissions
-	a.remote.Request, a.remote.Answered = admissionRequest, a.answeredRemotely
+	a.remote.Request, a.remote.Answered = admissionRequest, a.handleRemoteResponse
 	return a
 }
 
 // AddPartitions adds partitions to a transaction. If any of them fail, the last one's error code is the response.
 func (a *Admission) AddPartitions(r *AddPartitions) {
-	a.begin(&question{id: r.ID, producer: r.Producer, partitions: r.Partitions, add: true, reply: func(codes []int16) {
-		code := int16(0)
-		for _, c := range codes {
-			if c != 0 {
-				code = c
+	a.begin(&coordinatorQuery{id: r.ID, producer: r.Producer, partitions: r.Partitions, add: true,
+		reply: func(codes []int16) {
+			code := int16(0)
+			for _, c := range codes {
+				if c != 0 {
+					code = c
+				}
 			}
-		}
-		r.Reply(code)
-	}})
+			r.Reply(code)
+		}})
 }
 
 // VerifyPartitions checks which of the partitions are part of a transaction.
 func (a *Admission) VerifyPartitions(r *VerifyPartitions) {
-	a.begin(&question{id: r.ID, producer: r.Producer, partitions: r.Partitions, reply: r.Reply})
+	a.begin(&coordinatorQuery{id: r.ID, producer: r.Producer, partitions: r.Partitions, reply: r.Reply})
 }
 
-func (a *Admission) begin(x *question) {
+func (a *Admission) begin(x *coordinatorQuery) {
 	x.begun, x.wait = a.host.RealMillis(), admissionRetryMin
 	if a.waiting.Add(1) > maxAdmissions {
 		a.finish(x, x.all(kerr.CoordinatorNotAvailable.Code))
 		return
 	}
-	a.ask(x)
+	a.sendQuery(x)
 }
 
-func (a *Admission) finish(x *question, codes []int16) {
+func (a *Admission) finish(x *coordinatorQuery, codes []int16) {
 	a.waiting.Add(-1)
 	x.reply(codes)
 }
 
-// ask sends a query to the current coordinator.
-func (a *Admission) ask(x *question) {
+// sendQuery sends a query to the current coordinator.
+func (a *Admission) sendQuery(x *coordinatorQuery) {
 	node, ok := a.leader(a.local.PartitionFor(x.id))
-	answered := a.answered
+	answered := a.handleResult
 	switch {
 	case !ok:
 		// No transaction has ever been started. This broker's coordinator gives the right error for that.
@@ -137,11 +140,11 @@ func (a *Admission) ask(x *question) {
 		Reply: func(codes []int16) { answered(x, codes) }})
 }
 
-// answered completes a query, or retries it later if the coordinator may soon respond differently.
-func (a *Admission) answered(x *question, codes []int16) {
+// handleResult completes a query, or retries it later if the coordinator may soon respond differently.
+func (a *Admission) handleResult(x *coordinatorQuery, codes []int16) {
 	patience := int64(0)
 	for _, code := range codes {
-		patience = max(patience, patienceFor(code))
+		patience = max(patience, retryTimeoutFor(code))
 	}
 	if a.host.RealMillis()+x.wait.Milliseconds() >= x.begun+patience {
 		a.finish(x, codes)
@@ -154,35 +157,36 @@ func (a *Admission) answered(x *question, codes []int16) {
 			a.finish(x, x.all(kerr.CoordinatorNotAvailable.Code))
 			return
 		}
-		a.ask(x)
+		a.sendQuery(x)
 	})
 }
 
-// patienceFor returns how long a query is retried after the error code. It is 0 if a later response would be the same.
-func patienceFor(code int16) (millis int64) {
+// retryTimeoutFor returns how long a query is retried after the error code. It is 0 if a later response would be the
+// same.
+func retryTimeoutFor(code int16) (millis int64) {
 	switch code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code,
 		kerr.UnknownTopicOrPartition.Code: // this broker leads the partition, so the coordinator's metadata are behind
-		return admissionPatienceMillis
+		return admissionTimeoutMillis
 	case kerr.ConcurrentTransactions.Code:
-		return concurrentPatienceMillis
+		return concurrentTimeoutMillis
 	}
 	return 0
 }
 
-// answeredRemotely passes another broker's response on.
-func (a *Admission) answeredRemotely(questions []*question, resp kmsg.Response, err error) {
+// handleRemoteResponse passes another broker's response on.
+func (a *Admission) handleRemoteResponse(questions []*coordinatorQuery, resp kmsg.Response, err error) {
 	for i, x := range questions {
 		codes := x.all(kerr.CoordinatorNotAvailable.Code)
 		if err == nil {
 			codes = admissionCodes(resp.(*kmsg.AddPartitionsToTxnResponse), i, x)
 		}
-		a.answered(x, codes)
+		a.handleResult(x, codes)
 	}
 }
 
 // admissionRequest builds a request from the first n queries.
-func admissionRequest(questions []*question) (r kmsg.Request, n int) {
+func admissionRequest(questions []*coordinatorQuery) (r kmsg.Request, n int) {
 	n = min(len(questions), maxTransactionsPerRequest)
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.Version = admissionVersion
@@ -207,7 +211,7 @@ func admissionRequest(questions []*question) (r kmsg.Request, n int) {
 }
 
 // admissionCodes returns the error codes of the partitions of x, the i-th transaction in the response.
-func admissionCodes(resp *kmsg.AddPartitionsToTxnResponse, i int, x *question) []int16 {
+func admissionCodes(resp *kmsg.AddPartitionsToTxnResponse, i int, x *coordinatorQuery) []int16 {
 	codes := x.all(kerr.UnknownServerError.Code)
 	if resp.ErrorCode != 0 {
 		return x.all(resp.ErrorCode)

@@ -40,11 +40,11 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	t := s.transactions[id]
 	answer := func(out *coord.Output, code int16) { out.Reply(func() { done(code) }) }
 	again := func(out *coord.Output) { s.adopt(out, o, done) }
-	if s.busy(out, t, again, answer) || s.owesMarkers(out, t, again, answer) {
+	if s.busy(out, t, again, answer) || s.waitForMarkerSync(out, t, again, answer) {
 		return
 	}
 	switch {
-	case t == nil && !s.makeRoom(out):
+	case t == nil && !s.ensureCapacity(out):
 		answer(out, kerr.PolicyViolation.Code)
 		return
 	case t == nil:

@@ -27,7 +27,7 @@ type EndTxn struct {
 }
 
 func (r *EndTxn) answer(out *coord.Output, p Producer, code int16) {
-	answerProducer(out, r.Reply, p, code)
+	replyWithProducer(out, r.Reply, p, code)
 }
 
 // endTxn commits or aborts a transaction (TXN-11 to -13).
@@ -39,7 +39,7 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	t := s.transactions[r.ID]
 	refuse := func(out *coord.Output, code int16) { r.answer(out, noProducer, code) }
 	again := func(out *coord.Output) { s.endTxn(out, r) }
-	if s.busy(out, t, again, refuse) || s.owesMarkers(out, t, again, refuse) {
+	if s.busy(out, t, again, refuse) || s.waitForMarkerSync(out, t, again, refuse) {
 		return
 	}
 	// In the second protocol, the epoch distinguishes a repeated request from the end of the next transaction.
@@ -149,7 +149,8 @@ func (s *Shard) fence(out *coord.Output, t *transaction, done func(out *coord.Ou
 func (s *Shard) timedOut(out *coord.Output, t *transaction) {
 	again := func(out *coord.Output) { s.timedOut(out, t) }
 	later := func(out *coord.Output, _ int16) { s.timers.SetReal(t.timeout, out.Real+s.cfg.Limits.AbortRetryMillis) }
-	if s.busy(out, t, again, func(*coord.Output, int16) {}) || t.state != Ongoing || s.owesMarkers(out, t, again, later) {
+	if s.busy(out, t, again, func(*coord.Output, int16) {}) || t.state != Ongoing ||
+		s.waitForMarkerSync(out, t, again, later) {
 		return
 	}
 	id, producer := t.id, t.producer()

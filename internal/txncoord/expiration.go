@@ -17,7 +17,7 @@ func (s *Shard) awake(out *coord.Output) {
 // expireIDs removes IDs that were idle for transactional.id.expiration.ms (TXN-26).
 func (s *Shard) expireIDs(out *coord.Output) {
 	expired := s.idleFor(out, s.cfg.IDExpirationMillis)
-	s.forget(out, expired)
+	s.removeIdleIDs(out, expired)
 	out.Due.IDsExpired += len(expired)
 	if len(s.transactions) > len(expired) {
 		s.awake(out)
@@ -31,9 +31,9 @@ const (
 	fullMillis = 1000
 )
 
-// makeRoom reports whether there is capacity for another ID. If every producer uses an ID of its own, a shard fills up
-// before the first ID expires. Then the IDs that were idle longest are removed early, some at a time.
-func (s *Shard) makeRoom(out *coord.Output) bool {
+// ensureCapacity reports whether there is capacity for another ID. If every producer uses an ID of its own, a shard
+// fills up before the first ID expires. Then the IDs that were idle longest are removed early, some at a time.
+func (s *Shard) ensureCapacity(out *coord.Output) bool {
 	most := s.cfg.Limits.IDsPerShard
 	if len(s.transactions) < most {
 		return true
@@ -46,14 +46,14 @@ func (s *Shard) makeRoom(out *coord.Output) bool {
 		s.fullUntil = out.Real + fullMillis
 		return false
 	}
-	s.forget(out, idle[:min(len(idle), len(s.transactions)-most+max(1, most/32))])
+	s.removeIdleIDs(out, idle[:min(len(idle), len(s.transactions)-most+max(1, most/32))])
 	return true
 }
 
 // idleFor returns the transactions that have been idle for at least millis, the longest idle ones first.
 func (s *Shard) idleFor(out *coord.Output, millis int64) (idle []*transaction) {
 	for _, t := range s.transactions {
-		if t.idle() && !t.writing && !s.owes(t) && out.Wall-t.updateWall >= millis {
+		if t.idle() && !t.writing && !s.hasUnsyncedMarkers(t) && out.Wall-t.updateWall >= millis {
 			idle = append(idle, t)
 		}
 	}
@@ -63,8 +63,8 @@ func (s *Shard) idleFor(out *coord.Output, millis int64) (idle []*transaction) {
 	return idle
 }
 
-// forget removes the IDs of idle transactions, also from the log.
-func (s *Shard) forget(out *coord.Output, idle []*transaction) {
+// removeIdleIDs removes the IDs of idle transactions, also from the log.
+func (s *Shard) removeIdleIDs(out *coord.Output, idle []*transaction) {
 	if len(idle) == 0 {
 		return
 	}

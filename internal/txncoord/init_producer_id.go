@@ -28,11 +28,11 @@ type InitProducerID struct {
 }
 
 func (r *InitProducerID) answer(out *coord.Output, p Producer, code int16) {
-	answerProducer(out, r.Reply, p, code)
+	replyWithProducer(out, r.Reply, p, code)
 }
 
-// answerProducer responds with p, or with no producer if code is an error.
-func answerProducer(out *coord.Output, reply func(p Producer, code int16), p Producer, code int16) {
+// replyWithProducer responds with p, or with no producer if code is an error.
+func replyWithProducer(out *coord.Output, reply func(p Producer, code int16), p Producer, code int16) {
 	if code != 0 {
 		p = noProducer
 	}
@@ -45,7 +45,7 @@ func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
 	t := s.transactions[r.ID]
 	refuse := func(out *coord.Output, code int16) { r.answer(out, noProducer, code) }
 	again := func(out *coord.Output) { s.initProducerID(out, r) }
-	if s.busy(out, t, again, refuse) || s.owesMarkers(out, t, again, refuse) {
+	if s.busy(out, t, again, refuse) || s.waitForMarkerSync(out, t, again, refuse) {
 		return
 	}
 	switch {
@@ -82,7 +82,7 @@ func (s *Shard) parkInit(out *coord.Output, t *transaction, r *InitProducerID) {
 }
 
 func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
-	if !s.makeRoom(out) {
+	if !s.ensureCapacity(out) {
 		r.answer(out, noProducer, kerr.PolicyViolation.Code)
 		return
 	}

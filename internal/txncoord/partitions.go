@@ -89,7 +89,7 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 		r.answer(out, 0)
 		return
 	}
-	if !s.owesMarkers(out, t, again, r.answer) {
+	if !s.waitForMarkerSync(out, t, again, r.answer) {
 		s.write(out, t, next, added, done)
 	}
 }

@@ -45,7 +45,7 @@ func NewClusterMarkers(nodeID int32, local MarkerWriter, leader func(tp TopicPar
 	peers interbroker.Requester) *ClusterMarkers {
 	c := &ClusterMarkers{nodeID: nodeID, local: local, leader: leader}
 	c.remote.Peers, c.remote.MaxWaiting = peers, maxQueuedMarkers
-	c.remote.Request, c.remote.Answered = markersRequest, markersAnswered
+	c.remote.Request, c.remote.Answered = markersRequest, handleMarkersResponse
 	return c
 }
 
@@ -83,8 +83,8 @@ func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done
 	}
 }
 
-// markersAnswered passes another broker's response to the writers of the markers.
-func markersAnswered(markers []queuedMarker, resp kmsg.Response, err error) {
+// handleMarkersResponse passes another broker's response to the writers of the markers.
+func handleMarkersResponse(markers []queuedMarker, resp kmsg.Response, err error) {
 	var codes map[markerRow]int16
 	if err == nil {
 		codes = markerCodes(resp.(*kmsg.WriteTxnMarkersResponse))

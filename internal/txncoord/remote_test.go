@@ -452,9 +452,9 @@ func TestAdmission_patience(t *testing.T) {
 		code *kerr.Error
 		want int64 // how long the question is repeated
 	}{
-		{kerr.NotCoordinator, admissionPatienceMillis}, {kerr.CoordinatorNotAvailable, admissionPatienceMillis},
-		{kerr.UnknownTopicOrPartition, admissionPatienceMillis},
-		{kerr.ConcurrentTransactions, concurrentPatienceMillis}, {kerr.ProducerFenced, 0}, {kerr.InvalidProducerIDMapping,
+		{kerr.NotCoordinator, admissionTimeoutMillis}, {kerr.CoordinatorNotAvailable, admissionTimeoutMillis},
+		{kerr.UnknownTopicOrPartition, admissionTimeoutMillis},
+		{kerr.ConcurrentTransactions, concurrentTimeoutMillis}, {kerr.ProducerFenced, 0}, {kerr.InvalidProducerIDMapping,
 			0}, {kerr.TransactionAbortable, 0},
 	} {
 		t.Run(c.code.Message, func(t *testing.T) {

@@ -49,18 +49,18 @@ func (u *unwritten) coversAll(partitions []TopicPartition) bool {
 	return true
 }
 
-// owes reports whether a power loss could still lose markers of the last decision, although later records may be
-// omitted. Until they are committed, that decision must stay the last record.
-func (s *Shard) owes(t *transaction) bool {
+// hasUnsyncedMarkers reports whether a power loss could still lose markers of the last decision, although later records
+// may be omitted. Until they are committed, that decision must stay the last record.
+func (s *Shard) hasUnsyncedMarkers(t *transaction) bool {
 	return t.unwritten != nil && !s.effects.MarkersCommitted(t.producerID, t.unwritten.partitions)
 }
 
-// owesMarkers delays an operation that may write a record while the transaction has unsynced markers. again runs the
-// operation after that; end is called if that takes too long. owesMarkers returns false, and calls neither, if there is
-// nothing to wait for.
-func (s *Shard) owesMarkers(out *coord.Output, t *transaction, again func(out *coord.Output),
+// waitForMarkerSync delays an operation that may write a record while the transaction has unsynced markers. again runs
+// the operation after that; end is called if that takes too long. It returns false, and calls neither, if
+// there is nothing to wait for.
+func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
-	if t == nil || !s.owes(t) {
+	if t == nil || !s.hasUnsyncedMarkers(t) {
 		return false
 	}
 	s.park(out, t, s.cfg.Limits.ParkMillis, again, end)
@@ -97,7 +97,7 @@ func (s *Shard) writeOut(out *coord.Output, t *transaction) {
 		}
 	}
 	again := func(out *coord.Output) { s.writeOut(out, t) }
-	if s.busy(out, t, again, later) || s.owesMarkers(out, t, again, later) {
+	if s.busy(out, t, again, later) || s.waitForMarkerSync(out, t, again, later) {
 		return
 	}
 	s.write(out, t, t.image, nil, func(out *coord.Output, err error) {
@@ -111,7 +111,7 @@ func (s *Shard) writeOut(out *coord.Output, t *transaction) {
 func (s *Shard) WriteOut(out *coord.Output) {
 	for _, id := range s.ids() {
 		t := s.transactions[id]
-		if !s.owes(t) {
+		if !s.hasUnsyncedMarkers(t) {
 			s.writeOut(out, t)
 		}
 	}

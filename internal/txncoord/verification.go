@@ -2,9 +2,9 @@ package txncoord
 
 import "github.com/kbroker/kbroker/storage"
 
-// maxQuestions is how often a coordinator is queried about one append. The first query may wait for the markers of the
+// maxQueries is how often a coordinator is queried about one append. The first query may wait for the markers of the
 // last transaction, which move the producer's TxnPoint. The second one returns immediately.
-const maxQuestions = 2
+const maxQueries = 2
 
 // Verification decides when a transaction's coordinator has to be queried before an append, and which point the append
 // gets (KIP-890). ProduceRules and OffsetRules create one for each append. The zero Verification is for appends that
@@ -26,7 +26,7 @@ type Verification struct {
 // if the point has moved, the coordinator is queried again. After the last query the point stays, and the log rejects
 // the append if the producer has moved once more (storage.ErrTxnMoved).
 func (v *Verification) Decide(point storage.TxnPoint, ongoing bool) (ask bool) {
-	if !v.needed || v.questions == maxQuestions {
+	if !v.needed || v.questions == maxQueries {
 		return false
 	}
 	point.FromZero = v.point.FromZero

@@ -58,8 +58,8 @@ func (a *Authorizer) Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.AC
 	if a.super.get(s.Principal) {
 		return true
 	}
-	q := newQuestion(s, op)
-	a.index.Load().ask(&q, kind, name)
+	q := newAccessCheck(s, op)
+	a.index.Load().evaluate(&q, kind, name)
 	return !q.denied && (q.allowed || a.cfg.OpenWithoutACL && !q.found)
 }
 
@@ -67,5 +67,5 @@ func (a *Authorizer) Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.AC
 // matter whether there is such a resource.
 func (a *Authorizer) AllowedOnAny(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType) bool {
 	// No entry is about the empty name but those for every name.
-	return a.Allowed(s, op, kind, "") || a.index.Load().allowsAny(newQuestion(s, op), kind)
+	return a.Allowed(s, op, kind, "") || a.index.Load().allowsAny(newAccessCheck(s, op), kind)
 }

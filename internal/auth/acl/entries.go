@@ -99,17 +99,17 @@ func newEntries(of iter.Seq[metadata.ACLEntry]) *entries {
 	return e
 }
 
-// answer adds the entries' decisions to the result.
-func (e *entries) answer(q *question) {
+// evaluate adds the entries' decisions to the result.
+func (e *entries) evaluate(q *accessCheck) {
 	if e == nil {
 		return
 	}
 	q.found = true
 	if e.everyone != nil {
-		e.everyone.answer(q)
+		e.everyone.evaluate(q)
 	}
 	if r := e.get(q.principal); r != nil {
-		r.answer(q)
+		r.evaluate(q)
 	}
 }
 
@@ -169,8 +169,8 @@ func (r rule) with(e metadata.ACLEntry) rule {
 	return r
 }
 
-func (r *rules) answer(q *question) {
-	r.anywhere.answer(q)
+func (r *rules) evaluate(q *accessCheck) {
+	r.anywhere.evaluate(q)
 	if r.ranged&q.op == 0 {
 		return
 	}
@@ -179,12 +179,12 @@ func (r *rules) answer(q *question) {
 			continue
 		}
 		if hosts, err := q.host.Prefix(length.bits); err == nil {
-			r.ranges[hosts].answer(q)
+			r.ranges[hosts].evaluate(q)
 		}
 	}
 }
 
-func (r rule) answer(q *question) {
+func (r rule) evaluate(q *accessCheck) {
 	q.allowed = q.allowed || r.allowed&q.op != 0
 	q.denied = q.denied || r.denied&q.op != 0
 }

@@ -16,7 +16,7 @@ const numKinds = int(kmsg.ACLResourceTypeUser) + 1
 type index struct {
 	kinds [numKinds]kindIndex
 	// onAny caches results of allowsAny.
-	onAny *anyAnswers
+	onAny *anyResultCache
 }
 
 // kindIndex has the ACLs for one type of resource.
@@ -28,8 +28,8 @@ type kindIndex struct {
 	prefixes prefixes
 }
 
-// question is an authorization check.
-type question struct {
+// accessCheck is an authorization check.
+type accessCheck struct {
 	principal auth.Principal
 	host      netip.Addr
 	op        operations
@@ -39,26 +39,26 @@ type question struct {
 	allowed, denied bool
 }
 
-func newQuestion(s *auth.Session, op kmsg.ACLOperation) question {
-	return question{principal: s.Principal, host: s.Host.Unmap(), op: bit(op)}
+func newAccessCheck(s *auth.Session, op kmsg.ACLOperation) accessCheck {
+	return accessCheck{principal: s.Principal, host: s.Host.Unmap(), op: bit(op)}
 }
 
-// ask evaluates a check against a resource's entries.
-func (x *index) ask(q *question, kind kmsg.ACLResourceType, name string) {
+// evaluate applies a resource's entries to a check.
+func (x *index) evaluate(q *accessCheck, kind kmsg.ACLResourceType, name string) {
 	if kind < 0 || int(kind) >= numKinds {
 		return
 	}
 	k := &x.kinds[kind]
-	k.every.answer(q)
+	k.every.evaluate(q)
 	if e, ok := k.literal.Get(shardOf(name), name); ok {
-		e.answer(q)
+		e.evaluate(q)
 	}
-	k.prefixes.answer(q, k.prefixes.longestOf(name))
+	k.prefixes.evaluate(q, k.prefixes.longestOf(name))
 }
 
 // with returns the index after the entries for these patterns have changed.
 func (x *index) with(changed []metadata.ACLPattern, img *metadata.Image) *index {
-	next := &index{kinds: x.kinds, onAny: &anyAnswers{}}
+	next := &index{kinds: x.kinds, onAny: &anyResultCache{}}
 	var literal [numKinds]map[string]*entries
 	var prefixed [numKinds]map[string]*entries
 	for _, p := range changed {

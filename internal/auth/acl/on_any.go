@@ -9,16 +9,16 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// maxAnyAnswers is how many results of allowsAny are cached.
-const maxAnyAnswers = 10_000
+// maxAnyResults is how many results of allowsAny are cached.
+const maxAnyResults = 10_000
 
-// anyAnswers caches results of allowsAny, because computing one scans all entries.
-type anyAnswers struct {
+// anyResultCache caches results of allowsAny, because computing one scans all entries.
+type anyResultCache struct {
 	mu      sync.Mutex
-	answers map[anyQuestion]bool
+	answers map[anyCheck]bool
 }
 
-type anyQuestion struct {
+type anyCheck struct {
 	principal auth.Principal
 	host      netip.Addr
 	op        operations
@@ -26,35 +26,35 @@ type anyQuestion struct {
 }
 
 // allowsAny reports whether there is an entry that allows a client op on some names of which no other entry denies all.
-func (x *index) allowsAny(q question, kind kmsg.ACLResourceType) bool {
+func (x *index) allowsAny(q accessCheck, kind kmsg.ACLResourceType) bool {
 	if x.onAny == nil || kind < 0 || int(kind) >= numKinds {
 		return false
 	}
-	key := anyQuestion{q.principal, q.host, q.op, kind}
+	key := anyCheck{q.principal, q.host, q.op, kind}
 	a := x.onAny
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	answer, known := a.answers[key]
 	if !known {
 		answer = x.kinds[kind].allowsAny(q)
-		if len(a.answers) >= maxAnyAnswers || a.answers == nil {
-			a.answers = map[anyQuestion]bool{}
+		if len(a.answers) >= maxAnyResults || a.answers == nil {
+			a.answers = map[anyCheck]bool{}
 		}
 		a.answers[key] = answer
 	}
 	return answer
 }
 
-func (k *kindIndex) allowsAny(q question) bool {
-	k.every.answer(&q)
+func (k *kindIndex) allowsAny(q accessCheck) bool {
+	k.every.evaluate(&q)
 	if q.allowed || q.denied {
 		return !q.denied
 	}
 	for i, p := range k.prefixes.list {
 		here := q
-		p.entries.answer(&here)
+		p.entries.evaluate(&here)
 		if here.allowed {
-			k.prefixes.answer(&here, i)
+			k.prefixes.evaluate(&here, i)
 			if !here.denied {
 				return true
 			}
@@ -62,9 +62,9 @@ func (k *kindIndex) allowsAny(q question) bool {
 	}
 	for name, e := range k.literal.All() {
 		here := q
-		e.answer(&here)
+		e.evaluate(&here)
 		if here.allowed {
-			k.prefixes.answer(&here, k.prefixes.longestOf(name))
+			k.prefixes.evaluate(&here, k.prefixes.longestOf(name))
 			if !here.denied {
 				return true
 			}

@@ -57,10 +57,10 @@ func (p *prefixes) longestOf(name string) int {
 	return at
 }
 
-// answer evaluates a check against the entries of a prefix and of all shorter ones.
-func (p *prefixes) answer(q *question, longest int) {
+// evaluate applies the entries of a prefix, and of all shorter ones, to a check.
+func (p *prefixes) evaluate(q *accessCheck, longest int) {
 	for at := longest; at >= 0 && !q.denied; at = p.list[at].shorter {
-		p.list[at].entries.answer(q)
+		p.list[at].entries.evaluate(q)
 	}
 }
 

@@ -24,8 +24,8 @@ const (
 	maxKeySetBytes = 1 << 20
 	// maxUnknownKeys is how many IDs of unknown keys are remembered.
 	maxUnknownKeys = 1000
-	// askAgainAfter is how long the provider isn't queried again for the same unknown key, as in Kafka.
-	askAgainAfter = time.Minute
+	// refetchBackoff is how long the provider isn't queried again for the same unknown key, as in Kafka.
+	refetchBackoff = time.Minute
 	// fetchTime limits one request to the provider.
 	fetchTime = 30 * time.Second
 	// fileInterval is how often it is looked whether a file with keys has changed.
@@ -239,12 +239,12 @@ func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 func (k *Keys) miss(id string, now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if asked, ok := k.unknown[id]; ok && now.Sub(asked) < askAgainAfter {
+	if asked, ok := k.unknown[id]; ok && now.Sub(asked) < refetchBackoff {
 		return
 	}
 	if len(k.unknown) >= maxUnknownKeys {
 		for other, asked := range k.unknown {
-			if now.Sub(asked) >= askAgainAfter {
+			if now.Sub(asked) >= refetchBackoff {
 				delete(k.unknown, other)
 			}
 		}

@@ -93,7 +93,7 @@ func (r *run) expectedTopics(offsets map[string]storage.TopicID,
 		case ok:
 			id = known
 		case id == storage.TopicID{}:
-			id = madeUpID(r.clusterID, name)
+			id = derivedTopicID(r.clusterID, name)
 		}
 		expected[name] = metadata.ExpectedTopic{ID: metadata.TopicID(id), TakenMillis: r.o.Now().UnixMilli()}
 	}

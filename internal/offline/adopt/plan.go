@@ -33,7 +33,7 @@ type partition struct {
 	tp     storage.TopicPartition
 	id     storage.TopicID
 	from   *source // nil: no directory has the partition, so it starts empty
-	folder folder
+	folder partitionFiles
 	// dir is kbroker's data directory for the partition.
 	dir string
 	// inPlace reports that an earlier run has already moved the directory to its final place.
@@ -146,7 +146,7 @@ func (r *run) chooseTopics() error {
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		t := found[name]
 		if t.id == (storage.TopicID{}) {
-			t.id = madeUpID(r.clusterID, name)
+			t.id = derivedTopicID(r.clusterID, name)
 			r.note("%s has no topic ID (Kafka before 2.8), so one is assigned", name)
 		}
 		r.topics = append(r.topics, t)
@@ -246,7 +246,7 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 
 // readPartition reads what files a partition's directory has, and its latest leader epoch.
 func (r *run) readPartition(p *partition) (err error) {
-	if p.folder, err = readFolder(r.o.FS, p.sourceDir()); err != nil {
+	if p.folder, err = readPartitionFiles(r.o.FS, p.sourceDir()); err != nil {
 		return fmt.Errorf("%v: %w", p.tp, err)
 	}
 	p.folder.leave(func(f sourceFile) bool { return !p.taken(f) })

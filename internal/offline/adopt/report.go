@@ -47,7 +47,7 @@ func (r *run) printPlan() {
 			state)
 	}
 	_ = w.Flush() // as good as the printing itself
-	r.printUnsettled()
+	r.printUnknownSettings()
 	for _, n := range r.notes {
 		r.printf("note: %s\n", n)
 	}

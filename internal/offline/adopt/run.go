@@ -125,7 +125,7 @@ func Run(ctx context.Context, o Options) (Summary, error) {
 		r.printf("dry run: nothing was changed\n")
 		return Summary{}, nil
 	}
-	if err := r.takeOver(ctx); err != nil {
+	if err := r.applyPlan(ctx); err != nil {
 		return Summary{}, err
 	}
 	r.printSummary()
@@ -147,7 +147,7 @@ func (r *run) ours() error {
 			return fmt.Errorf("data-dir: %s is a Kafka directory. Use a new directory or one of kbroker's", k.Dir)
 		}
 	}
-	if err := r.fitTogether(); err != nil {
+	if err := r.checkDirectoriesMatch(); err != nil {
 		return fmt.Errorf("data-dir: %w", err)
 	}
 	for _, dir := range append(slices.Clone(r.o.DataDirs), r.o.MetadataDir) {
@@ -169,8 +169,8 @@ func (r *run) ours() error {
 	return nil
 }
 
-// fitTogether rejects the directories that a start would refuse, unless an earlier run has left them half done.
-func (r *run) fitTogether() error {
+// checkDirectoriesMatch rejects the directories that a start would reject, unless an earlier run was interrupted.
+func (r *run) checkDirectoriesMatch() error {
 	for _, dir := range r.o.DataDirs {
 		if begun, err := exists(r.o.FS, dir+"/"+stagingDir); err != nil || begun {
 			return err
@@ -179,8 +179,8 @@ func (r *run) fitTogether() error {
 	return dirs.Check(dirs.Layout{FS: r.o.FS, Data: r.o.DataDirs, Metadata: path.Clean(r.o.MetadataDir)}, dirs.Alone)
 }
 
-// takeOver executes the plan.
-func (r *run) takeOver(ctx context.Context) (err error) {
+// applyPlan executes the plan.
+func (r *run) applyPlan(ctx context.Context) (err error) {
 	clusterID := r.o.ClusterID
 	if clusterID == "" && r.image.ClusterID == "" && r.fresh && !r.identified() {
 		clusterID = r.clusterID

@@ -70,8 +70,8 @@ func unsupportedConfig(key, value string) string {
 	return ""
 }
 
-// printUnsettled prints which topics have unknown settings, and how to set them.
-func (r *run) printUnsettled() {
+// printUnknownSettings prints which topics have unknown settings, and how to set them.
+func (r *run) printUnknownSettings() {
 	var names []string
 	for _, t := range r.topics {
 		if t.unsettled && !t.registered {

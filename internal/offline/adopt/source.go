@@ -91,9 +91,9 @@ func (s *source) state() string {
 // recoveryPoint returns the offset below which a partition's log is synced to disk.
 func (s *source) recoveryPoint(tp storage.TopicPartition) int64 { return s.RecoveryPoints[tp] }
 
-// madeUpID returns an ID for a topic that was created before Kafka 2.8, which had no topic IDs. The same topic always
-// gets the same ID, so that a second run recognizes what the first one created.
-func madeUpID(clusterID, topic string) (id storage.TopicID) {
+// derivedTopicID returns an ID for a topic that was created before Kafka 2.8, which had no topic IDs. The same topic
+// always gets the same ID, so that a second run recognizes what the first one created.
+func derivedTopicID(clusterID, topic string) (id storage.TopicID) {
 	sum := sha256.Sum256([]byte(clusterID + "/" + topic))
 	copy(id[:], sum[:])
 	id[0] &= 0x7f // so that the ID's text doesn't start with a dash

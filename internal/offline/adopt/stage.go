@@ -272,7 +272,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 				"Pass --accept-loss to adopt the valid part, or omit the topic with --topic",
 			storage.ErrCorruptMessage, point, p.log.end)
 	}
-	if now, err := readFolder(fsys, p.sourceDir()); err != nil || now.fingerprint != p.folder.fingerprint {
+	if now, err := readPartitionFiles(fsys, p.sourceDir()); err != nil || now.fingerprint != p.folder.fingerprint {
 		return errors.Join(errors.New("the source changed while it was being copied"), err)
 	}
 	if err := vfs.ReplaceFile(fsys, p.dir+"/"+stagingDir, partitionName(p.tp)+sourceSuffix,

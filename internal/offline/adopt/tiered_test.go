@@ -31,7 +31,7 @@ func TestRun_does_not_silently_leave_tiered_records_behind(t *testing.T) {
 				k.partition(remoteMetadataTopic, 0, 1)
 			}
 			const dir = "/kafka/orders-0/"
-			before := testkit.Must(readFolder(fsys, dir))
+			before := testkit.Must(readPartitionFiles(fsys, dir))
 			for _, f := range before.files {
 				if f.base == 0 {
 					testkit.Check(t, fsys.RemoveAll(dir+f.name))

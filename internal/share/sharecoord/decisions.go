@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// maxTogetherBytes is how many bytes of records concurrent operations may write as one batch.
-const maxTogetherBytes = 256 << 10
+// maxCombinedBytes is how many bytes of records concurrent operations may write as one batch.
+const maxCombinedBytes = 256 << 10
 
 // Do executes operations in order. As many as possible share a batch of records. Each completes when everything that it
 // saw or wrote is committed.
@@ -22,13 +22,13 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 	written := map[Key]bool{} // by these operations, but not replayed yet
 	size := 0
 	for _, op := range ops {
-		if written[op.Key] || size >= maxTogetherBytes {
+		if written[op.Key] || size >= maxCombinedBytes {
 			break
 		}
 		a, record := s.decide(out, op)
 		if record != nil {
 			size += len(record.Key) + len(record.Value)
-			if size > maxTogetherBytes && len(records) > 0 {
+			if size > maxCombinedBytes && len(records) > 0 {
 				break
 			}
 			records = append(records, *record)
@@ -38,7 +38,7 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 	}
 	ops, rest := ops[:len(answers)], ops[len(answers):]
 	if len(records) > 0 {
-		s.wakeForUpkeep(out)
+		s.scheduleMaintenance(out)
 	}
 	appended := false
 	out.Write(coord.Write{Records: records, Appended: func(out *coord.Output) {

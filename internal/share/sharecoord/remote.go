@@ -93,8 +93,8 @@ func request(waiting []*routed) (r kmsg.Request, n int) {
 	}
 }
 
-// answersOf returns the results in a response.
-func answersOf(resp kmsg.Response) map[row]Answer {
+// resultsOf returns the results in a response.
+func resultsOf(resp kmsg.Response) map[row]Answer {
 	answers := map[row]Answer{}
 	add := func(id [16]byte, partition int32, code int16, message *string, a Answer) {
 		a.Code = code

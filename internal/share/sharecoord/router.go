@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// routePatienceMillis is how long a Router looks for a coordinator that can respond.
-	routePatienceMillis = 5_000
+	// routeTimeoutMillis is how long a Router looks for a coordinator that can respond.
+	routeTimeoutMillis = 5_000
 	// routeRetryMin is the first wait before a coordinator is retried; each further wait is twice as long.
 	routeRetryMin = 20 * time.Millisecond
 	// routeRetryMax is the longest such wait.
@@ -65,7 +65,7 @@ type routed struct {
 func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.Requester, host coord.Host) *Router {
 	r := &Router{nodeID: nodeID, local: local, cluster: cluster, host: host.OrProcess()}
 	r.remote.Peers, r.remote.MaxWaiting = peers, maxRouted
-	r.remote.Request, r.remote.Answered = request, r.answeredRemotely
+	r.remote.Request, r.remote.Answered = request, r.handleRemoteResponse
 	return r
 }
 
@@ -74,7 +74,7 @@ func (r *Router) Do(ops []*Operation) {
 	all := make([]*routed, len(ops))
 	for i, op := range ops {
 		x := &routed{Operation: *op, done: op.Done, begun: r.host.RealMillis(), wait: routeRetryMin}
-		x.Done = func(a Answer) { r.answered(x, a) }
+		x.Done = func(a Answer) { r.handleResult(x, a) }
 		all[i] = x
 	}
 	if n := int64(len(ops)); r.waiting.Add(n)-n >= maxRouted {
@@ -83,7 +83,7 @@ func (r *Router) Do(ops []*Operation) {
 		}
 		return
 	}
-	r.ask(all)
+	r.sendOperations(all)
 }
 
 func (r *Router) finish(x *routed, a Answer) {
@@ -91,8 +91,8 @@ func (r *Router) finish(x *routed, a Answer) {
 	x.done(a)
 }
 
-// ask sends operations to their current coordinators.
-func (r *Router) ask(all []*routed) {
+// sendOperations sends operations to their current coordinators.
+func (r *Router) sendOperations(all []*routed) {
 	var local []*Operation
 	remote := map[interbroker.Lane][]*routed{}
 	var order []interbroker.Lane
@@ -122,18 +122,18 @@ func (r *Router) ask(all []*routed) {
 }
 
 func (r *Router) unavailable(x *routed) {
-	r.answered(x, x.Kind.failed(kerr.CoordinatorNotAvailable.Code))
+	r.handleResult(x, x.Kind.failed(kerr.CoordinatorNotAvailable.Code))
 }
 
-// answered completes an operation, or retries it later if the coordinator may soon respond differently.
-func (r *Router) answered(x *routed, a Answer) {
+// handleResult completes an operation, or retries it later if the coordinator may soon respond differently.
+func (r *Router) handleResult(x *routed, a Answer) {
 	switch a.Code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code:
 	default:
 		r.finish(x, a)
 		return
 	}
-	if r.host.RealMillis()+x.wait.Milliseconds() >= x.begun+routePatienceMillis {
+	if r.host.RealMillis()+x.wait.Milliseconds() >= x.begun+routeTimeoutMillis {
 		r.finish(x, a)
 		return
 	}
@@ -144,20 +144,20 @@ func (r *Router) answered(x *routed, a Answer) {
 			r.finish(x, a)
 			return
 		}
-		r.ask([]*routed{x})
+		r.sendOperations([]*routed{x})
 	})
 }
 
-// answeredRemotely passes another broker's response on.
-func (r *Router) answeredRemotely(asked []*routed, resp kmsg.Response, err error) {
+// handleRemoteResponse passes another broker's response on.
+func (r *Router) handleRemoteResponse(asked []*routed, resp kmsg.Response, err error) {
 	if err == nil {
-		answers := answersOf(resp)
+		answers := resultsOf(resp)
 		for _, x := range asked {
 			a, ok := answers[x.Key.row()]
 			if !ok {
 				a = x.Kind.failed(kerr.UnknownServerError.Code)
 			}
-			r.answered(x, a)
+			r.handleResult(x, a)
 		}
 		return
 	}

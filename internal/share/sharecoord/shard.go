@@ -148,7 +148,7 @@ func (st *state) apply(u *update) {
 // Loaded is part of coord.Machine.
 func (s *Shard) Loaded(out *coord.Output) {
 	if s.end > 0 {
-		s.wakeForUpkeep(out)
+		s.scheduleMaintenance(out)
 	}
 }
 
@@ -171,7 +171,7 @@ func (s *Shard) deletedTopics(out *coord.Output, ids map[[16]byte]bool) {
 		}
 	}
 	slices.SortFunc(records, func(a, b coord.Record) int { return bytes.Compare(a.Key, b.Key) })
-	s.wakeForUpkeep(out)
+	s.scheduleMaintenance(out)
 	out.Write(coord.Write{Records: records, Splits: true, Done: func(_ *coord.Output, err error) {
 		if err != nil {
 			s.log.Debug("failed to delete share group state of deleted topics; retrying later",

@@ -33,8 +33,8 @@ type sourceFile struct {
 	base int64
 }
 
-// folder lists the files to adopt from a partition's directory.
-type folder struct {
+// partitionFiles lists the files to adopt from a partition's directory.
+type partitionFiles struct {
 	files []sourceFile
 	// bases are the base offsets of the segments, in ascending order.
 	bases []int64
@@ -43,11 +43,11 @@ type folder struct {
 	fingerprint string
 }
 
-// readFolder lists the files to adopt from a partition's directory. It omits files that wait for deletion, and
+// readPartitionFiles lists the files to adopt from a partition's directory. It omits files that wait for deletion, and
 // unfinished results of compaction. If a crash interrupted a compaction whose result was complete (.swap), it finishes
 // the compaction as Kafka would: the result replaces the segments that it was made from.
-func readFolder(fsys vfs.FS, dir string) (folder, error) {
-	var f folder
+func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
+	var f partitionFiles
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
 		return f, err
@@ -109,7 +109,7 @@ func readFolder(fsys vfs.FS, dir string) (folder, error) {
 }
 
 // leave removes the files that which selects from the list.
-func (f *folder) leave(which func(sourceFile) bool) {
+func (f *partitionFiles) leave(which func(sourceFile) bool) {
 	f.files = slices.DeleteFunc(f.files, which)
 	f.bytes = 0
 	for _, s := range f.files {
@@ -118,7 +118,7 @@ func (f *folder) leave(which func(sourceFile) bool) {
 }
 
 // swapIn replaces segments by the result of their compaction. The result's indexes are rebuilt later.
-func (f *folder) swapIn(fsys vfs.FS, dir string, log, txns sourceFile) error {
+func (f *partitionFiles) swapIn(fsys vfs.FS, dir string, log, txns sourceFile) error {
 	end := log.base + 1
 	err := eachHeader(fsys, dir+"/"+log.name, func(h batch.Header) { end = h.NextOffset() })
 	if err != nil {
@@ -172,7 +172,7 @@ func epochEntries(fsys vfs.FS, dir string) []string {
 
 // closedBelow reports whether a segment ends at or below an offset. Nothing will then be appended to it or truncated
 // from it.
-func (f *folder) closedBelow(base, offset int64) bool {
+func (f *partitionFiles) closedBelow(base, offset int64) bool {
 	i, found := slices.BinarySearch(f.bases, base)
 	return found && i+1 < len(f.bases) && f.bases[i+1] <= offset
 }

@@ -54,7 +54,7 @@ func TestFolder_a_compaction_that_a_crash_interrupted_is_completed_or_dropped(t 
 		for n, b := range c.files {
 			put(t, fsys, dir+n, b)
 		}
-		f, err := readFolder(fsys, strings.TrimSuffix(dir, "/"))
+		f, err := readPartitionFiles(fsys, strings.TrimSuffix(dir, "/"))
 		if err != nil {
 			t.Errorf("%s: %v", c.what, err)
 			continue

@@ -12,12 +12,12 @@ const (
 	// maxSnapshotsAtOnce is how many snapshots of idle share partitions are written together. It bounds how long
 	// requests wait for that.
 	maxSnapshotsAtOnce = 2_000
-	// upkeepPauseMillis is the time between two such writes.
-	upkeepPauseMillis = 1_000
+	// maintenanceIntervalMillis is the time between two such writes.
+	maintenanceIntervalMillis = 1_000
 )
 
-// wakeForUpkeep has the log looked after some time after it has grown.
-func (s *Shard) wakeForUpkeep(out *coord.Output) {
+// scheduleMaintenance schedules the log's maintenance for some time after it has grown.
+func (s *Shard) scheduleMaintenance(out *coord.Output) {
 	if !s.upkeep.Pending() {
 		s.timers.SetReal(s.upkeep, out.Real+s.cfg.PruneMillis)
 	}
@@ -26,7 +26,7 @@ func (s *Shard) wakeForUpkeep(out *coord.Output) {
 // keepUp keeps the log short. Everything before the oldest snapshot can be deleted. A share partition that is written
 // seldom would hold that up, so its snapshot is written again, unless the log is short anyway.
 func (s *Shard) keepUp(out *coord.Output) {
-	s.forgetMissing(out)
+	s.removeMissingTopics(out)
 	var records []coord.Record
 	more := false
 	if s.wordy() {
@@ -37,13 +37,13 @@ func (s *Shard) keepUp(out *coord.Output) {
 		before = s.oldest()
 		switch {
 		case more:
-			s.timers.SetReal(s.upkeep, out.Real+upkeepPauseMillis)
+			s.timers.SetReal(s.upkeep, out.Real+maintenanceIntervalMillis)
 		case s.wordy():
-			s.wakeForUpkeep(out)
+			s.scheduleMaintenance(out)
 		}
 	}, Done: func(out *coord.Output, err error) {
 		if err != nil {
-			s.wakeForUpkeep(out)
+			s.scheduleMaintenance(out)
 			return
 		}
 		if before > 0 {
@@ -52,10 +52,10 @@ func (s *Shard) keepUp(out *coord.Output) {
 	}})
 }
 
-// forgetMissing removes topics that were deleted while no broker coordinated the shard. It isn't called right after a
-// load: a broker that has just started may not know the latest topics yet. It keeps the state of topics that are
-// expected to be adopted.
-func (s *Shard) forgetMissing(out *coord.Output) {
+// removeMissingTopics removes topics that were deleted while no broker coordinated the shard. It isn't called right
+// after a load: a broker that has just started may not know the latest topics yet. It keeps the state of topics that
+// are expected to be adopted.
+func (s *Shard) removeMissingTopics(out *coord.Output) {
 	gone := map[[16]byte]bool{}
 	for id := range s.ofTopic {
 		if _, ok := s.topics(id); !ok {
