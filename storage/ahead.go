@@ -13,7 +13,7 @@ import (
 const (
 	// aheadStep divides the position where zeros end.
 	aheadStep = 64 << 10
-	// aheadMost is how many zeros a file has at most behind its last batch.
+	// aheadMost is the maximum number of zeros after a file's last batch.
 	aheadMost = 2 * aheadStep
 	// aheadBatch is the size of the largest appends for which zeros are written: larger ones take long anyway.
 	aheadBatch = aheadStep / 4
@@ -27,15 +27,15 @@ const (
 
 var zeros [aheadMost]byte
 
-// ahead is what an active segment knows of the zeros behind its batches, which make syncs cheaper (see the package
-// comment, Appending). The log's mutex guards it, except for syncs.
+// ahead tracks the zeros after an active segment's batches, which make syncs cheaper (see the package comment,
+// Appending). The log's mutex guards it, except for syncs.
 type ahead struct {
 	syncs atomic.Int64 // how often the file was synced
-	end   int64        // position where the zeros end; 0: there are none
+	end   int64        // position where the zeros end, or 0 if there is none
 	// The syncs are counted from sinceMillis on, when there were sinceSyncs. often is the last count's result.
 	sinceMillis, sinceSyncs int64
 	often                   bool
-	refused                 bool // there was no room for zeros
+	refused                 bool // there was no space for zeros
 }
 
 // syncedOften reports whether the segment was synced often in the last seconds.
@@ -50,7 +50,7 @@ func (a *ahead) syncedOften(now int64) bool {
 	return a.often || enough
 }
 
-// writeAhead writes zeros behind the active segment's end before parts are appended there, if they are due. It never
+// writeAhead writes zeros after the active segment's end before parts are appended there, if they are due. It never
 // fails: the append works without them, too. The caller holds mu.
 func (l *Log) writeAhead(s *segment, h *handle, parts [][]byte) {
 	held.Check(&l.mu)
@@ -78,8 +78,8 @@ func (l *Log) writeAhead(s *segment, h *handle, parts [][]byte) {
 	a.end = end
 }
 
-// cutAhead cuts the zeros off before another segment begins. That is durable first: recovery may trust the size of a
-// segment that isn't the last one. The caller holds mu.
+// cutAhead truncates the zeros before the segment is rolled. It does so durably, because recovery may trust the size of
+// a segment that isn't the last one. The caller holds mu.
 func (l *Log) cutAhead(s *segment) error {
 	held.Check(&l.mu)
 	if s.ahead.end == 0 {
@@ -113,7 +113,7 @@ func EndsWithZerosAhead(f vfs.File, pos, size int64) (bool, error) {
 		err = vfs.ReadFull(f, b, pos)
 		ahead = err == nil && !allZero(b)
 	}
-	if errors.Is(err, vfs.ErrShortRead) { // the file was cut meanwhile
+	if errors.Is(err, vfs.ErrShortRead) { // the file was truncated in the meantime
 		err = nil
 	}
 	return ahead, err

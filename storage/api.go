@@ -19,18 +19,18 @@ var (
 	ErrOutOfOrderSequence   = errors.New("out of order sequence number")
 	ErrInvalidProducerEpoch = errors.New("invalid producer epoch")
 	ErrInvalidTxnState      = errors.New("invalid transaction state")
-	// ErrTxnMoved refuses a record because a marker of its producer was appended after the transaction's coordinator
-	// was asked about the record. The coordinator has to be asked again.
+	// ErrTxnMoved rejects a record because a marker of its producer was appended after the transaction's coordinator
+	// verified the record. The verification has to be repeated.
 	ErrTxnMoved         = errors.New("the producer's transaction ended concurrently")
 	ErrTooManyProducers = errors.New("too many producers with an open transaction")
-	// ErrCoordinatorFenced refuses a marker from a transaction coordinator that has been replaced by a newer one.
+	// ErrCoordinatorFenced rejects a marker from a transaction coordinator that has been replaced by a newer one.
 	ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
-	// errUnexpectedOffset refuses a follower's append whose offsets don't rise or that begins before the log's end.
+	// errUnexpectedOffset rejects a follower's append whose offsets don't rise or that begins before the log's end.
 	errUnexpectedOffset = errors.New("unexpected append offset")
-	// ErrInconsistentTopicID means that the folder belongs to another topic with the same name.
+	// ErrInconsistentTopicID means that the directory belongs to another topic with the same name.
 	ErrInconsistentTopicID = errors.New("inconsistent topic id")
-	// ErrStorage means that an I/O operation failed, other than for lack of room. A failed write or sync usually
-	// stops the log for good; then Log.Err returns an error, too. The cause is wrapped.
+	// ErrStorage means that an I/O operation failed, other than for lack of space. A failed write or sync usually stops
+	// the log permanently; then Log.Err returns an error, too. The cause is wrapped.
 	ErrStorage = errors.New("storage failure")
 	// ErrMemoryBudget means that the in-memory file system's budget is spent. It doesn't stop the log.
 	ErrMemoryBudget = errors.New("memory budget exceeded")
@@ -61,8 +61,8 @@ type LeaderAppend struct {
 	NowMillis   int64
 	LeaderEpoch int32
 	Origin      Origin
-	// Verified is the producer's state in this log (Log.TxnPoint) when its transaction was found open here, or before
-	// the coordinator was asked about it. nil: no check is needed.
+	// Verified is the producer's state in this log (Log.TxnPoint) when its transaction was found open here, or before the
+	// coordinator verified it. If it is nil, no check is needed.
 	Verified *TxnPoint
 	// RaisedEpoch is for markers: their epoch must be above that of the transaction's records (transaction.version
 	// 2).
@@ -92,13 +92,13 @@ type Appended struct {
 	Err  error
 }
 
-// RecordError describes one refused record (KIP-467).
+// RecordError describes one rejected record (KIP-467).
 type RecordError struct {
 	BatchIndex int32
 	Message    string
 }
 
-// AppendError describes a refused batch. Unwrap returns one of the errors above.
+// AppendError describes a rejected batch. Unwrap returns one of the errors above.
 type AppendError struct {
 	Err            error
 	Message        string

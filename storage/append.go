@@ -10,9 +10,8 @@ import (
 )
 
 // AppendAsLeader validates a batch, sets its offsets and leader epoch in place, and writes it. It doesn't keep the
-// batch's bytes. A refused batch leaves nothing behind; the error is then an *AppendError.
-// ErrClosed is final, and so is ErrStorage if Err returns an error, too. After ErrMemoryBudget and ErrNoSpace, later
-// appends may succeed.
+// batch's bytes. A rejected batch leaves nothing behind; the error is then an *AppendError. ErrClosed is final, and so
+// is ErrStorage if Err returns an error, too. After ErrMemoryBudget and ErrNoSpace, later appends may succeed.
 func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 	var done [1]Appended
 	l.AppendTogether([]LeaderAppend{r}, done[:])
@@ -54,15 +53,15 @@ func (l *Log) AppendTogether(rs []LeaderAppend, done []Appended) {
 	}
 }
 
-// flushDue reports whether flush.messages asks for a sync (Kafka's UnifiedLog.unflushedMessages). If it is 1, that
+// flushDue reports whether flush.messages requires a sync (Kafka's UnifiedLog.unflushedMessages). If it is 1, that
 // includes a repeated batch that isn't durable yet.
 func (l *Log) flushDue(cfg *LogConfig) bool {
 	return l.LogEndOffset()-l.DurableEndOffset() >= cfg.FlushMessages
 }
 
-// SentAway records that a client's batch was refused for now and is expected again. If the log has no record of the
-// producer yet, it would take any sequence as the first one. SentAway prevents that: later batches of the producer
-// are refused until the missing one arrives.
+// SentAway records that a client's batch was rejected for now and is expected again. If the log has no record of the
+// producer yet, it would take any sequence as the first one. SentAway prevents that: later batches of the producer are
+// rejected until the missing one arrives.
 func (l *Log) SentAway(h *batch.Header) {
 	l.mu.Lock()
 	l.sentAway(OriginClient, h)
@@ -76,8 +75,8 @@ func (l *Log) sentAway(origin Origin, h *batch.Header) {
 	}
 }
 
-// prepare does everything that can fail before a batch is written: it rolls the segment if that is due, and makes
-// room in memory for index entries.
+// prepare does everything that can fail before a batch is written: it rolls the segment if that is due, and reserves
+// memory for index entries.
 func (l *Log) prepare(cfg *LogConfig, now, timestamp, firstOffset, lastOffset int64, size int) error {
 	l.nowMillis = max(l.nowMillis, now)
 	if err := l.mend(); err != nil {
@@ -111,8 +110,8 @@ func (l *Log) prepare(cfg *LogConfig, now, timestamp, firstOffset, lastOffset in
 	return nil
 }
 
-// write appends parts to the active segment. If that fails, the bytes that were written are cut off again. If cutting
-// fails, too, that is done before the next append, or, if the log has stopped, by the next start.
+// write appends parts to the active segment. If that fails, the bytes that were written are truncated again. If that
+// fails too, it is repeated before the next append, or, if the log has stopped, by the next start.
 func (l *Log) write(parts [][]byte) error {
 	v := l.view.Load()
 	s := v.active()
@@ -128,7 +127,7 @@ func (l *Log) write(parts [][]byte) error {
 		return nil
 	}
 	err = l.fail("appending", err)
-	size, serr := h.log.Size() // after a partial write, os.File may say that nothing was written
+	size, serr := h.log.Size() // after a partial write, os.File may report that nothing was written
 	l.uncut = l.uncut || n > 0 || serr != nil || size > v.size
 	if l.Err() == nil {
 		if cerr := l.mend(); cerr != nil && !errors.Is(cerr, ErrNoSpace) {
@@ -169,8 +168,7 @@ func (l *Log) publish(v *view, leo int64, written int) {
 }
 
 // refused converts err to an AppendError. Kafka returns the real log start offset for batches that the log itself
-// refuses, and -1 for those that are refused earlier, too large or corrupt (PROD-16;
-// ReplicaManager.appendToLocalLog).
+// rejects, and -1 for those that are rejected earlier, too large or corrupt (PROD-16; ReplicaManager.appendToLocalLog).
 func (l *Log) refused(err error) *AppendError {
 	e := &AppendError{Err: err, Message: err.Error(), LogStartOffset: l.LogStartOffset()}
 	for sentinel, ours := range map[error]error{

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// batchReader reads the batches of a .log file one after the other, in large pieces.
+// batchReader reads the batches of a .log file one after the other, in large chunks.
 //
 //	for r.next() { use r.batch, r.header, r.pos until the next call }
 //	if r.err != nil { reading failed, or there is no valid batch at r.pos }

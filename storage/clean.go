@@ -18,7 +18,7 @@ type CleanRequest struct {
 	NowMillis int64
 	// Keys is the map that the cleaning fills and reads. Nothing else may use it during that time.
 	Keys *OffsetMap
-	// BufferBytes is the size of the read buffer, and also that of the write buffer; 0: a default.
+	// BufferBytes is the size of the read buffer, and also that of the write buffer; 0 means the default.
 	BufferBytes int
 	// Pace is called before bytes are read or written. It may wait, to limit the rate, and an error from it ends the
 	// cleaning. To wait for long it returns more = true after a short wait; Clean then checks that the log is still
@@ -38,7 +38,7 @@ type CleanResult struct {
 	SegmentsRead, SegmentsKept int
 	// Keys is the number of keys in the map.
 	Keys int
-	// MapFull is true if the map had no room for all keys. The next cleaning continues at CleanedTo.
+	// MapFull is true if not all keys fit into the map. The next cleaning continues at CleanedTo.
 	MapFull bool
 }
 
@@ -47,12 +47,12 @@ const (
 	minCleanBuffer     = 4 << 10
 )
 
-// Clean compacts the log: up to CleanResult.CleanedTo, only the latest record of each key is left (COMPACT-01;
-// Kafka's Cleaner.doClean). First it puts the keys of the dirty part into the map. Then it rewrites all segments
-// below the offset that the map reaches to, merging small ones, and replaces the old segments. Appends and reads go
-// on meanwhile. A log has one cleaning at a time.
+// Clean compacts the log: up to CleanResult.CleanedTo, only the latest record of each key is left (COMPACT-01; Kafka's
+// Cleaner.doClean). First it puts the keys of the dirty part into the map. Then it rewrites all segments below the
+// offset that the map reaches to, merging small ones, and replaces the old segments. Appends and reads continue
+// concurrently. A log has one cleaning at a time.
 //
-// ErrCorruptMessage means that a batch is damaged, so another attempt would fail, too. After ErrStorage and other
+// ErrCorruptMessage means that a batch is corrupt, so another attempt would fail, too. After ErrStorage and other
 // errors from reading or writing, the log still works unless Err returns an error.
 func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	l.cleanMu.Lock()
@@ -208,7 +208,7 @@ func (l *Log) cleanedTo(offset, rewinds int64) error {
 }
 
 // buildMap puts the keys of the records between the offsets from and to into the map. It returns to, or the offset of
-// the first record that the map had no room for.
+// the first record that didn't fit into the map.
 func (c *cleaning) buildMap(v *view, from, to int64) (reached int64, err error) {
 	c.filter.keys.Reset(from)
 	var txns cleanedTxns
@@ -247,8 +247,8 @@ func (c *cleaning) acquire(s *segment) (*handle, error) {
 	return h, err
 }
 
-// mapSegment puts a segment's keys into the map. It returns the offset of the first record that the map had no room
-// for, or -1.
+// mapSegment puts a segment's keys into the map. It returns the offset of the first record that didn't fit into the
+// map, or -1.
 func (c *cleaning) mapSegment(txns *cleanedTxns, h *handle, pos, size, from int64) (full int64, err error) {
 	r := &c.reader
 	r.start(h.log, pos, size)

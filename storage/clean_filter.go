@@ -16,8 +16,7 @@ type recordFilter struct {
 	// unless they were aborted.
 	from, to int64
 	txns     cleanedTxns
-	// lastOf has the last batch of each active producer, by producer id. That batch stays, even if all its records
-	// go.
+	// lastOf has the last batch of each active producer, by producer ID. That batch stays, even if all its records go.
 	lastOf map[int64]lastBatch
 
 	records []byte // the current batch's records, decompressed
@@ -27,7 +26,7 @@ type recordFilter struct {
 	out     []byte
 
 	recordsRead, recordsKept int64
-	// lastMarkerDropped is the offset of the last marker that was removed; 0: none.
+	// lastMarkerDropped is the offset of the last marker that was removed, or 0 if there is none.
 	lastMarkerDropped int64
 }
 
@@ -43,9 +42,9 @@ type keptRecord struct {
 	delta int32 // the correct offset delta, see deltaOf
 }
 
-// apply returns what is left of a batch: b itself if nothing changes, nil if nothing is left, or else a new batch
-// that is valid until the next call. With last, the batch stays even if all its records go. The error is
-// ErrCorruptMessage if the batch is damaged.
+// apply returns what is left of a batch: b itself if nothing changes, nil if nothing is left, or else a new batch that
+// is valid until the next call. With last, the batch stays even if all its records go. The error is ErrCorruptMessage
+// if the batch is corrupt.
 func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, error) {
 	if !(h.BaseOffset >= f.from && h.LastOffset() < f.to) && !batch.ValidCRC(b) {
 		// other batches were checked when the map was built
@@ -139,7 +138,7 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]b
 	if pos != len(records) {
 		return nil, fmt.Errorf("%w: %d bytes after the last record", ErrCorruptMessage, len(records)-pos)
 	}
-	// All look-ups are made in this one loop, so that the processor can wait for several cache misses at once.
+	// All look-ups are made in this one loop, so that the processor can wait for several cache misses in parallel.
 	all := f.kept
 	f.kept = f.kept[:0]
 	for i := range all {
@@ -234,8 +233,8 @@ func (f *recordFilter) level(c batch.Codec) int {
 	return batch.DefaultLevel
 }
 
-// mapKeys puts the keys of a batch's records into the map, ignoring offsets below from. full is the offset of the
-// first record that the map had no room for, or -1.
+// mapKeys puts the keys of a batch's records into the map, ignoring offsets below from. full is the offset of the first
+// record that didn't fit into the map, or -1.
 func (f *recordFilter) mapKeys(b []byte, h *batch.Header, from int64) (full int64, err error) {
 	records := b[batch.HeaderSize:]
 	if c := h.Codec(); c != batch.None && h.NumRecords > 0 {

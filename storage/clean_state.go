@@ -2,7 +2,7 @@ package storage
 
 import "math"
 
-// CleanState says how far a log is cleaned, and what could be cleaned now (Kafka's LogToClean).
+// CleanState describes how far a log is cleaned, and what could be cleaned now (Kafka's LogToClean).
 type CleanState struct {
 	// FirstDirty is the offset up to which the log is clean. A cleaning would reach up to FirstUncleanable, which is
 	// never below it.
@@ -10,7 +10,7 @@ type CleanState struct {
 	// CleanBytes is the size of the clean segments, CleanableBytes that of the segments that a cleaning would add to
 	// them.
 	CleanBytes, CleanableBytes int64
-	// OverdueMillis is by how much the oldest dirty record has exceeded max.compaction.lag.ms; 0: it hasn't.
+	// OverdueMillis is by how much the oldest dirty record has exceeded max.compaction.lag.ms, or 0 if it hasn't.
 	OverdueMillis int64
 }
 
@@ -27,7 +27,7 @@ func (s CleanState) Due(cfg *LogConfig) bool {
 	return s.CleanableBytes > 0 && (s.OverdueMillis > 0 || s.DirtyRatio() > cfg.MinCleanableRatio)
 }
 
-// FirstDirtyOffset is the offset up to which the log is clean; 0: unknown, or nothing is.
+// FirstDirtyOffset is the offset up to which the log is clean, or 0 if that is unknown or nothing is clean.
 func (l *Log) FirstDirtyOffset() int64 { return l.firstDirty.Load() }
 
 // CleanState returns the current state. Not cleanable are the active segment, records that aren't stable or not below

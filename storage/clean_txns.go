@@ -8,14 +8,14 @@ import (
 )
 
 // cleanedTxns tracks transactions while a log is read from beginning to end, like Kafka's CleanedTransactionMetadata.
-// It tells which records were aborted, and which markers belong to transactions that have no batches left; both can
-// be removed.
+// It determines which records were aborted, and which markers belong to transactions that have no batches left; both
+// can be removed.
 type cleanedTxns struct {
 	// pending are the aborted transactions that begin after the current batch, sorted by first offset.
 	pending []AbortedTxn
-	// aborted are the aborted transactions that have begun and whose marker hasn't come yet, by producer id.
+	// aborted are the aborted transactions that have begun and whose marker hasn't come yet, by producer ID.
 	aborted map[int64]*abortedInWalk
-	// committed are the ids of producers with a batch of a committed transaction whose marker hasn't come yet.
+	// committed are the IDs of producers with a batch of a committed transaction whose marker hasn't come yet.
 	committed map[int64]struct{}
 	// kept are the aborted transactions that had at least one batch left before their marker. They have to stay in
 	// the transaction index of the segment with the marker, for readers that still read those batches.

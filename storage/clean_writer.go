@@ -11,7 +11,7 @@ import (
 // same as the beginning of the first segment, it writes nothing, so a segment in which nothing changes is left alone.
 type cleanedWriter struct {
 	log    *Log
-	dir    string // the log's folder
+	dir    string // the log's directory
 	base   int64
 	source vfs.File // the .log file of the group's first segment
 	buf    []byte
@@ -172,7 +172,7 @@ func (w *cleanedWriter) discard(s *segment) {
 		}
 	}
 	if w.file != nil {
-		_ = w.file.Close() // nobody reads it
+		_ = w.file.Close() // it has no readers
 	}
 	for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns} {
 		for _, end := range []string{suffixCleaned, suffixSwap} {

@@ -13,8 +13,8 @@ type LogConfig struct {
 	SegmentJitterMillis int64 // segment.jitter.ms
 	SegmentIndexBytes   int   // segment.index.bytes
 	IndexIntervalBytes  int   // index.interval.bytes
-	RetentionMillis     int64 // retention.ms; -1: no limit
-	RetentionBytes      int64 // retention.bytes; -1: no limit
+	RetentionMillis     int64 // retention.ms; -1 means no limit
+	RetentionBytes      int64 // retention.bytes; -1 means no limit
 	Delete, Compact     bool  // cleanup.policy
 	MaxMessageBytes     int   // max.message.bytes
 

@@ -11,13 +11,14 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// ErrStaleCopy means that the folder of an earlier copy can't be used. A new one has to be begun in another folder.
+// ErrStaleCopy means that the directory of an earlier copy can't be used. A new one has to be started in another
+// directory.
 var ErrStaleCopy = errors.New("the earlier copy can't be used")
 
-// Copy copies a log, its source, into a folder of another data directory (KIP-113, Kafka's ReplicaAlterLogDirsThread).
-// What grows there is called the future log. It gets the source's batches, segment by segment, while clients go on
-// writing to the source. Once nothing is missing, the source continues in that folder (Finish). The *Log stays the
-// same, so its users don't notice.
+// Copy copies a log, its source, into another data directory (KIP-113, Kafka's ReplicaAlterLogDirsThread). What grows
+// there is called the future log. It gets the source's batches, segment by segment, while clients continue to write to
+// the source. Once nothing is missing, the source continues in that directory (Finish). The *Log stays the same, so its
+// users don't notice.
 //
 // Progress and Cancel may be called at any time, the other methods by one goroutine at a time.
 type Copy struct {
@@ -27,13 +28,13 @@ type Copy struct {
 	// truncation is the lowest offset that the source was truncated to since the future log last followed it; MaxInt64 if
 	// it wasn't.
 	truncation atomic.Int64
-	// resumed says that the folder may already hold a future log.
+	// resumed means that the directory may already hold a future log.
 	resumed bool
 	buf     []byte
 }
 
-// NewCopy begins a copy of a log, but touches no file and takes no lock. resumed says that the folder which Open gets
-// has the beginning of one, from before a restart.
+// NewCopy begins a copy of a log, but touches no file and takes no lock. resumed means that the directory which Open
+// gets has the beginning of one, from before a restart.
 func NewCopy(source *Log, resumed bool) *Copy {
 	c := &Copy{source: source, resumed: resumed}
 	c.truncation.Store(math.MaxInt64)
@@ -41,14 +42,14 @@ func NewCopy(source *Log, resumed bool) *Copy {
 	return c
 }
 
-// Moving reports whether the log is being moved to another data directory. It must not be compacted meanwhile: that
-// could remove a tombstone from the source before it is copied, while the copy already has the deleted value.
+// Moving reports whether the log is being moved to another data directory. It must not be compacted during the move:
+// that could remove a tombstone from the source before it is copied, while the copy already has the deleted value.
 func (l *Log) Moving() bool { return l.copy.Load() != nil }
 
-// Cancel tells the source that it isn't moving any more. It takes no lock.
+// Cancel notifies the source that it isn't moving any more. It takes no lock.
 func (c *Copy) Cancel() { c.source.copy.CompareAndSwap(c, nil) }
 
-// Discard closes the future log without writing. Its folder stays.
+// Discard closes the future log without writing. Its directory stays.
 func (c *Copy) Discard() {
 	c.buf = nil
 	if f := c.future.Swap(nil); f != nil {
@@ -118,7 +119,7 @@ func (c *Copy) Open(folder string, o OpenOptions) error {
 	return nil
 }
 
-// Advance copies about maxBytes at most into the open future log. near says that it has caught up and is nearly all
+// Advance copies about maxBytes at most into the open future log. near means that it has caught up and is nearly all
 // durable, so that Finish would hold the source's locks only for a moment.
 func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error) {
 	if copied, err = c.catchUp(now, maxBytes); err != nil || copied >= maxBytes {

@@ -11,7 +11,7 @@ import (
 const swapTail = 1 << 20
 
 // Finish takes all locks of the source and copies the rest. If nothing is missing then, it calls swap, and returns its
-// error. busy says that a compaction holds the source.
+// error. busy means that a compaction holds the source.
 func (c *Copy) Finish(now int64, swap func(Swap) error) (busy bool, err error) {
 	l := c.source
 	if !l.cleanMu.TryLock() {
@@ -40,9 +40,9 @@ type Swap struct {
 	nowMillis int64
 }
 
-// ContinueIn makes the future log's folder durable, with everything that the source knows and the file FileMoveMark.
-// Then rename has to save the offsets and rename the folder to name, both durably. From then on the source lives there,
-// and doesn't use its old folder. After an error the source is unchanged.
+// ContinueIn makes the future log's directory durable, with everything that the source knows and the file FileMoveMark.
+// Then rename has to save the offsets and rename the directory to name, both durably. From then on the source lives
+// there, and doesn't use its old directory. After an error the source is unchanged.
 func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
 	c := s.copy
 	if err := c.complete(s.nowMillis); err != nil {
@@ -55,7 +55,7 @@ func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
 		o.LogStart = v.start
 	}
 	for _, segment := range fv.segments {
-		segment.release() // some systems can't rename a folder with open files
+		segment.release() // some systems can't rename a directory with open files
 	}
 	if err := rename(o); err != nil {
 		return f.fail("renaming to the partition's directory", err)
@@ -64,8 +64,8 @@ func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
 	return nil
 }
 
-// Unmark removes FileMoveMark after ContinueIn, once no crash can bring the old folder back. An error is treated like
-// that of any write of the log.
+// Unmark removes FileMoveMark after ContinueIn, once no crash can bring the old directory back. An error is treated
+// like that of any write of the log.
 func (s Swap) Unmark() {
 	l := s.copy.source
 	if err := l.fs.Remove(l.dir + "/" + moveMark); err != nil {
@@ -143,7 +143,7 @@ func (c *Copy) copyTxnIndexes(v *view) error {
 	return nil
 }
 
-// adopt makes the log continue in its new folder. The caller holds all locks of the source.
+// adopt makes the log continue in its new directory. The caller holds all locks of the source.
 func (c *Copy) adopt(name string) {
 	l, f := c.source, c.future.Load()
 	home := f.home.Load()

@@ -4,9 +4,9 @@
 //
 // # Files
 //
-// All formats are Kafka's, byte for byte; kafka-dump-log.sh reads and verifies them. A partition is the folder
-// <topic>-<partition>/ in a data directory. The files of a segment are named after its base offset, in 20 digits, and
-// a producer snapshot after the offset that it was taken at:
+// All formats are Kafka's, byte for byte; kafka-dump-log.sh reads and verifies them. A partition is the directory
+// <topic>-<partition>/ in a data directory. The files of a segment are named after its base offset, in 20 digits, and a
+// producer snapshot after the offset that it was taken at:
 //
 //	.log        record batches of magic 2, back to back. A new segment begins when an append would make it larger than
 //	            segment.bytes
@@ -15,7 +15,7 @@
 //	.timeindex  12-byte entries: the largest timestamp so far, int64; the last offset of the batch that has it, minus
 //	            the base offset, int32. Both rise from entry to entry
 //	.txnindex   34-byte entries, one for each aborted transaction whose marker is in the segment: version int16 = 0,
-//	            producer id, first offset, last offset, last stable offset, all int64
+//	            producer ID, first offset, last offset, last stable offset, all int64
 //	.snapshot   the state of all producers at that offset: version int16 = 1, CRC-32C uint32, number of entries int32,
 //	            entries of 46 bytes (producer id int64, epoch int16, last sequence int32, last offset int64, offset
 //	            delta int32, timestamp int64, coordinator epoch int32, first offset of the open transaction int64).
@@ -26,19 +26,19 @@
 //	.swap       appended to one of the first four: output of a compaction that is replacing the old segments. It is valid
 //	            once the .log has this suffix
 //
-// The folder also holds leader-epoch-checkpoint and partition.metadata.
+// The directory also holds leader-epoch-checkpoint and partition.metadata.
 //
 // # Ownership and locks
 //
-// The .log files are the source of truth. Everything else is derived from them, and rebuilt where it is missing,
-// short or wrong. There are two exceptions: a log start that DeleteRecords moved is only in its checkpoint, and a
-// missing .txnindex looks the same as a segment without aborted transactions.
+// The .log files are the source of truth. Everything else is derived from them, and rebuilt where it is missing, short
+// or wrong. There are two exceptions: a log start that DeleteRecords moved is only in its checkpoint, and a missing
+// .txnindex looks the same as a segment without aborted transactions.
 //
 // A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu orders appends and all
-// other changes to the log. The mutex syncMu, which is taken before mu, orders syncs and truncations. A Sync holds
-// only syncMu during its fsync, so appends go on. A truncation holds both: what it cuts off has to be gone for good
-// before anything is appended. Readers load an immutable view and take no lock; they only wait for a truncation that
-// removes what they read.
+// other changes to the log. The mutex syncMu, which is taken before mu, orders syncs and truncations. A Sync holds only
+// syncMu during its fsync, so appends continue. A truncation holds both: the truncation has to be durable before
+// anything is appended. Readers load an immutable view and take no lock; they only wait for a truncation that removes
+// what they read.
 //
 // Open files are reference-counted: if a segment is deleted while it is being read, its last reader closes the files.
 // Files are opened on demand, and their number is bounded across all logs, so an idle partition costs a few kilobytes
@@ -46,78 +46,79 @@
 //
 // # Appending
 //
-// Everything that can fail happens before the batch is written: validating it, rolling the segment, making room for
-// index entries in memory. Then comes a single write, and after it only steps that can't fail. The active segment's
-// newest index entries are kept in memory, a few hundred at most, and written together.
+// Everything that can fail happens before the batch is written: validating it, rolling the segment, reserving memory
+// for index entries. Then comes a single write, and after it only steps that can't fail. The active segment's latest
+// index entries are kept in memory, a few hundred at most, and written together.
 //
-// The first failed write or sync stops the log for good (ErrStorage): the data may or may not be on disk, and only
-// the next start, which reads it again, can tell. A lack of room is different. A spent memory budget
+// The first failed write or sync stops the log permanently (ErrStorage): the data may or may not be on disk, and only
+// the next start, which reads it again, can tell. A lack of space is different. A spent memory budget
 // (ErrMemoryBudget), a full disk or a used-up quota (ErrNoSpace) doesn't stop the log and leaves nothing of the batch
-// behind. The bytes of a partial write are cut off, durably, before the next append; until that succeeds, appends
+// behind. The bytes of a partial write are truncated, durably, before the next append; until that succeeds, appends
 // fail.
 //
-// Some file systems, such as NFS, report a lack of room only when a file is synced. They may then have dropped the
+// Some file systems, such as NFS, report a lack of space only when a file is synced. They may then have dropped the
 // data that they were to write, so nothing is appended until all of it has been read, checked, written again and
 // synced. Any other failed sync is fatal, and so is a truncation that failed halfway.
 //
-// After an append, the file system has to store the file's new size, too: a sync then costs a second write, and often
-// a commit of the journal. So a log that is synced after each small append writes zeros behind its end, some 64 KiB at
-// a time, and the next few hundred syncs write only records (see ahead). The zeros are cut off, durably, before the
+// After an append, the file system has to store the file's new size, too: a sync then costs a second write, and often a
+// commit of the journal. So a log that is synced after each small append writes zeros past its end, some 64 KiB at a
+// time, and the next few hundred syncs write only records (see ahead). The zeros are truncated, durably, before the
 // next segment begins and when the log is closed. So only the last segment can have some, and only after a crash;
-// recovery cuts them off without a warning.
+// recovery truncates them without a warning.
 //
 // # The log start
 //
-// Only TruncateTo and Reset move the log start back. A crash never does, because a new log start is durable before
-// any reader sees it:
+// Only TruncateTo and Reset move the log start back. A crash never does, because a new log start is durable before any
+// reader sees it:
 //
-//   - Retention renames the segments' files to .deleted, oldest first, and syncs the folder. Only then do the segments
-//     leave the log's view. In between, readers find the files under either name.
+//   - Retention renames the segments' files to .deleted, oldest first, and syncs the directory. Only then do the
+//     segments leave the log's view. In between, readers find the files under either name.
 //   - DeleteRecords writes log-start-offset-checkpoint first. The offset stays in that file until the names of the
-//     segments in the folder durably imply the same log start.
+//     segments in the directory durably imply the same log start.
 //
 // The first leader epoch moves up with the log start. The mutex startMu orders all changes of the log start, and is
 // taken before syncMu and mu.
 //
 // # Starting
 //
-// After a clean stop, a log reads the list of its folder, the leader epochs, the last producer snapshot, and in the
+// After a clean stop, a log reads the list of its directory, the leader epochs, the last producer snapshot, and in the
 // active segment the last index entry and the few batch headers after it.
 //
 // After a crash, it reads all batches after the recovery point and verifies their checksums, starting at the last
-// indexed batch before that point. The log ends at the first bad batch; a warning says whether that one is torn (the
-// file ends within it), zeroed or invalid. Segments after a bad batch or after a gap are removed, so what is left is
-// a prefix of the log. Snapshots, index entries and aborted transactions from after the recovery point aren't trusted
-// but rebuilt. If the log doesn't begin at offset 0, its folder is synced: readers will see a log start that follows
+// indexed batch before that point. The log ends at the first bad batch; a warning reports whether that one is torn (the
+// file ends within it), zeroed or invalid. Segments after a bad batch or after a gap are removed, so what is left is a
+// prefix of the log. Snapshots, index entries and aborted transactions from after the recovery point aren't trusted but
+// rebuilt. If the log doesn't begin at offset 0, its directory is synced: readers will see a log start that follows
 // from the segments missing there, so these must not come back.
 //
-// The segment that holds the recovery point may be cut below that point if its last durable batches are damaged, as
-// Kafka does. Earlier segments are never cut, because everything after them would be lost, too: a start or a read
-// that finds damage in them fails with ErrCorruptMessage.
+// The segment that holds the recovery point may be truncated below that point if its last durable batches are corrupt,
+// as Kafka does. Earlier segments are never truncated, because everything after them would be lost, too: a start or a
+// read that finds corruption in them fails with ErrCorruptMessage.
 //
-// The bytes that were read after a crash are written again, in place, before the next sync of their file. A sync of
-// the previous process may have failed, and operating systems then treat data as written that never reached the disk.
+// The bytes that were read after a crash are written again, in place, before the next sync of their file. A sync of the
+// previous process may have failed, and operating systems then treat data as written that never reached the disk.
 //
 // A sync makes leader epochs and transaction indexes durable before it advances the recovery point, so they are
-// complete up to that point. A leader epoch without records needn't be durable, because the next leader assigns it,
-// or a larger one, again. A log without a durable batch has no durable folder either, and is created again if a crash
-// removed it. A node alone with one data directory makes the folder only when the first batch is written. In a cluster
-// a folder also says that the replica hasn't lost its data, so new partitions get theirs at once. A stop has nothing to
-// do for partitions that nobody writes to.
+// complete up to that point. A leader epoch without records needn't be durable, because the next leader assigns it, or
+// a larger one, again. A log without a durable batch has no durable directory either, and is created again if a crash
+// removed it. A standalone broker with one data directory creates the directory only when the first batch is written.
+// In a cluster a directory also shows that the replica hasn't lost its data, so new partitions get theirs immediately.
+// Shutdown has nothing to do for partitions without writes.
 //
 // # Moving
 //
-// A Copy copies a log into another folder while appends and reads go on, then makes the log continue there, under all
-// its locks; the Log object stays the same. The locks, in the order in which they are taken: cleanMu (no compaction),
-// startMu, syncMu, mu, then those of the Checkpointer. An empty file move-complete marks a folder as a complete copy.
+// A Copy copies a log into another directory while appends and reads continue, then makes the log continue there, under
+// all its locks; the Log object stays the same. The locks, in the order in which they are taken: cleanMu (no
+// compaction), startMu, syncMu, mu, then those of the Checkpointer. An empty file move-complete marks a directory as a
+// complete copy.
 //
 // # Compacting
 //
 // Clean works on closed segments whose records are all stable, below the high watermark and durable. The rest of the
-// log isn't touched, and appends and reads go on. Clean first reads the dirty part, from FirstDirtyOffset on, and
+// log isn't touched, and appends and reads continue. Clean first reads the dirty part, from FirstDirtyOffset on, and
 // puts the latest offset of each key into an OffsetMap of bounded memory. If the map is full, this cleaning ends at
-// that offset and the next one continues there. Then Clean reads all segments below that offset and writes what is
-// left of them, by Kafka's rules (see recordFilter):
+// that offset and the next one continues there. Then Clean reads all segments below that offset and writes what is left
+// of them, by Kafka's rules (see recordFilter):
 //
 //   - of records with the same key, the latest
 //   - tombstones, and markers of transactions without records, until the delete horizon stamped into their batch
@@ -125,18 +126,18 @@
 //   - the last batch of each active producer, emptied if none of its records stay
 //
 // Batches keep their offsets, so there are gaps: a read at a missing offset returns the next existing batch, even if
-// that is in a later segment. Adjacent segments that fit into one are merged, and a segment in which nothing changes
-// is left alone.
+// that is in a later segment. Adjacent segments that fit into one are merged, and a segment in which nothing changes is
+// left alone.
 //
-// The comment at the top of segment_swap.go says how a new segment replaces the old ones so that a crash leaves
-// either the new one or the old ones. The last batch of a new segment is that of the old ones, emptied if necessary.
-// So segments follow one another without a gap, and recovery can tell that a gap is a loss.
+// The comment at the top of segment_swap.go explains how a new segment replaces the old ones so that a crash leaves
+// either the new one or the old ones. The last batch of a new segment is that of the old ones, emptied if necessary. So
+// segments follow one another without a gap, and recovery can treat a gap as data loss.
 //
 // cleaner-offset-checkpoint holds the offset up to which each log is clean. That offset is lowered, durably, before a
 // truncation. Truncating, moving or closing the log ends a cleaning before its next read or write. Segments that
-// retention deletes meanwhile are skipped if possible; if not, the cleaning ends.
+// retention deletes in the meantime are skipped if possible; if not, the cleaning ends.
 //
-// # Left out on purpose
+// # Not supported
 //
 // Magic 0 and 1.
 package storage

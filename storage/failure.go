@@ -10,7 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Err is the first I/O error; nil: none. After such an error the log can only be read. A lack of room doesn't count.
+// Err is the first I/O error, or nil if there is none. After such an error the log can only be read. A lack of space
+// doesn't count.
 func (l *Log) Err() error {
 	if p := l.failure.Load(); p != nil {
 		return *p
@@ -18,8 +19,8 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// DiskFailed reports whether an error means that the disk has failed. These don't: a lack of room, memory or file
-// descriptors, a file that another program has open, damaged data that was read without an error, and a closed log.
+// DiskFailed reports whether an error means that the disk has failed. These don't: a lack of space, memory or file
+// descriptors, a file that another program has open, corrupt data that was read without an error, and a closed log.
 func DiskFailed(err error) bool {
 	return err != nil && !vfs.NoRoom(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
 		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) &&
@@ -28,7 +29,7 @@ func DiskFailed(err error) bool {
 		!errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE)
 }
 
-// fail returns the error to report for a failed operation, and stops the log. If there was no room, the log goes on;
+// fail returns the error to report for a failed operation, and stops the log. If there was no space, the log continues;
 // the operation must then have changed nothing.
 func (l *Log) fail(op string, err error) error {
 	switch {
@@ -42,7 +43,7 @@ func (l *Log) fail(op string, err error) error {
 	return l.failStop(op, err)
 }
 
-// Stop makes the log fail with err, because its data directory has. It takes no lock and tells nobody.
+// Stop makes the log fail with err, because its data directory has. It takes no lock and calls no callback.
 func (l *Log) Stop(err error) { l.failure.CompareAndSwap(nil, &err) }
 
 // failStop stops the log, and returns the error to report.
@@ -67,10 +68,10 @@ func (l *Log) writable() error {
 	return l.Err()
 }
 
-// mend has to be called before each append. It makes the folder of a new log, repeats a sync that found no room, and
-// cuts off what a failed append left after the log's end. As long as that fails, nothing is appended, but each append
-// tries it again. It doesn't run beside a sync: the system would report a lack of room to only one of them. The caller
-// holds mu.
+// mend has to be called before each append. It creates the directory of a new log, repeats a sync that found no space,
+// and truncates what a failed append left after the log's end. As long as that fails, nothing is appended, but each
+// append tries it again. It doesn't run beside a sync: the system would report a lack of space to only one of them. The
+// caller holds mu.
 func (l *Log) mend() error {
 	held.Check(&l.mu)
 	if err := l.makeFolder(); err != nil {
@@ -92,8 +93,8 @@ func (l *Log) mend() error {
 	return l.cut()
 }
 
-// cut cuts off, durably, what a failed append left after the log's end: otherwise a crash could leave it behind the
-// next batch. The caller holds syncMu and mu.
+// cut durably truncates what a failed append left after the log's end: otherwise a crash could leave it after the next
+// batch. The caller holds syncMu and mu.
 func (l *Log) cut() error {
 	if !l.uncut {
 		return nil

@@ -2,12 +2,12 @@ package storage
 
 import "sync"
 
-// FileCache bounds how many segments keep their files open while nobody uses them. Segments with unsynced bytes, such
-// as active ones that were written to, keep theirs longer. Closing them is safe: a sync opens the file again, and the
-// system then still reports writes that failed meanwhile. The cache evicts like a clock: a segment that was used since
-// the hand's last pass is spared once.
+// FileCache limits how many segments keep their files open while they are unused. Segments with unsynced bytes, such as
+// active ones that were written to, keep theirs longer. Closing them is safe: a sync opens the file again, and the
+// system then still reports writes that failed in the meantime. The cache evicts like a clock: a segment that was used
+// since the hand's last pass is spared once.
 type FileCache struct {
-	// From max open segments on, those without unsynced bytes are closed; from most on, all that nobody uses.
+	// From max open segments on, those without unsynced bytes are closed; from most on, all unused ones.
 	max, most int
 	mu        sync.Mutex
 	open      []*segment
@@ -21,7 +21,7 @@ const (
 	// maxOpenSegments is how many segments a log that was opened without a Home keeps open.
 	maxOpenSegments = 64
 	noSlot          = -1
-	// maxEvictionSteps bounds the search for a file to close: thousands may have unsynced bytes.
+	// maxEvictionSteps limits the search for a file to close: thousands may have unsynced bytes.
 	maxEvictionSteps = 256
 	// evictionPause is how many files are opened without a search after one that found nothing to close.
 	evictionPause = 64
@@ -76,7 +76,7 @@ func (c *FileCache) evict(limit, steps int, unsynced bool) (closed bool) {
 	return closed
 }
 
-// GiveWay closes some files that nobody uses, because the process needs their descriptors for something else.
+// GiveWay closes some unused files, because the process needs their descriptors for something else.
 func (c *FileCache) GiveWay() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// beginLater begins an empty log whose folder doesn't exist. The first write makes it (makeFolder), so thousands of new
-// partitions cost the disk nothing until they are used.
+// beginLater starts an empty log whose directory doesn't exist. The first write creates it (makeFolder), so thousands
+// of new partitions cost the disk nothing until they are used.
 func (l *Log) beginLater(now int64) {
 	s := newSegment(l, 0)
 	s.createdMillis = now
@@ -17,8 +17,8 @@ func (l *Log) beginLater(now int64) {
 	l.view.Store(&view{segments: []*segment{s}})
 }
 
-// makeFolder makes the folder of a log that began without one, and the files in it. If that fails, the next call begins
-// anew. The caller holds mu.
+// makeFolder creates the directory of a log that started without one, and the files in it. If that fails, the next call
+// starts over. The caller holds mu.
 func (l *Log) makeFolder() error {
 	held.Check(&l.mu)
 	if !l.unmade.Load() {
@@ -39,5 +39,5 @@ func (l *Log) makeFolder() error {
 	return nil
 }
 
-// HasFolder reports whether the log's folder exists. It is false from OpenOptions.LateFolder to the first write.
+// HasFolder reports whether the log's directory exists. It is false from OpenOptions.LateFolder to the first write.
 func (l *Log) HasFolder() bool { return !l.unmade.Load() }

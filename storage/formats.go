@@ -17,7 +17,7 @@ import (
 
 // This file exports what tools need to read the files of a log without opening it.
 
-// FileKind is the kind of a file in a partition's folder. Package dirs adds those of a data directory.
+// FileKind is the kind of a file in a partition's directory. Package dirs adds those of a data directory.
 type FileKind string
 
 // The kinds of files. The kinds of a segment's files are their names' extensions.
@@ -36,7 +36,7 @@ const (
 // FileName is a parsed file name.
 type FileName struct {
 	Kind FileKind
-	// Base is the offset at the beginning of the name; -1: the name has none.
+	// Base is the offset at the beginning of the name, or -1 if the name has none.
 	Base int64
 	// Leftover is the extension of a file that isn't in use: .deleted, .cleaned, .swap or .tmp. It is empty for other
 	// files.
@@ -79,7 +79,7 @@ func SegmentFileName(base int64, kind FileKind) string { return offsetFile(base,
 //	for b.Next() { b.Position(), b.Header() }
 //	b.Err() // nil at the end, else why there is no whole batch at b.Position()
 //
-// Its memory is bounded, even if the file is damaged.
+// Its memory is bounded, even if the file is corrupt.
 type Batches struct {
 	w   walker
 	buf []byte
@@ -181,7 +181,7 @@ func decodeSnapshotEntry(b []byte) ProducerSnapshotEntry {
 	}
 }
 
-// snapshotBlock is how many snapshot entries are read at once.
+// snapshotBlock is how many snapshot entries are read at a time.
 const snapshotBlock = 1024
 
 // checkSnapshot verifies a snapshot's header, size and checksum. It reads the file in blocks, so its memory doesn't
@@ -311,14 +311,14 @@ func ParseLeaderEpochs(b []byte) ([]EpochStart, error) {
 // Cut describes what recovery removed at the end of a log: either the end of one segment, or all segments after it.
 type Cut struct {
 	// Segment is the base offset of the last segment that is left, Position the length of its .log file in bytes, and
-	// Offset the log end offset after the cut.
+	// Offset the log end offset after the truncation.
 	Segment, Position, Offset int64
-	// Bytes is how many bytes were cut off that segment, Segments how many later segments were removed.
+	// Bytes is how many bytes were truncated that segment, Segments how many later segments were removed.
 	Bytes    int64
 	Segments int
-	// Cause is why the end of the segment was cut off; nil if later segments were removed.
+	// Cause is why the end of the segment was truncated; nil if later segments were removed.
 	Cause error
-	// Ahead says that only zeros were cut off that the broker had written ahead of the log's end.
+	// Ahead means that only the zeros that the broker had written ahead of the log end were truncated.
 	Ahead bool
 }
 

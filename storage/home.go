@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Home is all that logs know of the data directory that holds their folders, and what they share there.
+// Home is the state that the logs in one data directory share.
 type Home struct {
 	fs    vfs.FS
 	dir   string
@@ -16,10 +16,10 @@ type Home struct {
 	bytes *atomic.Int64
 	// failed is called with errors for which DiskFailed is true, while any lock of a log may be held.
 	failed func(cause error)
-	// lastConfig is the newest configuration that a log was opened with.
+	// lastConfig is the latest configuration that a log was opened with.
 	lastConfig atomic.Pointer[LogConfig]
 
-	// changes counts the folders that were created in dir.
+	// changes counts the directories that were created in dir.
 	changes atomic.Int64
 	// mu is held while dir is synced.
 	mu     sync.Mutex
@@ -47,7 +47,7 @@ func (h *Home) sharedConfig(cfg LogConfig) *LogConfig {
 	return &c
 }
 
-// changed is called after a folder was created. It returns the change's number, to be passed to sync.
+// changed is called after a directory was created. It returns the change's number, to be passed to sync.
 func (h *Home) changed() int64 { return h.changes.Add(1) }
 
 // sync makes the change with that number durable, unless it already is. One sync covers all earlier changes.

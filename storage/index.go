@@ -18,17 +18,17 @@ const (
 
 	// maxIndexTail is how many entries of an index the active segment keeps in memory before they are written.
 	maxIndexTail = 128
-	// indexBlock is about how many bytes of an index file a search reads at once.
+	// indexBlock is about how many bytes of an index file a search reads at a time.
 	indexBlock = 4096
 )
 
 // errIndexDamaged means that an index doesn't match its .log file. The index is then rebuilt from the .log.
 var errIndexDamaged = errors.New("index doesn't match the log")
 
-// offsetEntry says that the batch whose last offset is base+rel begins at position pos of the .log file.
+// offsetEntry means that the batch whose last offset is base+rel begins at position pos of the .log file.
 type offsetEntry struct{ rel, pos int32 }
 
-// timeEntry says that timestamp is the largest one up to the batch whose last offset is base+rel, and that this batch
+// timeEntry means that timestamp is the largest one up to the batch whose last offset is base+rel, and that this batch
 // has it.
 type timeEntry struct {
 	timestamp int64
@@ -228,7 +228,7 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.forgetIndexFiles() // an append doesn't need them again, and nobody reads them before the index is loaded
+	s.forgetIndexFiles() // an append doesn't need them again, and they aren't read before the index is loaded
 	s.index.Store(x)
 	return x, nil
 }
@@ -272,7 +272,7 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 			continue
 		}
 		e := decodeTimeEntry(b[:])
-		if n > entry && e.timestamp <= 0 && e.rel == 0 { // preallocated zeros that were never cut off
+		if n > entry && e.timestamp <= 0 && e.rel == 0 { // preallocated zeros that were never truncated
 			return nil, fmt.Errorf("%w: last time entry of segment %d", errIndexDamaged, s.base)
 		}
 		x.times, x.lastTime = int(n/entry), e.timestamp
@@ -282,7 +282,7 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 }
 
 // rebuildIndexes rebuilds both indexes from the batch headers. If the files can't be written, the entries stay in
-// memory. The caller holds openMu, or nobody else can see the segment yet.
+// memory. The caller holds openMu, or the segment isn't shared yet.
 func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) {
 	s.log.logger.Warn("rebuilding the index of a segment", "partition", s.log.tp.String(), "segment", s.base, "cause",
 		cause)
@@ -417,7 +417,7 @@ func (s *segment) flushIndexes(seal bool) error {
 }
 
 // appendToFile writes b at off, which must be the end of the file. It creates the file if necessary. After a failed
-// write it tries to cut off what was written; if that fails, too, the next attempt overwrites it.
+// write it tries to truncate what was written; if that fails, too, the next attempt overwrites it.
 func appendToFile(fsys vfs.FS, path string, off int64, b []byte) error {
 	f, err := fsys.Open(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// epochEntry says that the records from start on, up to the next entry's start, have that leader epoch.
+// epochEntry means that the records from start on, up to the next entry's start, have that leader epoch.
 type epochEntry struct {
 	epoch int32
 	start int64
@@ -25,11 +25,11 @@ type leaderEpochs struct {
 	// unsaved is true if the entries aren't in the file yet, unsynced if the file has changed since it was last
 	// synced.
 	unsaved, unsynced bool
-	// idle is true if the only unsaved or unsynced entry is an epoch without records, at the log's end. Every new
-	// leader adds such an entry. It needn't be durable, because the next leader adds it, or a larger one, again. So a
-	// log that nobody writes to needs no sync.
+	// idle is true if the only unsaved or unsynced entry is an epoch without records, at the log's end. Every new leader
+	// adds such an entry. It needn't be durable, because the next leader adds it, or a larger one, again. So a log without
+	// writes needs no sync.
 	idle bool
-	// stored has the entries that are in the file; nil: there is no file.
+	// stored has the entries that are in the file, or nil if there is no file.
 	stored []epochEntry
 }
 
@@ -73,9 +73,9 @@ func (c *leaderEpochs) assignIdle(epoch int32, end int64) {
 }
 
 const (
-	// maxEpochFile bounds the size of leader-epoch-checkpoint in bytes.
+	// maxEpochFile limits the size of leader-epoch-checkpoint in bytes.
 	maxEpochFile = 16 << 20
-	// maxEpochs bounds the number of its entries.
+	// maxEpochs limits the number of its entries.
 	maxEpochs = 1 << 18
 )
 
@@ -128,7 +128,7 @@ func (c *leaderEpochs) save(fsys vfs.FS) error {
 	return nil
 }
 
-// sync makes the file durable. The caller has to sync the folder.
+// sync makes the file durable. The caller has to sync the directory.
 func (c *leaderEpochs) sync(fsys vfs.FS) error {
 	if err := c.save(fsys); err != nil || !c.unsynced {
 		return err

@@ -17,21 +17,21 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Log is the log of one partition. The package comment says which goroutines and locks use it.
+// Log is the log of one partition. The package comment explains which goroutines and locks use it.
 type Log struct {
 	fs vfs.FS
-	// dir is the partition's folder. It changes when the log moves to another data directory, with cleanMu, startMu,
+	// dir is the partition's directory. It changes when the log moves to another data directory, with cleanMu, startMu,
 	// syncMu and mu held, so holding any one of them is enough to read it.
 	dir    string
 	shown  atomic.Pointer[string] // a copy of dir, readable without a lock
 	tp     TopicPartition
-	id     TopicID // the topic's id; zero: none
+	id     TopicID // the topic's ID, or zero if there is none
 	name   string  // tp as text, for messages
 	logger *slog.Logger
 	// home is the data directory that holds dir. It changes with dir.
 	home         atomic.Pointer[Home]
 	checkpointer Checkpointer
-	// onCut is called for everything that recovery cuts off. It may be nil.
+	// onCut is called for everything that recovery truncates. It may be nil.
 	onCut func(Cut)
 
 	// cfg is replaced as a whole by SetConfig.
@@ -40,7 +40,7 @@ type Log struct {
 	epochs leaderEpochs
 	// durable is the recovery point: everything below this offset is durable.
 	durable atomic.Int64
-	// failure is the first I/O error, after which the log takes no more writes; nil: none.
+	// failure is the first I/O error, after which the log takes no more writes, or nil if there is none.
 	failure atomic.Pointer[error]
 	// highWater is the high watermark as SetHighWatermark or a truncation last set it.
 	highWater atomic.Int64
@@ -56,7 +56,7 @@ type Log struct {
 
 	// cleanMu is held during a whole compaction, so there is one at a time. It is taken before all other locks.
 	cleanMu sync.Mutex
-	// cleaning holds a channel that is closed when the latest compaction ends; nil: there was none.
+	// cleaning holds a channel that is closed when the latest compaction ends, or nil if there is none.
 	cleaning atomic.Pointer[chan struct{}]
 	// firstDirty is the offset up to which the log is clean. If it is outside the log, compaction begins at the log
 	// start.
@@ -70,12 +70,12 @@ type Log struct {
 	// startMu orders changes of the log start and removals of segments. It is taken before syncMu and mu, and stays
 	// held while the change is made durable.
 	startMu sync.Mutex
-	// startFloor is a higher log start that is being made durable and that readers don't see yet; 0: none.
+	// startFloor is a higher log start that is being made durable and that readers don't see yet, or 0 if there is none.
 	startFloor atomic.Int64
 	// startCeiling is a lower log start that is being made durable and that readers don't see yet; noCeiling: none.
 	startCeiling atomic.Int64
-	// firstNamed is the base offset of the first segment according to the durable names in the folder; -1: unknown. A
-	// log start above it is recorded only in log-start-offset-checkpoint.
+	// firstNamed is the base offset of the first segment according to the durable names in the directory, or -1 if
+	// unknown. A log start above it is recorded only in log-start-offset-checkpoint.
 	firstNamed atomic.Int64
 	// doomedBytes is the total size of the files in doomed.
 	doomedBytes atomic.Int64
@@ -84,17 +84,17 @@ type Log struct {
 	// mu guards appends and the fields below. "The append side's" in a comment means: the caller holds mu.
 	mu     sync.Mutex
 	closed bool
-	// uncut is true if a failed append may have left bytes after the log's end that still have to be cut off.
+	// uncut is true if a failed append may have left bytes after the log's end that still have to be truncated.
 	uncut bool
 	// nowMillis is the latest time that a caller passed in.
 	nowMillis int64
 	producers producerState
-	// dirUnsynced is true if files were created or removed since the folder was last synced.
+	// dirUnsynced is true if files were created or removed since the directory was last synced.
 	dirUnsynced bool
-	// unmade says that the partition's folder doesn't exist yet. Changed with mu held.
+	// unmade means that the partition's directory doesn't exist yet. Changed with mu held.
 	unmade atomic.Bool
-	// folderMade is the number of the change in the data directory that created this folder, to be passed to
-	// Home.sync; 0: the folder is already durable.
+	// folderMade is the number of the change in the data directory that created the log's directory, to be passed to
+	// Home.sync, or 0 if the directory is already durable.
 	folderMade int64
 	// views, newests and indexes allocate the values that appends publish, several at a time.
 	views   slab[view]
@@ -105,7 +105,7 @@ type Log struct {
 }
 
 type doomedSegment struct {
-	handle *handle  // its open files, which readers may still use; nil: none were open
+	handle *handle  // its open files, which readers may still use, or nil if none were open
 	files  []string // their current paths
 	bytes  int64
 	// dueMillis is the earliest time at which the files may be removed.
@@ -148,7 +148,7 @@ func (v *view) floor(offset int64) int {
 	return max(sort.Search(n, func(i int) bool { return v.segments[i].base > offset })-1, 0)
 }
 
-// TopicID is a topic's id; the zero value is none.
+// TopicID is a topic's ID; the zero value is none.
 type TopicID = [16]byte
 
 // OpenOptions are the options of OpenLog.
@@ -156,24 +156,24 @@ type OpenOptions struct {
 	NowMillis int64
 	// CleanShutdown is true if the log was closed properly, so it can be opened without recovery.
 	CleanShutdown bool
-	// RecoveryPoint is the offset up to which the log is known to be durable; -1: unknown. LogStart is the log start
+	// RecoveryPoint is the offset up to which the log is known to be durable, or -1 if unknown. LogStart is the log start
 	// offset from its checkpoint.
 	RecoveryPoint, LogStart int64
 	// Gaps allows gaps between segments after the recovery point. Kafka leaves them, because it compacts segments
 	// before it knows them to be durable.
 	Gaps bool
-	// ProducerExpiryMillis is producer.id.expiration.ms; 0: the default.
+	// ProducerExpiryMillis is producer.id.expiration.ms; 0 means the default.
 	ProducerExpiryMillis int64
-	// MaxProducers is how many idle producers are remembered for that long; 0: the default.
+	// MaxProducers is how many idle producers are remembered for that long; 0 means the default.
 	MaxProducers int
-	// FirstDirty is the offset up to which the log is clean; 0: unknown.
+	// FirstDirty is the offset up to which the log is clean, or 0 if unknown.
 	FirstDirty int64
-	// StoredID is the topic id in partition.metadata; zero: the caller hasn't read it.
+	// StoredID is the topic ID in partition.metadata, or zero if the caller hasn't read it.
 	StoredID TopicID
-	// LateFolder says that the log is new, and that its first write makes the folder.
+	// LateFolder means that the log is new, and that its first write creates the directory.
 	LateFolder bool
 
-	// Home is the data directory that holds the folder; nil: the log shares nothing with others.
+	// Home is the log's data directory. If it is nil, the log shares no state with others.
 	Home *Home
 	// Checkpointer may be nil if RecoveryPoint is always 0, or if the log is never truncated.
 	Checkpointer Checkpointer
@@ -182,9 +182,9 @@ type OpenOptions struct {
 	// GivenUp is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
 	// OpenLog returns ErrClosed and leaves the files as a crash at that moment would. nil means never.
 	GivenUp func() bool
-	// OnCut is called for everything that recovery cuts off. It may be nil.
+	// OnCut is called for everything that recovery truncates. It may be nil.
 	OnCut func(Cut)
-	// OnMoveMark is called if the folder has the file FileMoveMark. It may be nil.
+	// OnMoveMark is called if the directory has the file FileMoveMark. It may be nil.
 	OnMoveMark func()
 }
 
@@ -196,12 +196,12 @@ const (
 	defaultMaxProducers = 100_000
 )
 
-// Dir is the partition's folder.
+// Dir is the partition's directory.
 func (l *Log) Dir() string { return *l.shown.Load() }
 
 func (l *Log) Partition() TopicPartition { return l.tp }
 
-// TopicID is the topic's id; zero: none.
+// TopicID is the topic's ID, or zero if there is none.
 func (l *Log) TopicID() TopicID { return l.id }
 
 // Config is the current configuration.
@@ -241,9 +241,8 @@ func (l *Log) FirstUnstableOffset() (int64, bool) {
 	return max(first, l.LogStartOffset()), true
 }
 
-// SetHighWatermark tells the log up to which offset it is replicated. Transactions whose markers are below it no
-// longer hold back the last stable offset (TXN-22). The next checkpoint writes the value to
-// replication-offset-checkpoint.
+// SetHighWatermark sets the offset up to which the log is replicated. Transactions whose markers are below it no longer
+// hold back the last stable offset (TXN-22). The next checkpoint writes the value to replication-offset-checkpoint.
 func (l *Log) SetHighWatermark(offset int64) {
 	l.highWater.Store(offset)
 	if !l.producers.hasUnstable.Load() {
@@ -257,10 +256,10 @@ func (l *Log) SetHighWatermark(offset int64) {
 // HighWatermark is the high watermark as SetHighWatermark or a truncation last set it.
 func (l *Log) HighWatermark() int64 { return l.highWater.Load() }
 
-// LatestEpoch is the latest leader epoch; -1: none.
+// LatestEpoch is the latest leader epoch, or -1 if there is none.
 func (l *Log) LatestEpoch() int32 { return l.epochs.latest() }
 
-// EpochOf is the leader epoch of the record at offset; -1: unknown. For the log end offset it is the latest epoch.
+// EpochOf is the leader epoch of the record at offset, or -1 if unknown. For the log end offset it is the latest epoch.
 func (l *Log) EpochOf(offset int64) int32 { return l.epochs.of(offset) }
 
 // EndOffsetForEpoch returns the largest epoch that isn't above e, and its end offset (LOFF-13, LOFF-14).
@@ -278,7 +277,7 @@ func (l *Log) AssignEpoch(epoch int32) error {
 	return nil
 }
 
-// Producers lists the producers that the log remembers, sorted by id.
+// Producers lists the producers that the log remembers, sorted by ID.
 func (l *Log) Producers() []ProducerInfo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -467,7 +466,7 @@ func (l *Log) Close(now int64) error {
 	return err
 }
 
-// awaitCleaning waits until a running compaction has noticed that the log is closed, so nothing writes to the folder
+// awaitCleaning waits until a running compaction has noticed that the log is closed, so nothing writes to the directory
 // any more. A compaction that begins later finds the log closed and does nothing.
 func (l *Log) awaitCleaning() {
 	if ended := l.cleaning.Load(); ended != nil {
@@ -526,7 +525,7 @@ func (l *Log) shut() {
 	}
 }
 
-// Discard closes the log without writing. After that nothing uses the folder, so it can be renamed.
+// Discard closes the log without writing. After that nothing uses the directory, so it can be renamed.
 func (l *Log) Discard() {
 	defer l.awaitCleaning()
 	l.startMu.Lock()

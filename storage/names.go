@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Suffixes of the file names in a partition's folder. The name begins with the base offset, in 20 digits.
+// Suffixes of the file names in a partition's directory. The name begins with the base offset, in 20 digits.
 const (
 	suffixLog      = ".log"
 	suffixIndex    = ".index"
@@ -22,7 +22,7 @@ const (
 
 	leaderEpochFile       = "leader-epoch-checkpoint"
 	partitionMetadataFile = "partition.metadata"
-	// moveMark is an empty file in the folder of a Copy that is complete.
+	// moveMark is an empty file in the directory of a Copy that is complete.
 	moveMark = "move-complete"
 
 	offsetDigits = 20
@@ -52,10 +52,10 @@ func SplitFileName(name string) (base int64, suffix string, ok bool) {
 	return base, name[offsetDigits:], true
 }
 
-// String returns the partition's name as Kafka prints it, which is also the name of its folder.
+// String returns the partition's name as Kafka prints it, which is also the name of its directory.
 func (tp TopicPartition) String() string { return tp.Topic + "-" + strconv.Itoa(int(tp.Partition)) }
 
-// ParsePartitionDir parses the name of a partition's folder. Topic names may contain dashes too.
+// ParsePartitionDir parses the name of a partition's directory. Topic names may contain dashes too.
 func ParsePartitionDir(name string) (TopicPartition, bool) {
 	i := strings.LastIndexByte(name, '-')
 	if i <= 0 || i == len(name)-1 {

@@ -8,8 +8,8 @@ import (
 // OffsetMap has the latest offset of each key in a part of a log. Its memory is bounded and doesn't depend on the keys'
 // length: it keeps 88 bits of each key's hash. With n keys, two are mistaken for the same with a probability of n²/2⁸⁹;
 // for the eight million keys that fit into the default log.cleaner.dedupe.buffer.size, that is once in 10¹³ cleanings.
-// Each map has its own random seeds, so nobody can choose keys that collide. Kafka's SkimpyOffsetMap does the same with
-// 24 bytes a key; this one takes 16.
+// Each map has its own random seeds, so a client can't choose keys that collide. Kafka's SkimpyOffsetMap does the same
+// with 24 bytes a key; this one takes 16.
 //
 // It is an open-addressing table that begins small and doubles up to its maximum, so small logs need little memory.
 // While it grows, the old table exists too, at half the size; a third of the memory is reserved for that. A map is used
@@ -42,8 +42,8 @@ const (
 	maxMapSpan = offsetMask - 1
 )
 
-// NewOffsetMap returns a map that takes at most maxBytes and is full when loadFactor of its slots are used. It has room
-// for at least some hundred keys.
+// NewOffsetMap returns a map that takes at most maxBytes and is full when loadFactor of its slots are used. It holds at
+// least a few hundred keys.
 func NewOffsetMap(maxBytes int64, loadFactor float64) *OffsetMap {
 	slots := max(maxBytes/offsetMapSlotBytes*2/3, offsetMapMinSlots)
 	first, doublings := slots, 0

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// checkTopicID compares the id in partition.metadata with the topic's, and writes the file if it is missing or damaged.
-// known is the file's id if it was read before, else zero.
+// checkTopicID compares the ID in partition.metadata with the topic's, and writes the file if it is missing or corrupt.
+// known is the file's ID if it was read before, else zero.
 func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 	if has && known != (TopicID{}) && (id == known || id == (TopicID{})) {
 		return nil
@@ -34,7 +34,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 		return nil
 	}
 	l.dirUnsynced = true
-	// Written in place: a torn file has no valid id, so the next start writes it again.
+	// Written in place: a torn file has no valid ID, so the next start writes it again.
 	f, err := l.fs.Open(l.dir+"/"+partitionMetadataFile, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 	return err
 }
 
-// ReadTopicID reads the partition.metadata in a partition's folder.
+// ReadTopicID reads the partition.metadata in a partition's directory.
 func ReadTopicID(fsys vfs.FS, dir string) (TopicID, error) {
 	b, err := vfs.ReadFile(fsys, dir+"/"+partitionMetadataFile, 4096)
 	if err != nil {
@@ -68,7 +68,7 @@ func ParsePartitionMetadata(b []byte) (TopicID, error) {
 	return ParseID(text)
 }
 
-// FormatID formats the id of a topic, directory or cluster as Kafka's files and tools do.
+// FormatID formats the ID of a topic, directory or cluster as Kafka's files and tools do.
 func FormatID(id TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
 // ParseID parses what FormatID returns.

@@ -1,18 +1,18 @@
 package storage
 
 // A log remembers a producer for producer.id.expiration.ms after its last batch (IDEM-11). If there are many producers,
-// for example a new one for each record, the log forgets those earlier that have been silent longest: their state is
-// only needed while they may send their last batches again. No producer is refused because of this, neither by the
-// leader nor by a follower, which forgets in the same order, that of the log.
+// for example a new one for each record, the log evicts the longest idle ones earlier: their state is only needed while
+// they may send their last batches again. No producer is rejected because of this, neither by the leader nor by a
+// follower, which evicts in the same order, that of the log.
 
 const (
 	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in Java's clients, 5 in
 	// librdkafka's (delivery.timeout.ms).
 	retryMillis = 5 * 60 * 1000
 	// crowd times maxProducers is how many producers a log keeps if all were seen within retryMillis. Beyond that the
-	// oldest are forgotten, whatever their age.
+	// oldest are evicted, whatever their age.
 	crowd = 10
-	// forgottenAtOnce is how many producers are forgotten at once, while appends wait.
+	// forgottenAtOnce is how many producers are evicted at a time, while appends wait.
 	forgottenAtOnce = 10_000
 )
 
@@ -59,8 +59,7 @@ func (s *producerState) seen(p *producer, now int64) {
 	}
 }
 
-// expire forgets up to most producers that may be forgotten, the longest silent first. It returns false if no more may
-// be.
+// expire evicts up to most producers, the longest idle first. It returns false if no more can be evicted.
 func (s *producerState) expire(now int64, most int) (more bool) {
 	for range most {
 		if !s.expires(now) {
@@ -73,7 +72,7 @@ func (s *producerState) expire(now int64, most int) (more bool) {
 	return true
 }
 
-// expires reports whether the producer that was silent longest may be forgotten.
+// expires reports whether the longest idle producer can be evicted.
 func (s *producerState) expires(now int64) bool {
 	p := s.idle.oldest
 	if p == nil {
@@ -87,8 +86,8 @@ func (s *producerState) expires(now int64) bool {
 // crowded reports whether n producers reach the limit that crowd sets.
 func (s *producerState) crowded(n int) bool { return n/crowd >= s.maxProducers }
 
-// ExpireProducers forgets producers that were silent for producer.id.expiration.ms, or less if there are many
-// (IDEM-11). It returns how many.
+// ExpireProducers evicts producers that were idle for producer.id.expiration.ms, or less if there are many (IDEM-11).
+// It returns how many.
 func (l *Log) ExpireProducers(now int64) (forgotten int) {
 	for more := true; more; {
 		l.mu.Lock()
@@ -100,7 +99,7 @@ func (l *Log) ExpireProducers(now int64) (forgotten int) {
 	return forgotten
 }
 
-// ProducersExpired reports whether ExpireProducers would forget a producer.
+// ProducersExpired reports whether ExpireProducers would evict a producer.
 func (l *Log) ProducersExpired(now int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

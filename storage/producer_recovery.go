@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// loadProducers loads the newest trusted snapshot and applies the batches after it. After a crash, snapshots above the
+// loadProducers loads the latest trusted snapshot and applies the batches after it. After a crash, snapshots above the
 // recovery point aren't trusted, except the one at the log's first segment: it was made durable before the segments
 // before it were deleted. Transaction indexes are rebuilt from the recovery point on.
 func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
@@ -132,8 +132,8 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	return vfs.WriteFile(s.log.fs, s.path(suffixTxns), appendTxnEntries(nil, txns), true)
 }
 
-// rebuildTxnIndexes rebuilds all transaction indexes from the log. Damaged ones stay until they are replaced. If they
-// were removed first, nothing would say after a crash that they have to be rebuilt. The caller holds mu.
+// rebuildTxnIndexes rebuilds all transaction indexes from the log. Corrupt ones stay until they are replaced. If they
+// were removed first, nothing would show after a crash that they have to be rebuilt. The caller holds mu.
 func (l *Log) rebuildTxnIndexes(cause error) error {
 	held.Check(&l.mu)
 	l.logger.Warn("rebuilding the transaction indexes from the log", "partition", l.name, "cause", cause)

@@ -18,7 +18,7 @@ const (
 	snapshotEntrySize  = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
 	// maxSnapshotFile bounds a snapshot file.
 	maxSnapshotFile = 1 << 30
-	// keptSnapshots is how many of the newest snapshots are always kept. Of the older ones, only those at the beginning of
+	// keptSnapshots is how many of the latest snapshots are always kept. Of the older ones, only those at the beginning of
 	// a segment are.
 	keptSnapshots = 2
 )
@@ -135,7 +135,7 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 	return nil
 }
 
-// save writes a snapshot at the offset end, unless there is one. It then removes older ones, except the newest
+// save writes a snapshot at the offset end, unless there is one. It then removes older ones, except the latest
 // (keptSnapshots) and those at the beginning of a segment (isBase), from which truncation and recovery continue.
 func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) bool) error {
 	if s.end == 0 && len(s.producers) == 0 || slices.Contains(s.snapshots, s.end) {
@@ -157,7 +157,7 @@ func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) 
 	return nil
 }
 
-// syncSnapshot makes the snapshot at offset durable, if there is one. The caller syncs the folder.
+// syncSnapshot makes the snapshot at offset durable, if there is one. The caller syncs the directory.
 func (s *producerState) syncSnapshot(fsys vfs.FS, dir string, offset int64) error {
 	if !slices.Contains(s.snapshots, offset) {
 		return nil
@@ -187,7 +187,7 @@ func (s *producerState) dropSnapshotsAbove(fsys vfs.FS, dir string, end int64) e
 	return nil
 }
 
-// load restores the newest usable snapshot at or below end. If there is none, the state is empty, at offset start.
+// load restores the latest usable snapshot at or below end. If there is none, the state is empty, at offset start.
 // Unusable snapshots are removed and reported to bad.
 func (s *producerState) load(fsys vfs.FS, dir string, start, end, now int64, bad func(offset int64, err error)) {
 	for i := len(s.snapshots) - 1; i >= 0; i-- {

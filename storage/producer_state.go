@@ -11,7 +11,7 @@ import (
 )
 
 // dedupWindow is how many batches are remembered for each producer. If a producer sends one of them again, it is
-// answered but not appended (IDEM-03). Clients have at most this many batches in flight.
+// acknowledged but not appended (IDEM-03). Clients have at most this many batches in flight.
 const dedupWindow = 5
 
 // sentBatch is what is remembered of a producer's batch.
@@ -30,13 +30,13 @@ func (b sentBatch) firstSequence() int32 {
 	return math.MaxInt32 - (b.delta - b.lastSequence) + 1
 }
 
-// TxnPoint is a producer's state in a log at the time when its transaction was found open, or a coordinator was asked
-// about it. The write that follows may begin the transaction in this log only if the state is still the same, so that
-// no marker came in between (TXN-20; Kafka's VerificationStateEntry).
+// TxnPoint is a producer's state in a log at the time when its transaction was found open, or when its verification
+// with the coordinator started. The write that follows may begin the transaction in this log only if the state is still
+// the same, so that no marker came in between (TXN-20; Kafka's VerificationStateEntry).
 type TxnPoint struct {
 	epoch  int16
-	marker int64 // the offset after the producer's last marker; 0: this process has seen none
-	// FromZero says that the producer gets a new epoch for each transaction (KIP-890). So if the log knows nothing of the
+	marker int64 // the offset after the producer's last marker, or 0 if none since the start
+	// FromZero means that the producer gets a new epoch for each transaction (KIP-890). So if the log knows nothing of the
 	// producer, its next record is the first of the transaction, with sequence 0. Any other sequence means that records
 	// were lost.
 	FromZero bool
@@ -52,7 +52,7 @@ func (p *producer) point() TxnPoint {
 
 func (p TxnPoint) same(o TxnPoint) bool { return p.epoch == o.epoch && p.marker == o.marker }
 
-// producer is the state of one producer id in one log (Kafka's ProducerStateEntry).
+// producer is the state of one producer ID in one log (Kafka's ProducerStateEntry).
 type producer struct {
 	id               int64
 	epoch            int16
@@ -117,12 +117,12 @@ type producerState struct {
 	// open are the transactions without a marker. unreplicated are those whose marker isn't below the high watermark yet.
 	// Both are sorted by first offset.
 	open, unreplicated []openTxn
-	// expected has the lowest sequence seen of each producer that has no records here yet: from batches that a coordinator
-	// was asked about, or that the client was told to send again.
+	// expected has the lowest sequence seen of each producer that has no records here yet: from batches that are being
+	// verified with a coordinator, or that the client has to retry.
 	expected map[int64]expectedSequence
 	// end is the offset after the last batch that was applied.
 	end int64
-	// firstUnstable is the smallest first offset in open and unreplicated; -1: both are empty.
+	// firstUnstable is the smallest first offset in open and unreplicated, or -1 if both are empty.
 	firstUnstable atomic.Int64
 	hasUnstable   atomic.Bool // whether unreplicated has entries
 	// held keeps the published offsets unchanged while the state is rebuilt.
@@ -160,7 +160,7 @@ type expectedSequence struct {
 	sequence int32
 }
 
-// maxExpected bounds the expected sequences. One is needed from a producer's first request to its first record.
+// maxExpected limits the expected sequences. One is needed from a producer's first request to its first record.
 const maxExpected = 1000
 
 // expects records that a producer without records here has sent a batch with that sequence (Kafka's
@@ -173,7 +173,7 @@ func (s *producerState) expects(id int64, epoch int16, sequence int32) {
 	case s.expected == nil:
 		s.expected = map[int64]expectedSequence{}
 	case !ok && len(s.expected) >= maxExpected:
-		clear(s.expected) // the forgotten producers are treated as new ones
+		clear(s.expected) // the evicted producers are treated as new ones
 	}
 	s.expected[id] = expectedSequence{epoch, sequence}
 }
@@ -187,7 +187,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 	}
 	if p == nil {
 		if h.IsControl() {
-			return nil // always accept the end of a transaction; apply makes room
+			return nil // always accept the end of a transaction; apply evicts another producer
 		}
 		if r.Verified != nil && r.Verified.FromZero && h.IsTransactional() && h.BaseSequence != 0 { // IDEM-07
 			return fmt.Errorf(

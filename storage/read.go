@@ -30,8 +30,8 @@ func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, erro
 	return r, err
 }
 
-// withView calls fn with the current view. If fn fails because files were removed or cut meanwhile, withView calls it
-// again with the new view. The append side may call withView too.
+// withView calls fn with the current view. If fn fails because files were removed or truncated in the meantime,
+// withView calls it again with the new view. The append side may call withView too.
 func (l *Log) withView(fn func(v *view) error) error {
 	for {
 		rewound := l.rewound.Load()

@@ -7,12 +7,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// recoverBuffer is how many bytes recovery reads at once to verify checksums.
+// recoverBuffer is how many bytes recovery reads at a time to verify checksums.
 const recoverBuffer = 256 << 10
 
-// recoverSegment verifies a segment's batches from the recovery point on, or all if the indexes can't say where that
-// is. first is the offset where it began to read, next the one after the last good batch. cut says that bytes were cut
-// off.
+// recoverSegment verifies a segment's batches from the recovery point on, or all if the indexes don't show where that
+// is. first is the offset where it began to read, next the one after the last good batch. cut means that bytes were
+// truncated.
 func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, cut bool, err error) {
 	h, err := s.acquire()
 	if err != nil {
@@ -94,8 +94,8 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 const MaxRelativeOffset = 1<<31 - 1
 
 // trustedStart returns the byte position where recovery of a segment begins: the last indexed batch below the recovery
-// point, if the indexes are intact and the batch is where they say. It copies the index entries before that batch into
-// b. lastTrusted is the batch's base offset, or -1 if recovery begins at the start of the segment.
+// point, if the indexes are intact and the batch is at the indexed position. It copies the index entries before that
+// batch into b. lastTrusted is the batch's base offset, or -1 if recovery begins at the start of the segment.
 func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *indexBuilder) (from,
 	lastTrusted int64) {
 	if recoveryPoint <= s.base || size == 0 {

@@ -12,9 +12,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// OpenLog opens the log in dir, or creates it. After a clean stop it reads the folder, the leader epochs, a producer
+// OpenLog opens the log in dir, or creates it. After a clean stop it reads the directory, the leader epochs, a producer
 // snapshot and the end of the active segment; after a crash, also everything after the recovery point. id is the
-// topic's id, zero if it has none. ErrInconsistentTopicID says that the folder belongs to a topic with another id.
+// topic's ID, zero if it has none. ErrInconsistentTopicID means that the directory belongs to a topic with another ID.
 func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (*Log, error) {
 	l := &Log{fs: fsys, dir: dir, tp: tp, id: id, name: tp.String(), logger: o.Logger, checkpointer: o.Checkpointer,
 		onCut: o.OnCut}
@@ -72,7 +72,7 @@ func (l *Log) goesOn() error {
 	return nil
 }
 
-// folder lists what a partition's folder holds. The numbers are base offsets.
+// folder lists the contents of a partition's directory. The numbers are base offsets.
 type folder struct {
 	segments                        []int64
 	snapshots                       []int64
@@ -81,7 +81,7 @@ type folder struct {
 	marked                          bool // it has the file moveMark
 }
 
-// list reads the folder, finishes interrupted swaps of segments, and removes leftover files.
+// list reads the directory, finishes interrupted swaps of segments, and removes leftover files.
 func (l *Log) list() (folder, error) {
 	var f folder
 	entries, err := l.fs.ReadDir(l.dir)
@@ -154,7 +154,7 @@ func (l *Log) list() (folder, error) {
 }
 
 func (l *Log) load(id TopicID, o *OpenOptions) error {
-	l.mu.Lock() // nobody else has the log yet, but some functions below want mu to be held
+	l.mu.Lock() // the log isn't shared yet, but some functions below require mu
 	defer l.mu.Unlock()
 	if o.LateFolder {
 		l.beginLater(o.NowMillis)
@@ -196,17 +196,17 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		} else {
 			recoveryPoint = v.leo
 			l.firstNamed.Store(v.segments[0].base)
-			if v.leo == 0 { // an empty log's folder was never synced, see sync
+			if v.leo == 0 { // an empty log's directory was never synced, see sync
 				l.dirUnsynced, l.folderMade = true, l.home.Load().changed()
 			}
 		}
 	}
-	replayFrom := int64(-1) // read leader epochs from the batches from this offset on; -1: from none
+	replayFrom := int64(-1) // read leader epochs from the batches from this offset on, or -1 for none
 	if !clean {
 		if replayFrom, err = l.recover(v, recoveryPoint, f.indexed, o.Gaps); err != nil {
 			return err
 		}
-		// The previous process may have deleted segments without syncing the folder. Readers are about to see the first
+		// The previous process may have deleted segments without syncing the directory. Readers are about to see the first
 		// remaining one as the log start, so a crash must not bring the deleted ones back.
 		if base := v.segments[0].base; base > 0 {
 			if err := l.home.Load().sync(l.folderMade); err != nil {
@@ -242,7 +242,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	return l.loadProducers(clean, recoveryPoint, o.NowMillis)
 }
 
-// begin creates the first segment in an empty folder.
+// begin creates the first segment in an empty directory.
 func (l *Log) begin(f folder, o *OpenOptions) error {
 	base := max(o.LogStart, 0)
 	s, err := l.createSegment(base, o.NowMillis)
@@ -316,7 +316,7 @@ func (l *Log) findEnd(v *view) error {
 	return nil
 }
 
-// recover reads everything after the recovery point again, cuts the log at the first bad batch, and rebuilds the
+// recover reads everything after the recovery point again, truncates the log at the first bad batch, and rebuilds the
 // indexes. It returns the offset at which it began to read.
 func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) (from int64, err error) {
 	known := recoveryPoint >= 0
@@ -445,7 +445,7 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	}
 	return l.walk(v, from, func(w *walker) error {
 		h := &w.header
-		// The file may have epochs whose records were cut off, or that never had any.
+		// The file may have epochs whose records were truncated, or that never had any.
 		if base := max(h.BaseOffset, v.start); h.LastOffset() >= base && h.LeaderEpoch >= 0 &&
 			(l.epochs.of(base) != h.LeaderEpoch || l.epochs.of(h.LastOffset()) != h.LeaderEpoch) {
 			l.epochs.assign(h.LeaderEpoch, base)

@@ -32,7 +32,7 @@ func (l *Log) Retain(now, highWatermark int64) (deletedSegments int, err error) 
 	v := l.view.Load()
 	cfg := l.cfg.Load()
 	if n == len(v.segments) {
-		// If the disk has no room for a new segment, delete only the closed ones; that makes room.
+		// If the disk has no space for a new segment, delete only the closed ones; that frees space.
 		if err := l.roll(now, v.leo); err != nil && (l.Err() != nil || n == 1) {
 			return 0, err
 		} else if err != nil {
@@ -76,7 +76,8 @@ func (l *Log) outlived(now, highWatermark int64) (int, error) {
 	if cfg.Delete && cfg.RetentionMillis >= 0 {
 		if err := next(func(i int) (bool, error) {
 			newest, err := l.newestMillis(v, i)
-			// Kafka waits a millisecond more. Who moves the clock by the retention expects the records to be gone.
+			// Kafka waits a millisecond more. A test that advances the clock by the retention time expects the records to be
+			// gone.
 			return now-newest >= cfg.RetentionMillis, err
 		}); err != nil {
 			return 0, err
@@ -150,7 +151,7 @@ func (l *Log) newestOf(v *view, i int) (timeEntry, error) {
 // dropOldest deletes the n oldest segments; the log must have more. Their files are removed after dueMillis. The files
 // are renamed first, durably, and only then does the log start move. So a log start that a reader has seen stays valid
 // after a crash. Until then readers look for the files under both names. The caller holds startMu and mu; mu is
-// released while the folder is synced.
+// released while the directory is synced.
 func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err error) {
 	v := l.view.Load()
 	first := v.segments[n].base
@@ -217,8 +218,8 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 
 var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
 
-// setAside renames a segment's files for removal. If the disk has no room even for the new names, it removes them at
-// once.
+// setAside renames a segment's files for removal. If the disk has no space even for the new names, it removes them
+// immediately.
 func (l *Log) setAside(s *segment) error {
 	s.indexBytes(true) // remember their size while they can be found
 	s.aside.Store(true)
@@ -252,7 +253,7 @@ func (l *Log) doom(s *segment, dueMillis int64) (bytes int64, err error) {
 	return d.bytes, nil
 }
 
-// removeDoomed removes deleted segments' files whose delay is over and that nobody reads.
+// removeDoomed removes deleted segments' files whose delay is over and that have no readers.
 func (l *Log) removeDoomed(now int64) error {
 	kept := l.doomed[:0]
 	for _, d := range l.doomed {
@@ -298,7 +299,7 @@ func (l *Log) RemoveDeleted(now int64) error {
 
 // AdvanceLogStart moves the log start up to offset (DREC-02, -04, -05). Readers see the new start once it is durable. A
 // lower offset changes nothing; one beyond the log's end is ErrOffsetOutOfRange. The next Retain deletes the segments
-// below, or AdvanceLogStart itself if the disk has no room to save the new start.
+// below, or AdvanceLogStart itself if the disk has no space to save the new start.
 func (l *Log) AdvanceLogStart(offset int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -323,7 +324,8 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	return nil
 }
 
-// noteStart makes a log start durable before readers see it. The caller holds startMu and mu; mu is released meanwhile.
+// noteStart makes a log start durable before readers see it. The caller holds startMu and mu; mu is released during the
+// write.
 func (l *Log) noteStart(offset int64) error {
 	l.startFloor.Store(offset)
 	defer l.startFloor.Store(0)

@@ -24,32 +24,33 @@ type segment struct {
 	// handle is the open .log file; nil while it is closed.
 	handle atomic.Pointer[handle]
 	openMu sync.Mutex
-	// index is the part of the offset and time indexes that is in memory; nil: not loaded since the start.
+	// index is the part of the offset and time indexes that is in memory, or nil if it hasn't been loaded yet.
 	index atomic.Pointer[segmentIndex]
 	hints hints
-	// newest is the segment's largest timestamp, with the last offset of its batch; nil: not known yet.
+	// newest is the segment's largest timestamp, with the last offset of its batch, or nil if unknown.
 	newest atomic.Pointer[timeEntry]
-	// dirty says that the .log file holds bytes that no sync has covered.
+	// dirty means that the .log file holds bytes that no sync has covered.
 	dirty atomic.Bool
 	// doubtful is where the bytes begin and end that may not be durable although a normal sync would skip them: an earlier
-	// process wrote them, or a sync found no room for them. Guarded by syncMu.
+	// process wrote them, or a sync found no space for them. Guarded by syncMu.
 	doubtful [2]int64
 	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
 	synced int64
-	// dropped says that the last sync found no room, so the system may have discarded the bytes that it was to write.
+	// dropped means that the last sync found no space, so the system may have discarded the bytes that it was to write.
 	// Guarded by syncMu.
 	dropped bool
-	// syncAgainMillis is when an append may retry a sync that found no room; 0: no sync has to be retried. Used in the
-	// active segment.
+	// syncAgainMillis is when an append may retry a sync that found no space, or 0 if no sync has to be retried. Used in
+	// the active segment.
 	syncAgainMillis atomic.Int64
-	// gone says that the files were renamed or removed.
+	// gone means that the files were renamed or removed.
 	gone atomic.Bool
-	// aside says that the files are being renamed for removal while the log still shows the segment. Readers look for them
-	// under both names.
+	// aside means that the files are being renamed for removal while the log still shows the segment. Readers look for
+	// them under both names.
 	aside atomic.Bool
-	// besides is the size of a closed segment's index files, plus one; 0: not known yet.
+	// besides is the size of a closed segment's index files, plus one, or 0 if unknown.
 	besides atomic.Int64
-	// txnsNow is the transaction index of a segment that compaction is swapping in; nil: read it from its file.
+	// txnsNow is the transaction index of a segment that compaction is swapping in. If it is nil, the index is read from
+	// its file.
 	txnsNow atomic.Pointer[[]AbortedTxn]
 	// slot is the segment's index in FileCache.open, or noSlot. Guarded by the cache's mutex.
 	slot int
@@ -66,7 +67,7 @@ type segment struct {
 	sinceIndex int
 	// txns are the transaction index entries that aren't written to the file yet.
 	txns []AbortedTxn
-	// txnsUnsynced says that the transaction index file has entries that aren't synced yet.
+	// txnsUnsynced means that the transaction index file has entries that aren't synced yet.
 	txnsUnsynced bool
 	ahead        ahead
 }
@@ -233,8 +234,8 @@ type hints struct {
 	next atomic.Uint32
 }
 
-// hint says that the first batch at or after offset begins at pos, and that a read of maxBytes from there ended at end,
-// where the first batch at or after nextOffset begins. bounded says that the read ended because of maxBytes, not
+// hint means that the first batch at or after offset begins at pos, and that a read of maxBytes from there ended at
+// end, where the first batch at or after nextOffset begins. bounded means that the read ended because of maxBytes, not
 // because there was no more to read.
 type hint struct {
 	offset, pos     int64

@@ -12,16 +12,16 @@ import (
 // new one:
 //
 //  1. All files of the new segment are durable and have the suffix .cleaned. After a crash the next start removes them.
-//  2. The indexes get the suffix .swap instead, and the folder is synced; then the same for the .log. From here on the
-//     new segment is valid, and after a crash the next start completes the steps below. If a crash left the indexes
-//     with .swap but not the .log, the next start removes them like .cleaned files.
-//  3. The old segments' files get the suffix .deleted, and the folder is synced.
-//  4. The indexes get their final names, and the folder is synced; then the .log does.
+//  2. The indexes get the suffix .swap instead, and the directory is synced; then the same for the .log. From here on
+//     the new segment is valid, and after a crash the next start completes the steps below. If a crash left the
+//     indexes with .swap but not the .log, the next start removes them like .cleaned files.
+//  3. The old segments' files get the suffix .deleted, and the directory is synced.
+//  4. The indexes get their final names, and the directory is synced; then the .log does.
 //
 // A .swap file replaces all segments whose base offset is at or after its own and before its end. So the new segment
 // has to end where the old ones did: the last batch of the old segments is always kept, empty if necessary.
 
-// errSegmentsGone says that segments were deleted or truncated while they were being cleaned.
+// errSegmentsGone means that segments were deleted or truncated while they were being cleaned.
 var errSegmentsGone = fmt.Errorf("%w: its segments changed", ErrCleaningAborted)
 
 var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// copyBuffer is how many bytes are copied at once.
+// copyBuffer is how many bytes are copied at a time.
 const copyBuffer = 1 << 20
 
 // cutLog truncates a segment's .log file to size, durably. If the file has other names, because its partition was taken
@@ -32,7 +32,7 @@ func (s *segment) cutLog(h *handle, size int64) error {
 	return fsys.SyncDir(s.dir)
 }
 
-// copyPart copies the first size bytes of from to a new file and syncs it, but not its folder.
+// copyPart copies the first size bytes of from to a new file and syncs it, but not its directory.
 func copyPart(fsys vfs.FS, from vfs.File, to string, size int64) error {
 	f, err := fsys.Open(to, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {

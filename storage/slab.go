@@ -1,6 +1,6 @@
 package storage
 
-// maxSlab is how many values a slab allocates at once, at most.
+// maxSlab is how many values a slab allocates at a time, at most.
 const maxSlab = 16
 
 // slab hands out new values, which it allocates in groups. The groups grow with the number of values taken. A value

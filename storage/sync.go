@@ -36,14 +36,14 @@ func (l *Log) sync(all bool) error {
 	if !all {
 		segments, end = segments[:len(segments)-1], v.active().base
 	}
-	// If no batch is durable, the folder needn't be either: after a crash it is created again.
+	// If no batch is durable, the directory needn't be either: after a crash it is created again.
 	if l.durable.Load() >= end && !l.epochs.owed() && (end == 0 || !l.dirUnsynced && l.folderMade == 0) {
 		l.mu.Unlock()
 		return nil
 	}
 	dir, folderMade := l.dirUnsynced, l.folderMade
 	err := l.syncSmallFiles(segments, &dir)
-	if err != nil { // nothing is marked as synced yet, so after a lack of room the next sync repeats it
+	if err != nil { // nothing is marked as synced yet, so after a lack of space the next sync repeats it
 		l.dirUnsynced = dir
 		l.mu.Unlock()
 		return l.fail("syncing", err)
@@ -75,7 +75,7 @@ func (l *Log) sync(all bool) error {
 }
 
 // syncSmallFiles makes changed leader epochs and transaction indexes durable: they have to be complete below the
-// recovery point. It sets dir if the folder has to be synced too. The caller holds mu.
+// recovery point. It sets dir if the directory has to be synced too. The caller holds mu.
 func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 	held.Check(&l.mu)
 	if l.epochs.owed() {
@@ -85,7 +85,7 @@ func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 		*dir = true
 	}
 	for _, s := range segments {
-		if s.aside.Load() { // it is being deleted, which the folder's sync makes durable
+		if s.aside.Load() { // it is being deleted, which the directory's sync makes durable
 			continue
 		}
 		if err := s.flushTxns(); err != nil {
@@ -122,11 +122,12 @@ func syncSegments(dirty []*segment) (rest []*segment, err error) {
 	return nil, nil
 }
 
-// unsyncedRetryMillis is how long appends fail after a sync that found no room, until one of them retries the sync.
+// unsyncedRetryMillis is how long appends fail after a sync that found no space, until one of them retries the sync.
 const unsyncedRetryMillis = 1000
 
-// notSynced returns the error of a failed sync; rest are the segments that aren't synced. If only room was lacking, the
-// log continues once there is some. Until then nothing is appended after bytes that may be lost. The caller holds mu.
+// notSynced returns the error of a failed sync; rest are the segments that aren't synced. If the only problem was a
+// lack of space, the log continues once there is some. Until then nothing is appended after bytes that may be lost. The
+// caller holds mu.
 func (l *Log) notSynced(rest []*segment, err error) error {
 	held.Check(&l.mu)
 	if !vfs.NoSpaceToSync(err) && !vfs.NoSpace(err) {
@@ -139,7 +140,7 @@ func (l *Log) notSynced(rest []*segment, err error) error {
 	return fmt.Errorf("%w: %v: syncing: %w", ErrNoSpace, l.tp, err)
 }
 
-// syncAgain repeats a sync that found no room, before anything is appended. The caller holds syncMu and mu.
+// syncAgain repeats a sync that found no space, before anything is appended. The caller holds syncMu and mu.
 func (l *Log) syncAgain() error {
 	v := l.view.Load()
 	if rest, err := syncSegments(takeDirty(v.segments)); err != nil {
@@ -152,7 +153,7 @@ func (l *Log) syncAgain() error {
 func (s *segment) sync() error {
 	h, err := s.acquire()
 	if err != nil {
-		if s.gone.Load() || s.wasSetAside(err) { // deleted meanwhile; without room to rename it, it is gone at once
+		if s.gone.Load() || s.wasSetAside(err) { // deleted; without space to rename it, it is already gone
 			return nil
 		}
 		return err
@@ -177,7 +178,7 @@ func (s *segment) sync() error {
 	return nil
 }
 
-// errDropped says that records are lost that the file system had accepted.
+// errDropped means that records are lost that the file system had accepted.
 var errDropped = errors.New("the file system ran out of space and dropped records that it had accepted")
 
 // writeAgain writes the doubtful bytes once more. After a failed sync, systems treat pages as clean that never reached

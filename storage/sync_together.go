@@ -2,11 +2,11 @@ package storage
 
 import "golang.org/x/sync/errgroup"
 
-// beginAtOnce is how many logs SyncTogether prepares at once.
+// beginAtOnce is how many logs SyncTogether prepares concurrently.
 const beginAtOnce = 16
 
 // SyncTogether makes logs durable with one call of syncAll, which syncs their whole file system and reports whether
-// that worked. It first writes what Close would write, so that Close finds nothing left to sync. What it leaves out, or
+// that worked. It first writes what Close would write, so that Close finds nothing left to sync. What it skips, or
 // syncAll fails to sync, is left to Close.
 func SyncTogether(logs []*Log, syncAll func() bool) {
 	var g errgroup.Group
@@ -27,7 +27,7 @@ func SyncTogether(logs []*Log, syncAll func() bool) {
 	}
 }
 
-// pendingSync is a sync of a log that somebody else carries out. The log's syncMu is held meanwhile.
+// pendingSync is a sync of a log that the caller executes. The log's syncMu is held until it ends.
 type pendingSync struct {
 	log        *Log
 	view       *view
@@ -35,7 +35,7 @@ type pendingSync struct {
 	sizes      []int64    // of dirty, in bytes
 	txns       []*segment // those whose transaction index has to be synced
 	epochs     bool       // whether the leader epochs have to be synced
-	dir        bool       // whether the folder has to be synced
+	dir        bool       // whether the directory has to be synced
 	folderMade int64
 }
 

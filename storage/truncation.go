@@ -41,7 +41,7 @@ func (l *Log) TruncateTo(offset int64) error {
 		return l.fail("truncating", err)
 	}
 	if err := l.truncate(v, offset); err != nil {
-		return l.failStop("truncating", err) // half done, even if only room was lacking
+		return l.failStop("truncating", err) // half done, even if it only ran out of space
 	}
 	l.uncut = false
 	if l.view.Load().leo < v.start { // there was a gap before offset
@@ -119,7 +119,7 @@ func (l *Log) lowerHighWatermark(offset int64) error {
 const noCeiling = -1
 
 // noteRestart makes it durable that the log begins at offset, before the log is emptied. startCeiling or startFloor
-// makes checkpoints that are written meanwhile say the same.
+// makes concurrent checkpoints agree.
 func (l *Log) noteRestart(offset int64) error {
 	start := l.view.Load().start
 	if offset == 0 && start == 0 {
@@ -302,7 +302,7 @@ func (l *Log) restartLogged(offset int64) error {
 		return l.fail("writing the cleaner's offset", err)
 	}
 	if err := l.restart(offset, l.nowMillis); err != nil {
-		return l.failStop("starting anew", err) // half done, even for want of room
+		return l.failStop("starting anew", err) // half done, even if it only ran out of space
 	}
 	l.highWater.Store(offset)
 	l.uncut = false

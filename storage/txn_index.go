@@ -15,7 +15,7 @@ const (
 	txnEntrySize = 2 + 4*8
 	// maxTxnTail is how many entries of a transaction index stay in memory before they are written.
 	maxTxnTail = 32
-	// maxTxnFile bounds the size of a transaction index file. A segment can't have more aborted transactions.
+	// maxTxnFile limits the size of a transaction index file. A segment can't have more aborted transactions.
 	maxTxnFile = 1 << 30
 )
 
@@ -33,11 +33,11 @@ func appendTxnEntries(dst []byte, txns []AbortedTxn) []byte {
 	return dst
 }
 
-// txnBlock is how many entries of a transaction index are read at once.
+// txnBlock is how many entries of a transaction index are read at a time.
 const txnBlock = 1024
 
 // readTxns returns the entries of a segment's transaction index file, none if there is no file. It stops at the first
-// invalid entry, so a damaged file takes no more memory than its valid entries need.
+// invalid entry, so a corrupt file takes no more memory than its valid entries need.
 func (s *segment) readTxns() ([]AbortedTxn, error) {
 	if now := s.txnsNow.Load(); now != nil {
 		return slices.Clone(*now), nil
@@ -141,8 +141,8 @@ func (s *segment) hasTxns() (bool, error) {
 	return err == nil, err
 }
 
-// collectAborted is one attempt of abortedTxns. changed says that a segment was replaced meanwhile, so it has to be
-// repeated.
+// collectAborted is one attempt of abortedTxns. changed means that a segment was replaced in the meantime, so it has to
+// be repeated.
 func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool, err error) {
 	if !l.hasAborted.Load() {
 		return []AbortedTxn{}, false, nil
@@ -166,7 +166,7 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 			return nil, false, err
 		}
 		if s == active {
-			for _, t := range tail { // some may have been written to the file meanwhile
+			for _, t := range tail { // some may have been written to the file in the meantime
 				if n := len(txns); n == 0 || txns[n-1].LastOffset < t.LastOffset {
 					txns = append(txns, t)
 				}

@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// What recovery may find instead of a good batch. It cuts the log at each of these; the log message says which one it
-// was.
+// What recovery may find instead of a good batch. It truncates the log at each of these; the log message shows which
+// one it was.
 var (
 	ErrTornBatch    = errors.New("torn batch: the file ends inside of it")
 	ErrZeroedBatch  = errors.New("zeroed: the file has zeros where a batch should begin")
@@ -25,7 +25,7 @@ func notABatch(err error) bool {
 	return errors.Is(err, ErrTornBatch) || errors.Is(err, ErrZeroedBatch) || errors.Is(err, ErrInvalidBatch)
 }
 
-// walkBuffer is how many bytes a walker reads at once. If batches are large, it reads only their headers.
+// walkBuffer is how many bytes a walker reads at a time. If batches are large, it reads only their headers.
 const walkBuffer = 16 << 10
 
 var walkBuffers = sync.Pool{New: func() any { return new([walkBuffer]byte) }}
@@ -163,7 +163,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // attributesAt is the position in a batch from which on its checksum covers it.
 const attributesAt = 21
 
-// validCRC verifies the current batch's checksum. It reads the batch in pieces into buf, because a batch may be very
+// validCRC verifies the current batch's checksum. It reads the batch in chunks into buf, because a batch may be very
 // large.
 func (w *walker) validCRC(buf []byte) (bool, error) {
 	crc := uint32(0)

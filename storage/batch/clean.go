@@ -12,7 +12,7 @@ type KeyedRecord struct {
 	OffsetDelta    int32
 	// Key is nil if the record's key is null.
 	Key []byte
-	// Tombstone says that the value is null.
+	// Tombstone means that the value is null.
 	Tombstone bool
 	// key is the position of the key's length. From there on the record's bytes don't depend on the batch.
 	key int

@@ -66,7 +66,7 @@ func CodecByName(name string) (Codec, bool) {
 }
 
 var (
-	// ErrCorrupt marks damaged bytes, for example a wrong checksum or data that can't be decompressed (Kafka's
+	// ErrCorrupt marks corrupt bytes, for example a wrong checksum or data that can't be decompressed (Kafka's
 	// CORRUPT_MESSAGE).
 	ErrCorrupt = errors.New("corrupt batch")
 	// ErrUnsupportedCodec marks a codec that doesn't exist or isn't allowed in this place (UNSUPPORTED_COMPRESSION_TYPE).

@@ -33,8 +33,8 @@ var (
 const maxPooledBytes = 4 << 20
 
 // newDecompressor returns a decompressor for src. limit is how many decompressed bytes the caller will accept in total.
-// A decompressor that has to unpack a whole block at once refuses a block that is larger; otherwise the caller enforces
-// the limit.
+// A decompressor that has to unpack a whole block in one step rejects a block that is larger; otherwise the caller
+// enforces the limit.
 func newDecompressor(codec Codec, src []byte, limit int) (decompressor, error) {
 	switch codec {
 	case Gzip:
@@ -213,7 +213,7 @@ type zstdReader struct {
 	z   *zstd.Decoder
 }
 
-// bytesReader is a bytes.Reader with no method but Read, so that the zstd decoder can't take all bytes at once.
+// bytesReader is a bytes.Reader with no method but Read, so that the zstd decoder can't consume all bytes in one call.
 type bytesReader struct{ r bytes.Reader }
 
 func (r *bytesReader) Read(p []byte) (int, error) { return r.r.Read(p) }
@@ -294,7 +294,7 @@ func openLargeZstd(src []byte, h *zstd.Header, limit int) (decompressor, error) 
 	if h.HasCheckSum {
 		flags |= zstdChecksumFlag
 	}
-	// A window as large as the limit is enough, because larger content is refused anyway.
+	// A window as large as the limit is enough, because larger content is rejected anyway.
 	windowLog := min(max(bits.Len(uint(limit)), minZstdWindowLog), maxZstdWindowLog)
 	frame := append([]byte(zstdMagic), flags, byte(windowLog-minZstdWindowLog)<<3)
 	frame = append(frame, src[h.HeaderSize:]...)

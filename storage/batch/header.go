@@ -16,7 +16,7 @@ const (
 	// Magic is the only magic value that is accepted and written.
 	Magic = 2
 
-	// NoTimestamp, NoProducerID, NoProducerEpoch, NoSequence and NoLeaderEpoch say that a batch has none.
+	// NoTimestamp, NoProducerID, NoProducerEpoch, NoSequence and NoLeaderEpoch mean that a batch has none.
 	NoTimestamp     int64 = -1
 	NoProducerID    int64 = -1
 	NoProducerEpoch int16 = -1
@@ -50,10 +50,10 @@ const (
 	attrDeleteHorizon = 0x40
 )
 
-// ErrShort says that there are fewer bytes than a header has, or than its length field says.
+// ErrShort means that there are fewer bytes than a header has, or than its length field specifies.
 var ErrShort = errors.New("batch: too few bytes")
 
-// TimestampType says whose clock gave a batch's timestamps.
+// TimestampType is the source of a batch's timestamps.
 type TimestampType int8
 
 const (
@@ -137,13 +137,13 @@ func (h Header) Size() int { return Overhead + int(h.Length) }
 // Codec returns the compression type of the records. It may be invalid (see Codec.Valid).
 func (h Header) Codec() Codec { return Codec(h.Attributes & attrCodec) }
 
-// IsTransactional says whether the batch is part of a transaction.
+// IsTransactional reports whether the batch is part of a transaction.
 func (h Header) IsTransactional() bool { return h.Attributes&attrTransactional != 0 }
 
-// IsControl says whether the batch holds a control record, which clients don't show to their users.
+// IsControl reports whether the batch holds a control record, which clients don't show to their users.
 func (h Header) IsControl() bool { return h.Attributes&attrControl != 0 }
 
-// TimestampType says whose clock gave the timestamps.
+// TimestampType returns the source of the timestamps.
 func (h Header) TimestampType() TimestampType {
 	if h.Attributes&attrLogAppendTime != 0 {
 		return LogAppendTime
@@ -163,7 +163,7 @@ func (h Header) LastOffset() int64 { return h.BaseOffset + int64(h.LastOffsetDel
 // NextOffset is the offset after the batch's last record.
 func (h Header) NextOffset() int64 { return h.LastOffset() + 1 }
 
-// HasProducerID says whether an idempotent producer sent the batch.
+// HasProducerID reports whether an idempotent producer sent the batch.
 func (h Header) HasProducerID() bool { return h.ProducerID > NoProducerID }
 
 // LastSequence is the sequence number of the last record, or NoSequence. Sequence numbers wrap to 0 after the largest
@@ -205,7 +205,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // checksum computes the CRC-32C of b, which must be exactly one batch of at least HeaderSize bytes.
 func checksum(b []byte) uint32 { return crc32.Checksum(b[offAttributes:], castagnoli) }
 
-// ValidCRC says whether b, which must be exactly one batch, has the checksum that its header says.
+// ValidCRC reports whether b, which must be exactly one batch, has the checksum that is in its header.
 func ValidCRC(b []byte) bool {
 	return len(b) >= HeaderSize && binary.BigEndian.Uint32(b[offCRC:]) == checksum(b)
 }

@@ -2,8 +2,8 @@ package batch
 
 import "fmt"
 
-// Batch is one whole batch of magic 2, as its sender wrote it. Only Parse makes one, so whoever is given it needn't
-// look for its end or for a second batch. Validate judges what the header and the records say.
+// Batch is one whole batch of magic 2, as its sender wrote it. Only Parse creates one, so its receiver doesn't have to
+// look for its end or for a second batch. Validate checks the header and the records.
 type Batch struct {
 	Header
 	bytes []byte // of which Header is the beginning
@@ -13,8 +13,8 @@ type Batch struct {
 func (b Batch) Bytes() []byte { return b.bytes }
 
 // Parse returns the batch in records. There must be exactly one (Kafka's ProduceRequest.validateRecords). If another
-// one follows, Parse returns the first with the error; any other error comes with an empty Batch. A second batch that
-// is cut off is ignored, as in Kafka. The error is an *Error only if Kafka sends its message to the client.
+// one follows, Parse returns the first with the error; any other error comes with an empty Batch. A truncated second
+// batch is ignored, as in Kafka. The error is an *Error only if Kafka sends its message to the client.
 func Parse(records []byte) (Batch, error) {
 	b, rest, ok, err := Split(records)
 	switch {

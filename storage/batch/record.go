@@ -39,7 +39,7 @@ var (
 	errHeaderKey       = malformed("invalid negative header key size")
 )
 
-// span says where a record's parts are in the bytes that it was read from. Ends are exclusive. A start of -1 means
+// span describes where a record's parts are in the bytes that it was read from. Ends are exclusive. A start of -1 means
 // null.
 type span struct {
 	attributes           int8

@@ -3,7 +3,7 @@ package batch
 import "encoding/binary"
 
 const (
-	// skimHead is how many bytes of a record skimRecord reads at once.
+	// skimHead is how many bytes of a record skimRecord reads at a time.
 	skimHead = 8
 	// skimLeft is how many bytes must be left for skimRecord.
 	skimLeft = skimHead + 1
@@ -12,7 +12,7 @@ const (
 )
 
 // skim accepts the records of an uncompressed batch if there is nothing unusual about them, as in nearly all batches.
-// It applies the same rules as each, in a third of the time. It refuses nothing: if it returns false, each has to check
+// It applies the same rules as each, in a third of the time. It rejects nothing: if it returns false, each has to check
 // the records again and report what is wrong.
 func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 	r, base := &c.rules, c.h.BaseTimestamp

@@ -63,7 +63,7 @@ func alikeTo(b []byte, pos int) (a alike, ok bool) {
 	return a, true
 }
 
-// alike returns how many of the records behind the one at pos are like it. index is that of the first of them.
+// alike returns how many of the records after the one at pos are like it. index is that of the first of them.
 func (c *checker) alike(b []byte, pos int, index int32, lowest, highest *int64) int32 {
 	a, ok := alikeTo(b, pos)
 	if !ok {

@@ -39,7 +39,7 @@ func (s *recordStream) release() {
 	streams.Put(s)
 }
 
-// ensure reads until the window has n bytes, at most streamWindow. If it has fewer afterwards, s.err says why.
+// ensure reads until the window has n bytes, at most streamWindow. If it has fewer afterwards, s.err is the reason.
 func (s *recordStream) ensure(n int) {
 	if s.end-s.start >= n {
 		return

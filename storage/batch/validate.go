@@ -13,7 +13,7 @@ import (
 type Rules struct {
 	// Partition is the partition's name, such as "topic-0", for messages.
 	Partition string
-	// CompactedTopic says that records without a key are refused.
+	// CompactedTopic means that records without a key are rejected.
 	CompactedTopic bool
 	// TimestampType is the topic's message.timestamp.type.
 	TimestampType TimestampType
@@ -49,25 +49,25 @@ type Validated struct {
 	// in Kafka, it is that of the batch's last record.
 	OffsetOfMaxTimestampDelta int32
 	NumRecords                int32
-	// Recompressed says that Batch is a new slice.
+	// Recompressed means that Batch is a new slice.
 	Recompressed bool
 }
 
-// RecordError describes a refused record (KIP-467).
+// RecordError describes a rejected record (KIP-467).
 type RecordError struct {
 	Index   int32
 	Message string
 }
 
-// Error says why a batch was refused. Err is ErrInvalidRecord, ErrInvalidTimestamp, ErrCorrupt, ErrUnsupportedCodec or
-// ErrTooLarge.
+// Error describes why a batch was rejected. Err is ErrInvalidRecord, ErrInvalidTimestamp, ErrCorrupt,
+// ErrUnsupportedCodec or ErrTooLarge.
 type Error struct {
 	Err     error
 	Message string
-	// RecordErrors describe the refused records, at most maxRecordErrors. Kafka sends Message to the client only if there
+	// RecordErrors describe the rejected records, at most maxRecordErrors. Kafka sends Message to the client only if there
 	// are any.
 	RecordErrors []RecordError
-	// InRecords says that the batch itself is intact but its records can't be read.
+	// InRecords means that the batch itself is intact but its records can't be read.
 	InRecords bool
 }
 
@@ -77,7 +77,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // ErrInvalidTimestamp marks a batch with a timestamp that the topic doesn't accept (INVALID_TIMESTAMP).
 var ErrInvalidTimestamp = errors.New("invalid timestamp")
 
-// maxRecordErrors bounds how many refused records of a batch are described. Message has the count of all.
+// maxRecordErrors limits how many rejected records of a batch are described. Message has the count of all.
 const maxRecordErrors = 1000
 
 func refuse(err error, format string, args ...any) error {
@@ -228,9 +228,9 @@ type checker struct {
 	wrongOffset   int32 // index of the first record whose offset delta isn't its index
 	offsetsDiffer bool
 
-	refused   int // number of refused records; errs describes the first of them
+	refused   int // number of rejected records; errs describes the first of them
 	errs      []RecordError
-	timestamp bool // whether a record was refused for its timestamp
+	timestamp bool // whether a record was rejected for its timestamp
 }
 
 // plain checks the records of an uncompressed batch. Like Kafka it ignores their offset deltas, which are stored as
@@ -395,7 +395,7 @@ func (c *checker) refuse(index int32, message string) {
 	}
 }
 
-// result returns the error for the whole batch: a single refused record refuses all.
+// result returns the error for the whole batch: one invalid record rejects all.
 func (c *checker) result() error {
 	switch {
 	case c.refused == 0:

@@ -14,29 +14,29 @@ import (
 //
 //	change                                        the start                                       rule
 //	--------------------------------------------  ----------------------------------------------  ------------------
-//	a directory has another path                  goes on
-//	the order changes, A stays the metadata's     goes on
-//	an empty directory is added behind A          goes on
-//	partitions were moved by hand                 goes on
-//	a partition's folder was removed              goes on, with a warning                         warnOfVanished
-//	B is left out, and had no partitions          goes on
-//	B,A or NEW,A,B, or metadata.log.dir is new    is refused                                      metadataElsewhere
-//	A is left out or not mounted                  is refused                                      metadata(Dir)Missing
-//	A has lost its log                            is refused; a node of a cluster joins it anew   metadataMissing
-//	A is an older copy than B                     is refused; a node of a cluster catches up      metadataOlder
-//	B is another cluster's or another node's      is refused                                      OpenManager
-//	B is another broker's, with the same ids      is refused                                      foreign
+//	a directory has another path                  continues
+//	the order changes, A stays the metadata's     continues
+//	an empty directory is added after A           continues
+//	partitions were moved by hand                 continues
+//	a partition's directory was removed           continues, with a warning                       warnOfVanished
+//	B is omitted, and had no partitions           continues
+//	B,A or NEW,A,B, or metadata.log.dir is new    is rejected                                     metadataElsewhere
+//	A is omitted or not mounted                   is rejected                                     metadata(Dir)Missing
+//	A has lost its log                            is rejected; a cluster node rejoins             metadataMissing
+//	A is an older copy than B                     is rejected; a cluster node catches up          metadataOlder
+//	B is another cluster's or another node's      is rejected                                     OpenManager
+//	B is another broker's, with the same IDs      is rejected                                     foreign
 //	B can't be read                               B's partitions are offline                      Findings.Unreadable
-//	B is left out, not mounted, or replaced       B's partitions aren't led, and not made anew    Findings.Missing
+//	B is omitted, not mounted, or replaced        B's partitions aren't led, and not re-created   Findings.Missing
 //	B is back                                     they are led again                              Findings.Returned
 //	B is back in the place of its successor       what only B has is out of date, and isn't led   Findings.Missing
 //
-// A start that is refused has changed no partition and no metadata.
+// A start that is rejected has changed no partition and no metadata.
 
-// ErrMismatch says that the directories and the metadata don't belong together. The text says what is allowed.
+// ErrMismatch means that the directories and the metadata don't belong together. The message explains what to do.
 var ErrMismatch = errors.New("the data directories don't match the metadata")
 
-// Role says whether a node can get its metadata from others.
+// Role determines whether a node can get its metadata from others.
 type Role int8
 
 const (
@@ -46,8 +46,8 @@ const (
 	InCluster
 )
 
-// Check returns ErrMismatch if a start would take the directories' data for those of nobody. It changes nothing and
-// takes no lock. Directories of Apache Kafka aren't its matter.
+// Check returns ErrMismatch if a start would treat the directories' data as orphaned. It changes nothing and takes no
+// lock. It ignores the directories of Apache Kafka.
 func Check(l Layout, role Role) error {
 	own, err := readMetadataLog(l.FS, l.Metadata)
 	if err != nil || own.entries && l.Single() {
@@ -69,7 +69,7 @@ func Check(l Layout, role Role) error {
 	return metadataOlder(all)
 }
 
-// metadataElsewhere refuses a start that would overlook the metadata log. If there are two, the one that was written
+// metadataElsewhere rejects a start that would overlook the metadata log. If there are two, the one that was written
 // last counts: the other is a copy, or an earlier version began it after the same mistake.
 func metadataElsewhere(all []contents) error {
 	own := all[0]
@@ -89,7 +89,7 @@ func metadataElsewhere(all []contents) error {
 	return nil
 }
 
-// metadataMissing refuses to begin a new cluster on directories that a broker has used.
+// metadataMissing rejects forming a new cluster on directories that a broker has used.
 func metadataMissing(all []contents) error {
 	own := all[0]
 	// A loss of power during the very first run may leave partitions and an empty log, if nothing was synced.
@@ -114,7 +114,7 @@ func metadataMissing(all []contents) error {
 }
 
 // metadataDirMissing keeps a node of a cluster from taking its own place with a new metadata directory, since the
-// cluster would refuse the former one from then on. A node that has only lost the log joins again by itself.
+// cluster would reject the former one from then on. A node that has only lost the log joins again by itself.
 func metadataDirMissing(all []contents) error {
 	own := all[0]
 	used := slices.IndexFunc(all, contents.used)
@@ -127,7 +127,7 @@ func metadataDirMissing(all []contents) error {
 		all[used].path, own.path, metadataFolder, path.Join(own.path, metadataFolder))
 }
 
-// metadataOlder refuses metadata that can't know the newest topics in the other directories.
+// metadataOlder rejects metadata that is older than the topics in the other directories.
 func metadataOlder(all []contents) error {
 	own := all[0]
 	for _, c := range all[1:] {
@@ -141,23 +141,23 @@ func metadataOlder(all []contents) error {
 	return nil
 }
 
-// Expected is what the metadata say about a broker.
+// Expected is what the metadata records about a broker.
 type Expected struct {
 	// MetadataDir is where they were read.
 	MetadataDir string
-	// Dirs are the ids of the data directories that it was last registered with; none: they aren't known.
+	// Dirs are the IDs of the data directories that it was last registered with; it is empty if they aren't known.
 	Dirs []storage.TopicID
-	// Partitions are its replicas, with the ids of their topics.
+	// Partitions are its replicas, with the IDs of their topics.
 	Partitions map[storage.TopicPartition]storage.TopicID
-	// HasTopic reports whether the cluster has a topic with that id.
+	// HasTopic reports whether the cluster has a topic with that ID.
 	HasTopic func(storage.TopicID) bool
 }
 
 // Findings is what became of a broker's directories and replicas since it was last registered.
 type Findings struct {
-	// Dirs are the ids of the directories that can be read.
+	// Dirs are the IDs of the directories that can be read.
 	Dirs []storage.TopicID
-	// Changed says that these aren't the expected ones. Gone says that an expected one isn't among them.
+	// Changed means that these aren't the expected ones. Gone means that an expected one isn't among them.
 	Changed, Gone bool
 	// Unreadable are the replicas that may be in a directory that can't be read.
 	Unreadable []storage.TopicPartition
@@ -220,8 +220,8 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 	return f, nil
 }
 
-// foreign refuses a directory that wasn't there at the last start, and has only topics that the metadata don't know.
-// Brokers that were given the same cluster id and node id can't be told apart otherwise.
+// foreign rejects a directory that wasn't there at the last start, and has only topics that the metadata don't know.
+// Brokers that were given the same cluster ID and node ID can't be told apart otherwise.
 func foreign(dirs []DirState, unexpected map[string]DirState, logs []StoredLog,
 	want Expected) error {
 	for _, d := range dirs {
@@ -238,7 +238,8 @@ func foreign(dirs []DirState, unexpected map[string]DirState, logs []StoredLog,
 }
 
 // acquaintance reports whether the metadata know a topic in a directory, and names a partition there that they don't
-// know. A loss of power can take a folder's topic id: it is unknown then if the broker has no use for the folder.
+// know. A loss of power can take a partition directory's topic ID: it is unknown then if the broker has no use for the
+// directory.
 func acquaintance(dir string, logs []StoredLog, want Expected) (unknown string, known bool) {
 	elsewhere := map[storage.TopicPartition]bool{}
 	for _, l := range logs {

@@ -35,9 +35,9 @@ type offsets = map[storage.TopicPartition]int64
 type checkpoints [len(checkpointFiles)]offsets
 
 const (
-	// maxCheckpointFile bounds the size of an offset checkpoint file in bytes.
+	// maxCheckpointFile limits the size of an offset checkpoint file in bytes.
 	maxCheckpointFile = 256 << 20
-	// maxCheckpointEntries bounds the number of its entries.
+	// maxCheckpointEntries limits the number of its entries.
 	maxCheckpointEntries = 4 << 20
 )
 

@@ -61,7 +61,7 @@ func (m *Manager) eachDir(write func(d *dataDir) error) error {
 	return errors.Join(errs...)
 }
 
-// current returns what a directory's checkpoint files have to say now.
+// current returns what a directory's checkpoint files must contain now.
 func (m *Manager) current(d *dataDir) (now checkpoints) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -20,8 +20,8 @@ type StoredFile struct {
 // ReadContents returns the partitions and checkpoints in data directories that were closed cleanly, as if all were in
 // one directory. The files' sizes may be limit bytes in all.
 //
-// Idle producers are left out of the partitions' snapshots. Whoever lives on while the copy is put back has sent more
-// batches since, and the log would take the next one for one out of order. An unknown producer may begin anywhere.
+// Idle producers are omitted from the partitions' snapshots. A producer that outlives the restore has sent more batches
+// since, and the log would reject its next one as out of order. An unknown producer may begin anywhere.
 func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error) {
 	var files []StoredFile
 	merged := map[string]offsets{}
@@ -89,7 +89,7 @@ func readFolder(fsys vfs.FS, dir, folder string, limit *int64, files []StoredFil
 // WriteContents puts what ReadContents has returned into data directories that are empty, and marks them as cleanly
 // closed. Partitions are spread evenly. What was written is durable when the directories are opened next and synced.
 func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
-	places := map[string]string{} // by folder
+	places := map[string]string{} // by partition directory
 	for _, dir := range dirs {
 		if err := vfs.MakeDurableDir(fsys, dir); err != nil {
 			return err

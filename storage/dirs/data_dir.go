@@ -17,23 +17,23 @@ type dataDir struct {
 	lock  io.Closer
 	meta  Identity
 	clean bool
-	// isNew says that the directory had no id before this start.
+	// isNew means that the directory had no ID before this start.
 	isNew bool
-	// err is why the directory is offline; nil: it isn't. A directory stays offline until the next start. The
+	// err is why the directory is offline, or nil if it is online. A directory stays offline until the next start. The
 	// Manager's mu guards err and the fields below, up to futures.
 	err error
-	// saved is what the checkpoint files say. Its maps are never changed, but replaced with both checkpointMu and mu held,
-	// so either is enough to read it.
+	// saved is the contents of the checkpoint files. Its maps are never changed, but replaced with both checkpointMu and
+	// mu held, so either is enough to read it.
 	saved checkpoints
 	// stored are the partitions in the directory and their topics' ids.
 	stored map[storage.TopicPartition]storage.TopicID
 	// logs is the number of partitions by which new ones are spread over the directories.
 	logs int
-	// futures are the folders of unfinished moves that the previous process left, by partition.
+	// futures are the partition directories of unfinished moves that the previous process left, by partition.
 	futures map[storage.TopicPartition]futureDir
 
-	// settled is closed once the work is done that besideStart began last; nil: there was none. The Manager's mu guards
-	// it.
+	// settled is closed once the work is done that besideStart began last, or nil if there is none. The Manager's mu
+	// guards it.
 	settled chan struct{}
 	// home is what the logs in the directory know of it.
 	home *storage.Home
@@ -43,9 +43,9 @@ type dataDir struct {
 type DirState struct {
 	Path string
 	ID   storage.TopicID
-	// New says that the directory got its id at this start.
+	// New means that the directory got its ID at this start.
 	New bool
-	// Err is why the directory is offline; nil: it isn't.
+	// Err is why the directory is offline, or nil if it is online.
 	Err error
 	// Cordoned is true if the directory doesn't accept new partitions.
 	Cordoned bool
@@ -168,7 +168,7 @@ func (m *Manager) readDir(d *dataDir) error {
 	return m.besideStart(d, func() error { return m.syncDir(d.path) })
 }
 
-// readTopicID returns the topic id of a partition's folder; zero: its partition.metadata is missing or damaged.
+// readTopicID returns the topic ID of a partition's directory, or zero if its partition.metadata is missing or corrupt.
 func readTopicID(fsys vfs.FS, folder string) (storage.TopicID, error) {
 	id, err := storage.ReadTopicID(fsys, folder)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, storage.ErrBadCheckpoint) {
@@ -177,7 +177,7 @@ func readTopicID(fsys vfs.FS, folder string) (storage.TopicID, error) {
 	return id, err
 }
 
-// syncDir syncs a directory, and warns if its file system can't do that, as is the case for some shared folders.
+// syncDir syncs a directory, and warns if its file system can't do that, as is the case for some network file systems.
 func (m *Manager) syncDir(dir string) error {
 	ok, err := vfs.SyncsDir(m.cfg.FS, dir)
 	if err == nil && !ok {

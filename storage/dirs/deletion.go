@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// deleteSuffix ends the name of a deleted partition's folder.
+	// deleteSuffix ends the name of a deleted partition's directory.
 	deleteSuffix            = "-delete"
 	defaultFileDeleteMillis = 60_000
 )
@@ -22,9 +22,9 @@ type deletedDir struct {
 	dueMillis int64
 }
 
-// Delete closes a partition's log, if it is open, and renames its folder, so that the partition is gone. The files are
-// removed by RemoveDeleted after file.delete.delay.ms, or by the next start. It is no error if the partition doesn't
-// exist.
+// Delete closes a partition's log, if it is open, and renames its directory, so that the partition is gone. The files
+// are removed by RemoveDeleted after file.delete.delay.ms, or by the next start. It is not an error if the partition
+// doesn't exist.
 func (m *Manager) Delete(tp storage.TopicPartition) error {
 	m.cancelMove(tp)
 	m.mu.Lock()
@@ -99,7 +99,7 @@ func (m *Manager) DeletedDue(now int64) bool {
 	return due || slices.ContainsFunc(m.Logs(), func(l *storage.Log) bool { return l.DeletedDue(now) })
 }
 
-// RemoveDeleted removes the folders of deleted partitions and the files of deleted segments whose delay is over.
+// RemoveDeleted removes the directories of deleted partitions and the files of deleted segments whose delay is over.
 func (m *Manager) RemoveDeleted(now int64) error {
 	m.mu.Lock()
 	var due []deletedDir

@@ -4,32 +4,32 @@
 //
 // # Files
 //
-// A data directory has a folder <topic>-<partition> for each partition (see package storage), and these files of
+// A data directory has a subdirectory <topic>-<partition> for each partition (see package storage), and these files of
 // Kafka's:
 //
-//	meta.properties       the ids of the cluster, the node and the directory
+//	meta.properties       the IDs of the cluster, the node and the directory
 //	.lock                 locked while a process uses the directory
 //	.kafka_cleanshutdown  all logs were closed cleanly; a start removes it, durably, before it opens one
 //	*-offset-checkpoint   recovery-point-, log-start-, replication- and cleaner-: a line with the version, 0, one with
 //	                      the number of entries, then topic, partition and offset of each
 //
-// Folders whose names end with -delete wait for their removal, those with -stray were set aside for the operator, and
-// those with -future are being filled by a Move.
+// Directories whose names end with -delete wait for their removal, those with -stray are quarantined for the operator,
+// and those with -future are being filled by a Move.
 //
 // # Locks
 //
-// A log calls its Manager with its own locks held, to save an offset or to report a failure. So the order is: the
-// locks of a log, then checkpointMu, then mu. With one of its own locks held, the Manager calls only those methods of a
-// log that take none.
+// A log calls its Manager with its own locks held, to save an offset or to report a failure. So the order is: the locks
+// of a log, then checkpointMu, then mu. With one of its own locks held, the Manager calls only those methods of a log
+// that take none.
 //
 // # Several directories
 //
 // A partition is in one data directory. The first I/O error of a log or of a directory's checkpoint files takes the
-// whole directory, with all its logs, offline until the next start (Manager.failDir). A lack of room, a lack of file
-// descriptors, and damaged data that the disk returned without an error don't (storage.DiskFailed).
+// whole directory, with all its logs, offline until the next start (Manager.failDir). A lack of space, a lack of file
+// descriptors, and corrupt data that the disk returned without an error don't (storage.DiskFailed).
 //
-// A Move takes a partition to another directory while appends and reads go on. If a crash leaves both folders, the one
-// that is marked as a complete copy is kept.
+// A Move takes a partition to another directory while appends and reads continue. If a crash leaves both partition
+// directories, the one that is marked as a complete copy is kept.
 //
 // # What may change between two starts
 //
@@ -37,10 +37,10 @@
 // in two steps:
 //
 //  1. Check looks at the directories before anything is locked or written.
-//  2. Compare holds them against the metadata, once these are read and before the broker registers.
+//  2. Compare checks them against the metadata, once these are read and before the broker registers.
 //
 // A directory is known by the directory.id in its meta.properties, not by its path. The broker's registration in the
-// metadata has the ids of its last start.
+// metadata has the IDs of its last start.
 //
 // A node with more than one directory also counts its starts, in the file kbroker-starts of each: a decimal number and
 // a newline. The metadata's directory gets a new number first, so no other has a larger one unless the metadata were

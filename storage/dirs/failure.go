@@ -76,7 +76,7 @@ func (m *Manager) anyOffline() error {
 	return nil
 }
 
-// OnDirFailure registers fn, which is then called for each directory that fails, and at once for those that have
+// OnDirFailure registers fn, which is then called for each directory that fails, and immediately for those that have
 // failed already. fn must neither block nor call the Manager, because locks of logs may be held.
 func (m *Manager) OnDirFailure(fn func(path string, cause error)) {
 	m.mu.Lock()

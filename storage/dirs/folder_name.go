@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// renameAside gives a partition's folder a name that no partition has. Readers may still have its files open, for as
-// long as a slow client takes to fetch them, and some systems don't rename such a folder. Then the files are moved to
-// a new folder one by one, which these systems allow. A crash in between leaves either an empty folder or a log that
-// ends early, as after a truncation, and that still has its partition.metadata.
+// renameAside gives a partition's directory a name that no partition has. Readers may still have its files open, for as
+// long as a slow client takes to fetch them, and some systems don't rename such a directory. Then the files are moved
+// to a new directory one by one, which these systems allow. A crash in between leaves either an empty directory or a
+// log that ends early, as after a truncation, and that still has its partition.metadata.
 func renameAside(fsys vfs.FS, from, to string) error {
 	err := fsys.Rename(from, to)
 	if !vfs.InUse(err) {
@@ -38,7 +38,7 @@ func renameAside(fsys vfs.FS, from, to string) error {
 		if noPlace == nil {
 			err = fsys.Rename(from+"/"+name, to+"/"+name)
 		}
-		if noPlace != nil || vfs.NoRoom(err) { // no room for the new name: remove the file at once, which makes some
+		if noPlace != nil || vfs.NoRoom(err) { // no space for the new name: remove the file now, which frees some
 			err = fsys.Remove(from + "/" + name)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -60,8 +60,8 @@ func removalOrder(name string) string {
 	return "1" + name
 }
 
-// asideName returns a folder name that no partition has: the partition's name, a random id and the suffix. The topic's
-// name is shortened to keep it within 255 characters, as in Kafka's LocalLog.logDeleteDirName.
+// asideName returns a directory name that no partition has: the partition's name, a random ID and the suffix. The
+// topic's name is shortened to keep it within 255 characters, as in Kafka's LocalLog.logDeleteDirName.
 func asideName(tp storage.TopicPartition, suffix string) string {
 	id := NewDirectoryID()
 	end := fmt.Sprintf("-%d.%s%s", tp.Partition, hex.EncodeToString(id[:]), suffix)
@@ -69,7 +69,7 @@ func asideName(tp storage.TopicPartition, suffix string) string {
 	return tp.Topic[:min(len(tp.Topic), maxName-len(end))] + end
 }
 
-// futureName returns a new name for a future log's folder, as Kafka names it. Unlike other such names it is never
+// futureName returns a new name for a future log's directory, as Kafka names it. Unlike other such names it is never
 // shortened.
 func futureName(tp storage.TopicPartition) (string, error) {
 	name := asideName(tp, futureSuffix)

@@ -120,7 +120,7 @@ func (m *Manager) settleIdentity() (failed []failedDir, err error) {
 			if d.meta.DirectoryID == (storage.TopicID{}) {
 				d.meta.DirectoryID = NewDirectoryID()
 			}
-			continue // the file is written once the cluster id is known
+			continue // the file is written once the cluster ID is known
 		}
 		if err := m.writeIdentity(d); err != nil {
 			err = fmt.Errorf("data directory %s: %w", d.path, err)
@@ -155,8 +155,7 @@ func (m *Manager) writeIdentity(d *dataDir) error {
 	return nil
 }
 
-// NewDirectoryID returns a random id like Kafka's Uuid.randomUuid: version 4, and its text doesn't begin with a
-// dash.
+// NewDirectoryID returns a random ID like Kafka's Uuid.randomUuid: version 4, and its text doesn't begin with a dash.
 func NewDirectoryID() (id storage.TopicID) {
 	for {
 		_, _ = rand.Read(id[:]) // it never fails

@@ -18,16 +18,16 @@ type Inventory struct {
 	NodeID    int32
 	// Clean is true if the last broker closed all its logs.
 	Clean bool
-	// Partitions are sorted by topic and number. Folders that wait for their removal, or that were set aside, aren't
-	// among them.
+	// Partitions are sorted by topic and number. Directories that wait for their removal, or that are stray, aren't among
+	// them.
 	Partitions []StoredLog
 	// The contents of the checkpoint files, by partition.
 	RecoveryPoints, LogStarts, HighWatermarks map[storage.TopicPartition]int64
 }
 
-// ReadInventory reads the contents of a data directory. A missing directory is empty. Damaged checkpoint files count
-// as empty if their loss costs only time. A damaged log-start-offset-checkpoint is an error, because deleted records
-// would come back without it.
+// ReadInventory reads the contents of a data directory. A missing directory is empty. Corrupt checkpoint files count as
+// empty if their loss costs only time. A corrupt log-start-offset-checkpoint is an error, because deleted records would
+// come back without it.
 func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 	inv := Inventory{NodeID: -1}
 	entries, err := fsys.ReadDir(dir)

@@ -29,8 +29,8 @@ const (
 	metadataTopic = "__cluster_metadata"
 
 	defaultRecoveryThreads = 2
-	// closingAtOnce is how many logs Close closes at once, at least. Each waits for its own syncs, and file systems commit
-	// concurrent syncs together.
+	// closingAtOnce is how many logs Close closes concurrently, at least. Each waits for its own syncs, and file systems
+	// commit concurrent syncs together.
 	closingAtOnce = 16
 
 	defaultMaxOpenFiles     = 1024
@@ -42,28 +42,28 @@ type ManagerConfig struct {
 	FS vfs.FS
 	// Dirs are the data directories (log.dirs), at least one. Missing ones are created.
 	Dirs []string
-	// ClusterID is the cluster's id. If empty, the directories' own cluster id is used, if they have one.
+	// ClusterID is the cluster's ID. If empty, the directories' own cluster ID is used, if they have one.
 	ClusterID string
 	NodeID    int32
 	Logger    *slog.Logger
 	// NowMillis returns the current time in Unix milliseconds.
 	NowMillis func() int64
-	// RecoveryThreads is how many logs Close closes at once (num.recovery.threads.per.data.dir), but at least
+	// RecoveryThreads is how many logs Close closes concurrently (num.recovery.threads.per.data.dir), but at least
 	// closingAtOnce.
 	RecoveryThreads int
-	// MaxOpenFiles bounds the .log files that are kept open while nobody uses them.
+	// MaxOpenFiles limits the .log files that are kept open while they are unused.
 	MaxOpenFiles int
 	// MaxUnsyncedFiles bounds those files plus the ones that are kept open because they hold unsynced bytes. Segments are
 	// also closed while the process has more files and connections open than this. The bound may be exceeded while all of
 	// them are in use.
 	MaxUnsyncedFiles int
-	// LateFolders says that a new partition's folder is made by its first write. A node of a cluster can't use it: there
-	// the folders tell whether a replica lost its data. It has no effect with several directories, where they tell which
-	// one a partition is in.
+	// LateFolders means that a new partition's directory is created by its first write. A node of a cluster can't use it:
+	// there the directories show whether a replica lost its data. It has no effect with several data directories, where
+	// they show which one a partition is in.
 	LateFolders bool
 	// ProducerExpiryMillis is producer.id.expiration.ms; 0 is the default.
 	ProducerExpiryMillis int64
-	// MaxProducers bounds the producer ids in one log; 0 is the default.
+	// MaxProducers limits the producer IDs in one log; 0 is the default.
 	MaxProducers int
 }
 
@@ -82,7 +82,7 @@ type Manager struct {
 	logs         map[storage.TopicPartition]*managedLog
 	// moves are the partitions that are being moved to another directory.
 	moves map[storage.TopicPartition]*Move
-	// preferred says in which directory to create a partition that doesn't exist yet.
+	// preferred has the data directory in which to create a partition that doesn't exist yet.
 	preferred map[storage.TopicPartition]*dataDir
 	// cordoned directories get no new partitions.
 	cordoned map[*dataDir]bool
@@ -103,7 +103,7 @@ type Manager struct {
 // StoredLog is a partition that a data directory holds.
 type StoredLog struct {
 	TP      storage.TopicPartition
-	TopicID storage.TopicID // zero where the folder has none
+	TopicID storage.TopicID // zero where the partition directory has none
 	Dir     string          // the data directory
 }
 
@@ -167,7 +167,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	return m, nil
 }
 
-// GiveWay closes some segment files that nobody uses, because the process needs descriptors for something else.
+// GiveWay closes some unused segment files, because the process needs descriptors for something else.
 func (m *Manager) GiveWay() { m.files.GiveWay() }
 
 func (m *Manager) unlock() {
@@ -180,7 +180,7 @@ func (m *Manager) unlock() {
 	}
 }
 
-// ClusterID returns the id of the cluster that the directories belong to, or "" if they belong to none yet.
+// ClusterID returns the ID of the cluster that the directories belong to, or "" if they belong to none yet.
 func (m *Manager) ClusterID() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

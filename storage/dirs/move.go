@@ -9,12 +9,12 @@ import (
 )
 
 // Move takes a partition from one data directory to another (KIP-113). A storage.Copy, the future log, grows in the
-// folder <topic>-<partition>.<id>-future of the other directory. Once nothing is missing, that folder gets the
-// partition's name, under the log's locks, and the log continues in it.
+// directory <topic>-<partition>.<id>-future of the other data directory. Once nothing is missing, that directory gets
+// the partition's name, under the log's locks, and the log continues in it.
 //
-// A crash leaves the old folder, the new one, or for a moment both, with the same records. If there are both, the new
-// one has the file storage.FileMoveMark, and the next start uses it (Manager.decide). A restarted broker continues an
-// unfinished copy with the part that still equals the source.
+// A crash leaves the old directory, the new one, or for a moment both, with the same records. If there are both, the
+// new one has the file storage.FileMoveMark, and the next start uses it (Manager.decide). A restarted broker continues
+// an unfinished copy with the part that still equals the source.
 type Move struct {
 	m        *Manager
 	ml       *managedLog
@@ -23,14 +23,14 @@ type Move struct {
 
 	// state is guarded by the Manager's mu.
 	state moveState
-	// givenUp ends the move if the swap of the folders that is under way fails. Guarded by the Manager's mu.
+	// givenUp ends the move if the swap of the partition directories that is under way fails. Guarded by the Manager's mu.
 	givenUp bool
-	// swapped is closed when the swap of the folders has succeeded or failed.
+	// swapped is closed when the swap of the partition directories has succeeded or failed.
 	swapped chan struct{}
 
 	// step is held while a step runs. It guards folder and the work on copy.
 	step   sync.Mutex
-	folder string // path of the future log's folder
+	folder string // path of the future log's directory
 }
 
 type moveState int8
@@ -58,9 +58,9 @@ func (mv *Move) Made() bool {
 	return mv.state == moveDone
 }
 
-// Step copies about maxBytes at most and, once nothing is missing, swaps the folders. It returns the bytes copied,
-// whether the move has ended, and whether there is nothing to do right now. After an error the next step tries again,
-// unless ended is true: the log is damaged or a directory has failed.
+// Step copies about maxBytes at most and, once nothing is missing, swaps the partition directories. It returns the
+// bytes copied, whether the move has ended, and whether there is nothing to do right now. After an error the next step
+// tries again, unless ended is true: the log is corrupt or a directory has failed.
 func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error) {
 	mv.step.Lock()
 	defer mv.step.Unlock()
@@ -91,7 +91,7 @@ func (mv *Move) ended() bool {
 	return mv.state == moveCancelled || mv.state == moveDone
 }
 
-// failed ends the move if err means that the log is damaged, and reports whether the move has ended.
+// failed ends the move if err means that the log is corrupt, and reports whether the move has ended.
 func (mv *Move) failed(err error) bool {
 	if !errors.Is(err, storage.ErrCorruptMessage) && !mv.ended() {
 		return false
@@ -101,8 +101,8 @@ func (mv *Move) failed(err error) bool {
 	return true
 }
 
-// cancel makes the next step end the move. If the folders are being swapped, it waits for the swap, which may complete
-// the move.
+// cancel makes the next step end the move. If the partition directories are being swapped, it waits for the swap, which
+// may complete the move.
 func (mv *Move) cancel() {
 	mv.m.mu.Lock()
 	if mv.state == moveSwapping {

@@ -12,13 +12,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// futureSuffix ends the name of the folder of a future log.
+// futureSuffix ends the name of the directory of a future log.
 const futureSuffix = "-future"
 
-// ErrFolderNameTooLong says that the topic's name is too long for a future log's folder name, so it can't be moved.
+// ErrFolderNameTooLong means that the topic's name is too long for a future log's directory name, so it can't be moved.
 var ErrFolderNameTooLong = errors.New("the topic's name is too long for a move")
 
-// futureDir is the folder of a move that was unfinished when the broker started.
+// futureDir is the directory of a move that was unfinished when the broker started.
 type futureDir struct {
 	name string
 	id   storage.TopicID
@@ -42,7 +42,7 @@ func (m *Manager) CheckMove(tp storage.TopicPartition, dir string) error {
 	return d.err
 }
 
-// Move starts to move an open partition to dir, in the background: whoever calls Moves does the work. If the partition
+// Move starts to move an open partition to dir, in the background: the caller of Moves does the work. If the partition
 // is already on its way to another directory, that move is cancelled; if dir is the partition's current directory,
 // nothing else happens (Kafka's ReplicaManager.alterReplicaLogDirs). Move returns CheckMove's errors, ErrStorage if any
 // directory is offline, and ErrClosed if the partition isn't open.
@@ -136,7 +136,8 @@ func (m *Manager) closeMoves() {
 	}
 }
 
-// discardFolder renames a folder, durably, so that it counts as deleted. RemoveDeleted or the next start removes it.
+// discardFolder renames a partition directory, durably, so that it counts as deleted. RemoveDeleted or the next start
+// removes it.
 func (m *Manager) discardFolder(d *dataDir, folder string, tp storage.TopicPartition) {
 	to := d.path + "/" + asideName(tp, deleteSuffix)
 	err := renameAside(m.cfg.FS, folder, to)
@@ -158,8 +159,8 @@ func (m *Manager) discardFolder(d *dataDir, folder string, tp storage.TopicParti
 	m.mu.Unlock()
 }
 
-// sortFutures discards future folders until each partition has at most one, and none in the directory that already has
-// the partition.
+// sortFutures discards future directories until each partition has at most one, and none in the data directory that
+// already has the partition.
 func (m *Manager) sortFutures() {
 	seen := map[storage.TopicPartition]bool{}
 	for _, d := range m.dirs {
@@ -177,8 +178,8 @@ func (m *Manager) sortFutures() {
 	}
 }
 
-// SetFuturesAside renames future folders of partitions that the metadata don't know, and, unless a directory is
-// offline, those whose partition is in no directory.
+// SetFuturesAside renames future directories of partitions that the metadata don't know, and, unless a data directory
+// is offline, those whose partition is in none.
 func (m *Manager) SetFuturesAside(known func(tp storage.TopicPartition, id storage.TopicID) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -33,9 +33,9 @@ func (m *Manager) OpenKnown(tp storage.TopicPartition, id storage.TopicID,
 	return m.OpenAs(tp, id, cfg, Opening{})
 }
 
-// Opening says how OpenAs opens a log.
+// Opening controls how OpenAs opens a log.
 type Opening struct {
-	// New says that the partition is new: OpenAs works like Open. Otherwise it works like OpenKnown.
+	// New means that the partition is new: OpenAs works like Open. Otherwise it works like OpenKnown.
 	New bool
 	// GivenUp is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
 	// OpenAs returns storage.ErrClosed and leaves the files as a crash at that moment would. nil means never.
@@ -89,8 +89,8 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 	}
 }
 
-// openIn opens the log in d and stores it in ml. had says that d has the partition's folder already. also are other
-// directories that have a folder of the same partition. With an error, where is the directory that it came from.
+// openIn opens the log in d and stores it in ml. had means that d has the partition's directory already. also are other
+// data directories that have the same partition. With an error, where is the directory that it came from.
 func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg storage.LogConfig, had bool,
 	also []*dataDir) (_ *storage.Log, where *dataDir, err error) {
 	tp, where := ml.tp, d
@@ -110,7 +110,7 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 	}
 	if err == nil {
 		if err = m.unmark(log); err == nil && !had {
-			err = m.offline(d) // if d failed meanwhile, create the new partition in another directory
+			err = m.offline(d) // if d failed in the meantime, create the new partition in another directory
 		}
 		if err == nil {
 			err = m.lowerToEnd(ml, log.Log)
@@ -132,7 +132,7 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 			d.stored[tp] = id
 		}
 		delete(m.preferred, tp)
-		if d := ml.dir; d.err != nil { // the directory failed meanwhile
+		if d := ml.dir; d.err != nil { // the directory failed in the meantime
 			log.Stop(d.err)
 		}
 		m.resume(ml)
@@ -142,14 +142,14 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 	return log.Log, where, err
 }
 
-// openedLog is the log in one folder of a partition that is being opened.
+// openedLog is the log in one directory of a partition that is being opened.
 type openedLog struct {
 	*storage.Log
-	// marked says that the folder has the mark of a complete copy.
+	// marked means that the partition directory has the mark of a complete copy.
 	marked bool
 }
 
-// openLog opens the partition's folder in d.
+// openLog opens the partition's directory in d.
 func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg storage.LogConfig,
 	had bool) (l openedLog, err error) {
 	tp := ml.tp

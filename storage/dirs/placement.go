@@ -19,7 +19,7 @@ var ErrDirCordoned = errors.New("the data directory is cordoned")
 // AllDirs stands for all data directories in the argument of Cordon.
 const AllDirs = "*"
 
-// maxPreferred bounds the partitions that don't exist yet and for which a preferred directory is remembered.
+// maxPreferred limits the partitions that don't exist yet and for which a preferred directory is remembered.
 const maxPreferred = 10_000
 
 // Cordon replaces the set of directories that get no new partitions (KIP-1066); AllDirs stands for all of them. Other
@@ -34,7 +34,7 @@ func (m *Manager) Cordon(dirs []string) {
 	}
 }
 
-// SpareEmptyDirs says whether new partitions keep out of directories that have none, as long as there is another.
+// SpareEmptyDirs sets whether new partitions keep out of directories that have none, as long as there is another.
 func (m *Manager) SpareEmptyDirs(spare bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -48,8 +48,8 @@ func (m *Manager) Holds(tp storage.TopicPartition) bool {
 	return slices.ContainsFunc(m.dirs, func(d *dataDir) bool { _, ok := d.stored[tp]; return ok })
 }
 
-// HoldsIn reports whether a partition's folder is known to be in that directory. A new partition that is still being
-// created doesn't count: if the directory fails, it is created in another one.
+// HoldsIn reports whether a partition's directory is known to be in that data directory. A new partition that is still
+// being created doesn't count: if the directory fails, it is created in another one.
 func (m *Manager) HoldsIn(tp storage.TopicPartition, dir string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

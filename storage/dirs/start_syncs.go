@@ -5,8 +5,8 @@ import "github.com/kbroker/kbroker/storage/vfs"
 // What a start changes in a data directory itself has to be durable before any log in it is opened, because the next
 // start judges the logs by it. On a disk that takes several syncs, so it is done beside the rest of the start.
 
-// besideStart does some work on a directory, after all earlier work of that kind. On a disk it returns at once, and an
-// error takes the directory offline. Otherwise it returns the error. The caller has d for itself or holds mu.
+// besideStart does some work on a directory, after all earlier work of that kind. On a disk it returns immediately, and
+// an error takes the directory offline. Otherwise it returns the error. The caller has d for itself or holds mu.
 func (m *Manager) besideStart(d *dataDir, work func() error) error {
 	if !vfs.OnDisk(m.cfg.FS) {
 		return work()

@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// straySuffix ends the name of a folder that was set aside.
+// straySuffix ends the name of a stray directory.
 const straySuffix = "-stray"
 
 // CleanStart reports whether the last process closed all logs cleanly, or there were none. Then no acknowledged record
@@ -23,8 +23,8 @@ func (m *Manager) CleanStart() bool {
 	return true
 }
 
-// SetAside renames the folder that a partition has in dir, so that it is neither opened nor deleted, and the name is
-// free again. Kafka does the same with logs that the metadata don't know. The partition must not be open.
+// SetAside renames a partition's directory in dir, so that it is neither opened nor deleted, and the name is free
+// again. Kafka does the same with logs that the metadata don't know. The partition must not be open.
 func (m *Manager) SetAside(tp storage.TopicPartition, dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -39,15 +39,15 @@ func (m *Manager) SetAside(tp storage.TopicPartition, dir string) error {
 	return nil
 }
 
-// setAside is SetAside for one of two folders of a partition that is being opened.
+// setAside is SetAside for one of two directories of a partition that is being opened.
 func (m *Manager) setAside(tp storage.TopicPartition, d *dataDir) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.rename(tp, d)
 }
 
-// rename renames a partition's folder and logs both names, so that whoever misses the partition can find it. The caller
-// holds mu.
+// rename renames a partition's directory and logs both names, so that an operator who misses the partition can find it.
+// The caller holds mu.
 func (m *Manager) rename(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
 	was, is := d.path+"/"+tp.String(), d.path+"/"+asideName(tp, straySuffix)

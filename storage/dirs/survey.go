@@ -19,9 +19,9 @@ const (
 	StartsFile = "kbroker-starts"
 	// metadataFolder has the metadata log; package quorum knows its formats.
 	metadataFolder = metadataTopic + "-0"
-	// formattedCheckpoint is what Kafka's kafka-storage may put into that folder. It has no metadata of ours.
+	// formattedCheckpoint is what Kafka's kafka-storage may put into that directory. It has no metadata of ours.
 	formattedCheckpoint = "00000000000000000000-0000000000.checkpoint"
-	// maxSmallFile bounds the files that are read here.
+	// maxSmallFile limits the files that are read here.
 	maxSmallFile = 1 << 16
 )
 
@@ -44,7 +44,7 @@ func (l Layout) Single() bool { return len(l.All()) == 1 }
 
 // metadataLog is what a directory has of a metadata log.
 type metadataLog struct {
-	folder  bool // its folder exists
+	folder  bool // its directory exists
 	entries bool // it has entries or a checkpoint
 	state   bool // it has the quorum's state
 	kafkas  bool // Apache Kafka wrote it
@@ -74,7 +74,7 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 				return m, err
 			}
 			if info.Size() > 0 {
-				m.entries, m.written = true, info.ModTime() // the newest segment comes last
+				m.entries, m.written = true, info.ModTime() // the latest segment comes last
 			}
 		}
 	}
@@ -86,13 +86,13 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 type contents struct {
 	path string
 	log  metadataLog
-	// partitions counts the folders of partitions, if kbroker has used the directory.
+	// partitions counts the partition directories, if kbroker has used the data directory.
 	partitions int
-	// starts is the number in StartsFile; 0: there is none.
+	// starts is the number in StartsFile, or 0 if there is none.
 	starts int64
-	// stopped says that the last broker has stopped cleanly.
+	// stopped means that the last broker has stopped cleanly.
 	stopped bool
-	// ofCluster says that it has been the metadata directory of a node in a cluster.
+	// ofCluster means that it has been the metadata directory of a node in a cluster.
 	ofCluster bool
 }
 
@@ -126,7 +126,7 @@ func (l Layout) survey() (all []contents) {
 // Used reports whether a broker has kept data in any of the directories.
 func (l Layout) Used() bool { return slices.ContainsFunc(l.survey(), contents.used) }
 
-// readStarts returns 0 for a file that is missing or damaged: it only serves to notice mistakes.
+// readStarts returns 0 for a file that is missing or corrupt: it only serves to notice mistakes.
 func readStarts(fsys vfs.FS, dir string) int64 {
 	b, _ := vfs.ReadFile(fsys, path.Join(dir, StartsFile), maxSmallFile)
 	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 62)
@@ -136,8 +136,8 @@ func readStarts(fsys vfs.FS, dir string) int64 {
 	return int64(n)
 }
 
-// CountStart notes in each directory that a start has used it. Call it once the metadata log is durable. After an
-// error the broker can go on: the next Check only knows less.
+// CountStart notes in each directory that a start has used it. Call it once the metadata log is durable. After an error
+// the broker can continue: the next Check only knows less.
 func (l Layout) CountStart() error {
 	if l.Single() {
 		return nil

@@ -7,22 +7,22 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Newcomer is a folder that TakeIn turns into a partition of the data directory that contains it.
+// Newcomer is a log directory that TakeIn turns into a partition of the data directory that contains it.
 type Newcomer struct {
 	TP      storage.TopicPartition
 	TopicID storage.TopicID
-	// Dir is the data directory, Folder the current path of the log's folder in it. The log must be complete, closed and
-	// durable.
+	// Dir is the data directory, Folder the current path of the log's directory in it. The log must be complete, closed
+	// and durable.
 	Dir, Folder string
 	// RecoveryPoint is the log's end offset, LogStart its first.
 	RecoveryPoint, LogStart int64
 }
 
-// errPartitionExists says that a data directory already has a partition with that name.
+// errPartitionExists means that a data directory already has a partition with that name.
 var errPartitionExists = errors.New("the partition already exists")
 
-// TakeIn turns folders into partitions, durably: it writes their offsets to the checkpoint files, then gives each
-// folder the partition's name. A crash may leave only some renamed; calling TakeIn for the rest completes it. After
+// TakeIn turns log directories into partitions, durably: it writes their offsets to the checkpoint files, then gives
+// each the partition's name. A crash may leave only some renamed; calling TakeIn for the rest completes it. After
 // TakeIn the partitions may be opened.
 func (m *Manager) TakeIn(list []Newcomer) error {
 	byDir := map[*dataDir][]Newcomer{}

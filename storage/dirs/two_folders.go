@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// alsoIn lists the other directories that have a folder of the partition. The caller holds mu.
+// alsoIn lists the other data directories that have the partition. The caller holds mu.
 func (m *Manager) alsoIn(tp storage.TopicPartition, d *dataDir) []*dataDir {
 	held.Check(&m.mu)
 	var also []*dataDir
@@ -19,11 +19,12 @@ func (m *Manager) alsoIn(tp storage.TopicPartition, d *dataDir) []*dataDir {
 	return also
 }
 
-// decide chooses between two folders of the same partition. A crash at the end of a move leaves two with the same
+// decide chooses between two directories of the same partition. A crash at the end of a move leaves two with the same
 // records: the new one, which has the mark, is used and the old one removed. If the old one has more records, it was
-// used while the new one couldn't be read. A partition that began anew while its directory was missing has a later
-// leader epoch than the folder that is back, and goes on. A folder that may have records of its own is set aside, never
-// removed. decide returns the chosen log and its directory, or an error and the directory that it came from.
+// used while the new one couldn't be read. A partition that was re-created while its data directory was missing has a
+// later leader epoch than the directory that has returned, and is kept. A partition directory that may have records of
+// its own is renamed to -stray, never removed. decide returns the chosen log and its data directory, or an error and
+// the data directory that it came from.
 func (m *Manager) decide(ml *managedLog, log openedLog, other *dataDir, id storage.TopicID,
 	cfg storage.LogConfig) (openedLog, *dataDir, error) {
 	tp := ml.tp
@@ -66,7 +67,8 @@ func compareProgress(a, b openedLog) int {
 	return cmp.Or(cmp.Compare(a.LatestEpoch(), b.LatestEpoch()), ends)
 }
 
-// unmark removes the mark of a completed move, unless a directory is offline: it could have the partition's old folder.
+// unmark removes the mark of a completed move, unless a data directory is offline: it could have the partition's old
+// directory.
 func (m *Manager) unmark(l openedLog) error {
 	m.mu.Lock()
 	offline := m.anyOffline() != nil

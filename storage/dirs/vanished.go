@@ -9,8 +9,9 @@ import (
 // toldPartitions is how many partitions a warning names.
 const toldPartitions = 10
 
-// warnOfVanished names the partitions that had records at the last clean stop, and have no folder now. As in Kafka they
-// begin anew, unless other brokers have them. After a crash the checkpoints may still list what was deleted on purpose.
+// warnOfVanished names the partitions that had records at the last clean stop, and have no directory now. As in Kafka
+// they start empty, unless other brokers have them. After a crash the checkpoints may still list what was deleted on
+// purpose.
 func (m *Manager) warnOfVanished() {
 	var names []string
 	for _, d := range m.dirs {

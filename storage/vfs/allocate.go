@@ -1,7 +1,7 @@
 package vfs
 
-// Allocate takes room for the first n bytes of a new file without writing them, and makes the file n bytes long. ok is
-// false if only a write can tell whether there is room.
+// Allocate reserves space for the first n bytes of a new file without writing them, and makes the file n bytes long. ok
+// is false if only a write can tell whether there is space.
 func Allocate(f File, n int64) (ok bool, err error) {
 	m, inMemory := f.(*memFile)
 	if !inMemory || m.fs.opts.TrackSync { // which stands for a disk

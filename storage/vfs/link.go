@@ -6,7 +6,7 @@ import (
 	"os"
 )
 
-// ErrNoLinks says that the file system can't give a file a second name, or that HasOtherNames couldn't detect it.
+// ErrNoLinks means that the file system can't give a file a second name, or that HasOtherNames couldn't detect it.
 var ErrNoLinks = errors.New("hard links are not supported")
 
 // Link gives a file a second name on the same file system. It returns ErrNoLinks if that is impossible, and otherwise
@@ -18,7 +18,7 @@ func Link(fsys FS, from, to string) error {
 	return os.Link(from, to)
 }
 
-// HasOtherNames reports whether the file has more names than this one. Then its bytes belong to somebody else too and
+// HasOtherNames reports whether the file has more names than this one. Then its bytes are shared with another file and
 // must not be changed in place.
 func HasOtherNames(fsys FS, name string) (bool, error) {
 	info, err := fsys.Stat(name)

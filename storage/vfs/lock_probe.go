@@ -6,7 +6,7 @@ import (
 	"os"
 )
 
-// Locked reports whether somebody holds the Lock on name. It changes nothing and creates no file. It returns false if
+// Locked reports whether a process holds the Lock on name. It changes nothing and creates no file. It returns false if
 // the file system can't tell.
 func Locked(fsys FS, name string) (bool, error) {
 	if p, ok := fsys.(interface {

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// ErrBudget says that a write would exceed the in-memory file system's budget. Nothing was written. Removing or
+// ErrBudget means that a write would exceed the in-memory file system's budget. Nothing was written. Removing or
 // truncating files frees memory.
 var ErrBudget = errors.New("memory budget of the file system exceeded")
 
@@ -25,8 +25,8 @@ var ErrBudget = errors.New("memory budget of the file system exceeded")
 type MemOptions struct {
 	// Budget is how many bytes all files together may take; 0 means no limit. Holes take none.
 	Budget int64
-	// Refused is called after a write that exceeded the budget. Locks are held, so it must return at once and not use the
-	// file system.
+	// Refused is called after a write that exceeded the budget. Locks are held, so it must return immediately and not use
+	// the file system.
 	Refused func()
 	// TrackSync records what was synced, which Crash needs. It keeps a second copy of everything.
 	TrackSync bool
@@ -40,7 +40,7 @@ type MemOptions struct {
 // and readers take no lock that the file's writer holds. Mem is safe for concurrent use, as FS requires.
 //
 // With TrackSync it behaves like a disk that can lose power, and Crash returns what would be found afterwards. A file's
-// contents are durable as of its last Sync, its name as of the last SyncDir of its folder; POSIX promises no more.
+// contents are durable as of its last Sync, its name as of the last SyncDir of its directory; POSIX promises no more.
 // Renames are atomic.
 type Mem struct {
 	opts   MemOptions
@@ -52,12 +52,12 @@ type Mem struct {
 	mu    sync.RWMutex // guards the tree and the fields below
 	root  *memNode
 	locks map[string]bool
-	meta  []memMeta // changes of folders that no SyncDir has covered, in order
+	meta  []memMeta // changes of directories that no SyncDir has covered, in order
 }
 
-// memNode is a file or a folder.
+// memNode is a file or a directory.
 type memNode struct {
-	content  *memContent  // nil for a folder
+	content  *memContent  // nil for a directory
 	modified atomic.Int64 // Unix time in ns
 
 	// write is held while the file's bytes change. It guards durable and pending.
@@ -66,11 +66,11 @@ type memNode struct {
 	pending []memWrite  // changes since the last sync
 
 	// The fields below are guarded by the file system's mutex.
-	children        map[string]*memNode // a folder's entries; nil for a file
+	children        map[string]*memNode // a directory's entries; nil for a file
 	durableChildren map[string]*memNode // the entries that SyncDir covered; nil if syncs aren't tracked
 	// handles is how many times the file is open.
 	handles int
-	// linked says that the node is in the tree.
+	// linked means that the node is in the tree.
 	linked bool
 }
 
@@ -80,17 +80,17 @@ type memWrite struct {
 	data      []byte
 }
 
-// memMeta is an unsynced change of one or more folder entries, which takes effect as a whole or not at all.
+// memMeta is an unsynced change of one or more directory entries, which takes effect as a whole or not at all.
 type memMeta []memEntry
 
-// memEntry sets an entry of a folder; a nil node removes it.
+// memEntry sets an entry of a directory; a nil node removes it.
 type memEntry struct {
 	dir  *memNode
 	name string
 	node *memNode
 }
 
-// NewMem returns a file system with an empty root folder.
+// NewMem returns a file system with an empty root directory.
 func NewMem(opts MemOptions) *Mem {
 	if opts.Now == nil {
 		opts.Now = time.Now
@@ -145,7 +145,7 @@ func (m *Mem) find(name string) (*memNode, error) {
 	return n, nil
 }
 
-// parent returns the folder that contains a clean name.
+// parent returns the directory that contains a clean name.
 func (m *Mem) parent(name string) (dir *memNode, base string, err error) {
 	if name == "/" {
 		return nil, "", fs.ErrInvalid
@@ -165,7 +165,7 @@ var (
 	errReadOnly = fmt.Errorf("file opened for reading only: %w", fs.ErrPermission)
 )
 
-// change sets folder entries. They become durable with the folder's next SyncDir. The mutex is held.
+// change sets directory entries. They become durable with the directory's next SyncDir. The mutex is held.
 func (m *Mem) change(entries ...memEntry) {
 	held.Check(&m.mu)
 	for _, e := range entries {
@@ -200,7 +200,7 @@ func (m *Mem) reclaim(n *memNode) {
 	}
 }
 
-// Open opens a file. Folders can't be opened.
+// Open opens a file. Directories can't be opened.
 func (m *Mem) Open(name string, flag int) (File, error) {
 	if m.dead.Load() {
 		return nil, failed("open", name, ErrCrashed)
@@ -249,7 +249,7 @@ func (m *Mem) create(key string) (*memNode, error) {
 	return n, nil
 }
 
-// Remove removes a file or an empty folder.
+// Remove removes a file or an empty directory.
 func (m *Mem) Remove(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -315,7 +315,7 @@ func (m *Mem) removeAll(key string, n *memNode) error {
 	return m.remove(key)
 }
 
-// Rename renames a file, replacing the target if it is a file too, or a folder.
+// Rename renames a file, replacing the target if it is a file too, or a directory.
 func (m *Mem) Rename(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -364,7 +364,7 @@ func (m *Mem) rename(from, to string) error {
 	return nil
 }
 
-// MkdirAll creates the folder name and missing folders above it.
+// MkdirAll creates the directory name and missing directories above it.
 func (m *Mem) MkdirAll(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -396,7 +396,7 @@ func (m *Mem) MkdirAll(name string) error {
 	return nil
 }
 
-// ReadDir lists a folder in lexical order.
+// ReadDir lists a directory in lexical order.
 func (m *Mem) ReadDir(name string) ([]fs.DirEntry, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -421,7 +421,7 @@ func (m *Mem) look(name string) (*memNode, error) {
 	return m.find(clean(name))
 }
 
-// Stat returns information about a file or folder.
+// Stat returns information about a file or directory.
 func (m *Mem) Stat(name string) (fs.FileInfo, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -432,7 +432,7 @@ func (m *Mem) Stat(name string) (fs.FileInfo, error) {
 	return info(path.Base(clean(name)), n), nil
 }
 
-// SyncDir makes the folder's entries durable.
+// SyncDir makes the directory's entries durable.
 func (m *Mem) SyncDir(name string) error { return allowed(m.trySyncDir(name)) }
 
 func (m *Mem) trySyncDir(name string) error {
@@ -503,7 +503,7 @@ func (l *memLock) syncAll() bool {
 	return true
 }
 
-// syncFiles makes the contents of all files in a folder durable.
+// syncFiles makes the contents of all files in a directory durable.
 func (n *memNode) syncFiles() {
 	for _, child := range n.children {
 		child.syncFiles()

@@ -14,7 +14,7 @@ const (
 	memBlockMax   = 1 << 20
 	memDoublings  = 8 // memFirstBlock << memDoublings == memBlockMax
 
-	// memFileCost is how much of the budget a file or folder takes in addition to its blocks.
+	// memFileCost is how much of the budget a file or directory takes in addition to its blocks.
 	memFileCost = 512
 )
 
@@ -184,8 +184,8 @@ func (c *memContent) writeAt(p []byte, off int64, budget *memBudget) error {
 	return nil
 }
 
-// truncate sets the size. Growing leaves a hole. Shrinking drops blocks, and replaces the last one, if it is cut, by a
-// copy: users of its old chunks then still see the old bytes, whatever is written there later.
+// truncate sets the size. Growing leaves a hole. Shrinking drops blocks, and replaces the last one, if it is truncated,
+// by a copy: users of its old chunks then still see the old bytes, whatever is written there later.
 func (c *memContent) truncate(size int64, budget *memBudget) {
 	old := c.size.Load()
 	if size >= old {

@@ -72,7 +72,7 @@ func (o Op) String() string {
 
 // Fault returns an error if an operation is to fail. The operation is then not done, except for the first part of a
 // write that fails with a *PartialWrite. After an error that wraps ErrCrashed, all further operations fail with
-// ErrCrashed. A Fault may be called by many goroutines at once, and must not use the file system.
+// ErrCrashed. A Fault may be called by many goroutines concurrently, and must not use the file system.
 type Fault func(Op) error
 
 // PartialWrite makes a write fail after its first N bytes.
@@ -163,25 +163,25 @@ func (m *Mem) ask(op Op) error {
 	return err
 }
 
-// Survival says which unsynced changes survive a crash.
+// Survival selects which unsynced changes survive a crash.
 type Survival int8
 
 const (
 	// LoseUnsynced keeps none.
 	LoseUnsynced Survival = iota
-	// KeepPrefix keeps the first few writes of each file, and the first few changes of folders, a random number each.
+	// KeepPrefix keeps the first few writes of each file, and the first few changes of directories, a random number each.
 	KeepPrefix
-	// KeepSubset keeps random writes of each file, in order. Of the changes of folders it keeps the first few, as a
+	// KeepSubset keeps random writes of each file, in order. Of the changes of directories it keeps the first few, as a
 	// journal does.
 	KeepSubset
 	// KeepAll keeps everything, as if only the process died.
 	KeepAll
 )
 
-// CrashOptions say what survives a crash.
+// CrashOptions select what survives a crash.
 type CrashOptions struct {
 	Unsynced Survival
-	// Tear cuts off the last surviving unsynced write of each file at a random byte.
+	// Tear truncates the last surviving unsynced write of each file at a random byte.
 	Tear bool
 	// Seed determines the random choices. The same operations and options give the same result.
 	Seed uint64
@@ -219,7 +219,7 @@ func (m *Mem) Crash(opts CrashOptions) *Mem {
 	return out
 }
 
-// durableFirst iterates over a folder's durable entries in lexical order.
+// durableFirst iterates over a directory's durable entries in lexical order.
 func (n *memNode) durableFirst() func(yield func(string, *memNode) bool) {
 	return func(yield func(string, *memNode) bool) {
 		for _, name := range slices.Sorted(maps.Keys(n.durableChildren)) {
@@ -290,8 +290,8 @@ func (w memWrite) apply(c *memContent) {
 	}
 }
 
-// settle makes the changes of a folder durable, and the changes of other folders that they depend on. The mutex is
-// held.
+// settle makes the changes of a directory durable, and the changes of other directories that they depend on. The mutex
+// is held.
 func (m *Mem) settle(dir *memNode) {
 	held.Check(&m.mu)
 	touched := map[*memNode]bool{dir: true}

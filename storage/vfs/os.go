@@ -7,10 +7,10 @@ import (
 	"os"
 )
 
-// ErrLocked says that another process, or other code in this one, holds a Lock.
+// ErrLocked means that another process, or other code in this one, holds a Lock.
 var ErrLocked = errors.New("locked by another process")
 
-// filePerm and dirPerm are the permissions of new files and folders, before the process's umask.
+// filePerm and dirPerm are the permissions of new files and directories, before the process's umask.
 const (
 	filePerm = 0o644
 	dirPerm  = 0o755
@@ -37,7 +37,7 @@ func (osFS) Rename(from, to string) error               { return rename(from, to
 func (osFS) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(systemPath(name)) }
 func (osFS) Stat(name string) (fs.FileInfo, error)      { return os.Stat(systemPath(name)) }
 
-// MkdirAll first tries to make only the last folder: usually the others exist.
+// MkdirAll first tries to create only the last directory: usually the others exist.
 func (osFS) MkdirAll(name string) error {
 	name = systemPath(name)
 	if os.Mkdir(name, dirPerm) == nil {

@@ -35,7 +35,7 @@ func usage(name string) (total, free int64) {
 	return int64(st.Blocks) * st.Bsize, int64(st.Bavail) * st.Bsize
 }
 
-// writeParts writes as much as the system takes at once.
+// writeParts writes as much as the system accepts in one call.
 func (f osFile) writeParts(parts [][]byte, off int64) (int, error) {
 	for {
 		n, err := unix.Pwritev(int(f.f.Fd()), parts, off)

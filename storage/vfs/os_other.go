@@ -9,7 +9,7 @@ import (
 
 func syncData(f *os.File) error { return f.Sync() }
 
-// lockFile always fails: it is better to refuse a data directory than to let two brokers open it.
+// lockFile always fails: it is better to reject a data directory than to let two brokers open it.
 func lockFile(*os.File) error { return errors.ErrUnsupported }
 
 func probeLock(*os.File) error { return errors.ErrUnsupported }

@@ -27,8 +27,8 @@ func flock(f *os.File, how int) error {
 	}
 }
 
-// probeLock returns ErrLocked if somebody holds lockFile's lock, or the POSIX lock that a Java process takes. Otherwise
-// it takes a shared lock, for which a file that is open for reading is enough; closing the file releases it.
+// probeLock returns ErrLocked if another process holds lockFile's lock, or the POSIX lock that a Java process takes.
+// Otherwise it takes a shared lock, for which a file that is open for reading is enough; closing the file releases it.
 func probeLock(f *os.File) error {
 	posix := unix.Flock_t{Type: unix.F_WRLCK}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_GETLK, &posix); err == nil && posix.Type != unix.F_UNLCK {

@@ -49,7 +49,7 @@ func openFile(name string, flag int) (*os.File, error) {
 	return f, nil
 }
 
-// longestWait bounds the pauses between attempts while another program has a file open. Each pause is twice the last.
+// longestWait limits the pauses between attempts while another program has a file open. Each pause is twice the last.
 const longestWait = 512 * time.Millisecond
 
 // patiently repeats do for about a second while another program, for example a virus scanner, has the file open without
@@ -72,14 +72,14 @@ func removeAll(name string) error {
 	return patiently(func() error {
 		err := os.RemoveAll(systemPath(name))
 		if errors.Is(err, windows.ERROR_INVALID_FUNCTION) {
-			// some shared folders support only the older call, which os.Remove uses
+			// some network file systems support only the older call, which os.Remove uses
 			return removeEach(systemPath(name))
 		}
 		return err
 	})
 }
 
-// removeEach removes a folder and everything in it, one by one.
+// removeEach removes a directory and everything in it, one by one.
 func removeEach(name string) error {
 	entries, err := os.ReadDir(name)
 	if err != nil {
@@ -107,13 +107,13 @@ func systemPath(name string) string {
 }
 
 // verbatimPath returns a path that Windows takes literally. It may have up to 32,767 characters, and names that would
-// otherwise stand for devices, like the folder con.orders-0.
+// otherwise stand for devices, like the directory con.orders-0.
 func verbatimPath(name string) (string, error) {
 	p := filepath.FromSlash(name)
 	if strings.HasPrefix(p, `\\?\`) || strings.HasPrefix(p, `\\.\`) {
 		return p, nil
 	}
-	if !filepath.IsAbs(p) { // don't use filepath.Abs: it asks Windows, which would see the device
+	if !filepath.IsAbs(p) { // don't use filepath.Abs: it calls Windows, which would see the device
 		if filepath.VolumeName(p) != "" || strings.HasPrefix(p, `\`) {
 			return filepath.Abs(p)
 		}
@@ -138,7 +138,7 @@ func verbatim(name string) (*uint16, error) {
 	return windows.UTF16PtrFromString(p)
 }
 
-// renameInfo is FILE_RENAME_INFO with room for the longest path.
+// renameInfo is FILE_RENAME_INFO with space for the longest path.
 type renameInfo struct {
 	flags      uint32
 	root       windows.Handle
@@ -192,7 +192,7 @@ func renameOpen(from, to string) error {
 	return err
 }
 
-// inUse reports whether err is what Windows returns if a folder can't be renamed because of open files in it, or if
+// inUse reports whether err is what Windows returns if a directory can't be renamed because of open files in it, or if
 // another program has a file open without sharing it.
 func inUse(err error) bool {
 	return errors.Is(err, windows.ERROR_ACCESS_DENIED) || errors.Is(err, windows.ERROR_SHARING_VIOLATION) ||
@@ -201,7 +201,7 @@ func inUse(err error) bool {
 
 func syncData(f *os.File) error { return f.Sync() }
 
-// syncDir flushes a folder. That needs a handle with write access.
+// syncDir flushes a directory. That needs a handle with write access.
 func syncDir(name string) error {
 	p, err := verbatim(name)
 	if err != nil {
@@ -228,7 +228,7 @@ func lockFile(f *os.File) error {
 	return err
 }
 
-// probeLock returns ErrLocked if somebody else holds lockFile's lock.
+// probeLock returns ErrLocked if another owner holds lockFile's lock.
 func probeLock(f *os.File) error { return lockFile(f) }
 
 func usage(name string) (total, free int64) {

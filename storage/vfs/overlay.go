@@ -21,8 +21,8 @@ const overlayPage = 4096
 
 // Overlay shows another file system, the base, but keeps all changes in memory. So one can try out what a program would
 // do to files that must not be changed. It only calls Open for reading, Stat, ReadDir and Usage of the base. Syncs and
-// locks have no effect. Folders can be created and removed but not renamed. Changes that exceed the budget fail with
-// ErrBudget.
+// locks have no effect. Directories can be created and removed but not renamed. Changes that exceed the budget fail
+// with ErrBudget.
 type Overlay struct {
 	base FS
 
@@ -34,7 +34,7 @@ type Overlay struct {
 	now time.Time
 }
 
-// overlayNode is a file or folder as the overlay shows it.
+// overlayNode is a file or directory as the overlay shows it.
 type overlayNode struct {
 	gone, dir bool
 	// from is the path of the file in the base whose first shows bytes are visible where there is no page; "" for none.
@@ -51,7 +51,7 @@ func NewOverlay(base FS, budget int64, modified time.Time) *Overlay {
 	return &Overlay{base: base, nodes: map[string]*overlayNode{}, left: budget, now: modified}
 }
 
-// Change says how a file differs from the base.
+// Change describes how a file differs from the base.
 type Change struct {
 	Path string
 	Kind ChangeKind
@@ -59,7 +59,7 @@ type Change struct {
 	Was, Is int64
 }
 
-// ChangeKind says in which way a file differs.
+// ChangeKind is the way in which a file differs.
 type ChangeKind int8
 
 const (
@@ -87,7 +87,7 @@ func (o *Overlay) node(key string) (*overlayNode, error) {
 	}
 	for dir := path.Dir(key); ; dir = path.Dir(dir) {
 		if n := o.nodes[dir]; n != nil && n.gone {
-			return nil, nil // it was in a folder that was removed
+			return nil, nil // it was in a directory that was removed
 		}
 		if dir == path.Dir(dir) {
 			break
@@ -146,7 +146,7 @@ func (o *Overlay) drop(n *overlayNode) {
 	n.pages = nil
 }
 
-// Remove removes a file or an empty folder.
+// Remove removes a file or an empty directory.
 func (o *Overlay) Remove(name string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -172,7 +172,7 @@ func (o *Overlay) Remove(name string) error {
 	return nil
 }
 
-// RemoveAll removes a file, or a folder with everything in it.
+// RemoveAll removes a file, or a directory with everything in it.
 func (o *Overlay) RemoveAll(name string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -282,7 +282,7 @@ func (n *overlayNode) read(base File, p []byte, off int64) error {
 		if page := n.pages[off/overlayPage]; page != nil {
 			copy(p[:size], page[at:])
 		} else {
-			// Read all consecutive missing pages at once.
+			// Read all consecutive missing pages in one call.
 			for size < int64(len(p)) && n.pages[(off+size)/overlayPage] == nil {
 				size += min(overlayPage, int64(len(p))-size)
 			}
@@ -312,7 +312,7 @@ func (n *overlayNode) readBase(base File, p []byte, off int64) error {
 	return nil
 }
 
-// MkdirAll creates the folder name and missing folders above it.
+// MkdirAll creates the directory name and missing directories above it.
 func (o *Overlay) MkdirAll(name string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -332,7 +332,7 @@ func (o *Overlay) MkdirAll(name string) error {
 	return nil
 }
 
-// ReadDir lists a folder.
+// ReadDir lists a directory.
 func (o *Overlay) ReadDir(name string) ([]fs.DirEntry, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -361,7 +361,7 @@ func (o *Overlay) readDir(key string) ([]fs.DirEntry, error) {
 	return entries, nil
 }
 
-// Stat returns information about a file or folder.
+// Stat returns information about a file or directory.
 func (o *Overlay) Stat(name string) (fs.FileInfo, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -21,13 +21,13 @@ func syncFailed(name string, err error) error {
 }
 
 // NoSpace reports whether an operation failed because the file system or the user's quota is full, so that it may
-// succeed once there is room. It returns false for errors of a sync: see NoSpaceToSync.
+// succeed once there is space. It returns false for errors of a sync: see NoSpaceToSync.
 func NoSpace(err error) bool {
 	sync := (*syncError)(nil)
 	return !errors.As(err, &sync) && noSpace(err)
 }
 
-// NoSpaceToSync reports whether a sync failed for lack of room. Shared folders such as NFS report that only when
+// NoSpaceToSync reports whether a sync failed for lack of space. Network file systems such as NFS report that only when
 // syncing. The file system hasn't failed, but it may have dropped the data that it couldn't write. That data has to be
 // read, checked and written again before the success of another sync means anything.
 func NoSpaceToSync(err error) bool {
@@ -44,5 +44,5 @@ func noSpace(err error) bool {
 	return false
 }
 
-// NoRoom reports whether an operation failed for lack of room, in memory or on the disk, and may succeed later.
+// NoRoom reports whether an operation failed for lack of space, in memory or on the disk, and may succeed later.
 func NoRoom(err error) bool { return errors.Is(err, ErrBudget) || NoSpace(err) }

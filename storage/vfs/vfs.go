@@ -19,17 +19,18 @@ type FS interface {
 	Open(name string, flag int) (File, error)
 	Remove(name string) error
 	RemoveAll(name string) error
-	// Rename gives a file another name, replacing a file that has it, or gives a folder a free name. errInUse: some
-	// systems can't rename a folder while a file in it is open.
+	// Rename gives a file another name, replacing a file that has it, or gives a directory a free name. errInUse: some
+	// systems can't rename a directory while a file in it is open.
 	Rename(from, to string) error
 	MkdirAll(name string) error
-	// ReadDir lists a folder in lexical order.
+	// ReadDir lists a directory in lexical order.
 	ReadDir(name string) ([]fs.DirEntry, error)
 	Stat(name string) (fs.FileInfo, error)
-	// SyncDir makes creations, renames and removals in the folder durable. Some file systems can't do that: see SyncsDir.
+	// SyncDir makes creations, renames and removals in the directory durable. Some file systems can't do that: see
+	// SyncsDir.
 	SyncDir(name string) error
 	// Lock takes an exclusive lock on the file name, and creates the file if necessary. The lock ends with the process at
-	// the latest. ErrLocked means that somebody else holds it.
+	// the latest. ErrLocked means that another owner holds it.
 	Lock(name string) (io.Closer, error)
 	// Usage returns the size and the free space, in bytes, of the file system that contains name; -1 if unknown.
 	Usage(name string) (total, free int64)
@@ -68,7 +69,7 @@ func (c Chunk) Len() int64 {
 }
 
 // OnDisk reports whether syncs have to wait for a disk, so that there is something to gain from doing other work
-// meanwhile.
+// concurrently.
 func OnDisk(fsys FS) bool {
 	d, ok := fsys.(interface{ OnDisk() bool })
 	return ok && d.OnDisk()

@@ -1,6 +1,6 @@
 package vfs
 
-// WriteParts writes slices behind each other from off on, with one system call where the system has one for that. It
+// WriteParts writes slices consecutively from off on, with one system call where the system has one for that. It
 // returns how many bytes were written.
 func WriteParts(f File, parts [][]byte, off int64) (n int, err error) {
 	if file, ok := f.(osFile); ok && len(parts) > 1 {

@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// DumpOptions say what Dump shows.
+// DumpOptions select what Dump shows.
 type DumpOptions struct {
 	Limits
 	// JSON writes one JSON object per line instead of text.
@@ -29,11 +29,11 @@ type DumpOptions struct {
 	// limits the number of entries. 0 means no limit.
 	Limit int64
 	// Key, if not nil, shows only the records with that key, without their batches. In internal topics, it shows the
-	// records with a group, topic or transactional id that contains Key.
+	// records with a group, topic or transactional ID that contains Key.
 	Key *string
 	// MaxValueBytes is how many bytes of keys, values and headers are shown.
 	MaxValueBytes int
-	// Indexes also shows the index files in a folder. An index file that is named directly is always shown.
+	// Indexes also shows the index files in a directory. An index file that is named directly is always shown.
 	Indexes bool
 }
 
@@ -43,8 +43,9 @@ const DefaultMaxValueBytes = 1024
 // errLimit ends a dump when Limit is reached.
 var errLimit = errors.New("limit reached")
 
-// Dump writes the contents of a file, a partition's folder or a data directory, whatever their state. It marks damage
-// with the position and the reason. Damage is no error: an error means that something couldn't be read or written.
+// Dump writes the contents of a file, a partition's directory or a data directory, whatever their state. It marks
+// corruption with the position and the reason. Corruption is not an error: an error means that something couldn't be
+// read or written.
 func Dump(ctx context.Context, fsys vfs.FS, name string, w io.Writer, o DumpOptions) error {
 	o.Limits = o.withDefaults()
 	if o.ToOffset < 0 {
@@ -85,10 +86,10 @@ func (d *dumper) count() error {
 	return nil
 }
 
-// onlyRecords says whether only records are shown, without batches and other files.
+// onlyRecords reports whether only records are shown, without batches and other files.
 func (d *dumper) onlyRecords() bool { return d.o.Key != nil }
 
-// folder dumps the files in a folder, and in its folders down to the partitions.
+// folder dumps the files in a directory, and in its directories down to the partitions.
 func (d *dumper) folder(dir string, depth int) error {
 	entries, err := d.fs.ReadDir(dir)
 	if err != nil {
@@ -115,7 +116,7 @@ func (d *dumper) folder(dir string, depth int) error {
 			continue
 		}
 		switch err := d.file(path.Join(dir, e.Name()), folder, false); {
-		case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
+		case errors.Is(err, fs.ErrNotExist): // deleted in the meantime
 		case errors.Is(err, errFile):
 			d.unread = append(d.unread, err)
 		case err != nil:
@@ -133,7 +134,7 @@ func (d *dumper) folder(dir string, depth int) error {
 	return nil
 }
 
-// skips says whether a file in a folder is left out.
+// skips reports whether a file in a directory is omitted.
 func (d *dumper) skips(name storage.FileName, ends map[int64]int64) bool {
 	switch name.Kind {
 	case storage.FileLog:
@@ -163,8 +164,8 @@ func segmentEnds(entries []fs.DirEntry) map[int64]int64 {
 	return ends
 }
 
-// orderFiles sorts the files that belong to the whole folder before the segments. Each segment's .log comes before its
-// other files.
+// orderFiles sorts the files that belong to the whole directory before the segments. Each segment's .log comes before
+// its other files.
 func orderFiles(entries []fs.DirEntry) []fs.DirEntry {
 	entries = slices.Clone(entries)
 	rank := func(e fs.DirEntry) (int64, int) {
@@ -189,10 +190,10 @@ func orderFiles(entries []fs.DirEntry) []fs.DirEntry {
 	return entries
 }
 
-// errFile says that a file couldn't be read.
+// errFile means that a file couldn't be read.
 var errFile = errors.New("can't be read")
 
-// file dumps one file. named says that the user named this file directly.
+// file dumps one file. named means that the user named this file directly.
 func (d *dumper) file(name string, in folder, named bool) error {
 	n, known := dirs.ParseFileName(path.Base(name))
 	f, size, err := openFile(d.fs, name)

@@ -31,7 +31,7 @@ func (d *fileDump) entries(size int, fn func(i int64, b []byte) error) error {
 	return nil
 }
 
-// inRange says whether an offset is in the range to show.
+// inRange reports whether an offset is in the range to show.
 func (d *fileDump) inRange(offset int64) bool {
 	return offset >= d.o.FromOffset && offset <= d.o.ToOffset
 }

@@ -50,7 +50,7 @@ func (d *fileDump) badBatch(b *scanned) error {
 	return d.batch(b)
 }
 
-// batch shows a batch and, if asked for, its records.
+// batch shows a batch and, if requested, its records.
 func (d *fileDump) batch(b *scanned) error {
 	if !d.onlyRecords() {
 		if !d.o.Records {
@@ -84,7 +84,7 @@ func (d *fileDump) batch(b *scanned) error {
 	return d.ctx.Err()
 }
 
-// producerText returns a producer as id/epoch; empty if the batch has none.
+// producerText returns a producer as ID/epoch; empty if the batch has none.
 func producerText(id int64, epoch int16) string {
 	if id < 0 {
 		return ""

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// Severity says how serious a finding is.
+// Severity is how serious a finding is.
 type Severity string
 
 const (
@@ -24,7 +24,7 @@ type Finding struct {
 	Code string
 	// Partition is empty if the finding isn't about a partition.
 	Partition string
-	// File is the path of the affected file or folder.
+	// File is the path of the affected file or directory.
 	File string
 	// Position is the position in the file, and Offset the log's offset there. Each is -1 if there is none.
 	Position, Offset int64
@@ -63,7 +63,7 @@ type Report struct {
 	Clean              bool // the last broker had closed the directory cleanly
 }
 
-// Wrong says whether there is a finding that is more serious than a note.
+// Wrong reports whether there is a finding that is more serious than a note.
 func (r *Report) Wrong() bool { return r.Damage > 0 || r.Mend > 0 }
 
 // WriteFindings returns a function for VerifyOptions.Found that writes findings as text or as JSON lines.

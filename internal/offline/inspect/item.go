@@ -54,10 +54,10 @@ func (it *item) with(name string, value any) *item {
 	return it.add(name, value, 0)
 }
 
-// jsonOnly is a value that text output leaves out.
+// jsonOnly is a value that text output omits.
 type jsonOnly struct{ value any }
 
-// textOnly is a value that JSON output leaves out.
+// textOnly is a value that JSON output omits.
 type textOnly struct{ value any }
 
 // printer writes items.
@@ -168,7 +168,7 @@ func (p *printer) textLine(it *item) {
 	p.buf.WriteByte('\n')
 }
 
-// plain says whether text output can show a string without quotes.
+// plain reports whether text output can show a string without quotes.
 func plain(s string) bool {
 	if s == "" {
 		return false
@@ -209,7 +209,7 @@ func (it *item) addBytes(name string, b []byte, most int) *item {
 
 func showBytes(b []byte, most int) (v any, suffix string) {
 	cut := b[:min(len(b), max(most, 0))]
-	if len(cut) < len(b) { // don't cut within a character
+	if len(cut) < len(b) { // don't truncate within a character
 		for n := 1; n < utf8.UTFMax && n < len(cut); n++ {
 			if utf8.RuneStart(cut[len(cut)-n]) {
 				if !utf8.FullRune(cut[len(cut)-n:]) {

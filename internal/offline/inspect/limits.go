@@ -5,7 +5,7 @@ type Limits struct {
 	// MaxBatchBytes is the largest batch whose records are read. For larger batches, only the header and the checksum
 	// are.
 	MaxBatchBytes int
-	// MaxDecompressedBytes bounds the decompressed size of a batch's records.
+	// MaxDecompressedBytes limits the decompressed size of a batch's records.
 	MaxDecompressedBytes int
 }
 
@@ -24,19 +24,19 @@ const (
 	maxMetadataValue = 40 << 20
 	// maxHeadersShown is how many headers of a record are shown.
 	maxHeadersShown = 256
-	// maxSmallFile bounds the size of checkpoint files and others that are read as a whole.
+	// maxSmallFile limits the size of checkpoint files and others that are read as a whole.
 	maxSmallFile = 64 << 20
 	// maxResyncBytes is how far after a bad batch the search for the next good one goes.
 	maxResyncBytes = 1 << 30
 	// maxFindingsOfAKind is how many findings of one kind are reported for each file. Further ones are only counted.
 	maxFindingsOfAKind = 20
-	// maxOpenTxns bounds how many open transactions are tracked in a log.
+	// maxOpenTxns limits how many open transactions are tracked in a log.
 	maxOpenTxns = 1 << 20
-	// maxTriedBytes bounds how many bytes a trial start may write in memory for each partition.
+	// maxTriedBytes limits how many bytes a trial start may write in memory for each partition.
 	maxTriedBytes = 256 << 20
-	// maxWarnings bounds how many warnings of a trial start are kept.
+	// maxWarnings limits how many warnings of a trial start are kept.
 	maxWarnings = 100
-	// maxDepth is how many levels of folders are searched: the data directory and its partitions.
+	// maxDepth is how many levels of directories are searched: the data directory and its partitions.
 	maxDepth = 2
 )
 

@@ -130,8 +130,8 @@ func decodeMetadataCheckpoint(b []byte) (voters []uint64, img *metadata.Image, e
 	return voters, img, err
 }
 
-// readMetadata returns the image that results from the metadata log in a folder. If the log can't be read to its end,
-// it returns the image up to there, and the error. It reads only files, so it also applies entries that were never
+// readMetadata returns the image that results from the metadata log in a directory. If the log can't be read to its
+// end, it returns the image up to there, and the error. It reads only files, so it also applies entries that were never
 // committed.
 func readMetadata(fsys vfs.FS, dir string, limits Limits) (*metadata.Image, error) {
 	entries, err := fsys.ReadDir(dir)

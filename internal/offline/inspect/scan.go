@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// logScan reads the batches of a .log file, and skips damaged parts.
+// logScan reads the batches of a .log file, and skips corrupt parts.
 type logScan struct {
 	file vfs.File
 	// base is the segment's base offset; -1 if unknown. next is the smallest valid offset for the next batch.
@@ -21,7 +21,7 @@ type logScan struct {
 	// left is how many bytes may still be read in searches after bad batches. It keeps the work linear in the size of
 	// the file.
 	left int64
-	// closed says that the segment is known not to be the log's last one, where a broker may have written zeros ahead.
+	// closed means that the segment is known not to be the log's last one, where a broker may have written zeros ahead.
 	closed bool
 }
 
@@ -29,14 +29,14 @@ type logScan struct {
 type scanned struct {
 	pos    int64
 	header batch.Header
-	// whole says that the header and size are plausible, so that there is something to show. badCRC says that the
+	// whole means that the header and size are plausible, so that there is something to show. badCRC means that the
 	// checksum is wrong.
 	whole, badCRC bool
-	// bad is the reason why recovery would cut the log here; nil for a good batch.
+	// bad is the reason why recovery would truncate the log here; nil for a good batch.
 	bad error
 	// resume is the position of the next batch after a bad one, or the end of the file if there is none.
 	resume int64
-	// how says how that position was found.
+	// how describes how that position was found.
 	how string
 }
 
@@ -197,7 +197,7 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 	return s.size, "no valid batch up to the end of the file", nil
 }
 
-// plausible says whether a header could belong to the next batch of this log.
+// plausible reports whether a header could belong to the next batch of this log.
 func (s *logScan) plausible(b []byte, left int64) bool {
 	h, err := batch.ParseHeader(b)
 	const known = 0x7f // the attribute bits that are in use
@@ -206,7 +206,7 @@ func (s *logScan) plausible(b []byte, left int64) bool {
 		h.BaseOffset >= s.next && (s.base < 0 || h.LastOffset()-s.base <= storage.MaxRelativeOffset)
 }
 
-// goodAt says whether there is a complete batch with a correct checksum at pos.
+// goodAt reports whether there is a complete batch with a correct checksum at pos.
 func (s *logScan) goodAt(pos int64) (bool, error) {
 	walk := storage.NewBatches(s.file, pos, s.size)
 	defer walk.Close()

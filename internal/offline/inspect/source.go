@@ -90,17 +90,16 @@ func (r *entryReader) next() []byte {
 	return b
 }
 
-// folder describes a partition's folder or a data directory, from its name.
+// folder describes a partition's directory or a data directory, from its name.
 type folder struct {
 	path      string
 	partition storage.TopicPartition
-	// set says that the name is a partition's. aside is the suffix of a folder that was set aside or waits for
-	// deletion.
+	// set means that the name is a partition's. aside is the suffix of a directory that is stray or waits for deletion.
 	set   bool
 	aside string
 }
 
-// nameFolder parses the name of a folder.
+// nameFolder parses the name of a directory.
 func nameFolder(p string) folder {
 	f := folder{path: p}
 	name := path.Base(p)

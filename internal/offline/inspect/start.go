@@ -68,7 +68,7 @@ func (p *partition) tryStart() error {
 // maxSearchedFile is the largest file of the metadata log that is read as a whole. Its segments have 8 MiB.
 const maxSearchedFile = 16 << 20
 
-// fitsInMemory reports whether each of the folder's files may be read as a whole.
+// fitsInMemory reports whether each of the directory's files may be read as a whole.
 func (p *partition) fitsInMemory() bool {
 	entries, err := p.fs.ReadDir(p.dir)
 	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
@@ -77,7 +77,7 @@ func (p *partition) fitsInMemory() bool {
 	})
 }
 
-// cut reports records that a start would cut off.
+// cut reports the records that a start would truncate.
 func (p *partition) cut(c storage.Cut) error {
 	name := storage.SegmentFileName(c.Segment, storage.FileLog)
 	s := Damage
@@ -92,7 +92,7 @@ func (p *partition) cut(c storage.Cut) error {
 		"startup would truncate %d bytes (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
 }
 
-// changes reports the files that a start would change, except for the cuts.
+// changes reports the files that a start would change, except for truncations.
 func (p *partition) changes(over *vfs.Overlay, cuts []storage.Cut) error {
 	changes, err := over.Changes()
 	if err != nil {

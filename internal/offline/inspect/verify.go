@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// VerifyOptions say how Verify works.
+// VerifyOptions configure Verify.
 type VerifyOptions struct {
 	// Checked is called with the size of each batch that was read. It may be nil.
 	Checked func(bytes int64)
@@ -29,9 +29,9 @@ type VerifyOptions struct {
 	Records bool
 }
 
-// Verify checks a data directory, or the folder of one partition. It checks everything that recovery would check, and
-// more, and says what a broker would do when it starts. It changes nothing. An error means that the check couldn't be
-// made. Problems in the files are in the findings and the report.
+// Verify checks a data directory, or the directory of one partition. It checks everything that recovery would check,
+// and more, and reports what a broker would do when it starts. It changes nothing. An error means that the check
+// couldn't be made. Problems in the files are in the findings and the report.
 func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Report, error) {
 	o.Limits = o.withDefaults()
 	if o.Found == nil {
@@ -58,7 +58,7 @@ func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Repo
 	return v.report, err
 }
 
-// isPartition says whether a folder contains the files of a partition.
+// isPartition reports whether a directory contains the files of a partition.
 func isPartition(entries []fs.DirEntry) bool {
 	for _, e := range entries {
 		n, ok := dirs.ParseFileName(e.Name())
@@ -78,7 +78,7 @@ type verifier struct {
 	told   map[string]int // number of findings, by file and code
 }
 
-// dirState is what the files of a data directory say about its partitions.
+// dirState is what the files of a data directory record about its partitions.
 type dirState struct {
 	path                                      string
 	recoveryPoints, logStarts, highWatermarks map[storage.TopicPartition]int64
@@ -122,12 +122,12 @@ func (v *verifier) foundIn(file string, severity Severity, code, format string, 
 		Message: fmt.Sprintf(format, args...)})
 }
 
-// onePartition verifies a partition's folder, using the information in its data directory.
+// onePartition verifies a partition's directory, using the information in its data directory.
 func (v *verifier) onePartition(f folder) error {
 	parent := path.Dir(f.path)
 	entries, err := v.fs.ReadDir(parent)
 	if err != nil {
-		entries = nil // the folder may have been copied to another place
+		entries = nil // the directory may have been copied to another place
 	}
 	if err := v.readDir(parent, entries, func(Finding) error { return nil }); err != nil {
 		return err
@@ -199,7 +199,7 @@ func (v *verifier) dirFile(p, name string) error {
 	return v.foundIn(p, Note, "foreign-file", "unexpected file in a data directory")
 }
 
-// missing reports partitions that are in the metadata or the checkpoints but have no folder.
+// missing reports partitions that are in the metadata or the checkpoints but have no directory.
 func (v *verifier) missing(dir string, seen map[storage.TopicPartition]bool) error {
 	if v.report.Running {
 		return nil // partitions are being created and deleted
@@ -319,7 +319,7 @@ func imageIndex(img *metadata.Image) uint64 {
 	return img.Index
 }
 
-// compacted says whether a partition's topic is known to be compacted.
+// compacted reports whether a partition's topic is known to be compacted.
 func (v *verifier) compacted(tp storage.TopicPartition) bool {
 	if tp.Topic == offsetsTopic || tp.Topic == txnTopic {
 		return true

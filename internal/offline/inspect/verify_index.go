@@ -13,7 +13,7 @@ import (
 
 // openTxns tracks the open transactions of a log.
 type openTxns struct {
-	first map[int64]int64 // first offset of each open transaction, by producer id
+	first map[int64]int64 // first offset of each open transaction, by producer ID
 	full  bool            // there are more transactions than can be tracked
 	ended *abortedTxn     // the transaction that the last batch aborted
 	empty bool            // the last batch is an abort marker of a transaction without records
@@ -253,7 +253,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 	h := &b.header
 	ended := x.p.txns.ended
 	for e := x.abortedTxn; e != nil && e.LastOffset < h.BaseOffset; e = x.abortedTxn {
-		// Compaction removes markers that nobody needs any more, so their entries are skipped.
+		// Compaction removes markers that are no longer needed, so their entries are skipped.
 		if e.LastOffset <= x.lastAborted || e.LastOffset < x.base || e.FirstOffset > e.LastOffset {
 			err := x.giveUp(storage.FileTxnIndex, &x.aborted, "of producer %d with offsets %d to %d is invalid",
 				e.ProducerID, e.FirstOffset, e.LastOffset)

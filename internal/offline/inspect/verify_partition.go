@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// partition is the verification of one partition's folder.
+// partition is the verification of one partition's directory.
 type partition struct {
 	*verifier
 	dir  string
@@ -74,14 +74,14 @@ func (v *verifier) partition(f folder) error {
 	return nil
 }
 
-// tell reports a finding about a file in the folder, or about the folder if name is empty.
+// tell reports a finding about a file in the directory, or about the directory if name is empty.
 func (p *partition) tell(name string, s Severity, code string, pos, offset int64, format string, args ...any) error {
 	return p.found(Finding{Severity: s, Code: code, Partition: p.name, File: path.Join(p.dir, name), Position: pos,
 		Offset:  offset,
 		Message: fmt.Sprintf(format, args...)})
 }
 
-// crashed says whether a start would read the log from the recovery point.
+// crashed reports whether a start would read the log from the recovery point.
 func (p *partition) crashed() bool { return !p.report.Clean || p.tp.Topic == quorum.MetadataTopic }
 
 // auxiliary returns the severity of a problem with an index or similar file, at an offset. After the recovery point it
@@ -94,7 +94,7 @@ func (p *partition) auxiliary(offset int64, active bool) Severity {
 	return Mend
 }
 
-// list records which files the folder has, and reports those that don't belong there.
+// list records which files the directory has, and reports those that don't belong there.
 func (p *partition) list(entries []fs.DirEntry) error {
 	for _, e := range entries {
 		name, ok := dirs.ParseFileName(e.Name())
