@@ -103,7 +103,7 @@ type AppendError struct {
 	Err            error
 	Message        string
 	RecordErrors   []RecordError
-	LogStartOffset int64 // -1 where Kafka returns none (PROD-16, see Log.refused)
+	LogStartOffset int64 // -1 where Kafka returns none (PROD-16, see Log.appendError)
 }
 
 func (e *AppendError) Error() string { return e.Err.Error() + ": " + e.Message }

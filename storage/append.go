@@ -79,7 +79,7 @@ func (l *Log) sentAway(origin Origin, h *batch.Header) {
 // memory for index entries.
 func (l *Log) prepare(cfg *LogConfig, now, timestamp, firstOffset, lastOffset int64, size int) error {
 	l.nowMillis = max(l.nowMillis, now)
-	if err := l.mend(); err != nil {
+	if err := l.repairBeforeAppend(); err != nil {
 		return err
 	}
 	v := l.view.Load()
@@ -128,9 +128,9 @@ func (l *Log) write(parts [][]byte) error {
 	}
 	err = l.fail("appending", err)
 	size, serr := h.log.Size() // after a partial write, os.File may report that nothing was written
-	l.uncut = l.uncut || n > 0 || serr != nil || size > v.size
+	l.needsTruncation = l.needsTruncation || n > 0 || serr != nil || size > v.size
 	if l.Err() == nil {
-		if cerr := l.mend(); cerr != nil && !errors.Is(cerr, ErrNoSpace) {
+		if cerr := l.repairBeforeAppend(); cerr != nil && !errors.Is(cerr, ErrNoSpace) {
 			return cerr
 		}
 	}
@@ -167,9 +167,9 @@ func (l *Log) publish(v *view, leo int64, written int) {
 	l.home.Load().bytes.Add(int64(written))
 }
 
-// refused converts err to an AppendError. Kafka returns the real log start offset for batches that the log itself
+// appendError converts err to an AppendError. Kafka returns the real log start offset for batches that the log itself
 // rejects, and -1 for those that are rejected earlier, too large or corrupt (PROD-16; ReplicaManager.appendToLocalLog).
-func (l *Log) refused(err error) *AppendError {
+func (l *Log) appendError(err error) *AppendError {
 	e := &AppendError{Err: err, Message: err.Error(), LogStartOffset: l.LogStartOffset()}
 	for sentinel, ours := range map[error]error{
 		batch.ErrInvalidRecord:    ErrInvalidRecord,
@@ -215,7 +215,7 @@ func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 	for len(rest) > 0 {
 		b, more, ok, err := batch.Split(rest)
 		if err != nil {
-			return AppendInfo{}, l.refused(err)
+			return AppendInfo{}, l.appendError(err)
 		}
 		if !ok {
 			break

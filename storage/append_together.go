@@ -35,7 +35,7 @@ func (l *Log) accept(r *LeaderAppend, cfg *LogConfig, out *accepted) error {
 		NowMillis:                r.NowMillis,
 	})
 	if err != nil {
-		return l.refused(err)
+		return l.appendError(err)
 	}
 	if len(valid.Batch) > cfg.SegmentBytes {
 		return &AppendError{
@@ -124,7 +124,7 @@ func (l *Log) prepareFor(r *LeaderAppend, cfg *LogConfig, b *accepted) (AppendIn
 			}
 		}
 		if err := l.producers.check(r, &b.Header, b.marker, v.leo); err != nil {
-			return AppendInfo{}, l.refused(err)
+			return AppendInfo{}, l.appendError(err)
 		}
 	}
 	if cfg.TimestampType == batch.LogAppendTime {

@@ -324,7 +324,7 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	c.filter.txns.kept = nil
 	cleaned, err := c.cleanInto(&w, v, first, old)
 	if err == nil && cleaned != nil {
-		if err = l.forgetProducersBelow(c.filter.lastMarkerDropped); err == nil {
+		if err = l.dropProducerSnapshotsUpTo(c.filter.lastMarkerDropped); err == nil {
 			err = l.swapIn(cleaned, old, c.filter.txns.kept, c.now, c.rewinds)
 		}
 	}
@@ -345,9 +345,10 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	return nil
 }
 
-// forgetProducersBelow removes the producer snapshots up to a marker that is about to be removed. In a snapshot from
-// before the marker the transaction is still open; a recovery that began with it would wait for the marker forever.
-func (l *Log) forgetProducersBelow(marker int64) error {
+// dropProducerSnapshotsUpTo removes the producer snapshots up to a marker that is about to be removed. In a snapshot
+// from before the marker the transaction is still open; a recovery that began with it would wait for the marker
+// forever.
+func (l *Log) dropProducerSnapshotsUpTo(marker int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.dropSnapshotsBelow(l.fs, l.dir, marker+1)

@@ -61,7 +61,7 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 			break
 		}
 		if cfg.MinCompactionLagMillis > 0 {
-			newest, err := l.newestOf(v, i)
+			newest, err := l.maxTimeEntry(v, i)
 			if err != nil {
 				return s, l.readError(c, err)
 			}

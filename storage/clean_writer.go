@@ -159,7 +159,7 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 	s.newest.Store(&newest)
 	s.index.Store(x.written())
 	s.handle.Store(h)
-	s.besides.Store(besides + 1)
+	s.indexBytesPlusOne.Store(besides + 1)
 	w.file = nil
 	return s, nil
 }

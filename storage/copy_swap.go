@@ -171,9 +171,9 @@ func (c *Copy) adopt(name string) {
 	l.epochs.moved(name + "/" + leaderEpochFile)
 	l.durable.Store(v.leo)
 	l.firstNamed.Store(fv.segments[0].base)
-	l.doomed, f.doomed = f.doomed, nil
-	l.doomedBytes.Store(f.doomedBytes.Load())
-	l.dirUnsynced, l.folderMade, l.uncut = false, 0, false
+	l.pendingDeletions, f.pendingDeletions = f.pendingDeletions, nil
+	l.pendingDeletionBytes.Store(f.pendingDeletionBytes.Load())
+	l.dirUnsynced, l.dirCreatedChange, l.needsTruncation = false, 0, false
 	c.Cancel()
 	c.future.Store(nil)
 	c.buf = nil

@@ -5,7 +5,7 @@ import "os"
 // DiskBytes returns the size of the log's files: batches, indexes, and deleted files that aren't removed yet.
 func (l *Log) DiskBytes() int64 {
 	v := l.view.Load()
-	n := v.closed + v.size + l.doomedBytes.Load()
+	n := v.closed + v.size + l.pendingDeletionBytes.Load()
 	for i, s := range v.segments {
 		n += s.indexBytes(i < len(v.segments)-1)
 	}
@@ -14,7 +14,7 @@ func (l *Log) DiskBytes() int64 {
 
 // indexBytes returns the size of the segment's index files. For a closed segment it is remembered.
 func (s *segment) indexBytes(closed bool) int64 {
-	if n := s.besides.Load(); n > 0 {
+	if n := s.indexBytesPlusOne.Load(); n > 0 {
 		return n - 1
 	}
 	if x := s.index.Load(); x != nil && !closed {
@@ -27,7 +27,7 @@ func (s *segment) indexBytes(closed bool) int64 {
 		}
 	}
 	if closed {
-		s.besides.Store(n + 1)
+		s.indexBytesPlusOne.Store(n + 1)
 	}
 	return n
 }
@@ -35,7 +35,7 @@ func (s *segment) indexBytes(closed bool) int64 {
 // stat returns information about one of the segment's files, also if it was just renamed for removal.
 func (s *segment) stat(suffix string) (os.FileInfo, error) {
 	info, err := s.log.fs.Stat(s.path(suffix))
-	if s.wasSetAside(err) {
+	if s.wasRenamedForDeletion(err) {
 		return s.log.fs.Stat(s.path(suffix) + suffixDeleted)
 	}
 	return info, err

@@ -68,17 +68,17 @@ func (l *Log) writable() error {
 	return l.Err()
 }
 
-// mend has to be called before each append. It creates the directory of a new log, repeats a sync that found no space,
-// and truncates what a failed append left after the log's end. As long as that fails, nothing is appended, but each
-// append tries it again. It doesn't run beside a sync: the system would report a lack of space to only one of them. The
-// caller holds mu.
-func (l *Log) mend() error {
+// repairBeforeAppend has to be called before each append. It creates the directory of a new log, repeats a sync that
+// found no space, and truncates what a failed append left after the log's end. As long as that fails, nothing is
+// appended, but each append tries it again. It doesn't run beside a sync: the system would report a lack of space to
+// only one of them. The caller holds mu.
+func (l *Log) repairBeforeAppend() error {
 	held.Check(&l.mu)
-	if err := l.makeFolder(); err != nil {
+	if err := l.createDir(); err != nil {
 		return err
 	}
 	due := l.view.Load().active().syncAgainMillis.Load()
-	if due == 0 && !l.uncut {
+	if due == 0 && !l.needsTruncation {
 		return nil
 	}
 	if l.nowMillis < due || !l.syncMu.TryLock() {
@@ -90,13 +90,13 @@ func (l *Log) mend() error {
 			return err
 		}
 	}
-	return l.cut()
+	return l.truncateFailedAppend()
 }
 
-// cut durably truncates what a failed append left after the log's end: otherwise a crash could leave it after the next
-// batch. The caller holds syncMu and mu.
-func (l *Log) cut() error {
-	if !l.uncut {
+// truncateFailedAppend durably truncates what a failed append left after the log's end: otherwise a crash could leave
+// it after the next batch. The caller holds syncMu and mu.
+func (l *Log) truncateFailedAppend() error {
+	if !l.needsTruncation {
 		return nil
 	}
 	v := l.view.Load()
@@ -110,8 +110,8 @@ func (l *Log) cut() error {
 	}
 	if err := h.log.Sync(); err != nil {
 		v.active().dropped = vfs.NoSpaceToSync(err)
-		return l.notSynced(v.segments[len(v.segments)-1:], err)
+		return l.syncError(v.segments[len(v.segments)-1:], err)
 	}
-	l.uncut, v.active().ahead.end = false, 0
+	l.needsTruncation, v.active().ahead.end = false, 0
 	return nil
 }

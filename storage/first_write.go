@@ -6,22 +6,22 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// beginLater starts an empty log whose directory doesn't exist. The first write creates it (makeFolder), so thousands
-// of new partitions cost the disk nothing until they are used.
-func (l *Log) beginLater(now int64) {
+// startWithoutDir starts an empty log whose directory doesn't exist. The first write creates it (createDir), so
+// thousands of new partitions cost the disk nothing until they are used.
+func (l *Log) startWithoutDir(now int64) {
 	s := newSegment(l, 0)
 	s.createdMillis = now
 	s.setEmpty()
 	l.producers.reset(0)
-	l.unmade.Store(true)
+	l.dirMissing.Store(true)
 	l.view.Store(&view{segments: []*segment{s}})
 }
 
-// makeFolder creates the directory of a log that started without one, and the files in it. If that fails, the next call
+// createDir creates the directory of a log that started without one, and the files in it. If that fails, the next call
 // starts over. The caller holds mu.
-func (l *Log) makeFolder() error {
+func (l *Log) createDir() error {
 	held.Check(&l.mu)
-	if !l.unmade.Load() {
+	if !l.dirMissing.Load() {
 		return nil
 	}
 	err := l.fs.MkdirAll(l.dir)
@@ -34,10 +34,10 @@ func (l *Log) makeFolder() error {
 	if err != nil {
 		return l.fail("creating the partition directory", err)
 	}
-	l.folderMade, l.dirUnsynced = l.home.Load().changed(), true
-	l.unmade.Store(false)
+	l.dirCreatedChange, l.dirUnsynced = l.home.Load().changed(), true
+	l.dirMissing.Store(false)
 	return nil
 }
 
 // HasFolder reports whether the log's directory exists. It is false from OpenOptions.LateFolder to the first write.
-func (l *Log) HasFolder() bool { return !l.unmade.Load() }
+func (l *Log) HasFolder() bool { return !l.dirMissing.Load() }

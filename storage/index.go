@@ -228,7 +228,7 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.forgetIndexFiles() // an append doesn't need them again, and they aren't read before the index is loaded
+	s.closeIndexFiles() // an append doesn't need them again, and they aren't read before the index is loaded
 	s.index.Store(x)
 	return x, nil
 }
@@ -306,7 +306,7 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 		s.log.logger.Warn("failed to write the rebuilt index", "partition", s.log.tp.String(), "segment", s.base, "err", err)
 		return x, nil
 	}
-	s.forgetIndexFiles()
+	s.closeIndexFiles()
 	return x.written(), nil
 }
 

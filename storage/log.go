@@ -77,34 +77,34 @@ type Log struct {
 	// firstNamed is the base offset of the first segment according to the durable names in the directory, or -1 if
 	// unknown. A log start above it is recorded only in log-start-offset-checkpoint.
 	firstNamed atomic.Int64
-	// doomedBytes is the total size of the files in doomed.
-	doomedBytes atomic.Int64
+	// pendingDeletionBytes is the total size of the files in doomed.
+	pendingDeletionBytes atomic.Int64
 	// syncMu orders syncs and truncations. It is taken before mu, and held during the fsync.
 	syncMu sync.Mutex
 	// mu guards appends and the fields below. "The append side's" in a comment means: the caller holds mu.
 	mu     sync.Mutex
 	closed bool
-	// uncut is true if a failed append may have left bytes after the log's end that still have to be truncated.
-	uncut bool
+	// needsTruncation is true if a failed append may have left bytes after the log's end that still have to be truncated.
+	needsTruncation bool
 	// nowMillis is the latest time that a caller passed in.
 	nowMillis int64
 	producers producerState
 	// dirUnsynced is true if files were created or removed since the directory was last synced.
 	dirUnsynced bool
-	// unmade means that the partition's directory doesn't exist yet. Changed with mu held.
-	unmade atomic.Bool
-	// folderMade is the number of the change in the data directory that created the log's directory, to be passed to
+	// dirMissing means that the partition's directory doesn't exist yet. Changed with mu held.
+	dirMissing atomic.Bool
+	// dirCreatedChange is the number of the change in the data directory that created the log's directory, to be passed to
 	// Home.sync, or 0 if the directory is already durable.
-	folderMade int64
+	dirCreatedChange int64
 	// views, newests and indexes allocate the values that appends publish, several at a time.
 	views   slab[view]
 	newests slab[timeEntry]
 	indexes slab[segmentIndex]
-	// doomed are segments that have left the log and whose files are still to be removed.
-	doomed []doomedSegment
+	// pendingDeletions are segments that have left the log and whose files are still to be removed.
+	pendingDeletions []pendingDeletion
 }
 
-type doomedSegment struct {
+type pendingDeletion struct {
 	handle *handle  // its open files, which readers may still use, or nil if none were open
 	files  []string // their current paths
 	bytes  int64
@@ -368,7 +368,7 @@ func (l *Log) roll(now, base int64) error {
 	if v.size == 0 && old.base == base {
 		return nil
 	}
-	if err := l.mend(); err != nil {
+	if err := l.repairBeforeAppend(); err != nil {
 		return err
 	}
 	if _, err := l.indexOf(old); err != nil {
@@ -383,7 +383,7 @@ func (l *Log) roll(now, base int64) error {
 	if err := l.saveSnapshot(); err != nil {
 		return l.fail("writing a producer snapshot", err)
 	}
-	if err := l.cutAhead(old); err != nil {
+	if err := l.truncateZerosAhead(old); err != nil {
 		return err
 	}
 	s, err := l.createSegment(base, now)
@@ -494,8 +494,8 @@ func (l *Log) closeClean(now int64) error {
 	if err == nil {
 		v := l.view.Load()
 		active := v.active()
-		l.uncut = l.uncut || active.ahead.end > 0
-		if err = l.cut(); err == nil {
+		l.needsTruncation = l.needsTruncation || active.ahead.end > 0
+		if err = l.truncateFailedAppend(); err == nil {
 			err = active.flushIndexes(v.size > 0)
 		}
 		if err == nil && (l.epochs.stored != nil || !l.epochs.idle) { // a log without records needs no file

@@ -12,8 +12,8 @@ const (
 	// crowd times maxProducers is how many producers a log keeps if all were seen within retryMillis. Beyond that the
 	// oldest are evicted, whatever their age.
 	crowd = 10
-	// forgottenAtOnce is how many producers are evicted at a time, while appends wait.
-	forgottenAtOnce = 10_000
+	// evictionBatch is how many producers are evicted at a time, while appends wait.
+	evictionBatch = 10_000
 )
 
 // idleProducers is a list of the producers without an open transaction, in the order in which they were last seen.
@@ -92,7 +92,7 @@ func (l *Log) ExpireProducers(now int64) (forgotten int) {
 	for more := true; more; {
 		l.mu.Lock()
 		before := len(l.producers.producers)
-		more = l.producers.expire(now, forgottenAtOnce)
+		more = l.producers.expire(now, evictionBatch)
 		forgotten += before - len(l.producers.producers)
 		l.mu.Unlock()
 	}

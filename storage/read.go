@@ -233,18 +233,18 @@ func (s *segment) trustingIndex(h *handle, fn func(x *segmentIndex) error) error
 		return err
 	}
 	err = fn(x)
-	if err == nil || !indexToBlame(err) {
+	if err == nil || !mayBeIndexError(err) {
 		return err
 	}
 	if y, rerr := s.reindex(h, x, err); rerr == nil {
-		if err = fn(y); err == nil || !indexToBlame(err) {
+		if err = fn(y); err == nil || !mayBeIndexError(err) {
 			return err
 		}
 	}
 	return fn(&segmentIndex{lastTime: noTimestamp})
 }
 
-func indexToBlame(err error) bool {
+func mayBeIndexError(err error) bool {
 	return errors.Is(err, errIndexDamaged) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed) ||
 		errors.Is(err, vfs.ErrShortRead)
 }

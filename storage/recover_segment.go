@@ -32,7 +32,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 	w := newWalker(h.log, from, size)
 	defer w.close()
 	for w.next() {
-		if err := l.goesOn(); err != nil {
+		if err := l.checkNotAbandoned(); err != nil {
 			return 0, 0, false, err
 		}
 		bad := error(nil)
@@ -69,8 +69,9 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 				"position", w.pos,
 				"offset", next, "bytes", size-w.pos, "cause", w.err)
 		}
-		l.tellCut(Cut{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err, Ahead: ahead})
-		if err := s.cutLog(h, w.pos); err != nil {
+		l.reportTruncation(Cut{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err,
+			Ahead: ahead})
+		if err := s.truncateLogFile(h, w.pos); err != nil {
 			return 0, 0, false, err
 		}
 		size = w.pos
@@ -85,7 +86,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 	if err := s.writeIndexes(x); err != nil {
 		return 0, 0, false, err
 	}
-	s.forgetIndexFiles()
+	s.closeIndexFiles()
 	s.index.Store(x.written())
 	return next, first, cut, nil
 }

@@ -64,8 +64,8 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	return l, nil
 }
 
-// goesOn returns ErrClosed once the caller has given up opening the log.
-func (l *Log) goesOn() error {
+// checkNotAbandoned returns ErrClosed once the caller has given up opening the log.
+func (l *Log) checkNotAbandoned() error {
 	if l.givenUp != nil && l.givenUp() {
 		return ErrClosed
 	}
@@ -157,7 +157,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	l.mu.Lock() // the log isn't shared yet, but some functions below require mu
 	defer l.mu.Unlock()
 	if o.LateFolder {
-		l.beginLater(o.NowMillis)
+		l.startWithoutDir(o.NowMillis)
 		return nil
 	}
 	f, err := l.list()
@@ -197,7 +197,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 			recoveryPoint = v.leo
 			l.firstNamed.Store(v.segments[0].base)
 			if v.leo == 0 { // an empty log's directory was never synced, see sync
-				l.dirUnsynced, l.folderMade = true, l.home.Load().changed()
+				l.dirUnsynced, l.dirCreatedChange = true, l.home.Load().changed()
 			}
 		}
 	}
@@ -209,7 +209,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		// The previous process may have deleted segments without syncing the directory. Readers are about to see the first
 		// remaining one as the log start, so a crash must not bring the deleted ones back.
 		if base := v.segments[0].base; base > 0 {
-			if err := l.home.Load().sync(l.folderMade); err != nil {
+			if err := l.home.Load().sync(l.dirCreatedChange); err != nil {
 				return err
 			}
 			if err := l.fs.SyncDir(l.dir); err != nil {
@@ -255,7 +255,7 @@ func (l *Log) begin(f folder, o *OpenOptions) error {
 	l.producers.reset(base)
 	l.view.Store(&view{segments: []*segment{s}, start: base, leo: base})
 	l.durable.Store(base)
-	l.folderMade = l.home.Load().changed()
+	l.dirCreatedChange = l.home.Load().changed()
 	if f.hasEpochs {
 		if err := l.epochs.read(l.fs); err != nil && !errors.Is(err, ErrBadCheckpoint) {
 			return err
@@ -281,7 +281,7 @@ func (l *Log) findEnd(v *view) error {
 		return err
 	}
 	defer h.unref()
-	defer s.forgetIndexFiles()
+	defer s.closeIndexFiles()
 	x, err := s.loadIndex(h)
 	if err != nil {
 		return err
@@ -359,7 +359,7 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		l.logger.Warn("dropping segments behind a cut or missing end", "partition", l.name, "end", next, "segments",
 			len(v.segments)-i-1,
 			"first", v.segments[i+1].base)
-		l.tellCut(Cut{Segment: s.base, Position: s.size.Load(), Offset: next, Segments: len(v.segments) - i - 1})
+		l.reportTruncation(Cut{Segment: s.base, Position: s.size.Load(), Offset: next, Segments: len(v.segments) - i - 1})
 		for _, lost := range slices.Backward(v.segments[i+1:]) { // last one first: a crash in between leaves no hole
 			if err := l.removeFiles(lost); err != nil {
 				return 0, err
@@ -371,7 +371,7 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		}
 	}
 	// The previous process may not have synced everything.
-	l.dirUnsynced, l.folderMade = true, l.home.Load().changed()
+	l.dirUnsynced, l.dirCreatedChange = true, l.home.Load().changed()
 	return from, nil
 }
 
@@ -385,7 +385,7 @@ func (l *Log) reachable(offset int64, s *segment) (bool, error) {
 	return end-1-offset <= MaxRelativeOffset, nil
 }
 
-func (l *Log) tellCut(c Cut) {
+func (l *Log) reportTruncation(c Cut) {
 	if l.onCut != nil {
 		l.onCut(c)
 	}
@@ -482,7 +482,7 @@ func (l *Log) walkSegment(v *view, i int, from int64, fn func(w *walker) error) 
 	w := newWalker(h.log, pos, size)
 	defer w.close()
 	for w.next() {
-		if err := l.goesOn(); err != nil {
+		if err := l.checkNotAbandoned(); err != nil {
 			return err
 		}
 		if err := fn(&w); err != nil {

@@ -22,10 +22,10 @@ func (l *Log) Retain(now, highWatermark int64) (deletedSegments int, err error) 
 	if err := l.writable(); err != nil {
 		return 0, err
 	}
-	if err := l.removeDoomed(now); err != nil {
+	if err := l.removeScheduled(now); err != nil {
 		return 0, err
 	}
-	n, err := l.outlived(now, highWatermark)
+	n, err := l.deletableSegments(now, highWatermark)
 	if err != nil || n == 0 {
 		return 0, err
 	}
@@ -50,12 +50,12 @@ func (l *Log) Outlived(now, highWatermark int64) bool {
 	if l.writable() != nil {
 		return false
 	}
-	n, err := l.outlived(now, highWatermark)
+	n, err := l.deletableSegments(now, highWatermark)
 	return n > 0 && err == nil
 }
 
-// outlived returns how many of the oldest segments Retain may delete. It may be all of them.
-func (l *Log) outlived(now, highWatermark int64) (int, error) {
+// deletableSegments returns how many of the oldest segments Retain may delete. It may be all of them.
+func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 	v, cfg := l.view.Load(), l.cfg.Load()
 	n := 0
 	next := func(due func(i int) (bool, error)) error {
@@ -75,7 +75,7 @@ func (l *Log) outlived(now, highWatermark int64) (int, error) {
 	}
 	if cfg.Delete && cfg.RetentionMillis >= 0 {
 		if err := next(func(i int) (bool, error) {
-			newest, err := l.newestMillis(v, i)
+			newest, err := l.maxTimestampMillis(v, i)
 			// Kafka waits a millisecond more. A test that advances the clock by the retention time expects the records to be
 			// gone.
 			return now-newest >= cfg.RetentionMillis, err
@@ -101,11 +101,11 @@ func (l *Log) outlived(now, highWatermark int64) (int, error) {
 	return n, err
 }
 
-// newestMillis returns the largest timestamp of segment i. If its batches have none, it returns when the segment was
-// created or last changed.
-func (l *Log) newestMillis(v *view, i int) (int64, error) {
+// maxTimestampMillis returns the largest timestamp of segment i. If its batches have none, it returns when the segment
+// was created or last changed.
+func (l *Log) maxTimestampMillis(v *view, i int) (int64, error) {
 	s := v.segments[i]
-	newest, err := l.newestOf(v, i)
+	newest, err := l.maxTimeEntry(v, i)
 	if err != nil {
 		return 0, err
 	}
@@ -115,8 +115,8 @@ func (l *Log) newestMillis(v *view, i int) (int64, error) {
 	return s.createdMillis, nil
 }
 
-// newestOf returns the largest timestamp of segment i.
-func (l *Log) newestOf(v *view, i int) (timeEntry, error) {
+// maxTimeEntry returns the largest timestamp of segment i.
+func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 	s := v.segments[i]
 	if n := s.newest.Load(); n != nil {
 		return *n, nil
@@ -160,15 +160,15 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 		return 0, 0, l.fail("deleting a segment", err)
 	}
 	for _, s := range v.segments[:n] {
-		if err := l.setAside(s); err != nil {
+		if err := l.renameForDeletion(s); err != nil {
 			return 0, 0, l.failStop("deleting a segment", err)
 		}
 	}
-	folderMade := l.folderMade
+	dirCreated := l.dirCreatedChange
 	l.dirUnsynced = true
 	l.mu.Unlock()
-	if folderMade > 0 {
-		err = l.home.Load().sync(folderMade)
+	if dirCreated > 0 {
+		err = l.home.Load().sync(dirCreated)
 	}
 	if err == nil {
 		err = l.fs.SyncDir(l.dir)
@@ -204,7 +204,7 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 	l.epochs.truncateStart(start)
 	l.producers.replicatedTo(start)
 	for _, s := range v.segments[:n] {
-		b, err := l.doom(s, dueMillis)
+		b, err := l.scheduleDeletion(s, dueMillis)
 		if err != nil {
 			return segments, bytes, err
 		}
@@ -218,9 +218,9 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 
 var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
 
-// setAside renames a segment's files for removal. If the disk has no space even for the new names, it removes them
-// immediately.
-func (l *Log) setAside(s *segment) error {
+// renameForDeletion renames a segment's files for removal. If the disk has no space even for the new names, it removes
+// them immediately.
+func (l *Log) renameForDeletion(s *segment) error {
 	s.indexBytes(true) // remember their size while they can be found
 	s.aside.Store(true)
 	for _, suffix := range segmentFiles {
@@ -235,28 +235,28 @@ func (l *Log) setAside(s *segment) error {
 	return nil
 }
 
-// doom schedules the files of a segment that the log no longer shows for removal.
-func (l *Log) doom(s *segment, dueMillis int64) (bytes int64, err error) {
+// scheduleDeletion schedules the files of a segment that the log no longer shows for removal.
+func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err error) {
 	if !s.aside.Load() {
-		if err := l.setAside(s); err != nil {
+		if err := l.renameForDeletion(s); err != nil {
 			return 0, err
 		}
 	}
-	d := doomedSegment{handle: s.handle.Load(), bytes: s.size.Load() + s.indexBytes(true), dueMillis: dueMillis}
+	d := pendingDeletion{handle: s.handle.Load(), bytes: s.size.Load() + s.indexBytes(true), dueMillis: dueMillis}
 	for _, suffix := range segmentFiles {
 		d.files = append(d.files, s.path(suffix)+suffixDeleted)
 	}
 	s.gone.Store(true)
 	s.release()
-	l.doomed = append(l.doomed, d)
-	l.doomedBytes.Add(d.bytes)
+	l.pendingDeletions = append(l.pendingDeletions, d)
+	l.pendingDeletionBytes.Add(d.bytes)
 	return d.bytes, nil
 }
 
-// removeDoomed removes deleted segments' files whose delay is over and that have no readers.
-func (l *Log) removeDoomed(now int64) error {
-	kept := l.doomed[:0]
-	for _, d := range l.doomed {
+// removeScheduled removes deleted segments' files whose delay is over and that have no readers.
+func (l *Log) removeScheduled(now int64) error {
+	kept := l.pendingDeletions[:0]
+	for _, d := range l.pendingDeletions {
 		if now < d.dueMillis || d.handle.open() {
 			kept = append(kept, d)
 			continue
@@ -266,25 +266,27 @@ func (l *Log) removeDoomed(now int64) error {
 				return l.fail("removing a deleted segment", err)
 			}
 		}
-		l.doomedBytes.Add(-d.bytes)
+		l.pendingDeletionBytes.Add(-d.bytes)
 		l.home.Load().bytes.Add(-d.bytes)
 	}
-	clear(l.doomed[len(kept):])
-	l.doomed = kept
+	clear(l.pendingDeletions[len(kept):])
+	l.pendingDeletions = kept
 	if len(kept) == 0 {
-		l.doomed = nil
+		l.pendingDeletions = nil
 	}
 	return nil
 }
 
 // DeletedDue reports whether RemoveDeleted would remove something.
 func (l *Log) DeletedDue(now int64) bool {
-	if l.doomedBytes.Load() == 0 {
+	if l.pendingDeletionBytes.Load() == 0 {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.ContainsFunc(l.doomed, func(d doomedSegment) bool { return now >= d.dueMillis && !d.handle.open() })
+	return slices.ContainsFunc(l.pendingDeletions, func(d pendingDeletion) bool {
+		return now >= d.dueMillis && !d.handle.open()
+	})
 }
 
 // RemoveDeleted removes the files of deleted segments whose delay is over.
@@ -294,7 +296,7 @@ func (l *Log) RemoveDeleted(now int64) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	return l.removeDoomed(now)
+	return l.removeScheduled(now)
 }
 
 // AdvanceLogStart moves the log start up to offset (DREC-02, -04, -05). Readers see the new start once it is durable. A
@@ -315,7 +317,7 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	if offset <= v.start {
 		return nil
 	}
-	if err := l.noteStart(offset); err != nil {
+	if err := l.saveLogStart(offset); err != nil {
 		return err
 	}
 	if _, _, err := l.publishStart(offset, v.segments[0].base, 0); err != nil {
@@ -324,9 +326,9 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	return nil
 }
 
-// noteStart makes a log start durable before readers see it. The caller holds startMu and mu; mu is released during the
-// write.
-func (l *Log) noteStart(offset int64) error {
+// saveLogStart makes a log start durable before readers see it. The caller holds startMu and mu; mu is released during
+// the write.
+func (l *Log) saveLogStart(offset int64) error {
 	l.startFloor.Store(offset)
 	defer l.startFloor.Store(0)
 	l.mu.Unlock()
@@ -338,7 +340,7 @@ func (l *Log) noteStart(offset int64) error {
 			if _, _, err := l.dropOldest(n, 0); err != nil {
 				return err
 			}
-			if err := l.removeDoomed(l.nowMillis); err != nil {
+			if err := l.removeScheduled(l.nowMillis); err != nil {
 				return err
 			}
 			if v = l.view.Load(); v.start >= offset {

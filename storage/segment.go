@@ -47,8 +47,8 @@ type segment struct {
 	// aside means that the files are being renamed for removal while the log still shows the segment. Readers look for
 	// them under both names.
 	aside atomic.Bool
-	// besides is the size of a closed segment's index files, plus one, or 0 if unknown.
-	besides atomic.Int64
+	// indexBytesPlusOne is the size of a closed segment's index files, plus one, or 0 if unknown.
+	indexBytesPlusOne atomic.Int64
 	// txnsNow is the transaction index of a segment that compaction is swapping in. If it is nil, the index is read from
 	// its file.
 	txnsNow atomic.Pointer[[]AbortedTxn]
@@ -168,14 +168,14 @@ func (s *segment) open(flag int) (*handle, error) {
 // openFile opens one of the segment's files, also if it was just renamed for removal.
 func (s *segment) openFile(suffix string, flag int) (vfs.File, error) {
 	f, err := s.log.fs.Open(s.path(suffix), flag)
-	if s.wasSetAside(err) {
+	if s.wasRenamedForDeletion(err) {
 		return s.log.fs.Open(s.path(suffix)+suffixDeleted, flag)
 	}
 	return f, err
 }
 
-// wasSetAside reports whether err may mean that the file was renamed for removal.
-func (s *segment) wasSetAside(err error) bool {
+// wasRenamedForDeletion reports whether err may mean that the file was renamed for removal.
+func (s *segment) wasRenamedForDeletion(err error) bool {
 	return err != nil && s.aside.Load() && errors.Is(err, fs.ErrNotExist)
 }
 
@@ -211,8 +211,8 @@ func (s *segment) indexFile(h *handle, suffix string) (vfs.File, error) {
 	return *p, nil
 }
 
-// forgetIndexFiles closes the index files after they were replaced, so that the next reader opens the new ones.
-func (s *segment) forgetIndexFiles() {
+// closeIndexFiles closes the index files after they were replaced, so that the next reader opens the new ones.
+func (s *segment) closeIndexFiles() {
 	if h := s.handle.Load(); h != nil && h.ref() {
 		h.mu.Lock()
 		if h.index != nil {

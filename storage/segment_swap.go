@@ -90,7 +90,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	defer h.unref()
 	s.txnsNow.Store(&txns)
 	l.home.Load().files.add(s, -1)
-	l.home.Load().bytes.Add(s.size.Load() + s.besides.Load() - 1)
+	l.home.Load().bytes.Add(s.size.Load() + s.indexBytesPlusOne.Load() - 1)
 
 	l.mu.Lock()
 	last := old[len(old)-1]
@@ -108,7 +108,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	due := max(l.nowMillis, now) + l.cfg.Load().FileDeleteDelayMillis
 	var err error
 	for _, o := range old {
-		if _, err = l.doom(o, due); err != nil {
+		if _, err = l.scheduleDeletion(o, due); err != nil {
 			break
 		}
 	}

@@ -37,11 +37,11 @@ func (l *Log) sync(all bool) error {
 		segments, end = segments[:len(segments)-1], v.active().base
 	}
 	// If no batch is durable, the directory needn't be either: after a crash it is created again.
-	if l.durable.Load() >= end && !l.epochs.owed() && (end == 0 || !l.dirUnsynced && l.folderMade == 0) {
+	if l.durable.Load() >= end && !l.epochs.owed() && (end == 0 || !l.dirUnsynced && l.dirCreatedChange == 0) {
 		l.mu.Unlock()
 		return nil
 	}
-	dir, folderMade := l.dirUnsynced, l.folderMade
+	dir, dirCreated := l.dirUnsynced, l.dirCreatedChange
 	err := l.syncSmallFiles(segments, &dir)
 	if err != nil { // nothing is marked as synced yet, so after a lack of space the next sync repeats it
 		l.dirUnsynced = dir
@@ -49,11 +49,11 @@ func (l *Log) sync(all bool) error {
 		return l.fail("syncing", err)
 	}
 	dirty := takeDirty(segments)
-	l.dirUnsynced, l.folderMade = false, 0
+	l.dirUnsynced, l.dirCreatedChange = false, 0
 	l.mu.Unlock()
 
-	if folderMade > 0 {
-		err = l.home.Load().sync(folderMade)
+	if dirCreated > 0 {
+		err = l.home.Load().sync(dirCreated)
 	}
 	if err == nil && dir {
 		err = l.fs.SyncDir(l.dir)
@@ -64,7 +64,7 @@ func (l *Log) sync(all bool) error {
 	if rest, err := syncSegments(dirty); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return l.notSynced(rest, err)
+		return l.syncError(rest, err)
 	}
 	if all {
 		v.active().syncAgainMillis.Store(0)
@@ -125,10 +125,10 @@ func syncSegments(dirty []*segment) (rest []*segment, err error) {
 // unsyncedRetryMillis is how long appends fail after a sync that found no space, until one of them retries the sync.
 const unsyncedRetryMillis = 1000
 
-// notSynced returns the error of a failed sync; rest are the segments that aren't synced. If the only problem was a
+// syncError returns the error of a failed sync; rest are the segments that aren't synced. If the only problem was a
 // lack of space, the log continues once there is some. Until then nothing is appended after bytes that may be lost. The
 // caller holds mu.
-func (l *Log) notSynced(rest []*segment, err error) error {
+func (l *Log) syncError(rest []*segment, err error) error {
 	held.Check(&l.mu)
 	if !vfs.NoSpaceToSync(err) && !vfs.NoSpace(err) {
 		return l.failStop("syncing", err)
@@ -144,7 +144,7 @@ func (l *Log) notSynced(rest []*segment, err error) error {
 func (l *Log) syncAgain() error {
 	v := l.view.Load()
 	if rest, err := syncSegments(takeDirty(v.segments)); err != nil {
-		return l.notSynced(rest, err)
+		return l.syncError(rest, err)
 	}
 	v.active().syncAgainMillis.Store(0)
 	return nil
@@ -153,7 +153,7 @@ func (l *Log) syncAgain() error {
 func (s *segment) sync() error {
 	h, err := s.acquire()
 	if err != nil {
-		if s.gone.Load() || s.wasSetAside(err) { // deleted; without space to rename it, it is already gone
+		if s.gone.Load() || s.wasRenamedForDeletion(err) { // deleted; without space to rename it, it is already gone
 			return nil
 		}
 		return err

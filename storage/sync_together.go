@@ -2,15 +2,15 @@ package storage
 
 import "golang.org/x/sync/errgroup"
 
-// beginAtOnce is how many logs SyncTogether prepares concurrently.
-const beginAtOnce = 16
+// concurrentSyncs is how many logs SyncTogether prepares concurrently.
+const concurrentSyncs = 16
 
 // SyncTogether makes logs durable with one call of syncAll, which syncs their whole file system and reports whether
 // that worked. It first writes what Close would write, so that Close finds nothing left to sync. What it skips, or
 // syncAll fails to sync, is left to Close.
 func SyncTogether(logs []*Log, syncAll func() bool) {
 	var g errgroup.Group
-	g.SetLimit(beginAtOnce)
+	g.SetLimit(concurrentSyncs)
 	begun := make([]*pendingSync, len(logs))
 	for i, l := range logs {
 		g.Go(func() error {
@@ -36,7 +36,7 @@ type pendingSync struct {
 	txns       []*segment // those whose transaction index has to be synced
 	epochs     bool       // whether the leader epochs have to be synced
 	dir        bool       // whether the directory has to be synced
-	folderMade int64
+	dirCreated int64
 }
 
 // beginSync writes all that a start without recovery needs, and notes what has to be synced. It returns nil if there is
@@ -46,7 +46,7 @@ func beginSync(l *Log) *pendingSync {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := &pendingSync{log: l, view: l.view.Load()}
-	if l.writable() != nil || l.uncut || l.durable.Load() >= p.view.leo || !p.write() {
+	if l.writable() != nil || l.needsTruncation || l.durable.Load() >= p.view.leo || !p.write() {
 		l.syncMu.Unlock()
 		return nil
 	}
@@ -62,7 +62,7 @@ func beginSync(l *Log) *pendingSync {
 	}
 	p.epochs, l.epochs.unsynced = l.epochs.unsynced, false
 	p.dir, l.dirUnsynced = l.dirUnsynced, false
-	p.folderMade, l.folderMade = l.folderMade, 0
+	p.dirCreated, l.dirCreatedChange = l.dirCreatedChange, 0
 	return p
 }
 
@@ -115,5 +115,5 @@ func (p *pendingSync) end(done bool) {
 	}
 	l.epochs.unsynced = l.epochs.unsynced || p.epochs
 	l.dirUnsynced = l.dirUnsynced || p.dir
-	l.folderMade = max(l.folderMade, p.folderMade)
+	l.dirCreatedChange = max(l.dirCreatedChange, p.dirCreated)
 }

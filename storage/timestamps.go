@@ -25,7 +25,7 @@ func (l *Log) OffsetForTimestamp(timestampMillis, upTo int64) (found TimestampOf
 
 func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (TimestampOffset, error) {
 	for i := v.floor(v.start); i < len(v.segments); i++ {
-		newest, err := l.newestOf(v, i)
+		newest, err := l.maxTimeEntry(v, i)
 		if err != nil {
 			return nothingFound, l.readError(v.segments[i], err)
 		}
@@ -126,7 +126,7 @@ func (l *Log) MaxTimestamp(upTo int64) (found TimestampOffset, err error) {
 func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	best, at := timeEntry{timestamp: noTimestamp}, -1
 	for i := range v.segments {
-		newest, err := l.newestOf(v, i)
+		newest, err := l.maxTimeEntry(v, i)
 		if err != nil {
 			return nothingFound, l.readError(v.segments[i], err)
 		}

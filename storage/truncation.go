@@ -43,7 +43,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	if err := l.truncate(v, offset); err != nil {
 		return l.failStop("truncating", err) // half done, even if it only ran out of space
 	}
-	l.uncut = false
+	l.needsTruncation = false
 	if l.view.Load().leo < v.start { // there was a gap before offset
 		return l.restartLogged(v.start)
 	}
@@ -118,9 +118,9 @@ func (l *Log) lowerHighWatermark(offset int64) error {
 // noCeiling is the value of Log.startCeiling while it limits nothing.
 const noCeiling = -1
 
-// noteRestart makes it durable that the log begins at offset, before the log is emptied. startCeiling or startFloor
+// saveResetOffset makes it durable that the log begins at offset, before the log is emptied. startCeiling or startFloor
 // makes concurrent checkpoints agree.
-func (l *Log) noteRestart(offset int64) error {
+func (l *Log) saveResetOffset(offset int64) error {
 	start := l.view.Load().start
 	if offset == 0 && start == 0 {
 		return nil
@@ -193,7 +193,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.doubtful = [2]int64{min(old.doubtful[0], pos), min(old.doubtful[1], pos)}
 	s.synced, s.dropped = min(old.synced, pos), old.dropped
 	s.syncAgainMillis.Store(v.active().syncAgainMillis.Load())
-	if err := old.cutLog(h, pos); err != nil {
+	if err := old.truncateLogFile(h, pos); err != nil {
 		return err
 	}
 	b := indexBuilder{interval: l.cfg.Load().IndexIntervalBytes, base: s.base,
@@ -292,7 +292,7 @@ func (l *Log) restartLogged(offset int64) error {
 	}
 	defer l.startCeiling.Store(noCeiling)
 	defer l.startFloor.Store(0)
-	if err := l.noteRestart(offset); err != nil {
+	if err := l.saveResetOffset(offset); err != nil {
 		return l.fail("writing the log start", err)
 	}
 	if err := l.lowerDurable(min(offset, l.view.Load().segments[0].base)); err != nil {
@@ -305,14 +305,14 @@ func (l *Log) restartLogged(offset int64) error {
 		return l.failStop("starting anew", err) // half done, even if it only ran out of space
 	}
 	l.highWater.Store(offset)
-	l.uncut = false
+	l.needsTruncation = false
 	return nil
 }
 
 // restart removes all segments and begins a new one at offset. It aborts a compaction under way. The caller holds mu.
 func (l *Log) restart(offset, now int64) error {
 	held.Check(&l.mu)
-	if err := l.makeFolder(); err != nil {
+	if err := l.createDir(); err != nil {
 		return err
 	}
 	l.rewound.Add(1)

@@ -352,14 +352,14 @@ func (c *checker) record(s *span, kind string) {
 	index := c.index
 	c.index++
 	if c.rules.CompactedTopic && s.keyStart < 0 {
-		c.refuse(index, "Compacted topic cannot accept message without key in topic partition "+c.rules.Partition)
+		c.rejectRecord(index, "Compacted topic cannot accept message without key in topic partition "+c.rules.Partition)
 		return
 	}
 	if c.rules.TimestampType == CreateTime && ts != NoTimestamp {
 		// These differences may overflow, as they do in Kafka.
 		if age := c.rules.NowMillis - ts; age > c.rules.TimestampBeforeMaxMillis || -age > c.rules.TimestampAfterMaxMillis {
 			c.timestamp = true
-			c.refuse(index, fmt.Sprintf(
+			c.rejectRecord(index, fmt.Sprintf(
 				"Timestamp %d of message with offset %d is out of range. The timestamp should be within [%d, %d]",
 				ts, c.h.BaseOffset+int64(s.offsetDelta), c.rules.NowMillis-c.rules.TimestampBeforeMaxMillis,
 				c.rules.NowMillis+c.rules.TimestampAfterMaxMillis))
@@ -367,7 +367,7 @@ func (c *checker) record(s *span, kind string) {
 		}
 	} else if c.h.TimestampType() == LogAppendTime {
 		c.timestamp = true
-		c.refuse(index, fmt.Sprintf(
+		c.rejectRecord(index, fmt.Sprintf(
 			"Invalid timestamp type in message %s(offset=%d, timestamp=%d, key=%d bytes, value=%d bytes). "+
 				"Producer should not set timestamp type to LogAppendTime.", kind, c.h.BaseOffset+int64(s.offsetDelta), ts,
 			sizeIn(kind, s.keyStart, s.keyEnd), sizeIn(kind, s.valueStart, s.valueEnd)))
@@ -388,7 +388,7 @@ func sizeIn(kind string, start, end int) int {
 	return end - start
 }
 
-func (c *checker) refuse(index int32, message string) {
+func (c *checker) rejectRecord(index int32, message string) {
 	c.refused++
 	if len(c.errs) < maxRecordErrors {
 		c.errs = append(c.errs, RecordError{Index: index, Message: message})

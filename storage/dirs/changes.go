@@ -18,14 +18,14 @@ import (
 //	the order changes, A stays the metadata's     continues
 //	an empty directory is added after A           continues
 //	partitions were moved by hand                 continues
-//	a partition's directory was removed           continues, with a warning                       warnOfVanished
+//	a partition's directory was removed           continues, with a warning                       warnAboutMissingLogs
 //	B is omitted, and had no partitions           continues
 //	B,A or NEW,A,B, or metadata.log.dir is new    is rejected                                     metadataElsewhere
 //	A is omitted or not mounted                   is rejected                                     metadata(Dir)Missing
 //	A has lost its log                            is rejected; a cluster node rejoins             metadataMissing
 //	A is an older copy than B                     is rejected; a cluster node catches up          metadataOlder
 //	B is another cluster's or another node's      is rejected                                     OpenManager
-//	B is another broker's, with the same IDs      is rejected                                     foreign
+//	B is another broker's, with the same IDs      is rejected                                     checkForeignDir
 //	B can't be read                               B's partitions are offline                      Findings.Unreadable
 //	B is omitted, not mounted, or replaced        B's partitions aren't led, and not re-created   Findings.Missing
 //	B is back                                     they are led again                              Findings.Returned
@@ -190,7 +190,7 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 	if len(want.Dirs) == 0 {
 		clear(unexpected)
 	}
-	if err := foreign(dirs, unexpected, logs, want); err != nil {
+	if err := checkForeignDir(dirs, unexpected, logs, want); err != nil {
 		return f, err
 	}
 	current := make(map[storage.TopicPartition]bool, len(logs))
@@ -220,15 +220,15 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 	return f, nil
 }
 
-// foreign rejects a directory that wasn't there at the last start, and has only topics that the metadata don't know.
-// Brokers that were given the same cluster ID and node ID can't be told apart otherwise.
-func foreign(dirs []DirState, unexpected map[string]DirState, logs []StoredLog,
+// checkForeignDir rejects a directory that wasn't there at the last start, and has only topics that the metadata don't
+// know. Brokers that were given the same cluster ID and node ID can't be told apart otherwise.
+func checkForeignDir(dirs []DirState, unexpected map[string]DirState, logs []StoredLog,
 	want Expected) error {
 	for _, d := range dirs {
 		if _, ok := unexpected[d.Path]; !ok || d.New {
 			continue
 		}
-		if example, known := acquaintance(d.Path, logs, want); example != "" && !known {
+		if example, known := findKnownTopics(d.Path, logs, want); example != "" && !known {
 			return fmt.Errorf("%w: %s wasn't a data directory at the last start, and the metadata in %s has none of its "+
 				"partitions, such as %s: it belongs to another broker, or its topics were deleted. Omit it or empty it",
 				ErrMismatch, d.Path, want.MetadataDir, example)
@@ -237,10 +237,10 @@ func foreign(dirs []DirState, unexpected map[string]DirState, logs []StoredLog,
 	return nil
 }
 
-// acquaintance reports whether the metadata know a topic in a directory, and names a partition there that they don't
+// findKnownTopics reports whether the metadata know a topic in a directory, and names a partition there that they don't
 // know. A loss of power can take a partition directory's topic ID: it is unknown then if the broker has no use for the
 // directory.
-func acquaintance(dir string, logs []StoredLog, want Expected) (unknown string, known bool) {
+func findKnownTopics(dir string, logs []StoredLog, want Expected) (unknown string, known bool) {
 	elsewhere := map[storage.TopicPartition]bool{}
 	for _, l := range logs {
 		elsewhere[l.TP] = elsewhere[l.TP] || l.Dir != dir

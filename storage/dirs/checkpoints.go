@@ -26,7 +26,7 @@ func (m *Manager) Checkpoint() error {
 			errs = append(errs, err)
 		}
 	}
-	return joinFew(append(errs, m.writeCheckpoints())...)
+	return joinFirstErrors(append(errs, m.writeCheckpoints())...)
 }
 
 // writeCheckpoints writes all checkpoint files that have changed.
@@ -191,8 +191,8 @@ func (m *Manager) lowerToEnd(ml *managedLog, l *storage.Log) error {
 	return nil
 }
 
-// forget removes a partition from a directory's checkpoint files.
-func (m *Manager) forget(d *dataDir, tp storage.TopicPartition) error {
+// removeFromCheckpoints removes a partition from a directory's checkpoint files.
+func (m *Manager) removeFromCheckpoints(d *dataDir, tp storage.TopicPartition) error {
 	m.checkpointMu.Lock()
 	defer m.checkpointMu.Unlock()
 	for c, saved := range d.saved {

@@ -43,7 +43,7 @@ func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error)
 				}
 				maps.Copy(merged[e.Name()], read)
 			case e.IsDir() && partition && tp.Topic != metadataTopic:
-				if files, err = readFolder(fsys, dir, e.Name(), &limit, files); err != nil {
+				if files, err = readPartitionDir(fsys, dir, e.Name(), &limit, files); err != nil {
 					return nil, err
 				}
 			}
@@ -57,7 +57,7 @@ func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error)
 	return files, nil
 }
 
-func readFolder(fsys vfs.FS, dir, folder string, limit *int64, files []StoredFile) ([]StoredFile, error) {
+func readPartitionDir(fsys vfs.FS, dir, folder string, limit *int64, files []StoredFile) ([]StoredFile, error) {
 	entries, err := fsys.ReadDir(dir + "/" + folder)
 	if err != nil {
 		return nil, err

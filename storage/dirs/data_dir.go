@@ -32,7 +32,7 @@ type dataDir struct {
 	// futures are the partition directories of unfinished moves that the previous process left, by partition.
 	futures map[storage.TopicPartition]futureDir
 
-	// settled is closed once the work is done that besideStart began last, or nil if there is none. The Manager's mu
+	// settled is closed once the work is done that runInBackground began last, or nil if there is none. The Manager's mu
 	// guards it.
 	settled chan struct{}
 	// home is what the logs in the directory know of it.
@@ -72,7 +72,7 @@ func (m *Manager) openDir(p string) (*dataDir, error) {
 	if err != nil {
 		return d, err
 	}
-	if err := m.besideStart(d, func() error { return vfs.SyncDirs(fsys, parents) }); err != nil {
+	if err := m.runInBackground(d, func() error { return vfs.SyncDirs(fsys, parents) }); err != nil {
 		return d, err
 	}
 	lock, err := fsys.Lock(p + "/" + lockFile)
@@ -165,7 +165,7 @@ func (m *Manager) readDir(d *dataDir) error {
 			return err
 		}
 	}
-	return m.besideStart(d, func() error { return m.syncDir(d.path) })
+	return m.runInBackground(d, func() error { return m.syncDir(d.path) })
 }
 
 // readTopicID returns the topic ID of a partition's directory, or zero if its partition.metadata is missing or corrupt.

@@ -130,5 +130,5 @@ func (m *Manager) RemoveDeleted(now int64) error {
 			errs = append(errs, err)
 		}
 	}
-	return joinFew(errs...)
+	return joinFirstErrors(errs...)
 }

@@ -148,7 +148,7 @@ func (m *Manager) writeIdentity(d *dataDir) error {
 	if want == d.meta {
 		return nil
 	}
-	if err := m.besideStart(d, func() error { return writeMeta(m.cfg.FS, d.path, want) }); err != nil {
+	if err := m.runInBackground(d, func() error { return writeMeta(m.cfg.FS, d.path, want) }); err != nil {
 		return err
 	}
 	d.meta = want

@@ -29,9 +29,9 @@ const (
 	metadataTopic = "__cluster_metadata"
 
 	defaultRecoveryThreads = 2
-	// closingAtOnce is how many logs Close closes concurrently, at least. Each waits for its own syncs, and file systems
+	// minCloseWorkers is how many logs Close closes concurrently, at least. Each waits for its own syncs, and file systems
 	// commit concurrent syncs together.
-	closingAtOnce = 16
+	minCloseWorkers = 16
 
 	defaultMaxOpenFiles     = 1024
 	defaultMaxUnsyncedFiles = 1 << 16
@@ -49,7 +49,7 @@ type ManagerConfig struct {
 	// NowMillis returns the current time in Unix milliseconds.
 	NowMillis func() int64
 	// RecoveryThreads is how many logs Close closes concurrently (num.recovery.threads.per.data.dir), but at least
-	// closingAtOnce.
+	// minCloseWorkers.
 	RecoveryThreads int
 	// MaxOpenFiles limits the .log files that are kept open while they are unused.
 	MaxOpenFiles int
@@ -162,8 +162,8 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 		m.unlock()
 		return nil, err
 	}
-	m.sortFutures()
-	m.warnOfVanished()
+	m.discardExtraFutures()
+	m.warnAboutMissingLogs()
 	return m, nil
 }
 
@@ -263,7 +263,7 @@ func (m *Manager) Close() error {
 	}
 	m.syncTogether()
 	var g errgroup.Group
-	g.SetLimit(max(m.cfg.RecoveryThreads, closingAtOnce))
+	g.SetLimit(max(m.cfg.RecoveryThreads, minCloseWorkers))
 	errs := make([]error, len(logs))
 	for i, l := range logs {
 		g.Go(func() error {
@@ -272,7 +272,7 @@ func (m *Manager) Close() error {
 		})
 	}
 	_ = g.Wait() // the functions return no errors
-	err := joinFew(append(errs, m.writeCheckpoints())...)
+	err := joinFirstErrors(append(errs, m.writeCheckpoints())...)
 	for _, d := range m.dirs {
 		if err == nil {
 			err = m.markClean(d)

@@ -13,8 +13,8 @@ import (
 // the partition's name, under the log's locks, and the log continues in it.
 //
 // A crash leaves the old directory, the new one, or for a moment both, with the same records. If there are both, the
-// new one has the file storage.FileMoveMark, and the next start uses it (Manager.decide). A restarted broker continues
-// an unfinished copy with the part that still equals the source.
+// new one has the file storage.FileMoveMark, and the next start uses it (Manager.resolveDuplicate). A restarted broker
+// continues an unfinished copy with the part that still equals the source.
 type Move struct {
 	m        *Manager
 	ml       *managedLog
@@ -140,7 +140,7 @@ func (mv *Move) abandon() {
 	if done || failed {
 		return // after a failure the next start removes or resumes the copy
 	}
-	m.discardFolder(mv.to, mv.folder, mv.ml.tp)
+	m.discardDir(mv.to, mv.folder, mv.ml.tp)
 	mv.folder = ""
 }
 
@@ -150,7 +150,7 @@ func (mv *Move) open() error {
 	o.Logger = o.Logger.With("move", "future log")
 	err := mv.copy.Open(mv.folder, o)
 	if errors.Is(err, storage.ErrStaleCopy) {
-		mv.m.discardFolder(mv.to, mv.folder, mv.ml.tp)
+		mv.m.discardDir(mv.to, mv.folder, mv.ml.tp)
 		name, err := futureName(mv.ml.tp)
 		if err != nil {
 			return err

@@ -136,9 +136,9 @@ func (m *Manager) closeMoves() {
 	}
 }
 
-// discardFolder renames a partition directory, durably, so that it counts as deleted. RemoveDeleted or the next start
+// discardDir renames a partition directory, durably, so that it counts as deleted. RemoveDeleted or the next start
 // removes it.
-func (m *Manager) discardFolder(d *dataDir, folder string, tp storage.TopicPartition) {
+func (m *Manager) discardDir(d *dataDir, folder string, tp storage.TopicPartition) {
 	to := d.path + "/" + asideName(tp, deleteSuffix)
 	err := renameAside(m.cfg.FS, folder, to)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -159,9 +159,9 @@ func (m *Manager) discardFolder(d *dataDir, folder string, tp storage.TopicParti
 	m.mu.Unlock()
 }
 
-// sortFutures discards future directories until each partition has at most one, and none in the data directory that
-// already has the partition.
-func (m *Manager) sortFutures() {
+// discardExtraFutures discards future directories until each partition has at most one, and none in the data directory
+// that already has the partition.
+func (m *Manager) discardExtraFutures() {
 	seen := map[storage.TopicPartition]bool{}
 	for _, d := range m.dirs {
 		if d.err != nil {
@@ -170,7 +170,7 @@ func (m *Manager) sortFutures() {
 		for tp, f := range d.futures {
 			if _, stored := d.stored[tp]; stored || seen[tp] {
 				delete(d.futures, tp)
-				m.discardFolder(d, d.path+"/"+f.name, tp)
+				m.discardDir(d, d.path+"/"+f.name, tp)
 				continue
 			}
 			seen[tp] = true

@@ -75,7 +75,7 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 		if !had {
 			d.logs++
 		}
-		also := m.alsoIn(tp, d)
+		also := m.otherDirsWith(tp, d)
 		m.mu.Unlock()
 		log, where, err := m.openIn(ml, d, id, cfg, had, also)
 		if storage.DiskFailed(err) {
@@ -98,14 +98,14 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 	m.settle(d)
 	if !had {
 		// Checkpoints may still have offsets of a deleted partition with the same name.
-		err = m.forget(d, tp)
+		err = m.removeFromCheckpoints(d, tp)
 	}
 	if err == nil {
 		log, err = m.openLog(ml, d, id, cfg, had)
 	}
 	for _, other := range also {
 		if err == nil {
-			log, where, err = m.decide(ml, log, other, id, cfg)
+			log, where, err = m.resolveDuplicate(ml, log, other, id, cfg)
 		}
 	}
 	if err == nil {

@@ -5,9 +5,9 @@ import "github.com/kbroker/kbroker/storage/vfs"
 // What a start changes in a data directory itself has to be durable before any log in it is opened, because the next
 // start judges the logs by it. On a disk that takes several syncs, so it is done beside the rest of the start.
 
-// besideStart does some work on a directory, after all earlier work of that kind. On a disk it returns immediately, and
-// an error takes the directory offline. Otherwise it returns the error. The caller has d for itself or holds mu.
-func (m *Manager) besideStart(d *dataDir, work func() error) error {
+// runInBackground does some work on a directory, after all earlier work of that kind. On a disk it returns immediately,
+// and an error takes the directory offline. Otherwise it returns the error. The caller has d for itself or holds mu.
+func (m *Manager) runInBackground(d *dataDir, work func() error) error {
 	if !vfs.OnDisk(m.cfg.FS) {
 		return work()
 	}
@@ -25,7 +25,7 @@ func (m *Manager) besideStart(d *dataDir, work func() error) error {
 	return nil
 }
 
-// settle waits until all work that besideStart began on a directory is done. The caller doesn't hold mu.
+// settle waits until all work that runInBackground began on a directory is done. The caller doesn't hold mu.
 func (m *Manager) settle(d *dataDir) {
 	m.mu.Lock()
 	done := d.settled

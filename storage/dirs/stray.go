@@ -39,8 +39,8 @@ func (m *Manager) SetAside(tp storage.TopicPartition, dir string) error {
 	return nil
 }
 
-// setAside is SetAside for one of two directories of a partition that is being opened.
-func (m *Manager) setAside(tp storage.TopicPartition, d *dataDir) error {
+// renameDuplicateToStray is SetAside for one of two directories of a partition that is being opened.
+func (m *Manager) renameDuplicateToStray(tp storage.TopicPartition, d *dataDir) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.rename(tp, d)

@@ -58,9 +58,9 @@ func Dump(ctx context.Context, fsys vfs.FS, name string, w io.Writer, o DumpOpti
 		return err
 	}
 	if info.IsDir() {
-		err = d.folder(name, 0)
+		err = d.dumpDir(name, 0)
 	} else {
-		err = d.file(name, nameFolder(path.Dir(name)), true)
+		err = d.file(name, parseDirName(path.Dir(name)), true)
 	}
 	if errors.Is(err, errLimit) {
 		return nil
@@ -89,13 +89,13 @@ func (d *dumper) count() error {
 // onlyRecords reports whether only records are shown, without batches and other files.
 func (d *dumper) onlyRecords() bool { return d.o.Key != nil }
 
-// folder dumps the files in a directory, and in its directories down to the partitions.
-func (d *dumper) folder(dir string, depth int) error {
+// dumpDir dumps the files in a directory, and in its directories down to the partitions.
+func (d *dumper) dumpDir(dir string, depth int) error {
 	entries, err := d.fs.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	folder := nameFolder(dir)
+	folder := parseDirName(dir)
 	ends := segmentEnds(entries)
 	var folders []string
 	for _, e := range orderFiles(entries) {
@@ -103,7 +103,7 @@ func (d *dumper) folder(dir string, depth int) error {
 			return err
 		}
 		if e.IsDir() {
-			if f := nameFolder(e.Name()); f.set {
+			if f := parseDirName(e.Name()); f.set {
 				folders = append(folders, e.Name())
 			}
 			continue
@@ -127,7 +127,7 @@ func (d *dumper) folder(dir string, depth int) error {
 		return nil
 	}
 	for _, name := range folders {
-		if err := d.folder(path.Join(dir, name), depth+1); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := d.dumpDir(path.Join(dir, name), depth+1); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -99,8 +99,8 @@ type folder struct {
 	aside string
 }
 
-// nameFolder parses the name of a directory.
-func nameFolder(p string) folder {
+// parseDirName parses the name of a directory.
+func parseDirName(p string) folder {
 	f := folder{path: p}
 	name := path.Base(p)
 	for _, suffix := range []string{"-delete", "-stray", "-future"} {

@@ -43,7 +43,7 @@ func (p *partition) tryStart() error {
 		if c.Ahead {
 			continue
 		}
-		if err := p.cut(c); err != nil {
+		if err := p.reportTruncation(c); err != nil {
 			return err
 		}
 	}
@@ -77,8 +77,8 @@ func (p *partition) fitsInMemory() bool {
 	})
 }
 
-// cut reports the records that a start would truncate.
-func (p *partition) cut(c storage.Cut) error {
+// reportTruncation reports the records that a start would truncate.
+func (p *partition) reportTruncation(c storage.Cut) error {
 	name := storage.SegmentFileName(c.Segment, storage.FileLog)
 	s := Damage
 	if p.report.Running && c.Segments == 0 {

@@ -50,7 +50,7 @@ func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Repo
 	if err != nil {
 		return v.report, err
 	}
-	if folder := nameFolder(dir); folder.set && isPartition(entries) {
+	if folder := parseDirName(dir); folder.set && isPartition(entries) {
 		err = v.onePartition(folder)
 	} else {
 		err = v.dataDir(dir, entries)
@@ -152,7 +152,7 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 			}
 			continue
 		}
-		f := nameFolder(p)
+		f := parseDirName(p)
 		switch {
 		case f.aside == "-future":
 			if err := v.foundIn(p, Note, "future-folder",

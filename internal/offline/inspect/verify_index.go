@@ -86,21 +86,21 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 		if errors.Is(err, fs.ErrNotExist) {
 			// If this is only a note, the trial start reports it.
 			if c.kind != storage.FileTxnIndex && size > 0 && x.severity() != Note {
-				if err := x.tell(c.kind, x.severity(), -1, "missing; it is rebuilt from the log"); err != nil {
+				if err := x.report(c.kind, x.severity(), -1, "missing; it is rebuilt from the log"); err != nil {
 					return x, err
 				}
 			}
 			continue
 		}
 		if err != nil {
-			if err := x.tell(c.kind, Mend, -1, "can't be read: %v", err); err != nil {
+			if err := x.report(c.kind, Mend, -1, "can't be read: %v", err); err != nil {
 				return x, err
 			}
 			continue
 		}
 		x.files = append(x.files, f)
 		if rest := n % int64(c.entry); rest != 0 {
-			if err := x.tell(c.kind, x.severity(), n-rest, "a torn entry of %d bytes; the file is rebuilt from the log",
+			if err := x.report(c.kind, x.severity(), n-rest, "a torn entry of %d bytes; the file is rebuilt from the log",
 				rest); err != nil {
 				return x, err
 			}
@@ -121,7 +121,7 @@ func (x *indexes) path(kind storage.FileKind) string {
 // severity returns the severity of a problem with a whole index.
 func (x *indexes) severity() Severity { return x.p.auxiliary(x.base, x.active) }
 
-func (x *indexes) tell(kind storage.FileKind, s Severity, pos int64, format string, args ...any) error {
+func (x *indexes) report(kind storage.FileKind, s Severity, pos int64, format string, args ...any) error {
 	return x.p.tell(storage.SegmentFileName(x.base, kind), s, string(kind), pos, -1, format, args...)
 }
 
@@ -133,7 +133,7 @@ func (x *indexes) giveUp(kind storage.FileKind, r **entryReader, format string, 
 		return nil
 	}
 	*r = nil
-	return x.tell(kind, x.p.auxiliary(x.p.next, x.active), pos,
+	return x.report(kind, x.p.auxiliary(x.p.next, x.active), pos,
 		"entry %s; the file is rebuilt from the log when the broker detects this, or when you remove it",
 		fmt.Sprintf(format, args...))
 }
@@ -315,7 +315,7 @@ func (x *indexes) end() error {
 		r    *entryReader
 	}{{storage.FileIndex, x.offsets}, {storage.FileTimeIndex, x.times}, {storage.FileTxnIndex, x.aborted}} {
 		if c.r != nil && c.r.err != nil {
-			if err := x.tell(c.kind, Mend, c.r.pos, "the rest can't be read: %v", c.r.err); err != nil {
+			if err := x.report(c.kind, Mend, c.r.pos, "the rest can't be read: %v", c.r.err); err != nil {
 				return err
 			}
 		}

@@ -8,7 +8,7 @@ func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int
 	if i >= len(v.segments)-1 || v.endOf(i) > highWatermark {
 		return 0, 0, false, nil
 	}
-	newest, err := l.newestMillis(v, i)
+	newest, err := l.maxTimestampMillis(v, i)
 	if err != nil {
 		return 0, 0, false, err
 	}

@@ -9,17 +9,17 @@ import (
 // toldPartitions is how many partitions a warning names.
 const toldPartitions = 10
 
-// warnOfVanished names the partitions that had records at the last clean stop, and have no directory now. As in Kafka
-// they start empty, unless other brokers have them. After a crash the checkpoints may still list what was deleted on
-// purpose.
-func (m *Manager) warnOfVanished() {
+// warnAboutMissingLogs names the partitions that had records at the last clean stop, and have no directory now. As in
+// Kafka they start empty, unless other brokers have them. After a crash the checkpoints may still list what was deleted
+// on purpose.
+func (m *Manager) warnAboutMissingLogs() {
 	var names []string
 	for _, d := range m.dirs {
 		if !d.clean {
 			continue
 		}
 		for tp, offset := range d.saved[highWatermarks] {
-			if offset > 0 && !m.mayHaveFolder(tp) {
+			if offset > 0 && !m.mayHaveDir(tp) {
 				names = append(names, tp.String())
 			}
 		}
@@ -32,7 +32,7 @@ func (m *Manager) warnOfVanished() {
 	}
 }
 
-func (m *Manager) mayHaveFolder(tp storage.TopicPartition) bool {
+func (m *Manager) mayHaveDir(tp storage.TopicPartition) bool {
 	return slices.ContainsFunc(m.dirs, func(d *dataDir) bool {
 		_, stored := d.stored[tp]
 		return stored || d.err != nil

@@ -13,8 +13,8 @@ import (
 const (
 	// aheadStep divides the position where zeros end.
 	aheadStep = 64 << 10
-	// aheadMost is the maximum number of zeros after a file's last batch.
-	aheadMost = 2 * aheadStep
+	// maxZerosAhead is the maximum number of zeros after a file's last batch.
+	maxZerosAhead = 2 * aheadStep
 	// aheadBatch is the size of the largest appends for which zeros are written: larger ones take long anyway.
 	aheadBatch = aheadStep / 4
 	// oftenSyncs in oftenMillis are so many syncs that zeros are worth their disk space.
@@ -25,7 +25,7 @@ const (
 	diskPage = 4096
 )
 
-var zeros [aheadMost]byte
+var zeros [maxZerosAhead]byte
 
 // ahead tracks the zeros after an active segment's batches, which make syncs cheaper (see the package comment,
 // Appending). The log's mutex guards it, except for syncs.
@@ -72,15 +72,15 @@ func (l *Log) writeAhead(s *segment, h *handle, parts [][]byte) {
 	from := max(size, a.end)
 	if _, err := h.log.WriteAt(zeros[:end-from], from); err != nil {
 		a.refused = true
-		l.uncut = h.log.Truncate(size) != nil
+		l.needsTruncation = h.log.Truncate(size) != nil
 		end = 0
 	}
 	a.end = end
 }
 
-// cutAhead truncates the zeros before the segment is rolled. It does so durably, because recovery may trust the size of
-// a segment that isn't the last one. The caller holds mu.
-func (l *Log) cutAhead(s *segment) error {
+// truncateZerosAhead truncates the zeros before the segment is rolled. It does so durably, because recovery may trust
+// the size of a segment that isn't the last one. The caller holds mu.
+func (l *Log) truncateZerosAhead(s *segment) error {
 	held.Check(&l.mu)
 	if s.ahead.end == 0 {
 		return nil
@@ -92,7 +92,7 @@ func (l *Log) cutAhead(s *segment) error {
 	}
 	defer func() { _ = f.Close() }()
 	if err := truncateDurably(f, s.size.Load()); err != nil {
-		return l.notSynced([]*segment{s}, err)
+		return l.syncError([]*segment{s}, err)
 	}
 	s.ahead.end = 0
 	return nil
@@ -101,7 +101,7 @@ func (l *Log) cutAhead(s *segment) error {
 // EndsWithZerosAhead reports whether all that a .log file of size bytes has from pos on, where the caller has found
 // zeros, are zeros that were written ahead. Beside a running broker, some may be batches by now.
 func EndsWithZerosAhead(f vfs.File, pos, size int64) (bool, error) {
-	if size%diskPage != 0 || size-pos > aheadMost {
+	if size%diskPage != 0 || size-pos > maxZerosAhead {
 		return false, nil
 	}
 	b := make([]byte, size-pos)

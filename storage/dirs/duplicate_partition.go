@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// alsoIn lists the other data directories that have the partition. The caller holds mu.
-func (m *Manager) alsoIn(tp storage.TopicPartition, d *dataDir) []*dataDir {
+// otherDirsWith lists the other data directories that have the partition. The caller holds mu.
+func (m *Manager) otherDirsWith(tp storage.TopicPartition, d *dataDir) []*dataDir {
 	held.Check(&m.mu)
 	var also []*dataDir
 	for _, c := range m.dirs {
@@ -19,13 +19,13 @@ func (m *Manager) alsoIn(tp storage.TopicPartition, d *dataDir) []*dataDir {
 	return also
 }
 
-// decide chooses between two directories of the same partition. A crash at the end of a move leaves two with the same
-// records: the new one, which has the mark, is used and the old one removed. If the old one has more records, it was
-// used while the new one couldn't be read. A partition that was re-created while its data directory was missing has a
-// later leader epoch than the directory that has returned, and is kept. A partition directory that may have records of
-// its own is renamed to -stray, never removed. decide returns the chosen log and its data directory, or an error and
-// the data directory that it came from.
-func (m *Manager) decide(ml *managedLog, log openedLog, other *dataDir, id storage.TopicID,
+// resolveDuplicate chooses between two directories of the same partition. A crash at the end of a move leaves two with
+// the same records: the new one, which has the mark, is used and the old one removed. If the old one has more records,
+// it was used while the new one couldn't be read. A partition that was re-created while its data directory was missing
+// has a later leader epoch than the directory that has returned, and is kept. A partition directory that may have
+// records of its own is renamed to -stray, never removed. decide returns the chosen log and its data directory, or an
+// error and the data directory that it came from.
+func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir, id storage.TopicID,
 	cfg storage.LogConfig) (openedLog, *dataDir, error) {
 	tp := ml.tp
 	second, err := m.openLog(ml, other, id, cfg, true)
@@ -41,7 +41,7 @@ func (m *Manager) decide(ml *managedLog, log openedLog, other *dataDir, id stora
 	}
 	loser.Discard()
 	if winner.marked && !loser.marked || loser.LogEndOffset() == 0 {
-		m.discardFolder(from, loser.Dir(), tp)
+		m.discardDir(from, loser.Dir(), tp)
 		m.mu.Lock()
 		delete(from.stored, tp)
 		from.logs--
@@ -50,7 +50,7 @@ func (m *Manager) decide(ml *managedLog, log openedLog, other *dataDir, id stora
 		m.cfg.Logger.Error("partition is in two data directories; using the newer copy and renaming the other to -stray",
 			"partition", tp.String(),
 			"taken", winner.Dir(), "set aside", loser.Dir())
-		if err := m.setAside(tp, from); err != nil {
+		if err := m.renameDuplicateToStray(tp, from); err != nil {
 			winner.Discard()
 			return openedLog{}, from, err
 		}

@@ -59,7 +59,7 @@ func TestAhead_only_logs_that_are_synced_often_have_zeros_behind_their_end(t *te
 		t.Fatal(n, "zeros in a log that is seldom synced")
 	}
 	testkit.Check(t, syncEach(l, 2*oftenSyncs, ignore))
-	if n := zerosBehind(t, l); n <= 0 || n > aheadMost {
+	if n := zerosBehind(t, l); n <= 0 || n > maxZerosAhead {
 		t.Fatal(n, "zeros in a log that is often synced")
 	}
 	if l.DiskBytes() >= aheadStep {

@@ -13,8 +13,8 @@ const toldErrors = 3
 // contains only the first few.
 type fewErrors []error
 
-// joinFew is errors.Join, but the text contains only the first few errors and the number of the others.
-func joinFew(errs ...error) error {
+// joinFirstErrors is errors.Join, but the text contains only the first few errors and the number of the others.
+func joinFirstErrors(errs ...error) error {
 	var kept fewErrors
 	for _, err := range errs {
 		if err != nil {

@@ -8,14 +8,14 @@ import (
 )
 
 func TestJoinFew_tells_a_few_and_finds_all(t *testing.T) {
-	if err := joinFew(nil, nil); err != nil {
+	if err := joinFirstErrors(nil, nil); err != nil {
 		t.Error(err)
 	}
 	errs := []error{nil}
 	for i := range 1000 {
 		errs = append(errs, fmt.Errorf("log %d", i))
 	}
-	err := joinFew(append(errs, fs.ErrNotExist)...)
+	err := joinFirstErrors(append(errs, fs.ErrNotExist)...)
 	if got, want := err.Error(), "1001 errors: log 0; log 1; log 2; and 998 more"; got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
