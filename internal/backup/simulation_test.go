@@ -256,8 +256,8 @@ func (s *simulation) checkRewind() {
 		s.counts["lossy rewind"]++
 		o.AcceptLoss = true
 		if result, err = s.restore(o); err == nil {
-			// If the last marker of a transaction is among what was lost, the first one decides.
-			s.checkNothingInvented(result, until+1)
+			// If a transaction's second marker, a millisecond after the first, is in a lost range, the first one decides.
+			s.checkNothingInvented(result, until, until+1)
 			return
 		}
 	}
@@ -272,10 +272,11 @@ func (s *simulation) checkRewind() {
 	s.compare(result, until, false)
 }
 
-// checkNothingInvented checks that each restored record had been committed at a time.
-func (s *simulation) checkNothingInvented(result restoredWorld, millis int64) {
+// checkNothingInvented checks that each restored record was written by one time, and committed by another.
+func (s *simulation) checkNothingInvented(result restoredWorld, millis, committedMillis int64) {
 	for name, topic := range s.topics {
-		committed, _ := topic.at(millis)
+		committed, _ := topic.at(committedMillis)
+		committed = slices.DeleteFunc(committed, func(r modelRecord) bool { return r.millis > millis })
 		for _, r := range result.logs[name].records {
 			if !slices.ContainsFunc(committed, func(c modelRecord) bool { return c.offset == r.offset && c.value == r.value }) {
 				s.t.Fatalf("%s has %v, which was not committed at %d", name, view{r}, millis)
@@ -286,7 +287,7 @@ func (s *simulation) checkNothingInvented(result restoredWorld, millis int64) {
 
 // compare checks a restore against the model at a time. With startMayMove, the oldest records may be missing.
 func (s *simulation) compare(result restoredWorld, millis int64, startMayMove bool) {
-	s.checkNothingInvented(result, millis)
+	s.checkNothingInvented(result, millis, millis)
 	want, _ := s.topics["table"].at(millis)
 	if got := result.logs["table"].records; !maps.Equal(got.table(), want.table()) {
 		s.t.Fatalf("table at %d:\n got %v\nwant %v\nfrom %v", millis, got.table(), want.table(), got)
