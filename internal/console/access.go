@@ -37,7 +37,7 @@ func (c *call) listUsers() (any, error) {
 	return pageOf(c, rows), nil
 }
 
-type rightRow struct {
+type aclRow struct {
 	Principal string `json:"principal"`
 	Allowed   bool   `json:"allowed"`
 	Operation string `json:"operation"`
@@ -47,28 +47,28 @@ type rightRow struct {
 	Host      string `json:"host"`
 }
 
-func (c *call) listRights() (any, error) {
+func (c *call) listACLs() (any, error) {
 	if err := c.needOnCluster(kmsg.ACLOperationDescribe); err != nil {
 		return nil, err
 	}
 	all := metadata.ACLFilter{ResourceType: int8(kmsg.ACLResourceTypeAny),
 		PatternType: int8(kmsg.ACLResourcePatternTypeAny),
 		Operation:   int8(kmsg.ACLOperationAny), Permission: int8(kmsg.ACLPermissionTypeAny)}
-	var rows []rightRow
+	var rows []aclRow
 	words := c.search()
 	for acl := range c.Image().ACLs(all) {
-		row := rightRow{acl.Principal, acl.Permission == metadata.ACLAllow, kmsg.ACLOperation(acl.Operation).String(),
+		row := aclRow{acl.Principal, acl.Permission == metadata.ACLAllow, kmsg.ACLOperation(acl.Operation).String(),
 			kmsg.ACLResourceType(acl.ResourceType).String(), acl.Name, acl.PatternType == metadata.ACLPatternPrefixed, acl.Host}
 		if words.finds(row.Principal, row.Operation, row.Resource, row.Name, row.Host) {
 			rows = append(rows, row)
 		}
 	}
-	slices.SortFunc(rows, func(a, b rightRow) int {
+	slices.SortFunc(rows, func(a, b aclRow) int {
 		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Resource, b.Resource), cmp.Compare(a.Name, b.Name),
 			cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Host, b.Host))
 	})
 	return struct {
-		list[rightRow]
+		list[aclRow]
 		// Obeyed is false without an authorizer.
 		Obeyed bool `json:"obeyed"`
 	}{pageOf(c, rows), c.cfg.Authorizer}, nil

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// callTime bounds every call except downloads.
-	callTime = 30 * time.Second
+	// callTimeout bounds every call except downloads.
+	callTimeout = 30 * time.Second
 	// maxBodyBytes bounds what the page sends.
 	maxBodyBytes = 16 << 20
 	// pageRows is how many rows a page of a list has.
@@ -72,7 +72,7 @@ type done struct{}
 // serveJSON serves the result of f as JSON, and its error as {"error": "..."}.
 func (c *Console) serveJSON(f func(*call) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), callTime)
+		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 		defer cancel()
 		var result any
 		err := errNotReady
@@ -109,8 +109,8 @@ func statusOf(err error) int {
 	return http.StatusBadGateway // a broker did not respond
 }
 
-// changing wraps the calls that change something.
-func (c *Console) changing(f func(*call) (any, error)) func(*call) (any, error) {
+// requireWrites wraps the calls that change something.
+func (c *Console) requireWrites(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(call *call) (any, error) {
 		if !c.cfg.Writes {
 			return nil, refuse(http.StatusForbidden, "the console is read-only; start the broker with --ui write to allow changes")
@@ -119,13 +119,13 @@ func (c *Console) changing(f func(*call) (any, error)) func(*call) (any, error) 
 		if kind, _, _ := mime.ParseMediaType(call.r.Header.Get("Content-Type")); kind != "application/json" {
 			return nil, refuse(http.StatusUnsupportedMediaType, "changes require Content-Type: application/json")
 		}
-		defer call.groups.outdate()
+		defer call.groups.invalidate()
 		return f(call)
 	}
 }
 
-// reading wraps the calls that hold record batches in memory.
-func reading(f func(*call) (any, error)) func(*call) (any, error) {
+// limitReaders wraps the calls that hold record batches in memory.
+func limitReaders(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(c *call) (any, error) {
 		wait, cancel := context.WithTimeout(c.ctx, readerWait)
 		defer cancel()

@@ -94,24 +94,24 @@ func (c *Console) routes() http.Handler {
 	mux := http.NewServeMux()
 	c.servePage(mux, c.page())
 	shows := func(pattern string, f func(*call) (any, error)) { mux.Handle(pattern, c.serveJSON(f)) }
-	changes := func(pattern string, f func(*call) (any, error)) { mux.Handle(pattern, c.serveJSON(c.changing(f))) }
+	changes := func(pattern string, f func(*call) (any, error)) { mux.Handle(pattern, c.serveJSON(c.requireWrites(f))) }
 
 	shows("GET /ui/api/about", (*call).about)
 	shows("GET /ui/api/topics", (*call).listTopics)
 	shows("GET /ui/api/topic", (*call).showTopic)
 	shows("GET /ui/api/topic/settings", (*call).showSettings)
-	shows("GET /ui/api/topic/readers", (*call).showReaders)
+	shows("GET /ui/api/topic/readers", (*call).showConsumers)
 	changes("POST /ui/api/topics", (*call).createTopic)
 	changes("DELETE /ui/api/topic", (*call).deleteTopic)
 	changes("POST /ui/api/topic/settings", (*call).changeSetting)
 	changes("POST /ui/api/topic/partitions", (*call).addPartitions)
 	changes("POST /ui/api/topic/empty", (*call).emptyTopic)
 
-	shows("POST /ui/api/records/search", reading((*call).searchRecords)) // its positions do not fit into a URL
-	shows("GET /ui/api/records/download", reading((*call).downloadRecords))
-	shows("GET /ui/api/record", reading((*call).showRecord))
-	shows("GET /ui/api/record/bytes", reading((*call).downloadBytes))
-	changes("POST /ui/api/records", reading((*call).sendRecord))
+	shows("POST /ui/api/records/search", limitReaders((*call).searchRecords)) // its positions do not fit into a URL
+	shows("GET /ui/api/records/download", limitReaders((*call).downloadRecords))
+	shows("GET /ui/api/record", limitReaders((*call).showRecord))
+	shows("GET /ui/api/record/bytes", limitReaders((*call).downloadBytes))
+	changes("POST /ui/api/records", limitReaders((*call).sendRecord))
 
 	shows("GET /ui/api/groups", (*call).listGroups)
 	shows("GET /ui/api/group", (*call).showGroup)
@@ -123,11 +123,11 @@ func (c *Console) routes() http.Handler {
 	shows("GET /ui/api/requests", (*call).listRequests)
 	shows("GET /ui/api/request", (*call).showRequest)
 	shows("GET /ui/api/clients", (*call).listClients)
-	shows("GET /ui/api/words", (*call).words)
+	shows("GET /ui/api/words", (*call).formChoices)
 	shows("GET /ui/api/subjects", (*call).listSubjects)
 	shows("GET /ui/api/disks", (*call).listDisks)
 	shows("GET /ui/api/users", (*call).listUsers)
-	shows("GET /ui/api/rights", (*call).listRights)
+	shows("GET /ui/api/rights", (*call).listACLs)
 	return mux
 }
 
@@ -163,11 +163,11 @@ func (c *Console) currentSession() *session {
 // about is polled, which shows that the page is open.
 func (c *call) about() (any, error) {
 	c.groups.keepWatching()
-	return c.offers(), nil
+	return c.features(), nil
 }
 
-// offers lists the features that the page may offer.
-func (c *call) offers() any {
+// features lists the features that the page may offer.
+func (c *call) features() any {
 	img := c.Image()
 	about := struct {
 		Version   string   `json:"version"`

@@ -79,7 +79,7 @@ func (c content) show(limit int) datum {
 	case json.Valid(c.raw):
 		d.Form = asJSON
 	default:
-		d.Form, d.Problem = asText, "Not valid JSON: "+whyNotJSON(c.raw)
+		d.Form, d.Problem = asText, "Not valid JSON: "+jsonSyntaxError(c.raw)
 	}
 	d.Cut = len(text) > limit
 	if d.Cut {
@@ -111,7 +111,7 @@ func looksLikeJSON(b []byte) bool {
 	return b[len(b)-1] == ']' || b[1] == '{' || b[1] == '"'
 }
 
-func whyNotJSON(b []byte) string {
+func jsonSyntaxError(b []byte) string {
 	if bytes.HasPrefix(b, []byte("\ufeff")) {
 		return "it starts with a byte order mark"
 	}

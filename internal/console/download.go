@@ -40,7 +40,7 @@ func (c *call) downloadBytes() (any, error) {
 	}
 	c.attach("application/octet-stream", fmt.Sprintf("%s-%d-%d-%s.bin", r.Topic, r.Partition, r.offset, part))
 	c.w.Header().Set("Content-Length", strconv.Itoa(len(b)))
-	_, _ = patientWriter{c.w}.Write(b) // fails only if the browser has disconnected
+	_, _ = deadlineWriter{c.w}.Write(b) // fails only if the browser has disconnected
 	return written{}, nil
 }
 
@@ -53,7 +53,7 @@ func (c *call) downloadRecords() (any, error) {
 			return nil, err
 		}
 		c.attach("application/jsonl", fmt.Sprintf("%s-%d-%d.jsonl", r.Topic, r.Partition, r.offset))
-		_, _ = patientWriter{c.w}.Write(appendLine(nil, r, c.decodeKey(r), c.decodeValue(r)))
+		_, _ = deadlineWriter{c.w}.Write(appendLine(nil, r, c.decodeKey(r), c.decodeValue(r)))
 		return written{}, nil
 	}
 	s, err := c.selection()
@@ -67,7 +67,7 @@ func (c *call) downloadRecords() (any, error) {
 	}
 	c.ctx = c.r.Context() // downloads have no overall timeout
 	c.attach("application/jsonl", s.ids[0].Topic+".jsonl")
-	out, filter := bufio.NewWriterSize(patientWriter{c.w}, downloadChunk), c.recordFilter()
+	out, filter := bufio.NewWriterSize(deadlineWriter{c.w}, downloadChunk), c.recordFilter()
 	var line []byte
 	for _, id := range s.ids {
 		err := c.scan(c.ctx, id, s.spans[id], func(r *record) (err error) {
@@ -85,10 +85,10 @@ func (c *call) downloadRecords() (any, error) {
 	return written{}, nil
 }
 
-// patientWriter extends the write deadline as long as the browser accepts bytes.
-type patientWriter struct{ w http.ResponseWriter }
+// deadlineWriter extends the write deadline as long as the browser accepts bytes.
+type deadlineWriter struct{ w http.ResponseWriter }
 
-func (p patientWriter) Write(b []byte) (sent int, err error) {
+func (p deadlineWriter) Write(b []byte) (sent int, err error) {
 	for sent < len(b) && err == nil {
 		// not every server supports deadlines
 		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadPause))

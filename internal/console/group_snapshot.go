@@ -82,7 +82,7 @@ func (s *groupSampler) run(ctx context.Context) {
 		}
 		began := time.Now()
 		groups, problems := s.kafka.allGroups(ctx)
-		made := s.latest().followedBy(began, groups, func(id partitionID, unread span) bool {
+		made := s.latest().next(began, groups, func(id partitionID, unread span) bool {
 			r, err := s.kafka.first(ctx, id, unread, func(r *record) bool { return r.transaction != aborted })
 			return r == nil && err == nil
 		})
@@ -113,8 +113,8 @@ func (s *groupSampler) keepWatching() {
 	s.watched = time.Now()
 }
 
-// outdate records that the console has changed something.
-func (s *groupSampler) outdate() {
+// invalidate records that the console has changed something.
+func (s *groupSampler) invalidate() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.outdated = time.Now()
@@ -146,9 +146,9 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 	}
 }
 
-// followedBy returns the snapshot after s. nothingIn reports whether an offset range has no records visible to
+// next returns the snapshot after s. nothingIn reports whether an offset range has no records visible to
 // consumers.
-func (s *groupSnapshot) followedBy(now time.Time, groups []*group,
+func (s *groupSnapshot) next(now time.Time, groups []*group,
 	nothingIn func(partitionID, span) bool) *groupSnapshot {
 	if now.Sub(s.began) > watchTime { // the state in between is unknown
 		s = &groupSnapshot{}
@@ -180,7 +180,7 @@ func (s *groupSnapshot) followedBy(now time.Time, groups []*group,
 			}
 			made.waits[at] = w
 		}
-		made.judge(g, now)
+		made.markStalled(g, now)
 		// Only the sampler appends, and only to the latest snapshot's samples, so snapshots can share their memory.
 		samples := s.samples[g.Name]
 		lag := g.row(func(string) bool { return true }).Lag
@@ -192,8 +192,8 @@ func (s *groupSnapshot) followedBy(now time.Time, groups []*group,
 	return made
 }
 
-// judge marks the stalled partitions of a group, and removes lag that contains no records.
-func (s *groupSnapshot) judge(g *group, now time.Time) {
+// markStalled marks the stalled partitions of a group, and removes lag that contains no records.
+func (s *groupSnapshot) markStalled(g *group, now time.Time) {
 	for i := range g.Progress {
 		p := &g.Progress[i]
 		w, known := s.waits[place{g.Name, p.partitionID}]

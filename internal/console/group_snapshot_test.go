@@ -31,7 +31,7 @@ func TestGroupSnapshot_DetectsStalledGroups(t *testing.T) {
 				g.Members = []*member{{}}
 			}
 			now = now.Add(sampleTime)
-			s = s.followedBy(now, []*group{g}, func(partitionID, span) bool { return c.markers })
+			s = s.next(now, []*group{g}, func(partitionID, span) bool { return c.markers })
 		}
 		if p := s.groups[0].Progress[0]; p.StillMillis > 0 != c.still || p.Lag != c.lag {
 			t.Errorf("%s: %+v", c.name, p)
@@ -43,7 +43,7 @@ func TestGroupSnapshot_KeepsABoundedHistoryOfExistingGroups(t *testing.T) {
 	s, now := &groupSnapshot{}, time.Unix(1e9, 0)
 	look := func(after time.Duration, name string) {
 		now = now.Add(after)
-		s = s.followedBy(now, []*group{{Name: name}}, nil)
+		s = s.next(now, []*group{{Name: name}}, nil)
 	}
 	for range 20 * maxSamples {
 		look(time.Second, "g")

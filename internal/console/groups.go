@@ -116,7 +116,7 @@ func (c *call) showGroup() (any, error) {
 		return nil, err
 	}
 	s := c.groups.latest()
-	s.judge(g, time.Now())
+	s.markStalled(g, time.Now())
 	row := g.row(c.seesTopic)
 	if row.whole {
 		row.Samples = s.samples[g.Name]

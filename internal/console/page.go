@@ -19,9 +19,9 @@ import (
 //go:embed page
 var files embed.FS
 
-// firstAnswersTime is how long the server waits for the responses that it inlines. The page requests any that are
-// missing.
-const firstAnswersTime = 200 * time.Millisecond
+// initialResponsesTimeout is how long the server waits for the responses that it inlines. The page requests any that
+// are missing.
+const initialResponsesTimeout = 200 * time.Millisecond
 
 // page is index.html as served.
 type page struct {
@@ -72,7 +72,7 @@ func (c *Console) servePage(mux *http.ServeMux, p *page) {
 		// Writing fails only if the browser has disconnected. It parses the page while the responses are computed.
 		fmt.Fprint(w, p.html)
 		_ = http.NewResponseController(w).Flush()
-		answers, _ := json.Marshal(c.firstAnswers(r)) // it escapes <, so no text can close the element
+		answers, _ := json.Marshal(c.initialResponses(r)) // it escapes <, so no text can close the element
 		fmt.Fprintf(w, "<script type=\"application/json\" id=\"answers\">%s</script>\n", answers)
 	})
 	mux.HandleFunc("GET /ui/{$}", func(w http.ResponseWriter, _ *http.Request) {
@@ -82,18 +82,18 @@ func (c *Console) servePage(mux *http.ServeMux, p *page) {
 	mux.HandleFunc("GET /ui/{tag}/{file}", p.serveFile)
 }
 
-// firstAnswers runs the calls of the first view, which saves two round trips. They do not sample the groups, because on
-// a small machine that would take CPU from the browser.
-func (c *Console) firstAnswers(r *http.Request) map[string]any {
+// initialResponses runs the calls of the first view, which saves two round trips. They do not sample the groups,
+// because on a small machine that would take CPU from the browser.
+func (c *Console) initialResponses(r *http.Request) map[string]any {
 	answers := map[string]any{}
 	s := c.currentSession()
 	if s == nil {
 		return answers
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), firstAnswersTime)
+	ctx, cancel := context.WithTimeout(r.Context(), initialResponsesTimeout)
 	defer cancel()
 	call := &call{session: s, cfg: &c.cfg, ctx: ctx, caller: door.CallerOf(ctx)}
-	answers["about"] = call.offers()
+	answers["about"] = call.features()
 	img := s.Image()
 	if topics := call.topicPage(img, call.findTopics(img), s.groups.latest()); ctx.Err() == nil {
 		answers["topics"] = topics

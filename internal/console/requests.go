@@ -126,13 +126,13 @@ func (c *call) showRequest() (any, error) {
 			continue
 		}
 		row := describeRequest(e, shownRecords)
-		explained := []errorWords{}
+		explained := []errorDescription{}
 		for _, name := range row.Errors {
 			explained = append(explained, explain(name))
 		}
 		return struct {
 			requestRow
-			Explained []errorWords `json:"explained"`
+			Explained []errorDescription `json:"explained"`
 			// About lists what a fault for this API can select by.
 			About []string `json:"about"`
 		}{row, explained, append([]string{}, message.About(kmsg.RequestForKey(e.Key))...)}, nil
@@ -151,9 +151,9 @@ func (c *call) listClients() (any, error) {
 	})), nil
 }
 
-// words lists the APIs and errors that forms offer.
-func (c *call) words() (any, error) {
-	var errors []errorWords
+// formChoices lists the APIs and errors that forms offer.
+func (c *call) formChoices() (any, error) {
+	var errors []errorDescription
 	for _, name := range message.ErrorNames() {
 		errors = append(errors, explain(name))
 	}

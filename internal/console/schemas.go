@@ -51,7 +51,7 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 }
 
 // encode is entered.bytes, also for the form schema.
-func (c *call) encode(e entered, before []byte) ([]byte, error) {
+func (c *call) encode(e typedInput, before []byte) ([]byte, error) {
 	if e.Form != asSchema {
 		return e.bytes(before)
 	}

@@ -14,15 +14,15 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// entered is a key, value or header value as typed.
-type entered struct {
+// typedInput is a key, value or header value as typed.
+type typedInput struct {
 	Form, Text string
 	// Subject has the schema, for the form schema. Message is a Protobuf message; the first by default.
 	Subject, Message string
 }
 
 // bytes returns the bytes to produce. before has the bytes of the record that is being sent again.
-func (e entered) bytes(before []byte) ([]byte, error) {
+func (e typedInput) bytes(before []byte) ([]byte, error) {
 	switch e.Form {
 	case asNull, "":
 		return nil, nil
@@ -30,7 +30,7 @@ func (e entered) bytes(before []byte) ([]byte, error) {
 		return before, nil
 	case asJSON:
 		if !json.Valid([]byte(e.Text)) {
-			return nil, fmt.Errorf("is not valid JSON: %s", whyNotJSON([]byte(e.Text)))
+			return nil, fmt.Errorf("is not valid JSON: %s", jsonSyntaxError([]byte(e.Text)))
 		}
 		return []byte(e.Text), nil
 	case asText:
@@ -55,10 +55,10 @@ func (e entered) bytes(before []byte) ([]byte, error) {
 type newRecord struct {
 	// Partition is nil if the key determines it.
 	Partition  *int32
-	Key, Value entered
+	Key, Value typedInput
 	Headers    []struct {
 		Name  string
-		Value entered
+		Value typedInput
 		// Before is the index of the original header in the record that is being sent again.
 		Before *int
 	}
@@ -71,7 +71,7 @@ type newRecord struct {
 }
 
 func (c *call) sendRecord() (any, error) {
-	t, err := c.ownTopic(kmsg.ACLOperationWrite)
+	t, err := c.nonInternalTopic(kmsg.ACLOperationWrite)
 	if err != nil {
 		return nil, err
 	}

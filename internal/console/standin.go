@@ -41,11 +41,11 @@ func (c *call) commitAsStandIn(g *group, moves []move) (code int16, absent int, 
 	s := &standIn{call: c, group: g, generation: noGeneration}
 	absent = s.takePartitions()
 	if s.generation == noGeneration { // the group's settings reject the stand-in
-		s.resign()
+		s.leaveGroup()
 		code, err = c.commitOffsets(g, "", noGeneration, moves)
 		return code, absent, err
 	}
-	defer s.resign()
+	defer s.leaveGroup()
 	code, err = c.commitOffsets(g, s.id, s.generation, moves)
 	return code, absent, err
 }
@@ -139,7 +139,7 @@ func (s *standIn) awaitRebalance(wait context.Context) {
 	}
 }
 
-// resign leaves the group, even if the browser has disconnected. If that fails, the stand-in's session times out.
-func (s *standIn) resign() {
+// leaveGroup leaves the group, even if the browser has disconnected. If that fails, the stand-in's session times out.
+func (s *standIn) leaveGroup() {
 	_, _ = s.leave(s.Context(), s.group, &member{ID: s.id})
 }

@@ -83,7 +83,7 @@ func (f figures) partition(t *metadata.TopicInfo, n int) partitionRow {
 	return row
 }
 
-func (c *call) sumUp(t *metadata.TopicInfo, f figures) topicRow {
+func (c *call) summarize(t *metadata.TopicInfo, f figures) topicRow {
 	row := topicRow{Name: t.Name, Internal: c.internal(t.Name), Partitions: len(t.Partitions)}
 	for n := range t.Partitions {
 		p := f.partition(t, n)
@@ -165,7 +165,7 @@ func (c *call) topicRows(img *metadata.Image, names []string, s *groupSnapshot) 
 	f := c.measure(topics...)
 	rows := make([]topicRow, len(topics))
 	for i, t := range topics {
-		rows[i] = c.sumUp(t, f)
+		rows[i] = c.summarize(t, f)
 		for _, g := range s.readers[t.Name] {
 			if c.sees(onGroup, g.Name) {
 				rows[i].Readers++
@@ -189,11 +189,11 @@ func (c *call) showTopic() (any, error) {
 	return struct {
 		topicRow
 		List list[partitionRow] `json:"list"`
-	}{c.sumUp(t, f), pageOf(c, rows)}, nil
+	}{c.summarize(t, f), pageOf(c, rows)}, nil
 }
 
-// showReaders lists the groups that read a topic, with their lag in it.
-func (c *call) showReaders() (any, error) {
+// showConsumers lists the groups that read a topic, with their lag in it.
+func (c *call) showConsumers() (any, error) {
 	t, err := c.topic(kmsg.ACLOperationDescribe)
 	if err != nil {
 		return nil, err
@@ -232,8 +232,8 @@ func (c *call) createTopic() (any, error) {
 	return done{}, refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
-// ownTopic is topic for changes that must not be applied to internal topics.
-func (c *call) ownTopic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
+// nonInternalTopic is topic for changes that must not be applied to internal topics.
+func (c *call) nonInternalTopic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 	t, err := c.topic(op)
 	if err == nil && c.internal(t.Name) {
 		return nil, refuse(http.StatusForbidden, "%s is an internal topic, which the console cannot modify", t.Name)
@@ -242,7 +242,7 @@ func (c *call) ownTopic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 }
 
 func (c *call) deleteTopic() (any, error) {
-	t, err := c.ownTopic(kmsg.ACLOperationDelete)
+	t, err := c.nonInternalTopic(kmsg.ACLOperationDelete)
 	if err != nil {
 		return nil, err
 	}
@@ -255,7 +255,7 @@ func (c *call) deleteTopic() (any, error) {
 }
 
 func (c *call) addPartitions() (any, error) {
-	t, err := c.ownTopic(kmsg.ACLOperationAlter)
+	t, err := c.nonInternalTopic(kmsg.ACLOperationAlter)
 	if err != nil {
 		return nil, err
 	}
@@ -273,7 +273,7 @@ func (c *call) addPartitions() (any, error) {
 
 // emptyTopic deletes all records of a topic.
 func (c *call) emptyTopic() (any, error) {
-	t, err := c.ownTopic(kmsg.ACLOperationDelete)
+	t, err := c.nonInternalTopic(kmsg.ACLOperationDelete)
 	if err != nil {
 		return nil, err
 	}

@@ -19,8 +19,8 @@ type clientKey struct{}
 // of a schema that is being restored.
 func ForClient(ctx context.Context) context.Context { return context.WithValue(ctx, clientKey{}, true) }
 
-// holds reports whether a request must wait.
-func (r *Registry) holds(ctx context.Context, b Broker) bool {
+// mustWait reports whether a request must wait.
+func (r *Registry) mustWait(ctx context.Context, b Broker) bool {
 	return (b.Resetting || r.kept.Load() > 0) && ctx.Value(clientKey{}) != nil
 }
 
@@ -37,7 +37,7 @@ func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) 
 	var records []catalog.Record
 	for _, r := range all { // some may be partitioned from the leader
 		if err = r.retry(ctx, readTimeout, func(ctx context.Context, b Broker) (err error) {
-			records, err = r.records(ctx, b)
+			records, err = r.committedRecords(ctx, b)
 			return err
 		}); err == nil {
 			break
@@ -54,11 +54,11 @@ func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) 
 	return err
 }
 
-// records returns the topic's committed records.
-func (r *Registry) records(ctx context.Context, b Broker) (all []catalog.Record, err error) {
+// committedRecords returns the topic's committed records.
+func (r *Registry) committedRecords(ctx context.Context, b Broker) (all []catalog.Record, err error) {
 	t, err := b.topic(ctx)
 	for at, size := (position{}), 0; t != nil; {
-		p, err := r.readPiece(ctx, b, t, at)
+		p, err := r.readChunk(ctx, b, t, at)
 		if err != nil || len(p.Batches) == 0 {
 			return all, err
 		}

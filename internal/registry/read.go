@@ -77,7 +77,7 @@ func (r *Registry) catchUp(ctx context.Context, b Broker) error {
 	}
 	for end := int64(-1); t != nil; {
 		g := cmp.Or(r.loading, r.known)
-		p, err := r.readPiece(ctx, b, t, g.at)
+		p, err := r.readChunk(ctx, b, t, g.at)
 		if err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func eachRecord(h *batch.Header, b []byte, from int64, fn func(offset int64, r c
 	})
 }
 
-func (r *Registry) readPiece(ctx context.Context, b Broker, t *metadata.TopicInfo, from position) (chunk, error) {
+func (r *Registry) readChunk(ctx context.Context, b Broker, t *metadata.TopicInfo, from position) (chunk, error) {
 	if b.leads(t) {
 		return b.readAsLeader(from)
 	}

@@ -165,7 +165,7 @@ func (r *Registry) retry(ctx context.Context, limit time.Duration, try func(cont
 	var reason error
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		err := errNotUp
-		if b := r.cfg.Broker(); r.holds(ctx, b) {
+		if b := r.cfg.Broker(); r.mustWait(ctx, b) {
 			err = errHeld
 		} else if b.Node != nil {
 			err = try(ctx, b)

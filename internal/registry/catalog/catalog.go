@@ -128,7 +128,7 @@ func (c *Catalog) Apply(r Record) error {
 		}
 	case contextKey:
 		x := c.context(k.Context)
-		c.spellings.note(keyOfContext(k.Context), r, x.declared)
+		c.spellings.observe(keyOfContext(k.Context), r, x.declared)
 		x.declared = r.Value != nil
 	}
 	return nil
@@ -137,7 +137,7 @@ func (c *Catalog) Apply(r Record) error {
 func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 	old := c.subjects[k.Subject].version(k.Version)
 	if r.Value == nil {
-		c.spellings.note(k, r, old != nil)
+		c.spellings.observe(k, r, old != nil)
 		if old != nil {
 			c.remove(old)
 		}
@@ -157,7 +157,7 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 		return fmt.Errorf("ID %d already belongs to another schema", value.ID)
 	}
 	if !ours || c.spellings[k] != nil {
-		c.spellings.note(k, r, old != nil)
+		c.spellings.observe(k, r, old != nil)
 	}
 	v := old
 	if old == nil || old.entry != e {
@@ -181,7 +181,7 @@ func (c *Catalog) addEntry(x *context, value schemaValue) *entry {
 	if e.guid == (GUID{}) {
 		e.guid = e.Content.guid()
 	}
-	e.tidy()
+	e.normalizeEmptyFields()
 	e.digest = e.digestWith(e.Text)
 	x.ids[e.id] = e
 	x.byContent[e.digest] = append(x.byContent[e.digest], e)
@@ -225,22 +225,22 @@ func (c *Catalog) remove(v *version) {
 		}
 	}
 	if len(c.referrers[v.key()]) > 0 { // only other writers do this; it changes the meaning of the referrers
-		c.parsed.forgetSchemas()
+		c.parsed.clearSchemas()
 	}
 	if e.uses = slices.DeleteFunc(e.uses, func(use *version) bool { return use == v }); len(e.uses) == 0 {
 		delete(e.context.ids, e.id)
 		if c.archivedByID(e.context.name, e.id) != nil {
 			e.context.purged[e.id] = true
 		}
-		unlist(e.context.byContent, e.digest, e)
-		unlist(c.byGUID, e.guid, e)
+		removeFromIndex(e.context.byContent, e.digest, e)
+		removeFromIndex(c.byGUID, e.guid, e)
 		c.parsed.removed(e)
 	}
 	c.versions--
 	c.storedBytes -= int64(v.size)
 }
 
-func unlist[K comparable](lists map[K][]*entry, k K, e *entry) {
+func removeFromIndex[K comparable](lists map[K][]*entry, k K, e *entry) {
 	if lists[k] = slices.DeleteFunc(lists[k], func(other *entry) bool { return other == e }); len(lists[k]) == 0 {
 		delete(lists, k)
 	}

@@ -101,7 +101,7 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 	return Decision{}, Errorf(ForwardingFailed, "This broker does not support the operation %q", change.Kind)
 }
 
-func (c *Catalog) checkRoom() error {
+func (c *Catalog) checkCapacity() error {
 	if c.versions+len(c.settings)+len(c.modes) >= maxItems || c.storedBytes >= maxStoredBytes {
 		return Errorf(NotPermitted, "The registry has reached its limit of %d versions and settings or %d MiB of "+
 			"schemas. Delete some permanently", maxItems, maxStoredBytes>>20)

@@ -29,7 +29,7 @@ func (c *Catalog) Incompatibilities(name string, number int32, d Draft, normaliz
 		return nil, err
 	}
 	if n.legacy != nil {
-		if v, _ := c.existing(n, Live); v == nil { // it is parsed, so there is no error
+		if v, _ := c.findExisting(n, Live); v == nil { // it is parsed, so there is no error
 			return nil, n.legacy
 		}
 	}
@@ -82,7 +82,7 @@ func (c *Catalog) incompatibilities(n *candidate, earlier []*version) (reasons [
 		}
 		if len(reasons) > 0 {
 			return append(reasons, fmt.Sprintf("{oldSchemaVersion: %d}", v.number),
-				fmt.Sprintf("{oldSchema: '%s'}", shortened(v.Text)), fmt.Sprintf("{compatibility: '%s'}", level))
+				fmt.Sprintf("{oldSchema: '%s'}", truncateForMessage(v.Text)), fmt.Sprintf("{compatibility: '%s'}", level))
 		}
 	}
 	return nil

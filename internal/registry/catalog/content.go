@@ -77,7 +77,7 @@ func (g GUID) MarshalText() ([]byte, error) { return []byte(g.String()), nil }
 func (g *GUID) UnmarshalText(text []byte) error {
 	b, err := hex.DecodeString(strings.ReplaceAll(string(text), "-", ""))
 	if err != nil || len(b) != len(g) {
-		return Errorf(SchemaNotFound, "Schema %s not found", shortened(string(text)))
+		return Errorf(SchemaNotFound, "Schema %s not found", truncateForMessage(string(text)))
 	}
 	*g = GUID(b)
 	return nil
@@ -147,8 +147,8 @@ func (c *Content) digestWith(text string) digest {
 	return digestOf(string(c.Type), string(rest), text)
 }
 
-// tidy normalizes empty fields, so that equal contents compare equal.
-func (c *Content) tidy() {
+// normalizeEmptyFields gives each empty field one representation, so that equal contents compare equal.
+func (c *Content) normalizeEmptyFields() {
 	c.Type = cmp.Or(c.Type, schema.Avro)
 	c.Metadata, c.RuleSet = mergeMetadata(c.Metadata), mergeRules(c.RuleSet)
 }

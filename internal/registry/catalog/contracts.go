@@ -128,9 +128,9 @@ func mergeRules(layers ...*RuleSet) *RuleSet {
 		if merged == nil {
 			merged = &RuleSet{}
 		}
-		merged.Migration = layRules(merged.Migration, s.Migration)
-		merged.Domain = layRules(merged.Domain, s.Domain)
-		merged.Encoding = layRules(merged.Encoding, s.Encoding)
+		merged.Migration = overlayRules(merged.Migration, s.Migration)
+		merged.Domain = overlayRules(merged.Domain, s.Domain)
+		merged.Encoding = overlayRules(merged.Encoding, s.Encoding)
 		if s.EnableAt != "" {
 			merged.EnableAt = s.EnableAt
 		}
@@ -138,7 +138,7 @@ func mergeRules(layers ...*RuleSet) *RuleSet {
 	return merged
 }
 
-func layRules(below, above []Rule) []Rule {
+func overlayRules(below, above []Rule) []Rule {
 	replaced := map[string]bool{}
 	for _, r := range above {
 		replaced[r.Name] = true

@@ -18,7 +18,7 @@ func (c *Catalog) deleteSubject(name string, permanent bool) (d Decision, err er
 			doomed = append(doomed, v)
 		}
 	}
-	if d, err = c.deletion(s, doomed, permanent); err == nil && !permanent {
+	if d, err = c.decideDeletion(s, doomed, permanent); err == nil && !permanent {
 		d.Records = []Record{c.spellings.put(key{Type: deleteSubjectKey, Subject: name},
 			deleteSubjectValue{Subject: name, Version: s.latest(All).number})}
 	}
@@ -41,7 +41,7 @@ func (c *Catalog) deleteVersion(name string, number int32, permanent bool) (d De
 		return d, Errorf(VersionSoftDeleted,
 			"Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", name, v.number)
 	}
-	if d, err = c.deletion(v.subject, []*version{v}, permanent); err == nil && !permanent {
+	if d, err = c.decideDeletion(v.subject, []*version{v}, permanent); err == nil && !permanent {
 		var value any = schemaValue{Subject: name, Version: v.number, ID: v.id, Content: v.Content, Deleted: true}
 		if all := (fields{}); json.Unmarshal(v.foreign, &all) == nil {
 			value = all.with("schema", v.Text).with("deleted", true)
@@ -51,8 +51,8 @@ func (c *Catalog) deleteVersion(name string, number int32, permanent bool) (d De
 	return d, err
 }
 
-// deletion checks that versions of a subject may be deleted. It returns records only for a permanent deletion.
-func (c *Catalog) deletion(s *subject, doomed []*version, permanent bool) (d Decision, err error) {
+// decideDeletion checks that versions of a subject may be deleted. It returns records only for a permanent deletion.
+func (c *Catalog) decideDeletion(s *subject, doomed []*version, permanent bool) (d Decision, err error) {
 	blocking := Live
 	if permanent {
 		blocking = All
@@ -69,7 +69,7 @@ func (c *Catalog) deletion(s *subject, doomed []*version, permanent bool) (d Dec
 	if !permanent {
 		return d, nil
 	}
-	d.Records = c.removals(doomed)
+	d.Records = c.removalRecords(doomed)
 	if len(doomed) == len(s.versions) {
 		if c.settings[s.name] != nil {
 			d.Records = append(d.Records, c.spellings.remove(key{Type: configKey, Subject: s.name})...)
@@ -98,8 +98,8 @@ func (c *Catalog) checkUnreferenced(doomed []*version, blocking Filter) error {
 	return nil
 }
 
-// removals returns the records that permanently delete versions of one context.
-func (c *Catalog) removals(doomed []*version) []Record {
+// removalRecords returns the records that permanently delete versions of one context.
+func (c *Catalog) removalRecords(doomed []*version) []Record {
 	var keeper, tombstones []Record
 	for _, v := range doomed {
 		if x := v.context; v.id == x.highestID {

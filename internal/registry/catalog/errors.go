@@ -71,7 +71,7 @@ func versionNotFound(number int32) error {
 // maxQuotedBytes bounds how much of a schema an error message quotes.
 const maxQuotedBytes = 2000
 
-func shortened(text string) string {
+func truncateForMessage(text string) string {
 	if len(text) <= maxQuotedBytes {
 		return text
 	}

@@ -34,7 +34,7 @@ type modeValue struct {
 }
 
 func (c *Catalog) applyMode(k key, r Record) error {
-	c.spellings.note(k, r, c.modes[k.Subject] != "")
+	c.spellings.observe(k, r, c.modes[k.Subject] != "")
 	if r.Value == nil {
 		delete(c.modes, k.Subject)
 		return nil
@@ -81,7 +81,7 @@ func (c *Catalog) checkWritable(name string) error {
 }
 
 func (c *Catalog) setMode(name string, mode Mode, force bool) (Decision, error) {
-	if err := cmp.Or(checkScope(name), c.checkRoom()); err != nil {
+	if err := cmp.Or(checkScope(name), c.checkCapacity()); err != nil {
 		return Decision{}, err
 	}
 	d := Decision{Outcome: Outcome{Mode: mode}}
@@ -100,7 +100,7 @@ func (c *Catalog) setMode(name string, mode Mode, force bool) (Decision, error) 
 		if err := c.checkUnreferenced(old, All); err != nil {
 			return d, err
 		}
-		d.Records = c.removals(old)
+		d.Records = c.removalRecords(old)
 	}
 	d.Records = append(d.Records, c.spellings.put(key{Type: modeKey, Subject: name}, modeValue{name, mode}))
 	return d, nil

@@ -54,7 +54,7 @@ func (p *parsedSchemas) removed(e *entry) {
 	delete(p.young, e)
 	delete(p.old, e)
 	if e.forms != nil {
-		unlist(p.reprinted, e.forms.canonical, e)
+		removeFromIndex(p.reprinted, e.forms.canonical, e)
 	}
 }
 
@@ -65,7 +65,7 @@ func (p *parsedSchemas) markScanned(e *entry) {
 	}
 }
 
-func (p *parsedSchemas) forgetSchemas() { p.young, p.old, p.youngBytes = nil, nil, 0 }
+func (p *parsedSchemas) clearSchemas() { p.young, p.old, p.youngBytes = nil, nil, 0 }
 
 func (p *parsedSchemas) get(e *entry) *schema.Schema {
 	p.mu.Lock()

@@ -107,8 +107,9 @@ func TestGUID_is_the_MD5_of_all_parts(t *testing.T) {
 	f.want(string(text), "12000000-3400-5600-7800-9a0000000000")
 	f.want([]any{parsed.UnmarshalText([]byte(guid.String())), parsed, or(0, parsed.UnmarshalText([]byte("12")))},
 		[]any{nil, guid, SchemaNotFound})
-	f.want([]any{Incompatible.Status(), InvalidSchema.Status(), len(shortened(strings.Repeat("x", maxQuotedBytes))),
-		len(shortened(strings.Repeat("x", maxQuotedBytes+9)))}, []any{409, 422, maxQuotedBytes, maxQuotedBytes + 3})
+	f.want([]any{Incompatible.Status(), InvalidSchema.Status(),
+		len(truncateForMessage(strings.Repeat("x", maxQuotedBytes))),
+		len(truncateForMessage(strings.Repeat("x", maxQuotedBytes+9)))}, []any{409, 422, maxQuotedBytes, maxQuotedBytes + 3})
 	f.want([]bool{Register.Repeatable(), SetSettings.Repeatable(), SetMode.Repeatable(), Replay.Repeatable(),
 		DeleteVersion.Repeatable()},
 		"[true true true true false]")

@@ -94,8 +94,8 @@ type spellings map[key][]string
 // maxSpellings is how many spellings of one key are remembered. Redpanda uses a new one for each write.
 const maxSpellings = 256
 
-// note is called before each record is applied. had reports whether the key currently has a value.
-func (s spellings) note(k key, r Record, had bool) {
+// observe is called before each record is applied. had reports whether the key currently has a value.
+func (s spellings) observe(k key, r Record, had bool) {
 	if r.Value == nil {
 		delete(s, k)
 		return

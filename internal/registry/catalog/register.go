@@ -38,10 +38,10 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 	if latest := c.subjects[name].latest(Live); d.Text == "" && latest != nil && (n.ownMetadata || n.ownRules) {
 		n.Type, n.Text, n.References = latest.Type, latest.Text, latest.References // only the contract changes
 	}
-	switch n.tidy(); {
+	switch n.normalizeEmptyFields(); {
 	case n.Type != schema.Avro && n.Type != schema.Protobuf && n.Type != schema.JSON:
 		return nil, Errorf(InvalidSchema, "Invalid schema type %s. It must be AVRO, PROTOBUF or JSON",
-			shortened(string(n.Type)))
+			truncateForMessage(string(n.Type)))
 	case strings.TrimSpace(n.Text) == "":
 		return nil, Errorf(InvalidSchema, "Empty schema")
 	}
@@ -113,11 +113,11 @@ func (n *candidate) parseText(refs []schema.Reference) (err error) {
 	return nil
 }
 
-// existing returns the subject's latest version that equals the candidate, or nil. Serializers send the same text
+// findExisting returns the subject's latest version that equals the candidate, or nil. Serializers send the same text
 // repeatedly, so it first looks for an exact match.
-func (c *Catalog) existing(n *candidate, among Filter) (*version, error) {
+func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 	if n.parsed == nil && !n.normalize {
-		if v := c.matching(n, among, func(v *version) bool {
+		if v := c.findMatching(n, among, func(v *version) bool {
 			return v.Text == n.Text && slices.Equal(v.References, n.References)
 		}); v != nil {
 			return v, nil
@@ -126,7 +126,7 @@ func (c *Catalog) existing(n *candidate, among Filter) (*version, error) {
 	if err := c.parse(n, among); err != nil {
 		return nil, err
 	}
-	return c.matching(n, among, func(v *version) bool {
+	return c.findMatching(n, among, func(v *version) bool {
 		if slices.Equal(v.References, n.References) {
 			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity ||
 				n.normalize && c.formsOf(v.entry).normalized == n.identity
@@ -136,8 +136,8 @@ func (c *Catalog) existing(n *candidate, among Filter) (*version, error) {
 	}), nil
 }
 
-// matching returns the latest version whose schema satisfies sameSchema and that matches the rest of the request.
-func (c *Catalog) matching(n *candidate, among Filter, sameSchema func(*version) bool) *version {
+// findMatching returns the latest version whose schema satisfies sameSchema and that matches the rest of the request.
+func (c *Catalog) findMatching(n *candidate, among Filter, sameSchema func(*version) bool) *version {
 	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
 		if !among.matches(v) || v.Type != n.Type || n.Version > 0 && v.number != int32(n.Version) || !sameSchema(v) {
 			continue
@@ -180,10 +180,10 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 		n.settings.Level = None
 	}
 	mode, sent := c.EffectiveMode(name), n.Text
-	v, invalid := c.existing(n, Live)
+	v, invalid := c.findExisting(n, Live)
 	if v == nil && invalid == nil && mode != Import {
 		c.inherit(n)
-		v, invalid = c.existing(n, Live)
+		v, invalid = c.findExisting(n, Live)
 	}
 	switch {
 	case v != nil && (n.ID <= 0 || int32(n.ID) == v.id):
@@ -194,14 +194,14 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 	case mode == ReadWrite && n.ID > 0:
 		return Decision{}, Errorf(NotPermitted, "Subject %s is not in import mode", name)
 	}
-	if err := cmp.Or(c.checkWritable(name), invalid, c.checkRoom()); err != nil {
+	if err := cmp.Or(c.checkWritable(name), invalid, c.checkCapacity()); err != nil {
 		return Decision{}, err
 	}
 	if v != nil {
 		return Decision{}, Errorf(IDDiffers, "Schema already registered with id %d instead of input id %d", v.id, n.ID)
 	}
 	if mode == Import {
-		return c.imported(n)
+		return c.decideImport(n)
 	}
 	if n.legacy != nil {
 		return Decision{}, n.legacy
@@ -242,7 +242,7 @@ func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision,
 	if err != nil {
 		return Decision{}, err
 	}
-	d := c.addition(n.subject, number, e)
+	d := c.decideAddition(n.subject, number, e)
 	for _, v := range c.subjects[n.subject].all() {
 		if v.entry == e && v.deleted && len(c.referrers[v.key()]) == 0 { // the new version replaces it
 			d.Records = append(d.Records, c.spellings.remove(v.key())...)
@@ -274,8 +274,8 @@ func (c *Catalog) entryFor(n *candidate, sent string, minID int32) (*entry, erro
 	return e, nil
 }
 
-// imported decides a registration that specifies its ID, and optionally its version.
-func (c *Catalog) imported(n *candidate) (d Decision, err error) {
+// decideImport decides a registration that specifies its ID, and optionally its version.
+func (c *Catalog) decideImport(n *candidate) (d Decision, err error) {
 	number := int32(n.Version)
 	if number <= 0 {
 		if number, err = c.nextNumber(n.subject); err != nil {
@@ -292,11 +292,11 @@ func (c *Catalog) imported(n *candidate) (d Decision, err error) {
 	if old := c.subjects[n.subject].version(number); old != nil && old.entry != e {
 		return d, Errorf(NotPermitted, "Subject %s already has a version %d with a different schema", n.subject, number)
 	}
-	return c.addition(n.subject, number, e), nil
+	return c.decideAddition(n.subject, number, e), nil
 }
 
-// addition returns the decision to add a version.
-func (c *Catalog) addition(name string, number int32, e *entry) Decision {
+// decideAddition returns the decision to add a version.
+func (c *Catalog) decideAddition(name string, number int32, e *entry) Decision {
 	d := Decision{Outcome: Outcome{Version: &Version{Subject: name, Version: number, ID: e.id, GUID: e.guid,
 		Content: e.Content}}}
 	if in := contextOf(name); in != DefaultContext && (c.contexts[in] == nil || !c.contexts[in].declared) {
@@ -319,7 +319,7 @@ func (c *Catalog) LookUp(name string, d Draft, normalize bool, among Filter) (Ve
 	if err != nil {
 		return Version{}, err
 	}
-	v, err := c.existing(n, among)
+	v, err := c.findExisting(n, among)
 	if v == nil {
 		return Version{}, cmp.Or(err, Errorf(SchemaNotFound, "Schema not found"))
 	}

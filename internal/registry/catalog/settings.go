@@ -64,7 +64,7 @@ type storedSettings struct {
 }
 
 func (c *Catalog) applySettings(k key, r Record) error {
-	c.spellings.note(k, r, c.settings[k.Subject] != nil)
+	c.spellings.observe(k, r, c.settings[k.Subject] != nil)
 	if r.Value == nil {
 		delete(c.settings, k.Subject)
 		return nil
@@ -139,7 +139,7 @@ func (c *Catalog) Unalias(name string) string {
 
 // setSettings changes the settings in a request. null unsets one.
 func (c *Catalog) setSettings(name string, request fields) (Decision, error) {
-	if err := cmp.Or(checkScope(name), c.checkWritable(name), c.checkRoom()); err != nil {
+	if err := cmp.Or(checkScope(name), c.checkWritable(name), c.checkCapacity()); err != nil {
 		return Decision{}, err
 	}
 	changed, taken := fields{}, fields{}

@@ -153,8 +153,8 @@ func (q *request) draft() (catalog.Draft, error) {
 	return body.Draft, err
 }
 
-// ask runs a query on the up-to-date catalog.
-func ask[T any](q *request, query func(*catalog.Catalog) (T, error)) (found T, err error) {
+// queryCatalog runs a query on the up-to-date catalog.
+func queryCatalog[T any](q *request, query func(*catalog.Catalog) (T, error)) (found T, err error) {
 	err = q.cfg.Registry.Ask(q.http.Context(), func(c *catalog.Catalog) (err error) {
 		found, err = query(c)
 		return err
@@ -166,8 +166,8 @@ func (q *request) change(change catalog.Change) (catalog.Outcome, error) {
 	return q.cfg.Registry.Change(q.http.Context(), change, q.cfg.Rights(q.http))
 }
 
-// shown returns a version in the requested format, or err if it is not nil.
-func (q *request) shown(c *catalog.Catalog, v catalog.Version, err error) (catalog.Version, error) {
+// formatted returns a version in the requested format, or err if it is not nil.
+func (q *request) formatted(c *catalog.Catalog, v catalog.Version, err error) (catalog.Version, error) {
 	if err != nil {
 		return v, err
 	}

@@ -77,11 +77,11 @@ func (h *Handler) Refusals() map[catalog.Code]uint64 {
 
 // Refuse writes the response to a request that fails authentication or authorization.
 func (h *Handler) Refuse(w http.ResponseWriter, status int, reason string) {
-	h.answer(w, versionedType, nil, &catalog.Error{Code: catalog.Code(status), Message: reason})
+	h.writeResponse(w, versionedType, nil, &catalog.Error{Code: catalog.Code(status), Message: reason})
 }
 
-// bare is a response body that is sent unchanged.
-type bare string
+// rawBody is a response body that is sent unchanged.
+type rawBody string
 
 // noContent is a response without a body.
 type noContent struct{}
@@ -96,7 +96,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Request-ID", id)
 	answerType, acceptable := negotiate(r.Header.Values("Accept"))
 	result, err := h.serve(w.Header(), r, acceptable)
-	h.answer(w, answerType, result, err)
+	h.writeResponse(w, answerType, result, err)
 }
 
 func (h *Handler) serve(header http.Header, r *http.Request, acceptable bool) (any, error) {
@@ -109,7 +109,7 @@ func (h *Handler) serve(header http.Header, r *http.Request, acceptable bool) (a
 	case found == nil:
 		header.Set("Allow", strings.Join(allowed, ", "))
 		if r.Method == http.MethodOptions {
-			return bare(""), nil
+			return rawBody(""), nil
 		}
 		return nil, statusError(http.StatusMethodNotAllowed)
 	case !acceptable:
@@ -157,7 +157,7 @@ func statusError(status int) error {
 	return catalog.Errorf(catalog.Code(status), "HTTP %d %s", status, http.StatusText(status))
 }
 
-func (h *Handler) answer(w http.ResponseWriter, answerType string, result any, err error) {
+func (h *Handler) writeResponse(w http.ResponseWriter, answerType string, result any, err error) {
 	status := http.StatusOK
 	if err != nil {
 		refusal, ok := errors.AsType[*catalog.Error](err)
@@ -177,7 +177,7 @@ func (h *Handler) answer(w http.ResponseWriter, answerType string, result any, e
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	if text, ok := result.(bare); ok {
+	if text, ok := result.(rawBody); ok {
 		_, _ = io.WriteString(w, string(text)) // fails if the client has disconnected
 		return
 	}

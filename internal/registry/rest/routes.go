@@ -22,7 +22,7 @@ func routes() []route {
 		return route{method, strings.FieldsFunc(path, func(r rune) bool { return r == '/' }), answer}
 	}
 	always := func(text string) func(*request) (any, error) {
-		return func(*request) (any, error) { return bare(text), nil }
+		return func(*request) (any, error) { return rawBody(text), nil }
 	}
 	return []route{
 		at("GET /schemas/ids/*", (*request).schemaByID),

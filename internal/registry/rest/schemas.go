@@ -19,7 +19,7 @@ func (q *request) search() (any, error) {
 	if limit < 0 || limit > maxSearched {
 		limit = maxSearched
 	}
-	return ask(q, func(c *catalog.Catalog) ([]catalog.Version, error) {
+	return queryCatalog(q, func(c *catalog.Catalog) ([]catalog.Version, error) {
 		return append([]catalog.Version{}, c.Search(catalog.Search{Prefix: q.prefix(), Filter: q.filter(),
 			LatestOnly: q.flag("latestOnly"), Aliases: q.flag("aliases"), RuleType: q.query.Get("ruleType"),
 			Offset: offset, Limit: limit})...), nil
@@ -45,7 +45,7 @@ type schemaObject struct {
 func (q *request) findImmutable(find func(*catalog.Catalog) (catalog.Version, error)) (s schemaObject, err error) {
 	err = q.cfg.Registry.AskImmutable(q.http.Context(), func(c *catalog.Catalog) error {
 		v, err := find(c)
-		s.Version, err = q.shown(c, v, err)
+		s.Version, err = q.formatted(c, v, err)
 		if q.flag("fetchMaxId") {
 			s.MaxID = c.HighestID(v.Subject)
 		}
@@ -67,7 +67,7 @@ func (q *request) schemaByID() (any, error) { return q.namedSchema() }
 
 func (q *request) textByID() (any, error) {
 	s, err := q.namedSchema()
-	return bare(s.Text), err
+	return rawBody(s.Text), err
 }
 
 func (q *request) uses() ([]catalog.Version, error) {
@@ -75,7 +75,9 @@ func (q *request) uses() ([]catalog.Version, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ask(q, func(c *catalog.Catalog) ([]catalog.Version, error) { return c.Uses(id, c.Unalias(hint), q.filter()) })
+	return queryCatalog(q, func(c *catalog.Catalog) ([]catalog.Version, error) {
+		return c.Uses(id, c.Unalias(hint), q.filter())
+	})
 }
 
 func (q *request) subjectsOfID() (any, error) {
@@ -124,7 +126,7 @@ func (q *request) idsOfGUID() (any, error) {
 		Context string `json:"context"`
 		ID      int32  `json:"id"`
 	}
-	found, err := ask(q, q.withGUID)
+	found, err := queryCatalog(q, q.withGUID)
 	var ids []id
 	for _, v := range found {
 		context, _ := catalog.Split(v.Subject)

@@ -3,7 +3,7 @@ package rest
 import "github.com/kbroker/kbroker/internal/registry/catalog"
 
 func (q *request) settings() (any, error) {
-	return ask(q, func(c *catalog.Catalog) (catalog.Settings, error) {
+	return queryCatalog(q, func(c *catalog.Catalog) (catalog.Settings, error) {
 		if q.flag("defaultToGlobal") {
 			return c.EffectiveSettings(q.subject()), nil
 		}
@@ -18,7 +18,7 @@ func (q *request) setSettings() (any, error) {
 	}
 	o, err := q.change(change)
 	if len(o.Taken) == 0 {
-		return bare("{}"), err
+		return rawBody("{}"), err
 	}
 	return o.Taken, err
 }
@@ -34,7 +34,7 @@ type modeObject struct {
 }
 
 func (q *request) mode() (any, error) {
-	mode, err := ask(q, func(c *catalog.Catalog) (catalog.Mode, error) {
+	mode, err := queryCatalog(q, func(c *catalog.Catalog) (catalog.Mode, error) {
 		if q.flag("defaultToGlobal") {
 			return c.EffectiveMode(q.subject()), nil
 		}
@@ -59,7 +59,7 @@ func (q *request) deleteMode() (any, error) {
 }
 
 func (q *request) contexts() (any, error) {
-	names, err := ask(q, func(c *catalog.Catalog) ([]string, error) {
+	names, err := queryCatalog(q, func(c *catalog.Catalog) ([]string, error) {
 		return c.Contexts(q.query.Get("contextPrefix")), nil
 	})
 	return page(q, names, err)

@@ -8,7 +8,9 @@ import (
 )
 
 func (q *request) subjects() (any, error) {
-	names, err := ask(q, func(c *catalog.Catalog) ([]string, error) { return c.Subjects(q.prefix(), q.listFilter()), nil })
+	names, err := queryCatalog(q, func(c *catalog.Catalog) ([]string, error) {
+		return c.Subjects(q.prefix(), q.listFilter()), nil
+	})
 	return page(q, names, err)
 }
 
@@ -17,7 +19,7 @@ func (q *request) versions() (any, error) {
 	if negative && filter == catalog.Live {
 		filter = catalog.All
 	}
-	found, err := ask(q, func(c *catalog.Catalog) ([]catalog.Version, error) {
+	found, err := queryCatalog(q, func(c *catalog.Catalog) ([]catalog.Version, error) {
 		return c.Versions(c.Unalias(q.subject()), filter)
 	})
 	var numbers []int32
@@ -36,9 +38,9 @@ func (q *request) namedVersion() (catalog.Version, error) {
 	if err != nil {
 		return catalog.Version{}, err
 	}
-	return ask(q, func(c *catalog.Catalog) (catalog.Version, error) {
+	return queryCatalog(q, func(c *catalog.Catalog) (catalog.Version, error) {
 		v, err := c.Version(c.Unalias(q.subject()), number, q.filter())
-		return q.shown(c, v, err)
+		return q.formatted(c, v, err)
 	})
 }
 
@@ -46,7 +48,7 @@ func (q *request) version() (any, error) { return q.namedVersion() }
 
 func (q *request) textOfVersion() (any, error) {
 	v, err := q.namedVersion()
-	return bare(v.Text), err
+	return rawBody(v.Text), err
 }
 
 func (q *request) referrers() (any, error) {
@@ -54,7 +56,7 @@ func (q *request) referrers() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids, err := ask(q, func(c *catalog.Catalog) ([]int32, error) {
+	ids, err := queryCatalog(q, func(c *catalog.Catalog) ([]int32, error) {
 		return c.Referrers(c.Unalias(q.subject()), number, q.filter())
 	})
 	return page(q, ids, err)
@@ -67,9 +69,9 @@ func (q *request) withProperties() (any, error) {
 			wanted[key] = values[i]
 		}
 	}
-	return ask(q, func(c *catalog.Catalog) (catalog.Version, error) {
+	return queryCatalog(q, func(c *catalog.Catalog) (catalog.Version, error) {
 		v, err := c.WithProperties(c.Unalias(q.subject()), wanted, q.filter())
-		return q.shown(c, v, err)
+		return q.formatted(c, v, err)
 	})
 }
 
@@ -78,9 +80,9 @@ func (q *request) lookUp() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ask(q, func(c *catalog.Catalog) (catalog.Version, error) {
+	return queryCatalog(q, func(c *catalog.Catalog) (catalog.Version, error) {
 		v, err := c.LookUp(c.Unalias(q.subject()), draft, q.flag("normalize"), q.filter())
-		return q.shown(c, v, err)
+		return q.formatted(c, v, err)
 	})
 }
 
@@ -104,9 +106,9 @@ func (q *request) register() (any, error) {
 	}
 	v := *o.Version
 	if q.query.Get("format") != "" {
-		v, err = ask(q, func(c *catalog.Catalog) (catalog.Version, error) {
+		v, err = queryCatalog(q, func(c *catalog.Catalog) (catalog.Version, error) {
 			stored, err := c.Version(v.Subject, v.Version, catalog.All)
-			return q.shown(c, stored, err)
+			return q.formatted(c, stored, err)
 		})
 	} else if v.Type == schema.Protobuf {
 		v.Text = "" // Python's client would cache this text, and its deserializer would treat it as base64
@@ -147,7 +149,7 @@ func (q *request) compatibility() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	reasons, err := ask(q, func(c *catalog.Catalog) ([]string, error) {
+	reasons, err := queryCatalog(q, func(c *catalog.Catalog) ([]string, error) {
 		return c.Incompatibilities(c.Unalias(q.subject()), number, draft, q.flag("normalize"))
 	})
 	if !q.flag("verbose") {

@@ -31,7 +31,7 @@ func (l lookup) String() string {
 	return fmt.Sprintf("schema %d", l.id)
 }
 
-type answer struct {
+type lookupResult struct {
 	key   lookup
 	found Registered
 	bytes int
@@ -52,7 +52,7 @@ func (c *Codec) find(ctx context.Context, key lookup) (Registered, error) {
 	if a := c.cache.get(key); a != nil {
 		return a.found, a.err
 	}
-	a := &answer{key: key}
+	a := &lookupResult{key: key}
 	if key.guid != "" {
 		a.found, a.err = c.source.SchemaByGUID(ctx, key.guid)
 	} else {
@@ -70,14 +70,14 @@ func (c *Codec) find(ctx context.Context, key lookup) (Registered, error) {
 	return a.found, a.err
 }
 
-func (c *cache) get(key lookup) *answer {
+func (c *cache) get(key lookup) *lookupResult {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.answers[key]
 	if e == nil {
 		return nil
 	}
-	a := e.Value.(*answer)
+	a := e.Value.(*lookupResult)
 	if a.err != nil && time.Now().After(a.expires) {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (c *cache) get(key lookup) *answer {
 	return a
 }
 
-func (c *cache) put(a *answer) {
+func (c *cache) put(a *lookupResult) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.answers == nil {
@@ -102,7 +102,7 @@ func (c *cache) put(a *answer) {
 }
 
 func (c *cache) remove(e *list.Element) {
-	a := c.byUse.Remove(e).(*answer)
+	a := c.byUse.Remove(e).(*lookupResult)
 	delete(c.answers, a.key)
 	c.bytes -= a.bytes
 }

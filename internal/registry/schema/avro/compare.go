@@ -14,7 +14,7 @@ import (
 // Names are compared without their namespace, only the reader's aliases apply, and logical types are ignored.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	c := comparison{report: report, told: map[pair]bool{}, unions: map[*node]*branchIndex{}}
-	c.tell(reader.root, writer.root, nil)
+	c.reportReasons(reader.root, writer.root, nil)
 }
 
 type pair struct{ reader, writer *node }
@@ -34,20 +34,20 @@ func (c *comparison) reads(r, w *node) bool {
 	}
 	return c.known.Decide(c.report, pair{r, w}, func() bool {
 		ok := true
-		c.parts(r, w, nil, func(r, w *node, _ *verdict.Path) { ok = ok && c.reads(r, w) },
+		c.applyRules(r, w, nil, func(r, w *node, _ *verdict.Path) { ok = ok && c.reads(r, w) },
 			func(func() (string, string, string)) { ok = false })
 		return ok
 	})
 }
 
-// tell adds the reasons why r cannot read w to the report.
-func (c *comparison) tell(r, w *node, at *verdict.Path) {
+// reportReasons adds the reasons why r cannot read w to the report.
+func (c *comparison) reportReasons(r, w *node, at *verdict.Path) {
 	if c.reads(r, w) || c.told[pair{r, w}] || c.report.Full() || !c.report.Enter() {
 		return
 	}
 	defer c.report.Leave()
 	c.told[pair{r, w}] = true
-	c.parts(r, w, at, c.tell, func(reason func() (string, string, string)) {
+	c.applyRules(r, w, at, c.reportReasons, func(reason func() (string, string, string)) {
 		if !c.report.Full() {
 			c.report.Add(reason())
 		}
@@ -64,9 +64,9 @@ func promotes(reader, writer kind) bool {
 	return reader == writer
 }
 
-// parts applies the rules. It calls needs for each pair of nested types that must be compatible, and fails for each
-// rule that r and w themselves violate. A reason's text is built only when it is reported.
-func (c *comparison) parts(r, w *node, at *verdict.Path, needs func(r, w *node, at *verdict.Path),
+// applyRules calls needs for each pair of nested types that must be compatible, and fails for
+// each rule that r and w themselves violate. A reason's text is built only when it is reported.
+func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *node, at *verdict.Path),
 	fails func(reason func() (name, description, info string))) {
 	reader, writer := c.report.Reader, c.report.Writer
 	switch {

@@ -56,16 +56,16 @@ func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	return d.out, cmp.Or(err, d.flaw)
 }
 
-// placedError is an error with its path in the record.
-type placedError struct {
+// pathError is an error with its path in the record.
+type pathError struct {
 	// path lists the names from innermost to outermost.
 	path []string
 	err  error
 }
 
-func (e *placedError) Unwrap() error { return e.err }
+func (e *pathError) Unwrap() error { return e.err }
 
-func (e *placedError) Error() string {
+func (e *pathError) Error() string {
 	var path []byte
 	for _, name := range slices.Backward(e.path) {
 		path = append(append(path, '/'), jsontree.Excerpt(name)...)
@@ -73,11 +73,11 @@ func (e *placedError) Error() string {
 	return fmt.Sprintf("at %s: %v", jsontree.Excerpt(string(path)), e.err)
 }
 
-// inside prepends a field name, key or index to an error's path.
-func inside(name string, err error) error {
-	var placed *placedError
+// prependPath prepends a field name, key or index to an error's path.
+func prependPath(name string, err error) error {
+	var placed *pathError
 	if !errors.As(err, &placed) {
-		placed = &placedError{err: err}
+		placed = &pathError{err: err}
 	}
 	placed.path = append(placed.path, name)
 	return placed
@@ -133,7 +133,7 @@ func (d *decoder) decode(n *node, depth int) error {
 	case kindBytes, kindFixed:
 		b, err := d.take(int64(n.size))
 		if n.kind == kindBytes {
-			b, err = d.counted()
+			b, err = d.lengthPrefixed()
 		}
 		if err == nil {
 			d.binary(n, b)
@@ -159,11 +159,11 @@ func (d *decoder) decode(n *node, depth int) error {
 			flawless := d.flaw == nil
 			err := d.value(f.typ, depth+1)
 			if flawless && d.flaw != nil {
-				d.flaw = inside(f.name, d.flaw)
+				d.flaw = prependPath(f.name, d.flaw)
 			}
 			if err != nil {
 				d.out = append(d.out, '}')
-				return inside(f.name, err)
+				return prependPath(f.name, err)
 			}
 		}
 		d.out = append(d.out, '}')
@@ -196,8 +196,8 @@ func (d *decoder) long() (int64, error) {
 	return n, nil
 }
 
-// counted reads length-prefixed bytes.
-func (d *decoder) counted() ([]byte, error) {
+// lengthPrefixed reads length-prefixed bytes.
+func (d *decoder) lengthPrefixed() ([]byte, error) {
 	n, err := d.long()
 	if err != nil {
 		return nil, err
@@ -206,7 +206,7 @@ func (d *decoder) counted() ([]byte, error) {
 }
 
 func (d *decoder) string() (string, error) {
-	b, err := d.counted()
+	b, err := d.lengthPrefixed()
 	if err == nil && !utf8.Valid(b) {
 		d.flaw = cmp.Or(d.flaw, errNotUTF8)
 		return strings.ToValidUTF8(string(b), string(utf8.RuneError)), nil
@@ -296,7 +296,7 @@ func (d *decoder) union(n *node, depth int) error {
 	if branch.kind == kindNull {
 		return d.value(branch, depth)
 	}
-	tagged := d.style == Standard || branch.takes(jsontree.Object) && n.looks[jsontree.Object] > 1
+	tagged := d.style == Standard || branch.acceptsJSONKind(jsontree.Object) && n.looks[jsontree.Object] > 1
 	if tagged {
 		d.out = jsontree.AppendKey(append(d.out, '{'), branch.label())
 	}
@@ -357,7 +357,7 @@ func (d *decoder) element(n *node, index, depth int) error {
 	if n.kind == kindArray {
 		d.out = jsontree.Comma(d.out)
 		if err := d.value(n.element, depth); err != nil {
-			return inside(strconv.Itoa(index), err)
+			return prependPath(strconv.Itoa(index), err)
 		}
 		return nil
 	}
@@ -367,7 +367,7 @@ func (d *decoder) element(n *node, index, depth int) error {
 	}
 	d.out = jsontree.AppendKey(d.out, key)
 	if err := d.value(n.element, depth); err != nil {
-		return inside(key, err)
+		return prependPath(key, err)
 	}
 	return nil
 }

@@ -54,13 +54,13 @@ type encoder struct {
 	fatal error
 }
 
-// misfit is the error for a value that does not match its type. Most are discarded, so the text is built lazily.
-type misfit struct {
+// typeMismatch is the error for a value that does not match its type. Most are discarded, so the text is built lazily.
+type typeMismatch struct {
 	typ   *node
 	value *jsontree.Value
 }
 
-func (m misfit) Error() string {
+func (m typeMismatch) Error() string {
 	wanted := m.typ.describe()
 	switch n := m.typ; {
 	case n.logical == logicalDecimal:
@@ -102,8 +102,8 @@ func (e *encoder) value(n *node, v *jsontree.Value, depth int) error {
 		return e.union(n, v, depth+1)
 	case n.kind == kindFloat || n.kind == kindDouble:
 		return e.float(n, v)
-	case !n.takes(v.Kind):
-		return misfit{n, v}
+	case !n.acceptsJSONKind(v.Kind):
+		return typeMismatch{n, v}
 	}
 	switch n.kind {
 	case kindBoolean:
@@ -114,7 +114,7 @@ func (e *encoder) value(n *node, v *jsontree.Value, depth int) error {
 	case kindInt, kindLong:
 		i, ok := integerOf(n, v)
 		if !ok || n.kind == kindInt && int64(int32(i)) != i {
-			return misfit{n, v}
+			return typeMismatch{n, v}
 		}
 		e.out = binary.AppendVarint(e.out, i)
 	case kindString:
@@ -131,7 +131,7 @@ func (e *encoder) value(n *node, v *jsontree.Value, depth int) error {
 	case kindEnum:
 		i, ok := n.position[v.Text]
 		if !ok {
-			return misfit{n, v}
+			return typeMismatch{n, v}
 		}
 		e.count(i)
 	case kindRecord:
@@ -180,7 +180,7 @@ func (e *encoder) float(n *node, v *jsontree.Value) error {
 	}
 	switch {
 	case !ok:
-		return misfit{n, v}
+		return typeMismatch{n, v}
 	case n.kind == kindFloat:
 		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(f)))
 	case math.IsNaN(f):
@@ -199,17 +199,17 @@ func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
 				return data, nil
 			}
 		}
-		return nil, misfit{n, v}
+		return nil, typeMismatch{n, v}
 	}
 	if v.Kind != jsontree.String {
-		return nil, misfit{n, v}
+		return nil, typeMismatch{n, v}
 	}
 	if n.logical == logicalUUID {
 		if data, ok := parseUUID(v.Text); ok {
 			return data, nil
 		}
 		if e.exact() {
-			return nil, misfit{n, v}
+			return nil, typeMismatch{n, v}
 		}
 	}
 	data := make([]byte, 0, len(v.Text))
@@ -220,7 +220,7 @@ func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
 		data = append(data, byte(r))
 	}
 	if n.kind == kindFixed && len(data) != n.size {
-		return nil, misfit{n, v}
+		return nil, typeMismatch{n, v}
 	}
 	return data, nil
 }
@@ -255,7 +255,7 @@ func (e *encoder) record(n *node, v *jsontree.Value, depth int) error {
 			return fmt.Errorf("the field %q of the record %s is missing, and has no default", f.name, n.fullName)
 		}
 		if err != nil {
-			return inside(f.name, err)
+			return prependPath(f.name, err)
 		}
 	}
 	return nil
@@ -273,9 +273,9 @@ func (e *encoder) block(n *node, v *jsontree.Value, depth int) error {
 		}
 		if err := e.value(n.element, item, depth); err != nil {
 			if n.kind == kindMap {
-				return inside(v.Keys[i], err)
+				return prependPath(v.Keys[i], err)
 			}
-			return inside(strconv.Itoa(i), err)
+			return prependPath(strconv.Itoa(i), err)
 		}
 	}
 	e.count(0)
@@ -303,7 +303,7 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		return err
 	}
 	for i, branch := range n.branches {
-		if !branch.takes(v.Kind) || branch.kind == kindFloat && !e.inDefault && n.prefersDouble(v) {
+		if !branch.acceptsJSONKind(v.Kind) || branch.kind == kindFloat && !e.inDefault && n.prefersDouble(v) {
 			continue
 		}
 		err := try(i, v)
@@ -324,7 +324,7 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 	if told != nil {
 		return told
 	}
-	return misfit{n, v}
+	return typeMismatch{n, v}
 }
 
 // prefersDouble reports whether a union has a double branch and v is not exactly a float. Readers that widen floats

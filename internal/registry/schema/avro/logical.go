@@ -198,17 +198,18 @@ func specialFloat(v *jsontree.Value) (float64, bool) {
 	return 0, false
 }
 
-// countLooks records in a union which JSON kinds a branch accepts.
-func (n *node) countLooks(branch *node) {
+// countJSONKinds records in a union which JSON kinds a branch accepts.
+func (n *node) countJSONKinds(branch *node) {
 	for k := range n.looks {
-		if branch.takes(jsontree.Kind(k)) {
+		if branch.acceptsJSONKind(jsontree.Kind(k)) {
 			n.looks[k]++
 		}
 	}
 }
 
-// takes reports whether a value of the type can have this JSON kind, ignoring the strings for NaN and infinity.
-func (n *node) takes(k jsontree.Kind) bool {
+// acceptsJSONKind reports whether a value of the type can have this JSON kind, ignoring the strings for NaN and
+// infinity.
+func (n *node) acceptsJSONKind(k jsontree.Kind) bool {
 	switch n.kind {
 	case kindNull:
 		return k == jsontree.Null

@@ -415,7 +415,7 @@ func (p *parser) finish() error {
 				return fmt.Errorf("a union has the branch %s twice", branch.label())
 			}
 			union.position[branch.label()] = i
-			union.countLooks(branch)
+			union.countJSONKinds(branch)
 		}
 	}
 	first := map[name]string{}
@@ -432,7 +432,7 @@ func (p *parser) finish() error {
 	}
 	for _, n := range p.defined {
 		for _, f := range n.fields {
-			if f.fallback == nil || p.fits(f.typ, f.fallback, 0) {
+			if f.fallback == nil || p.isValidDefault(f.typ, f.fallback, 0) {
 				continue
 			}
 			if p.defaultSteps > maxDefaultSteps {
@@ -446,8 +446,8 @@ func (p *parser) finish() error {
 	return nil
 }
 
-// fits reports whether Java accepts v as a default for the type. It does not check the content of strings.
-func (p *parser) fits(n *node, v *jsontree.Value, depth int) bool {
+// isValidDefault reports whether Java accepts v as a default for the type. It does not check the content of strings.
+func (p *parser) isValidDefault(n *node, v *jsontree.Value, depth int) bool {
 	p.defaultSteps++
 	if depth > jsontree.MaxDepth {
 		p.defaultSteps += maxDefaultSteps
@@ -456,7 +456,9 @@ func (p *parser) fits(n *node, v *jsontree.Value, depth int) bool {
 		return false
 	}
 	allFit := func() bool {
-		return !slices.ContainsFunc(v.Items, func(item *jsontree.Value) bool { return !p.fits(n.element, item, depth+1) })
+		return !slices.ContainsFunc(v.Items, func(item *jsontree.Value) bool {
+			return !p.isValidDefault(n.element, item, depth+1)
+		})
 	}
 	switch n.kind {
 	case kindNull:
@@ -474,14 +476,14 @@ func (p *parser) fits(n *node, v *jsontree.Value, depth int) bool {
 	case kindMap:
 		return v.Kind == jsontree.Object && allFit()
 	case kindUnion:
-		return slices.ContainsFunc(n.branches, func(branch *node) bool { return p.fits(branch, v, depth) })
+		return slices.ContainsFunc(n.branches, func(branch *node) bool { return p.isValidDefault(branch, v, depth) })
 	case kindRecord:
 		return v.Kind == jsontree.Object && !slices.ContainsFunc(n.fields, func(f *field) bool {
 			given := v.Get(f.name)
 			if given == nil {
 				given = f.fallback
 			}
-			return !p.fits(f.typ, given, depth+1)
+			return !p.isValidDefault(f.typ, given, depth+1)
 		})
 	}
 	return v.Kind == jsontree.String

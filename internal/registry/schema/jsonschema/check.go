@@ -123,7 +123,7 @@ func (c *checker) check(n *node, v *jsontree.Value, at *verdict.Path, seen evalu
 		c.scope = append(c.scope, n.resource)
 	}
 	defer func() { c.depth, c.scope = c.depth-1, c.scope[:outer] }()
-	f := c.itself(n, v, at)
+	f := c.checkOwnKeywords(n, v, at)
 	if f == nil && v.Kind == jsontree.Array && n.array != nil {
 		f = c.items(n.array, v, at, own)
 	}
@@ -171,8 +171,8 @@ func (c *checker) key(v *jsontree.Value) string {
 	return key
 }
 
-// itself checks the keywords that need no other schema.
-func (c *checker) itself(n *node, v *jsontree.Value, at *verdict.Path) *failure {
+// checkOwnKeywords checks the keywords that need no other schema.
+func (c *checker) checkOwnKeywords(n *node, v *jsontree.Value, at *verdict.Path) *failure {
 	fits := func(t jsonType) bool {
 		return t == jsonType(v.Kind) || t == typeInteger && v.Kind == jsontree.Number &&
 			(v.IsInteger() || n.draft > draft4 && jsontree.DecimalOf(v.Text).IsWhole())

@@ -36,7 +36,7 @@ type comparison struct {
 
 func (c *comparison) run(reader, writer *Schema) {
 	c.shapes, c.told = shapes{}, map[pair]bool{}
-	c.tell(c.shapes.of(reader.root), c.shapes.of(writer.root), nil)
+	c.reportReasons(c.shapes.of(reader.root), c.shapes.of(writer.root), nil)
 }
 
 // accepts reports whether r allows all that w allows.
@@ -45,7 +45,7 @@ func (c *comparison) accepts(r, w *shape) bool {
 		return c.report.Spend(1)
 	}
 	return c.known.Decide(c.report, pair{r, w}, func() bool {
-		j := judgement{comparison: c}
+		j := rulePass{comparison: c}
 		j.rules(r, w, nil)
 		return !j.failed
 	})
@@ -53,19 +53,19 @@ func (c *comparison) accepts(r, w *shape) bool {
 
 func (c *comparison) acceptsNode(r, w *node) bool { return c.accepts(c.shapes.of(r), c.shapes.of(w)) }
 
-// tell adds the reasons why r does not accept w to the report.
-func (c *comparison) tell(r, w *shape, at *verdict.Path) {
+// reportReasons adds the reasons why r does not accept w to the report.
+func (c *comparison) reportReasons(r, w *shape, at *verdict.Path) {
 	if c.accepts(r, w) || c.told[pair{r, w}] || c.report.Full() || !c.report.Enter() {
 		return
 	}
 	defer c.report.Leave()
 	c.told[pair{r, w}] = true
-	j := judgement{comparison: c, telling: true}
+	j := rulePass{comparison: c, telling: true}
 	j.rules(r, w, at)
 }
 
-// judgement is one pass through the rules for one pair.
-type judgement struct {
+// rulePass is one pass through the rules for one pair.
+type rulePass struct {
 	*comparison
 	// telling is set in the pass that collects reasons.
 	telling bool
@@ -73,10 +73,10 @@ type judgement struct {
 }
 
 // done reports whether the remaining rules cannot change the result.
-func (j *judgement) done() bool { return j.failed && !j.telling || j.telling && j.report.Full() }
+func (j *rulePass) done() bool { return j.failed && !j.telling || j.telling && j.report.Full() }
 
 // fail records a violated rule. In its description, %[1]s is the path, %[2]s the reader and %[3]s the writer.
-func (j *judgement) fail(name string, at *verdict.Path, description string) {
+func (j *rulePass) fail(name string, at *verdict.Path, description string) {
 	j.failed = true
 	if j.telling && !j.report.Full() {
 		j.report.Add(name, fmt.Sprintf(description, "#"+at.String(), j.report.Reader, j.report.Writer), "")
@@ -84,20 +84,20 @@ func (j *judgement) fail(name string, at *verdict.Path, description string) {
 }
 
 // need records that r must accept w.
-func (j *judgement) need(r, w *shape, at *verdict.Path) {
+func (j *rulePass) need(r, w *shape, at *verdict.Path) {
 	if !j.done() && !j.accepts(r, w) {
 		j.failed = true
 		if j.telling {
-			j.tell(r, w, at)
+			j.reportReasons(r, w, at)
 		}
 	}
 }
 
-func (j *judgement) needNode(r, w *node, at *verdict.Path) {
+func (j *rulePass) needNode(r, w *node, at *verdict.Path) {
 	j.need(j.shapes.of(r), j.shapes.of(w), at)
 }
 
-func (j *judgement) rules(r, w *shape, at *verdict.Path) {
+func (j *rulePass) rules(r, w *shape, at *verdict.Path) {
 	switch {
 	case r.kind == shapeAllOf:
 		j.allOf(r, w, at)
@@ -141,12 +141,12 @@ func alike(a, b *shape) bool {
 }
 
 // likeOne returns the index of the first part that is like s, or -1.
-func (j *judgement) likeOne(parts []part, s *shape) int {
+func (j *rulePass) likeOne(parts []part, s *shape) int {
 	j.report.Spend(len(parts) / 8)
 	return slices.IndexFunc(parts, func(p part) bool { return alike(j.shapes.ofPart(p), s) })
 }
 
-func (j *judgement) typeChanged(r, w *shape, at *verdict.Path) {
+func (j *rulePass) typeChanged(r, w *shape, at *verdict.Path) {
 	j.failed = true
 	if j.telling {
 		j.fail("TYPE_CHANGED", at, "A type at path '%[1]s' is different between the %[2]s schema ("+r.String()+
@@ -155,7 +155,7 @@ func (j *judgement) typeChanged(r, w *shape, at *verdict.Path) {
 }
 
 // subschemasChanged fails because none of the reader's parts accepts w, and reports the reasons for the closest one.
-func (j *judgement) subschemasChanged(parts []part, w *shape, at *verdict.Path) {
+func (j *rulePass) subschemasChanged(parts []part, w *shape, at *verdict.Path) {
 	j.fail("COMBINED_TYPE_SUBSCHEMAS_CHANGED", at,
 		"A type that the %[3]s schema allows at path '%[1]s' has no counterpart in the %[2]s schema")
 	if j.done() {
@@ -166,18 +166,18 @@ func (j *judgement) subschemasChanged(parts []part, w *shape, at *verdict.Path) 
 	}
 }
 
-func (j *judgement) acceptsAPart(r, w *shape) bool {
+func (j *rulePass) acceptsAPart(r, w *shape) bool {
 	return slices.ContainsFunc(w.parts, func(p part) bool { return j.accepts(r, j.shapes.ofPart(p)) })
 }
 
-func (j *judgement) aBranchAccepts(r, w *shape) bool {
+func (j *rulePass) aBranchAccepts(r, w *shape) bool {
 	return slices.ContainsFunc(r.parts, func(p part) bool { return j.accepts(j.shapes.ofPart(p), w) })
 }
 
 // productToUnion compares a writer that has several conditions, such as a type and an enum, with a reader that has
 // several branches. Confluent's registry pairs the conditions with the branches, so it rejects even a union that has
 // the whole writer as a branch.
-func (j *judgement) productToUnion(r, w *shape, at *verdict.Path) {
+func (j *rulePass) productToUnion(r, w *shape, at *verdict.Path) {
 	for _, p := range w.parts {
 		if union := j.shapes.ofPart(p); union.isUnion() && j.accepts(r, union) {
 			return
@@ -187,7 +187,7 @@ func (j *judgement) productToUnion(r, w *shape, at *verdict.Path) {
 }
 
 // allOf requires each of the reader's parts to accept the writer, or one of the writer's parts.
-func (j *judgement) allOf(r, w *shape, at *verdict.Path) {
+func (j *rulePass) allOf(r, w *shape, at *verdict.Path) {
 	for i := 0; i < len(r.parts) && !j.done(); i++ {
 		p, path := j.shapes.ofPart(r.parts[i]), at.To(r.parts[i].path...)
 		inPlace := w.kind == shapeAllOf && i < len(w.parts)
@@ -206,7 +206,7 @@ func (j *judgement) allOf(r, w *shape, at *verdict.Path) {
 }
 
 // unions requires a distinct branch of the reader for each branch of the writer.
-func (j *judgement) unions(r, w *shape, at *verdict.Path) {
+func (j *rulePass) unions(r, w *shape, at *verdict.Path) {
 	if r.kind == shapeOneOf && w.kind != shapeOneOf {
 		j.fail("COMBINED_TYPE_CHANGED", at, "The %[2]s schema has oneOf at path '%[1]s', where the %[3]s schema has "+
 			"anyOf, allOf or a list of types")
@@ -277,7 +277,7 @@ func (m *matching) place(writer, round int) bool {
 	return false
 }
 
-func (j *judgement) enums(r, w map[string]bool, at *verdict.Path) {
+func (j *rulePass) enums(r, w map[string]bool, at *verdict.Path) {
 	lost := 0
 	for key := range w {
 		j.report.Spend(1 + len(key)/64)
@@ -301,7 +301,7 @@ const (
 )
 
 // typed compares two shapes of the same type.
-func (j *judgement) typed(r, w *shape, at *verdict.Path) {
+func (j *rulePass) typed(r, w *shape, at *verdict.Path) {
 	t := r.typ
 	if t == typeInteger {
 		t = typeNumber
@@ -346,7 +346,7 @@ func orEmpty[T any](rules *T) *T {
 	return rules
 }
 
-func (j *judgement) multiples(r, w *jsontree.Decimal, at *verdict.Path) {
+func (j *rulePass) multiples(r, w *jsontree.Decimal, at *verdict.Path) {
 	switch {
 	case r == nil:
 	case w == nil:

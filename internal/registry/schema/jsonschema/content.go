@@ -18,7 +18,7 @@ const (
 )
 
 // added checks a member that only the reader names. others is what the writer allowed in its place.
-func (j *judgement) added(m member, r, others *node, at *verdict.Path) {
+func (j *rulePass) added(m member, r, others *node, at *verdict.Path) {
 	switch {
 	case m == property && j.lenient || j.acceptsNode(r, others):
 	case j.shapes.of(others).kind == shapeAnything:
@@ -31,7 +31,7 @@ func (j *judgement) added(m member, r, others *node, at *verdict.Path) {
 }
 
 // removed checks a member that only the writer names. others is what the reader allows in its place.
-func (j *judgement) removed(m member, others, w *node, at *verdict.Path) {
+func (j *rulePass) removed(m member, others, w *node, at *verdict.Path) {
 	switch {
 	case j.acceptsNode(others, w):
 	case j.shapes.of(others).kind == shapeNothing:
@@ -44,7 +44,7 @@ func (j *judgement) removed(m member, others, w *node, at *verdict.Path) {
 }
 
 // others checks what the two allow for members that neither names. reason is the prefix of the reasons' names.
-func (j *judgement) others(reason string, r, w *node, at *verdict.Path) {
+func (j *rulePass) others(reason string, r, w *node, at *verdict.Path) {
 	switch {
 	case j.acceptsNode(r, w):
 	case j.shapes.of(r).kind == shapeNothing:
@@ -78,7 +78,7 @@ func (n *node) comparedObject() *objectRules {
 	return &o
 }
 
-func (j *judgement) containsCounts(r, w *arrayRules, at *verdict.Path) {
+func (j *rulePass) containsCounts(r, w *arrayRules, at *verdict.Path) {
 	if r.contains == nil || w.contains == nil {
 		return
 	}
@@ -94,7 +94,7 @@ func (j *judgement) containsCounts(r, w *arrayRules, at *verdict.Path) {
 	}
 }
 
-func (j *judgement) arrays(r, w *arrayRules, at *verdict.Path) {
+func (j *rulePass) arrays(r, w *arrayRules, at *verdict.Path) {
 	j.containsCounts(r, w, at)
 	if r.unique && !w.unique {
 		j.fail("UNIQUE_ITEMS_ADDED", at.To("uniqueItems"), keywordAdded)
@@ -117,7 +117,7 @@ func (j *judgement) arrays(r, w *arrayRules, at *verdict.Path) {
 }
 
 // unnamed returns the schema for a property that the rules do not name.
-func (j *judgement) unnamed(o *objectRules, name string) *node {
+func (j *rulePass) unnamed(o *objectRules, name string) *node {
 	for _, p := range o.patterns {
 		if !j.report.Spend(p.pattern.cost(name)) {
 			break
@@ -133,7 +133,7 @@ func (j *judgement) unnamed(o *objectRules, name string) *node {
 	return o.additional
 }
 
-func (j *judgement) objects(r, w *objectRules, at *verdict.Path) {
+func (j *rulePass) objects(r, w *objectRules, at *verdict.Path) {
 	for i := 0; i < len(w.names) && !j.done() && j.report.Spend(1+len(w.names[i])/64); i++ {
 		name := w.names[i]
 		if here := at.To("properties", name); r.properties[name] != nil {
@@ -160,7 +160,7 @@ func (j *judgement) objects(r, w *objectRules, at *verdict.Path) {
 	}
 }
 
-func (j *judgement) setOf(names []string) map[string]bool {
+func (j *rulePass) setOf(names []string) map[string]bool {
 	set := make(map[string]bool, len(names))
 	for _, name := range names {
 		if !j.report.Spend(1 + len(name)/64) {
@@ -171,7 +171,7 @@ func (j *judgement) setOf(names []string) map[string]bool {
 	return set
 }
 
-func (j *judgement) required(r, w *objectRules, at *verdict.Path) {
+func (j *rulePass) required(r, w *objectRules, at *verdict.Path) {
 	before := j.setOf(w.required)
 	for _, name := range r.required {
 		switch {
@@ -186,7 +186,7 @@ func (j *judgement) required(r, w *objectRules, at *verdict.Path) {
 	}
 }
 
-func (j *judgement) hasDefault(n *node) bool {
+func (j *rulePass) hasDefault(n *node) bool {
 	for ; n != nil && j.report.Spend(1); n = n.ref {
 		if n.source.Get("default") != nil {
 			return true
@@ -196,7 +196,7 @@ func (j *judgement) hasDefault(n *node) bool {
 }
 
 // patternProperties compares the schemas of the patterns that both have.
-func (j *judgement) patternProperties(r, w *objectRules, at *verdict.Path) {
+func (j *rulePass) patternProperties(r, w *objectRules, at *verdict.Path) {
 	written := make(map[string]*node, len(w.patterns))
 	for _, p := range w.patterns {
 		j.report.Spend(1 + len(p.pattern.text)/64)
@@ -209,7 +209,7 @@ func (j *judgement) patternProperties(r, w *objectRules, at *verdict.Path) {
 	}
 }
 
-func (j *judgement) dependencies(r, w *objectRules, at *verdict.Path) {
+func (j *rulePass) dependencies(r, w *objectRules, at *verdict.Path) {
 	type key struct {
 		property string
 		isSchema bool
@@ -237,7 +237,7 @@ func (j *judgement) dependencies(r, w *objectRules, at *verdict.Path) {
 	}
 }
 
-func (j *judgement) dependentNames(required []string, others []dependency, at *verdict.Path) {
+func (j *rulePass) dependentNames(required []string, others []dependency, at *verdict.Path) {
 	var all []string
 	for _, d := range others {
 		all = append(all, d.required...)

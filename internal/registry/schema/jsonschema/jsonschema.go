@@ -103,8 +103,8 @@ func (b bound) beyond(x jsontree.Decimal) bool {
 	return b.upper && order > 0 || !b.upper && order < 0
 }
 
-// place is the lexical context in which a subschema is parsed.
-type place struct {
+// lexicalContext is what a subschema inherits from the schemas that enclose it.
+type lexicalContext struct {
 	document *Schema
 	draft    draft
 	// base is the URI against which $ref and $id are resolved.
@@ -125,7 +125,7 @@ const recursiveAnchor = "#"
 // node is a schema or subschema, in the terms of the latest draft. Nodes form cycles through ref.
 type node struct {
 	source *jsontree.Value
-	place
+	lexicalContext
 	// never is set for the schema false.
 	never bool
 	ref   *node

@@ -51,7 +51,7 @@ func parse(text string, references map[string]*Schema, strict bool) (*Schema, er
 		nodes: map[*jsontree.Value]*node{}, named: map[string]*node{}}
 	p := parser{schema: s, strict: strict}
 	base := &url.URL{Scheme: ownScheme, Path: "/"}
-	s.root = p.node(tree, place{s, draft7, base, new(resource)}, nil)
+	s.root = p.node(tree, lexicalContext{s, draft7, base, new(resource)}, nil)
 	s.named[base.String()] = s.root
 	p.resolveAll()
 	if p.err != nil {
@@ -60,15 +60,15 @@ func parse(text string, references map[string]*Schema, strict bool) (*Schema, er
 	return s, nil
 }
 
-// mistake records an error that makes a new schema invalid.
-func (p *parser) mistake(at *verdict.Path, format string, args ...any) {
+// failIfNew records an error that makes a new schema invalid.
+func (p *parser) failIfNew(at *verdict.Path, format string, args ...any) {
 	if p.strict {
-		p.refuse(at, format, args...)
+		p.fail(at, format, args...)
 	}
 }
 
-// refuse records an error that makes even a stored schema unusable.
-func (p *parser) refuse(at *verdict.Path, format string, args ...any) {
+// fail records an error that makes even a stored schema unusable.
+func (p *parser) fail(at *verdict.Path, format string, args ...any) {
 	if p.err == nil {
 		p.err = fmt.Errorf("at #%s: %w", at, fmt.Errorf(format, args...))
 	}
@@ -81,13 +81,13 @@ func draftOf(uri string) (draft, bool) {
 	return draft(i), i >= 0
 }
 
-func (p *parser) node(v *jsontree.Value, in place, at *verdict.Path) *node {
+func (p *parser) node(v *jsontree.Value, in lexicalContext, at *verdict.Path) *node {
 	if n := p.schema.nodes[v]; n != nil {
 		return n
 	}
-	n := &node{source: v, place: in}
+	n := &node{source: v, lexicalContext: in}
 	if len(p.schema.nodes) >= maxParts {
-		p.refuse(at, "it has more than %d parts", maxParts)
+		p.fail(at, "it has more than %d parts", maxParts)
 	}
 	if p.err != nil {
 		return n
@@ -96,7 +96,7 @@ func (p *parser) node(v *jsontree.Value, in place, at *verdict.Path) *node {
 	if v.Kind != jsontree.Object {
 		n.never = v.Kind == jsontree.Bool && !v.IsTrue()
 		if v.Kind != jsontree.Bool {
-			p.mistake(at, "%s is not a schema: it must be an object, true or false", jsontree.Describe(v))
+			p.failIfNew(at, "%s is not a schema: it must be an object, true or false", jsontree.Describe(v))
 		}
 		return n
 	}
@@ -135,7 +135,7 @@ type keywords struct {
 func (k keywords) get(keyword string, kind jsontree.Kind) *jsontree.Value {
 	v := k.n.source.Get(keyword)
 	if v != nil && v.Kind != kind {
-		k.mistake(k.at.To(keyword), "%s is not of type %s", jsontree.Describe(v), kind)
+		k.failIfNew(k.at.To(keyword), "%s is not of type %s", jsontree.Describe(v), kind)
 		return nil
 	}
 	return v
@@ -147,7 +147,7 @@ func (k keywords) since(d draft, keyword string) bool {
 }
 
 func (k keywords) child(v *jsontree.Value, path ...string) *node {
-	return k.node(v, k.n.place, k.at.To(path...))
+	return k.node(v, k.n.lexicalContext, k.at.To(path...))
 }
 
 // schemaSince returns the schema of a keyword that was introduced in the draft, or nil.
@@ -179,7 +179,7 @@ func (k keywords) schemaMap(keyword string, each func(key string, schema *node))
 func (k keywords) names(list *jsontree.Value, path ...string) (all []string) {
 	for _, item := range list.Items {
 		if item.Kind != jsontree.String {
-			k.mistake(k.at.To(path...), "%s is not a string", jsontree.Describe(item))
+			k.failIfNew(k.at.To(path...), "%s is not a string", jsontree.Describe(item))
 			continue
 		}
 		all = append(all, item.Text)
@@ -230,7 +230,7 @@ func (k keywords) types() {
 			t++
 		}
 		if t > typeInteger || name.Kind != jsontree.String {
-			k.mistake(k.at.To("type"), "%s is not a type: it must be one of the strings null, boolean, integer, "+
+			k.failIfNew(k.at.To("type"), "%s is not a type: it must be one of the strings null, boolean, integer, "+
 				"number, string, array and object", jsontree.Describe(name))
 		} else if !slices.Contains(k.n.types, t) {
 			k.n.types = append(k.n.types, t)
@@ -246,7 +246,7 @@ func (k keywords) count(keyword string) (jsontree.Decimal, bool) {
 	}
 	d := jsontree.DecimalOf(v.Text)
 	if !d.IsWhole() || d.Negative {
-		k.mistake(k.at.To(keyword), "%s is not a non-negative integer", jsontree.Describe(v))
+		k.failIfNew(k.at.To(keyword), "%s is not a non-negative integer", jsontree.Describe(v))
 		return d, false
 	}
 	return d, true
@@ -258,7 +258,7 @@ func (k keywords) numbers() {
 		l := &limits[i]
 		keyword, ok := l.keyword, false
 		if v := source.Get(keyword); l.exclusive && v != nil && v.Is(jsontree.Bool) != (k.n.draft == draft4) {
-			k.mistake(k.at.To(keyword), "%s is invalid: the value must be a boolean in draft 4 and a number in later drafts",
+			k.failIfNew(k.at.To(keyword), "%s is invalid: the value must be a boolean in draft 4 and a number in later drafts",
 				jsontree.Describe(v))
 		}
 		switch {
@@ -279,7 +279,7 @@ func (k keywords) numbers() {
 		if d := jsontree.DecimalOf(v.Text); d.Sign() > 0 {
 			k.n.multipleOf = &d
 		} else {
-			k.mistake(k.at.To("multipleOf"), "%s is not greater than 0", jsontree.Describe(v))
+			k.failIfNew(k.at.To("multipleOf"), "%s is not greater than 0", jsontree.Describe(v))
 		}
 	}
 }

@@ -142,12 +142,12 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 	set.size += max(result.size, len(text)) + 200*strings.Count(strings.ToLower(text), `\p`)
 	switch {
 	case set.size > maxPatternSize:
-		p.refuse(at, "its patterns are too large: they compile to more than %d instructions in total", maxPatternSize)
+		p.fail(at, "its patterns are too large: they compile to more than %d instructions in total", maxPatternSize)
 	case linear:
 		result.linear, _ = regexp.Compile(translated) // it has been parsed
 	case p.strict && !hasEscape(text, "pP"): // Java has classes that are unknown here, such as \p{javaLowerCase}
 		if _, err := result.backtracking(); err != nil {
-			p.mistake(at, "%q is not a valid regular expression: %s", jsontree.Excerpt(text), jsontree.Excerpt(err.Error()))
+			p.failIfNew(at, "%q is not a valid regular expression: %s", jsontree.Excerpt(text), jsontree.Excerpt(err.Error()))
 		}
 	}
 	return result

@@ -49,7 +49,7 @@ func resolve(base *url.URL, written string) (*url.URL, string) {
 func (p *parser) countURI(uri string, at *verdict.Path) string {
 	p.uriBytes += len(uri)
 	if p.uriBytes > maxAllURIsBytes {
-		p.refuse(at, "its URIs exceed %d bytes in total", maxAllURIsBytes)
+		p.fail(at, "its URIs exceed %d bytes in total", maxAllURIsBytes)
 	}
 	return uri
 }
@@ -68,7 +68,7 @@ func (k keywords) identifiers() {
 		base, fragment := resolve(n.base, id)
 		uri := k.countURI(base.String(), k.at)
 		if len(uri) > maxURIBytes {
-			k.refuse(k.at.To(keyword), "the URI is longer than %d bytes", maxURIBytes)
+			k.fail(k.at.To(keyword), "the URI is longer than %d bytes", maxURIBytes)
 			return
 		}
 		n.base = base
@@ -109,7 +109,7 @@ func (k keywords) references() {
 			continue
 		}
 		if holder == nil { // a node has one reference, so further ones become parts of allOf
-			holder = &node{place: k.n.place}
+			holder = &node{lexicalContext: k.n.lexicalContext}
 			k.n.allOf = append(k.n.allOf, holder)
 		}
 		anchor := recursiveAnchor
@@ -127,9 +127,9 @@ func (p *parser) resolveAll() {
 		if _, isMetaSchema := draftOf(u.ref); isMetaSchema {
 			continue
 		}
-		u.n.ref = p.follow(u)
+		u.n.ref = p.resolveRef(u)
 		if u.n.ref == nil {
-			p.mistake(u.at, "%q is neither in the schema nor among its references", jsontree.Excerpt(u.ref))
+			p.failIfNew(u.at, "%q is neither in the schema nor among its references", jsontree.Excerpt(u.ref))
 		} else if u.n.ref.resource.dynamicAnchors[u.dynamicAnchor] == u.n.ref {
 			u.n.dynamicAnchor = u.dynamicAnchor
 		}
@@ -142,7 +142,7 @@ func (p *parser) resolveAll() {
 		for n := u.n; n.ref != nil && state[n] != ends; n = n.ref {
 			state[n], way = onTheWay, append(way, n)
 			if state[n.ref] == onTheWay {
-				p.mistake(u.at, "%q is part of a cycle that consists only of references", jsontree.Excerpt(u.ref))
+				p.failIfNew(u.at, "%q is part of a cycle that consists only of references", jsontree.Excerpt(u.ref))
 				n.ref = nil
 				break
 			}
@@ -153,8 +153,8 @@ func (p *parser) resolveAll() {
 	}
 }
 
-// follow returns what a $ref points at, or nil.
-func (p *parser) follow(u unresolved) *node {
+// resolveRef returns what a $ref points at, or nil.
+func (p *parser) resolveRef(u unresolved) *node {
 	uri, fragment := resolve(u.n.base, u.ref)
 	written, _, _ := strings.Cut(u.ref, "#")
 	from := u.n.document
@@ -174,7 +174,7 @@ func (p *parser) follow(u unresolved) *node {
 	case fragment[0] != '/':
 		return start.document.named[p.countURI(start.base.String(), u.at)+"#"+fragment]
 	}
-	v, in := start.source, start.place
+	v, in := start.source, start.lexicalContext
 	for token := range strings.SplitSeq(fragment[1:], "/") {
 		if i, err := strconv.Atoi(token); err == nil && v.Kind == jsontree.Array && i >= 0 && i < len(v.Items) {
 			v = v.Items[i]
@@ -182,7 +182,7 @@ func (p *parser) follow(u unresolved) *node {
 			return nil
 		}
 		if n := start.document.nodes[v]; n != nil {
-			in = n.place
+			in = n.lexicalContext
 		}
 	}
 	if n := start.document.nodes[v]; n != nil {

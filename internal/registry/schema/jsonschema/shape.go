@@ -103,7 +103,7 @@ func statementsOf(n *node) (said []part) {
 		}
 		say(union)
 	} else {
-		for _, t := range n.typesMeant() {
+		for _, t := range n.impliedTypes() {
 			say(shape{kind: shapeTyped, typ: t})
 		}
 	}
@@ -136,8 +136,8 @@ func partsOf(keyword string, nodes []*node) []part {
 	return parts
 }
 
-// typesMeant returns the node's type or, if it has none, the types whose keywords it uses.
-func (n *node) typesMeant() (types []jsonType) {
+// impliedTypes returns the node's type or, if it has none, the types whose keywords it uses.
+func (n *node) impliedTypes() (types []jsonType) {
 	if len(n.types) > 0 {
 		return n.types
 	}

@@ -139,8 +139,8 @@ func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.Messag
 	}
 }
 
-// family returns the same kind for all kinds that can read each other's values.
-func family(k protoreflect.Kind) protoreflect.Kind {
+// wireFamily returns the same kind for all kinds that can read each other's values.
+func wireFamily(k protoreflect.Kind) protoreflect.Kind {
 	switch k {
 	case protoreflect.Int32Kind, protoreflect.Uint32Kind, protoreflect.Uint64Kind, protoreflect.BoolKind,
 		protoreflect.EnumKind:
@@ -182,7 +182,7 @@ func (c *comparison) field(r, w protoreflect.FieldDescriptor) {
 		c.fail(name, w, "The type of the field at path '%[1]s' in the %[2]s schema does not match its type in the "+
 			"%[3]s schema", fmt.Sprintf("reader type: %s, writer type: %s", typeName(r), typeName(w)))
 	}
-	isNumber := r.Message() == nil && family(r.Kind()) != protoreflect.BytesKind
+	isNumber := r.Message() == nil && wireFamily(r.Kind()) != protoreflect.BytesKind
 	if name == "" && isNumber && hasLabel(r) && hasLabel(w) && r.Cardinality() != w.Cardinality() {
 		c.fail("FIELD_NUMERIC_LABEL_CHANGED", w, "The label of the numeric field at path '%[1]s' in the %[2]s schema "+
 			"does not match its label in the %[3]s schema",
@@ -199,7 +199,7 @@ func (c *comparison) typeChange(r, w protoreflect.FieldDescriptor) string {
 	}
 	switch {
 	case rm == nil && wm == nil:
-		if family(r.Kind()) != family(w.Kind()) {
+		if wireFamily(r.Kind()) != wireFamily(w.Kind()) {
 			return "FIELD_SCALAR_KIND_CHANGED"
 		}
 	case r.Kind() != w.Kind() || r.IsMap() != w.IsMap():

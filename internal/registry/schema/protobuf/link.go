@@ -126,27 +126,27 @@ func (s *Schema) fileNamed(path string) (protoreflect.FileDescriptor, error) {
 	return file, err
 }
 
-// outside has the declarations that a file uses from others, in the form that the runtime requests.
-type outside struct {
+// externalDeclarations has the declarations that a file uses from others, in the form that the runtime requests.
+type externalDeclarations struct {
 	files map[string]protoreflect.FileDescriptor
 	types map[protoreflect.FullName]protoreflect.Descriptor
 }
 
-func (o outside) FindFileByPath(path string) (protoreflect.FileDescriptor, error) {
+func (o externalDeclarations) FindFileByPath(path string) (protoreflect.FileDescriptor, error) {
 	return o.files[path], nil
 }
 
-func (o outside) FindDescriptorByName(name protoreflect.FullName) (protoreflect.Descriptor, error) {
+func (o externalDeclarations) FindDescriptorByName(name protoreflect.FullName) (protoreflect.Descriptor, error) {
 	return o.types[name], nil
 }
 
-func (outside) RegisterFile(protoreflect.FileDescriptor) error { return nil }
+func (externalDeclarations) RegisterFile(protoreflect.FileDescriptor) error { return nil }
 
 // build creates descriptors as generated code does. That validates nothing, and panics on a value that it cannot read.
 func (s *Schema) build(path string) (_ protoreflect.FileDescriptor, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = fmt.Errorf("a default or a feature is invalid: %w", plain(fmt.Errorf("%v", cause)))
+			err = fmt.Errorf("a default or a feature is invalid: %w", wrapLibraryError(fmt.Errorf("%v", cause)))
 		}
 	}()
 	r := s.resolved
@@ -155,7 +155,7 @@ func (s *Schema) build(path string) (_ protoreflect.FileDescriptor, err error) {
 		PublicDependency: r.PublicDependency, Options: r.Options, MessageType: r.MessageType, EnumType: r.EnumType,
 		Extension: r.Extension})
 	if err != nil {
-		return nil, plain(err)
+		return nil, wrapLibraryError(err)
 	}
 	file := protoimpl.DescBuilder{RawDescriptor: raw, FileRegistry: s.outside}.Build().File
 	file.Imports() // most of the work is deferred to the first use
@@ -174,7 +174,7 @@ func register(roots []protoreflect.FileDescriptor) (files *protoregistry.Files, 
 		}
 		seen[file.Path()] = true
 		if err := files.RegisterFile(file); err != nil && clash == nil {
-			clash = plain(err)
+			clash = wrapLibraryError(err)
 		}
 		for i := range file.Imports().Len() {
 			if next := file.Imports().Get(i); !seen[next.Path()] {

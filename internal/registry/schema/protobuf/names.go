@@ -49,7 +49,7 @@ func resolveNames(file *descriptorpb.FileDescriptorProto,
 		return nil, n.err
 	}
 	for _, imported := range imports {
-		n.reveal(imported)
+		n.markVisible(imported)
 	}
 	scope := fullName(file.GetPackage())
 	if scope != "" && !scope.IsValid() {
@@ -79,15 +79,15 @@ func (n *names) fail(format string, args ...any) {
 	}
 }
 
-// reveal makes a file visible, and those that it imports publicly.
-func (n *names) reveal(file protoreflect.FileDescriptor) {
+// markVisible makes a file visible, and those that it imports publicly.
+func (n *names) markVisible(file protoreflect.FileDescriptor) {
 	if n.visible[file.Path()] {
 		return
 	}
 	n.visible[file.Path()] = true
 	for i := range file.Imports().Len() {
 		if next := file.Imports().Get(i); next.IsPublic {
-			n.reveal(next.FileDescriptor)
+			n.markVisible(next.FileDescriptor)
 		}
 	}
 }

@@ -132,7 +132,7 @@ func readCustomOptions(file *descriptorpb.FileDescriptorProto, types func() *dyn
 			err = format.Unmarshal(unknown, options)
 		}
 		if err != nil {
-			err = fmt.Errorf("an option in %q is malformed: %w", scope, plain(err))
+			err = fmt.Errorf("an option in %q is malformed: %w", scope, wrapLibraryError(err))
 		}
 	})
 	return err

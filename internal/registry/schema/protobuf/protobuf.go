@@ -33,7 +33,7 @@ type Schema struct {
 	// resolved has qualified type names, and known options in their fields.
 	resolved *descriptorpb.FileDescriptorProto
 	file     protoreflect.FileDescriptor
-	outside  outside
+	outside  externalDeclarations
 	written  writtenValues
 	// imports and publicImports are as in a descriptor, and include the files that are missing.
 	imports       []string
@@ -59,7 +59,7 @@ func ParseStored(text string, imports map[string]*Schema) (*Schema, error) {
 }
 
 func parse(text string, from importer) (s *Schema, err error) {
-	defer contain(&err)
+	defer recoverAsError(&err)
 	if descriptor, ok := decodeBase64(text); ok {
 		if text, err = textOf(descriptor, from); err != nil {
 			return nil, err
@@ -93,9 +93,9 @@ func parse(text string, from importer) (s *Schema, err error) {
 	return s, nil
 }
 
-// contain turns a panic into an error. The libraries assume trusted descriptors: a message that merely has the name
-// google.protobuf.Timestamp can make them panic.
-func contain(err *error) {
+// recoverAsError turns a panic into an error. The libraries assume trusted descriptors: a message that merely has the
+// name google.protobuf.Timestamp can make them panic.
+func recoverAsError(err *error) {
 	if cause := recover(); cause != nil {
 		*err = fmt.Errorf("the Protobuf library failed on it: %v", cause)
 	}
@@ -112,7 +112,7 @@ func textOf(descriptor []byte, from importer) (string, error) {
 	file := new(descriptorpb.FileDescriptorProto)
 	options := proto.UnmarshalOptions{RecursionLimit: maxDepth, Resolver: new(protoregistry.Types)}
 	if err := options.Unmarshal(descriptor, file); err != nil {
-		return "", fmt.Errorf("it is neither .proto text nor a FileDescriptorProto in base64: %w", plain(err))
+		return "", fmt.Errorf("it is neither .proto text nor a FileDescriptorProto in base64: %w", wrapLibraryError(err))
 	}
 	file.SourceCodeInfo = nil
 	s, err := link(file, from)
@@ -141,7 +141,7 @@ func (e libraryError) Error() string {
 	return text
 }
 
-func plain(err error) error { return libraryError{err} }
+func wrapLibraryError(err error) error { return libraryError{err} }
 
 // Canonical returns the text without comments, in Confluent's layout.
 func (s *Schema) Canonical() string { return s.canonical }
@@ -157,7 +157,7 @@ func (s *Schema) Normalized() string {
 
 // WithoutExtensions returns the canonical form without extensions, and without custom options other than Confluent's.
 func (s *Schema) WithoutExtensions() (text string, err error) {
-	defer contain(&err)
+	defer recoverAsError(&err)
 	src, err := parseSource(s.canonical, false)
 	if err != nil {
 		return "", err

@@ -100,7 +100,7 @@ func (s *Schema) pathTo(name string) (path []int) {
 // whose numbers the schema does not know, as every reader does. If only a part can be decoded, it returns that part and
 // an error. An Any of an unknown type is shown with its payload in base64.
 func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err error) {
-	defer contain(&err)
+	defer recoverAsError(&err)
 	in, m, err := s.inspect(data, indexes)
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err 
 		EmitDefaultValues: in.flaw == nil, AllowPartial: true}
 	text, err := format.Marshal(m)
 	if err != nil || in.flaw != nil && string(text) == "{}" {
-		return nil, cmp.Or(in.flaw, plain(err))
+		return nil, cmp.Or(in.flaw, wrapLibraryError(err))
 	}
 	var compact bytes.Buffer // the library adds spaces at random
 	if err := json.Compact(&compact, text); err != nil {
@@ -121,7 +121,7 @@ func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err 
 
 // Validate returns an error unless data is a valid message. An Any may hold a type that the schema does not know.
 func (s *Schema) Validate(data []byte, indexes []int) (err error) {
-	defer contain(&err)
+	defer recoverAsError(&err)
 	in, _, err := s.inspect(data, indexes)
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byt
 	// The check for required fields looks at all fields of each message, so it must wait for the limits.
 	format := proto.UnmarshalOptions{Resolver: in.types, RecursionLimit: maxDepth, AllowPartial: true}
 	if err := format.Unmarshal(data, m); err != nil {
-		in.flaw = cmp.Or(in.flaw, plain(err)) // m has the fields before the error
+		in.flaw = cmp.Or(in.flaw, wrapLibraryError(err)) // m has the fields before the error
 	}
 	return m, in.message(m, depth)
 }
@@ -259,7 +259,7 @@ func (in *inspection) any(m protoreflect.Message, depth int) error {
 	}
 	payload, err = proto.MarshalOptions{AllowPartial: true}.Marshal(inner) // as the inspection has changed it
 	if err != nil {
-		return plain(err)
+		return wrapLibraryError(err)
 	}
 	m.Set(fields.ByNumber(2), protoreflect.ValueOfBytes(payload))
 	return nil
@@ -301,7 +301,7 @@ func (in *inspection) single(f protoreflect.FieldDescriptor, v protoreflect.Valu
 // FromJSON converts JSON with either kind of names to a message. If exact is set, it rejects numbers that would be
 // rounded.
 func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) (_ []byte, err error) {
-	defer contain(&err)
+	defer recoverAsError(&err)
 	descriptor, err := s.message(indexes)
 	if err != nil {
 		return nil, err
@@ -322,7 +322,7 @@ func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) (_ []byte, err
 	m := dynamicpb.NewMessage(descriptor)
 	format := protojson.UnmarshalOptions{Resolver: s.types(), RecursionLimit: maxDepth, AllowPartial: true}
 	if err := format.Unmarshal(text, m); err != nil {
-		return nil, plain(err)
+		return nil, wrapLibraryError(err)
 	}
 	// Marshaling visits all fields of each message, so that work must be bounded, and the result must be readable.
 	in := inspection{types: s.types(), limit: jsontree.OutputLimit(len(text))}
@@ -331,7 +331,7 @@ func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) (_ []byte, err
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
-		return nil, plain(err)
+		return nil, wrapLibraryError(err)
 	}
 	return data, nil
 }

@@ -39,14 +39,14 @@ func parseSource(text string, strict bool) (*source, error) {
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(ownPath, strings.NewReader(text), handler)
 	if err != nil {
-		return nil, placed(err)
+		return nil, withPosition(err)
 	}
 	if err := checkTree(tree, text, strict); err != nil {
 		return nil, err
 	}
 	result, err := parser.ResultFromAST(tree, strict, reporter.NewHandler(reporter.NewReporter(unlessTolerated, nil)))
 	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // which means that all errors were tolerated
-		return nil, placed(err)
+		return nil, withPosition(err)
 	}
 	file := result.FileDescriptorProto()
 	if err := checkSize(file); err != nil {
@@ -93,13 +93,14 @@ func countTokens(text string) (count int) {
 	return count
 }
 
-// placed prefixes a parser error with its line and column.
-func placed(err error) error {
+// withPosition prefixes a parser error with its line and column.
+func withPosition(err error) error {
 	var at reporter.ErrorWithPos
 	if errors.As(err, &at) {
-		return fmt.Errorf("line %d, column %d: %w", at.GetPosition().Line, at.GetPosition().Col, plain(at.Unwrap()))
+		return fmt.Errorf("line %d, column %d: %w", at.GetPosition().Line, at.GetPosition().Col,
+			wrapLibraryError(at.Unwrap()))
 	}
-	return plain(err)
+	return wrapLibraryError(err)
 }
 
 // checkTree rejects a tree that is too deep for recursion or too costly to convert to a descriptor, and labels that a
@@ -128,7 +129,7 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 				return fmt.Errorf("line %d: too many extension ranges share their options", tree.NodeInfo(n).Start().Line)
 			}
 		}
-		rescanned += int64(placesFound(n)) * int64(longestLine)
+		rescanned += int64(columnLookups(n)) * int64(longestLine)
 		if rescanned > maxRescannedBytes {
 			return errors.New("it has too many reserved names, imports or map entries on very long lines; break the lines")
 		}
@@ -144,8 +145,8 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	return visit(tree, nil, 0)
 }
 
-// placesFound returns how often the parser computes a column for the node, even if the node is valid.
-func placesFound(n ast.Node) int {
+// columnLookups returns how often the parser computes a column for the node, even if the node is valid.
+func columnLookups(n ast.Node) int {
 	switch n := n.(type) {
 	case *ast.ReservedNode:
 		return len(n.Names) + len(n.Identifiers)

@@ -6,17 +6,17 @@ import (
 	"github.com/kbroker/kbroker/internal/control/message"
 )
 
-// errorWords describes a Kafka error for display.
-type errorWords struct {
+// errorDescription describes a Kafka error for display.
+type errorDescription struct {
 	Name    string `json:"name"`
 	Meaning string `json:"meaning"`
 	// Retriable is set if clients retry automatically.
 	Retriable bool `json:"retriable"`
 }
 
-func explain(name string) errorWords {
+func explain(name string) errorDescription {
 	code, _ := message.ErrorCode(name)
-	return errorWords{name, meaning(code), code != 0 && kerr.TypedErrorForCode(code).Retriable}
+	return errorDescription{name, meaning(code), code != 0 && kerr.TypedErrorForCode(code).Retriable}
 }
 
 // meaning explains an error: with a custom text for common errors, and otherwise with Kafka's.
