@@ -421,6 +421,8 @@ func TestBrokerSettings_all_that_change_at_run_time_are_tried(t *testing.T) {
 		"log.cleaner.io.buffer.size", "log.cleaner.io.max.bytes.per.second", "log.cleaner.max.compaction.lag.ms",
 		"log.cleaner.min.cleanable.ratio",
 		"log.cleaner.min.compaction.lag.ms", "log.cleaner.threads", "unclean.leader.election.enable")
+	tried = append(tried, // the overrides that rpk cluster config sets have their own test
+		"kbroker.auto.create.topics.enable", "kbroker.default.replication.factor", "kbroker.num.partitions")
 	tried = append(tried, // tested in internal/auth/tlskeys and broker, which have keys
 		"ssl.cipher.suites", "ssl.client.auth", "ssl.enabled.protocols", "ssl.key.password", "ssl.keystore.certificate.chain",
 		"ssl.keystore.key", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type",

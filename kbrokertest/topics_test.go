@@ -183,14 +183,14 @@ func TestTopics_bad_input(t *testing.T) {
 				Records: []kbrokertest.NewRecord{{Value: []byte("no key")}}})
 		}, "partition 0 of topic compacted: the records were rejected: " +
 			"Compacted topic cannot accept message without key in topic partition compacted-0"},
-		{func(t testing.TB) { b.EmptyTopic(t, "order") }, "there is no topic order (allowed: orders)"},
+		{func(t testing.TB) { b.EmptyTopic(t, "order") }, "there is no topic order (valid values: orders)"},
 		{func(t testing.TB) { b.CompactTopic(t, "orders") }, "topic orders isn't compacted: its cleanup.policy is delete"},
 		{func(t testing.TB) { b.FindRecords(t, kbrokertest.RecordFilter{Topic: "orders", Limit: 10_001}) },
 			"limit and count must be 0 to 10000, and count must not exceed limit"},
 		{func(t testing.TB) { b.ProduceText(t, "orders", strings.Repeat("x", 2<<20)) },
 			"partition 0 of topic orders: a record is larger than the topic's max.message.bytes allows"},
 		{func(t testing.TB) { b.MoveLeader(t, "orders", 0, 0) },
-			"partition 0 of topic orders has no other in-sync replica (allowed: 1)"},
+			"partition 0 of topic orders has no other in-sync replica (valid values: 1)"},
 	} {
 		if said, want := failure(t, c.call), "kbrokertest: "+c.want; said != want {
 			t.Errorf("%q, want %q", said, want)

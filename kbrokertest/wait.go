@@ -120,7 +120,7 @@ func check(t testing.TB, err error) {
 	t.Helper()
 	var p *rest.Problem
 	if errors.As(err, &p) && len(p.Allowed) > 0 && len(p.Allowed) <= maxAllowed {
-		t.Fatalf("kbrokertest: %v (allowed: %s)", err, strings.Join(p.Allowed, ", "))
+		t.Fatalf("kbrokertest: %v (valid values: %s)", err, strings.Join(p.Allowed, ", "))
 	}
 	if err != nil {
 		t.Fatalf("kbrokertest: %v", err)

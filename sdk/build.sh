@@ -149,11 +149,11 @@ XML
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-(dev|alpha|beta|rc)\.?[0-9]*)?$ ]] ||
-  fail "pip, npm and Maven have no common version $version (allowed: such as 1.2.3 and 1.2.3-rc.1)"
+  fail "pip, npm and Maven have no common version $version; use one such as 1.2.3 or 1.2.3-rc.1"
 for language in $languages; do
   case $language in
   python) tool=python3 ;; node) tool=npm ;; java) tool=mvn ;;
-  *) fail "SDK_LANGUAGES: there is no package for $language (allowed: python, node, java)" ;;
+  *) fail "SDK_LANGUAGES: there is no package for $language; use python, node or java" ;;
   esac
   command -v $tool >/dev/null || fail "the package for $language needs $tool; SDK_LANGUAGES chooses others"
 done

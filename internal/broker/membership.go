@@ -95,8 +95,8 @@ func (b *state) startMembership(ctx context.Context) error {
 	m.host, _, _ = net.SplitHostPort(m.address)
 	if names := localListeners(b.cfg.Listeners, m.host); len(names) > 0 {
 		m.log.Warn(
-			"clients on other machines can't connect to this broker: it listens for them on loopback only (allowed: --listen "+
-				"0.0.0.0:PORT)", "listeners", names, "brokers_come_to", m.host)
+			"remote clients can't connect because this broker listens on loopback only; pass --listen 0.0.0.0:PORT",
+			"listeners", names, "brokers_come_to", m.host)
 	}
 	// Formation reads and writes the metadata directory before the Manager locks it.
 	lock, err := b.lockMetadata()

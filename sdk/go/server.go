@@ -91,7 +91,7 @@ func (s *server) call(method, path string, body, result any) error {
 	case json.Unmarshal(content, &rejection) != nil || rejection.Error+rejection.Message == "":
 		return fmt.Errorf("%s %s%s: %d %.300s", method, s.url, path, status, bytes.TrimSpace(content))
 	case len(rejection.Allowed) > 0:
-		return fmt.Errorf("%s (allowed: %s)", rejection.Error, strings.Join(rejection.Allowed, ", "))
+		return fmt.Errorf("%s (valid values: %s)", rejection.Error, strings.Join(rejection.Allowed, ", "))
 	}
 	return errors.New(cmp.Or(rejection.Error, rejection.Message))
 }

@@ -61,7 +61,7 @@ func (c *scramClient) prove(answer, binding string) (string, error) {
 	}
 	iterations, err := strconv.Atoi(parts[2][2:])
 	if err != nil || iterations < ScramIterations || iterations > maxScramIterations {
-		return "", fmt.Errorf("the server wants the password to be hashed %q times (allowed: %d to %d)", parts[2][2:],
+		return "", fmt.Errorf("the server asks for %q SCRAM iterations; it must be %d to %d", parts[2][2:],
 			ScramIterations, maxScramIterations)
 	}
 	salted, err := pbkdf2.Key(c.hash, c.password, salt, iterations, c.hash().Size())

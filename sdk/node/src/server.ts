@@ -50,7 +50,7 @@ export class Server {
       throw rejection(`${method} ${this.url}${path}: ${response.statusCode} ${content.trim().slice(0, 300)}`);
     }
     if ((response.statusCode ?? 0) < 300) return result;
-    const allowed = result.allowed?.length ? ` (allowed: ${result.allowed.join(", ")})` : "";
+    const allowed = result.allowed?.length ? ` (valid values: ${result.allowed.join(", ")})` : "";
     throw rejection((result.error ?? result.message ?? content) + allowed);
   }
 }

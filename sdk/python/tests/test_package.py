@@ -56,7 +56,7 @@ def test_names_stay_names_in_paths(kafka: Kafka) -> None:
 def test_errors_are_assertion_errors_with_the_brokers_text(kafka: Kafka) -> None:
     with pytest.raises(AssertionError, match=r"^after 1ms: group nobody reads nothing yet$"):
         kafka.caught_up("nobody", timeout=0.001)
-    with pytest.raises(AssertionError, match=r"unknown group state Happy \(allowed: Stable, "):
+    with pytest.raises(AssertionError, match=r"unknown group state Happy \(valid values: Stable, "):
         kafka.wait(group="g", state="Happy")
     with pytest.raises(AssertionError, match="Invalid schema"):
         kafka.register_schema("s", "{")

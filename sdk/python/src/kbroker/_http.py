@@ -65,7 +65,7 @@ class Server:
             raise AssertionError(f"{method} {self.url}{path}: {response.status} {text.strip()[:300]}") from None
         if response.status < 300:
             return result
-        allowed = f" (allowed: {', '.join(result['allowed'])})" if result.get("allowed") else ""
+        allowed = f" (valid values: {', '.join(result['allowed'])})" if result.get("allowed") else ""
         hint = BLOCKED_LOOP if response.status == http.HTTPStatus.GATEWAY_TIMEOUT and _in_event_loop() else ""
         raise AssertionError(f"{result.get('error') or result.get('message') or text}{allowed}{hint}")
 

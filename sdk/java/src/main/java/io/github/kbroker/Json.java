@@ -68,7 +68,7 @@ final class Json {
     }
     if (value instanceof CharSequence || value instanceof Duration) return quote(plain(value));
     throw new IllegalArgumentException("a " + value.getClass().getName()
-        + " can't be written as JSON (allowed: maps, collections, text, numbers, booleans and null)");
+        + " can't be written as JSON; use maps, collections, text, numbers, booleans or null");
   }
 
   private static String quote(String text) {

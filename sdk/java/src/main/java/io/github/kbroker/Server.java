@@ -86,7 +86,7 @@ final class Server {
     Map<?, ?> rejection = Json.map(result);
     Object reason = rejection.containsKey("error") ? rejection.get("error") : rejection.get("message");
     String allowed = rejection.get("allowed") instanceof List<?> list
-        ? list.stream().map(String::valueOf).collect(Collectors.joining(", ", " (allowed: ", ")"))
+        ? list.stream().map(String::valueOf).collect(Collectors.joining(", ", " (valid values: ", ")"))
         : "";
     throw new AssertionError((reason == null ? text : reason) + allowed);
   }
