@@ -1,10 +1,15 @@
 package sasl
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	franzsasl "github.com/twmb/franz-go/pkg/sasl"
+	franzplain "github.com/twmb/franz-go/pkg/sasl/plain"
+	franzscram "github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 // Password holds a client's credentials for PLAIN or SCRAM.
@@ -45,13 +50,24 @@ func ClientPassword(e JAAS, mechanism string) (Password, error) {
 
 // Begin starts an authentication. Each call of next takes the server's response to the last token, nil at first, and
 // returns the next token. It is complete when it returns none.
-func (p Password) Begin(mechanism string) (next func(answer []byte) (token []byte, err error)) {
-	if mechanism == PLAIN {
-		token := []byte("\x00" + p.User + "\x00" + p.Password)
-		return func([]byte) (now []byte, err error) {
-			now, token = token, nil
-			return now, nil
-		}
+func (p Password) Begin(mechanism string) (next func(response []byte) (token []byte, err error)) {
+	var client franzsasl.Mechanism
+	credentials := franzscram.Auth{User: p.User, Pass: p.Password}
+	switch mechanism {
+	case ScramSHA256:
+		client = credentials.AsSha256Mechanism()
+	case ScramSHA512:
+		client = credentials.AsSha512Mechanism()
+	default:
+		client = franzplain.Auth{User: p.User, Pass: p.Password}.AsMechanism()
 	}
-	return (&scramClient{hash: hashOf(mechanism), user: p.User, password: p.Password}).next
+	var session franzsasl.Session
+	return func(response []byte) (token []byte, err error) {
+		if session == nil {
+			session, token, err = client.Authenticate(context.Background(), "")
+		} else {
+			_, token, err = session.Challenge(response)
+		}
+		return token, err
+	}
 }
