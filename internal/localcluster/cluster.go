@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/formation"
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
@@ -227,7 +229,7 @@ func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, 
 }
 
 // Start starts a broker that was stopped or killed, with its data and at the same address. It returns when the broker
-// is ready, which needs a majority of the brokers.
+// is ready, which needs a majority of the brokers, and the other running brokers list it.
 func (c *Cluster) Start(ctx context.Context, id int) error {
 	m, err := c.member(id)
 	if err != nil {
@@ -241,7 +243,39 @@ func (c *Cluster) Start(ctx context.Context, id int) error {
 	if err := m.listen(); err != nil {
 		return err
 	}
-	return m.start(ctx)
+	if err := m.start(ctx); err != nil {
+		return err
+	}
+	c.awaitListed(ctx, id)
+	return nil
+}
+
+// listedTimeout limits awaitListed, since a broker may be paused or cut off while it is awaited.
+const listedTimeout = 5 * time.Second
+
+// awaitListed waits until the undisturbed brokers list a broker that has just started in their Metadata responses. Each
+// applies the record that unfences it in its own time.
+func (c *Cluster) awaitListed(ctx context.Context, id int) {
+	ctx, cancel := context.WithTimeout(ctx, listedTimeout)
+	defer cancel()
+	started := c.Broker(id)
+	if started == nil {
+		return
+	}
+	var index uint64
+	for _, b := range started.Steered() {
+		index = b.Node().Image().Index
+	}
+	for _, s := range c.States() {
+		other := c.Broker(s.ID)
+		if other == nil || s.State != control.BrokerRuns {
+			continue
+		}
+		for _, b := range other.Steered() {
+			// An error means that this broker has stopped or was disturbed meanwhile.
+			_ = b.Node().AwaitImage(ctx, func(img *metadata.Image) bool { return img.Index >= index })
+		}
+	}
 }
 
 // listen lets other brokers connect, who then wait until this one is there.
