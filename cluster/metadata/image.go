@@ -43,12 +43,12 @@ type BrokerInfo struct {
 	Endpoints []Endpoint
 	// Internal is the address for other brokers, HOST:PORT; empty for a standalone node.
 	Internal string
-	// Directory is the id of its metadata directory. If a broker comes back with another one, it has lost its data or
-	// is another broker. Clients must not learn it: salts are made of it (internal/broker/own_users.go).
+	// Directory is the ID of its metadata directory. If a broker comes back with another one, it has lost its data or is
+	// another broker. It must not be exposed to clients, because SCRAM salts are derived from it.
 	Directory TopicID
 	// Incarnation is a random id, new at each start of the process.
 	Incarnation TopicID
-	// Draining is set during a controlled shutdown: the broker leads nothing new and is in no ISR that can do without it.
+	// Draining is set during a controlled shutdown: the broker is not elected leader, and is removed from the ISRs.
 	Draining bool
 	// Full is set while its disk is full: it leads only partitions for which no in-sync replica has space.
 	Full bool
@@ -94,7 +94,7 @@ type Image struct {
 
 	topicsByName ShardMap[string, *TopicInfo]
 	topicsByID   ShardMap[TopicID, *TopicInfo]
-	// colliding has the names of topics that contain '.' or '_', by the name with '_' in place of '.'.
+	// colliding maps a normalized name ('.' replaced by '_') to the topic names that share it.
 	colliding ShardMap[string, []string]
 	configs   ShardMap[ConfigResource, map[string]string]
 	brokers   map[int32]*BrokerInfo

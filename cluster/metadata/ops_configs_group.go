@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// groupBounds lists the settings of groups with the broker's settings that limit them.
+// groupBounds maps each group config to the broker configs that set its minimum and maximum.
 var groupBounds = []struct{ key, least, most string }{
 	{"consumer.session.timeout.ms", "group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms"},
 	{"consumer.heartbeat.interval.ms", "group.consumer.min.heartbeat.interval.ms",
@@ -32,7 +32,7 @@ var groupBounds = []struct{ key, least, most string }{
 	{"streams.num.standby.replicas", "", "group.streams.max.standby.replicas"},
 }
 
-// Limits for settings of streams groups for which Kafka has no public setting.
+// Bounds on streams group configs that Kafka does not expose as broker configs.
 const (
 	maxWarmupReplicas           = 20
 	minTaskOffsetIntervalMillis = 15_000
