@@ -35,7 +35,7 @@ const reassignHelp = "\n\nThe command prints its plan first. It can be interrupt
 func (p program) clusterSpreadCommand() *cobra.Command {
 	var topics string
 	cmd := &cobra.Command{
-		Use: "spread [HOST:PORT]", Short: "Give existing topics the replication factor of new ones", Args: oneAddress,
+		Use: "spread [HOST:PORT]", Short: "Raise existing topics to the default replication factor", Args: oneAddress,
 		Long: "Adds replicas to topics that have fewer than a new topic gets, and waits until they are in sync. Their " +
 			"min.insync.replicas is raised to the default too, unless the topic has its own. No replica is moved or " +
 			"removed." + reassignHelp,
@@ -65,8 +65,8 @@ func (p program) clusterRebalanceCommand() *cobra.Command {
 		Use: "rebalance [HOST:PORT]", Short: "Even out replicas, bytes and leaders across brokers and racks",
 		Args: oneAddress,
 		Long: "Moves as few replicas as it can to spread each partition over the racks and to even out the brokers, then " +
-			"elects the preferred leaders. No partition loses a replica or a rack. All brokers must be running; cordoned " +
-			"ones are left as they are." + reassignHelp,
+			"elects the preferred leaders. No partition ends up with fewer replicas or spans fewer racks. All brokers " +
+			"must be running; cordoned ones are left as they are." + reassignHelp,
 		Example: "  kbroker cluster rebalance --dry-run\n  kbroker cluster rebalance broker-1:9644 --throttle 200MiB",
 	}
 	flags := addReassignFlags(cmd, defaultThrottle())
@@ -80,8 +80,8 @@ func (p program) clusterDecommissionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "decommission ID[,ID]... [HOST:PORT]", Short: "Move all replicas off a broker and unregister it",
 		Long: "Cordons the broker, moves its replicas to other brokers, unregisters it, and waits until it has left the " +
-			"metadata quorum. Shut the broker down afterwards. It may also be down already. If a partition would lose a " +
-			"replica or a rack, the command changes nothing." + reassignHelp,
+			"metadata quorum. Shut the broker down afterwards. It may also be down already. If a partition would end up " +
+			"with fewer replicas or span fewer racks, the command changes nothing." + reassignHelp,
 		Example: "  kbroker cluster decommission 4 --dry-run\n  kbroker cluster decommission 4,5 broker-1:9644",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

@@ -32,8 +32,8 @@ const (
 // clusterSettings lists the settings for clusters, in the order of the usage text.
 var clusterSettings = []ownSetting{
 	{name: ownJoin, argument: "HOST:PORT[,HOST:PORT]...", repeatable: true, separator: ",",
-		doc: "Gossip addresses of brokers in the cluster. A DNS name may resolve to several, or to none yet. " +
-			"Repeatable."},
+		doc: "Gossip addresses of brokers in the cluster. A DNS name may resolve to several brokers, and does not " +
+			"have to resolve at startup. Repeatable."},
 	{name: ownGossip, argument: "HOST:PORT",
 		doc: "Address for discovery between brokers, TCP and UDP. The default in a cluster is " + defaultGossip + "."},
 	{name: ownInternal, argument: "HOST:PORT",
@@ -45,8 +45,8 @@ var clusterSettings = []ownSetting{
 		doc: "Shared secret, of at least 16 characters, that authenticates and encrypts traffic between brokers."},
 	{name: ownClusterKeyFile, argument: "FILE", doc: "Read the cluster key from this file."},
 	{name: ownBootstrapExpect, argument: "N",
-		doc: "Number of new brokers that bootstrap a cluster. Without it, a broker with no data waits for a cluster " +
-			"to join."},
+		doc: "Number of new brokers that bootstrap a cluster. Without it, a broker with no data waits until it " +
+			"can join an existing cluster."},
 	{name: ownInternalCert, argument: "FILE",
 		doc: "PEM certificate for the internal port, instead of the one derived from the cluster key."},
 	{name: ownInternalCertKey, argument: "FILE", doc: "PEM private key of --internal-cert."},
@@ -54,7 +54,7 @@ var clusterSettings = []ownSetting{
 		doc: "PEM certificates of the CAs that must have signed other brokers' certificates."},
 	{name: ownInternalNames, argument: "NAME[,NAME]...", repeatable: true, separator: ",",
 		doc: "Hosts, addresses or common names in brokers' certificates; * matches any text without a dot. " +
-			"Other certificates of those CAs are rejected. Repeatable."},
+			"Certificates with other names are rejected, even if --internal-ca issued them. Repeatable."},
 	{name: ownInsecureCluster, argument: "BOOL", fallback: "false", boolean: true,
 		doc: "Allow a cluster without a key to listen beyond loopback. Anyone who can reach the cluster ports can " +
 			"join the cluster."},

@@ -16,9 +16,9 @@ const resolveTimeout = 2 * time.Second
 
 // quorum is the cluster that Kafka's settings describe.
 type quorum struct {
-	// setting names the controllers. Errors refer to it.
+	// setting is the property that lists the controllers. Errors refer to it.
 	setting Setting
-	// controllers are the nodes at which this one looks for its cluster.
+	// controllers are the endpoints that this node contacts to discover the cluster.
 	controllers []voter
 	// bootstrapNodes is how many nodes bootstrap the cluster if this node is one of them, and 0 if it only joins.
 	bootstrapNodes int
@@ -67,7 +67,7 @@ func (b *builder) staticQuorum(s Setting) (*quorum, error) {
 	return q, nil
 }
 
-// mayBeOwnController reports whether the only voter may be this node although its ID does not say so.
+// mayBeOwnController reports whether the single voter could be this node although its ID does not match node.id.
 func (b *builder) mayBeOwnController(v voter) bool {
 	return b.givenNodeID().origin.Kind == FromDefault || IsLoopback(v.host) || b.isThisMachine(v.host)
 }
@@ -88,7 +88,7 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 		}
 	case !given && !roles.broker:
 		role, _ := b.get("process.roles")
-		return nil, propertyProblem(role)("this node is a dedicated controller, but no setting names the controllers. Set "+
+		return nil, propertyProblem(role)("this node is a dedicated controller, but no setting is the property that lists the controllers. Set "+
 			"%s, %s or --%s, or use the roles broker,controller", quorumVoters, bootstrapServers, ownBootstrapExpect)
 	case !given && f.NoInitialControllers:
 		return nil, fmt.Errorf("%s: --no-initial-controllers makes this node join a cluster, but no setting names one. "+
@@ -101,8 +101,8 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 	case len(servers) == 1 && roles.broker && IsLoopback(servers[0].host), b.isBootstrapServer(servers):
 		q.bootstrapNodes = len(servers)
 	}
-	// Kafka's own server.properties describes a quorum of one on localhost. Such a node runs without the cluster ports,
-	// as does one that shares no secret with any node that could join it.
+	// Kafka's own server.properties describes a quorum of one on localhost. Such a node runs standalone, without the
+	// gossip and internal listeners. So does a single voter without a usable cluster key.
 	if roles.broker && q.bootstrapNodes == 1 && len(q.controllers) == 1 &&
 		(IsLoopback(q.controllers[0].host) || !b.knowsSecret() && !b.insecureCluster() || b.hasSecuredControllers()) {
 		return nil, nil
@@ -138,8 +138,8 @@ func (b *builder) addInitialControllers(q *quorum, f formatted) error {
 	return nil
 }
 
-// isBootstrapServer reports whether this node is one of the servers. Of several on other machines it may be any: the
-// first nodes to meet bootstrap the cluster, and later ones join it.
+// isBootstrapServer reports whether this node is one of the servers. With several non-loopback servers, it
+// assumes so: the first nodes to discover each other bootstrap the cluster, and later ones join it.
 func (b *builder) isBootstrapServer(servers []voter) bool {
 	if IsLoopback(servers[0].host) {
 		return slices.ContainsFunc(servers, func(v voter) bool { return v.port == b.controllerPort() })

@@ -13,8 +13,8 @@ import (
 // maxAPIKey is the largest API key that is counted.
 const maxAPIKey = 127
 
-// maxErrorCode is the largest error code that is counted separately. Codes from -1 (unknown) to maxErrorCode are; all
-// others count as -1.
+// maxErrorCode is the largest error code that is counted separately. Codes outside -1 to maxErrorCode are counted as -1
+// (UNKNOWN_SERVER_ERROR).
 const maxErrorCode = 254
 
 // durationBounds are the upper bounds of the latency histogram's buckets.
