@@ -26,8 +26,8 @@ import (
 // streamLocation stands for standard output or input.
 const streamLocation = "-"
 
-const s3Help = "For S3, credentials, region and endpoint are found as by the AWS CLI: in AWS_ACCESS_KEY_ID, " +
-	"AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, in a profile, or through an IAM role."
+const s3Help = "For S3, credentials, region and endpoint are resolved in the same way as in the AWS CLI: from " +
+	"AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, a profile, or an IAM role."
 
 // backupFlags are the flags of kbroker backup, in addition to the broker's.
 type backupFlags struct {

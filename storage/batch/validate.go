@@ -28,8 +28,8 @@ type Rules struct {
 	// MaxDecompressedBytes is the topic's max.decompressed.message.bytes. As in Kafka it limits each single record of a
 	// compressed batch; it can also raise decompressedLimit. 0 means DefaultMaxDecompressedBytes.
 	MaxDecompressedBytes int
-	// AllowControl is set for coordinators. It turns off the rules that are for clients only (offsets from 0, counts, no
-	// control batches, sequences).
+	// AllowControl is set for coordinators. It skips the client-only checks: base offset 0, record count, no control
+	// batches and a valid base sequence.
 	AllowControl bool
 	// NowMillis is the broker's time.
 	NowMillis int64
@@ -112,10 +112,10 @@ func Split(records []byte) (batch, rest []byte, ok bool, err error) {
 // minLegacyLength is the smallest length that the header of any magic allows.
 const minLegacyLength = 14
 
-// Validate checks a produced batch by all rules of Kafka's leader (UnifiedLog and LogValidator), and converts it to
-// what the topic requires. It doesn't check the sequences of idempotent producers; the log does. For an uncompressed
-// batch it allocates and copies nothing; a compressed one is read through a window of fixed size. Errors are of type
-// *Error, and then the batch is unchanged.
+// Validate applies the same checks to a produced batch as a Kafka partition leader (UnifiedLog and LogValidator), and
+// then the topic's compression and timestamp type. It doesn't check the sequences of idempotent producers; the log
+// does. For an uncompressed batch it allocates and copies nothing; a compressed one is read through a window of fixed
+// size. Errors are of type *Error, and then the batch is unchanged.
 func Validate(sent Batch, r Rules) (Validated, error) {
 	b, h := sent.bytes, sent.Header
 	if err := checkHeader(b, &h, &r); err != nil {
@@ -345,8 +345,8 @@ func (c *checker) timestampOf(s *span) int64 {
 	return c.h.BaseTimestamp + s.timestampDelta
 }
 
-// record checks a record's key and timestamp. kind is what Kafka calls the record in messages, which depends on how
-// Kafka reads the batch.
+// record checks a record's key and timestamp. kind is the record's class name in Kafka's error messages, which depends
+// on the iterator that Kafka uses.
 func (c *checker) record(s *span, kind string) {
 	ts := c.timestampOf(s)
 	index := c.index
@@ -376,8 +376,8 @@ func (c *checker) record(s *span, kind string) {
 	c.maxTimestamp = max(c.maxTimestamp, ts)
 }
 
-// sizeIn returns a length as Kafka prints it. For null that is 0 in a record that Kafka read as a whole, and -1
-// otherwise.
+// sizeIn returns a field's length as Kafka prints it. A null field prints as 0 for a fully deserialized record, and as
+// -1 for a partial one.
 func sizeIn(kind string, start, end int) int {
 	if start < 0 {
 		if kind == "DefaultRecord" {
