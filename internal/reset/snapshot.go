@@ -143,7 +143,8 @@ func (c *Cluster) encodeSnapshot(all swaps) ([]byte, error) {
 	return statefile.Encode(brokers, c.shared().Config.Version)
 }
 
-// brokers returns the brokers as the new metadata has them: already registered, so that they can lead immediately.
+// brokers returns the broker registrations for the new metadata image, so that the brokers can become partition leaders
+// immediately.
 func (c *Cluster) brokers(old swaps) (all []metadata.BrokerInfo) {
 	shared := c.shared()
 	if shared.NodeIDs == nil {

@@ -12,7 +12,7 @@ type Condition struct{ fields object }
 // Group starts a condition about a group.
 func Group(group string) Condition { return Condition{}.With("group", group) }
 
-// Topic holds when a topic exists.
+// Topic returns a condition that is met once the topic exists.
 func Topic(topic string) Condition { return Condition{}.With("topic", topic) }
 
 // With sets any field of the control API's POST /wait.
