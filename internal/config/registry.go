@@ -21,8 +21,8 @@ var registrySettings = []ownSetting{
 			"localhost:8081, it is also served on that port. Default: on in the dev profile, unless clients authenticate " +
 			"other than with --user; off in production."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
-		doc: "Additional address for the schema registry, used if it is on and --registry has no address. Repeatable. An " +
-			"address that is in use is skipped with a warning. The container images set 0.0.0.0:8081."},
+		doc: "Additional schema registry address. Ignored if the registry is off or --registry specifies an address. " +
+			"Repeatable. An address that is in use is skipped with a warning. The container images set 0.0.0.0:8081."},
 	{name: ownRegistryTopic, argument: "NAME", fallback: "_schemas",
 		doc: "Topic that stores the schemas. It must be the same on all brokers of a cluster."},
 	{name: ownRegistryCompatibility, argument: "LEVEL", fallback: "BACKWARD",

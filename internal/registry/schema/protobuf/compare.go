@@ -50,7 +50,8 @@ func nameInPackage(m protoreflect.MessageDescriptor) string {
 	return string(m.Name()) // a placeholder
 }
 
-// fail adds a reason. In its description, %[1]s is the path, %[2]s the reader and %[3]s the writer.
+// fail adds an incompatibility to the report. In its description, %[1]s is the path, %[2]s the reader and %[3]s the
+// writer.
 func (c *comparison) fail(name string, at protoreflect.Descriptor, description, info string) {
 	if c.report.Full() {
 		return
