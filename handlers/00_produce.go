@@ -45,7 +45,7 @@ type produceTopic struct {
 	rows []produceRow
 }
 
-// failed sets the row's error. Its offsets and times become -1 (PROD-16).
+// failed sets the entry's error. Its offsets and times become -1 (PROD-16).
 func (row *produceRow) failed(code int16) {
 	row.code = code
 	row.info = storage.AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1, LogStartOffset: -1}
@@ -60,8 +60,8 @@ type produceCall struct {
 	// admitted has one entry for each partition, in the request's order: whether a transactional batch may be appended.
 	// It may be empty.
 	admitted []admission
-	errs     bool // some row has an error
-	plain    bool // no row has more than a code, offsets and times
+	errs     bool // some entry has an error
+	plain    bool // no entry has more than a code, offsets and times
 }
 
 // pendingAppend is an append whose commit the request waits for (acks -1).
@@ -79,7 +79,7 @@ func (h *Handlers) produce(r *wire.Request) {
 	}
 }
 
-// prepare creates the rows of the response, and adds the batches that may be appended to appends.
+// prepare creates the entries of the response, and adds the batches that may be appended to appends.
 func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, r, req := p.h, p.r, p.r.Body.(*kmsg.ProduceRequest)
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
@@ -193,8 +193,8 @@ func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest,
 		!h.mayTransaction(r, kmsg.ACLOperationWrite, *req.TransactionID)
 }
 
-// rejectUnauthorizedTopics creates the rows of the topics that the client isn't authorized to write. The other rows are
-// created with their appends.
+// rejectUnauthorizedTopics creates the entries of the topics that the client isn't authorized to write. The other
+// entries are created with their appends.
 func (p *produceCall) rejectUnauthorizedTopics(req *kmsg.ProduceRequest, nameOf func(i int) string) {
 	for i := range req.Topics {
 		name := nameOf(i)

@@ -49,7 +49,7 @@ type fetchRow struct {
 	endSegment int64 // the segment of the readable end at that time
 }
 
-// hasRecords reports whether the row has records.
+// hasRecords reports whether the entry has records.
 func (row *fetchRow) hasRecords() bool { return row.code == 0 && row.read.Records.Bytes > 0 }
 
 // fetchCall is a fetch that has no response yet.
@@ -65,7 +65,7 @@ type fetchCall struct {
 	replicaID          int32
 	rack               string // of the consumer
 
-	// all has the rows in response order: first those in rows, then the partitions that don't exist or that the client
+	// all has the entries in response order: first those in rows, then the partitions that don't exist or that the client
 	// isn't authorized to read. The latter don't end a long poll (FETCH-07).
 	all  []fetchRow
 	rows []fetchRow // partitions that exist and may be read, in the order of the request
@@ -163,7 +163,7 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 	for i, m := range append(unknownIDs, unknown...) { // in Kafka's order
 		row := &f.all[found+i]
 		row.ask, row.code = &asked[m.at], m.code
-		row.read.Aborted = []storage.AbortedTxn{} // not null, as in Kafka; in other error rows it is null
+		row.read.Aborted = []storage.AbortedTxn{} // not null, as in Kafka; in other error entries it is null
 	}
 }
 

@@ -80,7 +80,7 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 			switch n := times[name{t.Topic, p.Partition}]; {
 			case n == 0:
 				continue
-			case n > 1: // one row for all occurrences of the partition (LOFF-08)
+			case n > 1: // one entry for all occurrences of the partition (LOFF-08)
 				rp.ErrorCode = kerr.InvalidRequest.Code
 				times[name{t.Topic, p.Partition}] = 0
 			case r.Version >= 2 && req.IsolationLevel != int8(replica.ReadUncommitted) &&
@@ -108,7 +108,7 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 }
 
 // unauthorizedListOffsets returns the entry of a topic that the client isn't authorized to describe. As in Kafka, it
-// has a row for each occurrence of a partition.
+// has an entry for each occurrence of a partition.
 func unauthorizedListOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsResponseTopic {
 	topic := kmsg.NewListOffsetsResponseTopic()
 	topic.Topic = t.Topic
@@ -121,7 +121,7 @@ func unauthorizedListOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsRe
 	return topic
 }
 
-// listOffset fills in one row.
+// listOffset fills in one entry.
 func (h *Handlers) listOffset(r *wire.Request, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
 	iso replica.Isolation, replicaID int32, rp *kmsg.ListOffsetsResponseTopicPartition) {
 	if r.Version < minVersionOfTimestamp(p.Timestamp) {

@@ -59,7 +59,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// deletable splits topics into those that the client may delete and error rows for the others. Without permission to
+// deletable splits topics into those that the client may delete and error entries for the others. Without permission to
 // describe a topic, a client learns neither whether a name exists nor the name of an ID (ACL-08).
 func (h *Handlers) deletable(r *wire.Request, asked []metadata.TopicRef, timeoutMillis int32) (
 	allowed []metadata.TopicRef, refused []metadata.DeletedTopic, err error) {
@@ -97,7 +97,7 @@ func keyOf(t metadata.TopicRef) topicKey {
 	return topicKey{topic: *t.Name, id: t.ID}
 }
 
-// undeletable returns an error row if the client may not delete a topic. It also rejects topics that don't exist,
+// undeletable returns an error entry if the client may not delete a topic. It also rejects topics that don't exist,
 // because one may exist by the time the controller decides.
 func (h *Handlers) undeletable(r *wire.Request, img *metadata.Image, t metadata.TopicRef) metadata.DeletedTopic {
 	row := metadata.DeletedTopic{Name: t.Name, ID: t.ID}

@@ -14,15 +14,15 @@ import (
 )
 
 // WriteTxnMarkers (key 27), versions 1 and 2. A transaction coordinator sends it to the leaders of a transaction's
-// partitions, and an operator sends it to abort a hanging transaction (TXN-32). A partition's row is complete when its
-// marker is committed.
+// partitions, and an operator sends it to abort a hanging transaction (TXN-32). A partition's entry is complete when
+// its marker is committed.
 //
 //	v2  the transaction's protocol (KIP-1228)
 func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	req := r.Body.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	refused := !h.mayCluster(r, kmsg.ACLOperationAlter) && !h.mayCluster(r, kmsg.ACLOperationClusterAction)
-	code := kerr.RequestTimedOut.Code // unless a row's outcome is known in time
+	code := kerr.RequestTimedOut.Code // unless an entry's outcome is known in time
 	if refused {
 		code = kerr.ClusterAuthorizationFailed.Code
 	}
@@ -58,7 +58,7 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	}
 }
 
-// writeMarkers appends the markers and fills in the rows. It stops when the response has been sent, because the
+// writeMarkers appends the markers and fills in the entries. It stops when the response has been sent, because the
 // coordinator then retries the remaining markers. Otherwise, after a long disk stall, many requests would write the
 // same markers.
 func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse,
@@ -85,7 +85,7 @@ func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wri
 // the uncommitted ones, so one slow partition doesn't block the transactions of the others.
 const markersTimeout = time.Second
 
-// markersResponse collects the rows of a WriteTxnMarkers.
+// markersResponse collects the entries of a WriteTxnMarkers.
 type markersResponse struct {
 	reply   func()
 	timeout coord.Alarm // nil: no timeout
@@ -95,7 +95,7 @@ type markersResponse struct {
 	over bool
 }
 
-// done sets the result of a row. The last one sends the response.
+// done sets the result of an entry. The last one sends the response.
 func (a *markersResponse) done(row *int16, code int16) {
 	a.mu.Lock()
 	if a.over {

@@ -49,7 +49,7 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// rejectElections responds with a top-level error, and repeats it in each row.
+// rejectElections responds with a top-level error, and repeats it in each entry.
 func rejectElections(r *wire.Request, code int16, message *string) {
 	req := r.Body.(*kmsg.ElectLeadersRequest)
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)

@@ -52,7 +52,7 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// rejectReassignments responds with a top-level error, and repeats it in each row.
+// rejectReassignments responds with a top-level error, and repeats it in each entry.
 func rejectReassignments(r *wire.Request, resp *kmsg.AlterPartitionAssignmentsResponse) {
 	for _, t := range r.Body.(*kmsg.AlterPartitionAssignmentsRequest).Topics {
 		topic := kmsg.NewAlterPartitionAssignmentsResponseTopic()

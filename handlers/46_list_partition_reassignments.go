@@ -7,7 +7,7 @@ import (
 )
 
 // ListPartitionReassignments (key 46, KIP-455) lists the partitions whose replicas are being moved to other brokers, of
-// all topics or of those that are named. Other partitions have no row.
+// all topics or of those that are named. Other partitions have no entry.
 func (h *Handlers) listPartitionReassignments(r *wire.Request) {
 	req := r.Body.(*kmsg.ListPartitionReassignmentsRequest)
 	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)

@@ -30,7 +30,7 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	answered := map[string]bool{}
 	for i := range req.Entries {
 		name := entityName(req.Entries[i].Entity)
-		if answered[name] { // an entity has one row
+		if answered[name] { // one response entry per entity
 			continue
 		}
 		answered[name] = true

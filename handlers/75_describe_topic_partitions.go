@@ -67,8 +67,8 @@ type topicPages struct {
 	reachable reachableBrokers
 }
 
-// rejectTopics adds rows for topics that the client may not describe. As in Kafka, they are on each page, starting with
-// the cursor's topic.
+// rejectTopics adds entries for topics that the client may not describe. As in Kafka, they are on each page, starting
+// with the cursor's topic.
 func (v *topicPages) rejectTopics(names []string) {
 	for _, name := range names {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()

@@ -28,7 +28,7 @@ func (h *Handlers) alterShareGroupOffsets(r *wire.Request) {
 	})
 }
 
-// refusedShareAlterations returns the rows of topics that the client may not read. As in Kafka, they have the
+// refusedShareAlterations returns the entries of topics that the client may not read. As in Kafka, they have the
 // topic IDs.
 func (h *Handlers) refusedShareAlterations(topics []kmsg.AlterShareGroupOffsetsRequestTopic,
 ) []kmsg.AlterShareGroupOffsetsResponseTopic {

@@ -40,7 +40,7 @@ func (h *Handlers) decideWithin(timeout time.Duration, op metadata.Operation) (a
 	return h.Metadata.Do(ctx, op)
 }
 
-// refusal returns the error code and message of a row.
+// refusal returns the error code and message of an entry.
 func refusal(r *metadata.Refusal) (code int16, message *string) {
 	if r == nil {
 		return 0, nil

@@ -9,17 +9,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// pendingDeletion is a row of a DeleteRecords whose low watermark hasn't reached the requested offset yet.
+// pendingDeletion is an entry of a DeleteRecords whose low watermark hasn't reached the requested offset yet.
 type pendingDeletion struct {
-	part       Partition // nil once the row is done
+	part       Partition // nil once the entry is done
 	before     int64
 	topic, row int // in the response
 }
 
-// parkedDeletion is a DeleteRecords that is waiting for followers. A row is complete when its low watermark has reached
-// the requested offset, or this broker no longer leads the partition. The response is sent once: when all rows are
-// complete, the timeout expires, or the broker stops. Incomplete rows then get REQUEST_TIMED_OUT, although the leader
-// has deleted the records and the followers will. If the connection closes, the request is dropped.
+// parkedDeletion is a DeleteRecords that is waiting for followers. An entry is complete when its low watermark has
+// reached the requested offset, or this broker no longer leads the partition. The response is sent once: when all
+// entries are complete, the timeout expires, or the broker stops. Incomplete entries then get REQUEST_TIMED_OUT,
+// although the leader has deleted the records and the followers will. If the connection closes, the request is dropped.
 type parkedDeletion struct {
 	h    *Handlers
 	r    *wire.Request
@@ -53,7 +53,7 @@ func (p *parkedDeletion) Wake(int64, bool) {
 
 func (p *parkedDeletion) over() { p.poll(true) }
 
-// poll responds if all rows are complete, or if last is set.
+// poll responds if all entries are complete, or if last is set.
 func (p *parkedDeletion) poll(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

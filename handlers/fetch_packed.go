@@ -3,7 +3,7 @@ package handlers
 import "github.com/kbroker/kbroker/storage"
 
 // packedFetch is the compact form in which a parked fetch of many partitions keeps them. It takes less than a third of
-// the memory of the rows, which are rebuilt for each poll. It is immutable.
+// the memory of the entries, which are rebuilt for each poll. It is immutable.
 type packedFetch struct {
 	// topics has the first partition of each run of partitions of the same topic.
 	topics []fetchPartition
@@ -23,8 +23,8 @@ type packedRow struct {
 	code               int16 // of a partition that doesn't exist or may not be read
 }
 
-// pack drops the rows after a poll that found too little data. Such a poll leaves nothing in them that isn't kept here.
-// A fetch of a few partitions isn't packed: it takes little memory, and must be fast.
+// pack drops the entries after a poll that found too little data. Such a poll leaves nothing in them that isn't kept
+// here. A fetch of a few partitions isn't packed: it takes little memory, and must be fast.
 func (p *parkedFetch) pack() {
 	if len(p.all) <= fewPartitions {
 		return
@@ -57,7 +57,7 @@ func packRows(all []fetchRow, found int) *packedFetch {
 	return k
 }
 
-// unpack rebuilds the rows for another poll, if they are packed.
+// unpack rebuilds the entries for another poll, if they are packed.
 func (p *parkedFetch) unpack() {
 	if p.all != nil || p.packed == nil {
 		return

@@ -15,7 +15,7 @@ type parkedFetch struct {
 	woken   atomic.Bool  // a poll is running or scheduled
 
 	parking
-	packed *packedFetch // replaces the rows between polls, if there are many
+	packed *packedFetch // replaces the entries between polls, if there are many
 }
 
 // park parks the fetch. After watching the partitions it reads them again, so that nothing that arrived in between is

@@ -218,8 +218,8 @@ func (f *fetchCall) nodeEndpoints(out *fetchEncoder, img *metadata.Image, leader
 	out.buf = append(out.buf, list.buf...)
 }
 
-// finish returns the body, which releases the rows' records. It retains nothing else of the rows, because the response
-// may be queued for a long time.
+// finish returns the body, which releases the entries' records. It retains nothing else of the entries, because the
+// response may be queued for a long time.
 func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
 	e.appendRecords(nil, 0)
 	var held []func()

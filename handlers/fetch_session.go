@@ -213,7 +213,7 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 	return true
 }
 
-// finish returns the session ID for the response, and removes the rows without updates. An error code applies to the
+// finish returns the session ID for the response, and removes the entries without updates. An error code applies to the
 // whole request.
 func (c *fetchContext) finish(rows *[]fetchRow) (id int32, code int16) {
 	switch {

@@ -144,7 +144,7 @@ func (m *mutations) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopi
 		func() (any, error) { return do(op) })
 }
 
-// rest executes the remainder of an operation, and merges its rows with the rejected ones. left is the number of
+// rest executes the remainder of an operation, and merges its entries with the rejected ones. left is the number of
 // remaining topics.
 func rest[R any](rows []R, refused func(R) bool, left int, do func() (any, error)) (any, error) {
 	if left == 0 {

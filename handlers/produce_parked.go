@@ -74,11 +74,11 @@ func (p *parkedProduce) timedOut() {
 // gone drops the request because its connection has closed. The appended records stay.
 func (p *parkedProduce) gone() { p.complete(nil) }
 
-// complete ends the wait. Rows that are still waiting get err, unless they are committed and only the notification is
-// pending. It reports whether this call ended the wait.
+// complete ends the wait. Entries that are still waiting get err, unless they are committed and only the notification
+// is pending. It reports whether this call ended the wait.
 func (p *parkedProduce) complete(err error) bool {
 	var withdraw []func()
-	if !p.drop(func() { withdraw, p.withdraw = p.withdraw, nil }) { // from here on, only this call uses the rows
+	if !p.drop(func() { withdraw, p.withdraw = p.withdraw, nil }) { // from here on, only this call uses the entries
 		return false
 	}
 	for _, w := range withdraw {

@@ -14,7 +14,7 @@ import (
 // Clients pipeline produce requests. Those that have arrived together are handled as a group, so that the log writes
 // their batches for one partition with one system call.
 
-// rowAppend is a batch to append, and its row in the response.
+// rowAppend is a batch to append, and its entry in the response.
 type rowAppend struct {
 	call       *produceCall
 	topic, row int
@@ -111,7 +111,7 @@ func (round *produceRound) appendGroup(appends []rowAppend, lone bool) {
 
 func (a *rowAppend) acks() int16 { return a.call.r.Body.(*kmsg.ProduceRequest).Acks }
 
-// appended sets the row of a batch.
+// appended sets the entry of a batch.
 func (p *produceCall) appended(a *rowAppend, part Partition, done storage.Appended) {
 	row := &p.topics[a.topic].rows[a.row]
 	if done.Err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// plainProduceBody encodes a response whose rows have only error codes, offsets and times, which is nearly every
-// response. It produces the same bytes as kmsg without allocating its structs.
+// plainProduceBody encodes a response whose partitions have only error codes, offsets and timestamps, which is nearly
+// every response. It produces the same bytes as kmsg without allocating its structs.
 func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 	size := 16
 	for i := range topics {

@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// permitted splits the rows of a request into the authorized ones and the others. It reuses the memory of rows. If rows
-// isn't nil, neither is allowed, because null means "all" in many requests.
+// permitted splits the entries of a request into the authorized ones and the others. It reuses the memory of rows. If
+// rows isn't nil, neither is allowed, because null means "all" in many requests.
 func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, refused []T) {
 	if h.Authorizer == nil {
 		return rows, nil

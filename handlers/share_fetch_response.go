@@ -70,7 +70,7 @@ func (f *shareFetching) respond() {
 		Release: releaseShares(rows)})
 }
 
-// named returns the rows of the response, grouped by topic.
+// named returns the entries of the response, grouped by topic.
 func (f *shareFetching) named() []shareRow {
 	rows := make([]shareRow, 0, len(f.rows))
 	for i := range f.rows {
@@ -159,7 +159,7 @@ func (f *shareFetching) shareEndpoints(out *fetchEncoder, leaders *shareLeaders)
 	out.buf = append(out.buf, nodes.buf...)
 }
 
-// releaseShares returns the function that frees the rows' records. It keeps nothing else of the rows.
+// releaseShares returns the function that frees the entries' records. It keeps nothing else of the entries.
 func releaseShares(rows []shareRow) func() {
 	var held []func()
 	for i := range rows {

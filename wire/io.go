@@ -18,7 +18,7 @@ func (c *Conn) attach() {
 	c.quiet.Store(true) // otherwise the sweeper would interrupt the handshake
 }
 
-// writePlain sends a batch through net.Conn. Files are read into a buffer first.
+// writePlain writes queued responses through net.Conn, without zero-copy. Files are read into a buffer first.
 func (c *Conn) writePlain(b *batch) error {
 	b.mark()
 	if s, encrypted := c.nc.(*secureConn); encrypted {
