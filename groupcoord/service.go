@@ -22,7 +22,7 @@ const OffsetsTopic = "__consumer_offsets"
 // Topics looks up the cluster's topics.
 type Topics interface {
 	modern.Topics
-	// Expected returns a topic that is expected to be created, and whose offsets the cluster already has.
+	// Expected returns a topic that doesn't exist yet but already has committed offsets.
 	Expected(name string) (metadata.ExpectedTopic, bool)
 	// GroupSettings returns the layered settings that apply to a group.
 	GroupSettings(group string) config.Layers
@@ -39,7 +39,7 @@ type Service struct {
 	share   ShareDeps
 }
 
-// New creates a coordinator that has no shards yet. The zero Host is the process's own.
+// New creates a coordinator that has no shards yet. A zero Host uses the real clock and goroutines.
 func New(host coord.Host, cfg Config, log *slog.Logger, topics Topics) *Service {
 	return NewHosted(host, newUUID, cfg, log, topics)
 }
@@ -70,8 +70,8 @@ func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 	return id, ok
 }
 
-// Runtime returns the runtime that holds the shards. Its user loads and unloads them when this broker starts and stops
-// leading their partitions.
+// Runtime returns the runtime that holds the shards. The caller loads and unloads them as this broker gains and loses
+// the leadership of their partitions.
 func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 
 // LeaseEnded fails all parked requests with NOT_COORDINATOR. This broker may have lost its leaderships, and may be the
@@ -323,8 +323,8 @@ func (s *Service) DeleteGroups(_ Caller, r *kmsg.DeleteGroupsRequest, done func(
 	}
 }
 
-// DeletedTopics deletes the offsets of deleted topics, in all groups. It doesn't wait for loading shards: they check
-// themselves, after their load, which topics still exist.
+// DeletedTopics deletes the offsets of deleted topics, in all groups. Shards that are still loading are skipped; they
+// check for deleted topics once loaded.
 func (s *Service) DeletedTopics(names []string) {
 	names = slices.Clone(names)
 	for _, p := range s.runtime.Partitions() {

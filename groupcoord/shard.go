@@ -21,7 +21,7 @@ type Shard struct {
 	newID func() string
 	// topic returns the current ID of a topic; ok is false if no topic has that name.
 	topic func(name string) (id [16]byte, ok bool)
-	// expected returns topics that are expected to be created, and whose offsets the cluster already has.
+	// expected looks up topics that don't exist yet but already have committed offsets.
 	expected func(name string) (metadata.ExpectedTopic, bool)
 
 	// groups are the classic groups. A group without members may hold committed offsets only.
@@ -161,7 +161,7 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 		return
 	}
 	v := r.value
-	if m := s.modern[r.group]; m != nil { // a release that doesn't know such groups has led the shard since
+	if m := s.modern[r.group]; m != nil { // an older version without modern groups has coordinated the shard since
 		m.Close()
 		delete(s.modern, r.group)
 	}

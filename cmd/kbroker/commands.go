@@ -146,7 +146,7 @@ func newLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 
 func (p program) versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Print the version and the format version", Args: noArguments,
+		Use: "version", Short: "Print the version and its data format version", Args: noArguments,
 		Long: "Print the program's version, and on a second line the format version of the data that it stores and " +
 			"exchanges with other brokers. The upgrade steps in the documentation are listed by format version. " +
 			"kbroker --version prints only the first line.",

@@ -17,8 +17,8 @@ const (
 
 var tlsSettings = []ownSetting{
 	{name: ownTLS, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Enable TLS on the unnamed addresses of --listen. Without --tls-cert, a CA and a certificate are generated " +
-			"in the data directory."},
+		doc: "Enable TLS on each --listen address without a NAME:// prefix. Without --tls-cert, a CA and a certificate " +
+			"are generated in the data directory."},
 	{name: ownTLSCert, argument: "FILE", doc: "PEM file with the broker's certificate chain. Implies --tls."},
 	{name: ownTLSKey, argument: "FILE", doc: "PEM file with the private key of --tls-cert."},
 	{name: ownHTTPTLS, argument: "BOOL", fallback: "false", boolean: true,

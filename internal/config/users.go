@@ -17,8 +17,9 @@ const (
 
 var userSettings = []ownSetting{
 	{name: ownUser, argument: "NAME:PASSWORD", repeatable: true, separator: "\n", secret: true,
-		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on the unnamed addresses of " +
-			"--listen. Repeatable; in the environment variable, one user per line. Other local users can see a command " +
+		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on each --listen address " +
+			"without a NAME:// prefix. " +
+			"Repeatable; in the environment variable, one user per line. Other local users can see a command " +
 			"line, so prefer --" + ownUserFile + " on shared machines."},
 	{name: ownUserFile, argument: "FILE", doc: "Like --user, with one NAME:PASSWORD per line of this file."},
 }

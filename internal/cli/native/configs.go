@@ -15,7 +15,7 @@ import (
 // configCommands returns kbroker config describe, set and unset, which work on a running cluster.
 func (s *Session) configCommands() []*cobra.Command {
 	const resource = "topic NAME|broker [ID]"
-	const clusterWide = " A broker without an ID means the cluster-wide defaults."
+	const clusterWide = " Omit the broker ID for the cluster-wide defaults."
 	var all bool
 	describe := &cobra.Command{Use: "describe " + resource, Aliases: []string{"show"}, Args: cobra.RangeArgs(1, 2),
 		Short:   "Show the dynamic configs of a topic or broker",
