@@ -18,8 +18,8 @@ import (
 const (
 	// coordinatorTimeout is how long creating a coordinator's topic may take.
 	coordinatorTimeout = 3 * time.Second
-	// fastHeartbeatMillis caps the heartbeat interval of members that have outlived a reset, in the group protocols in
-	// which the broker sets it. They notice the next reset that much sooner.
+	// fastHeartbeatMillis caps the heartbeat interval of consumer and share group members that have outlived a reset.
+	// They notice the next reset that much sooner.
 	fastHeartbeatMillis = 100
 )
 
@@ -89,7 +89,9 @@ func (rt *Returning) handle(r *wire.Request) {
 	case *kmsg.ShareGroupHeartbeatRequest:
 		rt.modernHeartbeat(r, req.GroupID)
 	case *kmsg.StreamsGroupHeartbeatRequest:
-		rt.modernHeartbeat(r, req.Group)
+		// Its interval stays as configured. Kafka Streams unsubscribes after a failed commit, and can crash if a heartbeat
+		// makes it rejoin at the same moment.
+		rt.memberRequest(r, req.Group)
 	case *kmsg.LeaveGroupRequest, *kmsg.TxnOffsetCommitRequest, *kmsg.AddOffsetsToTxnRequest,
 		*kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.DeleteGroupsRequest:
 		rt.keepCoordinator(r)
@@ -128,8 +130,6 @@ func (rt *Returning) modernHeartbeat(r *wire.Request, group string) {
 		case *kmsg.ConsumerGroupHeartbeatResponse:
 			resp.HeartbeatIntervalMillis = min(resp.HeartbeatIntervalMillis, fastHeartbeatMillis)
 		case *kmsg.ShareGroupHeartbeatResponse:
-			resp.HeartbeatIntervalMillis = min(resp.HeartbeatIntervalMillis, fastHeartbeatMillis)
-		case *kmsg.StreamsGroupHeartbeatResponse:
 			resp.HeartbeatIntervalMillis = min(resp.HeartbeatIntervalMillis, fastHeartbeatMillis)
 		}
 	})
