@@ -53,21 +53,34 @@ func badClients(t *testing.T, p *process) {
 	}
 }
 
-func TestLogs_clients_errors_are_for_debugging(t *testing.T) {
-	p := start(t, "--topic", "t:1")
-	before := p.log.String()
-	badClients(t, p)
-	if said := strings.TrimPrefix(p.log.String(), before); said != "" {
-		t.Errorf("clients' errors are logged above debug:\n%s", said)
-	}
-	q := start(t, "--topic", "t:1", "--log-level", "debug")
-	badClients(t, q)
-	if n := len(q.log.with("level=DEBUG")); n == 0 {
-		t.Errorf("clients' errors aren't logged at debug:\n%s", q.log)
-	}
-	for _, level := range []string{"WARN", "ERROR"} {
-		if found := q.log.with("level=" + level); len(found) > 0 {
-			t.Errorf("at %s: %v", level, found)
+func TestLogs_of_client_errors_only_closed_connections_are_above_debug(t *testing.T) {
+	// The client that disconnects by itself, and the requests that get an error code, have no line here.
+	reasons := []string{"the client sent an HTTP request", "invalid request size: -1 bytes", "malformed request header",
+		"malformed request header"}
+	for _, level := range []string{"info", "debug"} {
+		p := start(t, "--topic", "t:1", "--log-level", level)
+		before := p.log.String()
+		badClients(t, p)
+		testkit.Await(t, patience, "a line for each closed connection", func() bool {
+			return len(p.log.with(`msg="closing connection"`)) >= len(reasons)
+		})
+		var aboveDebug []string
+		for line := range strings.Lines(strings.TrimPrefix(p.log.String(), before)) {
+			if !strings.Contains(line, "level=DEBUG") {
+				aboveDebug = append(aboveDebug, line)
+			}
+		}
+		if len(aboveDebug) != len(reasons) {
+			t.Fatalf("--log-level %s: %d lines above debug, want %d:\n%s", level, len(aboveDebug), len(reasons), p.log)
+		}
+		for i, line := range aboveDebug {
+			if !strings.Contains(line, `level=WARN msg="closing connection"`) ||
+				!strings.Contains(line, `reason="`+reasons[i]) {
+				t.Errorf("--log-level %s: want a warning with the reason %q, got %s", level, reasons[i], line)
+			}
+		}
+		if n := len(p.log.with("level=DEBUG")); (n > 0) != (level == "debug") {
+			t.Errorf("--log-level %s: %d debug lines", level, n)
 		}
 	}
 }
