@@ -88,7 +88,7 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 		}
 	case !given && !roles.broker:
 		role, _ := b.get("process.roles")
-		return nil, propertyProblem(role)("this node is a dedicated controller, but no setting is the property that lists the controllers. Set "+
+		return nil, propertyProblem(role)("this node is a dedicated controller, but no setting names the controllers. Set "+
 			"%s, %s or --%s, or use the roles broker,controller", quorumVoters, bootstrapServers, ownBootstrapExpect)
 	case !given && f.NoInitialControllers:
 		return nil, fmt.Errorf("%s: --no-initial-controllers makes this node join a cluster, but no setting names one. "+
