@@ -15,8 +15,8 @@ type Config struct {
 // Limits caps the state that clients can create in a coordinator, and how long requests wait. Kafka has no such limits.
 // They are far above what well-behaved clients need.
 type Limits struct {
-	// IDsPerShard is how many transactional IDs a shard holds. When it is full, the IDs that were idle longest are removed
-	// early.
+	// IDsPerShard limits the transactional IDs per __transaction_state partition. When it is full, the IDs that were idle
+	// longest are removed early.
 	IDsPerShard int
 	// PartitionsPerTransaction is how many partitions a transaction may have.
 	PartitionsPerTransaction int
@@ -28,7 +28,7 @@ type Limits struct {
 	EndPatienceMillis int64
 	// RetryMillis is how long the coordinator waits before it retries a failed write.
 	RetryMillis int64
-	// AbortRetryMillis is how long the coordinator waits before it retries to abort a transaction that has timed out.
+	// AbortRetryMillis is how long the coordinator waits before it retries aborting a timed-out transaction.
 	AbortRetryMillis int64
 }
 

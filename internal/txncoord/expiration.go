@@ -7,7 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// awake starts the regular search for expired IDs if it isn't running. A shard without IDs has no timer.
+// awake schedules the periodic cleanup of expired transactional IDs, unless it is already scheduled. A shard without
+// IDs has no timer.
 func (s *Shard) awake(out *coord.Output) {
 	if !s.cleanup.Pending() {
 		s.timers.Set(s.cleanup, out.Now+s.cfg.RemoveExpiredIntervalMillis)
@@ -63,7 +64,7 @@ func (s *Shard) idleFor(out *coord.Output, millis int64) (idle []*transaction) {
 	return idle
 }
 
-// removeIdleIDs removes the IDs of idle transactions, also from the log.
+// removeIdleIDs removes idle transactional IDs and writes tombstones for them.
 func (s *Shard) removeIdleIDs(out *coord.Output, idle []*transaction) {
 	if len(idle) == 0 {
 		return

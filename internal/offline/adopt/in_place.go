@@ -19,7 +19,7 @@ import (
 // them in place. They are unchanged, so it is possible to go back to Kafka.
 const KeptDir = "kafka-data"
 
-// These are the directory's names until everything is done. While Kafka's files are being moved into movingDir, all
+// Temporary names of KeptDir during adoption. While Kafka's files are being moved into movingDir, all
 // other files in the directory still belong to Kafka.
 const (
 	movingDir   = KeptDir + ".moving"
@@ -69,7 +69,7 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 	o.LockSource = nil // no Kafka can use these directories: no configuration names them
 	o.Link, o.CopyWithoutLinks = true, true
 	for _, dir := range o.From {
-		// Without the old ID, the cluster would assign a new number.
+		// Reuse Kafka's node ID; otherwise the cluster would assign a new one.
 		if id, err := dirs.ReadIdentity(o.FS, dir); o.NodeID < 0 && err == nil {
 			o.NodeID = id.NodeID
 		}
@@ -133,11 +133,11 @@ func checkInPlace(ctx context.Context, o Options, paths []string, theirs []clust
 	return nil
 }
 
-// plannedDir returns a directory that takes a directory's place in the check. It doesn't exist, because the directory
+// plannedDir returns a placeholder path that stands in for dir in the dry run. It doesn't exist, because the directory
 // will be empty when Run adopts the files.
 func plannedDir(dir string) string { return dir + "/" + adoptingDir + "/planned" }
 
-// setKafkaAside moves the files in a directory into its directory kafka-data.adopting, unless that is already done.
+// setKafkaAside moves dir's files into its subdirectory kafka-data.adopting, unless that is already done.
 func setKafkaAside(o Options, dir string) error {
 	for _, name := range []string{adoptingDir, KeptDir} {
 		if there, err := exists(o.FS, dir+"/"+name); err != nil || there {
