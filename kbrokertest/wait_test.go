@@ -215,8 +215,8 @@ func TestWait_says_what_is_missing(t *testing.T) {
 		{[]kbrokertest.Condition{kbrokertest.Group("none").CaughtUp()}, "after 1ms: group none reads nothing yet"},
 		{[]kbrokertest.Condition{kbrokertest.Group("billing")},
 			"no condition for group billing; specify state, members, assigned, lag or committed"},
-		{[]kbrokertest.Condition{kbrokertest.Group("billing").State("Stabel")}, "unknown group state Stabel (valid values: Stable, " +
-			"Empty, Dead, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady)"},
+		{[]kbrokertest.Condition{kbrokertest.Group("billing").State("Stabel")}, "unknown group state Stabel (valid " +
+			"values: Stable, Empty, Dead, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady)"},
 		{[]kbrokertest.Condition{kbrokertest.Group("billing").Members(-1)}, "expected values must not be negative"},
 	} {
 		said := failure(t, func(t testing.TB) {

@@ -45,12 +45,13 @@ func logPartitionChanges(log *slog.Logger, op metadata.Operation, delta metadata
 		return
 	}
 	for _, c := range changed {
-		message := "ISR changed"
+		attrs := []any{"partition", partitionName(c), "reason", reason, "leader", c.New.Leader,
+			"previous_leader", c.Old.Leader, "leader_epoch", c.New.LeaderEpoch, "isr", c.New.ISR, "previous_isr", c.Old.ISR}
 		if c.Old.Leader != c.New.Leader {
-			message = "leader changed"
+			log.Log(ctx, level, "leader changed", attrs...)
+		} else {
+			log.Log(ctx, level, "ISR changed", attrs...)
 		}
-		log.Log(ctx, level, message, "partition", partitionName(c), "reason", reason, "leader", c.New.Leader,
-			"previous_leader", c.Old.Leader, "leader_epoch", c.New.LeaderEpoch, "isr", c.New.ISR, "previous_isr", c.Old.ISR)
 	}
 }
 

@@ -68,7 +68,7 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		if err != nil {
 			return reject(err)
 		}
-		defer security.Close()
+		defer func() { _ = security.Close() }() // removes temporary files; the process exits anyway
 		cfg.Version = p.version
 		limitMemory()
 		ctx, stop := whileOpen(cmd.Context(), in)

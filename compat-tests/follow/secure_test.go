@@ -152,8 +152,9 @@ func TestSource_with_OAuth(t *testing.T) {
 
 // register registers a schema of a primitive Avro type, and returns the response.
 func register(t *testing.T, b *proc.Broker, subject, avroType string) string {
-	resp := testkit.Must(http.Post("http://"+b.HTTP+"/registry/subjects/"+subject+"/versions", "application/json",
-		strings.NewReader(`{"schema": "\"`+avroType+`\""}`)))
+	resp, err := http.Post("http://"+b.HTTP+"/registry/subjects/"+subject+"/versions", "application/json",
+		strings.NewReader(`{"schema": "\"`+avroType+`\""}`))
+	testkit.Check(t, err)
 	defer resp.Body.Close()
 	return string(testkit.Must(io.ReadAll(resp.Body)))
 }

@@ -87,7 +87,8 @@ func (stats RegistryStats) collect(page *prom.Page) {
 	for _, language := range slices.Sorted(maps.Keys(stats.Schemas)) {
 		page.Gauge(schemas, float64(stats.Schemas[language]), language)
 	}
-	refusals := prom.New("kbroker_registry_refusals_total", "Error responses of the schema registry, by error code.", "code")
+	refusals := prom.New("kbroker_registry_refusals_total", "Error responses of the schema registry, by error code.",
+		"code")
 	for _, code := range slices.Sorted(maps.Keys(stats.Refusals)) {
 		page.Counter(refusals, float64(stats.Refusals[code]), code)
 	}
