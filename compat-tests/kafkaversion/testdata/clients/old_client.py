@@ -4,13 +4,11 @@ For each codec, produces records and expects a new member of the group to get ex
 version that the client assumes, or auto.
 """
 import sys
-from typing import List, Tuple
 
-Records = List[Tuple[bytes, bytes]]
 library, protocol, address, topic = sys.argv[1:]
 
 
-def with_kafka_python(codec: str, sent: Records) -> Records:
+def with_kafka_python(codec: str, sent):
     import kafka
 
     options = {"bootstrap_servers": address}
@@ -29,7 +27,7 @@ def with_kafka_python(codec: str, sent: Records) -> Records:
     return received
 
 
-def with_librdkafka(codec: str, sent: Records) -> Records:
+def with_librdkafka(codec: str, sent):
     import confluent_kafka
 
     options = {"bootstrap.servers": address}
