@@ -15,7 +15,7 @@ linters:
     depguard:
       rules: # the layers of this module's packages are in internal/testutil/layers
         schema: {files: ["**/registry/schema/**/*.go", "**/registry/schema/*.go", "!$test"], list-mode: lax, deny: [{pkg: net/http, desc: schema does no I/O}]}
-        start: {files: ["!$test"], list-mode: lax, deny: [{pkg: github.com/santhosh-tekuri/jsonschema, desc: its init takes 6 ms of a 15 ms start}]}
+        start: {files: ["!$test"], list-mode: lax, deny: [{pkg: github.com/santhosh-tekuri/jsonschema, desc: its init adds 6 ms to each start}]}
   exclusions:
     rules:
       - {linters: [lll], source: '`[^`]{60,}|"[^"]{60,}"|^listener\.'} # a long string stays in one piece
