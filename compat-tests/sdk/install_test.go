@@ -78,7 +78,7 @@ func installPython(sh shell, commands string) {
 	sh = sh.with("PATH=" + sh.dir + "/.venv/bin:" + os.Getenv("PATH"))
 	sh.script(commands)
 	contains(sh.t, sh.script("pytest"), "1 passed")
-	contains(sh.t, sh.script(".venv/bin/kbroker for-tests </dev/null"), `"bootstrap"`)
+	contains(sh.t, sh.script(".venv/bin/kbroker version"), "format version")
 }
 
 func installNode(sh shell, commands string) {
@@ -86,7 +86,7 @@ func installNode(sh shell, commands string) {
 	sh.write("orders.test.mjs", codeBlocks(sh.t, "node", "js")[0])
 	sh.script(commands)
 	contains(sh.t, sh.run("node", "--test", "--test-reporter=tap"), "# pass 1")
-	contains(sh.t, sh.script("npx --no kbroker for-tests </dev/null"), `"bootstrap"`)
+	contains(sh.t, sh.script("npx --no kbroker version"), "format version")
 }
 
 func installGo(sh shell, commands string) {
