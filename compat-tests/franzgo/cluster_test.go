@@ -16,7 +16,8 @@ const clusterRecords = 20000
 func startCluster(t *testing.T) *proc.Cluster {
 	t.Helper()
 	return proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Key: "a key of the tests' own",
-		Args: []string{"--set", "default.replication.factor=3", "--set", "min.insync.replicas=2"}})
+		Args: []string{"--set", "default.replication.factor=3", "--set", "min.insync.replicas=2",
+			"--set", kgoDeliveryLimit}})
 }
 
 func records() int {

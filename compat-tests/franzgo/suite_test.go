@@ -24,6 +24,10 @@ const kgoSkipped = `^(TestSCRAM.*|TestPooling|Test848RegexBrokerResolves)$`
 const kgoWithBroker = "TestGroupETL TestTxnEtl TestGroupSimple TestConsumeRegex TestClient_Produce TestIssue865 " +
 	"TestShareGroupETL TestShareGroupOffsetsAdmin"
 
+// kgoDeliveryLimit is the setting that franz-go runs its tests with against Kafka. TestShareGroupETL expects every
+// record to be accepted, but may release one five times, and the default limit would then archive it.
+const kgoDeliveryLimit = "group.share.delivery.count.limit=10"
+
 // kgoSuite is franz-go's own test program, built from its module.
 type kgoSuite struct{ bin, dir string }
 
@@ -41,9 +45,29 @@ func buildKgoSuite(t *testing.T) kgoSuite {
 	return kgoSuite{bin: bin, dir: strings.TrimSpace(string(dir))}
 }
 
-// said matches the names of failed tests, and the tests' own messages. The reason of a failure is printed long before
-// the failure itself.
-var said = regexp.MustCompile(`(?m)^ *(--- FAIL|[a-z_0-9]+_test\.go:\d+: ).*\n`)
+var (
+	// testLine matches the lines of verbose output that say which test the following messages belong to.
+	testLine = regexp.MustCompile(`^=== (?:RUN|CONT|NAME) +(\S+)`)
+	// failLine matches the result of a failed test.
+	failLine = regexp.MustCompile(`^ *--- FAIL: (\S+)`)
+)
+
+// failures returns the result and the messages of each failed test. Parallel tests print their messages long before
+// their result, between those of other tests.
+func failures(output string) string {
+	var report strings.Builder
+	messages, current := map[string]string{}, ""
+	for line := range strings.Lines(output) {
+		if m := testLine.FindStringSubmatch(line); m != nil {
+			current = m[1]
+		} else if m := failLine.FindStringSubmatch(line); m != nil {
+			report.WriteString(line + messages[m[1]])
+		} else if strings.Contains(line, "_test.go:") && !strings.Contains(line, ": deleting ") {
+			messages[current] += line
+		}
+	}
+	return report.String()
+}
 
 // run runs the suite, or only some of its tests, against brokers. The error names the failed tests and has the end of
 // the output. $KGO_TEST_OUTPUT can name a file for the whole output.
@@ -67,7 +91,7 @@ func (s kgoSuite) run(ctx context.Context, seeds string, replicas, records int, 
 		_ = os.WriteFile(file, out.Bytes(), 0o600) // only for looking at
 	}
 	if err != nil {
-		return fmt.Errorf("%w\n%s\n%s", err, strings.Join(said.FindAllString(out.String(), -1), ""), last(out.String(), 40))
+		return fmt.Errorf("%w\n%s\n%s", err, failures(out.String()), last(out.String(), 40))
 	}
 	for _, name := range want {
 		if !strings.Contains(out.String(), "\n--- PASS: "+name+" ") {
@@ -80,7 +104,7 @@ func (s kgoSuite) run(ctx context.Context, seeds string, replicas, records int, 
 // TestKgoSuite_ACC_01 runs franz-go's own tests, from its module, against the built broker, those of transactions too
 // (TestTxnEtl).
 func TestKgoSuite_ACC_01(t *testing.T) {
-	b := proc.Start(t)
+	b := proc.Start(t, "--set", kgoDeliveryLimit)
 	if err := buildKgoSuite(t).run(t.Context(), b.Addr, 1, 50000); err != nil {
 		t.Fatal(err)
 	}
