@@ -21,6 +21,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/objectstore/s3store"
 )
 
 // streamLocation stands for standard output or input.
@@ -88,7 +89,7 @@ func oneLocation(_ *cobra.Command, args []string) error {
 func openStore(ctx context.Context, location string, s3 objectstore.S3Options) (objectstore.Store, error) {
 	switch {
 	case objectstore.IsS3URL(location):
-		bucket, err := objectstore.OpenS3(ctx, location, s3)
+		bucket, err := s3store.Open(ctx, location, s3)
 		if err != nil {
 			return nil, usageError{err}
 		}

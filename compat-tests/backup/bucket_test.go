@@ -13,6 +13,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/backup"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/objectstore/s3store"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -78,7 +79,7 @@ func startS3(t *testing.T) {
 func TestBucket(t *testing.T) {
 	startS3(t)
 	const place = "s3://nightly/our shop/größe+1"
-	bucket := testkit.Must(objectstore.OpenS3(t.Context(), place, objectstore.S3Options{}))
+	bucket := testkit.Must(s3store.Open(t.Context(), place, objectstore.S3Options{}))
 	var g errgroup.Group
 	g.SetLimit(backup.Workers)
 	const many = 1010 // more than a page of a listing has

@@ -37,13 +37,13 @@ func (d Directory) Create(ctx context.Context, name string, data []byte) error {
 		if _, err := os.Lstat(final); errors.Is(err, fs.ErrNotExist) { // the file system has no hard links
 			return os.Rename(temp, final)
 		}
-		return errors.Join(compareExisting(ctx, d, name, data), os.Remove(temp))
+		return errors.Join(CompareExisting(ctx, d, name, data), os.Remove(temp))
 	})
 }
 
 // write writes a temporary file durably, and lets publish give it its final name.
 func (d Directory) write(ctx context.Context, name string, data []byte, publish func(temp, final string) error) error {
-	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+	if err := errors.Join(ctx.Err(), CheckName(name)); err != nil {
 		return err
 	}
 	dir := filepath.Dir(d.path(name))
@@ -79,7 +79,7 @@ func fileError(err error) error {
 
 // open returns an object's file and size.
 func (d Directory) open(ctx context.Context, name string) (*os.File, int64, error) {
-	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+	if err := errors.Join(ctx.Err(), CheckName(name)); err != nil {
 		return nil, 0, err
 	}
 	file, err := os.Open(d.path(name))
@@ -104,7 +104,7 @@ func (d Directory) Get(ctx context.Context, name string, maxBytes int64) ([]byte
 	}
 	defer file.Close()
 	if size > maxBytes {
-		return nil, tooLarge(name, maxBytes)
+		return nil, TooLarge(name, maxBytes)
 	}
 	data := make([]byte, size)
 	_, err = io.ReadFull(file, data)
@@ -113,7 +113,7 @@ func (d Directory) Get(ctx context.Context, name string, maxBytes int64) ([]byte
 
 // GetRange implements Store.
 func (d Directory) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
-	if err := checkRange(name, offset, length); err != nil {
+	if err := CheckRange(name, offset, length); err != nil {
 		return nil, err
 	}
 	file, size, err := d.open(ctx, name)
@@ -122,7 +122,7 @@ func (d Directory) GetRange(ctx context.Context, name string, offset, length int
 	}
 	defer file.Close()
 	if offset+length > size {
-		return nil, rangeError(name, offset, length)
+		return nil, RangeError(name, offset, length)
 	}
 	data := make([]byte, length)
 	_, err = file.ReadAt(data, offset)
@@ -131,11 +131,11 @@ func (d Directory) GetRange(ctx context.Context, name string, offset, length int
 
 // List implements Store.
 func (d Directory) List(ctx context.Context, dir string) ([]Object, error) {
-	if err := errors.Join(ctx.Err(), checkName(dir)); err != nil {
+	if err := errors.Join(ctx.Err(), CheckName(dir)); err != nil {
 		return nil, err
 	}
 	objects, err := d.appendObjects(nil, dir, "")
-	return sortByName(objects), err
+	return SortByName(objects), err
 }
 
 // appendObjects appends the files below dir/prefix.
@@ -157,8 +157,8 @@ func (d Directory) appendObjects(objects []Object, dir, prefix string) ([]Object
 		case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
 		case err != nil:
 			return nil, err
-		case len(objects) == maxListed:
-			return nil, errTooManyObjects
+		case len(objects) == MaxListed:
+			return nil, ErrTooManyObjects
 		default:
 			objects = append(objects, Object{Name: name, Bytes: info.Size(), Modified: info.ModTime()})
 		}
@@ -168,7 +168,7 @@ func (d Directory) appendObjects(objects []Object, dir, prefix string) ([]Object
 
 // Delete implements Store.
 func (d Directory) Delete(ctx context.Context, name string) error {
-	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+	if err := errors.Join(ctx.Err(), CheckName(name)); err != nil {
 		return err
 	}
 	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -52,7 +52,7 @@ func (m *Memory) Create(ctx context.Context, name string, data []byte) error {
 }
 
 func (m *Memory) put(ctx context.Context, name string, data []byte) error {
-	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+	if err := errors.Join(ctx.Err(), CheckName(name)); err != nil {
 		return err
 	}
 	growth := int64(len(data) - len(m.objects[name].data))
@@ -73,7 +73,7 @@ func (m *Memory) put(ctx context.Context, name string, data []byte) error {
 
 // contents returns an object's bytes, which the caller must not modify.
 func (m *Memory) contents(ctx context.Context, name string) ([]byte, error) {
-	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+	if err := errors.Join(ctx.Err(), CheckName(name)); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
@@ -89,14 +89,14 @@ func (m *Memory) contents(ctx context.Context, name string) ([]byte, error) {
 func (m *Memory) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
 	data, err := m.contents(ctx, name)
 	if int64(len(data)) > maxBytes {
-		return nil, tooLarge(name, maxBytes)
+		return nil, TooLarge(name, maxBytes)
 	}
 	return slices.Clone(data), err
 }
 
 // GetRange implements Store.
 func (m *Memory) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
-	if err := checkRange(name, offset, length); err != nil {
+	if err := CheckRange(name, offset, length); err != nil {
 		return nil, err
 	}
 	data, err := m.contents(ctx, name)
@@ -104,14 +104,14 @@ func (m *Memory) GetRange(ctx context.Context, name string, offset, length int64
 		return nil, err
 	}
 	if offset+length > int64(len(data)) {
-		return nil, rangeError(name, offset, length)
+		return nil, RangeError(name, offset, length)
 	}
 	return slices.Clone(data[offset : offset+length]), nil
 }
 
 // List implements Store.
 func (m *Memory) List(ctx context.Context, dir string) ([]Object, error) {
-	if err := errors.Join(ctx.Err(), checkName(dir)); err != nil {
+	if err := errors.Join(ctx.Err(), CheckName(dir)); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
@@ -122,12 +122,12 @@ func (m *Memory) List(ctx context.Context, dir string) ([]Object, error) {
 			objects = append(objects, Object{Name: relative, Bytes: int64(len(o.data)), Modified: o.modified})
 		}
 	}
-	return sortByName(objects), nil
+	return SortByName(objects), nil
 }
 
 // Delete implements Store.
 func (m *Memory) Delete(ctx context.Context, name string) error {
-	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+	if err := errors.Join(ctx.Err(), CheckName(name)); err != nil {
 		return err
 	}
 	m.mu.Lock()

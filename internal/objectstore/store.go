@@ -4,10 +4,7 @@
 // reads and listings see every write and deletion that has returned. A call that failed may still have taken effect.
 // Stores don't detect corruption at rest, so callers keep checksums of their own.
 //
-// The AWS SDK adds 120 packages to a build. Users compile kbrokertest in their CI, so nothing that it imports may
-// import this package: a broker that needs a store has to be given one by cmd/kbroker, through an interface of its own.
-//
-// Package storetest has a store that injects faults.
+// Package s3store has the store for S3, and storetest a store that injects faults.
 package objectstore
 
 import (
@@ -58,36 +55,41 @@ var (
 	ErrNoSpace = errors.New("no space left")
 )
 
-// maxListed limits a listing. With objects of 16 MiB, that is 300 TiB.
-const maxListed = 20_000_000
+// MaxListed limits a listing. With objects of 16 MiB, that is 300 TiB.
+const MaxListed = 20_000_000
 
-var errTooManyObjects = fmt.Errorf("the directory has more than %d objects", maxListed)
+// ErrTooManyObjects rejects a listing beyond MaxListed.
+var ErrTooManyObjects = fmt.Errorf("the directory has more than %d objects", MaxListed)
 
-func checkName(name string) error {
+// CheckName validates the name of an object or a directory. It and the following functions are for implementations.
+func CheckName(name string) error {
 	if !fs.ValidPath(name) || name == "." || strings.Contains(name, `\`) {
 		return fmt.Errorf("invalid object name %q", name)
 	}
 	return nil
 }
 
-func checkRange(name string, offset, length int64) error {
+// CheckRange validates the arguments of GetRange.
+func CheckRange(name string, offset, length int64) error {
 	if offset < 0 || length <= 0 || offset+length < 0 {
-		return rangeError(name, offset, length)
+		return RangeError(name, offset, length)
 	}
-	return checkName(name)
+	return CheckName(name)
 }
 
-func rangeError(name string, offset, length int64) error {
+// RangeError returns ErrRange with details.
+func RangeError(name string, offset, length int64) error {
 	return fmt.Errorf("%s: %d bytes at offset %d: %w", name, length, offset, ErrRange)
 }
 
-func tooLarge(name string, maxBytes int64) error {
+// TooLarge returns ErrTooLarge with details.
+func TooLarge(name string, maxBytes int64) error {
 	return fmt.Errorf("%s has more than %d bytes: %w", name, maxBytes, ErrTooLarge)
 }
 
-// compareExisting completes a Create that found its name taken. The object may be the caller's own, from an attempt
+// CompareExisting completes a Create that found its name taken. The object may be the caller's own, from an attempt
 // whose response was lost.
-func compareExisting(ctx context.Context, s Store, name string, data []byte) error {
+func CompareExisting(ctx context.Context, s Store, name string, data []byte) error {
 	existing, err := s.Get(ctx, name, int64(len(data)))
 	if errors.Is(err, ErrTooLarge) || err == nil && !slices.Equal(existing, data) {
 		return fmt.Errorf("%s: %w", name, ErrExists)
@@ -95,7 +97,8 @@ func compareExisting(ctx context.Context, s Store, name string, data []byte) err
 	return err
 }
 
-func sortByName(objects []Object) []Object {
+// SortByName sorts a listing in place, and returns it.
+func SortByName(objects []Object) []Object {
 	slices.SortFunc(objects, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
 	return objects
 }

@@ -2,8 +2,6 @@ package objectstore_test
 
 import (
 	"errors"
-	"os/exec"
-	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/objectstore"
@@ -50,15 +48,5 @@ func TestFaulty(t *testing.T) {
 		if stored, _ := s.Store.Get(ctx, "a", 3); !errors.Is(err, c.err) || string(stored) != c.stored {
 			t.Errorf("fault %d: got %v and %q, want %v and %q", c.fault, err, stored, c.err, c.stored)
 		}
-	}
-}
-
-func TestKbrokertestDoesNotDependOnThisPackage(t *testing.T) {
-	packages := string(testkit.Must(exec.Command("go", "list", "-deps", "../../kbrokertest").Output()))
-	if !strings.Contains(packages, "internal/broker\n") {
-		t.Fatalf("unexpected output of go list:\n%s", packages)
-	}
-	if strings.Contains(packages, "internal/objectstore") || strings.Contains(packages, "aws-sdk-go-v2/service/s3") {
-		t.Fatal("kbrokertest imports the object store, so every user's CI would compile the AWS SDK")
 	}
 }

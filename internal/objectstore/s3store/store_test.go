@@ -1,4 +1,4 @@
-package objectstore_test
+package s3store_test
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/objectstore/s3store"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -119,9 +120,9 @@ func setKeys(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret\n")
 }
 
-func open(t *testing.T, o objectstore.S3Options) *objectstore.S3 {
+func open(t *testing.T, o objectstore.S3Options) *s3store.Store {
 	o.MaxBackoff = time.Millisecond
-	return testkit.Must(objectstore.OpenS3(t.Context(), "s3://bucket//our shop/", o))
+	return testkit.Must(s3store.Open(t.Context(), "s3://bucket//our shop/", o))
 }
 
 func wantError(t *testing.T, err error, words string) {
@@ -260,7 +261,7 @@ func TestOpenS3RejectsBadSettings(t *testing.T) {
 	startMock(t, (*httptest.Server).Start)
 	rejects := func(location string, o objectstore.S3Options, words string) {
 		t.Helper()
-		_, err := objectstore.OpenS3(t.Context(), location, o)
+		_, err := s3store.Open(t.Context(), location, o)
 		wantError(t, err, words)
 	}
 	rejects("s3://", objectstore.S3Options{}, "bucket name")

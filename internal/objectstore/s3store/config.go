@@ -1,4 +1,4 @@
-package objectstore
+package s3store
 
 import (
 	"cmp"
@@ -24,6 +24,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go/logging"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 const (
@@ -36,24 +38,9 @@ const (
 	maxIdleConnections = 32
 )
 
-// S3Options are the settings of a bucket for which the AWS tools have no environment variable.
-type S3Options struct {
-	// Addressing is "path" (SERVER/BUCKET) or "virtual" (BUCKET.SERVER). Empty means virtual for Amazon S3, and path
-	// for a custom endpoint.
-	Addressing string
-	// Encryption is the server-side encryption of new objects: "AES256", "aws:kms" or "aws:kms:dsse". Empty means the
-	// bucket's default, or aws:kms if KMSKeyID is set.
-	Encryption, KMSKeyID string
-	// IdleTimeout and MaxBackoff replace the defaults if they are positive.
-	IdleTimeout, MaxBackoff time.Duration
-}
-
-// IsS3URL reports whether a location names a bucket.
-func IsS3URL(location string) bool { return strings.HasPrefix(strings.ToLower(location), "s3://") }
-
-// OpenS3 returns the store at s3://BUCKET/PATH. It sends no request. Credentials, region, endpoint and CA bundle come
+// Open returns the store at s3://BUCKET/PATH. It sends no request. Credentials, region, endpoint and CA bundle come
 // from where the AWS CLI finds them: the environment, profiles, web identity, and container or instance roles.
-func OpenS3(ctx context.Context, location string, o S3Options) (*S3, error) {
+func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store, error) {
 	_, rest, _ := strings.Cut(location, "://")
 	bucket, prefix, _ := strings.Cut(rest, "/")
 	if !regexp.MustCompile(`^[\w.~-]+$`).MatchString(bucket) {
@@ -63,7 +50,7 @@ func OpenS3(ctx context.Context, location string, o S3Options) (*S3, error) {
 	if o.KMSKeyID != "" {
 		o.Encryption = cmp.Or(o.Encryption, string(types.ServerSideEncryptionAwsKms))
 	}
-	if err := o.validate(); err != nil {
+	if err := validate(o); err != nil {
 		return nil, err
 	}
 	cfg, err := loadAWSConfig(ctx, o)
@@ -71,6 +58,9 @@ func OpenS3(ctx context.Context, location string, o S3Options) (*S3, error) {
 		return nil, fmt.Errorf("loading the AWS configuration: %w", err)
 	}
 	client := s3.NewFromConfig(cfg, func(c *s3.Options) {
+		if o.Endpoint != "" {
+			c.BaseEndpoint = &o.Endpoint
+		}
 		if c.BaseEndpoint != nil {
 			c.BaseEndpoint = new(strings.TrimSpace(*c.BaseEndpoint))
 		}
@@ -87,10 +77,10 @@ func OpenS3(ctx context.Context, location string, o S3Options) (*S3, error) {
 			return nil, errors.New("the S3 endpoint (AWS_ENDPOINT_URL) must be a URL such as https://s3.example.com:9000")
 		}
 	}
-	return &S3{client: client, bucket: bucket, prefix: strings.Trim(path.Clean("/"+prefix), "/"), options: o}, nil
+	return &Store{client: client, bucket: bucket, prefix: strings.Trim(path.Clean("/"+prefix), "/"), options: o}, nil
 }
 
-func (o S3Options) validate() error {
+func validate(o objectstore.S3Options) error {
 	switch {
 	case !slices.Contains([]string{"", "path", "virtual"}, o.Addressing):
 		return fmt.Errorf("S3 addressing must be path or virtual, not %q", o.Addressing)
@@ -102,7 +92,7 @@ func (o S3Options) validate() error {
 	return nil
 }
 
-func loadAWSConfig(ctx context.Context, o S3Options) (aws.Config, error) {
+func loadAWSConfig(ctx context.Context, o objectstore.S3Options) (aws.Config, error) {
 	httpClient := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
 		t.MaxIdleConnsPerHost = maxIdleConnections
 		t.DialContext = dialWithIdleTimeout(cmp.Or(o.IdleTimeout, defaultIdleTimeout))
@@ -114,13 +104,17 @@ func loadAWSConfig(ctx context.Context, o S3Options) (aws.Config, error) {
 	}
 	// Values from Kubernetes secrets and environment files often end in a newline, which the SDK would keep.
 	env := func(name string) string { return strings.TrimSpace(os.Getenv(name)) }
-	if key, secret := env("AWS_ACCESS_KEY_ID"), env("AWS_SECRET_ACCESS_KEY"); key != "" && secret != "" {
-		static := credentials.NewStaticCredentialsProvider(key, secret, env("AWS_SESSION_TOKEN"))
+	key, secret, token := env("AWS_ACCESS_KEY_ID"), env("AWS_SECRET_ACCESS_KEY"), env("AWS_SESSION_TOKEN")
+	if o.AccessKeyID != "" {
+		key, secret, token = o.AccessKeyID, o.SecretAccessKey, ""
+	}
+	if key != "" && secret != "" {
+		static := credentials.NewStaticCredentialsProvider(key, secret, token)
 		options = append(options, config.WithCredentialsProvider(static))
 	} else if key != "" || secret != "" {
 		return aws.Config{}, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set. Set both")
 	}
-	if region := cmp.Or(env("AWS_REGION"), env("AWS_DEFAULT_REGION")); region != "" {
+	if region := cmp.Or(o.Region, env("AWS_REGION"), env("AWS_DEFAULT_REGION")); region != "" {
 		options = append(options, config.WithRegion(region))
 	}
 	return config.LoadDefaultConfig(ctx, options...)

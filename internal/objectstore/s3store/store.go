@@ -1,4 +1,8 @@
-package objectstore
+// Package s3store is the object store in an S3 bucket.
+//
+// The AWS SDK adds 120 packages to a build. Users compile kbrokertest in their CI, so nothing that it imports may
+// import this package: cmd/kbroker opens the bucket and passes it to the broker.
+package s3store
 
 import (
 	"bytes"
@@ -19,35 +23,37 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 // downloadAttempts is how often a download is started if its body breaks off. The SDK retries only until the headers
 // have arrived.
 const downloadAttempts = 3
 
-// S3 is a Store in a bucket of Amazon S3 or of a compatible server. It uses no multipart uploads, whose abandoned
-// parts are billed but not listed, so an object can have at most 5 GB.
-type S3 struct {
+// Store is an object store in a bucket of Amazon S3 or of a compatible server. It uses no multipart uploads, whose
+// abandoned parts are billed but not listed, so an object can have at most 5 GB.
+type Store struct {
 	client         *s3.Client
 	bucket, prefix string
-	options        S3Options
+	options        objectstore.S3Options
 }
 
-func (s *S3) key(name string) string { return path.Join(s.prefix, name) }
+func (s *Store) key(name string) string { return path.Join(s.prefix, name) }
 
-// Put implements Store.
-func (s *S3) Put(ctx context.Context, name string, data []byte) error {
+// Put implements objectstore.Store.
+func (s *Store) Put(ctx context.Context, name string, data []byte) error {
 	return s.explain("writing", name, s.upload(ctx, name, data, nil))
 }
 
-// Create implements Store.
-func (s *S3) Create(ctx context.Context, name string, data []byte) error {
+// Create implements objectstore.Store.
+func (s *Store) Create(ctx context.Context, name string, data []byte) error {
 	err := s.upload(ctx, name, data, new("*"))
 	switch statusOf(err) {
 	case http.StatusPreconditionFailed:
-		return compareExisting(ctx, s, name, data)
+		return objectstore.CompareExisting(ctx, s, name, data)
 	case http.StatusNotImplemented: // the server has no conditional writes
-		if err := compareExisting(ctx, s, name, data); !errors.Is(err, ErrNotFound) {
+		if err := objectstore.CompareExisting(ctx, s, name, data); !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
 		return s.Put(ctx, name, data)
@@ -55,8 +61,8 @@ func (s *S3) Create(ctx context.Context, name string, data []byte) error {
 	return s.explain("writing", name, err)
 }
 
-func (s *S3) upload(ctx context.Context, name string, data []byte, ifNoneMatch *string) error {
-	if err := checkName(name); err != nil {
+func (s *Store) upload(ctx context.Context, name string, data []byte, ifNoneMatch *string) error {
+	if err := objectstore.CheckName(name); err != nil {
 		return err
 	}
 	sum := md5.Sum(data) // the server checks it, and buckets with Object Lock require it
@@ -70,27 +76,27 @@ func (s *S3) upload(ctx context.Context, name string, data []byte, ifNoneMatch *
 	return err
 }
 
-// Get implements Store.
-func (s *S3) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
-	if err := checkName(name); err != nil {
+// Get implements objectstore.Store.
+func (s *Store) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+	if err := objectstore.CheckName(name); err != nil {
 		return nil, err
 	}
 	return s.download(ctx, name, nil, maxBytes)
 }
 
-// GetRange implements Store.
-func (s *S3) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
-	if err := checkRange(name, offset, length); err != nil {
+// GetRange implements objectstore.Store.
+func (s *Store) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	if err := objectstore.CheckRange(name, offset, length); err != nil {
 		return nil, err
 	}
 	data, err := s.download(ctx, name, new(fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)), length)
 	if err == nil && int64(len(data)) < length {
-		return nil, rangeError(name, offset, length)
+		return nil, objectstore.RangeError(name, offset, length)
 	}
 	return data, err
 }
 
-func (s *S3) download(ctx context.Context, name string, byteRange *string, maxBytes int64) ([]byte, error) {
+func (s *Store) download(ctx context.Context, name string, byteRange *string, maxBytes int64) ([]byte, error) {
 	for attempt := 1; ; attempt++ {
 		out, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: new(s.key(name)), Range: byteRange})
 		if err != nil {
@@ -104,7 +110,7 @@ func (s *S3) download(ctx context.Context, name string, byteRange *string, maxBy
 		case byteRange != nil && out.ContentRange == nil:
 			return nil, s.explain("reading", name, errors.New("the server doesn't support range requests"))
 		case int64(body.Len()) > maxBytes:
-			return nil, tooLarge(name, maxBytes)
+			return nil, objectstore.TooLarge(name, maxBytes)
 		case err == nil:
 			return body.Bytes(), nil
 		case attempt == downloadAttempts:
@@ -113,12 +119,12 @@ func (s *S3) download(ctx context.Context, name string, byteRange *string, maxBy
 	}
 }
 
-// List implements Store.
-func (s *S3) List(ctx context.Context, dir string) ([]Object, error) {
-	if err := checkName(dir); err != nil {
+// List implements objectstore.Store.
+func (s *Store) List(ctx context.Context, dir string) ([]objectstore.Object, error) {
+	if err := objectstore.CheckName(dir); err != nil {
 		return nil, err
 	}
-	var objects []Object
+	var objects []objectstore.Object
 	in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: new(s.key(dir) + "/")}
 	for {
 		page, err := s.client.ListObjectsV2(ctx, in)
@@ -131,15 +137,16 @@ func (s *S3) List(ctx context.Context, dir string) ([]Object, error) {
 		for _, o := range page.Contents {
 			name := strings.TrimPrefix(aws.ToString(o.Key), *in.Prefix)
 			if name != "" && !strings.HasSuffix(name, "/") { // consoles create such placeholders for directories
-				objects = append(objects, Object{Name: name, Bytes: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified)})
+				objects = append(objects, objectstore.Object{Name: name, Bytes: aws.ToInt64(o.Size),
+					Modified: aws.ToTime(o.LastModified)})
 			}
 		}
 		next := aws.ToString(page.NextContinuationToken)
 		switch {
-		case len(objects) > maxListed:
-			return nil, s.explain("listing", dir, errTooManyObjects)
+		case len(objects) > objectstore.MaxListed:
+			return nil, s.explain("listing", dir, objectstore.ErrTooManyObjects)
 		case !aws.ToBool(page.IsTruncated):
-			return sortByName(objects), nil
+			return objectstore.SortByName(objects), nil
 		case next == "" || next == aws.ToString(in.ContinuationToken):
 			return nil, s.explain("listing", dir, errors.New("the listing is truncated, but has no new continuation token"))
 		}
@@ -147,13 +154,13 @@ func (s *S3) List(ctx context.Context, dir string) ([]Object, error) {
 	}
 }
 
-// Delete implements Store.
-func (s *S3) Delete(ctx context.Context, name string) error {
-	if err := checkName(name); err != nil {
+// Delete implements objectstore.Store.
+func (s *Store) Delete(ctx context.Context, name string) error {
+	if err := objectstore.CheckName(name); err != nil {
 		return err
 	}
 	_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: new(s.key(name))})
-	if err = s.explain("deleting", name, err); !errors.Is(err, ErrNotFound) {
+	if err = s.explain("deleting", name, err); !errors.Is(err, objectstore.ErrNotFound) {
 		return err
 	}
 	return nil
@@ -167,15 +174,15 @@ func statusOf(err error) int {
 	return 0
 }
 
-// explain shortens an error of the SDK, and maps it to this package's errors. It returns nil for nil.
-func (s *S3) explain(action, name string, err error) error {
+// explain shortens an error of the SDK, and maps it to the errors of objectstore. It returns nil for nil.
+func (s *Store) explain(action, name string, err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%s s3://%s/%s: %w", action, s.bucket, s.key(name), s.cause(err))
 }
 
-func (s *S3) cause(err error) error {
+func (s *Store) cause(err error) error {
 	if operation, ok := errors.AsType[*smithy.OperationError](err); ok {
 		err = operation.Err
 	}
@@ -197,11 +204,11 @@ func (s *S3) cause(err error) error {
 	cause := fmt.Errorf("%d %.100s: %.300s", status, code, api.ErrorMessage())
 	switch {
 	case code == "NoSuchKey":
-		return ErrNotFound
+		return objectstore.ErrNotFound
 	case status == http.StatusRequestedRangeNotSatisfiable:
-		return ErrRange
+		return objectstore.ErrRange
 	case status == http.StatusInsufficientStorage || strings.HasSuffix(code, "QuotaExceeded"):
-		return fmt.Errorf("%w: %w", ErrNoSpace, cause)
+		return fmt.Errorf("%w: %w", objectstore.ErrNoSpace, cause)
 	}
 	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && response.Response != nil {
 		region := response.Response.Header.Get("X-Amz-Bucket-Region")

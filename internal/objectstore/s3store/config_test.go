@@ -1,9 +1,10 @@
-package objectstore
+package s3store
 
 import (
 	"path/filepath"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -23,7 +24,7 @@ func TestAddressingDependsOnTheEndpoint(t *testing.T) {
 		{"", "", false}, {"", "path", true}, {"http://127.0.0.1:1", "", true}, {"http://127.0.0.1:1", "virtual", false},
 	} {
 		t.Setenv("AWS_ENDPOINT_URL", c.endpoint)
-		s := testkit.Must(OpenS3(t.Context(), "s3://bucket", S3Options{Addressing: c.addressing}))
+		s := testkit.Must(Open(t.Context(), "s3://bucket", objectstore.S3Options{Addressing: c.addressing}))
 		if got := s.client.Options().UsePathStyle; got != c.pathStyle {
 			t.Errorf("%+v: path style is %v", c, got)
 		}
