@@ -1,6 +1,6 @@
 version: "2"
 run:
-  timeout: 10m
+  timeout: 30m # CI runs it at a low priority, beside other work
 formatters:
   enable: [gofmt]
 linters:
