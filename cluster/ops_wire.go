@@ -60,6 +60,10 @@ func operations() []operationKind {
 		{"RecordBackup", metadata.RecordBackup{}, nil},
 		{"PinVoter", metadata.PinVoter{}, nil},
 		{"MarkRebalanced", metadata.MarkRebalanced{}, nil},
+		{"AnnounceTiering", metadata.AnnounceTiering{}, nil},
+		{"SetRemoteStoreID", metadata.SetRemoteStoreID{}, nil},
+		{"AppendRemoteSegments", metadata.AppendRemoteSegments{}, nil},
+		{"AdvanceRemoteLogStart", metadata.AdvanceRemoteLogStart{}, nil},
 	}
 }
 

@@ -40,6 +40,21 @@ type LogConfig struct {
 	// Preallocate is preallocate. It has no effect except that clients can read it: files only grow by what is
 	// written.
 	Preallocate bool
+
+	Tiering TieringConfig
+}
+
+// TieringConfig has the settings of a topic with tiered storage. It is zero for other topics.
+type TieringConfig struct {
+	// Enabled is remote.storage.enable. The log then keeps the leader epochs below its start.
+	Enabled bool
+	// CopyDisabled is remote.log.copy.disable.
+	CopyDisabled bool
+	// LocalRetentionMillis and LocalRetentionBytes are the effective local.retention.ms and .bytes; -1 means no limit.
+	LocalRetentionMillis, LocalRetentionBytes int64
+	// CopyLagMillis and CopyLagBytes are the effective remote.copy.lag.ms and .bytes: a segment is copied once it is that
+	// old, or that many bytes follow it. -1 means that this condition is never met.
+	CopyLagMillis, CopyLagBytes int64
 }
 
 // maxSegmentMillis is how long a segment stays active. In a compacted topic, its records have to be in a closed

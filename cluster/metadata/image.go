@@ -73,6 +73,9 @@ type PartitionInfo struct {
 	ELR, LastKnownELR []int32
 	// Recovering is set if the leader was elected from outside the ISR and has not confirmed its recovery yet (KIP-704).
 	Recovering bool
+	// Remote is what the object store has of the partition, or nil if it was never tiered. A PartitionRecord neither
+	// carries nor changes it.
+	Remote *RemoteLog `json:"-"`
 }
 
 // TopicInfo is what the cluster knows of a topic; Partitions is indexed by partition number. Values are shared and
@@ -103,6 +106,7 @@ type Image struct {
 	features    map[string]int16
 	partitions  int
 	acls        int
+	remote      remoteCounts
 
 	// NextProducerID is the first producer id of the next block (KIP-730).
 	NextProducerID int64

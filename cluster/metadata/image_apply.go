@@ -42,6 +42,7 @@ type imageEdit struct {
 	nextProducerID int64
 	partitions     int
 	acls           int
+	remote         remoteCounts
 
 	fresh          map[TopicID]*TopicInfo               // topics that this edit owns and may change
 	freshConfigs   map[ConfigResource]map[string]string // settings that this edit owns and may change
@@ -64,7 +65,7 @@ func (i *Image) Apply(index uint64, records []Record) (*Image, Delta, error) {
 		old: i, byName: EditShards(i.topicsByName), byID: EditShards(i.topicsByID), colliding: EditShards(i.colliding),
 		configs:   EditShards(i.configs),
 		clusterID: i.ClusterID, nextProducerID: i.NextProducerID, partitions: i.partitions,
-		acls: i.acls,
+		acls: i.acls, remote: i.remote,
 	}
 	for n, r := range records {
 		if err := e.apply(r); err != nil {
@@ -73,7 +74,7 @@ func (i *Image) Apply(index uint64, records []Record) (*Image, Delta, error) {
 	}
 	img := &Image{
 		Index: index, ClusterID: e.clusterID, NextProducerID: e.nextProducerID, partitions: e.partitions,
-		acls:         e.acls,
+		acls: e.acls, remote: e.remote,
 		topicsByName: e.byName.M, topicsByID: e.byID.M, colliding: e.colliding.M, configs: e.configs.M,
 		brokers: i.brokers, controllers: i.controllers, features: i.features, names: i.names,
 	}
@@ -111,6 +112,11 @@ func (e *imageEdit) apply(r Record) error {
 		return e.removeTopic(r.ID)
 	case ConfigRecord:
 		e.setConfig(r)
+		if r.Key == RemoteStorageEnable && r.Resource.Type == ResourceTopic {
+			return e.followTieringSetting(r.Resource.Name)
+		}
+	case RemoteLogRecord:
+		return e.applyRemoteLog(r)
 	case ProducerIDsRecord:
 		if r.Next < e.nextProducerID {
 			return fmt.Errorf("the next producer ID would fall from %d to %d", e.nextProducerID, r.Next)
@@ -207,6 +213,11 @@ func (e *imageEdit) setPartition(r PartitionRecord) error {
 	case n < 0 || n > len(t.Partitions):
 		return fmt.Errorf("partition %d of %s is not the next one, there are %d", r.Partition, t.Name, len(t.Partitions))
 	case n == len(t.Partitions):
+		p.Remote = nil
+		if e.tiered(t.Name) {
+			p.Remote = &RemoteLog{Enabled: true}
+			e.remote.add(p.Remote, 1)
+		}
 		t.Partitions = append(t.Partitions, &p)
 		e.partitions++
 	default:
@@ -214,6 +225,7 @@ func (e *imageEdit) setPartition(r PartitionRecord) error {
 			return fmt.Errorf("leader epoch of %s-%d would fall from %d to %d", t.Name, r.Partition, old.LeaderEpoch,
 				p.LeaderEpoch)
 		}
+		p.Remote = t.Partitions[n].Remote
 		t.Partitions[n] = &p
 	}
 	e.changed = append(e.changed, changedPartition{r.TopicID, r.Partition})
@@ -228,6 +240,9 @@ func (e *imageEdit) removeTopic(id TopicID) error {
 	e.byName.Remove(ShardOfString(t.Name), t.Name)
 	e.byID.Remove(shardOfID(id), id)
 	e.partitions -= len(t.Partitions)
+	for _, p := range t.Partitions {
+		e.remote.add(p.Remote, -1)
+	}
 	delete(e.fresh, id)
 	r := ConfigResource{Type: ResourceTopic, Name: t.Name}
 	e.configs.Remove(shardOfResource(r), r)
@@ -343,7 +358,9 @@ func (i *Image) Records() []Record {
 		t := i.Topic(name)
 		records = append(records, TopicRecord{Name: t.Name, ID: t.ID})
 		for n, p := range t.Partitions {
-			records = append(records, PartitionRecord{TopicID: t.ID, Partition: int32(n), PartitionInfo: *p})
+			r := PartitionRecord{TopicID: t.ID, Partition: int32(n), PartitionInfo: *p}
+			r.Remote = nil
+			records = append(records, r)
 		}
 	}
 	for _, r := range i.resources() {
@@ -353,7 +370,7 @@ func (i *Image) Records() []Record {
 			records = append(records, ConfigRecord{Resource: r, Key: key, Value: &value})
 		}
 	}
-	return records
+	return i.appendRemoteLogRecords(records)
 }
 
 // Everything returns the delta from an empty image to this one.

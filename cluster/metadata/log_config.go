@@ -3,6 +3,7 @@ package metadata
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
@@ -55,6 +56,9 @@ func LogConfig(l config.Layers) storage.LogConfig {
 		MaxDecompressedBytes:   l.Int(config.Topic, "max.decompressed.message.bytes"),
 		Preallocate:            l.Bool(config.Topic, "preallocate"),
 	}
+	if strings.EqualFold(strings.TrimSpace(l.Topic[RemoteStorageEnable]), "true") {
+		c.Tiering = tieringConfig(l, &c)
+	}
 	if l.Effective(config.Topic, "internal.segment.bytes") != "" {
 		c.SegmentBytes = l.Int(config.Topic, "internal.segment.bytes")
 	}
@@ -68,6 +72,25 @@ func LogConfig(l config.Layers) storage.LogConfig {
 		c.TargetCodec = codec
 	}
 	return c
+}
+
+// tieringConfig returns the settings of a tiered topic, with the values resolved that refer to other settings.
+func tieringConfig(l config.Layers, c *storage.LogConfig) storage.TieringConfig {
+	setting := func(name string, inherit, inherited int64) int64 {
+		if value := l.Long(config.Topic, name); value != inherit {
+			return value
+		}
+		return inherited
+	}
+	t := storage.TieringConfig{
+		Enabled:              true,
+		CopyDisabled:         l.Bool(config.Topic, "remote.log.copy.disable"),
+		LocalRetentionMillis: setting("local.retention.ms", -2, c.RetentionMillis),
+		LocalRetentionBytes:  setting("local.retention.bytes", -2, c.RetentionBytes),
+	}
+	t.CopyLagMillis = setting("remote.copy.lag.ms", -1, t.LocalRetentionMillis)
+	t.CopyLagBytes = setting("remote.copy.lag.bytes", -1, t.LocalRetentionBytes)
+	return t
 }
 
 // ProducerExpiryMillis is how long the logs of a node remember an idle producer.

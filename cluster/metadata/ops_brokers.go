@@ -32,6 +32,8 @@ type RegisterBroker struct {
 	Returned []storage.TopicPartition `json:",omitempty"`
 	// KnowsLinks is false for a broker of an older version, which would take writes to copies.
 	KnowsLinks bool `json:",omitempty"`
+	// Tiering is set if the broker has an object store for tiered storage.
+	Tiering bool `json:"Tiering,omitempty"`
 }
 
 // BrokerRegistration is the result of RegisterBroker.
@@ -47,6 +49,10 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	if !op.KnowsLinks && img.HasLinks() {
 		return Decision{}, Refuse(kerr.InvalidRegistration, "The cluster follows another one, which broker %d is too old "+
 			"for. Upgrade it, or end the links with 'kbroker follow stop'.", id)
+	}
+	if !op.Tiering && img.NumTieredPartitions() > 0 {
+		return Decision{}, Refuse(kerr.InvalidRegistration, "The cluster has topics with tiered storage, but broker %d "+
+			"has no object store. Start it with the same --tiered-storage as the other brokers.", id)
 	}
 	if img.Decommissioned(id, b.Directory) {
 		return Decision{}, Refuse(kerr.InvalidRegistration, "Broker %d was decommissioned. To add it to the cluster "+
@@ -75,6 +81,9 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		return Decision{Records: []Record{BrokerRecord{b}}, Result: BrokerRegistration{b.Epoch}}, nil
 	}
 	d := Decision{Records: append([]Record{BrokerRecord{b}}, reuseID(img, id)...), Result: BrokerRegistration{b.Epoch}}
+	if op.Tiering {
+		d.Records = append(d.Records, tieringSupportRecord(id, b.Incarnation))
+	}
 	if c := img.Controller(id); c != nil {
 		if c.Directory != b.Directory {
 			return Decision{}, Refuse(kerr.DuplicateBrokerRegistration, "A controller is registered with that id.")

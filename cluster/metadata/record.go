@@ -19,6 +19,7 @@ const (
 	kindBroker
 	kindFeature
 	kindRemoveBroker
+	kindRemoteLog
 )
 
 type (

@@ -69,6 +69,8 @@ func appendRecord(b []byte, r Record) []byte {
 		b = binary.AppendVarint(b, int64(r.Level))
 	case RemoveBrokerRecord:
 		b = binary.AppendVarint(b, int64(r.BrokerID))
+	case RemoteLogRecord:
+		b = r.appendTo(b)
 	}
 	return b
 }
@@ -332,6 +334,8 @@ func (d *RecordDecoder) record(kind recordKind) Record {
 		return FeatureRecord{Name: d.string(), Level: int16(d.varint(math.MinInt16, math.MaxInt16))}
 	case kindRemoveBroker:
 		return RemoveBrokerRecord{d.int32()}
+	case kindRemoteLog:
+		return d.remoteLogRecord()
 	default:
 		d.fail("unknown kind %d", kind)
 		return nil

@@ -1,10 +1,11 @@
 package metadata
 
 // ForRestore returns what becomes of a setting when a cluster is restored from a backup. It omits what describes the
-// former cluster's nodes and backups, and what belongs to topics that keepTopic rejects.
+// former cluster's nodes, backups and object store, and what belongs to topics that keepTopic rejects.
 func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 	switch kind := r.Resource.Type; {
-	case kind == resourceController, kind == resourceFormation, kind == resourceBackup, r.IsNodeMark():
+	case kind == resourceController, kind == resourceFormation, kind == resourceBackup, kind == resourceTiering,
+		r.IsNodeMark():
 		return nil
 	case (kind == ResourceTopic || kind == resourceFollowed) && !keepTopic(r.Resource.Name):
 		return nil

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -33,6 +34,10 @@ func (p *Partition) Serving() error {
 // view has the offsets of a partition at one moment: start <= lastStable <= highWatermark <= end.
 type view struct {
 	start, lastStable, highWatermark, end int64
+	// localStart is where the local log starts. Offsets from start up to it are in remote, which is nil unless the
+	// partition is tiered.
+	localStart int64
+	remote     *metadata.RemoteLog
 }
 
 // view loads each offset once. The order makes them consistent:
@@ -42,8 +47,8 @@ type view struct {
 //     loads is decided by then. So everything below the smaller of the two offsets is decided.
 func (p *Partition) view(l *storage.Log) view {
 	var v view
-	v.start = l.LogStartOffset()
-	v.highWatermark = max(v.start, p.highWatermark.Load())
+	v.start, v.localStart, v.remote = p.starts(l)
+	v.highWatermark = max(v.start, v.localStart, p.highWatermark.Load())
 	v.lastStable = v.highWatermark
 	if first, open := l.FirstUnstableOffset(); open {
 		v.lastStable = max(v.start, min(first, v.highWatermark))
@@ -155,8 +160,8 @@ func (p *Partition) LogRange() (start, end int64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	start = l.LogStartOffset() // loaded first: the start never passes an end that is loaded later
-	return start, l.LogEndOffset(), nil
+	start = p.logStart(l) // loaded first: the start never passes an end that is loaded later
+	return start, max(start, l.LogEndOffset()), nil
 }
 
 // LogEndOffset is the offset that the next record gets; 0 where the log can't be opened.

@@ -21,7 +21,7 @@ const base = "internal/base/..."
 const (
 	logs         = "internal/config/... storage/..."
 	metadata     = logs + " cluster/metadata"
-	node         = logs + " cluster/..."
+	node         = logs + " cluster/... internal/objectstore"
 	coordinators = node + " internal/coord/... groupcoord/... internal/txncoord/... internal/share/..."
 	protocol     = coordinators + " internal/auth/... internal/ingest wire/... handlers/..."
 	clients      = "internal/config/... internal/auth/... internal/kafkaclient/... internal/registry/client " +
@@ -47,10 +47,13 @@ var rules = []rule{
 	{"cluster/interbroker", nil},
 	{"cluster/metadata/...", []string{logs}},
 	{"cluster/quorum", []string{metadata}},
-	{"cluster/replica", []string{metadata}},
+	{"cluster/replica", []string{metadata, "cluster/tier/object"}},
 	{"cluster/fetcher", []string{metadata, "cluster/replica"}},
 	{"cluster/replication", []string{metadata, "cluster/replica cluster/fetcher cluster/interbroker"}},
-	{"cluster", []string{metadata, "cluster/quorum cluster/replica cluster/fetcher cluster/replication"}},
+	{"cluster/tier/object", []string{metadata, "internal/objectstore"}},
+	{"cluster/tier", []string{metadata, "cluster/replica cluster/tier/object internal/objectstore"}},
+	{"cluster", []string{metadata, "cluster/quorum cluster/replica cluster/fetcher cluster/replication",
+		"cluster/tier/... internal/objectstore"}},
 	{"cluster/formation", []string{metadata, "cluster cluster/quorum cluster/gossip"}},
 
 	{"internal/coord/...", []string{node}},
@@ -69,7 +72,7 @@ var rules = []rule{
 	{"internal/registry/...", []string{node, "internal/ingest"}},
 	{"internal/kafkaclient/...", []string{clients}},
 	{"internal/clusterlink/...", []string{node, clients, "internal/registry/catalog"}},
-	{"internal/backup/...", []string{node, "internal/objectstore/..."}},
+	{"internal/backup/...", []string{node, "internal/objectstore/... internal/coord/schema"}},
 	{"internal/offline/...", []string{node, "internal/coord/schema"}},
 	{"internal/reassign/...", []string{"cluster/interbroker"}},
 	{"internal/reassign/balance", nil},

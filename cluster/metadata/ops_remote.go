@@ -1,0 +1,209 @@
+package metadata
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// The state of tiered storage that isn't about one partition is stored as settings of a private resource type, which
+// older brokers keep and ignore.
+const (
+	resourceTiering int8 = -19
+	remoteStoreKey       = "id"
+)
+
+var (
+	remoteStoreResource = ConfigResource{Type: resourceTiering, Name: "store"}
+	// tieringNodes maps a node's ID to the incarnation that has announced its support for tiered storage.
+	tieringNodes = ConfigResource{Type: resourceTiering, Name: "nodes"}
+)
+
+// MaxRemoteSegments is how many remote segments a cluster may have: about 60 TiB in full ones. Each takes 72 bytes in
+// every node's memory, and about 45 in a metadata snapshot.
+const MaxRemoteSegments = 2_000_000
+
+// RemoteStoreID is the random directory of this cluster's objects, or "" until a topic is tiered. The cluster ID would
+// not do: restored clusters and many test clusters share theirs.
+func (i *Image) RemoteStoreID() string { return i.Configs(remoteStoreResource)[remoteStoreKey] }
+
+// SetRemoteStoreID sets Image.RemoteStoreID if it is still Old and no segment is remote; otherwise it changes nothing.
+// It has no result.
+type SetRemoteStoreID struct {
+	Old string `json:"Old"`
+	New string `json:"New"`
+}
+
+// Lasting is true: objects under a forgotten ID would never be deleted.
+func (SetRemoteStoreID) Lasting() bool { return true }
+
+// Decide returns the record of the ID.
+func (op SetRemoteStoreID) Decide(img *Image, _ Env) (Decision, error) {
+	if img.RemoteStoreID() != op.Old || img.NumRemoteSegments() > 0 || op.New == "" {
+		return Decision{}, nil
+	}
+	return Decision{Records: []Record{ConfigRecord{remoteStoreResource, remoteStoreKey, &op.New}}}, nil
+}
+
+// SupportsTiering reports whether that process of a node has announced its support for tiered storage.
+func (i *Image) SupportsTiering(node int32, incarnation TopicID) bool {
+	return i.Configs(tieringNodes)[strconv.Itoa(int(node))] == fmt.Sprintf("%x", incarnation[:])
+}
+
+func tieringSupportRecord(node int32, incarnation TopicID) Record {
+	return ConfigRecord{tieringNodes, strconv.Itoa(int(node)), new(fmt.Sprintf("%x", incarnation[:]))}
+}
+
+// AnnounceTiering records that a broker has an object store, or that a dedicated controller knows RemoteLogRecord. A
+// registration says so, too, but an older controller ignores that. The operation has no result.
+type AnnounceTiering struct {
+	NodeID      int32   `json:"NodeID"`
+	Incarnation TopicID `json:"Incarnation"`
+}
+
+// Decide returns the record of the announcement if that process is still registered.
+func (op AnnounceTiering) Decide(img *Image, _ Env) (Decision, error) {
+	if id, ok := img.Incarnation(op.NodeID); !ok || id != op.Incarnation {
+		return Decision{}, nil
+	}
+	return Decision{Records: []Record{tieringSupportRecord(op.NodeID, op.Incarnation)}}, nil
+}
+
+// Incarnation returns the process ID with which a broker or dedicated controller is registered.
+func (i *Image) Incarnation(node int32) (TopicID, bool) {
+	if b := i.Broker(node); b != nil {
+		return b.Incarnation, true
+	}
+	if c := i.Controller(node); c != nil {
+		return c.Incarnation, true
+	}
+	return TopicID{}, false
+}
+
+// CheckTieringAvailable returns why remote.storage.enable can't be set to true, or nil. Every registered node must
+// support it, even one that is down: an older one can't read the metadata of a tiered partition.
+func (i *Image) CheckTieringAvailable(env Env) *Refusal {
+	const disabled = "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote " +
+		"log storage."
+	var unsupported []int32
+	brokers := i.Brokers()
+	if len(brokers) == 0 || len(brokers) == 1 && brokers[0].Incarnation == (TopicID{}) { // standalone
+		if env.Static != nil && env.Static.Bool("remote.log.storage.system.enable") {
+			return nil
+		}
+		return Refuse(kerr.InvalidConfig, disabled)
+	}
+	for _, b := range brokers {
+		if !i.SupportsTiering(b.ID, b.Incarnation) {
+			unsupported = append(unsupported, b.ID)
+		}
+	}
+	if len(unsupported) == len(brokers) {
+		return Refuse(kerr.InvalidConfig, disabled)
+	}
+	for _, c := range i.Controllers() {
+		if !i.SupportsTiering(c.ID, c.Incarnation) {
+			unsupported = append(unsupported, c.ID)
+		}
+	}
+	if len(unsupported) > 0 {
+		return Refuse(kerr.InvalidConfig, "%s Nodes %v run an older version, or were started without --tiered-storage.",
+			disabled, unsupported)
+	}
+	return nil
+}
+
+// RemoteLogChange identifies the partition of a change to a remote log, and the leader epoch in which it was decided.
+type RemoteLogChange struct {
+	TopicID     TopicID `json:"TopicID"`
+	Partition   int32   `json:"Partition"`
+	LeaderEpoch int32   `json:"LeaderEpoch"`
+}
+
+// record returns a record that leaves the remote log as it is, or why the sender may not change it.
+func (c RemoteLogChange) record(img *Image) (RemoteLogRecord, *RemoteLog, error) {
+	t := img.TopicByID(c.TopicID)
+	if t == nil || c.Partition < 0 || int(c.Partition) >= len(t.Partitions) {
+		return RemoteLogRecord{}, nil, Refuse(kerr.UnknownTopicOrPartition, "The partition does not exist.")
+	}
+	p := t.Partitions[c.Partition]
+	if p.LeaderEpoch != c.LeaderEpoch {
+		return RemoteLogRecord{}, nil, Refuse(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d.", t.Name,
+			c.Partition, p.LeaderEpoch, c.LeaderEpoch)
+	}
+	if state, _ := img.FollowState(t.Name); !p.Remote.Active() || state.Copy() {
+		return RemoteLogRecord{}, nil, Refuse(kerr.InvalidUpdateVersion, "Topic %s is not tiered.", t.Name)
+	}
+	r := p.Remote
+	return RemoteLogRecord{TopicID: c.TopicID, Partition: c.Partition, Version: r.Version, Start: r.Start, End: r.End}, r,
+		nil
+}
+
+// AppendRemoteSegments adds uploaded segments to the end of a remote log, all or none. It fails with
+// FENCED_LEADER_EPOCH for a former leader, and with INVALID_UPDATE_VERSION if the list or the store has changed since
+// the upload began. It has no result.
+type AppendRemoteSegments struct {
+	RemoteLogChange
+	StoreID  string          `json:"StoreID"`
+	Segments []RemoteSegment `json:"Segments"`
+}
+
+// Lasting is true: replicas delete their local copies of these segments.
+func (AppendRemoteSegments) Lasting() bool { return true }
+
+// Decide returns the record that appends the segments.
+func (op AppendRemoteSegments) Decide(img *Image, _ Env) (Decision, error) {
+	r, old, err := op.record(img)
+	if err != nil {
+		return Decision{}, err
+	}
+	if img.NumRemoteSegments()+len(op.Segments) > MaxRemoteSegments {
+		return Decision{}, ErrTooManyRemoteSegments()
+	}
+	if len(op.Segments) == 0 || op.StoreID == "" {
+		return Decision{}, Refuse(kerr.InvalidRequest, "The request has no segments or no store ID.")
+	}
+	for _, s := range op.Segments {
+		if s.Version != old.Version || s.LeaderEpoch != op.LeaderEpoch || op.StoreID != img.RemoteStoreID() {
+			return Decision{}, Refuse(kerr.InvalidUpdateVersion, "The remote log has changed since the upload began.")
+		}
+		if s.Base < r.End || s.End <= s.Base || s.Bytes <= 0 || s.ObjectBytes < s.Bytes {
+			return Decision{}, Refuse(kerr.InvalidRequest, "Segment [%d, %d) does not continue the remote log, which ends "+
+				"at %d.", s.Base, s.End, r.End)
+		}
+		r.End = s.End
+	}
+	if old.Empty() {
+		r.Start = max(r.Start, op.Segments[0].Base)
+	}
+	r.Version++
+	r.Added = op.Segments
+	return Decision{Records: []Record{r}}, nil
+}
+
+// ErrTooManyRemoteSegments returns the refusal of an append beyond MaxRemoteSegments.
+func ErrTooManyRemoteSegments() *Refusal {
+	return Refuse(kerr.PolicyViolation, "The cluster has reached its limit of %d remote segments. Lower the retention "+
+		"of tiered topics, and raise segment.bytes.", MaxRemoteSegments)
+}
+
+// AdvanceRemoteLogStart moves the log start offset of a tiered partition up to Start, for retention and DeleteRecords.
+// Its refusals are those of AppendRemoteSegments. It has no result.
+type AdvanceRemoteLogStart struct {
+	RemoteLogChange
+	Start int64 `json:"Start"`
+}
+
+// Lasting is true: the objects below the new start are deleted.
+func (AdvanceRemoteLogStart) Lasting() bool { return true }
+
+// Decide returns the record of the new start, or none if the log starts there or later.
+func (op AdvanceRemoteLogStart) Decide(img *Image, _ Env) (Decision, error) {
+	r, _, err := op.record(img)
+	if err != nil || op.Start <= r.Start {
+		return Decision{}, err
+	}
+	r.Start = op.Start
+	return Decision{Records: []Record{r}}, nil
+}

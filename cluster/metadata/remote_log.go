@@ -1,0 +1,259 @@
+package metadata
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"sort"
+	"strings"
+)
+
+// RemoteStorageEnable is the topic setting that turns tiered storage on.
+const RemoteStorageEnable = "remote.storage.enable"
+
+// RemoteLog is the part of a partition that is in the object store (KIP-405). It is the only record of what has been
+// copied. Values are shared and never changed in place. All methods work on nil, which means never tiered.
+type RemoteLog struct {
+	// Enabled follows the topic's own remote.storage.enable. Turning it off resets all fields but Version.
+	Enabled bool
+	// Version rises with each append and each time tiering is turned off. An upload is made for one version, so it can't
+	// be added to the list after that.
+	Version int64
+	// Start is the log start offset. It may lie inside the first segment, or beyond End.
+	Start int64
+	// End is the offset after the last copied record, or 0. It stays when retention empties the list.
+	End int64
+	// Bytes is the sum of the segments' Bytes.
+	Bytes int64
+	// Segments are in ascending order, don't overlap, and end above Start. There may be gaps between them.
+	Segments []RemoteSegment
+}
+
+// RemoteSegment is one immutable object with whole batches of a partition.
+type RemoteSegment struct {
+	// Base is the first offset and End the one after the last. The first batch may begin below Base.
+	Base int64 `json:"Base"`
+	End  int64 `json:"End"`
+	// Bytes is the size of the batches, which come first in the object. ObjectBytes includes the footer.
+	Bytes       int64 `json:"Bytes"`
+	ObjectBytes int64 `json:"ObjectBytes"`
+	// MaxTimestamp is the largest timestamp, or -1 if no batch has one. Retention then uses CopiedMillis.
+	MaxTimestamp int64 `json:"MaxTimestamp"`
+	CopiedMillis int64 `json:"CopiedMillis"`
+	// LastEpoch is the leader epoch of the last record.
+	LastEpoch int32 `json:"LastEpoch"`
+	// LeaderEpoch and Version are those of the partition and its RemoteLog during the upload. With the random Nonce, they
+	// make the object's name unique.
+	LeaderEpoch int32  `json:"LeaderEpoch"`
+	Version     int64  `json:"Version"`
+	Nonce       uint64 `json:"Nonce"`
+}
+
+// Active reports whether the partition is tiered.
+func (r *RemoteLog) Active() bool { return r != nil && r.Enabled }
+
+// Empty reports whether no segment is in the object store.
+func (r *RemoteLog) Empty() bool { return r == nil || len(r.Segments) == 0 }
+
+// From returns the segments that end above offset.
+func (r *RemoteLog) From(offset int64) []RemoteSegment {
+	if r == nil {
+		return nil
+	}
+	return r.Segments[sort.Search(len(r.Segments), func(i int) bool { return r.Segments[i].End > offset }):]
+}
+
+// LogStart returns the log start offset over both tiers, for a replica whose local log starts at localStart.
+func (r *RemoteLog) LogStart(localStart int64) int64 {
+	switch {
+	case r == nil:
+		return localStart
+	case len(r.Segments) > 0:
+		return r.Start
+	}
+	return max(r.Start, localStart)
+}
+
+// RemoteDir returns the directory of a partition's objects. store is Image.RemoteStoreID.
+func RemoteDir(store string, topic TopicID, partition int32) string {
+	return fmt.Sprintf("%s/%x/%d", store, topic[:], partition)
+}
+
+const remoteKeyFormat = "%020d-%d-%d-%d-%016x.segment"
+
+// Key returns the name of the segment's object.
+func (s RemoteSegment) Key(store string, topic TopicID, partition int32) string {
+	return RemoteDir(store, topic, partition) + "/" +
+		fmt.Sprintf(remoteKeyFormat, s.Base, s.End, s.LeaderEpoch, s.Version, s.Nonce)
+}
+
+// RemoteKey is a parsed object name. Segment has only the fields that are part of the name.
+type RemoteKey struct {
+	Topic     TopicID
+	Partition int32
+	Segment   RemoteSegment
+}
+
+// ParseRemoteKey is the inverse of RemoteSegment.Key. It returns false for any other name.
+func ParseRemoteKey(store, key string) (RemoteKey, bool) {
+	var k RemoteKey
+	var id []byte
+	s := &k.Segment
+	_, err := fmt.Sscanf(strings.TrimPrefix(key, store+"/"), "%x/%d/"+remoteKeyFormat, &id, &k.Partition, &s.Base, &s.End,
+		&s.LeaderEpoch, &s.Version, &s.Nonce)
+	copy(k.Topic[:], id)
+	return k, err == nil && k.Partition >= 0 && s.Key(store, k.Topic, k.Partition) == key
+}
+
+// RemoteLogRecord changes a partition's RemoteLog: it sets the three numbers, appends Added, and drops the segments
+// that end at or below Start. Older brokers can't decode it; see Image.CheckTieringAvailable.
+type RemoteLogRecord struct {
+	TopicID             TopicID
+	Partition           int32
+	Version, Start, End int64
+	Added               []RemoteSegment
+}
+
+func (RemoteLogRecord) recordKind() recordKind { return kindRemoteLog }
+
+func (r RemoteLogRecord) appendTo(b []byte) []byte {
+	b = append(b, r.TopicID[:]...)
+	for _, n := range [...]int64{int64(r.Partition), r.Version, r.Start, r.End} {
+		b = binary.AppendVarint(b, n)
+	}
+	b = binary.AppendUvarint(b, uint64(len(r.Added)))
+	for _, s := range r.Added {
+		for _, n := range [...]int64{s.Base, s.End, s.Bytes, s.ObjectBytes, s.MaxTimestamp, s.CopiedMillis,
+			int64(s.LastEpoch), int64(s.LeaderEpoch), s.Version} {
+			b = binary.AppendVarint(b, n)
+		}
+		b = binary.AppendUvarint(b, s.Nonce)
+	}
+	return b
+}
+
+func (d *RecordDecoder) remoteLogRecord() RemoteLogRecord {
+	count := func() int64 { return d.varint(0, math.MaxInt64) }
+	millis := func() int64 { return d.varint(math.MinInt64, math.MaxInt64) }
+	r := RemoteLogRecord{TopicID: d.id(), Partition: d.int32(), Version: count(), Start: count(), End: count()}
+	for range d.length() {
+		if d.Err != nil {
+			break
+		}
+		r.Added = append(r.Added, RemoteSegment{Base: count(), End: count(), Bytes: count(), ObjectBytes: count(),
+			MaxTimestamp: millis(), CopiedMillis: millis(), LastEpoch: d.int32(), LeaderEpoch: d.int32(), Version: count(),
+			Nonce: d.uvarint()})
+	}
+	return r
+}
+
+// remoteCounts are totals over all partitions.
+type remoteCounts struct{ partitions, segments int }
+
+func (c *remoteCounts) add(r *RemoteLog, sign int) {
+	if r.Active() {
+		c.partitions += sign
+		c.segments += sign * len(r.Segments)
+	}
+}
+
+// NumTieredPartitions is how many partitions have tiered storage enabled.
+func (i *Image) NumTieredPartitions() int { return i.remote.partitions }
+
+// NumRemoteSegments is how many segments all partitions together have in the object store.
+func (i *Image) NumRemoteSegments() int { return i.remote.segments }
+
+func (e *imageEdit) applyRemoteLog(r RemoteLogRecord) error {
+	t, err := e.ownTopic(r.TopicID)
+	if err != nil {
+		return err
+	}
+	if r.Partition < 0 || int(r.Partition) >= len(t.Partitions) {
+		return fmt.Errorf("topic %s has no partition %d", t.Name, r.Partition)
+	}
+	var next RemoteLog
+	if old := t.Partitions[r.Partition].Remote; old != nil {
+		next = *old
+	}
+	if r.Version < next.Version || r.Start < next.Start || r.End < next.End || !next.Enabled && len(r.Added) > 0 {
+		return fmt.Errorf("the remote log of %s-%d is disabled or would move back", t.Name, r.Partition)
+	}
+	next.Version, next.Start, next.End = r.Version, r.Start, r.End
+	if len(r.Added) > 0 {
+		next.Segments = slices.Concat(next.Segments, r.Added)
+	}
+	next.Bytes = 0
+	end := int64(0)
+	for _, s := range next.Segments {
+		if s.Base < end || s.End <= s.Base || s.End > r.End {
+			return fmt.Errorf("remote segment [%d, %d) of %s-%d is out of order", s.Base, s.End, t.Name, r.Partition)
+		}
+		end = s.End
+		if s.End > r.Start {
+			next.Bytes += s.Bytes
+		}
+	}
+	next.Segments = next.From(r.Start)
+	if len(next.Segments) == 0 {
+		next.Segments = nil
+	}
+	e.setRemoteLog(t, r.Partition, &next)
+	return nil
+}
+
+// setRemoteLog replaces the remote log of a partition of a topic that this edit owns.
+func (e *imageEdit) setRemoteLog(t *TopicInfo, partition int32, r *RemoteLog) {
+	p := *t.Partitions[partition]
+	e.remote.add(p.Remote, -1)
+	e.remote.add(r, 1)
+	p.Remote = r
+	t.Partitions[partition] = &p
+	e.changed = append(e.changed, changedPartition{t.ID, partition})
+}
+
+// tiered reports whether a topic's own settings enable tiered storage.
+func (e *imageEdit) tiered(topic string) bool {
+	r := ConfigResource{Type: ResourceTopic, Name: topic}
+	settings, _ := e.configs.Get(shardOfResource(r), r)
+	return strings.EqualFold(strings.TrimSpace(settings[RemoteStorageEnable]), "true") && !IsInternalTopic(topic)
+}
+
+// followTieringSetting enables or disables the remote logs of a topic after its remote.storage.enable has changed. That
+// happens here, and not in each operation, so that the setting and the lists can never disagree.
+func (e *imageEdit) followTieringSetting(topic string) error {
+	t, ok := e.byName.Get(ShardOfString(topic), topic)
+	enabled := e.tiered(topic)
+	if !ok || len(t.Partitions) == 0 || t.Partitions[0].Remote.Active() == enabled {
+		return nil
+	}
+	t, err := e.ownTopic(t.ID)
+	if err != nil {
+		return err
+	}
+	for n, p := range t.Partitions {
+		next := &RemoteLog{Enabled: enabled}
+		if p.Remote != nil {
+			next.Version = p.Remote.Version
+		}
+		if !enabled {
+			next.Version++
+		}
+		e.setRemoteLog(t, int32(n), next)
+	}
+	return nil
+}
+
+// appendRemoteLogRecords appends the records that rebuild the remote logs. They must follow the topics' settings.
+func (i *Image) appendRemoteLogRecords(records []Record) []Record {
+	for _, name := range i.TopicNames() {
+		t := i.Topic(name)
+		for n, p := range t.Partitions {
+			if r := p.Remote; r != nil && (r.Version > 0 || r.Start > 0) {
+				records = append(records, RemoteLogRecord{TopicID: t.ID, Partition: int32(n), Version: r.Version,
+					Start: r.Start, End: r.End, Added: r.Segments})
+			}
+		}
+	}
+	return records
+}
