@@ -1,0 +1,122 @@
+package object
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// tailBytes is how much of an object's end is requested to get its index. That is enough for 2,000 aborted
+// transactions; a larger index takes a second request.
+const tailBytes = 64 << 10
+
+// Store is the part of objectstore.Store that reads need.
+type Store interface {
+	GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error)
+}
+
+// source is a segment's object in a store. Its methods block.
+type source struct {
+	store Store
+	key   string
+	seg   metadata.RemoteSegment
+}
+
+func (s source) get(ctx context.Context, position, bytes int64) ([]byte, error) {
+	b, err := s.store.GetRange(ctx, s.key, position, bytes)
+	if err == nil && int64(len(b)) != bytes {
+		return nil, fmt.Errorf("reading %s: got %d bytes instead of %d", s.key, len(b), bytes)
+	}
+	return b, err
+}
+
+func (s source) tail(ctx context.Context, bytes int64) ([]byte, error) {
+	return s.get(ctx, s.seg.ObjectBytes-bytes, bytes)
+}
+
+// named adds the object's name to errors of the format. A store's errors have it already.
+func (s source) named(err error) error {
+	if errors.Is(err, ErrCorrupt) {
+		return fmt.Errorf("%s: %w", s.key, err)
+	}
+	return err
+}
+
+func (s source) index(ctx context.Context) (*index, error) {
+	tail, err := s.tail(ctx, min(s.seg.ObjectBytes-s.seg.Bytes, tailBytes))
+	if err != nil {
+		return nil, err
+	}
+	t, err := parseTrailer(tail, s.seg)
+	if err != nil {
+		return nil, err
+	}
+	if needed := int64(t.indexBytes) + trailerBytes; needed > int64(len(tail)) {
+		if tail, err = s.tail(ctx, needed); err != nil {
+			return nil, err
+		}
+	}
+	return parseIndex(tail, t, s.seg)
+}
+
+func (s source) block(ctx context.Context, info blockInfo) (*block, error) {
+	data, err := s.get(ctx, info.position, info.bytes)
+	if err != nil {
+		return nil, err
+	}
+	return parseBlock(data, info)
+}
+
+func (s source) state(ctx context.Context) ([]byte, error) {
+	footer, err := s.tail(ctx, s.seg.ObjectBytes-s.seg.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	t, err := parseTrailer(footer, s.seg)
+	if err != nil {
+		return nil, err
+	}
+	if checksum(footer[:t.stateBytes]) != t.stateChecksum {
+		return nil, corrupt("wrong checksum of the state")
+	}
+	return footer[:t.stateBytes], nil
+}
+
+// ReadState downloads the state that was passed to Writer.Finish.
+func ReadState(ctx context.Context, store Store, key string, seg metadata.RemoteSegment) ([]byte, error) {
+	s := source{store, key, seg}
+	state, err := s.state(ctx)
+	return state, s.named(err)
+}
+
+// Scan downloads and checks a segment block by block, without a cache. It calls fn with the batches of each block and
+// the aborted transactions that overlap them, and stops at fn's first error.
+func Scan(ctx context.Context, store Store, key string, seg metadata.RemoteSegment,
+	fn func(batches []byte, aborted []storage.AbortedTxn) error) error {
+	s := source{store, key, seg}
+	x, err := s.index(ctx)
+	if err != nil {
+		return s.named(err)
+	}
+	for _, info := range x.blocks {
+		b, err := s.block(ctx, info)
+		if err != nil {
+			return s.named(err)
+		}
+		if err := fn(b.data, x.abortedWithin(nil, b.header(0).BaseOffset, info.nextOffset)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Verify downloads a whole object and checks every byte of it.
+func Verify(ctx context.Context, store Store, key string, seg metadata.RemoteSegment) error {
+	if _, err := ReadState(ctx, store, key, seg); err != nil {
+		return err
+	}
+	return Scan(ctx, store, key, seg, func([]byte, []storage.AbortedTxn) error { return nil })
+}

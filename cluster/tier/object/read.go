@@ -1,0 +1,202 @@
+package object
+
+import (
+	"fmt"
+	"sort"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// Request asks for whole batches, as in storage.Log.Read.
+type Request struct {
+	Offset, UpTo, MaxBytes int64
+	AtLeastOne             bool
+	// Aborted asks for the aborted transactions that overlap the batches.
+	Aborted bool
+	// Unmetered exempts the read from the fetch quota.
+	Unmetered bool
+}
+
+// Result is what a read found. The records refer to the cache's memory and stay valid, also after their Release.
+type Result struct {
+	Records storage.Records
+	Aborted []storage.AbortedTxn
+	// Exhausted is set if no segment has a batch at or after the offset. The log then continues on the local disk.
+	Exhausted bool
+}
+
+// from returns the segments that end above offset.
+func (l *Log) from(offset int64) []metadata.RemoteSegment {
+	return (&metadata.RemoteLog{Segments: l.Segments}).From(offset)
+}
+
+// blockOf returns the block that contains offset, or else the first one after it; len(x.blocks) if there is neither.
+func (x *index) blockOf(offset int64) int {
+	return sort.Search(len(x.blocks), func(i int) bool { return x.blocks[i].nextOffset > offset })
+}
+
+// Read returns batches of one segment, from the one that contains the offset, or else the first after it. The errors
+// are ErrPending, ErrUnavailable and storage.ErrClosed.
+func (r *Reader) Read(l *Log, q Request) (Result, error) {
+	result := Result{Records: storage.Records{Next: q.Offset, Release: func() {}}}
+	if q.Offset >= q.UpTo || q.MaxBytes <= 0 && !q.AtLeastOne {
+		return result, nil
+	}
+	r.mu.Lock()
+	x, err := r.read(l, q, &result.Records)
+	r.mu.Unlock()
+	result.Exhausted = x == nil && err == nil
+	if q.Aborted && result.Records.Bytes > 0 {
+		result.Aborted = x.abortedWithin(nil, q.Offset, result.Records.Next)
+	}
+	return result, err
+}
+
+// read fills in records, and returns the index of their segment.
+func (r *Reader) read(l *Log, q Request, records *storage.Records) (*index, error) {
+	for segments := l.from(q.Offset); len(segments) > 0; segments = segments[1:] {
+		if !q.Unmetered && r.quota.exceeded(r.cfg.Now(), &r.settings) {
+			r.postpone(l.Waiter)
+			return nil, ErrThrottled
+		}
+		indexEntry, err := r.demand(part{log: l, seg: segments[0], number: indexPart})
+		if err != nil {
+			return nil, err
+		}
+		x := indexEntry.index
+		n := x.blockOf(q.Offset)
+		if n == len(x.blocks) { // compaction has left a gap at the segment's end
+			continue
+		}
+		e, err := r.demand(part{l, segments[0], n, x.blocks[n]})
+		if err != nil {
+			return nil, err
+		}
+		r.takeBlocks(l, segments, x, e, q, records)
+		if !q.Unmetered {
+			r.quota.charge(records.Bytes, r.cfg.Now(), &r.settings)
+			r.stats.FetchedBytes += records.Bytes
+		}
+		r.startQueued() // a consumed block has made room
+		return x, nil
+	}
+	return nil, nil
+}
+
+// takeBlocks appends batches from e, and from the following blocks of segments[0] as far as they are in the cache. Then
+// it reads ahead.
+func (r *Reader) takeBlocks(l *Log, segments []metadata.RemoteSegment, x *index, e *entry, q Request,
+	records *storage.Records) {
+	if e.stalled {
+		e.window, e.stalled = max(1, 2*e.window), false
+	}
+	window := min(e.window, r.maxWindow())
+	consumed := take(e.block, q, records)
+	for consumed && e.key.part+1 < len(x.blocks) {
+		next := r.blocks.entries[entryKey{e.key.segmentKey, e.key.part + 1}]
+		if next == nil || next.state != ready {
+			break
+		}
+		r.blocks.consume(e)
+		e, consumed = next, take(next.block, q, records)
+	}
+	r.blocks.touch(e, r.cfg.Now())
+	if consumed {
+		r.blocks.consume(e)
+	}
+	r.readAhead(l, segments, e.key.part+1, max(window, min(1, r.maxWindow())))
+}
+
+// take appends the batches of a block that the request has room for. It reports whether they reach the block's end.
+func take(b *block, q Request, records *storage.Records) bool {
+	first := b.find(records.Next)
+	end := b.fitting(first, q.MaxBytes-records.Bytes)
+	if q.AtLeastOne && records.Bytes == 0 {
+		end = max(end, first+1)
+	}
+	end = min(end, b.find(q.UpTo))
+	if end <= first {
+		return false
+	}
+	data := b.batches(first, end)
+	records.Chunks = append(records.Chunks, vfs.Chunk{Bytes: data})
+	records.Bytes += int64(len(data))
+	records.Next = b.header(end - 1).NextOffset()
+	return end == b.batchCount()
+}
+
+// readAhead starts the downloads of window blocks, from block n of segments[0] on. A block's download needs its
+// segment's index, so indexes are requested twice as far ahead.
+func (r *Reader) readAhead(l *Log, segments []metadata.RemoteSegment, n, window int) {
+	for ahead := 0; len(segments) > 0 && ahead < 2*window; segments, n = segments[1:], 0 {
+		e := r.prefetch(part{log: l, seg: segments[0], number: indexPart})
+		if e == nil || e.state == failed {
+			return
+		}
+		if e.state != ready {
+			ahead += int(segments[0].Bytes/maxBlockBytes) + 1
+			continue
+		}
+		for ; n < len(e.index.blocks); n, ahead = n+1, ahead+1 {
+			if ahead >= window {
+				continue
+			}
+			if next := r.prefetch(part{l, segments[0], n, e.index.blocks[n]}); next != nil {
+				next.window = max(next.window, window)
+			}
+		}
+	}
+}
+
+// OffsetForTimestamp returns the first record from an offset on whose timestamp is timestampMillis or later. Its Offset
+// is -1 if there is none. The errors are those of Read.
+func (r *Reader) OffsetForTimestamp(l *Log, timestampMillis, from int64) (storage.TimestampOffset, error) {
+	for {
+		e, err := r.blockForTimestamp(l, timestampMillis, from)
+		if e == nil {
+			return noRecord, err
+		}
+		found, err := e.block.firstAtOrAfter(timestampMillis, from) // without the lock, because it decompresses
+		if err != nil {
+			return noRecord, fmt.Errorf("%w: %s: %s", ErrUnavailable, e.source.key, err.Error())
+		}
+		if found.Offset >= 0 {
+			r.mu.Lock()
+			r.blocks.consume(e)
+			r.startQueued()
+			r.mu.Unlock()
+			return found, nil
+		}
+		from = e.info.nextOffset
+	}
+}
+
+// blockForTimestamp returns the first block from an offset on that has a timestamp of timestampMillis or later, or nil.
+func (r *Reader) blockForTimestamp(l *Log, timestampMillis, from int64) (*entry, error) {
+	for _, seg := range l.from(from) {
+		if seg.MaxTimestamp < timestampMillis {
+			continue
+		}
+		if e, err := r.blockOfSegment(l, seg, timestampMillis, from); e != nil || err != nil {
+			return e, err
+		}
+	}
+	return nil, nil
+}
+
+func (r *Reader) blockOfSegment(l *Log, seg metadata.RemoteSegment, timestampMillis, from int64) (*entry, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e, err := r.demand(part{log: l, seg: seg, number: indexPart})
+	if err != nil {
+		return nil, err
+	}
+	for n := e.index.blockOf(from); n < len(e.index.blocks); n++ {
+		if info := e.index.blocks[n]; info.maxTimestamp >= timestampMillis {
+			return r.demand(part{l, seg, n, info})
+		}
+	}
+	return nil, nil
+}

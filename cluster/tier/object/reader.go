@@ -1,0 +1,325 @@
+package object
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// Errors of a Reader.
+var (
+	// ErrPending means that the read has to be repeated after the log's Waiter has been notified.
+	ErrPending = errors.New("waiting for tiered storage")
+	// ErrThrottled is ErrPending because of the fetch quota.
+	ErrThrottled = fmt.Errorf("%w: remote.log.manager.fetch.max.bytes.per.second is exceeded", ErrPending)
+	// ErrUnavailable wraps every failure of a download, including ErrCorrupt and a missing object. The records are still
+	// part of the log, and the local disk is fine.
+	ErrUnavailable = errors.New("reading from tiered storage failed")
+)
+
+const (
+	// downloadTimeout ends a download that neither finishes nor fails.
+	downloadTimeout = time.Minute
+	// failureBackoff is how long a failed download's error is returned before it is tried again.
+	failureBackoff = time.Second
+	// retryInterval is how often reads are retried that wait for the quota, the queue or room in the cache.
+	retryInterval = 50 * time.Millisecond
+	// indexShare is the inverse of the fraction of Config.CacheBytes that is for indexes.
+	indexShare = 8
+)
+
+// Waiter is notified when a read that returned ErrPending should be repeated. It must be comparable.
+type Waiter interface {
+	// RemoteReady is called without locks held. It must not block.
+	RemoteReady()
+}
+
+// Log is the part of a partition that a read may use.
+type Log struct {
+	Name    storage.TopicPartition
+	TopicID metadata.TopicID
+	// Segments are in ascending order.
+	Segments []metadata.RemoteSegment
+	Waiter   Waiter
+}
+
+// Config is what a Reader needs from its node.
+type Config struct {
+	Store Store
+	// StoreID returns metadata.Image.RemoteStoreID.
+	StoreID func() string
+	// CacheBytes limits the memory of cached blocks and indexes, including running downloads.
+	CacheBytes int64
+	Log        *slog.Logger
+	// Now is a monotonic clock that starts at zero or above. AfterFunc is its timer.
+	Now       func() time.Duration
+	AfterFunc func(d time.Duration, f func()) (stop func() bool)
+	// Go runs a download in the background.
+	Go func(f func())
+}
+
+// Settings are Kafka's settings for reads from the tier. All must be positive.
+type Settings struct {
+	// Downloads is how many run at the same time, and MaxQueued how many more may wait.
+	Downloads, MaxQueued int
+	// BytesPerSecond is the fetch quota, measured over QuotaSamples periods of QuotaSample.
+	BytesPerSecond int64
+	QuotaSamples   int
+	QuotaSample    time.Duration
+}
+
+// Reader reads remote segments through a cache. A broker has one. It is safe for concurrent use.
+type Reader struct {
+	cfg     Config
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	mu              sync.Mutex
+	settings        Settings
+	blocks, indexes cache
+	quota           quota
+	downloads       int
+	queue           []*entry // what readers wait for, in the order of arrival
+	// postponed wait for the quota or for room in the queue. There is at most one for each partition.
+	postponed    []Waiter
+	isPostponed  map[Waiter]bool
+	stopRetry    func() bool // nil if the timer isn't set
+	stopCleanup  func() bool
+	stats        Stats
+	storeFailing bool
+}
+
+// NewReader returns a Reader. It starts nothing until the first read.
+func NewReader(cfg Config, s Settings) *Reader {
+	r := &Reader{cfg: cfg, settings: s, isPostponed: map[Waiter]bool{}}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.indexes = cache{maxBytes: cfg.CacheBytes / indexShare, entries: map[entryKey]*entry{}}
+	r.blocks = cache{maxBytes: cfg.CacheBytes - r.indexes.maxBytes, entries: map[entryKey]*entry{}}
+	return r
+}
+
+// Configure replaces the settings.
+func (r *Reader) Configure(s Settings) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.settings = s
+	r.startQueued()
+}
+
+// Close cancels all downloads and waits for them. Later reads that need one return storage.ErrClosed.
+func (r *Reader) Close() {
+	r.mu.Lock()
+	r.cancel()
+	for _, stop := range []func() bool{r.stopRetry, r.stopCleanup} {
+		if stop != nil {
+			stop()
+		}
+	}
+	waiters := r.postponed
+	for _, e := range r.queue {
+		waiters = append(waiters, e.waiters...)
+	}
+	r.postponed, r.queue = nil, nil
+	r.mu.Unlock()
+	notify(waiters)
+	r.running.Wait()
+}
+
+func notify(waiters []Waiter) {
+	for _, w := range waiters {
+		w.RemoteReady()
+	}
+}
+
+func (r *Reader) cacheOf(k entryKey) *cache {
+	if k.part == indexPart {
+		return &r.indexes
+	}
+	return &r.blocks
+}
+
+// part names a segment's index or one of its blocks.
+type part struct {
+	log    *Log
+	seg    metadata.RemoteSegment
+	number int
+	info   blockInfo
+}
+
+func (p part) key() entryKey {
+	return entryKey{segmentKey{p.log.TopicID, p.log.Name.Partition, p.seg}, p.number}
+}
+
+func (r *Reader) newEntry(p part) *entry {
+	key := p.seg.Key(r.cfg.StoreID(), p.log.TopicID, p.log.Name.Partition)
+	e := &entry{key: p.key(), source: source{r.cfg.Store, key, p.seg}, name: p.log.Name, info: p.info, bytes: p.info.bytes}
+	if p.number == indexPart {
+		e.bytes = min(p.seg.ObjectBytes-p.seg.Bytes, tailBytes)
+	}
+	e.bytes = max(e.bytes, minEntryBytes)
+	return e
+}
+
+// demand returns a ready entry. Otherwise it makes sure that the entry will be downloaded, and returns ErrPending, or
+// the error of its recent download. r.mu must be held.
+func (r *Reader) demand(p part) (*entry, error) {
+	c, now := r.cacheOf(p.key()), r.cfg.Now()
+	e := c.entries[p.key()]
+	if e != nil && e.state == failed && (!e.demanded || now-e.finishedAt >= failureBackoff) {
+		c.remove(e)
+		e = nil
+	}
+	switch {
+	case e != nil && e.state == ready:
+		c.touch(e, now)
+		return e, nil
+	case r.ctx.Err() != nil:
+		return nil, storage.ErrClosed
+	case e != nil && e.state == failed:
+		return nil, e.err
+	case e == nil && len(r.queue) >= r.settings.MaxQueued:
+		r.postpone(p.log.Waiter)
+		return nil, ErrPending
+	case e == nil:
+		e = r.newEntry(p)
+		c.entries[e.key] = e
+		r.queue = append(r.queue, e)
+	}
+	e.demanded, e.stalled = true, true
+	if !slices.Contains(e.waiters, p.log.Waiter) {
+		e.waiters = append(e.waiters, p.log.Waiter)
+	}
+	r.startQueued()
+	return nil, ErrPending
+}
+
+// prefetch returns an entry in any state, and starts its download if that delays no reader. It returns nil if there is
+// no such entry. r.mu must be held.
+func (r *Reader) prefetch(p part) *entry {
+	c, now := r.cacheOf(p.key()), r.cfg.Now()
+	if e := c.entries[p.key()]; e != nil {
+		c.touch(e, now)
+		return e
+	}
+	if len(r.queue) > 0 || r.downloads >= r.maxWindow() || r.ctx.Err() != nil {
+		return nil
+	}
+	e := r.newEntry(p)
+	if !c.reserve(e, now) {
+		return nil
+	}
+	c.entries[e.key] = e
+	r.start(e)
+	return e
+}
+
+// maxWindow is how many blocks may be read ahead. One download stays free for a reader that waits.
+func (r *Reader) maxWindow() int { return r.settings.Downloads - 1 }
+
+func (r *Reader) startQueued() {
+	for len(r.queue) > 0 && r.downloads < r.settings.Downloads {
+		e := r.queue[0]
+		if !r.cacheOf(e.key).reserve(e, r.cfg.Now()) {
+			r.retryLater()
+			return
+		}
+		r.queue = slices.Delete(r.queue, 0, 1)
+		r.start(e)
+	}
+}
+
+func (r *Reader) start(e *entry) {
+	e.state = downloading
+	r.downloads++
+	r.running.Add(1)
+	r.cfg.Go(func() {
+		defer r.running.Done()
+		r.download(e)
+	})
+}
+
+func (r *Reader) download(e *entry) {
+	ctx, cancel := context.WithTimeout(r.ctx, downloadTimeout)
+	defer cancel()
+	var (
+		x     *index
+		b     *block
+		bytes int64
+		err   error
+	)
+	if e.key.part == indexPart {
+		x, err = e.source.index(ctx)
+	} else {
+		b, err = e.source.block(ctx, e.info)
+	}
+	switch {
+	case err != nil:
+		err = e.source.named(err)
+	case x != nil:
+		bytes = int64(len(x.blocks))*2*blockEntryBytes + int64(len(x.aborted))*txnEntryBytes
+	default:
+		bytes = int64(len(b.data) + 4*cap(b.bounds))
+	}
+
+	r.mu.Lock()
+	e.state, e.index, e.block = ready, x, b
+	if err != nil {
+		// The cause is text, so that no caller mistakes it for a timeout of its own or a failure of the local disk.
+		e.state, e.err = failed, fmt.Errorf("%w: %s", ErrUnavailable, err.Error())
+	}
+	r.cacheOf(e.key).finish(e, bytes, r.cfg.Now())
+	r.downloads--
+	waiters := e.waiters
+	e.waiters = nil
+	if r.ctx.Err() == nil {
+		r.record(e, err)
+		r.startQueued()
+		r.cleanUpLater()
+	}
+	r.mu.Unlock()
+	notify(waiters)
+}
+
+func (r *Reader) postpone(w Waiter) {
+	if !r.isPostponed[w] {
+		r.isPostponed[w], r.postponed = true, append(r.postponed, w)
+	}
+	r.retryLater()
+}
+
+func (r *Reader) retryLater() {
+	if r.stopRetry != nil || r.ctx.Err() != nil {
+		return
+	}
+	r.stopRetry = r.cfg.AfterFunc(retryInterval, func() {
+		r.mu.Lock()
+		waiters := r.postponed
+		r.stopRetry, r.postponed = nil, nil
+		clear(r.isPostponed)
+		r.startQueued()
+		r.mu.Unlock()
+		notify(waiters)
+	})
+}
+
+func (r *Reader) cleanUpLater() {
+	if r.stopCleanup != nil || r.ctx.Err() != nil || r.blocks.bytes+r.indexes.bytes == 0 {
+		return
+	}
+	r.stopCleanup = r.cfg.AfterFunc(maxIdle, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.stopCleanup = nil
+		r.blocks.removeIdle(r.cfg.Now())
+		r.indexes.removeIdle(r.cfg.Now())
+		r.cleanUpLater()
+	})
+}
