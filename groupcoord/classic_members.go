@@ -16,7 +16,7 @@ func (s *Shard) consumerGroup(id string) *consumer.Group {
 
 // joinModern handles a JoinGroup for the ID of a modern group. It returns false if the client may create a classic
 // group with that ID, which an empty modern group allows (MIGR-01).
-func (s *Shard) joinModern(out *coord.Output, id string, j *joining) bool {
+func (s *Shard) joinModern(out *coord.Output, id string, j *joinContext) bool {
 	g := s.modernGroup(id)
 	switch {
 	case g == nil:
@@ -24,42 +24,43 @@ func (s *Shard) joinModern(out *coord.Output, id string, j *joining) bool {
 	case g.NumMembers() > 0 && g.Type() == modern.Consumer:
 		s.joinConsumerGroup(out, g.(*consumer.Group), j)
 	case g.NumMembers() > 0, g.Type() == modern.Share:
-		j.park.fail(out, "", kerr.InconsistentGroupProtocol)
+		j.response.fail(out, "", kerr.InconsistentGroupProtocol)
 	case j.memberID == "":
 		out.Write(coord.Write{Records: g.Tombstones()})
 		return false
 	default:
-		j.park.fail(out, j.memberID, kerr.UnknownMemberID)
+		j.response.fail(out, j.memberID, kerr.UnknownMemberID)
 	}
 	return true
 }
 
-func (s *Shard) joinConsumerGroup(out *coord.Output, g *consumer.Group, j *joining) {
+func (s *Shard) joinConsumerGroup(out *coord.Output, g *consumer.Group, j *joinContext) {
 	join := &consumer.ClassicJoin{
 		MemberID: j.memberID, InstanceID: j.instanceID, RebalanceTimeoutMillis: j.rebalanceTimeoutMillis,
-		ProtocolType: j.protocolType, NeedsID: j.park.version >= 4,
+		ProtocolType: j.protocolType, NeedsID: j.response.version >= 4,
 		ClassicMember: consumer.ClassicMember{SessionTimeoutMillis: j.sessionTimeoutMillis},
 	}
 	for _, p := range j.protocols {
 		join.Protocols = append(join.Protocols, consumer.ClassicProtocol{Name: p.name, Metadata: p.metadata})
 	}
-	g.JoinClassic(out, j.caller, join, func(out *coord.Output, place consumer.ClassicPlace, code int16) {
+	g.JoinClassic(out, j.caller, join, func(out *coord.Output, place consumer.ClassicJoinResult, code int16) {
 		resp := joinResponse(place.MemberID)
 		resp.ErrorCode = code
 		if code == 0 {
 			resp.Generation, resp.Protocol, resp.ProtocolType = place.Epoch, &place.Protocol, new(protocolTypeConsumer)
 		}
-		j.park.reply(out, resp)
+		j.response.reply(out, resp)
 	})
 }
 
-func (s *Shard) syncConsumerGroup(out *coord.Output, g *consumer.Group, r *kmsg.SyncGroupRequest, park *parkedSync) {
+func (s *Shard) syncConsumerGroup(out *coord.Output, g *consumer.Group, r *kmsg.SyncGroupRequest,
+	delayed *delayedSync) {
 	g.SyncClassic(out, r, func(out *coord.Output, assignment []byte, code int16) {
 		resp := kmsg.NewPtrSyncGroupResponse()
 		resp.ErrorCode = code
 		if code == 0 {
 			resp.ProtocolType, resp.Protocol, resp.MemberAssignment = r.ProtocolType, r.Protocol, assignment
 		}
-		park.reply(out, resp)
+		delayed.reply(out, resp)
 	})
 }

@@ -16,9 +16,9 @@ import (
 // caller's goroutine, without the shard's lock.
 func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
-	fail := func(code int16, message string) { done(consumer.Refusal(r.Version, code, message)) }
-	if refused, message := s.invalidHeartbeat(r); refused != nil {
-		fail(refused.Code, message)
+	fail := func(code int16, message string) { done(consumer.ErrorResponse(r.Version, code, message)) }
+	if kafkaErr, message := s.validateConsumerHeartbeat(r); kafkaErr != nil {
+		fail(kafkaErr.Code, message)
 		return
 	}
 	var matched map[string]*consumer.Matches
@@ -42,13 +42,14 @@ func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbea
 	}
 }
 
-// invalidHeartbeat validates a request independently of its group (NGRP-01, NGRP-02, NGRP-16).
-func (s *Service) invalidHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) (refused *kerr.Error, message string) {
-	message = modern.Invalid(r.Group, r.InstanceID, r.RackID, r.MemberEpoch, r.RebalanceTimeoutMillis)
+// validateConsumerHeartbeat validates a request independently of its group (NGRP-01, NGRP-02, NGRP-16).
+func (s *Service) validateConsumerHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) (
+	kafkaErr *kerr.Error, message string) {
+	message = modern.ValidateHeartbeat(r.Group, r.InstanceID, r.RackID, r.MemberEpoch, r.RebalanceTimeoutMillis)
 	switch {
-	case modern.Blank(r.MemberID) && (r.Version >= 1 || r.MemberEpoch > 0 || r.MemberEpoch == modern.Leaves):
+	case modern.Blank(r.MemberID) && (r.Version >= 1 || r.MemberEpoch > 0 || r.MemberEpoch == modern.LeaveEpoch):
 		message = "The member id is empty."
-	case message != "", r.MemberEpoch != modern.Joins:
+	case message != "", r.MemberEpoch != modern.JoinEpoch:
 	case r.Topics == nil || len(r.Topics) > 0:
 		message = "A member that joins can't have partitions."
 	case r.SubscribedTopicNames == nil && r.SubscribedTopicRegex == nil:
@@ -77,7 +78,7 @@ func (s *Shard) consumerHeartbeat(out *coord.Output, c Caller, r *kmsg.ConsumerG
 		r.MemberID = s.newID() // version 0
 	}
 	fail := func(out *coord.Output, code int16, message string) {
-		out.Reply(func() { done(consumer.Refusal(r.Version, code, message)) })
+		out.Reply(func() { done(consumer.ErrorResponse(r.Version, code, message)) })
 	}
 	if g := s.groups[r.Group]; r.MemberEpoch == 0 && g != nil && !g.hasNoMembers() {
 		if p := r.SubscribedTopicRegex; p != nil && *p != "" && matched == nil {
@@ -86,9 +87,9 @@ func (s *Shard) consumerHeartbeat(out *coord.Output, c Caller, r *kmsg.ConsumerG
 		s.upgrade(out, g, r, fail, func(out *coord.Output, g *consumer.Group) { g.Heartbeat(out, c, r, matched, done) })
 		return nil
 	}
-	g, refused := s.modernFor(out, modern.Consumer, r.Group, r.MemberEpoch == 0)
-	if refused != nil {
-		fail(out, refused.Code, noGroup(refused, modern.Consumer, r.Group))
+	g, kafkaErr := s.modernFor(out, modern.Consumer, r.Group, r.MemberEpoch == 0)
+	if kafkaErr != nil {
+		fail(out, kafkaErr.Code, groupErrorMessage(kafkaErr, modern.Consumer, r.Group))
 		return nil
 	}
 	return g.(*consumer.Group).Heartbeat(out, c, r, matched, done)
@@ -120,6 +121,6 @@ func (s *Shard) DescribeConsumerGroup(id string) kmsg.ConsumerGroupDescribeRespo
 		return g.Describe()
 	}
 	d := consumerDescribeError(id, kerr.GroupIDNotFound.Code)
-	d.ErrorMessage = s.notFound(id, "consumer")
+	d.ErrorMessage = s.notFoundMessage(id, "consumer")
 	return d
 }

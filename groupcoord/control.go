@@ -9,13 +9,13 @@ import (
 // Rebalance makes all members of a classic group rejoin. Errors: GROUP_ID_NOT_FOUND if there is no such group,
 // INVALID_REQUEST for groups of other types, and those of coord.Runtime.Do.
 func (s *Service) Rebalance(group, reason string) error {
-	var refused error
+	var kafkaErr error
 	err := s.runtime.Do(s.PartitionFor(group), func(m *Shard, out *coord.Output) {
 		switch g := m.groups[group]; {
 		case m.modernGroup(group) != nil:
-			refused = kerr.InvalidRequest
+			kafkaErr = kerr.InvalidRequest
 		case g == nil:
-			refused = kerr.GroupIDNotFound
+			kafkaErr = kerr.GroupIDNotFound
 		case g.in(stable, completingRebalance):
 			m.prepareRebalance(out, g, reason)
 		}
@@ -23,7 +23,7 @@ func (s *Service) Rebalance(group, reason string) error {
 	if err != nil {
 		return err
 	}
-	return refused
+	return kafkaErr
 }
 
 // Settled writes nothing, and returns when all that a group's shard has written so far is committed.

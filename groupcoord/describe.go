@@ -49,8 +49,8 @@ func (s *Shard) Describe(id string, version int16) kmsg.DescribeGroupsResponseGr
 	return d
 }
 
-// notFound explains why there is no group of the requested type with this ID.
-func (s *Shard) notFound(id, groupType string) *string {
+// notFoundMessage explains why there is no group of the requested type with this ID.
+func (s *Shard) notFoundMessage(id, groupType string) *string {
 	if s.groups[id] != nil || s.modernGroup(id) != nil {
 		return new("Group " + id + " is not a " + groupType + " group.")
 	}
@@ -87,7 +87,7 @@ func matchesFilter(filter []string, value string) bool {
 
 // delete deletes empty groups with their offsets (CGRP-44).
 func (s *Shard) delete(out *coord.Output, ids []string, done func([]kmsg.DeleteGroupsResponseGroup)) {
-	answers := make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
+	results := make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
 	var records []coord.Record
 	for _, id := range ids {
 		a := kmsg.NewDeleteGroupsResponseGroup()
@@ -100,15 +100,15 @@ func (s *Shard) delete(out *coord.Output, ids []string, done func([]kmsg.DeleteG
 		default:
 			records = append(records, s.tombstones(id)...)
 		}
-		answers = append(answers, a)
+		results = append(results, a)
 	}
 	out.Write(coord.Write{Records: records, Splits: true, Done: func(out *coord.Output, err error) {
 		if err != nil {
-			for i := range answers {
-				answers[i].ErrorCode = responseCode(err)
+			for i := range results {
+				results[i].ErrorCode = responseCode(err)
 			}
 		}
-		out.Reply(func() { done(answers) })
+		out.Reply(func() { done(results) })
 	}})
 }
 

@@ -22,8 +22,8 @@ func responseCode(err error) int16 {
 	return coord.ResponseCode(err)
 }
 
-// fetchCode is responseCode for OffsetFetch. Older consumers don't retry on COORDINATOR_NOT_AVAILABLE.
-func fetchCode(err error) int16 {
+// offsetFetchErrorCode is responseCode for OffsetFetch. Older consumers don't retry on COORDINATOR_NOT_AVAILABLE.
+func offsetFetchErrorCode(err error) int16 {
 	if code := responseCode(err); code != kerr.CoordinatorNotAvailable.Code {
 		return code
 	}

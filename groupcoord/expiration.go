@@ -31,7 +31,7 @@ func (s *Shard) expire(out *coord.Output) {
 	for _, id := range s.modernIDs() {
 		g := s.modern[id]
 		// As in Kafka, only offsets of topics that the group doesn't subscribe to expire, by their commit time.
-		expired, all := s.expiredOf(id, out.Wall, g.Subscribes, func(o *offset) int64 { return o.commitWall })
+		expired, all := s.expiredOffsetsOf(id, out.Wall, g.Subscribes, func(o *offset) int64 { return o.commitWall })
 		records, offsets = append(records, expired...), offsets+len(expired)
 		if all && g.NumMembers() == 0 && g.Type() != modern.Share { // a share group remains until it is deleted
 			groups++
@@ -74,11 +74,11 @@ func (s *Shard) expiredOffsets(g *group, wall int64) (records []coord.Record, al
 	default:
 		return nil, false // the group may still use its offsets
 	}
-	return s.expiredOf(g.id, wall, g.subscribesTo, since)
+	return s.expiredOffsetsOf(g.id, wall, g.subscribesTo, since)
 }
 
-// expiredOf is expiredOffsets for a group of any kind. since returns when an offset's retention time started.
-func (s *Shard) expiredOf(group string, wall int64, subscribed func(topic string) bool,
+// expiredOffsetsOf is expiredOffsets for a group of any kind. since returns when an offset's retention time started.
+func (s *Shard) expiredOffsetsOf(group string, wall int64, subscribed func(topic string) bool,
 	since func(*offset) int64) (records []coord.Record, all bool) {
 	offsets := s.offsets.committed[group]
 	all = true
@@ -113,14 +113,14 @@ func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
 // when the topic was deleted, or the coordinator stopped or failed first. It keeps the offsets of topics that are
 // expected to be created (metadata.ExpectedTopic).
 func (s *Shard) deleteMissedTopics(out *coord.Output) {
-	type answer struct {
+	type topicStatus struct {
 		id       [16]byte
 		is, will bool // the topic exists, or is expected to be created
 	}
-	known := map[string]answer{}
+	known := map[string]topicStatus{}
 	s.tombstoneDeletedTopics(out, func(topic string, o *offset) bool {
-		a, asked := known[topic]
-		if !asked {
+		a, requested := known[topic]
+		if !requested {
 			if a.id, a.is = s.topic(topic); !a.is {
 				var e metadata.ExpectedTopic
 				e, a.will = s.expected(topic)
@@ -129,9 +129,9 @@ func (s *Shard) deleteMissedTopics(out *coord.Output) {
 			known[topic] = a
 		}
 		if a.is {
-			return otherTopic(s.committedFor(topic, o), a.id)
+			return isRecreatedTopic(s.committedTopicID(topic, o), a.id)
 		}
-		return !a.will || s.committedFor(topic, o) != a.id
+		return !a.will || s.committedTopicID(topic, o) != a.id
 	})
 	s.deleteShareTopics(out)
 }

@@ -66,8 +66,8 @@ type group struct {
 
 	// newMemberAdded is set if a member joined during a new group's initial rebalance delay.
 	newMemberAdded bool
-	// initialLimit is the latest Output.Real at which a first wait of initialSettleMillis ends.
-	initialLimit int64
+	// initialDelayLimit is the latest Output.Real at which a first wait of initialSettleMillis ends.
+	initialDelayLimit int64
 
 	joinTimer, syncTimer *coord.Timer
 
@@ -115,13 +115,13 @@ func (g *group) add(m *member, protocolType string) {
 	if g.leader == "" {
 		g.leader = m.id
 	}
-	g.count(m, 1)
+	g.countProtocols(m, 1)
 	if m.join != nil {
 		g.numJoining++
 	}
 }
 
-func (g *group) count(m *member, by int) {
+func (g *group) countProtocols(m *member, by int) {
 	for _, p := range m.protocols {
 		g.supported[p.name] += by
 		if g.supported[p.name] == 0 {
@@ -142,7 +142,7 @@ func (g *group) remove(m *member) {
 	if m.instanceID != nil && g.static[*m.instanceID] == m {
 		delete(g.static, *m.instanceID)
 	}
-	g.count(m, -1)
+	g.countProtocols(m, -1)
 	if m.join != nil {
 		g.numJoining--
 	}
@@ -155,20 +155,20 @@ func (g *group) remove(m *member) {
 	}
 }
 
-func (g *group) setSyncPending(m *member, owes bool) {
-	if m.syncPending == owes {
+func (g *group) setSyncPending(m *member, pending bool) {
+	if m.syncPending == pending {
 		return
 	}
-	m.syncPending = owes
-	if owes {
+	m.syncPending = pending
+	if pending {
 		g.numSyncPending++
 	} else {
 		g.numSyncPending--
 	}
 }
 
-// park parks a join. It fails the member's earlier parked join, which its client has abandoned.
-func (g *group) park(out *coord.Output, m *member, j *parkedJoin) {
+// delayJoin parks a join. It fails the member's earlier parked join, which its client has abandoned.
+func (g *group) delayJoin(out *coord.Output, m *member, j *delayedJoin) {
 	if m.join != nil {
 		m.join.fail(out, m.id, kerr.RebalanceInProgress)
 		g.numJoining--
@@ -179,8 +179,8 @@ func (g *group) park(out *coord.Output, m *member, j *parkedJoin) {
 	}
 }
 
-// unpark removes a member's parked join and returns it for a response, or nil if there is none.
-func (g *group) unpark(m *member) *parkedJoin {
+// takeDelayedJoin removes a member's parked join and returns it for a response, or nil if there is none.
+func (g *group) takeDelayedJoin(m *member) *delayedJoin {
 	j := m.join
 	if j != nil {
 		m.join = nil
@@ -189,9 +189,9 @@ func (g *group) unpark(m *member) *parkedJoin {
 	return j
 }
 
-// failParked fails a member's parked requests. memberID is the ID to put into the JoinGroup response.
-func (g *group) failParked(out *coord.Output, m *member, memberID string, reason *kerr.Error) {
-	if j := g.unpark(m); j != nil {
+// failDelayed fails a member's parked requests. memberID is the ID to put into the JoinGroup response.
+func (g *group) failDelayed(out *coord.Output, m *member, memberID string, reason *kerr.Error) {
+	if j := g.takeDelayedJoin(m); j != nil {
 		j.fail(out, memberID, reason)
 	}
 	if m.sync != nil {
@@ -202,9 +202,9 @@ func (g *group) failParked(out *coord.Output, m *member, memberID string, reason
 
 // update replaces a member's protocols and timeouts.
 func (g *group) update(m *member, protocols []protocol, rebalanceTimeoutMillis, sessionTimeoutMillis int32) {
-	g.count(m, -1)
+	g.countProtocols(m, -1)
 	m.protocols = protocols
-	g.count(m, 1)
+	g.countProtocols(m, 1)
 	m.rebalanceTimeoutMillis, m.sessionTimeoutMillis = rebalanceTimeoutMillis, sessionTimeoutMillis
 }
 
@@ -316,8 +316,9 @@ func (g *group) subscribesTo(topic string) bool {
 	return g.usesConsumerProtocol()
 }
 
-// findSubscribed finds the topics that the members subscribe to, from their metadata for the chosen protocol (OFFS-13).
-func (g *group) findSubscribed() {
+// computeSubscribedTopics finds the topics that the members subscribe to, from their metadata for the chosen protocol
+// (OFFS-13).
+func (g *group) computeSubscribedTopics() {
 	g.subscribed = nil
 	switch {
 	case !g.usesConsumerProtocol():

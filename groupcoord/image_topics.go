@@ -34,14 +34,14 @@ func (t imageTopics) TopicByID(id [16]byte) (string, bool) {
 }
 
 func (t imageTopics) Racks(id [16]byte, partition int32) []string {
-	img := t.image()
-	topic := img.TopicByID(id)
+	meta := t.image()
+	topic := meta.TopicByID(id)
 	if topic == nil || int(partition) >= len(topic.Partitions) {
 		return nil
 	}
 	var racks []string
 	for _, node := range topic.Partitions[partition].Replicas {
-		if b := img.Broker(node); b != nil && b.Rack != nil {
+		if b := meta.Broker(node); b != nil && b.Rack != nil {
 			racks = append(racks, *b.Rack)
 		}
 	}

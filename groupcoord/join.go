@@ -10,28 +10,28 @@ import (
 
 // Join handles a JoinGroup. It responds immediately or when the join phase ends.
 func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
-	park := &parkedJoin{version: r.Version, done: done}
+	delayed := &delayedJoin{version: r.Version, done: done}
 	protocols := protocolsOf(r)
 	switch limits := s.cfg.Limits; {
 	case len(protocols) > limits.ProtocolsPerMember, protocolsSize(protocols) > limits.MemberBytes:
-		park.fail(out, r.MemberID, kerr.InvalidRequest)
+		delayed.fail(out, r.MemberID, kerr.InvalidRequest)
 		return
-	case r.MemberID == "" && max(len(c.ClientID), len(emptyString(r.InstanceID))) > maxIDPrefix:
-		park.fail(out, "", kerr.InvalidRequest)
+	case r.MemberID == "" && max(len(c.ClientID), len(orEmpty(r.InstanceID))) > maxIDPrefix:
+		delayed.fail(out, "", kerr.InvalidRequest)
 		return
 	case hasDuplicateProtocol(protocols):
-		park.fail(out, r.MemberID, kerr.InconsistentGroupProtocol)
+		delayed.fail(out, r.MemberID, kerr.InconsistentGroupProtocol)
 		return
 	}
 	rebalanceTimeoutMillis := r.RebalanceTimeoutMillis
 	if r.Version == 0 {
 		rebalanceTimeoutMillis = r.SessionTimeoutMillis // CGRP-10
 	}
-	j := &joining{
-		caller: c, park: park, memberID: r.MemberID, instanceID: r.InstanceID, protocolType: r.ProtocolType,
+	j := &joinContext{
+		caller: c, response: delayed, memberID: r.MemberID, instanceID: r.InstanceID, protocolType: r.ProtocolType,
 		protocols:              protocols,
 		rebalanceTimeoutMillis: rebalanceTimeoutMillis, sessionTimeoutMillis: r.SessionTimeoutMillis,
-		reason: emptyString(r.Reason),
+		reason: orEmpty(r.Reason),
 	}
 
 	if s.joinModern(out, r.Group, j) {
@@ -39,23 +39,23 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 	}
 	g := s.groups[r.Group]
 	if g == nil && j.memberID != "" {
-		park.fail(out, j.memberID, kerr.UnknownMemberID) // CGRP-02
+		delayed.fail(out, j.memberID, kerr.UnknownMemberID) // CGRP-02
 		return
 	}
 	if g == nil {
 		if g = s.groupOrNew(r.Group, out); g == nil {
-			park.fail(out, "", kerr.GroupMaxSizeReached)
+			delayed.fail(out, "", kerr.GroupMaxSizeReached)
 			return
 		}
 	}
 	switch {
-	case !s.accepts(g, j):
+	case !s.canAccept(g, j):
 		if m := g.byID[j.memberID]; m != nil {
 			s.removeMember(out, g, m)
 		} else {
 			s.removePending(g, j.memberID)
 		}
-		park.fail(out, "", kerr.GroupMaxSizeReached)
+		delayed.fail(out, "", kerr.GroupMaxSizeReached)
 	case j.memberID == "":
 		s.joinNew(out, g, j)
 	default:
@@ -67,10 +67,10 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 // and a UUID are appended.
 const maxIDPrefix = math.MaxInt16 - 37
 
-// joining is a JoinGroup that is being handled.
-type joining struct {
+// joinContext is a JoinGroup that is being handled.
+type joinContext struct {
 	caller                                       Caller
-	park                                         *parkedJoin
+	response                                     *delayedJoin
 	memberID                                     string
 	instanceID                                   *string
 	protocolType                                 string
@@ -87,28 +87,28 @@ func hasDuplicateProtocol(protocols []protocol) bool {
 	return len(seen) < len(protocols)
 }
 
-// accepts reports whether the group has capacity for the member (CGRP-33). During a rebalance, only members that have
+// canAccept reports whether the group has capacity for the member (CGRP-33). During a rebalance, only members that have
 // rejoined count. So if the limit was lowered, the last ones to rejoin are rejected.
-func (s *Shard) accepts(g *group, j *joining) bool {
+func (s *Shard) canAccept(g *group, j *joinContext) bool {
 	m := g.byID[j.memberID]
 	switch g.state {
 	case empty, dead:
 		return true
 	case preparingRebalance:
-		return m != nil && m.join != nil || g.numJoining < s.maxSize() && (m != nil || s.hasRoom(g, j))
+		return m != nil && m.join != nil || g.numJoining < s.maxSize() && (m != nil || s.hasCapacity(g, j))
 	default:
-		return m != nil || len(g.members) < s.maxSize() && s.hasRoom(g, j)
+		return m != nil || len(g.members) < s.maxSize() && s.hasCapacity(g, j)
 	}
 }
 
-func (s *Shard) hasRoom(g *group, j *joining) bool {
+func (s *Shard) hasCapacity(g *group, j *joinContext) bool {
 	return len(g.members) < s.cfg.Limits.MembersPerGroup && g.bytes+protocolsSize(j.protocols) <= s.cfg.Limits.GroupBytes
 }
 
 // joinNew handles a join of a client that has no member ID yet.
-func (s *Shard) joinNew(out *coord.Output, g *group, j *joining) {
+func (s *Shard) joinNew(out *coord.Output, g *group, j *joinContext) {
 	if !g.supports(j.protocolType, j.protocols) {
-		j.park.fail(out, "", kerr.InconsistentGroupProtocol)
+		j.response.fail(out, "", kerr.InconsistentGroupProtocol)
 		return
 	}
 	if j.instanceID != nil {
@@ -121,14 +121,14 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joining) {
 		return
 	}
 	id := j.caller.ClientID + "-" + s.newID()
-	if j.park.version < 4 {
+	if j.response.version < 4 {
 		s.addMember(out, g, id, j) // CGRP-04
 		return
 	}
 	// The client must send the ID back before it becomes a member (KIP-394). So a client that never got the response
 	// leaves no member behind.
 	if len(g.pending) >= s.cfg.Limits.PendingMembersPerGroup {
-		j.park.fail(out, "", kerr.GroupMaxSizeReached)
+		j.response.fail(out, "", kerr.GroupMaxSizeReached)
 		return
 	}
 	t := coord.NewTimer(func(out *coord.Output) {
@@ -138,19 +138,19 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joining) {
 	})
 	g.pending[id] = t
 	s.timers.Set(t, out.Now+int64(j.sessionTimeoutMillis))
-	s.extendInitial(out, g)
-	j.park.fail(out, id, kerr.MemberIDRequired)
+	s.extendInitialDelay(out, g)
+	j.response.fail(out, id, kerr.MemberIDRequired)
 }
 
 // joinKnown handles a join of a client that has a member ID.
-func (s *Shard) joinKnown(out *coord.Output, g *group, j *joining) {
+func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 	if !g.supports(j.protocolType, j.protocols) {
-		j.park.fail(out, j.memberID, kerr.InconsistentGroupProtocol)
+		j.response.fail(out, j.memberID, kerr.InconsistentGroupProtocol)
 		return
 	}
 	if _, pending := g.pending[j.memberID]; pending {
 		if j.instanceID != nil { // ids that need a second join never belong to static members
-			j.park.fail(out, j.memberID, kerr.InvalidRequest)
+			j.response.fail(out, j.memberID, kerr.InvalidRequest)
 			return
 		}
 		s.addMember(out, g, j.memberID, j)
@@ -158,7 +158,7 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joining) {
 	}
 	m, invalid := g.validate(j.memberID, j.instanceID)
 	if invalid != nil {
-		j.park.fail(out, j.memberID, invalid)
+		j.response.fail(out, j.memberID, invalid)
 		return
 	}
 	switch g.state {
@@ -169,7 +169,7 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joining) {
 			s.rejoin(out, g, m, j, "member metadata changed")
 			return
 		}
-		j.park.reply(out, s.generationResponse(g, m)) // the first response was lost (CGRP-17)
+		j.response.reply(out, s.generationResponse(g, m)) // the first response was lost (CGRP-17)
 	case stable:
 		switch {
 		case g.leader == m.id:
@@ -179,10 +179,10 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joining) {
 		case !m.matches(j.protocols):
 			s.rejoin(out, g, m, j, "member metadata changed")
 		default:
-			j.park.reply(out, s.generationResponse(g, m))
+			j.response.reply(out, s.generationResponse(g, m))
 		}
 	default:
-		j.park.fail(out, m.id, kerr.UnknownMemberID)
+		j.response.fail(out, m.id, kerr.UnknownMemberID)
 	}
 }
 
@@ -212,19 +212,19 @@ func (g *group) membersForLeader() []kmsg.JoinGroupResponseMember {
 	return members
 }
 
-func (s *Shard) rejoin(out *coord.Output, g *group, m *member, j *joining, reason string) {
+func (s *Shard) rejoin(out *coord.Output, g *group, m *member, j *joinContext, reason string) {
 	g.update(m, j.protocols, j.rebalanceTimeoutMillis, j.sessionTimeoutMillis)
-	g.park(out, m, j.park)
+	g.delayJoin(out, m, j.response)
 	s.rebalance(out, g, reason, "member", m.id, "client_reason", j.reason)
 }
 
-func (s *Shard) addMember(out *coord.Output, g *group, id string, j *joining) {
+func (s *Shard) addMember(out *coord.Output, g *group, id string, j *joinContext) {
 	s.removePending(g, id)
 	m := &member{
 		id: id, instanceID: j.instanceID, clientID: j.caller.ClientID, clientHost: j.caller.ClientHost,
 		protocols:              j.protocols,
 		rebalanceTimeoutMillis: j.rebalanceTimeoutMillis, sessionTimeoutMillis: j.sessionTimeoutMillis, isNew: true,
-		join: j.park,
+		join: j.response,
 	}
 	if g.state == preparingRebalance && g.previous == empty {
 		g.newMemberAdded = true
@@ -234,11 +234,11 @@ func (s *Shard) addMember(out *coord.Output, g *group, id string, j *joining) {
 	// coordinator can't detect that its client is gone, so a separate timeout removes it (CGRP-24).
 	s.startSession(out, g, m, newMemberJoinTimeoutMillis)
 	s.rebalance(out, g, "new member joined", "member", id, "client_reason", j.reason)
-	s.extendInitial(out, g)
+	s.extendInitialDelay(out, g)
 }
 
 // replaceStatic gives a static member's place to a new member ID (CGRP-28), and fences the old ID.
-func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id string, j *joining) {
+func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id string, j *joinContext) {
 	m := &member{
 		id: id, instanceID: old.instanceID, clientID: old.clientID, clientHost: old.clientHost, protocols: j.protocols,
 		assignment:             old.assignment,
@@ -257,8 +257,8 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 		}
 	}
 	takeOver := func(out *coord.Output) {
-		s.takeOver(out, g, old, m, leader)
-		g.park(out, m, j.park)
+		s.replaceMember(out, g, old, m, leader)
+		g.delayJoin(out, m, j.response)
 	}
 	switch g.state {
 	case stable:
@@ -275,11 +275,11 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			stateSinceWall: g.stateSinceWall, members: members, assignment: func(m *member) []byte { return m.assignment },
 		})
 		s.writeGroup(out, g, record, takeOver, func(out *coord.Output, err error) {
-			if j.park.answered {
+			if j.response.responded {
 				return // a rebalance has already responded
 			}
-			if m.join == j.park {
-				g.unpark(m)
+			if m.join == j.response {
+				g.takeDelayedJoin(m)
 				// The session may have expired meanwhile (CGRP-23).
 				s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
 			}
@@ -289,13 +289,13 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			switch {
 			case err != nil:
 				resp.MemberID, resp.ErrorCode = "", responseCode(err)
-			case j.park.version >= 9: // KIP-814
+			case j.response.version >= 9: // KIP-814
 				resp.LeaderID = g.leader
 				if g.leader == id {
 					resp.SkipAssignment, resp.Members = true, g.membersForLeader()
 				}
 			}
-			j.park.reply(out, resp)
+			j.response.reply(out, resp)
 		})
 	case completingRebalance:
 		// The leader may already be assigning partitions to the old member ID (CGRP-30).
@@ -307,13 +307,13 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 	}
 }
 
-// takeOver replaces the member old with m.
-func (s *Shard) takeOver(out *coord.Output, g *group, old, m *member, leader string) {
-	g.failParked(out, old, old.id, kerr.FencedInstanceID)
+// replaceMember replaces the member old with m.
+func (s *Shard) replaceMember(out *coord.Output, g *group, old, m *member, leader string) {
+	g.failDelayed(out, old, old.id, kerr.FencedInstanceID)
 	s.timers.Cancel(old.session)
 	g.setSyncPending(old, false)
-	g.count(old, -1)
-	g.count(m, 1)
+	g.countProtocols(old, -1)
+	g.countProtocols(m, 1)
 	for i, x := range g.members {
 		if x == old {
 			g.members[i] = m

@@ -28,9 +28,9 @@ type member struct {
 	// isNew is true until the member's first join completes.
 	isNew bool
 	// join is the member's parked JoinGroup; nil if there is none.
-	join *parkedJoin
+	join *delayedJoin
 	// sync is the member's parked SyncGroup; nil if there is none.
-	sync *parkedSync
+	sync *delayedSync
 	// syncPending is set if the member is in the current generation but hasn't sent SyncGroup yet.
 	syncPending bool
 	session     *coord.Timer
@@ -76,15 +76,15 @@ func protocolsOf(r *kmsg.JoinGroupRequest) []protocol {
 	return protocols
 }
 
-// parkedJoin is a JoinGroup that is waiting for its response.
-type parkedJoin struct {
-	version  int16
-	done     func(*kmsg.JoinGroupResponse)
-	answered bool
+// delayedJoin is a JoinGroup that is waiting for its response.
+type delayedJoin struct {
+	version   int16
+	done      func(*kmsg.JoinGroupResponse)
+	responded bool
 }
 
-func (p *parkedJoin) reply(out *coord.Output, resp *kmsg.JoinGroupResponse) {
-	p.answered = true
+func (p *delayedJoin) reply(out *coord.Output, resp *kmsg.JoinGroupResponse) {
+	p.responded = true
 	out.Reply(func() { p.done(forVersion(resp, p.version)) })
 }
 
@@ -93,14 +93,14 @@ func forVersion(resp *kmsg.JoinGroupResponse, version int16) *kmsg.JoinGroupResp
 	resp.Version = version
 	if version < 7 && resp.Protocol == nil {
 		resp.Protocol = new("")
-	} else if version >= 7 && emptyString(resp.Protocol) == "" {
+	} else if version >= 7 && orEmpty(resp.Protocol) == "" {
 		resp.Protocol = nil
 	}
 	return resp
 }
 
 // fail responds with an error and this member ID.
-func (p *parkedJoin) fail(out *coord.Output, memberID string, code *kerr.Error) {
+func (p *delayedJoin) fail(out *coord.Output, memberID string, code *kerr.Error) {
 	resp := joinResponse(memberID)
 	resp.ErrorCode = code.Code
 	p.reply(out, resp)
@@ -115,13 +115,13 @@ func joinResponse(memberID string) *kmsg.JoinGroupResponse {
 	return resp
 }
 
-// parkedSync is a SyncGroup that is waiting for its response.
-type parkedSync struct {
+// delayedSync is a SyncGroup that is waiting for its response.
+type delayedSync struct {
 	version int16
 	done    func(*kmsg.SyncGroupResponse)
 }
 
-func (p *parkedSync) reply(out *coord.Output, resp *kmsg.SyncGroupResponse) {
+func (p *delayedSync) reply(out *coord.Output, resp *kmsg.SyncGroupResponse) {
 	resp.Version = p.version
 	if resp.MemberAssignment == nil {
 		resp.MemberAssignment = []byte{}
@@ -129,7 +129,7 @@ func (p *parkedSync) reply(out *coord.Output, resp *kmsg.SyncGroupResponse) {
 	out.Reply(func() { p.done(resp) })
 }
 
-func (p *parkedSync) fail(out *coord.Output, code int16) {
+func (p *delayedSync) fail(out *coord.Output, code int16) {
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.ErrorCode = code
 	p.reply(out, resp)

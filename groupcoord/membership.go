@@ -31,7 +31,7 @@ func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMill
 // detachMember removes a member and fails its parked requests.
 func (s *Shard) detachMember(out *coord.Output, g *group, m *member) {
 	s.timers.Cancel(m.session)
-	g.failParked(out, m, "", kerr.UnknownMemberID)
+	g.failDelayed(out, m, "", kerr.UnknownMemberID)
 	g.remove(m)
 }
 
@@ -73,15 +73,15 @@ func (s *Shard) heartbeat(out *coord.Output, r *kmsg.HeartbeatRequest) *kerr.Err
 	if r.Generation != g.generation {
 		return kerr.IllegalGeneration
 	}
-	s.renew(out, g, m)
+	s.renewSession(out, g, m)
 	if g.state == preparingRebalance {
 		return kerr.RebalanceInProgress
 	}
 	return nil
 }
 
-// renew restarts a member's session timeout.
-func (s *Shard) renew(out *coord.Output, g *group, m *member) {
+// renewSession restarts a member's session timeout.
+func (s *Shard) renewSession(out *coord.Output, g *group, m *member) {
 	s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
 }
 
@@ -90,14 +90,14 @@ func (s *Shard) renew(out *coord.Output, g *group, m *member) {
 func (s *Shard) Leave(out *coord.Output, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = r.Version
-	reply := func(out *coord.Output, answers []kmsg.LeaveGroupResponseMember, code int16) {
+	reply := func(out *coord.Output, results []kmsg.LeaveGroupResponseMember, code int16) {
 		switch {
 		case code != 0:
 			resp.ErrorCode = code
 		case r.Version < 3:
-			resp.ErrorCode = answers[0].ErrorCode
+			resp.ErrorCode = results[0].ErrorCode
 		default:
-			resp.Members = answers
+			resp.Members = results
 		}
 		out.Reply(func() { done(resp) })
 	}
@@ -106,8 +106,8 @@ func (s *Shard) Leave(out *coord.Output, r *kmsg.LeaveGroupRequest, done func(*k
 		leaving = []kmsg.LeaveGroupRequestMember{{MemberID: r.MemberID}}
 	}
 	if g := s.consumerGroup(r.Group); g != nil {
-		g.LeaveClassic(out, leaving, func(out *coord.Output, answers []kmsg.LeaveGroupResponseMember, code int16) {
-			reply(out, answers, code)
+		g.LeaveClassic(out, leaving, func(out *coord.Output, results []kmsg.LeaveGroupResponseMember, code int16) {
+			reply(out, results, code)
 		})
 		return
 	}
@@ -116,7 +116,7 @@ func (s *Shard) Leave(out *coord.Output, r *kmsg.LeaveGroupRequest, done func(*k
 
 func (s *Shard) leaveClassicGroup(out *coord.Output, id string,
 	leaving []kmsg.LeaveGroupRequestMember) []kmsg.LeaveGroupResponseMember {
-	answers := make([]kmsg.LeaveGroupResponseMember, 0, len(leaving))
+	results := make([]kmsg.LeaveGroupResponseMember, 0, len(leaving))
 	g := s.groups[id]
 	left := 0
 	for _, l := range leaving {
@@ -127,10 +127,10 @@ func (s *Shard) leaveClassicGroup(out *coord.Output, id string,
 		} else {
 			left++
 		}
-		answers = append(answers, a)
+		results = append(results, a)
 	}
 	if left == 0 {
-		return answers
+		return results
 	}
 	switch g.state {
 	case stable, completingRebalance:
@@ -139,7 +139,7 @@ func (s *Shard) leaveClassicGroup(out *coord.Output, id string,
 		s.maybeCompleteJoin(out, g)
 	default:
 	}
-	return answers
+	return results
 }
 
 func (s *Shard) leave(out *coord.Output, g *group, l kmsg.LeaveGroupRequestMember) *kerr.Error {
@@ -163,7 +163,7 @@ func (s *Shard) leave(out *coord.Output, g *group, l kmsg.LeaveGroupRequestMembe
 			return invalid
 		}
 	}
-	s.log.Debug("member left the group", "group", g.id, "member", m.id, "client_reason", emptyString(l.Reason))
+	s.log.Debug("member left the group", "group", g.id, "member", m.id, "client_reason", orEmpty(l.Reason))
 	s.detachMember(out, g, m)
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 // the shard and are unaffected.
 
 // checkUpgrade returns why a classic group can't be upgraded to a consumer group, or nil if it can (MIGR-02).
-func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (refused *kerr.Error, message string) {
+func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (kafkaErr *kerr.Error, message string) {
 	settings := s.host.Settings(g.id)
 	size := s.host.MaxSize(modern.Consumer, g.id)
 	switch policy := consumer.Policy(settings); {
@@ -35,8 +35,8 @@ func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (r
 // upgrade converts an active classic group to a consumer group, then calls joined.
 func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartbeatRequest,
 	fail func(out *coord.Output, code int16, message string), joined func(*coord.Output, *consumer.Group)) {
-	if refused, message := s.checkUpgrade(g, r); refused != nil {
-		fail(out, refused.Code, message)
+	if kafkaErr, message := s.checkUpgrade(g, r); kafkaErr != nil {
+		fail(out, kafkaErr.Code, message)
 		return
 	}
 	c := consumer.ClassicGroup{Generation: g.generation}
@@ -69,7 +69,7 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 			appended = true
 			s.log.Info("upgraded a classic group to a consumer group", "group", g.id, "members", len(g.members))
 			for _, m := range g.members { // they rejoin
-				g.failParked(out, m, m.id, kerr.RebalanceInProgress)
+				g.failDelayed(out, m, m.id, kerr.RebalanceInProgress)
 			}
 			upgraded := s.modern[g.id].(*consumer.Group)
 			upgraded.Loaded(out)
@@ -117,7 +117,7 @@ func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c 
 				g.update(n, m.protocols, m.rebalanceTimeoutMillis, m.sessionTimeoutMillis)
 				s.startSession(out, g, n, int64(m.sessionTimeoutMillis))
 			}
-			if !c.Settled {
+			if !c.Reconciled {
 				s.prepareRebalance(out, g, "the group was downgraded from a consumer group")
 			}
 		},

@@ -29,7 +29,7 @@ func (s *Shard) newModern(groupType, id string) modern.Group {
 
 // modernGroup returns the group with that ID if it is a modern one, else nil.
 func (s *Shard) modernGroup(id string) modern.Group {
-	if g := s.modern[id]; g != nil && !g.Gone() {
+	if g := s.modern[id]; g != nil && !g.IsDeleted() {
 		return g
 	}
 	return nil
@@ -49,12 +49,12 @@ func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) 
 		return nil, kerr.GroupIDNotFound
 	}
 	if c != nil && c.inLog {
-		out.Lead(groupTombstone(id)) // Kafka reads no other group's records before that
+		out.Prepend(groupTombstone(id)) // Kafka reads no other group's records before that
 	}
 	if g := s.modern[id]; g != nil && g.Type() == groupType {
 		return g, nil
 	}
-	if c == nil && s.full() {
+	if c == nil && s.isFull() {
 		return nil, kerr.GroupMaxSizeReached
 	}
 	g := s.newModern(groupType, id)
@@ -64,13 +64,13 @@ func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) 
 	s.dropIfUnwritten(s.lastCreated)
 	s.lastCreated = id
 	s.putModern(id, g)
-	s.awake(out)
+	s.scheduleCleanup(out)
 	return g, nil
 }
 
 // dropIfUnwritten removes a modern group that has no records because the join that created it was rejected.
 func (s *Shard) dropIfUnwritten(id string) {
-	if g := s.modern[id]; g != nil && g.Gone() {
+	if g := s.modern[id]; g != nil && g.IsDeleted() {
 		g.Close()
 		delete(s.modern, id)
 	}
@@ -106,7 +106,7 @@ func (s *Shard) replayModern(key, value []byte) error {
 	if err := g.Replay(kind, about, value); err != nil {
 		return err
 	}
-	if !g.Gone() {
+	if !g.IsDeleted() {
 		// Tombstones may have been written by a classic group that replaced this one.
 		if c := s.groups[id]; c != nil && c.hasNoMembers() && value != nil {
 			s.drop(c)

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// commitRow is one partition of an OffsetCommit whose topic and partition exist.
-type commitRow struct {
+// partitionCommit is one partition of an OffsetCommit whose topic and partition exist.
+type partitionCommit struct {
 	topic     string
 	topicID   [16]byte
 	partition kmsg.OffsetCommitRequestTopicPartition
@@ -68,7 +68,7 @@ func (a commitCodes) written(out *coord.Output, err error) {
 }
 
 // commitOffsets writes offsets. done gets an error code for each row, in the order of rows.
-func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, rows []commitRow,
+func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, rows []partitionCommit,
 	done func(codes []int16)) {
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}
 	var g *group
@@ -79,7 +79,7 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 		if invalid == nil {
 			m.Renew(out, r.MemberID)
 		}
-	} else if g, invalid = s.validateCommit(r); invalid == nil && g == nil && s.full() {
+	} else if g, invalid = s.validateCommit(r); invalid == nil && g == nil && s.isFull() {
 		invalid = kerr.GroupMaxSizeReached
 	}
 	if invalid != nil {
@@ -88,7 +88,7 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	}
 	if g != nil && g.in(stable, preparingRebalance) {
 		if m := g.byID[r.MemberID]; m != nil {
-			s.renew(out, g, m) // CGRP-25
+			s.renewSession(out, g, m) // CGRP-25
 		}
 	}
 	expireWall := int64(-1)
@@ -99,33 +99,33 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	out.Write(coord.Write{
 		Records:  records,
 		Splits:   true, // partitions are committed independently
-		Appended: s.awake,
+		Appended: s.scheduleCleanup,
 		Done:     a.written,
 	})
 }
 
 // checkModern validates a commit against a modern group. As in Kafka, if the client may not commit one partition, all
 // are rejected, unless that partition fails anyway.
-func (s *Shard) checkModern(g modern.Group, rows []commitRow, c modern.Commit) *kerr.Error {
-	check, refused := g.CheckCommit(c)
-	for i := 0; refused == nil && check != nil && i < len(rows); i++ {
+func (s *Shard) checkModern(g modern.Group, rows []partitionCommit, c modern.Commit) *kerr.Error {
+	check, kafkaErr := g.CheckCommit(c)
+	for i := 0; kafkaErr == nil && check != nil && i < len(rows); i++ {
 		if !s.metadataTooLarge(rows[i]) {
-			refused = check(rows[i].topicID, rows[i].partition.Partition)
+			kafkaErr = check(rows[i].topicID, rows[i].partition.Partition)
 		}
 	}
-	if refused == kerr.StaleMemberEpoch && c.Transactional && c.Version < txnCommitByID {
+	if kafkaErr == kerr.StaleMemberEpoch && c.Transactional && c.Version < txnCommitByID {
 		return kerr.IllegalGeneration
 	}
-	return refused
+	return kafkaErr
 }
 
-func (s *Shard) metadataTooLarge(row commitRow) bool {
-	metadata, limit := emptyString(row.partition.Metadata), int(s.cfg.OffsetMetadataMaxChars)
+func (s *Shard) metadataTooLarge(row partitionCommit) bool {
+	metadata, limit := orEmpty(row.partition.Metadata), int(s.cfg.OffsetMetadataMaxChars)
 	return len(metadata) > limit && utf16Len(metadata) > limit
 }
 
 // offsetRecords returns the records of the rows that have no error code. It sets the codes of rows that it rejects.
-func (s *Shard) offsetRecords(out *coord.Output, group string, rows []commitRow, codes []int16, expireWall int64,
+func (s *Shard) offsetRecords(out *coord.Output, group string, rows []partitionCommit, codes []int16, expireWall int64,
 	hasEpoch bool) []coord.Record {
 	records := make([]coord.Record, 0, len(rows))
 	for i, row := range rows {
@@ -137,7 +137,7 @@ func (s *Shard) offsetRecords(out *coord.Output, group string, rows []commitRow,
 			continue
 		}
 		o := &offset{
-			offset: row.partition.Offset, leaderEpoch: -1, metadata: emptyString(row.partition.Metadata), commitWall: out.Wall,
+			offset: row.partition.Offset, leaderEpoch: -1, metadata: orEmpty(row.partition.Metadata), commitWall: out.Wall,
 			expireWall: expireWall, topicID: row.topicID,
 		}
 		if hasEpoch {
@@ -174,7 +174,7 @@ func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr
 // commitTxnOffsets writes offsets that take effect once their transaction commits (OFFS-12). verified is the producer's
 // position in the shard's log when the transaction coordinator was queried, or nil if that wasn't needed. done gets an
 // error code for each row, in the order of rows.
-func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, rows []commitRow,
+func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, rows []partitionCommit,
 	verified *storage.TxnPoint, done func(codes []int16)) {
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}
 	var invalid *kerr.Error
@@ -183,7 +183,7 @@ func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitReque
 			Version: r.Version, Transactional: true})
 	} else {
 		var g *group
-		if g, invalid = s.validateTxnCommit(r); invalid == nil && g == nil && s.full() {
+		if g, invalid = s.validateTxnCommit(r); invalid == nil && g == nil && s.isFull() {
 			invalid = kerr.GroupMaxSizeReached
 		}
 	}
@@ -199,13 +199,13 @@ func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitReque
 	out.Write(coord.Write{
 		Records:     records,
 		Transaction: &coord.Transaction{ProducerID: r.ProducerID, Epoch: r.ProducerEpoch, Verified: verified},
-		Appended:    s.awake,
+		Appended:    s.scheduleCleanup,
 		Done:        a.written,
 	})
 }
 
-// full reports whether the shard has reached its maximum number of groups.
-func (s *Shard) full() bool {
+// isFull reports whether the shard has reached its maximum number of groups.
+func (s *Shard) isFull() bool {
 	if len(s.groups)+len(s.modern) >= s.cfg.Limits.GroupsPerShard {
 		s.dropUnused()
 	}
@@ -254,7 +254,7 @@ func (s *Shard) deleteOffsets(out *coord.Output, groupID string, topics []kmsg.O
 		return
 	}
 	var records []coord.Record
-	answers := make([]kmsg.OffsetDeleteResponseTopic, 0, len(topics))
+	results := make([]kmsg.OffsetDeleteResponseTopic, 0, len(topics))
 	for _, t := range topics {
 		a := kmsg.NewOffsetDeleteResponseTopic()
 		a.Topic = t.Topic
@@ -270,7 +270,7 @@ func (s *Shard) deleteOffsets(out *coord.Output, groupID string, topics []kmsg.O
 			}
 			a.Partitions = append(a.Partitions, row)
 		}
-		answers = append(answers, a)
+		results = append(results, a)
 	}
 	out.Write(coord.Write{Records: records, Splits: true, Done: func(out *coord.Output, err error) {
 		out.Reply(func() {
@@ -278,7 +278,7 @@ func (s *Shard) deleteOffsets(out *coord.Output, groupID string, topics []kmsg.O
 				done(nil, responseCode(err))
 				return
 			}
-			done(answers, 0)
+			done(results, 0)
 		})
 	}})
 }

@@ -13,8 +13,8 @@ type fetchTopic struct {
 	partitions []int32
 }
 
-// offsetRow is the result for one partition.
-type offsetRow struct {
+// partitionOffset is the result for one partition.
+type partitionOffset struct {
 	partition   int32
 	offset      int64
 	leaderEpoch int32
@@ -22,69 +22,69 @@ type offsetRow struct {
 	code        int16
 }
 
-// offsetTopic is the result for one topic. The ID is zero if the topic is deleted.
-type offsetTopic struct {
-	name string
-	id   [16]byte
-	rows []offsetRow
+// topicOffsets is the result for one topic. The ID is zero if the topic is deleted.
+type topicOffsets struct {
+	name       string
+	id         [16]byte
+	partitions []partitionOffset
 }
 
-// reader is the member that fetches offsets. Only modern members identify themselves.
-type reader struct {
+// fetchingMember is the member that fetches offsets. Only modern members identify themselves.
+type fetchingMember struct {
 	memberID *string
 	epoch    int32 // negative if unknown
 }
 
-func noOffset(partition int32, code int16) offsetRow {
-	return offsetRow{partition: partition, offset: -1, leaderEpoch: -1, code: code}
+func noOffset(partition int32, code int16) partitionOffset {
+	return partitionOffset{partition: partition, offset: -1, leaderEpoch: -1, code: code}
 }
 
 // fetchOffsets handles an OffsetFetch for one group, for some topics or, if topics is nil, for all (OFFS-07 to
 // OFFS-09). It responds once all offsets in the result are committed, so that no client sees an offset that could still
 // be lost.
-func (s *Shard) fetchOffsets(out *coord.Output, group string, topics []fetchTopic, requireStable bool, by reader,
-	done func([]offsetTopic, int16)) {
+func (s *Shard) fetchOffsets(out *coord.Output, group string, topics []fetchTopic, requireStable bool,
+	by fetchingMember, done func([]topicOffsets, int16)) {
 	if m := s.modernGroup(group); m != nil && (by.memberID != nil || by.epoch >= 0) {
-		if refused := m.CheckFetch(emptyString(by.memberID), by.epoch); refused != nil {
-			out.Reply(func() { done(nil, refused.Code) })
+		if kafkaErr := m.CheckFetch(orEmpty(by.memberID), by.epoch); kafkaErr != nil {
+			out.Reply(func() { done(nil, kafkaErr.Code) })
 			return
 		}
 	}
-	var answers []offsetTopic
+	var results []topicOffsets
 	if topics == nil {
-		answers = s.allOffsets(group, requireStable)
+		results = s.allOffsets(group, requireStable)
 	} else {
-		answers = make([]offsetTopic, 0, len(topics))
+		results = make([]topicOffsets, 0, len(topics))
 		offsets := s.offsets.committed[group]
 		for _, t := range topics {
 			if t.id == ([16]byte{}) {
 				t.id, _ = s.topic(t.name)
 			}
-			a := offsetTopic{name: t.name, id: t.id, rows: make([]offsetRow, 0, len(t.partitions))}
+			a := topicOffsets{name: t.name, id: t.id, partitions: make([]partitionOffset, 0, len(t.partitions))}
 			for _, p := range t.partitions {
 				o := offsets.get(t.name, p)
-				if o != nil && otherTopic(s.committedFor(t.name, o), t.id) {
+				if o != nil && isRecreatedTopic(s.committedTopicID(t.name, o), t.id) {
 					o = nil
 				}
-				a.rows = append(a.rows, s.offsetRow(group, t.name, p, o, requireStable))
+				a.partitions = append(a.partitions, s.fetchPartitionOffset(group, t.name, p, o, requireStable))
 			}
-			answers = append(answers, a)
+			results = append(results, a)
 		}
 	}
 	out.Write(coord.Write{Done: func(out *coord.Output, err error) {
 		out.Reply(func() {
 			if err != nil {
-				done(nil, fetchCode(err))
+				done(nil, offsetFetchErrorCode(err))
 				return
 			}
-			done(answers, 0)
+			done(results, 0)
 		})
 	}})
 }
 
-// committedFor returns the ID of the topic that an offset was committed for. It is zero if unknown: older versions of
-// Kafka don't write it.
-func (s *Shard) committedFor(topic string, o *offset) (id [16]byte) {
+// committedTopicID returns the ID of the topic that an offset was committed for. It is zero if unknown: older versions
+// of Kafka don't write it.
+func (s *Shard) committedTopicID(topic string, o *offset) (id [16]byte) {
 	if o.topicID != id {
 		return o.topicID
 	}
@@ -94,37 +94,39 @@ func (s *Shard) committedFor(topic string, o *offset) (id [16]byte) {
 	return id
 }
 
-// otherTopic reports whether an offset was committed for a deleted topic that had the same name as the requested one.
-func otherTopic(committed, asked [16]byte) bool {
+// isRecreatedTopic reports whether an offset was committed for a deleted topic that had the same name as the requested
+// one.
+func isRecreatedTopic(committed, requested [16]byte) bool {
 	var none [16]byte
-	return committed != none && asked != none && committed != asked
+	return committed != none && requested != none && committed != requested
 }
 
-func (s *Shard) offsetRow(group, topic string, partition int32, o *offset, requireStable bool) offsetRow {
+func (s *Shard) fetchPartitionOffset(group, topic string, partition int32, o *offset,
+	requireStable bool) partitionOffset {
 	switch {
 	case requireStable && s.offsets.isPending(group, topic, partition): // OFFS-11
 		return noOffset(partition, kerr.UnstableOffsetCommit.Code)
 	case o == nil:
 		return noOffset(partition, 0)
 	default:
-		return offsetRow{partition: partition, offset: o.offset, leaderEpoch: o.leaderEpoch, metadata: o.metadata}
+		return partitionOffset{partition: partition, offset: o.offset, leaderEpoch: o.leaderEpoch, metadata: o.metadata}
 	}
 }
 
-func (s *Shard) allOffsets(group string, requireStable bool) []offsetTopic {
+func (s *Shard) allOffsets(group string, requireStable bool) []topicOffsets {
 	offsets := s.offsets.committed[group]
-	answers := make([]offsetTopic, 0, len(offsets))
+	results := make([]topicOffsets, 0, len(offsets))
 	for _, topic := range offsets.topics() {
 		id, _ := s.topic(topic)
-		a := offsetTopic{name: topic, id: id, rows: make([]offsetRow, 0, len(offsets[topic]))}
+		a := topicOffsets{name: topic, id: id, partitions: make([]partitionOffset, 0, len(offsets[topic]))}
 		for _, p := range offsets.partitions(topic) {
-			if o := offsets.get(topic, p); !otherTopic(s.committedFor(topic, o), id) {
-				a.rows = append(a.rows, s.offsetRow(group, topic, p, o, requireStable))
+			if o := offsets.get(topic, p); !isRecreatedTopic(s.committedTopicID(topic, o), id) {
+				a.partitions = append(a.partitions, s.fetchPartitionOffset(group, topic, p, o, requireStable))
 			}
 		}
-		if len(a.rows) > 0 {
-			answers = append(answers, a)
+		if len(a.partitions) > 0 {
+			results = append(results, a)
 		}
 	}
-	return answers
+	return results
 }

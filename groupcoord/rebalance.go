@@ -56,7 +56,7 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 			}
 			s.completeJoin(out, g)
 		})
-		g.initialLimit = limit
+		g.initialDelayLimit = limit
 		s.timers.SetReal(g.joinTimer, out.Real+initialSettleMillis)
 		return
 	}
@@ -76,11 +76,11 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	s.timers.SetReal(g.joinTimer, out.Real+delay)
 }
 
-// extendInitial extends a new group's short initial delay when a client arrives.
-func (s *Shard) extendInitial(out *coord.Output, g *group) {
+// extendInitialDelay extends a new group's short initial delay when a client arrives.
+func (s *Shard) extendInitialDelay(out *coord.Output, g *group) {
 	if s.cfg.InitialRebalanceDelayMillis < initialSettleMillis && g.state == preparingRebalance && g.previous == empty &&
 		g.joinTimer.Pending() {
-		s.timers.SetReal(g.joinTimer, min(out.Real+initialSettleMillis, g.initialLimit))
+		s.timers.SetReal(g.joinTimer, min(out.Real+initialSettleMillis, g.initialDelayLimit))
 	}
 }
 
@@ -122,7 +122,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 	g.generation++
 	if len(g.members) == 0 {
 		g.protocol = nil
-		g.findSubscribed()
+		g.computeSubscribedTopics()
 		g.transition(empty, out.Wall)
 		s.log.Debug("group is empty", "group", g.id, "generation", g.generation)
 		record := groupRecord(g.id, groupImage{protocolType: g.protocolType, generation: g.generation, leader: g.leader,
@@ -137,13 +137,13 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 	}
 	selected, _ := selectProtocol(g.members)
 	g.protocol = &selected
-	g.findSubscribed()
+	g.computeSubscribedTopics()
 	g.transition(completingRebalance, out.Wall)
 	s.log.Debug("group stabilized with a new generation",
 		"group", g.id, "generation", g.generation, "members", len(g.members),
 		"protocol", selected)
 	for _, m := range g.members {
-		if j := g.unpark(m); j != nil {
+		if j := g.takeDelayedJoin(m); j != nil {
 			j.reply(out, s.generationResponse(g, m))
 		}
 		m.isNew = false
@@ -163,7 +163,7 @@ func (s *Shard) awaitSync(out *coord.Output, g *group) {
 		for _, m := range append([]*member(nil), g.members...) {
 			if m.syncPending {
 				s.timers.Cancel(m.session)
-				if j := g.unpark(m); j != nil {
+				if j := g.takeDelayedJoin(m); j != nil {
 					j.fail(out, "", kerr.UnknownMemberID)
 				}
 				g.remove(m)
@@ -183,7 +183,7 @@ func (s *Shard) stopAwaitingSync(g *group) {
 	s.timers.Cancel(g.syncTimer)
 }
 
-func (s *Shard) synced(g *group, m *member) {
+func (s *Shard) markSynced(g *group, m *member) {
 	g.setSyncPending(m, false)
 	if g.numSyncPending == 0 {
 		s.timers.Cancel(g.syncTimer)

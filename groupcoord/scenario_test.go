@@ -286,10 +286,11 @@ func (d *driver) commit(a scenario.Command) {
 	r.Group, r.MemberID, r.InstanceID, r.Generation = a.Words[1], a.Text("id", ""), a.Optional("instance"),
 		int32(a.Int("gen", -1))
 	r.RetentionTimeMillis = a.Int("retention", -1)
-	var rows []commitRow
+	var rows []partitionCommit
 	for _, w := range a.Words[2:] {
 		topic, p, o := topicPartition(w)
-		row := commitRow{topic: topic, topicID: d.topicID(topic), partition: kmsg.NewOffsetCommitRequestTopicPartition()}
+		row := partitionCommit{topic: topic, topicID: d.topicID(topic),
+			partition: kmsg.NewOffsetCommitRequestTopicPartition()}
 		row.partition.Partition, row.partition.Offset, row.partition.Metadata = p, o, a.Optional("meta")
 		row.partition.LeaderEpoch = int32(a.Int("epoch", -1))
 		if n := a.Int("meta-length", 0); n > 0 {
@@ -315,10 +316,10 @@ func (d *driver) txn(a scenario.Command) {
 	r.Version = int16(a.Int("v", 5))
 	r.Group, r.ProducerID, r.MemberID, r.InstanceID, r.Generation = a.Words[1], a.Number(0), a.Text("id", ""),
 		a.Optional("instance"), int32(a.Int("gen", -1))
-	row := commitRow{topic: topic, topicID: d.topicID(topic), partition: kmsg.NewOffsetCommitRequestTopicPartition()}
+	row := partitionCommit{topic: topic, topicID: d.topicID(topic), partition: kmsg.NewOffsetCommitRequestTopicPartition()}
 	row.partition.Partition, row.partition.Offset = p, o
 	d.Do(func(s *Shard, out *coord.Output) {
-		s.commitTxnOffsets(out, r, []commitRow{row}, nil, func(codes []int16) {
+		s.commitTxnOffsets(out, r, []partitionCommit{row}, nil, func(codes []int16) {
 			if codes[0] != 0 {
 				d.Event("%s", coordtest.CodeName(codes[0]))
 			}
@@ -340,11 +341,11 @@ func (d *driver) fetch(a scenario.Command) {
 		}
 	}
 	d.Do(func(s *Shard, out *coord.Output) {
-		by := reader{a.Optional("id"), int32(a.Int("epoch", -1))}
-		s.fetchOffsets(out, a.Words[1], topics, stable, by, func(topics []offsetTopic, code int16) {
+		by := fetchingMember{a.Optional("id"), int32(a.Int("epoch", -1))}
+		s.fetchOffsets(out, a.Words[1], topics, stable, by, func(topics []topicOffsets, code int16) {
 			line := fmt.Sprintf("%s: %s", a.Words[0], coordtest.CodeName(code))
 			for _, t := range topics {
-				for _, row := range t.rows {
+				for _, row := range t.partitions {
 					line += fmt.Sprintf(" %s:%d=%d", t.name, row.partition, row.offset)
 					if row.leaderEpoch >= 0 {
 						line += fmt.Sprintf(" epoch=%d", row.leaderEpoch)

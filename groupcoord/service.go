@@ -32,11 +32,11 @@ type Topics interface {
 // methods are safe for concurrent use. A done function is called exactly once, possibly before the method returns, and
 // never with locks held.
 type Service struct {
-	cfg     Config
-	topics  Topics
-	runtime *coord.Runtime[*Shard]
-	newest  func(done func(error))
-	share   ShareDeps
+	cfg         Config
+	topics      Topics
+	runtime     *coord.Runtime[*Shard]
+	readBarrier func(done func(error))
+	share       ShareDeps
 }
 
 // New creates a coordinator that has no shards yet. A zero Host uses the real clock and goroutines.
@@ -63,7 +63,7 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 // when the request arrived.
 //
 // Call ReadNewest before the first request. A standalone broker doesn't need it.
-func (s *Service) ReadNewest(newest func(done func(error))) { s.newest = newest }
+func (s *Service) ReadNewest(newest func(done func(error))) { s.readBarrier = newest }
 
 func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 	id, _, ok = s.topics.TopicByName(name)
@@ -78,7 +78,7 @@ func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 // last to learn of the new leaders.
 func (s *Service) LeaseEnded() {
 	for _, p := range s.runtime.Partitions() {
-		_ = s.runtime.DoLoaded(p, func(m *Shard, out *coord.Output) { m.failParkedRequests(out) })
+		_ = s.runtime.DoLoaded(p, func(m *Shard, out *coord.Output) { m.failDelayedRequests(out) })
 	}
 }
 
@@ -185,26 +185,26 @@ func (s *Service) LeaveGroup(_ Caller, r *kmsg.LeaveGroupRequest, done func(*kms
 	}
 }
 
-// gather collects results from several shards, and calls done after the last one.
-type gather struct {
-	mu   sync.Mutex
-	left int
-	done func()
+// resultCollector collects results from several shards, and calls done after the last one.
+type resultCollector struct {
+	mu        sync.Mutex
+	remaining int
+	done      func()
 }
 
-func newGather(n int, done func()) *gather {
+func newResultCollector(n int, done func()) *resultCollector {
 	if n == 0 {
 		done()
 	}
-	return &gather{left: n, done: done}
+	return &resultCollector{remaining: n, done: done}
 }
 
 // add runs f, which stores a result, and counts that result.
-func (g *gather) add(f func()) {
+func (g *resultCollector) add(f func()) {
 	g.mu.Lock()
 	f()
-	g.left--
-	last := g.left == 0
+	g.remaining--
+	last := g.remaining == 0
 	g.mu.Unlock()
 	if last {
 		g.done()
@@ -213,16 +213,16 @@ func (g *gather) add(f func()) {
 
 // byPartition groups the indexes of groups by the partition that is responsible for them. partitions lists those
 // partitions in the order in which they first occur.
-func (s *Service) byPartition(groups []string) (partitions []int32, places map[int32][]int) {
-	places = map[int32][]int{}
+func (s *Service) byPartition(groups []string) (partitions []int32, indexes map[int32][]int) {
+	indexes = map[int32][]int{}
 	for i, g := range groups {
 		p := s.PartitionFor(g)
-		if places[p] == nil {
+		if indexes[p] == nil {
 			partitions = append(partitions, p)
 		}
-		places[p] = append(places[p], i)
+		indexes[p] = append(indexes[p], i)
 	}
-	return partitions, places
+	return partitions, indexes
 }
 
 // DescribeGroups describes groups, in the order of the request.
@@ -243,15 +243,15 @@ func (s *Service) DescribeGroups(_ Caller, r *kmsg.DescribeGroupsRequest, done f
 func describeEach[D any](s *Service, ids []string, describe func(m *Shard, id string) D,
 	failed func(id string, code int16) D) []D {
 	all := make([]D, len(ids))
-	partitions, places := s.byPartition(ids)
+	partitions, indexes := s.byPartition(ids)
 	for _, p := range partitions {
 		err := s.runtime.Do(p, func(m *Shard, _ *coord.Output) {
-			for _, i := range places[p] {
+			for _, i := range indexes[p] {
 				all[i] = describe(m, ids[i])
 			}
 		})
 		if err != nil {
-			for _, i := range places[p] {
+			for _, i := range indexes[p] {
 				all[i] = failed(ids[i], responseCode(err))
 			}
 		}
@@ -298,27 +298,27 @@ func (s *Service) DeleteGroups(_ Caller, r *kmsg.DeleteGroupsRequest, done func(
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = r.Version
 	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(groups))
-	partitions, places := s.byPartition(groups)
-	all := newGather(len(partitions), func() { done(resp) })
+	partitions, indexes := s.byPartition(groups)
+	all := newResultCollector(len(partitions), func() { done(resp) })
 	for _, p := range partitions {
-		ids := make([]string, 0, len(places[p]))
-		for _, i := range places[p] {
+		ids := make([]string, 0, len(indexes[p]))
+		for _, i := range indexes[p] {
 			ids = append(ids, groups[i])
 		}
-		put := func(answers []kmsg.DeleteGroupsResponseGroup) {
+		put := func(results []kmsg.DeleteGroupsResponseGroup) {
 			all.add(func() {
-				for n, i := range places[p] {
-					resp.Groups[i] = answers[n]
+				for n, i := range indexes[p] {
+					resp.Groups[i] = results[n]
 				}
 			})
 		}
 		if err := s.deleteGroups(p, ids, put); err != nil {
-			answers := make([]kmsg.DeleteGroupsResponseGroup, len(ids))
+			results := make([]kmsg.DeleteGroupsResponseGroup, len(ids))
 			for n, id := range ids {
-				answers[n] = kmsg.NewDeleteGroupsResponseGroup()
-				answers[n].Group, answers[n].ErrorCode = id, responseCode(err)
+				results[n] = kmsg.NewDeleteGroupsResponseGroup()
+				results[n].Group, results[n].ErrorCode = id, responseCode(err)
 			}
-			put(answers)
+			put(results)
 		}
 	}
 }

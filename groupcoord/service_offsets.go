@@ -21,8 +21,8 @@ const (
 // commitResponse builds the response to an OffsetCommit. As in Kafka, rows that are rejected before they reach the
 // group come first, and the rows of a topic stay together.
 type commitResponse struct {
-	resp   *kmsg.OffsetCommitResponse
-	places map[string]int // index in resp.Topics, by the topic's name, or by its ID as a string
+	resp         *kmsg.OffsetCommitResponse
+	topicIndexes map[string]int // index in resp.Topics, by the topic's name, or by its ID as a string
 }
 
 func (a *commitResponse) add(topic string, id [16]byte, partition int32, code int16) {
@@ -30,12 +30,12 @@ func (a *commitResponse) add(topic string, id [16]byte, partition int32, code in
 	if a.resp.Version >= offsetCommitByID {
 		key = string(id[:])
 	}
-	i, ok := a.places[key]
+	i, ok := a.topicIndexes[key]
 	if !ok {
 		t := kmsg.NewOffsetCommitResponseTopic()
 		t.Topic, t.TopicID = topic, id
 		i = len(a.resp.Topics)
-		a.places[key] = i
+		a.topicIndexes[key] = i
 		a.resp.Topics = append(a.resp.Topics, t)
 	}
 	p := kmsg.NewOffsetCommitResponseTopicPartition()
@@ -48,14 +48,14 @@ func (s *Service) OffsetCommit(_ Caller, r *kmsg.OffsetCommitRequest, done func(
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = r.Version
 	resp.Topics = []kmsg.OffsetCommitResponseTopic{}
-	answer := &commitResponse{resp, map[string]int{}}
-	rows := s.commitRows(answer, r.Topics)
+	result := &commitResponse{resp, map[string]int{}}
+	rows := s.partitionCommits(result, r.Topics)
 	if len(rows) == 0 {
 		done(resp)
 		return
 	}
 	finish := func(codes []int16) {
-		answer.finish(rows, codes)
+		result.finish(rows, codes)
 		done(resp)
 	}
 	if err := s.runtime.Do(s.PartitionFor(r.Group),
@@ -64,7 +64,7 @@ func (s *Service) OffsetCommit(_ Caller, r *kmsg.OffsetCommitRequest, done func(
 	}
 }
 
-func sameCodes(rows []commitRow, code int16) []int16 {
+func sameCodes(rows []partitionCommit, code int16) []int16 {
 	codes := make([]int16, len(rows))
 	for i := range codes {
 		codes[i] = code
@@ -72,11 +72,11 @@ func sameCodes(rows []commitRow, code int16) []int16 {
 	return codes
 }
 
-// commitRows returns the rows of an OffsetCommit whose topic and partition exist. It sets an error for the others
+// partitionCommits returns the rows of an OffsetCommit whose topic and partition exist. It sets an error for the others
 // (OFFS-06).
-func (s *Service) commitRows(answer *commitResponse, topics []kmsg.OffsetCommitRequestTopic) []commitRow {
-	var rows []commitRow
-	byID := answer.resp.Version >= offsetCommitByID
+func (s *Service) partitionCommits(result *commitResponse, topics []kmsg.OffsetCommitRequestTopic) []partitionCommit {
+	var rows []partitionCommit
+	byID := result.resp.Version >= offsetCommitByID
 	for _, t := range topics {
 		name, unknown := t.Topic, kerr.UnknownTopicOrPartition.Code
 		if byID {
@@ -88,16 +88,16 @@ func (s *Service) commitRows(answer *commitResponse, topics []kmsg.OffsetCommitR
 		}
 		for _, p := range t.Partitions {
 			if !ok || p.Partition < 0 || p.Partition >= partitions {
-				answer.add(name, id, p.Partition, unknown)
+				result.add(name, id, p.Partition, unknown)
 				continue
 			}
-			rows = append(rows, commitRow{name, id, p})
+			rows = append(rows, partitionCommit{name, id, p})
 		}
 	}
 	return rows
 }
 
-func (a *commitResponse) finish(rows []commitRow, codes []int16) {
+func (a *commitResponse) finish(rows []partitionCommit, codes []int16) {
 	for i, row := range rows {
 		a.add(row.topic, row.topicID, row.partition.Partition, codes[i])
 	}
@@ -111,7 +111,7 @@ func (s *Service) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *stor
 	if r.Version >= txnCommitByID {
 		plain.Version = offsetCommitByID
 	}
-	answer := &commitResponse{plain, map[string]int{}}
+	result := &commitResponse{plain, map[string]int{}}
 	reply := func() {
 		resp := kmsg.NewPtrTxnOffsetCommitResponse()
 		resp.Version = r.Version
@@ -137,13 +137,13 @@ func (s *Service) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *stor
 			})
 		}
 	}
-	rows := s.commitRows(answer, topics)
+	rows := s.partitionCommits(result, topics)
 	if len(rows) == 0 {
 		reply()
 		return
 	}
 	finish := func(codes []int16) {
-		answer.finish(rows, codes)
+		result.finish(rows, codes)
 		reply()
 	}
 	if err := s.runtime.Do(s.PartitionFor(r.Group),
@@ -165,7 +165,7 @@ func (s *Service) EndTransaction(partition int32, marker coord.Marker, done func
 // fetchGroup is one group of an OffsetFetch.
 type fetchGroup struct {
 	group   string
-	by      reader
+	member  fetchingMember
 	topics  []fetchTopic // nil: all topics
 	unknown []fetchTopic // topics named by an ID that doesn't exist
 }
@@ -173,7 +173,7 @@ type fetchGroup struct {
 // groupsOf converts an OffsetFetch of any version into the same form.
 func (s *Service) groupsOf(r *kmsg.OffsetFetchRequest) []fetchGroup {
 	if r.Version < offsetFetchGroups {
-		g := fetchGroup{group: r.Group, by: reader{epoch: -1}}
+		g := fetchGroup{group: r.Group, member: fetchingMember{epoch: -1}}
 		if r.Topics != nil || r.Version < 2 { // from version 2 on, null means all topics
 			g.topics = make([]fetchTopic, 0, len(r.Topics))
 		}
@@ -183,13 +183,13 @@ func (s *Service) groupsOf(r *kmsg.OffsetFetchRequest) []fetchGroup {
 		return []fetchGroup{g}
 	}
 	groups := make([]fetchGroup, len(r.Groups))
-	for i, asked := range r.Groups {
+	for i, requested := range r.Groups {
 		g := &groups[i]
-		g.group, g.by = asked.Group, reader{asked.MemberID, asked.MemberEpoch}
-		if asked.Topics != nil {
-			g.topics = make([]fetchTopic, 0, len(asked.Topics))
+		g.group, g.member = requested.Group, fetchingMember{requested.MemberID, requested.MemberEpoch}
+		if requested.Topics != nil {
+			g.topics = make([]fetchTopic, 0, len(requested.Topics))
 		}
-		for _, t := range asked.Topics {
+		for _, t := range requested.Topics {
 			topic := fetchTopic{name: t.Topic, partitions: t.Partitions}
 			if r.Version >= offsetFetchByID {
 				topic.id = t.TopicID
@@ -209,41 +209,41 @@ func (s *Service) groupsOf(r *kmsg.OffsetFetchRequest) []fetchGroup {
 // resumed from an old offset would process records twice.
 func (s *Service) OffsetFetch(_ Caller, r *kmsg.OffsetFetchRequest, done func(*kmsg.OffsetFetchResponse)) {
 	groups := s.groupsOf(r)
-	if s.newest == nil {
+	if s.readBarrier == nil {
 		s.fetchOffsets(r, groups, done)
 		return
 	}
-	s.newest(func(err error) {
+	s.readBarrier(func(err error) {
 		if err == nil {
 			s.fetchOffsets(r, groups, done)
 			return
 		}
-		answers := make([]kmsg.OffsetFetchResponseGroup, len(groups))
+		results := make([]kmsg.OffsetFetchResponseGroup, len(groups))
 		for i, g := range groups {
-			answers[i] = fetchGroupResponse(r.Version, g, nil, fetchCode(coord.ErrNotCoordinator))
+			results[i] = fetchGroupResponse(r.Version, g, nil, offsetFetchErrorCode(coord.ErrNotCoordinator))
 		}
-		done(fetchResponse(r, groups, answers))
+		done(fetchResponse(r, groups, results))
 	})
 }
 
 func (s *Service) fetchOffsets(r *kmsg.OffsetFetchRequest, groups []fetchGroup, done func(*kmsg.OffsetFetchResponse)) {
 	requireStable := r.RequireStable && r.Version >= 7
-	answers := make([]kmsg.OffsetFetchResponseGroup, len(groups))
-	all := newGather(len(groups), func() { done(fetchResponse(r, groups, answers)) })
+	results := make([]kmsg.OffsetFetchResponseGroup, len(groups))
+	all := newResultCollector(len(groups), func() { done(fetchResponse(r, groups, results)) })
 	for i, g := range groups {
-		put := func(topics []offsetTopic, code int16) {
-			all.add(func() { answers[i] = fetchGroupResponse(r.Version, g, topics, code) })
+		put := func(topics []topicOffsets, code int16) {
+			all.add(func() { results[i] = fetchGroupResponse(r.Version, g, topics, code) })
 		}
 		err := s.runtime.Do(s.PartitionFor(g.group), func(m *Shard, out *coord.Output) {
-			m.fetchOffsets(out, g.group, g.topics, requireStable, g.by, put)
+			m.fetchOffsets(out, g.group, g.topics, requireStable, g.member, put)
 		})
 		if err != nil {
-			put(nil, fetchCode(err))
+			put(nil, offsetFetchErrorCode(err))
 		}
 	}
 }
 
-func fetchGroupResponse(version int16, g fetchGroup, topics []offsetTopic, code int16) kmsg.OffsetFetchResponseGroup {
+func fetchGroupResponse(version int16, g fetchGroup, topics []topicOffsets, code int16) kmsg.OffsetFetchResponseGroup {
 	a := kmsg.NewOffsetFetchResponseGroup()
 	a.Group, a.ErrorCode = g.group, code
 	a.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(topics)+len(g.unknown))
@@ -251,20 +251,20 @@ func fetchGroupResponse(version int16, g fetchGroup, topics []offsetTopic, code 
 		return a
 	}
 	if version >= offsetFetchByID { // a deleted topic has no ID that the client could know
-		topics = slices.DeleteFunc(topics, func(t offsetTopic) bool { return t.id == [16]byte{} })
+		topics = slices.DeleteFunc(topics, func(t topicOffsets) bool { return t.id == [16]byte{} })
 	}
 	for _, t := range g.unknown { // OFFS-07
-		u := offsetTopic{id: t.id}
+		u := topicOffsets{id: t.id}
 		for _, p := range t.partitions {
-			u.rows = append(u.rows, noOffset(p, kerr.UnknownTopicID.Code))
+			u.partitions = append(u.partitions, noOffset(p, kerr.UnknownTopicID.Code))
 		}
 		topics = append(topics, u)
 	}
 	for _, t := range topics {
 		w := kmsg.NewOffsetFetchResponseGroupTopic()
 		w.Topic, w.TopicID = t.name, t.id
-		w.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, 0, len(t.rows))
-		for _, row := range t.rows {
+		w.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, 0, len(t.partitions))
+		for _, row := range t.partitions {
 			p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 			p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, p.ErrorCode = row.partition, row.offset, row.leaderEpoch,
 				new(row.metadata), row.code
@@ -277,14 +277,14 @@ func fetchGroupResponse(version int16, g fetchGroup, topics []offsetTopic, code 
 
 // fetchResponse builds the response in the form that the request's version needs.
 func fetchResponse(r *kmsg.OffsetFetchRequest, groups []fetchGroup,
-	answers []kmsg.OffsetFetchResponseGroup) *kmsg.OffsetFetchResponse {
+	results []kmsg.OffsetFetchResponseGroup) *kmsg.OffsetFetchResponse {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Version = r.Version
 	if r.Version >= offsetFetchGroups {
-		resp.Groups = answers
+		resp.Groups = results
 		return resp
 	}
-	a := answers[0]
+	a := results[0]
 	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, 0, len(a.Topics))
 	for _, t := range a.Topics {
 		w := kmsg.NewOffsetFetchResponseTopic()

@@ -52,8 +52,8 @@ func newShard(cfg Config, log *slog.Logger, newID func() string,
 // Deadline is part of coord.Machine.
 func (s *Shard) Deadline() (int64, bool) { return s.timers.Earliest() }
 
-// Patience is part of coord.Machine.
-func (s *Shard) Patience() (int64, bool) { return s.timers.EarliestReal() }
+// RealDeadline is part of coord.Machine.
+func (s *Shard) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
 
 // Tick is part of coord.Machine.
 func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
@@ -63,12 +63,12 @@ func (s *Shard) groupOrNew(id string, out *coord.Output) *group {
 	if g := s.groups[id]; g != nil {
 		return g
 	}
-	if s.full() {
+	if s.isFull() {
 		return nil
 	}
 	g := newGroup(id, out.Wall)
 	s.put(g)
-	s.awake(out)
+	s.scheduleCleanup(out)
 	return g
 }
 
@@ -79,8 +79,8 @@ func (s *Shard) put(g *group) {
 	s.groups[g.id] = g
 }
 
-// awake starts the periodic cleanup if it isn't running. A shard without groups has no timer.
-func (s *Shard) awake(out *coord.Output) {
+// scheduleCleanup starts the periodic cleanup if it isn't running. A shard without groups has no timer.
+func (s *Shard) scheduleCleanup(out *coord.Output) {
 	if !s.cleanup.Pending() {
 		s.timers.Set(s.cleanup, out.Now+s.cfg.OffsetsRetentionCheckMillis)
 	}
@@ -116,7 +116,7 @@ func (s *Shard) groupIDs() []string { return slices.Sorted(maps.Keys(s.groups)) 
 func (s *Shard) modernIDs() []string {
 	return slices.Sorted(func(yield func(string) bool) {
 		for id, g := range s.modern {
-			if !g.Gone() && !yield(id) {
+			if !g.IsDeleted() && !yield(id) {
 				return
 			}
 		}
@@ -192,7 +192,7 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 	if v.Leader != nil {
 		g.leader = *v.Leader
 	}
-	g.findSubscribed()
+	g.computeSubscribedTopics()
 	s.put(g)
 }
 
@@ -206,7 +206,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.groups)+len(s.modern) == 0 {
 		return
 	}
-	s.awake(out)
+	s.scheduleCleanup(out)
 	for _, id := range s.modernIDs() {
 		s.modern[id].Loaded(out)
 	}
@@ -224,20 +224,20 @@ func (s *Shard) Loaded(out *coord.Output) {
 // Unloaded is part of coord.Machine. Parked requests get NOT_COORDINATOR, so that their clients look for the new one
 // (CGRP-41).
 func (s *Shard) Unloaded(out *coord.Output) {
-	s.failParkedRequests(out)
+	s.failDelayedRequests(out)
 	s.groups, s.modern = nil, nil
 }
 
-// failParkedRequests fails all parked requests with NOT_COORDINATOR. The clients then look up the coordinator, which
+// failDelayedRequests fails all parked requests with NOT_COORDINATOR. The clients then look up the coordinator, which
 // may still be this one, so the groups are kept. A member that doesn't come back is removed when its session expires.
-func (s *Shard) failParkedRequests(out *coord.Output) {
+func (s *Shard) failDelayedRequests(out *coord.Output) {
 	for _, id := range s.groupIDs() {
 		g := s.groups[id]
 		for _, m := range g.members {
 			if m.join == nil && m.sync == nil {
 				continue
 			}
-			g.failParked(out, m, m.id, kerr.NotCoordinator)
+			g.failDelayed(out, m, m.id, kerr.NotCoordinator)
 			s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
 		}
 	}
@@ -262,7 +262,7 @@ func (s *Shard) writeGroup(out *coord.Output, g *group, record coord.Record, app
 
 var _ coord.Machine = (*Shard)(nil)
 
-func emptyString(s *string) string {
+func orEmpty(s *string) string {
 	if s == nil {
 		return ""
 	}

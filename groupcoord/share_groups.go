@@ -44,8 +44,8 @@ func (s *Service) ServeShareGroups(deps ShareDeps) {
 // ShareGroupHeartbeat handles a heartbeat of a share group member.
 func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	done func(*kmsg.ShareGroupHeartbeatResponse)) {
-	if message, invalid := invalidShareHeartbeat(r); invalid {
-		done(share.Refusal(r.Version, kerr.InvalidRequest.Code, message))
+	if message, invalid := validateShareHeartbeat(r); invalid {
+		done(share.ErrorResponse(r.Version, kerr.InvalidRequest.Code, message))
 		return
 	}
 	s.shareHeartbeat(c, r, func(resp *kmsg.ShareGroupHeartbeatResponse, g *share.Group, early bool) {
@@ -70,9 +70,9 @@ func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatReque
 	})
 }
 
-// invalidShareHeartbeat validates a request independently of its group (SHARE-01). As in Kafka, there is no message for
-// a member ID that is too long or missing.
-func invalidShareHeartbeat(r *kmsg.ShareGroupHeartbeatRequest) (message string, invalid bool) {
+// validateShareHeartbeat validates a request independently of its group (SHARE-01). As in Kafka, there is no message
+// for a member ID that is too long or missing.
+func validateShareHeartbeat(r *kmsg.ShareGroupHeartbeatRequest) (message string, invalid bool) {
 	switch {
 	case r.MemberID == "", utf16Len(r.MemberID) > shareMemberIDMaxChars:
 		return "", true
@@ -93,11 +93,11 @@ func invalidShareHeartbeat(r *kmsg.ShareGroupHeartbeatRequest) (message string, 
 // shareHeartbeat passes a heartbeat to its group, and sends any resulting request to the share coordinator.
 func (s *Service) shareHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	done func(resp *kmsg.ShareGroupHeartbeatResponse, g *share.Group, early bool)) {
-	fail := func(code int16, message string) { done(share.Refusal(r.Version, code, message), nil, false) }
+	fail := func(code int16, message string) { done(share.ErrorResponse(r.Version, code, message), nil, false) }
 	err := s.runtime.Do(s.PartitionFor(r.GroupID), func(m *Shard, out *coord.Output) {
-		g, refused := m.shareGroup(out, r.GroupID, r.MemberEpoch == 0)
-		if refused != nil {
-			out.Reply(func() { fail(refused.Code, noGroup(refused, modern.Share, r.GroupID)) })
+		g, kafkaErr := m.shareGroup(out, r.GroupID, r.MemberEpoch == 0)
+		if kafkaErr != nil {
+			out.Reply(func() { fail(kafkaErr.Code, groupErrorMessage(kafkaErr, modern.Share, r.GroupID)) })
 			return
 		}
 		g.Heartbeat(out, c, r, func(resp *kmsg.ShareGroupHeartbeatResponse,
@@ -119,17 +119,17 @@ func (s *Shard) shareGroup(out *coord.Output, id string, create bool) (*share.Gr
 	if c := s.groups[id]; c != nil && (c.inLog || c.state != empty || len(c.pending) > 0) {
 		return nil, kerr.GroupIDNotFound
 	}
-	g, refused := s.modernFor(out, modern.Share, id, create)
-	if refused != nil {
-		return nil, refused
+	g, kafkaErr := s.modernFor(out, modern.Share, id, create)
+	if kafkaErr != nil {
+		return nil, kafkaErr
 	}
 	return g.(*share.Group), nil
 }
 
-// noGroup explains to a client why the group is unavailable.
-func noGroup(refused *kerr.Error, groupType, id string) string {
-	if refused != kerr.GroupIDNotFound {
-		return refused.Description
+// groupErrorMessage explains to a client why the group is unavailable.
+func groupErrorMessage(kafkaErr *kerr.Error, groupType, id string) string {
+	if kafkaErr != kerr.GroupIDNotFound {
+		return kafkaErr.Description
 	}
 	return "There is no " + groupType + " group " + id + "."
 }
@@ -153,12 +153,12 @@ func (s *Service) onShareGroup(id string, g *share.Group, op func(out *coord.Out
 // after that.
 func (s *Service) initializeShare(g *share.Group, r *kmsg.InitializeShareGroupStateRequest,
 	done func(*kmsg.InitializeShareGroupStateResponse, error)) {
-	s.share.States.Initialize(r, func(answer *kmsg.InitializeShareGroupStateResponse) {
+	s.share.States.Initialize(r, func(result *kmsg.InitializeShareGroupStateResponse) {
 		err := s.onShareGroup(r.GroupID, g, func(out *coord.Output) {
-			g.Initialized(out, r, answer, func(err error) { done(answer, err) })
+			g.Initialized(out, r, result, func(err error) { done(result, err) })
 		})
 		if err != nil {
-			done(answer, err)
+			done(result, err)
 		}
 	})
 }
@@ -188,6 +188,6 @@ func (s *Shard) DescribeShareGroup(id string) kmsg.ShareGroupDescribeResponseGro
 		return g.Describe()
 	}
 	d := shareDescribeError(id, kerr.GroupIDNotFound.Code)
-	d.ErrorMessage = s.notFound(id, "share")
+	d.ErrorMessage = s.notFoundMessage(id, "share")
 	return d
 }

@@ -18,7 +18,7 @@ func (s *Service) DescribeShareGroupOffsets(r *kmsg.DescribeShareGroupOffsetsReq
 	resp := kmsg.NewPtrDescribeShareGroupOffsetsResponse()
 	resp.Version = r.Version
 	resp.Groups = make([]kmsg.DescribeShareGroupOffsetsResponseGroup, len(r.Groups))
-	all := newGather(len(r.Groups), func() { done(resp) })
+	all := newResultCollector(len(r.Groups), func() { done(resp) })
 	for i := range r.Groups {
 		s.describeShareOffsets(&r.Groups[i], func(g kmsg.DescribeShareGroupOffsetsResponseGroup) {
 			all.add(func() { resp.Groups[i] = g })
@@ -77,8 +77,8 @@ func (s *Service) describeShareOffsets(r *kmsg.DescribeShareGroupOffsetsRequestG
 		done(d)
 		return
 	}
-	s.share.States.Summary(ask, func(answer *kmsg.ReadShareGroupStateSummaryResponse) {
-		s.withLag(answer, func(topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
+	s.share.States.Summary(ask, func(result *kmsg.ReadShareGroupStateSummaryResponse) {
+		s.withLag(result, func(topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
 			d.Topics = append(topics, unknown...)
 			done(d)
 		})
@@ -93,15 +93,15 @@ func unreadPartition(partition int32) kmsg.DescribeShareGroupOffsetsResponseGrou
 }
 
 // withLag adds each partition's lag to the share coordinator's response (KIP-1226).
-func (s *Service) withLag(answer *kmsg.ReadShareGroupStateSummaryResponse,
+func (s *Service) withLag(result *kmsg.ReadShareGroupStateSummaryResponse,
 	done func([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic)) {
 	hasLag := func(p *kmsg.ReadShareGroupStateSummaryResponseTopicPartition) bool {
 		return p.ErrorCode == 0 && p.StartOffset != -1 && p.DeliveryCompleteCount != -1
 	}
 	var partitions []storage.TopicPartition
-	names := make([]string, len(answer.Topics))
-	for i := range answer.Topics {
-		t := &answer.Topics[i]
+	names := make([]string, len(result.Topics))
+	for i := range result.Topics {
+		t := &result.Topics[i]
 		names[i], _ = s.topics.TopicByID(t.TopicID)
 		for j := range t.Partitions {
 			if p := &t.Partitions[j]; hasLag(p) {
@@ -110,9 +110,9 @@ func (s *Service) withLag(answer *kmsg.ReadShareGroupStateSummaryResponse,
 		}
 	}
 	s.share.Ends(partitions, func(ends map[storage.TopicPartition]int64) {
-		topics := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, 0, len(answer.Topics))
-		for i := range answer.Topics {
-			t := &answer.Topics[i]
+		topics := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, 0, len(result.Topics))
+		for i := range result.Topics {
+			t := &result.Topics[i]
 			topic := kmsg.NewDescribeShareGroupOffsetsResponseGroupTopic()
 			topic.Topic, topic.TopicID = names[i], t.TopicID
 			for j := range t.Partitions {
@@ -152,9 +152,9 @@ func (s *Service) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
 		return
 	}
 	err := s.runtime.Do(s.PartitionFor(r.GroupID), func(m *Shard, out *coord.Output) {
-		g, refused := m.shareGroup(out, r.GroupID, true)
-		if refused != nil {
-			out.Reply(func() { fail(refused) })
+		g, kafkaErr := m.shareGroup(out, r.GroupID, true)
+		if kafkaErr != nil {
+			out.Reply(func() { fail(kafkaErr) })
 			return
 		}
 		g.Alter(out, r.Topics, func(rows []kmsg.AlterShareGroupOffsetsResponseTopic,
@@ -166,12 +166,12 @@ func (s *Service) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
 			case initialize == nil:
 				done(resp)
 			default:
-				s.initializeShare(g, initialize, func(answer *kmsg.InitializeShareGroupStateResponse, err error) {
+				s.initializeShare(g, initialize, func(result *kmsg.InitializeShareGroupStateResponse, err error) {
 					if err != nil {
 						fail(err)
 						return
 					}
-					addFailures(rows, answer)
+					addFailures(rows, result)
 					done(resp)
 				})
 			}
@@ -183,14 +183,14 @@ func (s *Service) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
 }
 
 // addFailures sets the errors of partitions that the share coordinator failed to initialize.
-func addFailures(rows []kmsg.AlterShareGroupOffsetsResponseTopic, answer *kmsg.InitializeShareGroupStateResponse) {
+func addFailures(rows []kmsg.AlterShareGroupOffsetsResponseTopic, result *kmsg.InitializeShareGroupStateResponse) {
 	type partition struct {
 		topic [16]byte
 		n     int32
 	}
 	failed := map[partition]*kmsg.InitializeShareGroupStateResponseTopicPartition{}
-	for i := range answer.Topics {
-		t := &answer.Topics[i]
+	for i := range result.Topics {
+		t := &result.Topics[i]
 		for j := range t.Partitions {
 			if p := &t.Partitions[j]; p.ErrorCode != 0 {
 				failed[partition{t.TopicID, p.Partition}] = p
@@ -228,26 +228,26 @@ func (s *Service) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest
 		names = append(names, t.Topic)
 	}
 	err := s.runtime.Do(s.PartitionFor(r.GroupID), func(m *Shard, out *coord.Output) {
-		g, refused := m.shareGroup(out, r.GroupID, false)
-		if refused != nil {
-			out.Reply(func() { fail(refused) })
+		g, kafkaErr := m.shareGroup(out, r.GroupID, false)
+		if kafkaErr != nil {
+			out.Reply(func() { fail(kafkaErr) })
 			return
 		}
 		g.DeleteOffsets(out, names, func(failed []kmsg.DeleteShareGroupOffsetsResponseTopic,
-			forget *kmsg.DeleteShareGroupStateRequest, err error) {
+			deleteReq *kmsg.DeleteShareGroupStateRequest, err error) {
 			switch {
 			case err != nil:
 				fail(err)
-			case forget == nil:
+			case deleteReq == nil:
 				resp.Topics = failed
 				done(resp)
 			default:
-				s.deleteShareState(g, forget, func(answer *kmsg.DeleteShareGroupStateResponse, err error) {
+				s.deleteShareState(g, deleteReq, func(result *kmsg.DeleteShareGroupStateResponse, err error) {
 					if err != nil {
 						fail(err)
 						return
 					}
-					resp.Topics = append(s.deletionResults(answer), failed...)
+					resp.Topics = append(s.deletionResults(result), failed...)
 					done(resp)
 				})
 			}
@@ -259,10 +259,10 @@ func (s *Service) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest
 }
 
 // deletionResults returns the result for each topic.
-func (s *Service) deletionResults(answer *kmsg.DeleteShareGroupStateResponse) (
+func (s *Service) deletionResults(result *kmsg.DeleteShareGroupStateResponse) (
 	rows []kmsg.DeleteShareGroupOffsetsResponseTopic) {
-	for i := range answer.Topics {
-		t := &answer.Topics[i]
+	for i := range result.Topics {
+		t := &result.Topics[i]
 		row := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		row.TopicID = t.TopicID
 		row.Topic, _ = s.topics.TopicByID(t.TopicID)
@@ -287,18 +287,18 @@ func firstError(t *kmsg.DeleteShareGroupStateResponseTopic) int16 {
 // done is called after that.
 func (s *Service) deleteShareState(g *share.Group, r *kmsg.DeleteShareGroupStateRequest,
 	done func(*kmsg.DeleteShareGroupStateResponse, error)) {
-	s.share.States.Delete(r, func(answer *kmsg.DeleteShareGroupStateResponse) {
-		var forgotten [][16]byte
-		for i := range answer.Topics {
-			if t := &answer.Topics[i]; firstError(t) == 0 {
-				forgotten = append(forgotten, t.TopicID)
+	s.share.States.Delete(r, func(result *kmsg.DeleteShareGroupStateResponse) {
+		var deleted [][16]byte
+		for i := range result.Topics {
+			if t := &result.Topics[i]; firstError(t) == 0 {
+				deleted = append(deleted, t.TopicID)
 			}
 		}
 		err := s.onShareGroup(r.GroupID, g, func(out *coord.Output) {
-			g.Forgotten(out, forgotten, func(err error) { done(answer, err) })
+			g.Deleted(out, deleted, func(err error) { done(result, err) })
 		})
 		if err != nil {
-			done(answer, err)
+			done(result, err)
 		}
 	})
 }
@@ -318,7 +318,7 @@ func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.D
 			return
 		}
 		failed := map[string]int16{}
-		all := newGather(len(groups), func() { s.deleteOthers(partition, ids, failed, done) })
+		all := newResultCollector(len(groups), func() { s.deleteRemainingGroups(partition, ids, failed, done) })
 		for _, id := range slices.Sorted(maps.Keys(groups)) {
 			over := func(code int16) {
 				all.add(func() {
@@ -327,16 +327,16 @@ func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.D
 					}
 				})
 			}
-			groups[id].ForgetAll(out, func(forget *kmsg.DeleteShareGroupStateRequest, err error) {
-				if forget == nil {
+			groups[id].PrepareDeletion(out, func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error) {
+				if deleteReq == nil {
 					over(responseCode(err))
 					return
 				}
-				s.share.States.Delete(forget, func(answer *kmsg.DeleteShareGroupStateResponse) {
+				s.share.States.Delete(deleteReq, func(result *kmsg.DeleteShareGroupStateResponse) {
 					code := int16(0)
-					for i := range answer.Topics {
+					for i := range result.Topics {
 						if code == 0 {
-							code = firstError(&answer.Topics[i])
+							code = firstError(&result.Topics[i])
 						}
 					}
 					over(code)
@@ -346,8 +346,8 @@ func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.D
 	})
 }
 
-// deleteOthers deletes the groups that have no error yet.
-func (s *Service) deleteOthers(partition int32, ids []string, failed map[string]int16,
+// deleteRemainingGroups deletes the groups that have no error yet.
+func (s *Service) deleteRemainingGroups(partition int32, ids []string, failed map[string]int16,
 	done func([]kmsg.DeleteGroupsResponseGroup)) {
 	var others []string
 	for _, id := range ids {
@@ -355,7 +355,7 @@ func (s *Service) deleteOthers(partition int32, ids []string, failed map[string]
 			others = append(others, id)
 		}
 	}
-	put := func(answers []kmsg.DeleteGroupsResponseGroup, code int16) {
+	put := func(results []kmsg.DeleteGroupsResponseGroup, code int16) {
 		all := make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
 		for _, id := range ids {
 			a := kmsg.NewDeleteGroupsResponseGroup()
@@ -363,7 +363,7 @@ func (s *Service) deleteOthers(partition int32, ids []string, failed map[string]
 			if a.ErrorCode == 0 {
 				a.ErrorCode = code
 				if code == 0 {
-					a, answers = answers[0], answers[1:]
+					a, results = results[0], results[1:]
 				}
 			}
 			all = append(all, a)
@@ -371,7 +371,7 @@ func (s *Service) deleteOthers(partition int32, ids []string, failed map[string]
 		done(all)
 	}
 	err := s.runtime.Do(partition, func(m *Shard, out *coord.Output) {
-		m.delete(out, others, func(answers []kmsg.DeleteGroupsResponseGroup) { put(answers, 0) })
+		m.delete(out, others, func(results []kmsg.DeleteGroupsResponseGroup) { put(results, 0) })
 	})
 	if err != nil {
 		put(nil, responseCode(err))
@@ -383,7 +383,7 @@ func (s *Shard) deleteShareTopics(out *coord.Output) {
 	var records []coord.Record
 	for _, id := range s.modernIDs() {
 		if g, ok := s.modern[id].(*share.Group); ok {
-			records = append(records, g.ForgetTopics(func(id [16]byte, name string) bool {
+			records = append(records, g.RemoveDeletedTopics(func(id [16]byte, name string) bool {
 				if _, ok := s.host.Topics.TopicByID(id); ok {
 					return false
 				}

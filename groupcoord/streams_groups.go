@@ -12,22 +12,22 @@ import (
 // StreamsGroupHeartbeat handles a heartbeat of a streams group member. The caller should create the topics that done
 // gets.
 func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.Answer) {
-	if refused := streams.Check(r); refused != nil {
-		done(streams.Refusal(r, refused), nil)
+	if kafkaErr := streams.Check(r); kafkaErr != nil {
+		done(streams.Refusal(r, kafkaErr), nil)
 		return
 	}
 	err := s.runtime.Do(s.PartitionFor(r.Group), func(m *Shard, out *coord.Output) { m.streamsHeartbeat(out, c, r, done) })
 	if err != nil {
-		done(streams.Failure(r.Version, err), nil)
+		done(streams.FailureResponse(r.Version, err), nil)
 	}
 }
 
 // streamsHeartbeat is streams.Group.Heartbeat of the group that the request is for.
 func (s *Shard) streamsHeartbeat(out *coord.Output, c Caller, r *kmsg.StreamsGroupHeartbeatRequest,
 	done streams.Answer) {
-	g, refused := s.modernFor(out, modern.Streams, r.Group, r.MemberEpoch == 0)
-	if refused != nil {
-		resp := streams.Refusal(r, metadata.Refuse(refused, "%s", noGroup(refused, modern.Streams, r.Group)))
+	g, kafkaErr := s.modernFor(out, modern.Streams, r.Group, r.MemberEpoch == 0)
+	if kafkaErr != nil {
+		resp := streams.Refusal(r, metadata.Refuse(kafkaErr, "%s", groupErrorMessage(kafkaErr, modern.Streams, r.Group)))
 		out.Reply(func() { done(resp, nil) })
 		return
 	}
@@ -58,6 +58,6 @@ func (s *Shard) DescribeStreamsGroup(id string) kmsg.StreamsGroupDescribeRespons
 		return g.Describe()
 	}
 	d := streamsDescribeError(id, kerr.GroupIDNotFound.Code)
-	d.ErrorMessage = s.notFound(id, "streams")
+	d.ErrorMessage = s.notFoundMessage(id, "streams")
 	return d
 }

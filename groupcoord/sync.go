@@ -10,14 +10,14 @@ import (
 
 // sync handles a SyncGroup. It responds immediately or once the leader's assignment is committed (CGRP-18 to CGRP-20).
 func (s *Shard) sync(out *coord.Output, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
-	park := &parkedSync{r.Version, done}
+	delayed := &delayedSync{r.Version, done}
 	if g := s.consumerGroup(r.Group); g != nil {
-		s.syncConsumerGroup(out, g, r, park)
+		s.syncConsumerGroup(out, g, r, delayed)
 		return
 	}
 	g := s.groups[r.Group]
 	if g == nil || g.state == empty {
-		park.fail(out, kerr.UnknownMemberID.Code)
+		delayed.fail(out, kerr.UnknownMemberID.Code)
 		return
 	}
 	m, invalid := g.validate(r.MemberID, r.InstanceID)
@@ -31,30 +31,30 @@ func (s *Shard) sync(out *coord.Output, r *kmsg.SyncGroupRequest, done func(*kms
 		invalid = kerr.RebalanceInProgress
 	}
 	if invalid != nil {
-		park.fail(out, invalid.Code)
+		delayed.fail(out, invalid.Code)
 		return
 	}
 	if g.state == stable {
-		s.synced(g, m)
-		s.replyAssignment(out, g, m, park)
+		s.markSynced(g, m)
+		s.replyAssignment(out, g, m, delayed)
 		return
 	}
 	if m.sync != nil { // the client has abandoned the earlier request
 		m.sync.fail(out, kerr.RebalanceInProgress.Code)
 	}
-	m.sync = park
-	s.synced(g, m)
+	m.sync = delayed
+	s.markSynced(g, m)
 	if g.leader == m.id {
 		s.assign(out, g, r)
 	}
 }
 
-func differs(asked, is *string) bool { return asked != nil && is != nil && *asked != *is }
+func differs(requested, is *string) bool { return requested != nil && is != nil && *requested != *is }
 
-func (s *Shard) replyAssignment(out *coord.Output, g *group, m *member, park *parkedSync) {
+func (s *Shard) replyAssignment(out *coord.Output, g *group, m *member, delayed *delayedSync) {
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.ProtocolType, resp.Protocol, resp.MemberAssignment = g.protocolTypeOrNil(), g.protocol, m.assignment
-	park.reply(out, resp)
+	delayed.reply(out, resp)
 }
 
 // assign writes the leader's assignment, and responds to all members once it is committed.

@@ -39,8 +39,8 @@ type Member struct {
 	Assigned Partitions
 }
 
-// reads reports whether the member subscribes to a topic.
-func (m *Member) reads(topic [16]byte) bool {
+// subscribesTo reports whether the member subscribes to a topic.
+func (m *Member) subscribesTo(topic [16]byte) bool {
 	_, ok := slices.BinarySearchFunc(m.Topics, topic, CompareIDs)
 	return ok
 }
@@ -51,18 +51,18 @@ type Group struct {
 	Members []Member
 	// NumPartitions is the number of partitions of every topic that a member reads.
 	NumPartitions map[[16]byte]int32
-	// Mixed is set if the members' subscriptions differ in ways that Topics doesn't show: in names of topics that don't
-	// exist, or because some subscribe by name and others by pattern. It isn't needed if their Topics differ.
-	Mixed bool
+	// Heterogeneous is set if the members' subscriptions differ in ways that Topics doesn't show: in names of topics that
+	// don't exist, or because some subscribe by name and others by pattern. It isn't needed if their Topics differ.
+	Heterogeneous bool
 	// Ready are the partitions that may be assigned, or nil for all. Only Simple uses it: a share group can read a
 	// partition once the share coordinator has initialized its state.
 	Ready Partitions
 }
 
-// mixed reports whether the members subscribe to different topics.
-func (g *Group) mixed() bool {
+// isHeterogeneous reports whether the members subscribe to different topics.
+func (g *Group) isHeterogeneous() bool {
 	for i := range g.Members {
-		if g.Mixed || !slices.Equal(g.Members[i].Topics, g.Members[0].Topics) {
+		if g.Heterogeneous || !slices.Equal(g.Members[i].Topics, g.Members[0].Topics) {
 			return true
 		}
 	}

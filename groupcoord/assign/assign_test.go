@@ -28,20 +28,20 @@ func TestRandomGroups_NGRP_10_NGRP_17_SHARE_02(t *testing.T) {
 
 // checkOwners returns who has what they shouldn't have.
 func checkOwners(name string, g Group, result map[string]Partitions) string {
-	owners, readers := map[place]int{}, map[[16]byte]int{}
+	owners, readers := map[topicPartition]int{}, map[[16]byte]int{}
 	for _, m := range g.Members {
 		for _, id := range m.Topics {
 			readers[id]++
 		}
 		for id, numbers := range result[m.ID] {
-			if len(numbers) > 0 && !m.reads(id) {
+			if len(numbers) > 0 && !m.subscribesTo(id) {
 				return m.ID + " has partitions of a topic that it doesn't read"
 			}
 			if !slices.IsSorted(numbers) {
 				return m.ID + "'s partitions aren't ascending"
 			}
 			for _, p := range numbers {
-				owners[place{id, p}]++
+				owners[topicPartition{id, p}]++
 			}
 		}
 	}
@@ -61,7 +61,7 @@ func checkOwners(name string, g Group, result map[string]Partitions) string {
 
 // checkMoves returns what a result moves without need.
 func checkMoves(name string, g Group, result map[string]Partitions) string {
-	if name == "range" || g.mixed() {
+	if name == "range" || g.isHeterogeneous() {
 		return ""
 	}
 	again := g
@@ -91,7 +91,7 @@ func checkMoves(name string, g Group, result map[string]Partitions) string {
 			}
 		}
 		for id, numbers := range m.Assigned {
-			if m.reads(id) {
+			if m.subscribesTo(id) {
 				could += len(numbers)
 			}
 		}
@@ -112,7 +112,7 @@ func TestImpossibleAssignments(t *testing.T) {
 	had := Partitions{topic: {0, 1, 7}, gone: {0}}
 	for name, assignor := range assignors {
 		for _, mixed := range []bool{false, true} {
-			g := Group{NumPartitions: map[[16]byte]int32{topic: 4}, Mixed: mixed, Members: []Member{
+			g := Group{NumPartitions: map[[16]byte]int32{topic: 4}, Heterogeneous: mixed, Members: []Member{
 				{ID: "a", Topics: [][16]byte{topic}, Assigned: had}, {ID: "b", Topics: [][16]byte{topic}, Assigned: had},
 			}}
 			if fault := checkOwners(name, g, assignor(g)); fault != "" {

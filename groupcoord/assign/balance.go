@@ -13,37 +13,37 @@ const maxRounds = 16
 // balance distributes partitions among members with different subscriptions. It first assigns the unowned ones, then
 // moves partitions from the most loaded members to the least loaded, topic by topic, until nothing moves.
 func (o *ownership) balance() {
-	readers := map[[16]byte][]int32{}
+	subscribers := map[[16]byte][]int32{}
 	for i, m := range o.members {
 		for _, id := range m.Topics {
 			if o.owners[id] != nil {
-				readers[id] = append(readers[id], int32(i))
+				subscribers[id] = append(subscribers[id], int32(i))
 			}
 		}
 	}
 	// Topics with many partitions per subscriber come first, because they leave the least choice.
-	each := func(id [16]byte) float64 { return float64(len(o.owners[id])) / float64(len(readers[id])) }
-	topics := slices.SortedFunc(maps.Keys(readers), func(a, b [16]byte) int {
-		return cmp.Or(cmp.Compare(each(b), each(a)), cmp.Compare(len(readers[a]), len(readers[b])), compareIDs(a, b))
+	each := func(id [16]byte) float64 { return float64(len(o.owners[id])) / float64(len(subscribers[id])) }
+	topics := slices.SortedFunc(maps.Keys(subscribers), func(a, b [16]byte) int {
+		return cmp.Or(cmp.Compare(each(b), each(a)), cmp.Compare(len(subscribers[a]), len(subscribers[b])), compareIDs(a, b))
 	})
 	s := &balancer{ownership: o, first: make([]int32, len(o.members)), end: make([]int32, len(o.members))}
 	for _, id := range topics {
-		s.reset(readers[id])
+		s.reset(subscribers[id])
 		for p, owner := range o.owners[id] {
 			if owner == noOwner {
-				o.give(id, int32(p), s.lightest())
+				o.setOwner(id, int32(p), s.nextLeastLoaded())
 			}
 		}
 	}
 
-	topics = slices.DeleteFunc(topics, func(id [16]byte) bool { return len(readers[id]) < 2 })
+	topics = slices.DeleteFunc(topics, func(id [16]byte) bool { return len(subscribers[id]) < 2 })
 	last := -1 // the topic that changed last
 	for range maxRounds {
 		for i, id := range topics {
 			if i == last {
 				return
 			}
-			if s.balanceTopic(id, readers[id]) || last == -1 {
+			if s.balanceTopic(id, subscribers[id]) || last == -1 {
 				last = i
 			}
 		}
@@ -55,8 +55,8 @@ func (o *ownership) balance() {
 // one less.
 type balancer struct {
 	*ownership
-	// readers are sorted by load.
-	readers []int32
+	// subscribers are sorted by load.
+	subscribers []int32
 	// low is the load of the lightest, readers[:lowEnd]. lowNext is the next to receive a partition.
 	low, lowEnd, lowNext int
 	// high is the load of the heaviest, readers[highStart:highEnd]. highNext is the next to give one up. Members after
@@ -70,41 +70,41 @@ type balancer struct {
 }
 
 // reset starts on a topic's subscribers, and returns the difference between the highest and the lowest load.
-func (s *balancer) reset(readers []int32) int {
-	s.readers = append(s.readers[:0], readers...)
-	slices.SortFunc(s.readers, func(a, b int32) int {
+func (s *balancer) reset(subscribers []int32) int {
+	s.subscribers = append(s.subscribers[:0], subscribers...)
+	slices.SortFunc(s.subscribers, func(a, b int32) int {
 		return cmp.Or(cmp.Compare(s.load[a], s.load[b]), cmp.Compare(a, b))
 	})
-	n := len(s.readers)
-	lightest, heaviest := s.load[s.readers[0]], s.load[s.readers[n-1]]
+	n := len(s.subscribers)
+	lightest, heaviest := s.load[s.subscribers[0]], s.load[s.subscribers[n-1]]
 	s.low, s.lowEnd, s.lowNext = lightest-1, 0, 0
 	s.high, s.highStart, s.highEnd, s.highNext = heaviest+1, n, n, n-1
 	return heaviest - lightest
 }
 
-// lightest returns the next member that gets a partition.
-func (s *balancer) lightest() int32 {
+// nextLeastLoaded returns the next member that gets a partition.
+func (s *balancer) nextLeastLoaded() int32 {
 	if s.lowNext >= s.lowEnd {
 		s.low++
-		for s.lowEnd < len(s.readers) && s.load[s.readers[s.lowEnd]] == s.low {
+		for s.lowEnd < len(s.subscribers) && s.load[s.subscribers[s.lowEnd]] == s.low {
 			s.lowEnd++
 		}
 		s.lowNext = 0
 	}
 	s.lowNext++
-	return s.readers[s.lowNext-1]
+	return s.subscribers[s.lowNext-1]
 }
 
-// heaviest returns the next member that gives up a partition of the topic, or noOwner.
-func (s *balancer) heaviest() int32 {
+// nextMostLoaded returns the next member that gives up a partition of the topic, or noOwner.
+func (s *balancer) nextMostLoaded() int32 {
 	for {
 		if s.highNext < s.highStart {
 			if s.highEnd <= s.highStart && s.highStart > 0 { // no member in the range has a partition to give
-				s.high = s.load[s.readers[s.highStart-1]]
+				s.high = s.load[s.subscribers[s.highStart-1]]
 			} else {
 				s.high--
 			}
-			for s.highStart > 0 && s.load[s.readers[s.highStart-1]] == s.high {
+			for s.highStart > 0 && s.load[s.subscribers[s.highStart-1]] == s.high {
 				s.highStart--
 			}
 			s.highNext = s.highEnd - 1
@@ -112,49 +112,49 @@ func (s *balancer) heaviest() int32 {
 		if s.highNext < 0 {
 			return noOwner
 		}
-		i := s.readers[s.highNext]
+		i := s.subscribers[s.highNext]
 		if s.first[i] < s.end[i] {
 			s.highNext--
 			return i
 		}
 		s.highEnd--
-		s.readers[s.highNext], s.readers[s.highEnd] = s.readers[s.highEnd], i
+		s.subscribers[s.highNext], s.subscribers[s.highEnd] = s.subscribers[s.highEnd], i
 		s.highNext--
 	}
 }
 
 // balanceTopic moves a topic's partitions from its heaviest subscribers to the lightest, and reports whether any moved.
-func (s *balancer) balanceTopic(topic [16]byte, readers []int32) (moved bool) {
-	if s.reset(readers) <= 1 {
+func (s *balancer) balanceTopic(topic [16]byte, subscribers []int32) (moved bool) {
+	if s.reset(subscribers) <= 1 {
 		return false
 	}
-	s.sortPartitions(topic, readers)
+	s.sortPartitions(topic, subscribers)
 	for {
-		from := s.heaviest()
+		from := s.nextMostLoaded()
 		if from == noOwner {
 			return moved
 		}
 		s.end[from]--
-		to := s.lightest()
+		to := s.nextLeastLoaded()
 		if s.high-s.low <= 1 {
 			return moved
 		}
-		s.give(topic, s.partitions[s.end[from]], to)
+		s.setOwner(topic, s.partitions[s.end[from]], to)
 		moved = true
 	}
 }
 
 // sortPartitions groups the topic's partitions by owner.
-func (s *balancer) sortPartitions(topic [16]byte, readers []int32) {
+func (s *balancer) sortPartitions(topic [16]byte, subscribers []int32) {
 	owners := s.owners[topic]
-	for _, i := range readers {
+	for _, i := range subscribers {
 		s.end[i] = 0
 	}
 	for _, i := range owners {
 		s.end[i]++
 	}
 	at := int32(0)
-	for _, i := range readers {
+	for _, i := range subscribers {
 		s.first[i], at = at, at+s.end[i]
 		s.end[i] = s.first[i]
 	}

@@ -85,11 +85,11 @@ func (w *world) step() (Group, map[string]Partitions) {
 		for range w.IntN(5) {
 			w.join()
 		}
-		w.subscribe(w.group.mixed())
+		w.subscribe(w.group.isHeterogeneous())
 	}
 	g := w.group
 	g.Members, g.NumPartitions = slices.Clone(g.Members), maps.Clone(g.NumPartitions)
-	g.Mixed = w.IntN(8) == 0
+	g.Heterogeneous = w.IntN(8) == 0
 	if w.assignor == "simple" && w.IntN(4) == 0 {
 		w.limit(&g)
 	}
@@ -119,7 +119,7 @@ func (w *world) limit(g *Group) {
 
 func formatGroup(assignor string, g Group) string {
 	kind, ready := "same", "-"
-	if g.mixed() {
+	if g.isHeterogeneous() {
 		kind = "mixed"
 	}
 	if g.Ready != nil {
@@ -147,7 +147,7 @@ func formatGroup(assignor string, g Group) string {
 
 func parseGroup(line string) (assignor string, g Group) {
 	words := strings.Split(line, " ")
-	g.Mixed, g.NumPartitions = words[1] == "mixed", map[[16]byte]int32{}
+	g.Heterogeneous, g.NumPartitions = words[1] == "mixed", map[[16]byte]int32{}
 	for id, n := range parsePartitions(words[2]) {
 		g.NumPartitions[id] = n[0]
 	}

@@ -12,14 +12,14 @@ import (
 // Java's hash tables iterate by bucket, and within a bucket in insertion order. Kafka's assignors iterate over such
 // tables, so that order determines the assignment.
 
-// grownTable returns the number of buckets of a java.util.HashMap after n keys were inserted one by one.
-func grownTable(n int) int { return powerOfTwo((max(n, 12)*4 + 2) / 3) }
+// grownTableSize returns the number of buckets of a java.util.HashMap after n keys were inserted one by one.
+func grownTableSize(n int) int { return powerOfTwo((max(n, 12)*4 + 2) / 3) }
 
-// copiedTable returns the number of buckets of a java.util.HashSet that was copied from n keys, in Java 17.
-func copiedTable(n int) int { return powerOfTwo(max(int(float32(n)/0.75)+1, 16)) }
+// copiedTableSize returns the number of buckets of a java.util.HashSet that was copied from n keys, in Java 17.
+func copiedTableSize(n int) int { return powerOfTwo(max(int(float32(n)/0.75)+1, 16)) }
 
-// sizedTable returns the number of buckets of a table that Kafka sized for n keys and that has grown since.
-func sizedTable(n, took int) int {
+// presizedTableSize returns the number of buckets of a table that Kafka sized for n keys and that has grown since.
+func presizedTableSize(n, took int) int {
 	buckets := powerOfTwo(int(float32(n+1)/0.75 + 1))
 	for took*4 > buckets*3 {
 		buckets *= 2
@@ -83,7 +83,7 @@ func memberOrder(members []Member) []*Member {
 	}
 	slices.Reverse(entries) // that table lists the latest entry of a slot first
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.slot, b.slot) })
-	entries = tableOrder(entries, grownTable(len(entries)), func(e entry) uint32 { return e.hash })
+	entries = tableOrder(entries, grownTableSize(len(entries)), func(e entry) uint32 { return e.hash })
 	out := make([]*Member, len(entries))
 	for i, e := range entries {
 		out[i] = e.member
@@ -101,13 +101,13 @@ func (p Partitions) topicOrder() [][16]byte {
 		return topics
 	}
 	slices.SortFunc(topics, CompareIDs)
-	return tableOrder(topics, grownTable(len(topics)), hashID)
+	return tableOrder(topics, grownTableSize(len(topics)), hashID)
 }
 
-// keepOrder returns a member's partitions of a topic in the order in which assignors see them.
-func (m *Member) keepOrder(topic [16]byte) []int32 {
+// partitionOrder returns a member's partitions of a topic in the order in which assignors see them.
+func (m *Member) partitionOrder(topic [16]byte) []int32 {
 	partitions := m.Assigned[topic]
-	buckets := copiedTable(len(partitions))
+	buckets := copiedTableSize(len(partitions))
 	if n := len(partitions); n == 0 || int(partitions[n-1]) < buckets {
 		return partitions
 	}

@@ -75,7 +75,7 @@ func withoutUnread(g Group) Group {
 	for i, m := range g.Members {
 		g.Members[i].Assigned = maps.Clone(m.Assigned)
 		maps.DeleteFunc(g.Members[i].Assigned, func(id [16]byte, _ []int32) bool {
-			return !slices.ContainsFunc(g.Members, func(m Member) bool { return m.reads(id) })
+			return !slices.ContainsFunc(g.Members, func(m Member) bool { return m.subscribesTo(id) })
 		})
 	}
 	return g

@@ -29,7 +29,7 @@ func newOwnership(g *Group) *ownership {
 	for i, m := range o.members {
 		for id, partitions := range m.Assigned {
 			owners := o.owners[id]
-			if !m.reads(id) {
+			if !m.subscribesTo(id) {
 				owners = nil
 			}
 			for _, p := range partitions {
@@ -45,14 +45,14 @@ func newOwnership(g *Group) *ownership {
 	return o
 }
 
-// has reports whether a member owns a partition.
-func (o *ownership) has(member int32, topic [16]byte, partition int32) bool {
+// owns reports whether a member owns a partition.
+func (o *ownership) owns(member int32, topic [16]byte, partition int32) bool {
 	owners := o.owners[topic]
 	return int(partition) < len(owners) && owners[partition] == member
 }
 
-// give sets a partition's owner, which may be noOwner.
-func (o *ownership) give(topic [16]byte, partition, member int32) {
+// setOwner sets a partition's owner, which may be noOwner.
+func (o *ownership) setOwner(topic [16]byte, partition, member int32) {
 	owner := &o.owners[topic][partition]
 	if *owner != noOwner {
 		o.load[*owner]--

@@ -10,12 +10,12 @@ import (
 // subscribers get the same ranges. Static members come first, by instance ID, so that they keep their ranges across
 // restarts.
 func Range(g Group) map[string]Partitions {
-	readers := make(map[[16]byte]int32, len(g.NumPartitions))
+	subscribers := make(map[[16]byte]int32, len(g.NumPartitions))
 	members := make([]*Member, len(g.Members))
 	for i := range g.Members {
 		members[i] = &g.Members[i]
 		for _, id := range g.Members[i].Topics {
-			readers[id]++
+			subscribers[id]++
 		}
 	}
 	slices.SortFunc(members, func(a, b *Member) int {
@@ -30,12 +30,12 @@ func Range(g Group) map[string]Partitions {
 		return compareStrings(a.ID, b.ID)
 	})
 
-	served := make(map[[16]byte]int32, len(readers)) // how many members have their range
+	served := make(map[[16]byte]int32, len(subscribers)) // how many members have their range
 	out := make(map[string]Partitions, len(members))
 	for _, m := range members {
 		has := make(Partitions, len(m.Topics))
 		for _, id := range m.Topics {
-			n, k, i := g.NumPartitions[id], readers[id], served[id]
+			n, k, i := g.NumPartitions[id], subscribers[id], served[id]
 			served[id]++
 			first := n/k*i + min(i, n%k)
 			end := n/k*(i+1) + min(i+1, n%k)

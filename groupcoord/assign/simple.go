@@ -14,38 +14,38 @@ func Simple(g Group) map[string]Partitions {
 	for i, m := range members {
 		out[i] = make(Partitions, len(m.Topics))
 	}
-	if !g.mixed() {
+	if !g.isHeterogeneous() {
 		// All topics are distributed as one.
-		readers := make([]int32, len(members))
-		var offer []place
+		subscribers := make([]int32, len(members))
+		var assignable []topicPartition
 		for i := range members {
-			readers[i] = int32(i)
+			subscribers[i] = int32(i)
 		}
 		for _, id := range members[0].Topics {
-			offer = g.appendReady(offer, id)
+			assignable = g.appendReady(assignable, id)
 		}
-		s := newSharing(members, readers, offer)
+		s := newSharedAssigner(members, subscribers, assignable)
 		for i, m := range members {
 			for _, id := range m.Assigned.topicOrder() {
-				s.has(i, id)
+				s.addCurrent(i, id)
 			}
 		}
-		s.share(func(p place) uint32 { return 31*hashID(p.topic) + uint32(p.partition) })
+		s.assign(func(p topicPartition) uint32 { return 31*hashID(p.topic) + uint32(p.partition) })
 		s.appendTo(out)
 	} else {
 		// Each topic is distributed separately.
-		readers := map[[16]byte][]int32{}
+		subscribers := map[[16]byte][]int32{}
 		for i, m := range members {
 			for _, id := range m.Topics {
-				readers[id] = append(readers[id], int32(i))
+				subscribers[id] = append(subscribers[id], int32(i))
 			}
 		}
-		for id, readers := range readers {
-			s := newSharing(members, readers, g.appendReady(nil, id))
+		for id, subscribers := range subscribers {
+			s := newSharedAssigner(members, subscribers, g.appendReady(nil, id))
 			for i := range members {
-				s.has(i, id)
+				s.addCurrent(i, id)
 			}
-			s.share(func(p place) uint32 { return uint32(p.partition) })
+			s.assign(func(p topicPartition) uint32 { return uint32(p.partition) })
 			s.appendTo(out)
 		}
 	}
@@ -60,22 +60,22 @@ func Simple(g Group) map[string]Partitions {
 	return result
 }
 
-// place is a partition.
-type place struct {
+// topicPartition is a partition.
+type topicPartition struct {
 	topic     [16]byte
 	partition int32
 }
 
 // appendReady adds the partitions of a topic that may be assigned.
-func (g *Group) appendReady(to []place, topic [16]byte) []place {
+func (g *Group) appendReady(to []topicPartition, topic [16]byte) []topicPartition {
 	if g.Ready != nil {
 		for _, p := range g.Ready[topic] {
-			to = append(to, place{topic, p})
+			to = append(to, topicPartition{topic, p})
 		}
 		return to
 	}
 	for p := range g.NumPartitions[topic] {
-		to = append(to, place{topic, p})
+		to = append(to, topicPartition{topic, p})
 	}
 	return to
 }

@@ -6,7 +6,7 @@ func uniform(g Group) map[string]Partitions {
 		return nil
 	}
 	o := newOwnership(&g)
-	if g.mixed() {
+	if g.isHeterogeneous() {
 		o.balance()
 	} else {
 		o.assignHomogeneous(g.Members[0].Topics)
@@ -16,12 +16,12 @@ func uniform(g Group) map[string]Partitions {
 
 // assignHomogeneous distributes the partitions of topics that all members subscribe to.
 func (o *ownership) assignHomogeneous(topics [][16]byte) {
-	var free []place
+	var free []topicPartition
 	total := 0
-	for _, id := range tableOrder(topics, copiedTable(len(topics)), hashID) {
+	for _, id := range tableOrder(topics, copiedTableSize(len(topics)), hashID) {
 		for p, owner := range o.owners[id] {
 			if owner == noOwner {
-				free = append(free, place{id, int32(p)})
+				free = append(free, topicPartition{id, int32(p)})
 			}
 		}
 		total += len(o.owners[id])
@@ -29,41 +29,41 @@ func (o *ownership) assignHomogeneous(topics [][16]byte) {
 
 	// Each member gets a quota, and the first ones that can use an extra partition get one.
 	quota, extras := total/len(o.members), total%len(o.members)
-	room := make([]int, len(o.members))
+	capacity := make([]int, len(o.members))
 	for i, m := range o.members {
-		room[i] = quota
+		capacity[i] = quota
 		if extras > 0 {
-			room[i]++
+			capacity[i]++
 		}
-		if o.load[i] <= room[i] {
-			room[i] -= o.load[i]
+		if o.load[i] <= capacity[i] {
+			capacity[i] -= o.load[i]
 		} else {
 			for _, id := range m.Assigned.topicOrder() {
-				for _, p := range m.keepOrder(id) {
+				for _, p := range m.partitionOrder(id) {
 					switch {
-					case !o.has(int32(i), id, p):
-					case room[i] > 0:
-						room[i]--
+					case !o.owns(int32(i), id, p):
+					case capacity[i] > 0:
+						capacity[i]--
 					default:
-						o.give(id, p, noOwner)
-						free = append(free, place{id, p})
+						o.setOwner(id, p, noOwner)
+						free = append(free, topicPartition{id, p})
 					}
 				}
 			}
 		}
 		switch {
 		case extras == 0:
-		case room[i] > 0 && len(o.members)-i > extras:
-			room[i]-- // the others can use the extra ones, and may have them already
+		case capacity[i] > 0 && len(o.members)-i > extras:
+			capacity[i]-- // the others can use the extra ones, and may have them already
 		default:
 			extras--
 		}
 	}
 
-	for i, n := range room {
+	for i, n := range capacity {
 		n = min(n, len(free))
 		for _, p := range free[:n] {
-			o.give(p.topic, p.partition, int32(i))
+			o.setOwner(p.topic, p.partition, int32(i))
 		}
 		free = free[n:]
 	}

@@ -48,10 +48,10 @@ func (h *heartbeat) assign(epoch int32) assign.Partitions {
 	in := assign.Group{Members: make([]assign.Member, 0, len(g.Members)+1), NumPartitions: map[[16]byte]int32{}}
 	topics := map[*subscription][][16]byte{}
 	add := func(m *member, id string) {
-		ids, ok := topics[m.reads]
+		ids, ok := topics[m.subscription]
 		if !ok {
-			ids = h.topicIDs(m.reads, in.NumPartitions)
-			topics[m.reads] = ids
+			ids = h.topicIDs(m.subscription, in.NumPartitions)
+			topics[m.subscription] = ids
 		}
 		in.Members = append(in.Members, assign.Member{ID: m.ID, InstanceID: m.instanceID, Topics: ids,
 			Assigned: g.targets[id]})
@@ -66,7 +66,7 @@ func (h *heartbeat) assign(epoch int32) assign.Partitions {
 	} else {
 		add(h.after, h.after.ID)
 	}
-	in.Mixed = len(topics) > 1
+	in.Heterogeneous = len(topics) > 1
 	slices.SortFunc(in.Members, func(a, b assign.Member) int { return cmp.Compare(a.ID, b.ID) })
 
 	targets := assign.ByName(g.assignor(h.before.assignor, h.after.assignor))(in)
@@ -76,7 +76,7 @@ func (h *heartbeat) assign(epoch int32) assign.Partitions {
 			h.records = append(h.records, g.targetRecord(m.ID, targets[m.ID]))
 		}
 	}
-	h.records = append(h.records, g.Assigned(h.out, epoch, h.out.Wall))
+	h.records = append(h.records, g.NewAssignmentRecord(h.out, epoch, h.out.Wall))
 	return targets[h.after.ID]
 }
 

@@ -27,8 +27,8 @@ type ClassicJoin struct {
 	NeedsID bool
 }
 
-// ClassicPlace is the result of a ClassicJoin.
-type ClassicPlace struct {
+// ClassicJoinResult is the result of a ClassicJoin.
+type ClassicJoinResult struct {
 	MemberID string
 	// Epoch is the member's epoch, which it knows as the group's generation.
 	Epoch int32
@@ -52,7 +52,7 @@ func (c *classicCounts) add(m *ClassicMember, by int) {
 	}
 	c.members += by
 	for _, p := range m.Protocols {
-		modern.Count(c.protocols, by, p.Name)
+		modern.AddCounts(c.protocols, by, p.Name)
 	}
 	c.bytes += by * m.size()
 }
@@ -77,25 +77,25 @@ func (m *ClassicMember) equal(n *ClassicMember) bool {
 // JoinClassic adds a client that uses JoinGroup to the group. It is assigned like the other members, and gets a
 // follower's response: no leader, and its epoch as the generation (MIGR-04).
 func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
-	done func(out *coord.Output, place ClassicPlace, code int16)) {
-	asked := j.MemberID
-	refuse := func(refused *kerr.Error) { done(out, ClassicPlace{MemberID: asked}, refused.Code) }
-	isNew := asked == ""
+	done func(out *coord.Output, place ClassicJoinResult, code int16)) {
+	requested := j.MemberID
+	rejectWith := func(kafkaErr *kerr.Error) { done(out, ClassicJoinResult{MemberID: requested}, kafkaErr.Code) }
+	isNew := requested == ""
 	if isNew {
 		j.MemberID = g.Host.NewID()
 	}
 	supported := func(p ClassicProtocol) bool { return g.classic.protocols[p.Name] == g.classic.members }
 	switch {
 	case g.policy() == "disabled", j.ProtocolType != protocolType, !slices.ContainsFunc(j.Protocols, supported):
-		refuse(kerr.InconsistentGroupProtocol)
+		rejectWith(kerr.InconsistentGroupProtocol)
 		return
 	case isNew && j.NeedsID && j.InstanceID == nil:
-		done(out, ClassicPlace{MemberID: j.MemberID}, kerr.MemberIDRequired.Code)
+		done(out, ClassicJoinResult{MemberID: j.MemberID}, kerr.MemberIDRequired.Code)
 		return
 	}
 	reads, err := readSubscription(j.Protocols[0].Metadata)
 	if err != nil {
-		refuse(kerr.InconsistentGroupProtocol)
+		rejectWith(kerr.InconsistentGroupProtocol)
 		return
 	}
 
@@ -109,8 +109,8 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 		r.Topics = append(r.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: id, Partitions: partitions})
 	}
 	h := &heartbeat{g: g, out: out, r: r, topicsVersion: g.topicsVersion}
-	if refused := h.findClassic(isNew); refused != nil {
-		refuse(refused)
+	if kafkaErr := h.findClassic(isNew); kafkaErr != nil {
+		rejectWith(kafkaErr)
 		return
 	}
 	h.update(c)
@@ -118,8 +118,8 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 	if h.before.classic.equal(&j.ClassicMember) {
 		h.after.classic = h.before.classic
 	}
-	if refused := h.computeChanges(); refused != nil {
-		refuse(refused)
+	if kafkaErr := h.computeChanges(); kafkaErr != nil {
+		rejectWith(kafkaErr)
 		return
 	}
 	h.writeClassic(j, done)
@@ -130,9 +130,9 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 // them now.
 func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	g, r := h.g, h.r
-	known, static := g.Members[r.MemberID], g.Static(r.InstanceID)
+	known, static := g.Members[r.MemberID], g.StaticMember(r.InstanceID)
 	switch {
-	case g.Rejects(r.MemberID, r.InstanceID):
+	case g.IsFullFor(r.MemberID, r.InstanceID):
 		return kerr.GroupMaxSizeReached
 	case r.InstanceID != nil && static != nil && isNew:
 		h.replace(static)
@@ -150,9 +150,9 @@ func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	return nil
 }
 
-func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, ClassicPlace, int16)) {
-	g, place := h.g, ClassicPlace{h.after.ID, h.after.Epoch, j.Protocols[0].Name}
-	g.WriteHeartbeat(h.out, place.MemberID, h.records, h.assigns, func(out *coord.Output, m *member) {
+func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, ClassicJoinResult, int16)) {
+	g, place := h.g, ClassicJoinResult{h.after.ID, h.after.Epoch, j.Protocols[0].Name}
+	g.WriteHeartbeat(h.out, place.MemberID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
 		g.topicsVersion = h.topicsVersion
 		g.awaitClassic(out, m, "it did not send SyncGroup in time")
 		if h.replaced != nil && h.replaced.classic == nil {
@@ -160,7 +160,7 @@ func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, Classi
 		}
 	}, func(out *coord.Output, err error) {
 		if err != nil {
-			done(out, ClassicPlace{}, coord.ResponseCode(err))
+			done(out, ClassicJoinResult{}, coord.ResponseCode(err))
 			return
 		}
 		done(out, place, 0)
@@ -172,8 +172,8 @@ func (g *Group) awaitClassic(out *coord.Output, m *member, reason string) {
 	g.SetDeadline(out, m, m.rebalanceTimeoutMillis, reason)
 }
 
-// mustRejoin ensures that a classic member rejoins in time.
-func (g *Group) mustRejoin(out *coord.Output, m *member) *kerr.Error {
+// requireRejoin ensures that a classic member rejoins in time.
+func (g *Group) requireRejoin(out *coord.Output, m *member) *kerr.Error {
 	if !m.HasDeadline() {
 		g.awaitClassic(out, m, "it did not rejoin in time")
 	}
@@ -182,10 +182,10 @@ func (g *Group) mustRejoin(out *coord.Output, m *member) *kerr.Error {
 
 // classicMember finds the classic member that a request names.
 func (g *Group) classicMember(id string, instanceID *string, generation int32) (*member, *kerr.Error) {
-	m, refused := g.Named(id, instanceID)
+	m, kafkaErr := g.ValidateMember(id, instanceID)
 	switch {
-	case refused != nil:
-		return nil, refused
+	case kafkaErr != nil:
+		return nil, kafkaErr
 	case m.classic == nil:
 		return nil, kerr.UnknownMemberID
 	case m.Epoch != generation:
@@ -197,14 +197,15 @@ func (g *Group) classicMember(id string, instanceID *string, generation int32) (
 // HeartbeatClassic handles a Heartbeat. The member must rejoin if there is a new assignment, if it has to revoke
 // partitions, and once partitions that it is waiting for are released (MIGR-03).
 func (g *Group) HeartbeatClassic(out *coord.Output, r *kmsg.HeartbeatRequest) *kerr.Error {
-	m, refused := g.classicMember(r.MemberID, r.InstanceID, r.Generation)
-	if refused != nil {
-		return refused
+	m, kafkaErr := g.classicMember(r.MemberID, r.InstanceID, r.Generation)
+	if kafkaErr != nil {
+		return kafkaErr
 	}
 	g.StartSession(out, m)
-	if m.Epoch < g.Target.Epoch || m.state == revoking || m.state == waiting && !g.awaitsPartitions(m) ||
+	if m.Epoch < g.Target.Epoch || m.state == unrevokedPartitions ||
+		m.state == unreleasedPartitions && !g.awaitsPartitions(m) ||
 		g.needsClassicRejoin(out) {
-		return g.mustRejoin(out, m)
+		return g.requireRejoin(out, m)
 	}
 	return nil
 }
@@ -224,7 +225,7 @@ func (g *Group) awaitsPartitions(m *member) bool {
 			if _, own := has.epoch(p); own {
 				continue
 			}
-			if _, held := g.holders[id][p]; held {
+			if _, held := g.owners[id][p]; held {
 				return true
 			}
 		}
@@ -235,17 +236,17 @@ func (g *Group) awaitsPartitions(m *member) bool {
 // SyncClassic responds to a SyncGroup with the member's assignment.
 func (g *Group) SyncClassic(out *coord.Output, r *kmsg.SyncGroupRequest,
 	done func(out *coord.Output, assignment []byte, code int16)) {
-	m, refused := g.classicMember(r.MemberID, r.InstanceID, r.Generation)
+	m, kafkaErr := g.classicMember(r.MemberID, r.InstanceID, r.Generation)
 	switch {
-	case refused != nil:
+	case kafkaErr != nil:
 	case r.ProtocolType != nil && *r.ProtocolType != protocolType,
 		r.Protocol != nil && *r.Protocol != m.classic.Protocols[0].Name:
-		refused = kerr.InconsistentGroupProtocol
-	case m.Epoch < g.Target.Epoch && m.state != revoking:
-		refused = g.mustRejoin(out, m)
+		kafkaErr = kerr.InconsistentGroupProtocol
+	case m.Epoch < g.Target.Epoch && m.state != unrevokedPartitions:
+		kafkaErr = g.requireRejoin(out, m)
 	}
-	if refused != nil {
-		done(out, nil, refused.Code)
+	if kafkaErr != nil {
+		done(out, nil, kafkaErr.Code)
 		return
 	}
 	g.CancelDeadline(m)
@@ -263,14 +264,14 @@ func (g *Group) SyncClassic(out *coord.Output, r *kmsg.SyncGroupRequest,
 // LeaveClassic removes the members that a LeaveGroup names, whichever protocol they use, and responds once that is
 // committed.
 func (g *Group) LeaveClassic(out *coord.Output, leaving []kmsg.LeaveGroupRequestMember,
-	done func(out *coord.Output, answers []kmsg.LeaveGroupResponseMember, code int16)) {
+	done func(out *coord.Output, results []kmsg.LeaveGroupResponseMember, code int16)) {
 	var members []*member
 	named := map[*member]bool{}
-	answers := make([]kmsg.LeaveGroupResponseMember, len(leaving))
+	results := make([]kmsg.LeaveGroupResponseMember, len(leaving))
 	for i, l := range leaving {
 		m := g.Members[l.MemberID]
 		if l.InstanceID != nil {
-			m = g.Static(l.InstanceID)
+			m = g.StaticMember(l.InstanceID)
 		}
 		a := kmsg.NewLeaveGroupResponseMember()
 		a.MemberID, a.InstanceID = l.MemberID, l.InstanceID
@@ -283,13 +284,13 @@ func (g *Group) LeaveClassic(out *coord.Output, leaving []kmsg.LeaveGroupRequest
 			named[m] = true
 			members = append(members, m)
 		}
-		answers[i] = a
+		results[i] = a
 	}
 	if len(members) == 0 {
-		done(out, answers, 0)
+		done(out, results, 0)
 		return
 	}
-	g.remove(out, members, func(out *coord.Output, err error) { done(out, answers, coord.ResponseCode(err)) })
+	g.remove(out, members, func(out *coord.Output, err error) { done(out, results, coord.ResponseCode(err)) })
 }
 
 // policy returns which online migrations are allowed: "bidirectional", "upgrade", "downgrade" or "disabled" (MIGR-01).

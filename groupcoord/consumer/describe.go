@@ -18,7 +18,7 @@ func (g *Group) Describe() kmsg.ConsumerGroupDescribeResponseGroup {
 		w := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		w.MemberID, w.InstanceID, w.RackID, w.MemberEpoch = m.ID, m.instanceID, m.rackID, m.Epoch
 		w.ClientID, w.ClientHost = m.clientID, m.clientHost
-		w.SubscribedTopics, w.SubscribedTopicRegex = m.reads.topics, &m.reads.pattern
+		w.SubscribedTopics, w.SubscribedTopicRegex = m.subscription.topics, &m.subscription.pattern
 		w.MemberType = 1
 		if m.classic != nil {
 			w.MemberType = 0
@@ -27,14 +27,14 @@ func (g *Group) Describe() kmsg.ConsumerGroupDescribeResponseGroup {
 		for _, t := range m.assigned.with(m.revoking) {
 			has[t.id] = t.partitions
 		}
-		w.Assignment, w.TargetAssignment = g.described(has), g.described(g.targets[id])
+		w.Assignment, w.TargetAssignment = g.describeAssignment(has), g.describeAssignment(g.targets[id])
 		d.Members = append(d.Members, w)
 	}
 	return d
 }
 
-// described converts partitions for a response. It omits deleted topics.
-func (g *Group) described(p assign.Partitions) kmsg.Assignment {
+// describeAssignment converts partitions for a response. It omits deleted topics.
+func (g *Group) describeAssignment(p assign.Partitions) kmsg.Assignment {
 	a := kmsg.NewAssignment()
 	a.TopicPartitions = make([]kmsg.AssignmentTopicPartition, 0, len(p))
 	for _, id := range assign.SortedIDs(p) {

@@ -11,7 +11,7 @@ import (
 
 // Group is a consumer group. Its shard calls it, one call at a time.
 type Group struct {
-	modern.Roster[*member]
+	modern.BaseGroup[*member]
 	// Downgrade writes the records that convert the group to a classic one, and calls done like coord.Write.Done. It
 	// returns false if it does nothing. If it is nil, the group is never downgraded.
 	Downgrade func(out *coord.Output, c ClassicGroup, done func(*coord.Output, error)) bool
@@ -24,8 +24,8 @@ type Group struct {
 	assignors map[string]int
 	// classic counts the members that use JoinGroup.
 	classic classicCounts
-	// holders is the member that owns a partition or still has to revoke it, by topic ID and partition.
-	holders map[[16]byte]map[int32]string
+	// owners is the member that owns a partition or still has to revoke it, by topic ID and partition.
+	owners map[[16]byte]map[int32]string
 
 	// targets is the last assignment, by member ID.
 	targets map[string]assign.Partitions
@@ -38,16 +38,16 @@ type Group struct {
 	hasTopicsRecord bool
 
 	// matchedVersion and matchedUntil are the TopicsVersion and the time up to which all regular expressions are resolved.
-	// matchAgain is the earliest Output.Real at which to resolve them again.
-	matchedVersion, matchedUntil, matchAgain int64
+	// nextMatchAt is the earliest Output.Real at which to resolve them again.
+	matchedVersion, matchedUntil, nextMatchAt int64
 }
 
 // New creates an empty group.
 func New(id string, host modern.Host) *Group {
 	g := &Group{epoch: 1, subs: newSubscriptions(), assignors: map[string]int{},
-		holders: map[[16]byte]map[int32]string{}, targets: map[string]assign.Partitions{}}
-	g.Roster = modern.NewRoster(id, host, modern.Kind[*member]{Type: modern.Consumer, Enroll: g.enroll, Remove: g.remove,
-		WatchRevocation: g.watchRevocation, Since: (*member).since})
+		owners: map[[16]byte]map[int32]string{}, targets: map[string]assign.Partitions{}}
+	g.BaseGroup = modern.NewBaseGroup(id, host, modern.Hooks[*member]{Type: modern.Consumer, AddMember: g.addMember,
+		Remove: g.remove, WatchRevocation: g.watchRevocation, AssignmentEpoch: (*member).assignmentEpoch})
 	return g
 }
 
@@ -62,7 +62,7 @@ func (g *Group) State() string {
 		return "Assigning"
 	}
 	for _, m := range g.Members {
-		if !m.settled(g.Target.Epoch) {
+		if !m.isReconciled(g.Target.Epoch) {
 			return "Reconciling"
 		}
 	}

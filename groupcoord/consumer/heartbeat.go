@@ -28,31 +28,31 @@ type heartbeat struct {
 	replaced *member
 	// topicsVersion is a new Group.topicsVersion.
 	topicsVersion uint64
-	// assigns is set if the records contain a new assignment. Only then can there be many of them.
-	assigns bool
+	// hasNewAssignment is set if the records contain a new assignment. Only then can there be many of them.
+	hasNewAssignment bool
 }
 
 // Heartbeat handles a member that joins, stays or leaves. If it returns regular expressions, it has done nothing yet:
 // the caller resolves them (Match) and calls again with the result.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	matched map[string]*Matches, done func(*kmsg.ConsumerGroupHeartbeatResponse)) (unmatched []string) {
-	if r.MemberEpoch == modern.Leaves || r.MemberEpoch == modern.LeavesAWhile {
+	if r.MemberEpoch == modern.LeaveEpoch || r.MemberEpoch == modern.StaticLeaveEpoch {
 		g.leave(out, r, done)
 		return nil
 	}
 	h := &heartbeat{g: g, out: out, r: r, matched: matched, topicsVersion: g.topicsVersion}
-	if refused := h.find(); refused != nil {
-		reject(out, r, refused, done)
+	if kafkaErr := h.findMember(); kafkaErr != nil {
+		reject(out, r, kafkaErr, done)
 		return nil
 	}
 	h.update(c)
 	if matched == nil {
-		if unmatched = g.unmatched(out, h.after.reads); len(unmatched) > 0 {
+		if unmatched = g.unresolvedPatterns(out, h.after.subscription); len(unmatched) > 0 {
 			return unmatched
 		}
 	}
-	if refused := h.computeChanges(); refused != nil {
-		reject(out, r, refused, done)
+	if kafkaErr := h.computeChanges(); kafkaErr != nil {
+		reject(out, r, kafkaErr, done)
 		return nil
 	}
 	h.write(done)
@@ -61,7 +61,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGr
 
 // computeChanges determines what the heartbeat changes.
 func (h *heartbeat) computeChanges() *kerr.Error {
-	g, reads, classic := h.g, h.after.reads, h.after.classic
+	g, reads, classic := h.g, h.after.subscription, h.after.classic
 	more := 0
 	if reads.members == 0 {
 		more += reads.size()
@@ -72,20 +72,20 @@ func (h *heartbeat) computeChanges() *kerr.Error {
 	if more > 0 && g.subs.bytes+g.classic.bytes+more > g.Host.MaxBytes {
 		return kerr.GroupMaxSizeReached
 	}
-	epoch := h.raiseEpoch()
+	epoch := h.bumpEpoch()
 	target, targetEpoch := h.target(epoch)
 	return h.reconcile(target, targetEpoch)
 }
 
-// find finds the member, or creates one, and checks its epoch.
-func (h *heartbeat) find() *kerr.Error {
+// findMember finds the member, or creates one, and checks its epoch.
+func (h *heartbeat) findMember() *kerr.Error {
 	g, r := h.g, h.r
-	m, replaces, refused := g.Find(r.MemberID, r.InstanceID, r.MemberEpoch)
+	m, replaces, kafkaErr := g.Find(r.MemberID, r.InstanceID, r.MemberEpoch)
 	switch {
-	case refused == kerr.UnknownMemberID && g.Members[r.MemberID] == nil && g.Full():
+	case kafkaErr == kerr.UnknownMemberID && g.Members[r.MemberID] == nil && g.IsFull():
 		return kerr.GroupMaxSizeReached // as in Kafka, whatever its epoch (NGRP-25)
-	case refused != nil:
-		return refused
+	case kafkaErr != nil:
+		return kafkaErr
 	case replaces:
 		h.replace(m)
 	case m == nil:
@@ -97,8 +97,9 @@ func (h *heartbeat) find() *kerr.Error {
 }
 
 // checkEpoch validates the epoch that a member has sent (NGRP-11).
-func (m *member) checkEpoch(epoch int32, has reported) *kerr.Error {
-	if epoch == modern.Joins || epoch == m.Epoch || epoch < m.Epoch && epoch == m.PreviousEpoch && has.allIn(m.assigned) {
+func (m *member) checkEpoch(epoch int32, has reportedPartitions) *kerr.Error {
+	if epoch == modern.JoinEpoch || epoch == m.Epoch ||
+		epoch < m.Epoch && epoch == m.PreviousEpoch && has.isSubsetOf(m.assigned) {
 		return nil
 	}
 	return kerr.FencedMemberEpoch
@@ -108,9 +109,9 @@ func (m *member) checkEpoch(epoch int32, has reported) *kerr.Error {
 func (h *heartbeat) replace(static *member) {
 	g := h.g
 	m := *static
-	m.Seat = modern.Seat{ID: h.r.MemberID}
+	m.BaseMember = modern.BaseMember{ID: h.r.MemberID}
 	h.before, h.replaced = &m, static
-	h.records = append(h.records, g.Removal(static.ID)...)
+	h.records = append(h.records, g.MemberRemovalRecords(static.ID)...)
 	h.records = append(h.records, g.memberRecord(&m), g.targetRecord(m.ID, g.targets[static.ID]), g.assignmentRecord(&m))
 }
 
@@ -131,48 +132,50 @@ func (h *heartbeat) update(c modern.Caller) {
 	}
 	m.clientID, m.clientHost, m.classic = c.ClientID, c.ClientHost, nil
 	if r.SubscribedTopicNames != nil || r.SubscribedTopicRegex != nil {
-		topics, pattern := m.reads.topics, m.reads.pattern
+		topics, pattern := m.subscription.topics, m.subscription.pattern
 		if r.SubscribedTopicNames != nil {
 			topics = r.SubscribedTopicNames
 		}
 		if r.SubscribedTopicRegex != nil {
 			pattern = *r.SubscribedTopicRegex // "" removes it (NGRP-20)
 		}
-		m.reads = h.g.subs.find(topics, pattern)
+		m.subscription = h.g.subs.find(topics, pattern)
 	}
 	h.after = &m
 }
 
-// raiseEpoch records the member's changes, and bumps the group epoch if partitions may have to move (NGRP-18).
-func (h *heartbeat) raiseEpoch() (epoch int32) {
+// bumpEpoch records the member's changes, and bumps the group epoch if partitions may have to move (NGRP-18).
+func (h *heartbeat) bumpEpoch() (epoch int32) {
 	g, before, after := h.g, h.before, h.after
-	if h.isNew || !before.sameData(after) {
+	if h.isNew || !before.sameMetadata(after) {
 		h.records = append(h.records, g.memberRecord(after))
 	}
-	c := change{matched: h.matched}
+	c := subscriptionChange{matched: h.matched}
 	if h.isNew {
-		c.coming = after.reads
-	} else if before.reads != after.reads {
-		c.leaving, c.coming = map[*subscription]int{before.reads: 1}, after.reads
+		c.joining = after.subscription
+	} else if before.subscription != after.subscription {
+		c.leaving, c.joining = map[*subscription]int{before.subscription: 1}, after.subscription
 	}
 	unused := g.subs.unused(c)
 	for _, p := range unused {
 		h.records = append(h.records, g.Record(modern.ConsumerRegex, p, nil))
 	}
-	raise := !slices.Equal(before.reads.topics, after.reads.topics) || before.reads.pattern != after.reads.pattern ||
-		!modern.Same(before.assignor, after.assignor) && g.assignor(nil, nil) != g.assignor(before.assignor, after.assignor)
+	bump := !slices.Equal(before.subscription.topics, after.subscription.topics) ||
+		before.subscription.pattern != after.subscription.pattern ||
+		!modern.EqualNullable(before.assignor, after.assignor) &&
+			g.assignor(nil, nil) != g.assignor(before.assignor, after.assignor)
 	for _, p := range slices.Sorted(maps.Keys(h.matched)) {
-		if p != after.reads.pattern && (g.subs.patterns[p] == 0 || slices.Contains(unused, p)) {
+		if p != after.subscription.pattern && (g.subs.patterns[p] == 0 || slices.Contains(unused, p)) {
 			delete(h.matched, p) // no member uses it any more
 			continue
 		}
 		m, old := h.matched[p], g.subs.matches[p]
-		raise = raise || old == nil || !slices.Equal(old.Topics, m.Topics)
+		bump = bump || old == nil || !slices.Equal(old.Topics, m.Topics)
 		h.records = append(h.records, g.Record(modern.ConsumerRegex, p, &matchesValue{*m}))
 	}
 	hash := h.topicsHash(c)
 	epoch = g.epoch
-	if raise || hash != g.topicsHash {
+	if bump || hash != g.topicsHash {
 		epoch++
 		h.records = append(h.records, g.Record(modern.ConsumerMetadata, "", &groupValue{epoch, hash}))
 	}
@@ -183,14 +186,14 @@ func (h *heartbeat) raiseEpoch() (epoch int32) {
 }
 
 // topicsHash returns the hash of the topics that the group reads after a change.
-func (h *heartbeat) topicsHash(c change) int64 {
+func (h *heartbeat) topicsHash(c subscriptionChange) int64 {
 	hash, version := h.g.topicsHashAfter(c)
 	h.topicsVersion = version
 	return hash
 }
 
 // topicsHashAfter returns Group.topicsHash and Group.topicsVersion as they are after a change.
-func (g *Group) topicsHashAfter(c change) (hash int64, version uint64) {
+func (g *Group) topicsHashAfter(c subscriptionChange) (hash int64, version uint64) {
 	version = g.Host.Topics.TopicsVersion() + 1
 	topics, changed := g.subs.topicsAfter(c)
 	if !changed && version == g.topicsVersion {
@@ -211,7 +214,7 @@ func (h *heartbeat) target(epoch int32) (assign.Partitions, int32) {
 		}
 		return g.targets[h.after.ID], g.Target.Epoch
 	}
-	h.assigns = true
+	h.hasNewAssignment = true
 	return h.assign(epoch), epoch
 }
 
@@ -223,11 +226,11 @@ func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	resp.HeartbeatIntervalMillis = g.HeartbeatIntervalMillis(g.Settings())
 	full := r.RebalanceTimeoutMillis != -1 && (r.SubscribedTopicNames != nil || r.SubscribedTopicRegex != nil) &&
 		r.Topics != nil
-	if r.MemberEpoch == modern.Joins || full || !h.before.assigned.equal(after.assigned) { // NGRP-04
+	if r.MemberEpoch == modern.JoinEpoch || full || !h.before.assigned.equal(after.assigned) { // NGRP-04
 		resp.Assignment = after.assigned.toResponse()
 	}
 	revokes := !h.before.sameAssignment(after)
-	g.WriteHeartbeat(h.out, after.ID, h.records, h.assigns, func(out *coord.Output, m *member) {
+	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
 		g.topicsVersion = h.topicsVersion
 		if revokes {
 			g.watchRevocation(out, m)
@@ -235,8 +238,8 @@ func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	}, func(out *coord.Output, err error) { respond(out, resp, err, done) })
 }
 
-// Refusal is the response to a heartbeat that fails. The message may be empty.
-func Refusal(version, code int16, message string) *kmsg.ConsumerGroupHeartbeatResponse {
+// ErrorResponse is the response to a heartbeat that fails. The message may be empty.
+func ErrorResponse(version, code int16, message string) *kmsg.ConsumerGroupHeartbeatResponse {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version, resp.ErrorCode = version, code
 	if message != "" {
@@ -249,12 +252,12 @@ func Refusal(version, code int16, message string) *kmsg.ConsumerGroupHeartbeatRe
 func respond(out *coord.Output, resp *kmsg.ConsumerGroupHeartbeatResponse, err error,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	if err != nil {
-		resp = Refusal(resp.Version, coord.ResponseCode(err), "")
+		resp = ErrorResponse(resp.Version, coord.ResponseCode(err), "")
 	}
 	out.Reply(func() { done(resp) })
 }
 
-func reject(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest, refused *kerr.Error,
+func reject(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest, kafkaErr *kerr.Error,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
-	out.Reply(func() { done(Refusal(r.Version, refused.Code, refused.Description)) })
+	out.Reply(func() { done(ErrorResponse(r.Version, kafkaErr.Code, kafkaErr.Description)) })
 }

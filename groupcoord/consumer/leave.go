@@ -9,17 +9,17 @@ import (
 // leave removes a member. A static member may leave temporarily (NGRP-13, NGRP-14).
 func (g *Group) leave(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
-	m, refused := g.Named(r.MemberID, r.InstanceID)
-	if refused != nil {
-		reject(out, r, refused, done)
+	m, kafkaErr := g.ValidateMember(r.MemberID, r.InstanceID)
+	if kafkaErr != nil {
+		reject(out, r, kafkaErr, done)
 		return
 	}
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &r.MemberID, r.MemberEpoch
 	written := func(out *coord.Output, err error) { respond(out, resp, err, done) }
-	if r.MemberEpoch == modern.LeavesAWhile {
+	if r.MemberEpoch == modern.StaticLeaveEpoch {
 		away := *m
-		away.Epoch, away.assigned, away.revoking = modern.LeavesAWhile, m.assigned.withEpochZero(), nil
+		away.Epoch, away.assigned, away.revoking = modern.StaticLeaveEpoch, m.assigned.withEpochZero(), nil
 		out.Write(coord.Write{Records: []coord.Record{g.assignmentRecord(&away)}, Done: written})
 		return
 	}
@@ -28,9 +28,9 @@ func (g *Group) leave(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest,
 
 // removalRecords returns the records that remove members and bump the group epoch.
 func (g *Group) removalRecords(members ...*member) []coord.Record {
-	c := change{leaving: map[*subscription]int{}}
+	c := subscriptionChange{leaving: map[*subscription]int{}}
 	for _, m := range members {
-		c.leaving[m.reads]++
+		c.leaving[m.subscription]++
 	}
 	var changes []coord.Record
 	for _, p := range g.subs.unused(c) {
@@ -38,5 +38,5 @@ func (g *Group) removalRecords(members ...*member) []coord.Record {
 	}
 	hash, _ := g.topicsHashAfter(c)
 	changes = append(changes, g.Record(modern.ConsumerMetadata, "", &groupValue{g.epoch + 1, hash}))
-	return g.Without(members, g.epoch+1, changes...)
+	return g.RemovalRecords(members, g.epoch+1, changes...)
 }

@@ -12,20 +12,20 @@ const (
 	// stable: the member has its whole target.
 	stable memberState = 0
 	// revoking: the member must first acknowledge that it has revoked partitions.
-	revoking memberState = 1
+	unrevokedPartitions memberState = 1
 	// waiting: other members still own partitions of this member's target.
-	waiting memberState = 2
+	unreleasedPartitions memberState = 2
 )
 
 // member is a member of a group.
 type member struct {
-	modern.Seat
+	modern.BaseMember
 	instanceID, rackID     *string // nil for none
 	clientID, clientHost   string
 	rebalanceTimeoutMillis int32
 	// assignor is the one that the member requests, or nil for any.
-	assignor *string
-	reads    *subscription
+	assignor     *string
+	subscription *subscription
 	// classic is set if the member uses JoinGroup.
 	classic *ClassicMember
 
@@ -35,13 +35,16 @@ type member struct {
 	revoking owned
 }
 
-// settled reports whether the member has reached the target of an epoch.
-func (m *member) settled(targetEpoch int32) bool { return m.state == stable && m.Epoch == targetEpoch }
+// isReconciled reports whether the member has reached the target of an epoch.
+func (m *member) isReconciled(targetEpoch int32) bool {
+	return m.state == stable && m.Epoch == targetEpoch
+}
 
-// sameData reports whether two states of a member differ only in their assignment.
-func (m *member) sameData(n *member) bool {
-	return m.reads == n.reads && modern.Same(m.instanceID, n.instanceID) && modern.Same(m.rackID, n.rackID) &&
-		modern.Same(m.assignor, n.assignor) && m.clientID == n.clientID && m.clientHost == n.clientHost &&
+// sameMetadata reports whether two states of a member differ only in their assignment.
+func (m *member) sameMetadata(n *member) bool {
+	return m.subscription == n.subscription && modern.EqualNullable(m.instanceID, n.instanceID) &&
+		modern.EqualNullable(m.rackID, n.rackID) &&
+		modern.EqualNullable(m.assignor, n.assignor) && m.clientID == n.clientID && m.clientHost == n.clientHost &&
 		m.rebalanceTimeoutMillis == n.rebalanceTimeoutMillis && m.classic == n.classic
 }
 
@@ -59,8 +62,8 @@ func (m *member) ClassicSession() (millis int32, isClassic bool) {
 	return m.classic.SessionTimeoutMillis, true
 }
 
-// since is modern.Kind.Since.
-func (m *member) since(topic [16]byte, partition int32) (epoch int32, has bool) {
+// assignmentEpoch is modern.Kind.Since.
+func (m *member) assignmentEpoch(topic [16]byte, partition int32) (epoch int32, has bool) {
 	if epoch, has = m.assigned.epoch(topic, partition); has {
 		return epoch, true
 	}
@@ -70,7 +73,7 @@ func (m *member) since(topic [16]byte, partition int32) (epoch int32, has bool) 
 // watchRevocation gives a member that must revoke partitions its rebalance timeout to do so (NGRP-08).
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	g.CancelDeadline(m)
-	if m.state == revoking && m.classic == nil {
+	if m.state == unrevokedPartitions && m.classic == nil {
 		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its partitions within the rebalance timeout")
 	}
 }

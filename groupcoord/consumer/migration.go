@@ -16,8 +16,8 @@ type ClassicGroup struct {
 	// Protocol is the selected protocol, or "" if the receiving group selects it.
 	Protocol string
 	Members  []ClassicGroupMember
-	// Settled is set if all members have their target, so that they need not rejoin.
-	Settled bool
+	// Reconciled is set if all members have their target, so that they need not rejoin.
+	Reconciled bool
 }
 
 // ClassicGroupMember is a member of a ClassicGroup.
@@ -66,13 +66,13 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 		m := g.newMember(w.ID)
 		m.instanceID, m.rackID, m.clientID, m.clientHost = w.InstanceID, s.rack, w.ClientID, w.ClientHost
 		m.rebalanceTimeoutMillis, m.classic = w.RebalanceTimeoutMillis, &w.ClassicMember
-		m.reads = g.subs.find(s.topics, "")
+		m.subscription = g.subs.find(s.topics, "")
 		m.Epoch, m.PreviousEpoch = c.Generation, c.Generation
 		target := g.byID(assigned)
 		for _, topic := range assign.SortedIDs(target) {
 			t := ownedTopic{id: topic}
 			for _, p := range target[topic] {
-				if _, held := g.holders[topic][p]; held {
+				if _, held := g.owners[topic][p]; held {
 					return nil, errTwoOwners
 				}
 				t.add(p, c.Generation)
@@ -80,16 +80,16 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 			m.assigned = append(m.assigned, t)
 		}
 		g.setAssignment(m, m.assigned, nil)
-		g.subs.add(m.reads)
+		g.subs.add(m.subscription)
 		members = append(members, g.memberRecord(m))
 		targets = append(targets, g.targetRecord(m.ID, target))
 		all[i], had[i] = m, g.byID(s.owned)
 		topics = append(topics, s.topics...)
 	}
-	hash, _ := g.topicsHashAfter(change{})
+	hash, _ := g.topicsHashAfter(subscriptionChange{})
 	if slices.ContainsFunc(topics, func(name string) bool {
 		topic, partitions, ok := host.Topics.TopicByName(name)
-		return ok && len(g.holders[topic]) < int(partitions)
+		return ok && len(g.owners[topic]) < int(partitions)
 	}) {
 		hash = 0
 	}
@@ -98,14 +98,14 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 		for _, topic := range assign.SortedIDs(had[i]) {
 			t := ownedTopic{id: topic}
 			for _, p := range had[i][topic] {
-				if _, held := g.holders[topic][p]; !held {
+				if _, held := g.owners[topic][p]; !held {
 					t.add(p, c.Generation)
 				}
 			}
 			more = appendTopic(more, t)
 		}
 		if len(more) > 0 {
-			m.state = revoking
+			m.state = unrevokedPartitions
 			g.setAssignment(m, m.assigned, more)
 		}
 		assignments = append(assignments, g.assignmentRecord(m))
@@ -152,7 +152,7 @@ func (g *Group) downgrade(out *coord.Output, leaving []*member, done func(*coord
 	for _, m := range leaving {
 		gone[m] = true
 	}
-	c := ClassicGroup{Generation: g.epoch, Settled: len(leaving) == 0 && g.State() == "Stable"}
+	c := ClassicGroup{Generation: g.epoch, Reconciled: len(leaving) == 0 && g.State() == "Stable"}
 	for _, id := range g.MemberIDs() {
 		m := g.Members[id]
 		if gone[m] {

@@ -100,11 +100,11 @@ func (o owned) toResponse() *kmsg.ConsumerGroupHeartbeatResponseAssignment {
 	return &a
 }
 
-// reported is the owned partitions in a heartbeat, or nil if it omits them.
-type reported []kmsg.ConsumerGroupHeartbeatRequestTopic
+// reportedPartitions is the owned partitions in a heartbeat, or nil if it omits them.
+type reportedPartitions []kmsg.ConsumerGroupHeartbeatRequestTopic
 
-// anyOf reports whether the member owns one of the partitions. If the heartbeat omits them, it may (NGRP-09).
-func (r reported) anyOf(o owned) bool {
+// ownsAnyOf reports whether the member owns one of the partitions. If the heartbeat omits them, it may (NGRP-09).
+func (r reportedPartitions) ownsAnyOf(o owned) bool {
 	if r == nil {
 		return true
 	}
@@ -119,8 +119,8 @@ func (r reported) anyOf(o owned) bool {
 	return false
 }
 
-// allIn reports whether the member owns only these partitions. If the heartbeat omits them, it may own others.
-func (r reported) allIn(o owned) bool {
+// isSubsetOf reports whether the member owns only these partitions. If the heartbeat omits them, it may own others.
+func (r reportedPartitions) isSubsetOf(o owned) bool {
 	if r == nil {
 		return false
 	}

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// maxPatternSteps limits the size of a regular expression, in instructions of its compiled program. An expression that
-	// lists 300 topics has 10,000.
-	maxPatternSteps = 10_000
+	// maxPatternInstructions limits the size of a regular expression, in instructions of its compiled program. An
+	// expression that lists 300 topics has 10,000.
+	maxPatternInstructions = 10_000
 	// matchIntervalMillis is the minimum time before created or deleted topics make a group resolve its expressions again.
 	matchIntervalMillis = 1000
 )
@@ -32,7 +32,7 @@ type Matches struct {
 // with the same expression get the topics that are visible to the client that triggered the match (nil means all
 // topics). The error concerns only asked, the expression in the client's request, which may be nil. Other expressions
 // may come from a broker with different syntax or limits; if they are invalid, they match nothing.
-func Match(patterns []string, asked *string, topics modern.Topics, sees func(topic string) bool,
+func Match(patterns []string, requested *string, topics modern.Topics, canDescribe func(topic string) bool,
 	wall int64) (map[string]*Matches, error) {
 	version := int64(topics.TopicsVersion()) // read first, so that newer names are searched again
 	names := topics.TopicNames()
@@ -42,13 +42,14 @@ func Match(patterns []string, asked *string, topics modern.Topics, sees func(top
 		matches[p] = m
 		re, err := compile(p)
 		if err != nil {
-			if asked != nil && p == *asked {
+			if requested != nil && p == *requested {
 				return nil, fmt.Errorf("SubscribedTopicRegex %q: %w", p, err)
 			}
 			continue
 		}
 		for _, name := range names {
-			if at := re.FindStringIndex(name); at != nil && at[0] == 0 && at[1] == len(name) && (sees == nil || sees(name)) {
+			if at := re.FindStringIndex(name); at != nil && at[0] == 0 && at[1] == len(name) &&
+				(canDescribe == nil || canDescribe(name)) {
 				m.Topics = append(m.Topics, name)
 			}
 		}
@@ -65,8 +66,8 @@ func compile(pattern string) (*regexp.Regexp, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(program.Inst) > maxPatternSteps {
-		return nil, fmt.Errorf("it compiles to %d instructions; the limit is %d", len(program.Inst), maxPatternSteps)
+	if len(program.Inst) > maxPatternInstructions {
+		return nil, fmt.Errorf("it compiles to %d instructions; the limit is %d", len(program.Inst), maxPatternInstructions)
 	}
 	re, err := regexp.Compile(pattern)
 	if err != nil {
@@ -76,16 +77,16 @@ func compile(pattern string) (*regexp.Regexp, error) {
 	return re, nil
 }
 
-// unmatched returns the regular expressions that must be resolved before responding to a heartbeat with this
+// unresolvedPatterns returns the regular expressions that must be resolved before responding to a heartbeat with this
 // subscription: a new one immediately, and the group's existing ones if topics were created or deleted, or after
 // group.consumer.regex.refresh.interval.ms.
-func (g *Group) unmatched(out *coord.Output, sub *subscription) []string {
+func (g *Group) unresolvedPatterns(out *coord.Output, sub *subscription) []string {
 	var patterns []string
 	if p := sub.pattern; p != "" && g.subs.matches[p] == nil {
 		patterns = append(patterns, p)
 	}
 	version := int64(g.Host.Topics.TopicsVersion())
-	if len(g.subs.patterns) == 0 || g.matchedVersion == version && out.Wall < g.matchedUntil || out.Real < g.matchAgain {
+	if len(g.subs.patterns) == 0 || g.matchedVersion == version && out.Wall < g.matchedUntil || out.Real < g.nextMatchAt {
 		return patterns
 	}
 	interval := g.Settings().Long(config.Broker, "group.consumer.regex.refresh.interval.ms")
@@ -101,7 +102,7 @@ func (g *Group) unmatched(out *coord.Output, sub *subscription) []string {
 		g.matchedVersion, g.matchedUntil = version, until
 		return nil
 	}
-	g.matchAgain = out.Real + matchIntervalMillis
+	g.nextMatchAt = out.Real + matchIntervalMillis
 	slices.Sort(patterns)
 	return slices.Compact(patterns)
 }

@@ -9,19 +9,20 @@ import (
 
 // reconcile moves the member as close to its target as is currently possible.
 func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr.Error {
-	m, has := h.after, reported(h.r.Topics)
-	resubscribed := h.before.reads != m.reads &&
-		(!slices.Equal(h.before.reads.topics, m.reads.topics) || h.before.reads.pattern != m.reads.pattern)
-	if m.settled(targetEpoch) && !resubscribed {
+	m, has := h.after, reportedPartitions(h.r.Topics)
+	resubscribed := h.before.subscription != m.subscription &&
+		(!slices.Equal(h.before.subscription.topics, m.subscription.topics) ||
+			h.before.subscription.pattern != m.subscription.pattern)
+	if m.isReconciled(targetEpoch) && !resubscribed {
 		return nil
 	}
 	before := *m
 	switch {
-	case m.state == stable && m.Epoch == targetEpoch, m.state == revoking && has.anyOf(m.revoking):
+	case m.state == stable && m.Epoch == targetEpoch, m.state == unrevokedPartitions && has.ownsAnyOf(m.revoking):
 		if resubscribed {
 			h.revokeUnsubscribed(has)
 		}
-	case m.state > waiting && (has == nil || len(has) > 0): // an unknown state
+	case m.state > unreleasedPartitions && (has == nil || len(has) > 0): // an unknown state
 		return kerr.FencedMemberEpoch
 	default:
 		h.moveToTarget(target, targetEpoch, has)
@@ -36,11 +37,11 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr
 func (m *member) setEpoch(epoch int32) { m.PreviousEpoch, m.Epoch = m.Epoch, epoch }
 
 // revokeUnsubscribed revokes topics that the member no longer subscribes to, before it gets its next target.
-func (h *heartbeat) revokeUnsubscribed(has reported) {
+func (h *heartbeat) revokeUnsubscribed(has reportedPartitions) {
 	m := h.after
 	var kept, unread owned
 	for _, t := range m.assigned {
-		if h.reads(t.id) {
+		if h.subscribesTo(t.id) {
 			kept = append(kept, t)
 		} else {
 			unread = append(unread, t)
@@ -50,20 +51,20 @@ func (h *heartbeat) revokeUnsubscribed(has reported) {
 		return
 	}
 	m.assigned = kept
-	if all := m.revoking.with(unread); has.anyOf(all) {
-		m.state, m.revoking = revoking, all
+	if all := m.revoking.with(unread); has.ownsAnyOf(all) {
+		m.state, m.revoking = unrevokedPartitions, all
 	}
 	m.setEpoch(m.Epoch)
 }
 
 // moveToTarget assigns the member's target, once it has revoked all other partitions (NGRP-07).
-func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, has reported) {
+func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, has reportedPartitions) {
 	g, m := h.g, h.after
 	var kept, surplus, all owned
 	missing := false // another member still owns part of the target
 	for _, id := range h.topicsOf(target) {
 		wanted := target[id]
-		if len(wanted) > 0 && !h.reads(id) {
+		if len(wanted) > 0 && !h.subscribesTo(id) {
 			wanted = nil
 		}
 		old, leaving := m.assigned.topic(id), m.revoking.topic(id)
@@ -80,7 +81,7 @@ func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, ha
 			default:
 				p := wanted[0]
 				wanted = wanted[1:]
-				if _, held := g.holders[id][p]; held {
+				if _, held := g.owners[id][p]; held {
 					if _, own := leaving.epoch(p); !own {
 						missing = true
 						continue
@@ -91,14 +92,14 @@ func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, ha
 		}
 		kept, surplus, all = appendTopic(kept, k), appendTopic(surplus, s), appendTopic(all, a)
 	}
-	if len(surplus) > 0 && has.anyOf(surplus) {
-		m.state, m.assigned, m.revoking = revoking, kept, surplus
+	if len(surplus) > 0 && has.ownsAnyOf(surplus) {
+		m.state, m.assigned, m.revoking = unrevokedPartitions, kept, surplus
 		m.setEpoch(m.Epoch)
 		return
 	}
 	m.state, m.assigned, m.revoking = stable, all, nil
 	if missing {
-		m.state = waiting
+		m.state = unreleasedPartitions
 	}
 	m.setEpoch(targetEpoch)
 }
@@ -122,17 +123,17 @@ func appendTopic(o owned, t ownedTopic) owned {
 	return append(o, t)
 }
 
-// reads reports whether a topic with this ID exists and the member subscribes to it.
-func (h *heartbeat) reads(id [16]byte) bool {
+// subscribesTo reports whether a topic with this ID exists and the member subscribes to it.
+func (h *heartbeat) subscribesTo(id [16]byte) bool {
 	name, ok := h.g.Host.Topics.TopicByID(id)
 	if !ok {
 		return false
 	}
-	sub := h.after.reads
+	sub := h.after.subscription
 	if m := h.matched[sub.pattern]; m != nil {
 		if _, ok := slices.BinarySearch(m.Topics, name); ok {
 			return true
 		}
 	}
-	return h.g.subs.reads(sub, name)
+	return h.g.subs.includes(sub, name)
 }

@@ -114,7 +114,7 @@ func ownedTopicFields(c *schema.Codec, t *ownedTopic) {
 func (g *Group) memberRecord(m *member) coord.Record {
 	return g.Record(modern.ConsumerMember, m.ID, &memberValue{
 		instanceID: m.instanceID, rackID: m.rackID, clientID: m.clientID, clientHost: m.clientHost,
-		topics: m.reads.topics, pattern: &m.reads.pattern, rebalanceTimeoutMillis: m.rebalanceTimeoutMillis,
+		topics: m.subscription.topics, pattern: &m.subscription.pattern, rebalanceTimeoutMillis: m.rebalanceTimeoutMillis,
 		assignor: m.assignor, classic: m.classic,
 	})
 }

@@ -5,9 +5,9 @@ import (
 )
 
 // Replay is part of modern.Group. After compaction the records of a member may come in any order.
-func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
+func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if value == nil {
-		g.replayTombstone(kind, about)
+		g.replayTombstone(kind, subkey)
 		return nil
 	}
 	switch kind {
@@ -18,14 +18,14 @@ func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
 	case modern.ConsumerTarget:
 		err = modern.Read(value, func(v *modern.Target) { g.Target = *v })
 	case modern.ConsumerRegex:
-		err = modern.Read(value, func(v *matchesValue) { g.subs.setMatches(about, &v.Matches) })
+		err = modern.Read(value, func(v *matchesValue) { g.subs.setMatches(subkey, &v.Matches) })
 	case modern.ConsumerMember:
-		err = modern.Read(value, func(v *memberValue) { g.replayMember(about, v) })
+		err = modern.Read(value, func(v *memberValue) { g.replayMember(subkey, v) })
 	case modern.ConsumerMemberTarget:
-		err = modern.Read(value, func(v *targetValue) { g.targets[about] = sortOwned(v.topics, 0).byTopic() })
+		err = modern.Read(value, func(v *targetValue) { g.targets[subkey] = sortOwned(v.topics, 0).byTopic() })
 	case modern.ConsumerAssignment:
 		err = modern.Read(value, func(v *assignmentValue) {
-			m := g.Replayed(about)
+			m := g.GetOrCreateMember(subkey)
 			m.Epoch, m.PreviousEpoch, m.state = v.epoch, v.previousEpoch, v.state
 			g.setAssignment(m, sortOwned(v.assigned, v.epoch), sortOwned(v.revoking, v.epoch))
 		})
@@ -34,7 +34,7 @@ func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
 	return err
 }
 
-func (g *Group) replayTombstone(kind int16, about string) {
+func (g *Group) replayTombstone(kind int16, subkey string) {
 	switch kind {
 	case modern.ConsumerMetadata:
 		g.InLog = false
@@ -43,38 +43,38 @@ func (g *Group) replayTombstone(kind int16, about string) {
 	case modern.ConsumerTarget:
 		g.Target = modern.Target{Epoch: -1}
 	case modern.ConsumerRegex:
-		g.subs.setMatches(about, nil)
+		g.subs.setMatches(subkey, nil)
 	case modern.ConsumerMemberTarget:
-		delete(g.targets, about)
+		delete(g.targets, subkey)
 	case modern.ConsumerAssignment:
-		if m := g.Members[about]; m != nil {
-			m.Epoch, m.PreviousEpoch = modern.Leaves, modern.Leaves
+		if m := g.Members[subkey]; m != nil {
+			m.Epoch, m.PreviousEpoch = modern.LeaveEpoch, modern.LeaveEpoch
 			g.setAssignment(m, nil, nil)
 		}
 	case modern.ConsumerMember:
-		if m := g.Members[about]; m != nil {
+		if m := g.Members[subkey]; m != nil {
 			g.setAssignment(m, nil, nil)
-			g.uncount(m)
+			g.removeFromCounts(m)
 			g.Drop(m)
 		}
 	}
 }
 
-// enroll is modern.Kind.Enroll.
-func (g *Group) enroll(id string) *member {
+// addMember is modern.Kind.Enroll.
+func (g *Group) addMember(id string) *member {
 	m := g.newMember(id)
-	g.subs.add(m.reads)
+	g.subs.add(m.subscription)
 	return m
 }
 
 // newMember returns an empty member that isn't part of the group yet.
 func (g *Group) newMember(id string) *member {
-	return &member{Seat: modern.NewSeat(id), rebalanceTimeoutMillis: -1, reads: g.subs.find(nil, "")}
+	return &member{BaseMember: modern.NewBaseMember(id), rebalanceTimeoutMillis: -1, subscription: g.subs.find(nil, "")}
 }
 
 func (g *Group) replayMember(id string, v *memberValue) {
-	m := g.Replayed(id)
-	g.uncount(m)
+	m := g.GetOrCreateMember(id)
+	g.removeFromCounts(m)
 	pattern := ""
 	if v.pattern != nil {
 		pattern = *v.pattern
@@ -82,21 +82,21 @@ func (g *Group) replayMember(id string, v *memberValue) {
 	m.instanceID, m.rackID, m.clientID, m.clientHost = v.instanceID, v.rackID, v.clientID, v.clientHost
 	m.rebalanceTimeoutMillis, m.assignor, m.classic = v.rebalanceTimeoutMillis, v.assignor, v.classic
 	g.classic.add(m.classic, 1)
-	m.reads = g.subs.find(v.topics, pattern)
-	g.subs.add(m.reads)
+	m.subscription = g.subs.find(v.topics, pattern)
+	g.subs.add(m.subscription)
 	g.SetInstance(m.instanceID, m)
 	if m.assignor != nil {
 		g.assignors[*m.assignor]++
 	}
 }
 
-// uncount removes a member from the group's counts.
-func (g *Group) uncount(m *member) {
-	g.subs.remove(m.reads)
+// removeFromCounts removes a member from the group's counts.
+func (g *Group) removeFromCounts(m *member) {
+	g.subs.remove(m.subscription)
 	g.classic.add(m.classic, -1)
 	g.UnsetInstance(m.instanceID, m)
 	if m.assignor != nil {
-		modern.Count(g.assignors, -1, *m.assignor)
+		modern.AddCounts(g.assignors, -1, *m.assignor)
 	}
 }
 
@@ -104,24 +104,24 @@ func (g *Group) uncount(m *member) {
 func (g *Group) setAssignment(m *member, assigned, revoking owned) {
 	for _, had := range []owned{m.assigned, m.revoking} {
 		for _, t := range had {
-			holders := g.holders[t.id]
+			holders := g.owners[t.id]
 			for _, p := range t.partitions {
 				if holders[p] == m.ID {
 					delete(holders, p)
 				}
 			}
 			if len(holders) == 0 {
-				delete(g.holders, t.id)
+				delete(g.owners, t.id)
 			}
 		}
 	}
 	m.assigned, m.revoking = assigned, revoking
 	for _, has := range []owned{assigned, revoking} {
 		for _, t := range has {
-			holders := g.holders[t.id]
+			holders := g.owners[t.id]
 			if holders == nil {
 				holders = make(map[int32]string, len(t.partitions))
-				g.holders[t.id] = holders
+				g.owners[t.id] = holders
 			}
 			for _, p := range t.partitions {
 				holders[p] = m.ID

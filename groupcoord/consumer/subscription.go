@@ -59,7 +59,7 @@ func (s *subscriptions) add(sub *subscription) {
 	}
 	s.byKey[sub.key()] = sub
 	s.bytes += sub.size()
-	modern.Count(s.topics, 1, sub.topics...)
+	modern.AddCounts(s.topics, 1, sub.topics...)
 	if sub.pattern != "" {
 		s.patterns[sub.pattern]++
 	}
@@ -73,26 +73,26 @@ func (s *subscriptions) remove(sub *subscription) {
 	}
 	delete(s.byKey, sub.key())
 	s.bytes -= sub.size()
-	modern.Count(s.topics, -1, sub.topics...)
+	modern.AddCounts(s.topics, -1, sub.topics...)
 	if sub.pattern != "" {
-		modern.Count(s.patterns, -1, sub.pattern)
+		modern.AddCounts(s.patterns, -1, sub.pattern)
 	}
 }
 
 // setMatches replaces the topics that a regular expression matches. nil removes the entry.
 func (s *subscriptions) setMatches(pattern string, m *Matches) {
 	if old := s.matches[pattern]; old != nil {
-		modern.Count(s.topics, -1, old.Topics...)
+		modern.AddCounts(s.topics, -1, old.Topics...)
 		delete(s.matches, pattern)
 	}
 	if m != nil {
 		s.matches[pattern] = m
-		modern.Count(s.topics, 1, m.Topics...)
+		modern.AddCounts(s.topics, 1, m.Topics...)
 	}
 }
 
-// reads reports whether a subscription has a topic.
-func (s *subscriptions) reads(sub *subscription, topic string) bool {
+// includes reports whether a subscription has a topic.
+func (s *subscriptions) includes(sub *subscription, topic string) bool {
 	if _, ok := slices.BinarySearch(sub.topics, topic); ok {
 		return true
 	}
@@ -104,26 +104,26 @@ func (s *subscriptions) reads(sub *subscription, topic string) bool {
 	return ok
 }
 
-// change is what a request changes in a group's subscriptions.
-type change struct {
+// subscriptionChange is what a request changes in a group's subscriptions.
+type subscriptionChange struct {
 	// leaving counts the members that drop each subscription.
 	leaving map[*subscription]int
-	// coming is a subscription that gains a member, or nil.
-	coming *subscription
+	// joining is a subscription that gains a member, or nil.
+	joining *subscription
 	// matched are regular expressions that were matched again.
 	matched map[string]*Matches
 }
 
 // removes reports whether no member has the subscription after the change.
-func (c change) removes(sub *subscription) bool {
-	return c.leaving[sub] == sub.members && sub != c.coming
+func (c subscriptionChange) removes(sub *subscription) bool {
+	return c.leaving[sub] == sub.members && sub != c.joining
 }
 
 // unused lists the regular expressions that no member has any more after a change, sorted.
-func (s *subscriptions) unused(c change) []string {
+func (s *subscriptions) unused(c subscriptionChange) []string {
 	ending := map[string]int{}
 	for sub := range c.leaving {
-		if sub.pattern != "" && c.removes(sub) && (c.coming == nil || c.coming.pattern != sub.pattern) {
+		if sub.pattern != "" && c.removes(sub) && (c.joining == nil || c.joining.pattern != sub.pattern) {
 			ending[sub.pattern]++
 		}
 	}
@@ -138,26 +138,26 @@ func (s *subscriptions) unused(c change) []string {
 
 // topicsAfter lists the topics that the group reads after a change, sorted. changed is false if they are the same as
 // before it, and then the list is nil.
-func (s *subscriptions) topicsAfter(c change) (topics []string, changed bool) {
+func (s *subscriptions) topicsAfter(c subscriptionChange) (topics []string, changed bool) {
 	counts := map[string]int{}
 	for sub := range c.leaving {
 		if c.removes(sub) {
-			modern.Count(counts, -1, sub.topics...)
+			modern.AddCounts(counts, -1, sub.topics...)
 		}
 	}
-	if c.coming != nil && c.coming.members == 0 {
-		modern.Count(counts, 1, c.coming.topics...)
+	if c.joining != nil && c.joining.members == 0 {
+		modern.AddCounts(counts, 1, c.joining.topics...)
 	}
 	for _, p := range s.unused(c) {
 		if m := s.matches[p]; m != nil {
-			modern.Count(counts, -1, m.Topics...)
+			modern.AddCounts(counts, -1, m.Topics...)
 		}
 	}
 	for p, m := range c.matched {
 		if old := s.matches[p]; old != nil {
-			modern.Count(counts, -1, old.Topics...)
+			modern.AddCounts(counts, -1, old.Topics...)
 		}
-		modern.Count(counts, 1, m.Topics...)
+		modern.AddCounts(counts, 1, m.Topics...)
 	}
 	for t, n := range counts {
 		changed = changed || (s.topics[t] > 0) != (s.topics[t]+n > 0)
@@ -167,7 +167,7 @@ func (s *subscriptions) topicsAfter(c change) (topics []string, changed bool) {
 	}
 	after := maps.Clone(s.topics)
 	for t, n := range counts {
-		modern.Count(after, n, t)
+		modern.AddCounts(after, n, t)
 	}
 	return slices.Sorted(maps.Keys(after)), true
 }

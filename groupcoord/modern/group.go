@@ -27,15 +27,15 @@ type Group interface {
 	Subscribes(topic string) bool
 	// CheckCommit validates an offset commit. It returns an error, or else a check for each partition, which is nil if all
 	// pass. If one partition fails, the whole request is rejected.
-	CheckCommit(c Commit) (partition func(topic [16]byte, partition int32) *kerr.Error, refused *kerr.Error)
+	CheckCommit(c Commit) (partition func(topic [16]byte, partition int32) *kerr.Error, kafkaErr *kerr.Error)
 	// CheckFetch validates an offset fetch by a client that identifies itself as a member.
 	CheckFetch(memberID string, epoch int32) *kerr.Error
 	// Renew restarts a member's session timeout, as a heartbeat does. It does nothing if there is no such member.
 	Renew(out *coord.Output, memberID string)
 	// Replay applies one record. about is as in ReadKey; value is nil for a tombstone.
-	Replay(kind int16, about string, value []byte) error
-	// Gone reports whether all of the group's records are deleted. The shard then drops it.
-	Gone() bool
+	Replay(kind int16, subkey string, value []byte) error
+	// IsDeleted reports whether all of the group's records are deleted. The shard then drops it.
+	IsDeleted() bool
 	// Loaded is called once a new coordinator has replayed the log. It starts the timers.
 	Loaded(out *coord.Output)
 	// Close cancels the group's timers.

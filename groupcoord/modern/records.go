@@ -48,20 +48,20 @@ func TypeOf(kind int16) string {
 // key is the key of all these records: the group's ID and, in some kinds, what the record is about.
 type key struct {
 	group string
-	// about is a member's ID, or a regular expression.
-	about string
-	// aboutGroup is set if the record is about the whole group, so that about isn't part of the key.
-	aboutGroup bool
+	// subkey is a member's ID, or a regular expression.
+	subkey string
+	// groupLevel is set if the record is about the whole group, so that about isn't part of the key.
+	groupLevel bool
 }
 
 func (k *key) Fields(c *schema.Codec) {
 	c.String(&k.group)
-	if !k.aboutGroup {
-		c.String(&k.about)
+	if !k.groupLevel {
+		c.String(&k.subkey)
 	}
 }
 
-func isAboutGroup(kind int16) bool {
+func isGroupLevel(kind int16) bool {
 	switch kind {
 	case ConsumerMember, ConsumerMemberTarget, ConsumerAssignment, ConsumerRegex,
 		ShareMember, ShareMemberTarget, ShareAssignment, StreamsMember, StreamsMemberTarget, StreamsAssignment:
@@ -72,8 +72,8 @@ func isAboutGroup(kind int16) bool {
 
 // NewRecord creates a record. about is a member's ID or a regular expression where the kind has one, else "". A nil
 // value makes a tombstone.
-func NewRecord(kind int16, group, about string, value schema.Record) coord.Record {
-	r := coord.Record{Key: schema.Key(kind, &key{group: group, about: about, aboutGroup: isAboutGroup(kind)})}
+func NewRecord(kind int16, group, subkey string, value schema.Record) coord.Record {
+	r := coord.Record{Key: schema.Key(kind, &key{group: group, subkey: subkey, groupLevel: isGroupLevel(kind)})}
 	if value != nil {
 		r.Value = schema.Value(value)
 	}
@@ -81,7 +81,7 @@ func NewRecord(kind int16, group, about string, value schema.Record) coord.Recor
 }
 
 // ReadKey decodes a record's key. about is a member ID, a regular expression, or "".
-func ReadKey(b []byte) (kind int16, group, about string, err error) {
+func ReadKey(b []byte) (kind int16, group, subkey string, err error) {
 	if kind, err = schema.KindOf(b); err != nil {
 		return 0, "", "", err
 	}
@@ -89,9 +89,9 @@ func ReadKey(b []byte) (kind int16, group, about string, err error) {
 		return kind, "", "", fmt.Errorf("%w: record type %d does not belong to a consumer, share or streams group",
 			schema.ErrMalformed, kind)
 	}
-	k := key{aboutGroup: isAboutGroup(kind)}
+	k := key{groupLevel: isGroupLevel(kind)}
 	err = schema.ReadKey(b, &k)
-	return kind, k.group, k.about, err
+	return kind, k.group, k.subkey, err
 }
 
 // Read decodes a record's value, and passes it to apply unless it is malformed.

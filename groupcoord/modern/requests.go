@@ -7,8 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Invalid validates the fields that heartbeats of consumer and streams groups share. It returns the problem, or "".
-func Invalid(group string, instanceID, rackID *string, epoch, rebalanceTimeoutMillis int32) string {
+// ValidateHeartbeat validates the fields that heartbeats of consumer and streams groups share. It returns the problem,
+// or "".
+func ValidateHeartbeat(group string, instanceID, rackID *string, epoch, rebalanceTimeoutMillis int32) string {
 	switch {
 	case Blank(group):
 		return "The group ID is empty."
@@ -16,11 +17,11 @@ func Invalid(group string, instanceID, rackID *string, epoch, rebalanceTimeoutMi
 		return "The instance ID is empty."
 	case rackID != nil && Blank(*rackID):
 		return "The rack ID is empty."
-	case epoch < LeavesAWhile:
+	case epoch < StaticLeaveEpoch:
 		return "The member epoch is below -2."
-	case epoch == LeavesAWhile && instanceID == nil:
+	case epoch == StaticLeaveEpoch && instanceID == nil:
 		return "Only a static member can leave temporarily."
-	case epoch == Joins && rebalanceTimeoutMillis == -1:
+	case epoch == JoinEpoch && rebalanceTimeoutMillis == -1:
 		return "A joining member must set its rebalance timeout."
 	}
 	return ""
@@ -31,18 +32,19 @@ func Blank(id string) bool { return strings.TrimSpace(id) == "" }
 
 // Find returns the member that sent a heartbeat, or nil if it is new. replaces is set if m is a static member that the
 // sender replaces (NGRP-14). With an error about the instance ID, m is the member that has that ID.
-func (r *Roster[M]) Find(memberID string, instanceID *string, epoch int32) (m M, replaces bool, refused *kerr.Error) {
-	if epoch != Joins {
-		m, refused = r.Named(memberID, instanceID)
-		return m, false, refused
+func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
+	epoch int32) (m M, replaces bool, kafkaErr *kerr.Error) {
+	if epoch != JoinEpoch {
+		m, kafkaErr = r.ValidateMember(memberID, instanceID)
+		return m, false, kafkaErr
 	}
-	var nobody M
-	switch known, static := r.Members[memberID], r.Static(instanceID); {
-	case r.Rejects(memberID, instanceID):
-		return nobody, false, kerr.GroupMaxSizeReached
-	case static == nobody:
+	var anonymous M
+	switch known, static := r.Members[memberID], r.StaticMember(instanceID); {
+	case r.IsFullFor(memberID, instanceID):
+		return anonymous, false, kerr.GroupMaxSizeReached
+	case static == anonymous:
 		return known, false, nil
-	case !isClassic(static) && static.seat().Epoch != LeavesAWhile:
+	case !isClassic(static) && static.base().Epoch != StaticLeaveEpoch:
 		return static, false, kerr.UnreleasedInstanceID // NGRP-15
 	default:
 		return static, true, nil
@@ -51,7 +53,7 @@ func (r *Roster[M]) Find(memberID string, instanceID *string, epoch int32) (m M,
 
 // WriteHeartbeat writes what a member's heartbeat changes, and renews its session. splits and done are as in
 // coord.Write. appended gets the member once the records are replayed.
-func (r *Roster[M]) WriteHeartbeat(out *coord.Output, memberID string, records []coord.Record, splits bool,
+func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, records []coord.Record, splits bool,
 	appended func(*coord.Output, M), done func(*coord.Output, error)) {
 	inLog := false
 	out.Write(coord.Write{
@@ -76,7 +78,7 @@ const commitByEpoch = 9
 
 // CheckCommit is part of Group. A member that has advanced to a newer epoch may still commit, with the older epoch,
 // partitions that it already owned then (NGRP-23, NGRP-24).
-func (r *Roster[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *kerr.Error, refused *kerr.Error) {
+func (r *BaseGroup[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *kerr.Error, kafkaErr *kerr.Error) {
 	if c.Epoch < 0 && len(r.Members) == 0 || c.Transactional && c.Epoch == -1 && c.MemberID == "" && c.InstanceID == nil {
 		return nil, nil
 	}
@@ -86,32 +88,32 @@ func (r *Roster[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *kerr
 		return nil, kerr.UnknownMemberID
 	case !c.Transactional && !isClassic(m) && c.Version < commitByEpoch:
 		return nil, kerr.UnsupportedVersion
-	case c.Epoch == m.seat().Epoch:
+	case c.Epoch == m.base().Epoch:
 		return nil, nil
-	case c.Epoch > m.seat().Epoch:
-		return nil, staleEpoch(m)
+	case c.Epoch > m.base().Epoch:
+		return nil, staleEpochError(m)
 	}
 	return func(topic [16]byte, partition int32) *kerr.Error {
-		if since, has := r.kind.Since(m, topic, partition); !has || c.Epoch < since {
-			return staleEpoch(m)
+		if since, has := r.hooks.AssignmentEpoch(m, topic, partition); !has || c.Epoch < since {
+			return staleEpochError(m)
 		}
 		return nil
 	}, nil
 }
 
 // CheckFetch is part of Group.
-func (r *Roster[M]) CheckFetch(memberID string, epoch int32) *kerr.Error {
+func (r *BaseGroup[M]) CheckFetch(memberID string, epoch int32) *kerr.Error {
 	switch m, known := r.Members[memberID]; {
 	case !known:
 		return kerr.UnknownMemberID
-	case epoch != m.seat().Epoch:
-		return staleEpoch(m)
+	case epoch != m.base().Epoch:
+		return staleEpochError(m)
 	}
 	return nil
 }
 
-// staleEpoch returns the error for a wrong epoch, which has a different code for classic members (MIGR-05).
-func staleEpoch[M Member](m M) *kerr.Error {
+// staleEpochError returns the error for a wrong epoch, which has a different code for classic members (MIGR-05).
+func staleEpochError[M Member](m M) *kerr.Error {
 	if isClassic(m) {
 		return kerr.IllegalGeneration
 	}

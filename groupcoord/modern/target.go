@@ -20,21 +20,23 @@ func (t *Target) Fields(c *schema.Codec) {
 }
 
 // TargetRecord returns the record with the group's Target.
-func (r *Roster[M]) TargetRecord(epoch int32, wall int64) coord.Record {
+func (r *BaseGroup[M]) TargetRecord(epoch int32, wall int64) coord.Record {
 	return r.Record(r.names.target, "", &Target{epoch, wall})
 }
 
-// Assigned is TargetRecord for an assignment that was just computed. It starts the interval until the next one.
-func (r *Roster[M]) Assigned(out *coord.Output, epoch int32, wall int64) coord.Record {
-	r.assigned = out.Real + 1
+// NewAssignmentRecord is TargetRecord for an assignment that was just computed. It starts the interval until the next
+// one.
+func (r *BaseGroup[M]) NewAssignmentRecord(out *coord.Output, epoch int32, wall int64) coord.Record {
+	r.lastAssignedAt = out.Real + 1
 	return r.TargetRecord(epoch, wall)
 }
 
 // MayAssign reports whether the last assignment is old enough for a new one (NGRP-28). It also checks real time,
 // because a test may have stopped the wall clock.
-func (r *Roster[M]) MayAssign(out *coord.Output) bool {
-	interval := r.names.assignmentInterval.of(r.Settings())
-	return assignmentDue(r.Target.Wall, out.Wall, interval) || r.assigned > 0 && out.Real+1-r.assigned >= interval
+func (r *BaseGroup[M]) MayAssign(out *coord.Output) bool {
+	interval := r.names.assignmentInterval.valueIn(r.Settings())
+	return assignmentDue(r.Target.Wall, out.Wall, interval) ||
+		r.lastAssignedAt > 0 && out.Real+1-r.lastAssignedAt >= interval
 }
 
 // assignmentDue is MayAssign by the wall clock. lastWall is 0 if there was no assignment. A clock that was set back

@@ -12,13 +12,13 @@ const assignor = "simple"
 
 // Group is a share group. Its shard calls it, one call at a time.
 type Group struct {
-	modern.Roster[*member]
+	modern.BaseGroup[*member]
 
 	// epoch is bumped by each change that needs a new assignment. It is 1 in a new group, and 2 after the first member
 	// joins.
 	epoch int32
-	// readers counts the members that read a topic, by the topic's name.
-	readers map[string]int
+	// subscribers counts the members that read a topic, by the topic's name.
+	subscribers map[string]int
 	// bytes is the total size of the members' data.
 	bytes  int
 	states states
@@ -28,20 +28,21 @@ type Group struct {
 
 	// topicsHash is a hash of the topics that the group reads, with their partitions. If it changes, so does epoch.
 	topicsHash int64
-	// settled is the modern.Topics.TopicsVersion, plus 1, for which nothing is left to do: all partitions that the group
-	// reads are ready and assigned. Any change of the group sets it to 0.
-	settled uint64
+	// upToDateVersion is the modern.Topics.TopicsVersion, plus 1, for which nothing is left to do: all partitions that the
+	// group reads are ready and assigned. Any change of the group sets it to 0.
+	upToDateVersion uint64
 	// pending are the partitions for which a response from the share coordinator is outstanding.
 	pending assign.Partitions
-	// waiting are called when the share coordinator has responded.
-	waiting []func()
+	// waiters are called when the share coordinator has responded.
+	waiters []func()
 }
 
 // New creates an empty group.
 func New(id string, host modern.Host) *Group {
-	g := &Group{epoch: 1, readers: map[string]int{}, targets: map[string]assign.Partitions{},
+	g := &Group{epoch: 1, subscribers: map[string]int{}, targets: map[string]assign.Partitions{},
 		pending: assign.Partitions{}}
-	g.Roster = modern.NewRoster(id, host, modern.Kind[*member]{Type: modern.Share, Enroll: g.enroll, Remove: g.remove})
+	g.BaseGroup = modern.NewBaseGroup(id, host, modern.Hooks[*member]{Type: modern.Share, AddMember: g.addMember,
+		Remove: g.remove})
 	return g
 }
 
@@ -56,7 +57,7 @@ func (g *Group) State() string {
 }
 
 // Subscribes is part of modern.Group.
-func (g *Group) Subscribes(topic string) bool { return g.readers[topic] > 0 }
+func (g *Group) Subscribes(topic string) bool { return g.subscribers[topic] > 0 }
 
 // CheckCommit is part of modern.Group. A share group has no committed offsets (SHARE-03).
 func (g *Group) CheckCommit(modern.Commit) (func([16]byte, int32) *kerr.Error, *kerr.Error) {

@@ -12,10 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Heard receives a heartbeat's response. initialize, if not nil, must be sent to the share coordinator, and its
-// response passed to Initialized. early is set if the member has no assignment yet, but will have one once the share
-// coordinator has responded (Await).
-type Heard func(resp *kmsg.ShareGroupHeartbeatResponse, initialize *kmsg.InitializeShareGroupStateRequest, early bool)
+// HeartbeatCallback receives a heartbeat's response. initialize, if not nil, must be sent to the share coordinator, and
+// its response passed to Initialized. early is set if the member has no assignment yet, but will have one once the
+// share coordinator has responded (Await).
+type HeartbeatCallback func(resp *kmsg.ShareGroupHeartbeatResponse, initialize *kmsg.InitializeShareGroupStateRequest,
+	early bool)
 
 // heartbeat is the state of processing one heartbeat. It collects records; the group itself changes only when they are
 // replayed.
@@ -29,27 +30,28 @@ type heartbeat struct {
 	before, after *member
 	// isNew is set if the group doesn't have the member yet.
 	isNew bool
-	// readers is Group.readers after the heartbeat.
-	readers map[string]int
+	// subscribers is Group.readers after the heartbeat.
+	subscribers map[string]int
 	// epoch is the group epoch after the heartbeat. raised is set if it was bumped.
 	epoch  int32
-	raised bool
-	// assigns is set if the records contain a new assignment. Only then can there be many of them.
-	assigns bool
+	bumped bool
+	// hasNewAssignment is set if the records contain a new assignment. Only then can there be many of them.
+	hasNewAssignment bool
 }
 
 // Heartbeat handles a member that joins, stays or leaves.
-func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroupHeartbeatRequest, done Heard) {
+func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroupHeartbeatRequest,
+	done HeartbeatCallback) {
 	m := g.Members[r.MemberID]
-	if refused := g.check(m, r); refused != nil {
-		reject(out, r, refused, done)
+	if kafkaErr := g.check(m, r); kafkaErr != nil {
+		reject(out, r, kafkaErr, done)
 		return
 	}
-	if r.MemberEpoch == modern.Leaves {
+	if r.MemberEpoch == modern.LeaveEpoch {
 		g.leave(out, r, done)
 		return
 	}
-	h := &heartbeat{g: g, out: out, r: r, before: m, readers: g.readers, epoch: g.epoch}
+	h := &heartbeat{g: g, out: out, r: r, before: m, subscribers: g.subscribers, epoch: g.epoch}
 	if m == nil {
 		h.before, h.isNew = newMember(r.MemberID), true
 	}
@@ -59,9 +61,9 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 		return
 	}
 	version := g.Host.Topics.TopicsVersion() + 1
-	settled := g.settled == version && !h.isNew && slices.Equal(h.before.topics, h.after.topics)
+	settled := g.upToDateVersion == version && !h.isNew && slices.Equal(h.before.topics, h.after.topics)
 	if !settled {
-		h.raiseEpoch()
+		h.bumpEpoch()
 	}
 	target, targetEpoch := h.target()
 	h.reconcile(target, targetEpoch)
@@ -69,10 +71,10 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 	if !settled {
 		initialize = h.initialize()
 	}
-	settled = initialize == nil && targetEpoch == h.epoch && (settled || !h.raised && len(g.pending) == 0)
+	settled = initialize == nil && targetEpoch == h.epoch && (settled || !h.bumped && len(g.pending) == 0)
 	h.write(done, initialize, func() {
 		if settled {
-			g.settled = version
+			g.upToDateVersion = version
 		}
 	})
 }
@@ -80,11 +82,11 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 // check validates the sender of a heartbeat (SHARE-01). m is nil if it isn't a member.
 func (g *Group) check(m *member, r *kmsg.ShareGroupHeartbeatRequest) *kerr.Error {
 	switch {
-	case m == nil && r.MemberEpoch != modern.Leaves && g.Full():
+	case m == nil && r.MemberEpoch != modern.LeaveEpoch && g.IsFull():
 		return kerr.GroupMaxSizeReached // SHARE-24
-	case m == nil && r.MemberEpoch != modern.Joins:
+	case m == nil && r.MemberEpoch != modern.JoinEpoch:
 		return kerr.UnknownMemberID
-	case m == nil, r.MemberEpoch == modern.Joins, r.MemberEpoch == modern.Leaves:
+	case m == nil, r.MemberEpoch == modern.JoinEpoch, r.MemberEpoch == modern.LeaveEpoch:
 		return nil
 	case r.MemberEpoch != m.Epoch && r.MemberEpoch != m.PreviousEpoch:
 		return kerr.FencedMemberEpoch
@@ -104,26 +106,26 @@ func (h *heartbeat) update(c modern.Caller) {
 	}
 	m.clientID, m.clientHost = c.ClientID, c.ClientHost
 	h.after = &m
-	if h.isNew || !h.before.sameData(h.after) {
+	if h.isNew || !h.before.sameMetadata(h.after) {
 		h.records = append(h.records, h.g.memberRecord(h.after))
 	}
 	if !slices.Equal(h.before.topics, m.topics) {
-		h.readers = maps.Clone(h.g.readers)
-		modern.Count(h.readers, -1, h.before.topics...)
-		modern.Count(h.readers, 1, m.topics...)
-		h.raised = true
+		h.subscribers = maps.Clone(h.g.subscribers)
+		modern.AddCounts(h.subscribers, -1, h.before.topics...)
+		modern.AddCounts(h.subscribers, 1, m.topics...)
+		h.bumped = true
 	}
 }
 
-// raiseEpoch raises the group's epoch if partitions may have to move.
-func (h *heartbeat) raiseEpoch() {
+// bumpEpoch raises the group's epoch if partitions may have to move.
+func (h *heartbeat) bumpEpoch() {
 	g := h.g
 	if g.Target.Epoch >= g.epoch && g.hasUnassigned() {
-		h.raised = true
+		h.bumped = true
 	}
-	hash := modern.MetadataHash(g.Host.Topics, slices.Sorted(maps.Keys(h.readers)))
-	h.raised = h.raised || hash != g.topicsHash
-	if h.raised {
+	hash := modern.MetadataHash(g.Host.Topics, slices.Sorted(maps.Keys(h.subscribers)))
+	h.bumped = h.bumped || hash != g.topicsHash
+	if h.bumped {
 		h.epoch++
 		h.records = append(h.records, g.Record(modern.ShareMetadata, "", &groupValue{h.epoch, hash}))
 	}
@@ -145,7 +147,7 @@ func (g *Group) hasUnassigned() bool {
 			}
 		}
 	}
-	for name := range g.readers {
+	for name := range g.subscribers {
 		if id, _, ok := g.Host.Topics.TopicByName(name); ok && len(assigned[id]) < len(g.states.ready[id].partitions) {
 			return true
 		}
@@ -159,7 +161,7 @@ func (h *heartbeat) target() (assign.Partitions, int32) {
 	if g.Target.Epoch >= h.epoch || !g.MayAssign(h.out) {
 		return g.targets[h.after.ID], g.Target.Epoch
 	}
-	h.assigns = true
+	h.hasNewAssignment = true
 	return h.assign(), h.epoch
 }
 
@@ -173,8 +175,8 @@ func (h *heartbeat) assign() assign.Partitions {
 	for id, t := range g.states.ready {
 		in.Ready[id] = t.partitions
 	}
-	ids := make(map[string][16]byte, len(h.readers))
-	for name := range h.readers {
+	ids := make(map[string][16]byte, len(h.subscribers))
+	for name := range h.subscribers {
 		if id, n, ok := g.Host.Topics.TopicByName(name); ok {
 			ids[name], in.NumPartitions[id] = id, n
 		}
@@ -188,7 +190,7 @@ func (h *heartbeat) assign() assign.Partitions {
 		}
 		in.Members = append(in.Members,
 			assign.Member{ID: m.ID, Topics: assign.SortedIDs(known), Assigned: g.targets[m.ID]})
-		in.Mixed = in.Mixed || !slices.Equal(m.topics, h.after.topics)
+		in.Heterogeneous = in.Heterogeneous || !slices.Equal(m.topics, h.after.topics)
 	}
 	add(h.after)
 	for id, m := range g.Members {
@@ -207,14 +209,14 @@ func (h *heartbeat) assign() assign.Partitions {
 			wall = h.out.Wall
 		}
 	}
-	h.records = append(h.records, g.Assigned(h.out, h.epoch, wall))
+	h.records = append(h.records, g.NewAssignmentRecord(h.out, h.epoch, wall))
 	return targets[h.after.ID]
 }
 
 // reconcile assigns the member's target, except for topics that it no longer subscribes to.
 func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) {
 	m := h.after
-	if targetEpoch == m.Epoch && !h.raised {
+	if targetEpoch == m.Epoch && !h.bumped {
 		return
 	}
 	assigned := assign.Partitions{}
@@ -240,9 +242,9 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 	r := kmsg.NewPtrInitializeShareGroupStateRequest()
 	r.GroupID = g.ID
 	recorded := true
-	for _, name := range slices.Sorted(maps.Keys(h.readers)) {
+	for _, name := range slices.Sorted(maps.Keys(h.subscribers)) {
 		id, n, ok := g.Host.Topics.TopicByName(name)
-		ready, coming := next.ready[id].partitions, next.initializing[id].partitions
+		ready, joining := next.ready[id].partitions, next.initializing[id].partitions
 		if !ok || len(ready) >= int(n) {
 			continue
 		}
@@ -253,17 +255,17 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 		t := kmsg.NewInitializeShareGroupStateRequestTopic()
 		t.TopicID = id
 		for _, p := range missing {
-			_, again := slices.BinarySearch(coming, p)
+			_, again := slices.BinarySearch(joining, p)
 			row := kmsg.NewInitializeShareGroupStateRequestTopicPartition()
 			row.Partition, row.StateEpoch, row.StartOffset = p, h.epoch, -1
-			if len(ready) > 0 || len(coming) > 0 && !again {
+			if len(ready) > 0 || len(joining) > 0 && !again {
 				row.StartOffset = 0 // a partition that was added to the topic is read from its start
 			}
 			t.Partitions = append(t.Partitions, row)
 			recorded = recorded && again
 		}
 		r.Topics = append(r.Topics, t)
-		next.expect(id, name, missing)
+		next.markInitializing(id, name, missing)
 	}
 	if len(r.Topics) == 0 {
 		return nil
@@ -275,15 +277,15 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 }
 
 // write writes the records, and responds once they are committed.
-func (h *heartbeat) write(done Heard, initialize *kmsg.InitializeShareGroupStateRequest, appended func()) {
+func (h *heartbeat) write(done HeartbeatCallback, initialize *kmsg.InitializeShareGroupStateRequest, appended func()) {
 	g, r, after := h.g, h.r, h.after
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &after.ID, after.Epoch
 	resp.HeartbeatIntervalMillis = g.HeartbeatIntervalMillis(g.Settings())
-	if r.MemberEpoch == modern.Joins || r.SubscribedTopicNames != nil || !h.before.assigned.Equal(after.assigned) {
+	if r.MemberEpoch == modern.JoinEpoch || r.SubscribedTopicNames != nil || !h.before.assigned.Equal(after.assigned) {
 		resp.Assignment = toResponse(after.assigned)
 	}
-	g.WriteHeartbeat(h.out, after.ID, h.records, h.assigns, func(*coord.Output, *member) {
+	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, func(*coord.Output, *member) {
 		if initialize != nil {
 			g.markPending(initialize)
 		}
@@ -310,8 +312,8 @@ func toResponse(p assign.Partitions) *kmsg.ShareGroupHeartbeatResponseAssignment
 	return &a
 }
 
-// Refusal is the response to a heartbeat that fails. The message may be empty.
-func Refusal(version, code int16, message string) *kmsg.ShareGroupHeartbeatResponse {
+// ErrorResponse is the response to a heartbeat that fails. The message may be empty.
+func ErrorResponse(version, code int16, message string) *kmsg.ShareGroupHeartbeatResponse {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.ErrorCode = version, code
 	if message != "" {
@@ -320,15 +322,15 @@ func Refusal(version, code int16, message string) *kmsg.ShareGroupHeartbeatRespo
 	return resp
 }
 
-func reject(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, refused *kerr.Error, done Heard) {
-	out.Reply(func() { done(Refusal(r.Version, refused.Code, refused.Description), nil, false) })
+func reject(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, kafkaErr *kerr.Error, done HeartbeatCallback) {
+	out.Reply(func() { done(ErrorResponse(r.Version, kafkaErr.Code, kafkaErr.Description), nil, false) })
 }
 
 // respond sends the response once a write has succeeded or failed.
 func respond(out *coord.Output, resp *kmsg.ShareGroupHeartbeatResponse, err error,
 	done func(*kmsg.ShareGroupHeartbeatResponse)) {
 	if err != nil {
-		resp = Refusal(resp.Version, coord.ResponseCode(err), "")
+		resp = ErrorResponse(resp.Version, coord.ResponseCode(err), "")
 	}
 	out.Reply(func() { done(resp) })
 }

@@ -15,7 +15,7 @@ const topicNameBytes = 16
 
 // member is a member of a group.
 type member struct {
-	modern.Seat
+	modern.BaseMember
 	rackID               *string // nil for none
 	clientID, clientHost string
 	// topics are the names of the topics that the member reads, sorted.
@@ -25,7 +25,7 @@ type member struct {
 }
 
 // newMember returns an empty member that isn't part of the group yet.
-func newMember(id string) *member { return &member{Seat: modern.NewSeat(id)} }
+func newMember(id string) *member { return &member{BaseMember: modern.NewBaseMember(id)} }
 
 // size returns the bytes of client data that the member retains.
 func (m *member) size() int {
@@ -39,14 +39,14 @@ func (m *member) size() int {
 	return n
 }
 
-// sameData reports whether two states of a member differ only in their assignment.
-func (m *member) sameData(n *member) bool {
+// sameMetadata reports whether two states of a member differ only in their assignment.
+func (m *member) sameMetadata(n *member) bool {
 	return m.clientID == n.clientID && m.clientHost == n.clientHost && slices.Equal(m.topics, n.topics) &&
-		modern.Same(m.rackID, n.rackID)
+		modern.EqualNullable(m.rackID, n.rackID)
 }
 
 // leave removes a member.
-func (g *Group) leave(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, done Heard) {
+func (g *Group) leave(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, done HeartbeatCallback) {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &r.MemberID, r.MemberEpoch
 	out.Write(coord.Write{Records: g.removalRecords(g.Members[r.MemberID]), Done: func(out *coord.Output, err error) {
@@ -56,12 +56,12 @@ func (g *Group) leave(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, don
 
 // removalRecords returns the records that remove members and bump the group epoch.
 func (g *Group) removalRecords(members ...*member) []coord.Record {
-	readers := maps.Clone(g.readers)
+	readers := maps.Clone(g.subscribers)
 	for _, m := range members {
-		modern.Count(readers, -1, m.topics...)
+		modern.AddCounts(readers, -1, m.topics...)
 	}
 	now := groupValue{g.epoch + 1, modern.MetadataHash(g.Host.Topics, slices.Sorted(maps.Keys(readers)))}
-	return g.Without(members, now.epoch, g.Record(modern.ShareMetadata, "", &now))
+	return g.RemovalRecords(members, now.epoch, g.Record(modern.ShareMetadata, "", &now))
 }
 
 // remove is modern.Kind.Remove.

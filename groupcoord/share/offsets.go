@@ -33,25 +33,25 @@ func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsReq
 		row.Topic = t.Topic
 		id, n, _ := g.Host.Topics.TopicByName(t.Topic)
 		row.TopicID = id
-		asked := kmsg.NewInitializeShareGroupStateRequestTopic()
-		asked.TopicID = id
+		requested := kmsg.NewInitializeShareGroupStateRequestTopic()
+		requested.TopicID = id
 		for _, p := range t.Partitions {
-			answer := kmsg.NewAlterShareGroupOffsetsResponseTopicPartition()
-			answer.Partition = p.Partition
+			result := kmsg.NewAlterShareGroupOffsetsResponseTopicPartition()
+			result.Partition = p.Partition
 			if p.Partition < 0 || p.Partition >= n {
-				answer.ErrorCode = kerr.UnknownTopicOrPartition.Code
-				answer.ErrorMessage = &kerr.UnknownTopicOrPartition.Description
+				result.ErrorCode = kerr.UnknownTopicOrPartition.Code
+				result.ErrorMessage = &kerr.UnknownTopicOrPartition.Description
 			} else {
 				to := kmsg.NewInitializeShareGroupStateRequestTopicPartition()
 				to.Partition, to.StateEpoch, to.StartOffset = p.Partition, g.epoch, p.StartOffset
-				asked.Partitions = append(asked.Partitions, to)
+				requested.Partitions = append(requested.Partitions, to)
 			}
-			row.Partitions = append(row.Partitions, answer)
+			row.Partitions = append(row.Partitions, result)
 		}
 		rows = append(rows, row)
-		if len(asked.Partitions) > 0 {
-			r.Topics = append(r.Topics, asked)
-			next.expect(id, t.Topic, numbers(asked.Partitions))
+		if len(requested.Partitions) > 0 {
+			r.Topics = append(r.Topics, requested)
+			next.markInitializing(id, t.Topic, partitionNumbers(requested.Partitions))
 		}
 	}
 	if len(r.Topics) == 0 {
@@ -72,67 +72,68 @@ func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsReq
 	})
 }
 
-// noOffsets is Kafka's message for a topic that a group has never read.
-var noOffsets = "There is no offset information to delete."
+// noOffsetsMessage is Kafka's message for a topic that a group has never read.
+var noOffsetsMessage = "There is no offset information to delete."
 
 // DeleteOffsets deletes an empty group's state for topics (SHARE-22). done gets a row for each topic whose state can't
 // be deleted. forget, if not nil, must be sent to the share coordinator, and the topics that it has deleted passed to
 // Forgotten.
 func (g *Group) DeleteOffsets(out *coord.Output, names []string,
-	done func(failed []kmsg.DeleteShareGroupOffsetsResponseTopic, forget *kmsg.DeleteShareGroupStateRequest, err error)) {
+	done func(failed []kmsg.DeleteShareGroupOffsetsResponseTopic, deleteReq *kmsg.DeleteShareGroupStateRequest,
+		err error)) {
 	if len(g.Members) > 0 {
 		out.Reply(func() { done(nil, nil, kerr.NonEmptyGroup) })
 		return
 	}
-	next, forget := g.states.clone(), topics{}
+	next, deleteReq := g.states.clone(), topics{}
 	var failed []kmsg.DeleteShareGroupOffsetsResponseTopic
 	for _, name := range names {
 		id, n, ok := g.Host.Topics.TopicByName(name)
 		_, ready := next.ready[id]
-		_, going := next.deleting[id]
+		_, deleting := next.deleting[id]
 		switch {
 		case ok && ready:
-			forget.add(id, name, slices.Concat(next.ready[id].partitions, next.initializing[id].partitions))
+			deleteReq.add(id, name, slices.Concat(next.ready[id].partitions, next.initializing[id].partitions))
 			next.deleting[id] = name
 			delete(next.ready, id)
 			delete(next.initializing, id) // otherwise the response to an earlier request would make them ready
-		case ok && going: // the share coordinator didn't respond, or this coordinator has failed since
-			forget.add(id, name, partitionsUpTo(n))
+		case ok && deleting: // the share coordinator didn't respond, or this coordinator has failed since
+			deleteReq.add(id, name, partitionsUpTo(n))
 		default:
 			row := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 			row.Topic, row.ErrorCode = name, kerr.UnknownTopicOrPartition.Code
-			row.ErrorMessage = &noOffsets
+			row.ErrorMessage = &noOffsetsMessage
 			if !ok {
 				row.ErrorMessage = &kerr.UnknownTopicOrPartition.Description
 			}
 			failed = append(failed, row)
 		}
 	}
-	g.markDeleting(out, next, forget, func(r *kmsg.DeleteShareGroupStateRequest, err error) { done(failed, r, err) })
+	g.markDeleting(out, next, deleteReq, func(r *kmsg.DeleteShareGroupStateRequest, err error) { done(failed, r, err) })
 }
 
-// ForgetAll prepares the deletion of the group, for which the share coordinator must delete all of its state. forget is
-// nil if there is none.
-func (g *Group) ForgetAll(out *coord.Output, done func(forget *kmsg.DeleteShareGroupStateRequest, err error)) {
-	next, forget := g.states.clone(), topics{}
+// PrepareDeletion prepares the deletion of the group, for which the share coordinator must delete all of its state.
+// forget is nil if there is none.
+func (g *Group) PrepareDeletion(out *coord.Output, done func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error)) {
+	next, deleteReq := g.states.clone(), topics{}
 	for _, m := range []topics{next.ready, next.initializing} {
 		for id, t := range m {
-			forget.add(id, t.name, t.partitions)
+			deleteReq.add(id, t.name, t.partitions)
 			next.deleting[id] = t.name
 			delete(m, id)
 		}
 	}
 	for id, name := range next.deleting {
-		if _, n, ok := g.Host.Topics.TopicByName(name); ok && len(forget[id].partitions) == 0 {
-			forget.add(id, name, partitionsUpTo(n))
+		if _, n, ok := g.Host.Topics.TopicByName(name); ok && len(deleteReq[id].partitions) == 0 {
+			deleteReq.add(id, name, partitionsUpTo(n))
 		}
 	}
-	g.markDeleting(out, next, forget, done)
+	g.markDeleting(out, next, deleteReq, done)
 }
 
 // markDeleting writes that the state of topics is being deleted, and then returns the request for that.
 func (g *Group) markDeleting(out *coord.Output, next states, topics topics,
-	done func(forget *kmsg.DeleteShareGroupStateRequest, err error)) {
+	done func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error)) {
 	if len(topics) == 0 {
 		out.Reply(func() { done(nil, nil) })
 		return
@@ -157,8 +158,8 @@ func (g *Group) markDeleting(out *coord.Output, next states, topics topics,
 	}})
 }
 
-// Forgotten records the topics whose state the share coordinator has deleted.
-func (g *Group) Forgotten(out *coord.Output, ids [][16]byte, done func(error)) {
+// Deleted records the topics whose state the share coordinator has deleted.
+func (g *Group) Deleted(out *coord.Output, ids [][16]byte, done func(error)) {
 	next := g.states.clone()
 	for _, id := range ids {
 		delete(next.deleting, id)

@@ -69,18 +69,18 @@ func (v *statesValue) Fields(c *schema.Codec) {
 		id   [16]byte
 		name string
 	}
-	var going []topic
+	var deleting []topic
 	for _, id := range assign.SortedIDs(v.deleting) {
-		going = append(going, topic{id, v.deleting[id]})
+		deleting = append(deleting, topic{id, v.deleting[id]})
 	}
-	schema.Array(c, &going, func(c *schema.Codec, t *topic) {
+	schema.Array(c, &deleting, func(c *schema.Codec, t *topic) {
 		c.UUID(&t.id)
 		c.String(&t.name)
 		c.Tags()
 	})
 	c.Tags()
 	v.deleting = map[[16]byte]string{}
-	for _, t := range going {
+	for _, t := range deleting {
 		v.deleting[t.id] = t.name
 	}
 }

@@ -5,12 +5,12 @@ import (
 )
 
 // Replay is part of modern.Group. After compaction the records of a member may come in any order.
-func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
+func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if kind != modern.ShareAssignment {
-		g.settled = 0
+		g.upToDateVersion = 0
 	}
 	if value == nil {
-		g.replayTombstone(kind, about)
+		g.replayTombstone(kind, subkey)
 		return nil
 	}
 	switch kind {
@@ -22,16 +22,16 @@ func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
 		err = modern.Read(value, func(v *statesValue) { g.states = v.states })
 	case modern.ShareMember:
 		err = modern.Read(value, func(v *memberValue) {
-			m := g.Replayed(about)
+			m := g.GetOrCreateMember(subkey)
 			g.count(m, -1)
 			m.rackID, m.clientID, m.clientHost, m.topics = v.rackID, v.clientID, v.clientHost, v.topics
 			g.count(m, 1)
 		})
 	case modern.ShareMemberTarget:
-		err = modern.Read(value, func(v *targetValue) { g.targets[about] = v.partitions })
+		err = modern.Read(value, func(v *targetValue) { g.targets[subkey] = v.partitions })
 	case modern.ShareAssignment:
 		err = modern.Read(value, func(v *assignmentValue) {
-			m := g.Replayed(about)
+			m := g.GetOrCreateMember(subkey)
 			m.Epoch, m.PreviousEpoch, m.assigned = v.epoch, v.previousEpoch, v.assigned
 		})
 	default:
@@ -41,7 +41,7 @@ func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
 	return err
 }
 
-func (g *Group) replayTombstone(kind int16, about string) {
+func (g *Group) replayTombstone(kind int16, subkey string) {
 	switch kind {
 	case modern.ShareMetadata:
 		g.InLog = false
@@ -50,21 +50,21 @@ func (g *Group) replayTombstone(kind int16, about string) {
 	case modern.ShareInitialized:
 		g.states = states{}
 	case modern.ShareMemberTarget:
-		delete(g.targets, about)
+		delete(g.targets, subkey)
 	case modern.ShareAssignment:
-		if m := g.Members[about]; m != nil {
-			m.Epoch, m.PreviousEpoch, m.assigned = modern.Leaves, modern.Leaves, nil
+		if m := g.Members[subkey]; m != nil {
+			m.Epoch, m.PreviousEpoch, m.assigned = modern.LeaveEpoch, modern.LeaveEpoch, nil
 		}
 	case modern.ShareMember:
-		if m := g.Members[about]; m != nil {
+		if m := g.Members[subkey]; m != nil {
 			g.count(m, -1)
 			g.Drop(m)
 		}
 	}
 }
 
-// enroll is modern.Kind.Enroll.
-func (g *Group) enroll(id string) *member {
+// addMember is modern.Kind.Enroll.
+func (g *Group) addMember(id string) *member {
 	m := newMember(id)
 	g.count(m, 1)
 	return m
@@ -72,6 +72,6 @@ func (g *Group) enroll(id string) *member {
 
 // count adds a member's topics and size to the group's, or subtracts them with -1.
 func (g *Group) count(m *member, by int) {
-	modern.Count(g.readers, by, m.topics...)
+	modern.AddCounts(g.subscribers, by, m.topics...)
 	g.bytes += by * m.size()
 }

@@ -60,7 +60,7 @@ func (d *driver) run(command string) {
 	case "delete-topic":
 		d.Topics.Set(args[0], 0)
 		d.On(func(g *share.Group, out *coord.Output) {
-			out.Write(coord.Write{Records: g.ForgetTopics(func(id [16]byte, _ string) bool {
+			out.Write(coord.Write{Records: g.RemoveDeletedTopics(func(id [16]byte, _ string) bool {
 				_, ok := d.Topics.TopicByID(id)
 				return !ok
 			})})
@@ -84,18 +84,18 @@ func (d *driver) run(command string) {
 			})
 		})
 	case "forget-all":
-		d.On(func(g *share.Group, out *coord.Output) { g.ForgetAll(out, d.forget) })
+		d.On(func(g *share.Group, out *coord.Output) { g.PrepareDeletion(out, d.forget) })
 	case "forgotten":
 		var ids [][16]byte
 		for _, name := range args {
 			ids = append(ids, d.Topics.ID(name))
 		}
-		d.On(func(g *share.Group, out *coord.Output) { g.Forgotten(out, ids, d.fails) })
+		d.On(func(g *share.Group, out *coord.Output) { g.Deleted(out, ids, d.fails) })
 	case "describe":
 		d.describe()
 	case "delete":
 		d.On(func(g *share.Group, out *coord.Output) { out.Write(coord.Write{Records: g.Tombstones()}) })
-		d.Event("gone=%v", d.Machine.Group.Gone())
+		d.Event("gone=%v", d.Machine.Group.IsDeleted())
 	case "fail":
 		d.FailNext(errors.New("the append fails"))
 	case "restart":

@@ -77,8 +77,8 @@ func (s states) clone() states {
 	return c
 }
 
-// expect marks partitions as initializing, which cancels the deletion of their topic's state.
-func (s states) expect(id [16]byte, name string, partitions []int32) {
+// markInitializing marks partitions as initializing, which cancels the deletion of their topic's state.
+func (s states) markInitializing(id [16]byte, name string, partitions []int32) {
 	s.initializing.add(id, name, partitions)
 	delete(s.deleting, id)
 }
@@ -86,14 +86,14 @@ func (s states) expect(id [16]byte, name string, partitions []int32) {
 // Initialized applies the share coordinator's response: the initialized partitions become ready. done is called once
 // that is committed. A later heartbeat retries the partitions that have an error.
 func (g *Group) Initialized(out *coord.Output, r *kmsg.InitializeShareGroupStateRequest,
-	answer *kmsg.InitializeShareGroupStateResponse, done func(error)) {
+	result *kmsg.InitializeShareGroupStateResponse, done func(error)) {
 	g.clearPending(r)
 	next, changed := g.states.clone(), false
-	for _, t := range answer.Topics {
+	for _, t := range result.Topics {
 		var ready []int32
 		for _, p := range t.Partitions {
-			_, asked := slices.BinarySearch(next.initializing[t.TopicID].partitions, p.Partition)
-			if p.ErrorCode == 0 && asked {
+			_, requested := slices.BinarySearch(next.initializing[t.TopicID].partitions, p.Partition)
+			if p.ErrorCode == 0 && requested {
 				ready = append(ready, p.Partition)
 			} else if p.ErrorCode != 0 {
 				g.Host.Log.Warn("failed to initialize share partition state; retrying", "group", g.ID,
@@ -108,10 +108,10 @@ func (g *Group) Initialized(out *coord.Output, r *kmsg.InitializeShareGroupState
 		}
 	}
 	w := coord.Write{Done: func(out *coord.Output, err error) {
-		for _, f := range g.waiting {
+		for _, f := range g.waiters {
 			out.Reply(f)
 		}
-		g.waiting = nil
+		g.waiters = nil
 		out.Reply(func() { done(err) })
 	}}
 	if changed {
@@ -127,30 +127,30 @@ func (g *Group) Await(out *coord.Output, f func()) {
 		out.Reply(f)
 		return
 	}
-	g.waiting = append(g.waiting, f)
+	g.waiters = append(g.waiters, f)
 }
 
 // markPending records that a response from the share coordinator is outstanding.
 func (g *Group) markPending(r *kmsg.InitializeShareGroupStateRequest) {
 	for _, t := range r.Topics {
-		asked := slices.Concat(g.pending[t.TopicID], numbers(t.Partitions))
-		slices.Sort(asked)
-		g.pending[t.TopicID] = slices.Compact(asked)
+		requested := slices.Concat(g.pending[t.TopicID], partitionNumbers(t.Partitions))
+		slices.Sort(requested)
+		g.pending[t.TopicID] = slices.Compact(requested)
 	}
 }
 
 // clearPending records that a response has arrived, or never will.
 func (g *Group) clearPending(r *kmsg.InitializeShareGroupStateRequest) {
 	for _, t := range r.Topics {
-		g.pending[t.TopicID] = without(g.pending[t.TopicID], numbers(t.Partitions))
+		g.pending[t.TopicID] = without(g.pending[t.TopicID], partitionNumbers(t.Partitions))
 		if len(g.pending[t.TopicID]) == 0 {
 			delete(g.pending, t.TopicID)
 		}
 	}
 }
 
-// numbers returns the partitions of a request, in ascending order.
-func numbers(partitions []kmsg.InitializeShareGroupStateRequestTopicPartition) []int32 {
+// partitionNumbers returns the partitions of a request, in ascending order.
+func partitionNumbers(partitions []kmsg.InitializeShareGroupStateRequestTopicPartition) []int32 {
 	var all []int32
 	for _, p := range partitions {
 		all = append(all, p.Partition)
@@ -159,8 +159,8 @@ func numbers(partitions []kmsg.InitializeShareGroupStateRequestTopicPartition) [
 	return all
 }
 
-// ForgetTopics removes the group's state for deleted topics. The share coordinator does the same on its own.
-func (g *Group) ForgetTopics(gone func(id [16]byte, name string) bool) []coord.Record {
+// RemoveDeletedTopics removes the group's state for deleted topics. The share coordinator does the same on its own.
+func (g *Group) RemoveDeletedTopics(gone func(id [16]byte, name string) bool) []coord.Record {
 	next, changed := g.states.clone(), false
 	for _, m := range []topics{next.ready, next.initializing} {
 		for id, t := range m {

@@ -18,24 +18,25 @@ type assigner struct {
 	// the same keys, are adjacent.
 	byPartition []*taskState
 	// A member that has reached its quota of all tasks, or of active ones, gets more only if all others have too.
-	activeShare, share share
+	activeQuota, totalQuota taskQuota
 }
 
 // taskState is what the assigner knows about a task.
 type taskState struct {
 	task
 	stateful bool
-	// ran is the member on which the task is currently active. copies are the members with its state, the best one first.
-	ran    *worker
-	copies []copyOf
-	// at are the members that it is assigned to: first the active one, then the standbys.
-	at []*worker
+	// previousActive is the member on which the task is currently active. copies are the members with its state, the best
+	// one first.
+	previousActive *worker
+	copies         []stateCopy
+	// assignees are the members that it is assigned to: first the active one, then the standbys.
+	assignees []*worker
 	// missing is the number of standby replicas that aren't assigned yet.
 	missing int
 }
 
-func (t *taskState) isAt(p *process) bool {
-	for _, w := range t.at {
+func (t *taskState) isAssignedTo(p *process) bool {
+	for _, w := range t.assignees {
 		if w.process == p {
 			return true
 		}
@@ -47,34 +48,34 @@ func (t *taskState) isAt(p *process) bool {
 type worker struct {
 	id      string
 	process *process
-	// gets are its assigned tasks. The first runs of them are active, and the others are standbys.
-	gets []*taskState
-	runs int
+	// tasks are its assigned tasks. The first runs of them are active, and the others are standbys.
+	tasks     []*taskState
+	numActive int
 }
 
 // process is the combined state of the members in one process.
 type process struct {
-	id      string
-	workers []*worker
-	idle    queue // of workers
-	count   int
+	id            string
+	workers       []*worker
+	workersByLoad queue // of workers
+	count         int
 }
 
 // load is the number of tasks for each member.
 func (p *process) load() float64 { return float64(p.count) / float64(len(p.workers)) }
 
-// copyOf is a member that has the state of a task.
-type copyOf struct {
+// stateCopy is a member that has the state of a task.
+type stateCopy struct {
 	w *worker
 	// assigned is set if the member has it as a standby task, not only as leftover state files.
-	assigned bool
-	reached  int64
+	assigned  bool
+	offsetSum int64
 }
 
-func (c copyOf) compare(d copyOf) int {
+func (c stateCopy) compare(d stateCopy) int {
 	switch {
 	case c.assigned == d.assigned:
-		return cmp.Compare(d.reached, c.reached)
+		return cmp.Compare(d.offsetSum, c.offsetSum)
 	case c.assigned:
 		return -1
 	}
@@ -82,32 +83,32 @@ func (c copyOf) compare(d copyOf) int {
 }
 
 // share is a member's quota of tasks: the remaining tasks divided by the members that are below their quota.
-type share struct{ tasks, members, each int }
+type taskQuota struct{ tasks, members, perMember int }
 
-func newShare(tasks, members int) share {
-	return share{tasks, members, (tasks + members - 1) / max(members, 1)}
+func newTaskQuota(tasks, members int) taskQuota {
+	return taskQuota{tasks, members, (tasks + members - 1) / max(members, 1)}
 }
 
-// note updates the quota after a member was assigned a task.
-func (s *share) note(count int) {
-	if count == s.each {
-		*s = newShare(s.tasks-count, s.members-1)
+// update updates the quota after a member was assigned a task.
+func (s *taskQuota) update(count int) {
+	if count == s.perMember {
+		*s = newTaskQuota(s.tasks-count, s.members-1)
 	}
 }
 
 // assignTasks assigns the topology's tasks to members, which are sorted by ID. The result is in the same order.
 func assignTasks(members []*member, t *topology, numTasks map[string]int32, numStandbys int) []*worker {
 	a := &assigner{}
-	places := a.list(t, numTasks, numStandbys)
+	spans := a.list(t, numTasks, numStandbys)
 	stateful := 0
 	for i := range a.tasks {
 		if a.tasks[i].stateful {
 			stateful++
 		}
 	}
-	a.activeShare = newShare(len(a.tasks), len(members))
-	a.share = newShare(len(a.tasks)+stateful*numStandbys, len(members))
-	a.readCurrent(members, places)
+	a.activeQuota = newTaskQuota(len(a.tasks), len(members))
+	a.totalQuota = newTaskQuota(len(a.tasks)+stateful*numStandbys, len(members))
+	a.readCurrent(members, spans)
 	a.assignActive()
 	if numStandbys > 0 {
 		a.assignStandby(numStandbys)
@@ -139,7 +140,7 @@ func (a *assigner) list(t *topology, numTasks map[string]int32, numStandbys int)
 		for p := range spans[i].n {
 			t := &a.tasks[spans[i].first+int(p)]
 			t.task, t.stateful = task{s.SubtopologyID, p}, len(s.StateChangelogTopics) > 0
-			t.at, room = room[:0:copies], room[copies:]
+			t.assignees, room = room[:0:copies], room[copies:]
 		}
 	}
 	for p := int32(0); len(spans) > 0; p++ {
@@ -152,9 +153,9 @@ func (a *assigner) list(t *topology, numTasks map[string]int32, numStandbys int)
 }
 
 // readCurrent records the members' current tasks.
-func (a *assigner) readCurrent(members []*member, places map[string]span) {
+func (a *assigner) readCurrent(members []*member, spans map[string]span) {
 	find := func(t task) *taskState {
-		s := places[t.subtopology]
+		s := spans[t.subtopology]
 		if t.partition < 0 || t.partition >= s.n {
 			return nil // the topics have changed
 		}
@@ -162,7 +163,7 @@ func (a *assigner) readCurrent(members []*member, places map[string]span) {
 	}
 	processes := map[string]*process{}
 	workers := make([]worker, len(members))
-	room := make([]*taskState, len(members)*a.share.each)
+	room := make([]*taskState, len(members)*a.totalQuota.perMember)
 	for i, m := range members {
 		p := processes[m.processID]
 		if p == nil {
@@ -171,47 +172,47 @@ func (a *assigner) readCurrent(members []*member, places map[string]span) {
 			a.processes = append(a.processes, p)
 		}
 		w := &workers[i]
-		*w = worker{id: m.ID, process: p, gets: room[:0:a.share.each]}
-		room = room[a.share.each:]
+		*w = worker{id: m.ID, process: p, tasks: room[:0:a.totalQuota.perMember]}
+		room = room[a.totalQuota.perMember:]
 		p.workers, a.workers = append(p.workers, w), append(a.workers, w)
 		for t := range m.assigned[active] {
 			if s := find(t); s != nil {
-				s.ran = w
+				s.previousActive = w
 			}
 		}
 		for t := range m.assigned[standby] {
 			if s := find(t); s != nil {
-				s.copies = append(s.copies, copyOf{w, true, m.offsets.reached[t]})
+				s.copies = append(s.copies, stateCopy{w, true, m.offsets.current[t]})
 			}
 		}
-		for t, reached := range m.offsets.reached {
+		for t, reached := range m.offsets.current {
 			if s := find(t); s != nil && !m.assigned[standby].has(t) {
-				s.copies = append(s.copies, copyOf{w, false, reached})
+				s.copies = append(s.copies, stateCopy{w, false, reached})
 			}
 		}
 	}
 	for i := range a.tasks {
-		slices.SortStableFunc(a.tasks[i].copies, copyOf.compare)
+		slices.SortStableFunc(a.tasks[i].copies, stateCopy.compare)
 	}
 	slices.SortFunc(a.processes, func(p, q *process) int { return strings.Compare(p.id, q.id) })
 }
 
-// give assigns a task to a member: as active if it has no active member yet, and otherwise as a standby.
-func (a *assigner) give(t *taskState, w *worker) {
-	w.gets = append(w.gets, t)
+// assignTo assigns a task to a member: as active if it has no active member yet, and otherwise as a standby.
+func (a *assigner) assignTo(t *taskState, w *worker) {
+	w.tasks = append(w.tasks, t)
 	w.process.count++
-	if len(t.at) == 0 {
-		w.runs++
-		a.activeShare.note(len(w.gets))
+	if len(t.assignees) == 0 {
+		w.numActive++
+		a.activeQuota.update(len(w.tasks))
 	}
-	t.at = append(t.at, w)
-	a.share.note(len(w.gets))
+	t.assignees = append(t.assignees, w)
+	a.totalQuota.update(len(w.tasks))
 }
 
 // tasksByRole returns the member's tasks.
 func (w *worker) tasksByRole() tasksByRole {
-	d := tasksByRole{make(tasks, w.runs), make(tasks, len(w.gets)-w.runs), tasks{}}
-	for i, t := range w.gets {
+	d := tasksByRole{make(tasks, w.numActive), make(tasks, len(w.tasks)-w.numActive), tasks{}}
+	for i, t := range w.tasks {
 		d[w.role(i)][t.task] = 0
 	}
 	return d
@@ -219,7 +220,7 @@ func (w *worker) tasksByRole() tasksByRole {
 
 // role returns the role of the task at an index of gets.
 func (w *worker) role(i int) role {
-	if i < w.runs {
+	if i < w.numActive {
 		return active
 	}
 	return standby
@@ -227,10 +228,10 @@ func (w *worker) role(i int) role {
 
 // hasExactly reports whether the member's tasks are d.
 func (w *worker) hasExactly(d tasksByRole) bool {
-	if len(d[active]) != w.runs || len(d[standby]) != len(w.gets)-w.runs || len(d[warmup]) > 0 {
+	if len(d[active]) != w.numActive || len(d[standby]) != len(w.tasks)-w.numActive || len(d[warmup]) > 0 {
 		return false
 	}
-	for i, t := range w.gets {
+	for i, t := range w.tasks {
 		if !d[w.role(i)].has(t.task) {
 			return false
 		}
@@ -240,30 +241,32 @@ func (w *worker) hasExactly(d tasksByRole) bool {
 
 // lists returns the member's tasks in the form of the records.
 func (w *worker) lists() (lists [numRoles][]taskIDs) {
-	all := make([]task, len(w.gets))
-	for i, t := range w.gets {
+	all := make([]task, len(w.tasks))
+	for i, t := range w.tasks {
 		all[i] = t.task
 	}
-	lists[active], lists[standby], lists[warmup] = listed(all[:w.runs], nil), listed(all[w.runs:], nil), []taskIDs{}
+	lists[active] = groupBySubtopology(all[:w.numActive], nil)
+	lists[standby] = groupBySubtopology(all[w.numActive:], nil)
+	lists[warmup] = []taskIDs{}
 	return lists
 }
 
 func (a *assigner) assignActive() {
 	giveTo := func(find func(*taskState) *worker) {
 		for _, t := range a.byPartition {
-			if len(t.at) > 0 {
+			if len(t.assignees) > 0 {
 				continue
 			}
-			if w := find(t); w != nil && len(w.gets) < a.activeShare.each {
-				a.give(t, w)
+			if w := find(t); w != nil && len(w.tasks) < a.activeQuota.perMember {
+				a.assignTo(t, w)
 			}
 		}
 	}
-	giveTo(func(t *taskState) *worker { return t.ran })
+	giveTo(func(t *taskState) *worker { return t.previousActive })
 	giveTo((*taskState).leastLoaded)
-	idle := a.idle()
+	idle := a.processesByLoad()
 	for i := range a.tasks {
-		if t := &a.tasks[i]; len(t.at) == 0 {
+		if t := &a.tasks[i]; len(t.assignees) == 0 {
 			a.assignToLeastLoaded(t, idle)
 		}
 	}
@@ -276,22 +279,22 @@ func (a *assigner) assignStandby(numStandbys int) {
 			continue
 		}
 		for t.missing = numStandbys; t.missing > 0; t.missing-- {
-			w := t.ran
-			if w == nil || t.isAt(w.process) || len(w.gets) >= a.share.each {
+			w := t.previousActive
+			if w == nil || t.isAssignedTo(w.process) || len(w.tasks) >= a.totalQuota.perMember {
 				w = t.leastLoaded()
 			}
-			if w == nil || len(w.gets) >= a.share.each {
+			if w == nil || len(w.tasks) >= a.totalQuota.perMember {
 				break
 			}
-			a.give(t, w)
+			a.assignTo(t, w)
 		}
 	}
-	idle := a.idle()
+	idle := a.processesByLoad()
 	var passed queue // processes that have the task already
 	for i := len(a.tasks) - 1; i >= 0; i-- {
 		t := &a.tasks[i]
 		for t.missing > 0 && len(idle) > 0 {
-			if t.isAt(a.processes[idle[0].place]) {
+			if t.isAssignedTo(a.processes[idle[0].index]) {
 				passed = append(passed, idle.pop())
 				continue
 			}
@@ -310,8 +313,8 @@ func (a *assigner) assignStandby(numStandbys int) {
 func (t *taskState) leastLoaded() *worker {
 	var best *worker
 	for _, c := range t.copies {
-		if !t.isAt(c.w.process) &&
-			(best == nil || len(c.w.gets) < len(best.gets) && c.w.process.load() < best.process.load()) {
+		if !t.isAssignedTo(c.w.process) &&
+			(best == nil || len(c.w.tasks) < len(best.tasks) && c.w.process.load() < best.process.load()) {
 			best = c.w
 		}
 	}
@@ -319,29 +322,29 @@ func (t *taskState) leastLoaded() *worker {
 }
 
 // idle returns the processes ordered by load, and also orders the members of each.
-func (a *assigner) idle() queue {
+func (a *assigner) processesByLoad() queue {
 	idle := make(queue, 0, len(a.processes))
 	for i, p := range a.processes {
-		p.idle = p.idle[:0]
+		p.workersByLoad = p.workersByLoad[:0]
 		for j, w := range p.workers {
-			p.idle = append(p.idle, queueEntry{float64(len(w.gets)), j})
+			p.workersByLoad = append(p.workersByLoad, queueEntry{float64(len(w.tasks)), j})
 		}
-		p.idle.order()
+		p.workersByLoad.heapify()
 		idle = append(idle, queueEntry{p.load(), i})
 	}
-	idle.order()
+	idle.heapify()
 	return idle
 }
 
 // assignToLeastLoaded assigns a task to the least loaded member of the least loaded process.
 func (a *assigner) assignToLeastLoaded(t *taskState, idle queue) {
-	p := a.processes[idle[0].place]
-	w := p.workers[p.idle[0].place]
-	a.give(t, w)
-	p.idle[0].load = float64(len(w.gets))
-	p.idle.sink(0)
+	p := a.processes[idle[0].index]
+	w := p.workers[p.workersByLoad[0].index]
+	a.assignTo(t, w)
+	p.workersByLoad[0].load = float64(len(w.tasks))
+	p.workersByLoad.siftDown(0)
 	idle[0].load = p.load()
-	idle.sink(0)
+	idle.siftDown(0)
 }
 
 // queue is a heap of processes, or of a process's members, with the least load first.
@@ -349,21 +352,21 @@ type queue []queueEntry
 
 type queueEntry struct {
 	load  float64
-	place int // in a list that is sorted by ID
+	index int // in a list that is sorted by ID
 }
 
 func (q queue) less(i, j int) bool {
-	return q[i].load < q[j].load || q[i].load == q[j].load && q[i].place < q[j].place
+	return q[i].load < q[j].load || q[i].load == q[j].load && q[i].index < q[j].index
 }
 
-func (q queue) order() {
+func (q queue) heapify() {
 	for i := len(q)/2 - 1; i >= 0; i-- {
-		q.sink(i)
+		q.siftDown(i)
 	}
 }
 
-// sink moves an element down to its place.
-func (q queue) sink(i int) {
+// siftDown moves an element down to its place.
+func (q queue) siftDown(i int) {
 	for {
 		least := i
 		for child := 2*i + 1; child <= 2*i+2 && child < len(q); child++ {
@@ -384,7 +387,7 @@ func (q *queue) pop() queueEntry {
 	first, last := h[0], len(h)-1
 	h[0] = h[last]
 	*q = h[:last]
-	q.sink(0)
+	q.siftDown(0)
 	return first
 }
 

@@ -65,7 +65,7 @@ func (m *member) describe(target tasksByRole) kmsg.StreamsGroupDescribeResponseG
 	for _, t := range m.tags {
 		w.ClientTags = append(w.ClientTags, kmsg.StreamsGroupDescribeResponseGroupMemberClientTag{Key: t.key, Value: t.value})
 	}
-	w.TaskOffsets, w.TaskEndOffsets = describeOffsets(m.offsets.reached), describeOffsets(m.offsets.end)
+	w.TaskOffsets, w.TaskEndOffsets = describeOffsets(m.offsets.current), describeOffsets(m.offsets.end)
 	w.Assignment, w.TargetAssignment = m.assigned.describe(), target.describe()
 	return w
 }

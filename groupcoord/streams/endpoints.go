@@ -8,40 +8,41 @@ import (
 )
 
 type (
-	locatedPartitions = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
-	activePartition   = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition
-	standbyPartition  = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition
+	endpointPartitions = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
+	activePartition    = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition
+	standbyPartition   = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition
 )
 
-// located caches the partitions that can be queried at a member's endpoint, for one plan.
-type located struct {
-	plan *plan
-	at   locatedPartitions
+// endpointCache caches the partitions that can be queried at a member's endpoint, for one plan.
+type endpointCache struct {
+	plan       *plan
+	partitions endpointPartitions
 }
 
 // endpoints returns the partitions whose state can be queried at each endpoint, with one entry for each member.
-func (h *heartbeat) endpoints() []locatedPartitions {
-	all := []locatedPartitions{}
-	for _, id := range slices.Sorted(maps.Keys(h.g.reachable)) {
-		if m := h.g.reachable[id]; id != h.after.ID && m != h.replaced {
-			all = append(all, h.locate(m))
+func (h *heartbeat) endpoints() []endpointPartitions {
+	all := []endpointPartitions{}
+	for _, id := range slices.Sorted(maps.Keys(h.g.withEndpoint)) {
+		if m := h.g.withEndpoint[id]; id != h.after.ID && m != h.replaced {
+			all = append(all, h.partitionsOf(m))
 		}
 	}
 	if h.after.endpoint != nil {
-		all = append(all, h.locate(h.after))
+		all = append(all, h.partitionsOf(h.after))
 	}
 	return all
 }
 
-func (h *heartbeat) locate(m *member) locatedPartitions {
-	if m.located != nil && m.located.plan == h.plan {
-		return m.located.at
+func (h *heartbeat) partitionsOf(m *member) endpointPartitions {
+	if m.endpointCache != nil && m.endpointCache.plan == h.plan {
+		return m.endpointCache.partitions
 	}
-	l := &located{plan: h.plan}
-	l.at.UserEndpoint = kmsg.Endpoint{Host: m.endpoint.host, Port: m.endpoint.port}
-	l.at.ActivePartitions, l.at.StandbyPartitions = []activePartition{}, []standbyPartition{}
+	l := &endpointCache{plan: h.plan}
+	l.partitions.UserEndpoint = kmsg.Endpoint{Host: m.endpoint.host, Port: m.endpoint.port}
+	l.partitions.ActivePartitions, l.partitions.StandbyPartitions = []activePartition{}, []standbyPartition{}
 	h.eachSource(m.assigned[active], func(topic string, partitions []int32) {
-		l.at.ActivePartitions = append(l.at.ActivePartitions, activePartition{Topic: topic, Partitions: partitions})
+		l.partitions.ActivePartitions = append(l.partitions.ActivePartitions,
+			activePartition{Topic: topic, Partitions: partitions})
 	})
 	copies := tasks{}
 	for _, r := range []role{standby, warmup} {
@@ -50,10 +51,11 @@ func (h *heartbeat) locate(m *member) locatedPartitions {
 		}
 	}
 	h.eachSource(copies, func(topic string, partitions []int32) {
-		l.at.StandbyPartitions = append(l.at.StandbyPartitions, standbyPartition{Topic: topic, Partitions: partitions})
+		l.partitions.StandbyPartitions = append(l.partitions.StandbyPartitions,
+			standbyPartition{Topic: topic, Partitions: partitions})
 	})
-	m.located = l
-	return l.at
+	m.endpointCache = l
+	return l.partitions
 }
 
 // eachSource calls fn with the partitions that tasks read.

@@ -11,7 +11,7 @@ import (
 
 // Group is a streams group. Its shard calls it, one call at a time.
 type Group struct {
-	modern.Roster[*member]
+	modern.BaseGroup[*member]
 
 	// Persistent state:
 
@@ -19,25 +19,25 @@ type Group struct {
 	// and 2 after the first member joins.
 	groupValue
 	topology *topology // nil until the first member joins
-	// reachable has the members with an endpoint, by ID.
-	reachable map[string]*member
+	// withEndpoint has the members with an endpoint, by ID.
+	withEndpoint map[string]*member
 	// targets is the last assignment, by member ID.
 	targets map[string]tasksByRole
 
 	// Derived state:
 
-	// runs counts the members that process a task or still have to revoke it.
-	runs map[task]int
-	// holds counts the members of a process that have a task in a role or still have to revoke it.
-	holds map[holding]int
+	// activeOwners counts the members that process a task or still have to revoke it.
+	activeOwners map[task]int
+	// processOwners counts the members of a process that have a task in a role or still have to revoke it.
+	processOwners map[processTask]int
 	// bytes estimates the memory of the members.
 	bytes int
 
 	// State that is lost with this coordinator:
 
 	// plan is the topology resolved against the topics at planned, which is modern.Topics.TopicsVersion plus 1.
-	plan    *plan
-	planned uint64
+	plan        *plan
+	planVersion uint64
 	// delayedUntil is the Output.Real at which the initial rebalance delay ends.
 	delayedUntil int64
 	// endpointsEpoch counts changes of the mapping from partitions to endpoints.
@@ -46,8 +46,8 @@ type Group struct {
 	shutdownBy string
 }
 
-// holding is a task that a process has.
-type holding struct {
+// processTask is a task that a process has.
+type processTask struct {
 	task
 	role    role
 	process string
@@ -55,10 +55,11 @@ type holding struct {
 
 // New creates an empty group.
 func New(id string, host modern.Host) *Group {
-	g := &Group{groupValue: groupValue{epoch: 1, readyTopology: -1, stored: -1, failed: -1},
-		reachable: map[string]*member{}, targets: map[string]tasksByRole{}, runs: map[task]int{}, holds: map[holding]int{}}
-	g.Roster = modern.NewRoster(id, host, modern.Kind[*member]{Type: modern.Streams, Enroll: g.enroll, Remove: g.remove,
-		WatchRevocation: g.watchRevocation, Since: g.since})
+	g := &Group{groupValue: groupValue{epoch: 1, readyTopology: -1, storedTopologyEpoch: -1, failedTopologyEpoch: -1},
+		withEndpoint: map[string]*member{}, targets: map[string]tasksByRole{}, activeOwners: map[task]int{},
+		processOwners: map[processTask]int{}}
+	g.BaseGroup = modern.NewBaseGroup(id, host, modern.Hooks[*member]{Type: modern.Streams, AddMember: g.addMember,
+		Remove: g.remove, WatchRevocation: g.watchRevocation, AssignmentEpoch: g.assignmentEpoch})
 	return g
 }
 
@@ -75,7 +76,7 @@ func (g *Group) State() string {
 		return "Assigning"
 	}
 	for _, m := range g.Members {
-		if !m.settled(g.Target.Epoch) {
+		if !m.isReconciled(g.Target.Epoch) {
 			return "Reconciling"
 		}
 	}

@@ -31,40 +31,40 @@ type heartbeat struct {
 	isNew bool
 	// replaced is the static member that this one replaces, or nil.
 	replaced *member
-	// has are the tasks that the member reports, if known.
-	has   tasksByRole
-	known bool
+	// owned are the tasks that the member reports, if known.
+	owned      tasksByRole
+	ownedKnown bool
 
-	topology *topology
-	plan     *plan
-	planned  uint64 // a new Group.planned
-	statuses []kmsg.StreamsGroupHeartbeatResponseStatus
-	// assigns is set if the records contain a new assignment. Only then can there be many of them.
-	assigns bool
+	topology    *topology
+	plan        *plan
+	planVersion uint64 // a new Group.planned
+	statuses    []kmsg.StreamsGroupHeartbeatResponseStatus
+	// hasNewAssignment is set if the records contain a new assignment. Only then can there be many of them.
+	hasNewAssignment bool
 }
 
 // Heartbeat handles a member that joins, stays or leaves. The request must have passed Check.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.StreamsGroupHeartbeatRequest, done Answer) {
-	if r.MemberEpoch == modern.Leaves || r.MemberEpoch == modern.LeavesAWhile {
+	if r.MemberEpoch == modern.LeaveEpoch || r.MemberEpoch == modern.StaticLeaveEpoch {
 		g.leave(out, r, done)
 		return
 	}
 	h := &heartbeat{g: g, out: out, r: r, statuses: []kmsg.StreamsGroupHeartbeatResponseStatus{}}
-	h.has, h.known = reported(r)
-	refused := h.find()
-	if refused == nil {
-		refused = h.update(c)
+	h.owned, h.ownedKnown = reportedTasks(r)
+	kafkaErr := h.findMember()
+	if kafkaErr == nil {
+		kafkaErr = h.update(c)
 	}
-	if refused == nil {
-		refused = h.arrange()
+	if kafkaErr == nil {
+		kafkaErr = h.resolveTopology()
 	}
-	if refused != nil {
-		reject(out, r, refused, done)
+	if kafkaErr != nil {
+		reject(out, r, kafkaErr, done)
 		return
 	}
-	epoch := h.raiseEpoch()
+	epoch := h.bumpEpoch()
 	target, targetEpoch := h.target(epoch)
-	next, ok := g.reconcile(h.after, target, targetEpoch, h.has, h.known)
+	next, ok := g.reconcile(h.after, target, targetEpoch, h.owned, h.ownedKnown)
 	if !ok {
 		reject(out, r, h.fenced(), done)
 		return
@@ -76,12 +76,12 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.StreamsGro
 	h.write(done)
 }
 
-// find finds the member, or creates one, and checks its epoch.
-func (h *heartbeat) find() *metadata.Refusal {
-	m, replaces, refused := h.g.Find(h.r.MemberID, h.r.InstanceID, h.r.MemberEpoch)
+// findMember finds the member, or creates one, and checks its epoch.
+func (h *heartbeat) findMember() *metadata.Refusal {
+	m, replaces, kafkaErr := h.g.Find(h.r.MemberID, h.r.InstanceID, h.r.MemberEpoch)
 	switch {
-	case refused != nil:
-		return h.g.explain(refused, h.r, m)
+	case kafkaErr != nil:
+		return h.g.memberError(kafkaErr, h.r, m)
 	case replaces:
 		h.replace(m)
 	case m == nil:
@@ -95,14 +95,14 @@ func (h *heartbeat) find() *metadata.Refusal {
 // checkEpoch validates the member's epoch. The member may not know yet that it has reached the latest one.
 func (h *heartbeat) checkEpoch() *metadata.Refusal {
 	m, epoch := h.before, h.r.MemberEpoch
-	if epoch == modern.Joins || epoch == m.Epoch {
+	if epoch == modern.JoinEpoch || epoch == m.Epoch {
 		return nil
 	}
-	if epoch > m.Epoch || epoch != m.PreviousEpoch || !h.known {
+	if epoch > m.Epoch || epoch != m.PreviousEpoch || !h.ownedKnown {
 		return h.fenced()
 	}
 	for r := range numRoles {
-		for t := range h.has[r] {
+		for t := range h.owned[r] {
 			if !m.assigned[r].has(t) {
 				return h.fenced()
 			}
@@ -117,33 +117,33 @@ func (h *heartbeat) fenced() *metadata.Refusal {
 		h.before.Epoch, h.r.MemberEpoch)
 }
 
-// explain adds a message to an error of modern.Roster.Find, which returned m with it.
-func (g *Group) explain(refused *kerr.Error, r *kmsg.StreamsGroupHeartbeatRequest, m *member) *metadata.Refusal {
-	switch refused {
+// memberError adds a message to an error of modern.Roster.Find, which returned m with it.
+func (g *Group) memberError(kafkaErr *kerr.Error, r *kmsg.StreamsGroupHeartbeatRequest, m *member) *metadata.Refusal {
+	switch kafkaErr {
 	case kerr.GroupMaxSizeReached:
-		return metadata.Refuse(refused, "The group has %d members, and may not have more.", len(g.Members))
+		return metadata.Refuse(kafkaErr, "The group has %d members, and may not have more.", len(g.Members))
 	case kerr.UnreleasedInstanceID:
-		return metadata.Refuse(refused, "Member %s still has instance id %s.", m.ID, *r.InstanceID)
+		return metadata.Refuse(kafkaErr, "Member %s still has instance id %s.", m.ID, *r.InstanceID)
 	case kerr.FencedInstanceID:
-		return metadata.Refuse(refused, "Member %s has taken instance id %s.", m.ID, *r.InstanceID)
+		return metadata.Refuse(kafkaErr, "Member %s has taken instance id %s.", m.ID, *r.InstanceID)
 	}
-	return metadata.Refuse(refused, "Group %s has no member %s.", r.Group, r.MemberID)
+	return metadata.Refuse(kafkaErr, "Group %s has no member %s.", r.Group, r.MemberID)
 }
 
 // replace gives the member the place and the tasks of a static member.
 func (h *heartbeat) replace(static *member) {
 	g := h.g
 	m := *static
-	m.Seat, m.located, m.offsets = modern.Seat{ID: h.r.MemberID}, nil, taskOffsets{}
+	m.BaseMember, m.endpointCache, m.offsets = modern.BaseMember{ID: h.r.MemberID}, nil, taskOffsets{}
 	h.before, h.replaced = &m, static
-	h.records = append(h.records, g.Removal(static.ID)...)
+	h.records = append(h.records, g.MemberRemovalRecords(static.ID)...)
 	h.records = append(h.records, g.memberRecord(&m), g.targetRecord(m.ID, g.targets[static.ID]), g.assignmentRecord(&m))
 }
 
 // update applies the request's fields to the member. Null fields are unchanged.
 func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 	r, m := h.r, *h.before
-	m.clientID, m.clientHost, m.located = c.ClientID, c.ClientHost, nil
+	m.clientID, m.clientHost, m.endpointCache = c.ClientID, c.ClientHost, nil
 	if r.InstanceID != nil {
 		m.instanceID = r.InstanceID
 	}
@@ -161,7 +161,7 @@ func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 	}
 	if r.UserEndpoint != nil {
 		m.endpoint = &endpoint{r.UserEndpoint.Host, r.UserEndpoint.Port}
-	} else if r.MemberEpoch == modern.Joins {
+	} else if r.MemberEpoch == modern.JoinEpoch {
 		m.endpoint = nil
 	}
 	if r.ClientTags != nil {
@@ -188,12 +188,12 @@ func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 	return nil
 }
 
-// arrange resolves the topology against the current topics.
-func (h *heartbeat) arrange() *metadata.Refusal {
+// resolveTopology resolves the topology against the current topics.
+func (h *heartbeat) resolveTopology() *metadata.Refusal {
 	g := h.g
 	h.topology, h.plan = g.topology, g.plan
-	if asked := h.r.Topology; asked != nil && (g.topology == nil || asked.Epoch >= g.topology.epoch) {
-		t := newTopology(asked.Epoch, asked.Subtopologies)
+	if requested := h.r.Topology; requested != nil && (g.topology == nil || requested.Epoch >= g.topology.epoch) {
+		t := newTopology(requested.Epoch, requested.Subtopologies)
 		if g.topology == nil {
 			h.topology = t
 		} else if !t.equal(g.topology) {
@@ -204,21 +204,21 @@ func (h *heartbeat) arrange() *metadata.Refusal {
 		return metadata.Refuse(kerr.InvalidRequest, "The group has no topology.")
 	}
 	if h.after.topologyEpoch < h.topology.epoch {
-		h.statuses = append(h.statuses, staleTopology.because(fmt.Sprintf(
+		h.statuses = append(h.statuses, staleTopology.withDetail(fmt.Sprintf(
 			"the member has topology epoch %d, but the group has %d", h.after.topologyEpoch, h.topology.epoch)))
 	}
-	h.planned = g.Host.Topics.TopicsVersion() + 1
-	if h.plan == nil || h.planned != g.planned {
-		p, refused := arrange(h.topology, g.Host.Topics)
-		if refused != nil {
-			return refused
+	h.planVersion = g.Host.Topics.TopicsVersion() + 1
+	if h.plan == nil || h.planVersion != g.planVersion {
+		p, kafkaErr := resolveTopology(h.topology, g.Host.Topics)
+		if kafkaErr != nil {
+			return kafkaErr
 		}
 		h.plan = p
 	}
 	if !h.plan.ready() {
 		return nil
 	}
-	for _, has := range h.has {
+	for _, has := range h.owned {
 		for t := range has {
 			if n, ok := h.plan.numTasks[t.subtopology]; !ok || t.partition < 0 || t.partition >= n {
 				return metadata.Refuse(kerr.InvalidRequest, "The topology has no task %s_%d.", t.subtopology, t.partition)
@@ -228,20 +228,20 @@ func (h *heartbeat) arrange() *metadata.Refusal {
 	return nil
 }
 
-// raiseEpoch records the changes, and bumps the group epoch if tasks may have to move.
-func (h *heartbeat) raiseEpoch() (epoch int32) {
+// bumpEpoch records the changes, and bumps the group epoch if tasks may have to move.
+func (h *heartbeat) bumpEpoch() (epoch int32) {
 	g, before, after := h.g, h.before, h.after
-	raise := h.isNew || !before.sameForTasks(&after.memberValue)
-	if h.isNew || !before.sameData(&after.memberValue) {
+	bump := h.isNew || !before.sameAssignmentInputs(&after.memberValue)
+	if h.isNew || !before.sameMetadata(&after.memberValue) {
 		h.records = append(h.records, g.memberRecord(after))
-		raise = raise || h.r.InstanceID == nil
+		bump = bump || h.r.InstanceID == nil
 	}
 	if g.topology == nil {
 		h.records = append(h.records, g.Record(modern.StreamsTopology, "",
 			&topologyValue{h.topology.epoch, h.topology.subtopologies}))
 	}
 	now := g.groupValue
-	if h.planned != g.planned {
+	if h.planVersion != g.planVersion {
 		now.topicsHash = modern.MetadataHash(g.Host.Topics, h.topology.requiredTopics)
 	}
 	now.readyTopology = -1
@@ -249,7 +249,7 @@ func (h *heartbeat) raiseEpoch() (epoch int32) {
 		now.readyTopology = h.topology.epoch
 	}
 	now.settings = g.assignmentSettings()
-	if raise || now.topicsHash != g.topicsHash || now.readyTopology != g.readyTopology ||
+	if bump || now.topicsHash != g.topicsHash || now.readyTopology != g.readyTopology ||
 		!slices.Equal(now.settings, g.groupValue.settings) {
 		now.epoch++
 		h.records = append(h.records, g.Record(modern.StreamsMetadata, "", &now))
@@ -269,15 +269,15 @@ func (h *heartbeat) target(epoch int32) (tasksByRole, int32) {
 	}
 	switch {
 	case now < g.delayedUntil:
-		h.statuses = append(h.statuses, assignmentDelayed.because("the group is waiting for more members"))
+		h.statuses = append(h.statuses, assignmentDelayed.withDetail("the group is waiting for more members"))
 		return tasksByRole{}, g.Target.Epoch
 	case g.Target.Epoch >= epoch:
 		return old, g.Target.Epoch
 	case !g.MayAssign(h.out):
-		h.statuses = append(h.statuses, assignmentDelayed.because("the assignment interval has not elapsed"))
+		h.statuses = append(h.statuses, assignmentDelayed.withDetail("the assignment interval has not elapsed"))
 		return old, g.Target.Epoch
 	}
-	h.assigns = true
+	h.hasNewAssignment = true
 	return h.assign(epoch), epoch
 }
 
@@ -313,7 +313,7 @@ func (h *heartbeat) assign(epoch int32) tasksByRole {
 			target = gets.tasksByRole()
 		}
 	}
-	h.records = append(h.records, g.Assigned(h.out, epoch, h.out.Wall))
+	h.records = append(h.records, g.NewAssignmentRecord(h.out, epoch, h.out.Wall))
 	return target
 }
 
@@ -328,12 +328,12 @@ func (h *heartbeat) write(done Answer) {
 	resp.AcceptableRecoveryLag = settings.Long(config.Group, "streams.acceptable.recovery.lag")
 	changed := !before.assigned.equal(after.assigned)
 	// A member that reports tasks other than its own may have missed the response that assigned them (STRM-14).
-	if r.MemberEpoch == modern.Joins || changed || h.known && !h.has.sameTasks(after.assigned) {
+	if r.MemberEpoch == modern.JoinEpoch || changed || h.ownedKnown && !h.owned.sameTasks(after.assigned) {
 		resp.ActiveTasks, resp.StandbyTasks = after.assigned[active].toResponse(), after.assigned[standby].toResponse()
 		resp.WarmupTasks = after.assigned[warmup].toResponse()
 	}
 	endpointsEpoch := g.endpointsEpoch
-	if !modern.Same(before.endpoint, after.endpoint) || changed && after.endpoint != nil {
+	if !modern.EqualNullable(before.endpoint, after.endpoint) || changed && after.endpoint != nil {
 		endpointsEpoch++
 	}
 	if endpointsEpoch != r.EndpointInformationEpoch { // STRM-08
@@ -351,9 +351,9 @@ func (h *heartbeat) write(done Answer) {
 	h.addStatuses(endedBy)
 	resp.Status = h.statuses
 	revokes := !before.sameAssignment(after)
-	g.WriteHeartbeat(h.out, after.ID, h.records, h.assigns, func(out *coord.Output, m *member) {
+	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
 		if !isFirst {
-			g.plan, g.planned, g.endpointsEpoch, g.shutdownBy = h.plan, h.planned, endpointsEpoch, endedBy
+			g.plan, g.planVersion, g.endpointsEpoch, g.shutdownBy = h.plan, h.planVersion, endpointsEpoch, endedBy
 			g.bytes += after.offsets.size() - m.offsets.size()
 			m.offsets = after.offsets
 		}
@@ -369,7 +369,8 @@ func (h *heartbeat) addStatuses(endedBy string) {
 		h.statuses = append(h.statuses, *h.plan.problem)
 	}
 	if endedBy != "" {
-		h.statuses = append(h.statuses, shutDown.because("member "+endedBy+" requested a shutdown of the application"))
+		h.statuses = append(h.statuses,
+			shutdownApplication.withDetail("member "+endedBy+" requested a shutdown of the application"))
 	}
 	if h.r.Version < 1 {
 		return
@@ -381,7 +382,7 @@ func (h *heartbeat) addStatuses(endedBy string) {
 		}
 	}
 	if len(missing) > 0 {
-		h.statuses = append(h.statuses, missingTags.because("the member has no client.tag."+
+		h.statuses = append(h.statuses, missingTags.withDetail("the member has no client.tag."+
 			strings.Join(missing, ", client.tag.")))
 	}
 }
@@ -396,25 +397,25 @@ func response(r *kmsg.StreamsGroupHeartbeatRequest) *kmsg.StreamsGroupHeartbeatR
 func respond(out *coord.Output, resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic, err error,
 	done Answer) {
 	if err != nil {
-		resp, missing = Failure(resp.Version, err), nil
+		resp, missing = FailureResponse(resp.Version, err), nil
 	}
 	out.Reply(func() { done(resp, missing) })
 }
 
-// Failure is the response to a heartbeat that the coordinator failed to process.
-func Failure(version int16, err error) *kmsg.StreamsGroupHeartbeatResponse {
+// FailureResponse is the response to a heartbeat that the coordinator failed to process.
+func FailureResponse(version int16, err error) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := response(&kmsg.StreamsGroupHeartbeatRequest{Version: version})
 	resp.ErrorCode = coord.ResponseCode(err)
 	return resp
 }
 
-func reject(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, refused *metadata.Refusal, done Answer) {
-	out.Reply(func() { done(Refusal(r, refused), nil) })
+func reject(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.Refusal, done Answer) {
+	out.Reply(func() { done(Refusal(r, kafkaErr), nil) })
 }
 
 // Refusal is the response to a heartbeat that is rejected.
-func Refusal(r *kmsg.StreamsGroupHeartbeatRequest, refused *metadata.Refusal) *kmsg.StreamsGroupHeartbeatResponse {
+func Refusal(r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.Refusal) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := response(r)
-	resp.ErrorCode, resp.ErrorMessage = refused.Kafka.Code, &refused.Message
+	resp.ErrorCode, resp.ErrorMessage = kafkaErr.Kafka.Code, &kafkaErr.Message
 	return resp
 }

@@ -8,9 +8,9 @@ import (
 
 // leave removes a member. A static member may leave temporarily.
 func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, done Answer) {
-	m, refused := g.Named(r.MemberID, r.InstanceID)
-	if refused != nil {
-		reject(out, r, g.explain(refused, r, m), done)
+	m, kafkaErr := g.ValidateMember(r.MemberID, r.InstanceID)
+	if kafkaErr != nil {
+		reject(out, r, g.memberError(kafkaErr, r, m), done)
 		return
 	}
 	resp := response(r)
@@ -23,9 +23,9 @@ func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, d
 		},
 		Done: func(out *coord.Output, err error) { respond(out, resp, nil, err, done) },
 	}
-	if r.MemberEpoch == modern.LeavesAWhile {
+	if r.MemberEpoch == modern.StaticLeaveEpoch {
 		away := *m
-		away.Epoch, away.assigned, away.revoking = modern.LeavesAWhile, m.assigned.withEpoch(0), tasksByRole{}
+		away.Epoch, away.assigned, away.revoking = modern.StaticLeaveEpoch, m.assigned.withEpoch(0), tasksByRole{}
 		w.Records = []coord.Record{g.assignmentRecord(&away)}
 	} else {
 		w.Records = g.removalRecords(m)
@@ -37,7 +37,7 @@ func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, d
 func (g *Group) removalRecords(members ...*member) []coord.Record {
 	now := g.groupValue
 	now.epoch++
-	return g.Without(members, now.epoch, g.Record(modern.StreamsMetadata, "", &now))
+	return g.RemovalRecords(members, now.epoch, g.Record(modern.StreamsMetadata, "", &now))
 }
 
 // remove is modern.Kind.Remove.

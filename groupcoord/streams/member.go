@@ -14,17 +14,18 @@ const (
 	// stable: the member has its whole target.
 	stable memberState = 1
 	// revoking: the member must first acknowledge that it has revoked tasks.
-	revoking memberState = 2
+	unrevokedTasks memberState = 2
 	// waiting: other members still own tasks of this member's target.
-	waiting memberState = 3
+	unreleasedTasks memberState = 3
 )
 
 // member is a member of a group.
 type member struct {
-	modern.Seat
+	modern.BaseMember
 	memberValue
-	// located caches the partitions that can be queried at the member's endpoint. It is nil if it must be recomputed.
-	located *located
+	// endpointCache caches the partitions that can be queried at the member's endpoint. It is nil if it must be
+	// recomputed.
+	endpointCache *endpointCache
 	// offsets are the member's task offsets. They aren't in the log.
 	offsets taskOffsets
 
@@ -35,33 +36,35 @@ type member struct {
 }
 
 func newMember(id string) *member {
-	return &member{Seat: modern.Seat{ID: id}, state: stable,
+	return &member{BaseMember: modern.BaseMember{ID: id}, state: stable,
 		memberValue: memberValue{rebalanceTimeoutMillis: -1, topologyEpoch: -1}}
 }
 
-// settled reports whether the member has reached the target of an epoch.
-func (m *member) settled(targetEpoch int32) bool { return m.state == stable && m.Epoch == targetEpoch }
+// isReconciled reports whether the member has reached the target of an epoch.
+func (m *member) isReconciled(targetEpoch int32) bool {
+	return m.state == stable && m.Epoch == targetEpoch
+}
 
 func (m *member) sameAssignment(n *member) bool {
 	return m.Epoch == n.Epoch && m.PreviousEpoch == n.PreviousEpoch && m.state == n.state &&
 		m.assigned.equal(n.assigned) && m.revoking.equal(n.revoking)
 }
 
-// sameData reports whether two states of a member have the same metadata.
-func (v *memberValue) sameData(w *memberValue) bool {
-	return v.sameForTasks(w) && modern.Same(v.instanceID, w.instanceID) && v.clientID == w.clientID &&
+// sameMetadata reports whether two states of a member have the same metadata.
+func (v *memberValue) sameMetadata(w *memberValue) bool {
+	return v.sameAssignmentInputs(w) && modern.EqualNullable(v.instanceID, w.instanceID) && v.clientID == w.clientID &&
 		v.clientHost == w.clientHost && v.rebalanceTimeoutMillis == w.rebalanceTimeoutMillis &&
-		modern.Same(v.endpoint, w.endpoint)
+		modern.EqualNullable(v.endpoint, w.endpoint)
 }
 
-// sameForTasks reports whether the metadata that affects the assignment is unchanged.
-func (v *memberValue) sameForTasks(w *memberValue) bool {
-	return v.topologyEpoch == w.topologyEpoch && v.processID == w.processID && modern.Same(v.rackID, w.rackID) &&
+// sameAssignmentInputs reports whether the metadata that affects the assignment is unchanged.
+func (v *memberValue) sameAssignmentInputs(w *memberValue) bool {
+	return v.topologyEpoch == w.topologyEpoch && v.processID == w.processID && modern.EqualNullable(v.rackID, w.rackID) &&
 		slices.Equal(v.tags, w.tags)
 }
 
-// since is modern.Kind.Since. A member commits for its active tasks.
-func (g *Group) since(m *member, topic [16]byte, partition int32) (epoch int32, has bool) {
+// assignmentEpoch is modern.Kind.Since. A member commits for its active tasks.
+func (g *Group) assignmentEpoch(m *member, topic [16]byte, partition int32) (epoch int32, has bool) {
 	if g.topology == nil {
 		return 0, false
 	}
@@ -76,7 +79,7 @@ func (g *Group) since(m *member, topic [16]byte, partition int32) (epoch int32, 
 // watchRevocation gives a member that must revoke tasks its rebalance timeout to do so.
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	g.CancelDeadline(m)
-	if m.state == revoking {
+	if m.state == unrevokedTasks {
 		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its tasks within the rebalance timeout")
 	}
 }

@@ -24,7 +24,7 @@ type instance struct {
 func (m *instance) beat(d *driver, lost bool) {
 	r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	r.Version, r.Group, r.MemberID, r.MemberEpoch = 1, "g", m.id, m.epoch
-	if m.epoch == modern.Joins {
+	if m.epoch == modern.JoinEpoch {
 		r.Topology, r.RebalanceTimeoutMillis, r.ProcessID = d.topology, 60_000, &m.process
 		m.has = [numRoles][]kmsg.TaskIDs{{}, {}, {}}
 	}
@@ -37,7 +37,7 @@ func (m *instance) beat(d *driver, lost bool) {
 			case lost:
 				m.told = false
 			case resp.ErrorCode != 0:
-				m.epoch, m.told, m.has = modern.Joins, false, [numRoles][]kmsg.TaskIDs{}
+				m.epoch, m.told, m.has = modern.JoinEpoch, false, [numRoles][]kmsg.TaskIDs{}
 			default:
 				m.epoch, m.told = resp.MemberEpoch, resp.ActiveTasks == nil
 				if !m.told {

@@ -6,7 +6,7 @@ import (
 
 // taskOffsets is the progress of a member's task state: the sums of its changelog offsets, and of their end offsets. A
 // member also reports tasks that it no longer owns but whose state it still has.
-type taskOffsets struct{ reached, end map[task]int64 }
+type taskOffsets struct{ current, end map[task]int64 }
 
 // update applies what a request reports. It returns false if that names a task twice.
 func (o *taskOffsets) update(r *kmsg.StreamsGroupHeartbeatRequest) bool {
@@ -23,7 +23,7 @@ func (o *taskOffsets) update(r *kmsg.StreamsGroupHeartbeatRequest) bool {
 			(*into)[t] = x.Offset
 		}
 	}
-	read(&o.reached, r.TaskOffsets)
+	read(&o.current, r.TaskOffsets)
 	read(&o.end, r.TaskEndOffsets)
 	return unique
 }
@@ -31,7 +31,7 @@ func (o *taskOffsets) update(r *kmsg.StreamsGroupHeartbeatRequest) bool {
 // size estimates the memory of the offsets.
 func (o *taskOffsets) size() int {
 	const entry = 64
-	return entry * (len(o.reached) + len(o.end))
+	return entry * (len(o.current) + len(o.end))
 }
 
 // size estimates the memory of the member. Its assignment isn't counted, because the client doesn't control it.

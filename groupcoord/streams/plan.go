@@ -16,16 +16,16 @@ import (
 type status int8
 
 const (
-	staleTopology     status = 0
-	missingSources    status = 1
-	wrongPartitions   status = 2
-	missingInternal   status = 3
-	shutDown          status = 4
-	assignmentDelayed status = 5
-	missingTags       status = 6 // since v1
+	staleTopology       status = 0
+	missingSources      status = 1
+	wrongPartitions     status = 2
+	missingInternal     status = 3
+	shutdownApplication status = 4
+	assignmentDelayed   status = 5
+	missingTags         status = 6 // since v1
 )
 
-func (s status) because(detail string) kmsg.StreamsGroupHeartbeatResponseStatus {
+func (s status) withDetail(detail string) kmsg.StreamsGroupHeartbeatResponseStatus {
 	return kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: int8(s), StatusDetail: detail}
 }
 
@@ -44,17 +44,17 @@ type plan struct {
 
 func (p *plan) ready() bool { return p.problem == nil }
 
-// arranger determines the partition counts of internal topics.
-type arranger struct {
+// topologyResolver determines the partition counts of internal topics.
+type topologyResolver struct {
 	t      *topology
 	topics modern.Topics
 	// decided are the internal topics whose partition count is known.
 	decided map[string]int32
 }
 
-// arrange computes a plan. It rejects topologies that no set of topics could satisfy.
-func arrange(t *topology, topics modern.Topics) (*plan, *metadata.Refusal) {
-	a := arranger{t, topics, map[string]int32{}}
+// resolveTopology computes a plan. It rejects topologies that no set of topics could satisfy.
+func resolveTopology(t *topology, topics modern.Topics) (*plan, *metadata.Refusal) {
+	a := topologyResolver{t, topics, map[string]int32{}}
 	problem := a.findSources()
 	if problem == nil {
 		if err := a.decideRepartition(); err != nil {
@@ -69,14 +69,14 @@ func arrange(t *topology, topics modern.Topics) (*plan, *metadata.Refusal) {
 }
 
 // count returns how many partitions a topic has, or will have; 0 if that isn't known.
-func (a *arranger) count(topic string) int32 {
+func (a *topologyResolver) count(topic string) int32 {
 	if _, n, ok := a.topics.TopicByName(topic); ok {
 		return n
 	}
 	return a.decided[topic]
 }
 
-func (a *arranger) findSources() *kmsg.StreamsGroupHeartbeatResponseStatus {
+func (a *topologyResolver) findSources() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	missing := map[string]bool{}
 	for i := range a.t.subtopologies {
 		for _, topic := range a.t.subtopologies[i].SourceTopics {
@@ -88,13 +88,13 @@ func (a *arranger) findSources() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	if len(missing) == 0 {
 		return nil
 	}
-	return new(missingSources.because("source topics are missing: " + summarize(slices.Sorted(maps.Keys(missing)))))
+	return new(missingSources.withDetail("source topics are missing: " + summarize(slices.Sorted(maps.Keys(missing)))))
 }
 
 // decideRepartition determines the partition count of all repartition topics: the one that the application requests, or
 // else the largest among the source topics of the subtopology that writes it. A subtopology that reads only repartition
 // topics waits until one of them is decided.
-func (a *arranger) decideRepartition() *metadata.Refusal {
+func (a *topologyResolver) decideRepartition() *metadata.Refusal {
 	subs := a.t.subtopologies
 	for i := range subs {
 		for _, r := range subs[i].RepartitionSourceTopics {
@@ -148,7 +148,7 @@ func (a *arranger) decideRepartition() *metadata.Refusal {
 
 // largestInput returns the largest number of partitions of the topics that a subtopology reads, as far as it is
 // decided.
-func (a *arranger) largestInput(s *subtopology) int32 {
+func (a *topologyResolver) largestInput(s *subtopology) int32 {
 	n := int32(0)
 	for _, r := range s.RepartitionSourceTopics {
 		n = max(n, a.decided[r.Topic])
@@ -162,7 +162,7 @@ func (a *arranger) largestInput(s *subtopology) int32 {
 // copartition gives topics that are joined with each other the same partition count. Source topics take precedence.
 // Without them, the repartition topics with a fixed count do: all those of the topology, as in Kafka. Otherwise the
 // largest count applies.
-func (a *arranger) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
+func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	var fixed []string
 	for i := range a.t.subtopologies {
 		for _, r := range a.t.subtopologies[i].RepartitionSourceTopics {
@@ -184,7 +184,8 @@ func (a *arranger) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 				n, same, sources = fixedCount, fixedSame, fixed
 			}
 			if !same {
-				return new(wrongPartitions.because("these topics must have the same number of partitions: " + summarize(sources)))
+				return new(wrongPartitions.withDetail("these topics must have the same number of partitions: " +
+					summarize(sources)))
 			}
 			for _, i := range g.RepartitionSourceTopics {
 				if len(sources) == 0 {
@@ -194,7 +195,7 @@ func (a *arranger) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 			for _, i := range g.RepartitionSourceTopics {
 				r := s.RepartitionSourceTopics[i]
 				if r.NumPartitions != 0 && a.count(r.Topic) != n {
-					return new(wrongPartitions.because(fmt.Sprintf("repartition topic %s must have %d partitions", r.Topic, n)))
+					return new(wrongPartitions.withDetail(fmt.Sprintf("repartition topic %s must have %d partitions", r.Topic, n)))
 				}
 				a.decided[r.Topic] = n
 			}
@@ -204,7 +205,7 @@ func (a *arranger) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 }
 
 // sameCount returns how many partitions topics have; false if they don't have the same number.
-func (a *arranger) sameCount(topics []string) (n int32, same bool) {
+func (a *topologyResolver) sameCount(topics []string) (n int32, same bool) {
 	for i, topic := range topics {
 		if has := a.count(topic); i == 0 {
 			n = has
@@ -216,7 +217,7 @@ func (a *arranger) sameCount(topics []string) (n int32, same bool) {
 }
 
 // plan counts tasks, and compares the internal topics with those that exist.
-func (a *arranger) plan() (*plan, *metadata.Refusal) {
+func (a *topologyResolver) plan() (*plan, *metadata.Refusal) {
 	p := &plan{numTasks: map[string]int32{}, partitions: a.decided}
 	var internal []*kmsg.TopicInfo
 	for i := range a.t.subtopologies {
@@ -249,7 +250,7 @@ func (a *arranger) plan() (*plan, *metadata.Refusal) {
 		case !exists:
 			missing[info.Topic] = newTopic(info, wants)
 		case has != wants:
-			return &plan{problem: new(wrongPartitions.because(
+			return &plan{problem: new(wrongPartitions.withDetail(
 				fmt.Sprintf("topic %s has %d partitions, but needs %d", info.Topic, has, wants)))}, nil
 		}
 	}
@@ -258,7 +259,7 @@ func (a *arranger) plan() (*plan, *metadata.Refusal) {
 		for _, name := range names {
 			p.missing = append(p.missing, missing[name])
 		}
-		p.problem = new(missingInternal.because("internal topics are missing: " + summarize(names)))
+		p.problem = new(missingInternal.withDetail("internal topics are missing: " + summarize(names)))
 	}
 	return p, nil
 }

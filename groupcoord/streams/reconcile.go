@@ -15,12 +15,12 @@ func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has 
 		if m.Epoch == targetEpoch {
 			return m, true
 		}
-	case revoking:
+	case unrevokedTasks:
 		if !gaveUp(m.revoking) {
 			return m, true
 		}
 		epoch++
-	case waiting:
+	case unreleasedTasks:
 	default: // a state of a newer version
 		if !known || !has.empty() {
 			return nil, false
@@ -29,19 +29,19 @@ func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has 
 	}
 	s := g.step(m, target, targetEpoch)
 	next := *m
-	next.PreviousEpoch, next.located = m.Epoch, nil
+	next.PreviousEpoch, next.endpointCache = m.Epoch, nil
 	mustRevoke := !s.revoke.empty() && !gaveUp(s.revoke)
 	s.promote(m.assigned, target[active], mustRevoke)
 	if mustRevoke {
-		next.state, next.Epoch, next.assigned, next.revoking = revoking, epoch, s.keep, s.revoke
+		next.state, next.Epoch, next.assigned, next.revoking = unrevokedTasks, epoch, s.keep, s.revoke
 		return &next, true
 	}
 	for r := range numRoles {
 		maps.Copy(s.keep[r], s.add[r])
 	}
 	next.state, next.Epoch, next.assigned, next.revoking = stable, targetEpoch, s.keep, tasksByRole{}
-	if s.waits {
-		next.state = waiting
+	if s.hasUnreleased {
+		next.state = unreleasedTasks
 	}
 	return &next, true
 }
@@ -49,8 +49,8 @@ func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has 
 // step is the difference between a member's assignment and its target.
 type step struct {
 	keep, revoke, add tasksByRole
-	// waits is set if the member must wait for tasks that others still have.
-	waits bool
+	// hasUnreleased is set if the member must wait for tasks that others still have.
+	hasUnreleased bool
 }
 
 func (g *Group) step(m *member, target tasksByRole, targetEpoch int32) (s step) {
@@ -70,17 +70,17 @@ func (g *Group) step(m *member, target tasksByRole, targetEpoch int32) (s step) 
 		for t := range target[r] {
 			switch {
 			case m.assigned[r].has(t):
-			case g.taken(m, r, t):
-				s.waits = true
+			case g.isUnreleased(m, r, t):
+				s.hasUnreleased = true
 			default:
 				s.add[r][t] = since
 			}
 		}
 	}
 	// The member need not give up the state of a task whose role changes.
-	s.change(m.assigned[active], active, standby)
-	s.change(m.assigned[standby], standby, warmup)
-	s.change(m.assigned[warmup], warmup, standby)
+	s.changeRole(m.assigned[active], active, standby)
+	s.changeRole(m.assigned[standby], standby, warmup)
+	s.changeRole(m.assigned[warmup], warmup, standby)
 	for _, r := range []role{standby, warmup} {
 		for t := range m.assigned[r] {
 			if target[active].has(t) {
@@ -91,9 +91,9 @@ func (g *Group) step(m *member, target tasksByRole, targetEpoch int32) (s step) 
 	return s
 }
 
-// change immediately assigns tasks that the member already has in another role. It still has to stop processing an
+// changeRole immediately assigns tasks that the member already has in another role. It still has to stop processing an
 // active task.
-func (s *step) change(has tasks, from, to role) {
+func (s *step) changeRole(has tasks, from, to role) {
 	for t := range has {
 		if s.add[to].has(t) {
 			delete(s.add[to], t)
@@ -116,11 +116,11 @@ func (s *step) promote(has tasksByRole, target tasks, mustRevoke bool) {
 	}
 }
 
-// taken reports whether a task can't be assigned to a member in a role yet. No other member may have it as an active
-// task (STRM-05), and a process can hold a task's state only once.
-func (g *Group) taken(m *member, r role, t task) bool {
+// isUnreleased reports whether a task can't be assigned to a member in a role yet. No other member may have it as an
+// active task (STRM-05), and a process can hold a task's state only once.
+func (g *Group) isUnreleased(m *member, r role, t task) bool {
 	for other := range numRoles {
-		n := g.holds[holding{t, other, m.processID}]
+		n := g.processOwners[processTask{t, other, m.processID}]
 		if m.assigned[other].has(t) {
 			n--
 		}
@@ -128,5 +128,5 @@ func (g *Group) taken(m *member, r role, t task) bool {
 			return true
 		}
 	}
-	return r == active && g.runs[t] > 0
+	return r == active && g.activeOwners[t] > 0
 }

@@ -18,8 +18,8 @@ type (
 		readyTopology int32
 		// settings are those that the last assignment was computed with.
 		settings []pair
-		// stored and failed are about Java plugins, which this program doesn't run. They are kept as they are.
-		stored, failed int32
+		// storedTopologyEpoch and failed are about Java plugins, which this program doesn't run. They are kept as they are.
+		storedTopologyEpoch, failedTopologyEpoch int32
 	}
 	// topologyValue is StreamsGroupTopologyValue.
 	topologyValue struct {
@@ -61,7 +61,7 @@ func (v *groupValue) Fields(c *schema.Codec) {
 	}
 	c.Tags(int32Tag(0, &v.readyTopology), schema.Tag{Number: 1, Present: v.settings != nil, Field: func(c *schema.Codec) {
 		schema.NullableArray(c, &v.settings, pairFields)
-	}}, int32Tag(2, &v.stored), int32Tag(3, &v.failed))
+	}}, int32Tag(2, &v.storedTopologyEpoch), int32Tag(3, &v.failedTopologyEpoch))
 }
 
 func pairFields(c *schema.Codec, p *pair) {

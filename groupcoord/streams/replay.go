@@ -6,14 +6,14 @@ import (
 )
 
 // Replay is part of modern.Group. After compaction the records of a member may come in any order.
-func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
+func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if value == nil {
-		g.replayTombstone(kind, about)
+		g.replayTombstone(kind, subkey)
 		return nil
 	}
 	switch kind {
 	case modern.StreamsMetadata:
-		v := groupValue{readyTopology: -1, stored: -1, failed: -1}
+		v := groupValue{readyTopology: -1, storedTopologyEpoch: -1, failedTopologyEpoch: -1}
 		if err = schema.ReadValue(value, &v); err == nil {
 			g.groupValue = v
 		}
@@ -22,12 +22,12 @@ func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
 	case modern.StreamsTarget:
 		err = modern.Read(value, func(v *modern.Target) { g.Target = *v })
 	case modern.StreamsMember:
-		err = modern.Read(value, func(v *memberValue) { g.replayMember(about, *v) })
+		err = modern.Read(value, func(v *memberValue) { g.replayMember(subkey, *v) })
 	case modern.StreamsMemberTarget:
-		err = modern.Read(value, func(v *targetValue) { g.targets[about] = tasksByRoleOf(v.tasks, 0) })
+		err = modern.Read(value, func(v *targetValue) { g.targets[subkey] = tasksByRoleOf(v.tasks, 0) })
 	case modern.StreamsAssignment:
 		err = modern.Read(value, func(v *assignmentValue) {
-			m := g.Replayed(about)
+			m := g.GetOrCreateMember(subkey)
 			m.Epoch, m.PreviousEpoch, m.state = v.epoch, v.previousEpoch, v.state
 			g.setAssignment(m, tasksByRoleOf(v.assigned, v.epoch), tasksByRoleOf(v.revoking, v.epoch))
 		})
@@ -36,7 +36,7 @@ func (g *Group) Replay(kind int16, about string, value []byte) (err error) {
 	return err
 }
 
-func (g *Group) replayTombstone(kind int16, about string) {
+func (g *Group) replayTombstone(kind int16, subkey string) {
 	switch kind {
 	case modern.StreamsMetadata:
 		g.InLog = false
@@ -45,16 +45,16 @@ func (g *Group) replayTombstone(kind int16, about string) {
 	case modern.StreamsTarget:
 		g.Target = modern.Target{Epoch: -1}
 	case modern.StreamsMemberTarget:
-		delete(g.targets, about)
+		delete(g.targets, subkey)
 	case modern.StreamsAssignment:
-		if m := g.Members[about]; m != nil {
-			m.Epoch, m.PreviousEpoch = modern.Leaves, modern.Leaves
+		if m := g.Members[subkey]; m != nil {
+			m.Epoch, m.PreviousEpoch = modern.LeaveEpoch, modern.LeaveEpoch
 			g.setAssignment(m, tasksByRole{}, tasksByRole{})
 		}
 	case modern.StreamsMember:
-		if m := g.Members[about]; m != nil {
+		if m := g.Members[subkey]; m != nil {
 			g.setAssignment(m, tasksByRole{}, tasksByRole{})
-			g.uncount(m)
+			g.removeFromCounts(m)
 			g.Drop(m)
 		}
 		if len(g.Members) == 0 {
@@ -63,38 +63,38 @@ func (g *Group) replayTombstone(kind int16, about string) {
 	}
 }
 
-// enroll is modern.Kind.Enroll.
-func (g *Group) enroll(id string) *member {
+// addMember is modern.Kind.Enroll.
+func (g *Group) addMember(id string) *member {
 	m := newMember(id)
 	g.bytes += m.size()
 	return m
 }
 
 func (g *Group) replayMember(id string, v memberValue) {
-	m := g.Replayed(id)
+	m := g.GetOrCreateMember(id)
 	assigned, revoking := m.assigned, m.revoking
 	g.setAssignment(m, tasksByRole{}, tasksByRole{}) // under its previous process ID
-	g.uncount(m)
+	g.removeFromCounts(m)
 	m.memberValue = v
 	g.setAssignment(m, assigned, revoking)
 	g.bytes += m.size()
 	g.SetInstance(m.instanceID, m)
 	if m.endpoint != nil {
-		g.reachable[id] = m
+		g.withEndpoint[id] = m
 	}
 }
 
-// uncount removes a member from the group's derived state.
-func (g *Group) uncount(m *member) {
+// removeFromCounts removes a member from the group's derived state.
+func (g *Group) removeFromCounts(m *member) {
 	g.bytes -= m.size()
-	delete(g.reachable, m.ID)
+	delete(g.withEndpoint, m.ID)
 	g.UnsetInstance(m.instanceID, m)
 }
 
 // setAssignment replaces a member's tasks.
 func (g *Group) setAssignment(m *member, assigned, revoking tasksByRole) {
 	g.count(m.processID, -1, m.assigned, m.revoking)
-	m.assigned, m.revoking, m.located = assigned, revoking, nil
+	m.assigned, m.revoking, m.endpointCache = assigned, revoking, nil
 	g.count(m.processID, 1, assigned, revoking)
 }
 
@@ -102,9 +102,9 @@ func (g *Group) count(process string, by int, has ...tasksByRole) {
 	for _, d := range has {
 		for r := range numRoles {
 			for t := range d[r] {
-				modern.Count(g.holds, by, holding{t, r, process})
+				modern.AddCounts(g.processOwners, by, processTask{t, r, process})
 				if r == active {
-					modern.Count(g.runs, by, t)
+					modern.AddCounts(g.activeOwners, by, t)
 				}
 			}
 		}

@@ -10,12 +10,12 @@ import (
 // Check validates a request independently of its group.
 func Check(r *kmsg.StreamsGroupHeartbeatRequest) *metadata.Refusal {
 	if r.Topology != nil {
-		if refused := checkTopology(r.Topology); refused != nil {
-			return refused
+		if kafkaErr := checkTopology(r.Topology); kafkaErr != nil {
+			return kafkaErr
 		}
 	}
-	if wrong := checkFields(r); wrong != "" {
-		return metadata.Refuse(kerr.InvalidRequest, "%s", wrong)
+	if problem := checkFields(r); problem != "" {
+		return metadata.Refuse(kerr.InvalidRequest, "%s", problem)
 	}
 	return nil
 }
@@ -31,8 +31,9 @@ func checkFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	if modern.Blank(r.MemberID) {
 		return "The member id is empty."
 	}
-	if wrong := modern.Invalid(r.Group, r.InstanceID, r.RackID, r.MemberEpoch, r.RebalanceTimeoutMillis); wrong != "" {
-		return wrong
+	if problem := modern.ValidateHeartbeat(r.Group, r.InstanceID, r.RackID, r.MemberEpoch,
+		r.RebalanceTimeoutMillis); problem != "" {
+		return problem
 	}
 	reports, has := 0, 0
 	for _, ids := range [][]kmsg.TaskIDs{r.ActiveTasks, r.StandbyTasks, r.WarmupTasks} {
@@ -42,11 +43,11 @@ func checkFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
 		}
 	}
 	switch {
-	case r.MemberEpoch == modern.Joins && (has > 0 || reports != int(numRoles)):
+	case r.MemberEpoch == modern.JoinEpoch && (has > 0 || reports != int(numRoles)):
 		return "A member that joins must report that it has no tasks."
-	case r.MemberEpoch == modern.Joins && r.Topology == nil:
+	case r.MemberEpoch == modern.JoinEpoch && r.Topology == nil:
 		return "A member that joins must name its topology."
-	case r.MemberEpoch != modern.Joins && r.Topology != nil:
+	case r.MemberEpoch != modern.JoinEpoch && r.Topology != nil:
 		return "Only a member that joins can name a topology."
 	case reports != 0 && reports != int(numRoles):
 		return "A member that reports tasks must report those of all three kinds."

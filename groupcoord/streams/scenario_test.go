@@ -132,13 +132,13 @@ func (d *driver) beat(a scenario.Command) {
 	r.InstanceID, r.ProcessID, r.EndpointInformationEpoch = a.Optional("instance"), a.Optional("process"),
 		int32(a.Int("knows", 0))
 	r.ShutdownApplication = slices.Contains(a.Words, "shutdown")
-	if r.MemberEpoch == modern.Joins {
+	if r.MemberEpoch == modern.JoinEpoch {
 		r.Topology, r.RebalanceTimeoutMillis = d.topology, 60000
 		if r.ProcessID == nil {
 			r.ProcessID = new("p-" + r.MemberID)
 		}
 	}
-	if _, ok := a.Named["has"]; ok || r.MemberEpoch == modern.Joins {
+	if _, ok := a.Named["has"]; ok || r.MemberEpoch == modern.JoinEpoch {
 		r.ActiveTasks, r.StandbyTasks, r.WarmupTasks = taskLists(a.List("has")), taskLists(a.List("standby")), taskLists(nil)
 	}
 	if n := a.Int("bulk", 0); n > 0 {

@@ -100,11 +100,11 @@ func (t tasks) bySubtopology() []taskIDs {
 	for x := range t {
 		all = append(all, x)
 	}
-	return listed(all, t)
+	return groupBySubtopology(all, t)
 }
 
-// listed sorts tasks, and lists them by subtopology. Their epochs are those in since, or 0.
-func listed(all []task, since tasks) []taskIDs {
+// groupBySubtopology sorts tasks, and lists them by subtopology. Their epochs are those in since, or 0.
+func groupBySubtopology(all []task, since tasks) []taskIDs {
 	slices.SortFunc(all, compareTasks)
 	ids, numbers := []taskIDs{}, make([]int32, 2*len(all))
 	partitions, epochs := numbers[:len(all)], numbers[len(all):]
@@ -137,15 +137,15 @@ func tasksOf(ids []taskIDs, epoch int32) tasks {
 // toResponse converts the tasks for a response.
 func (t tasks) toResponse() []kmsg.TaskIDs {
 	ids := t.bySubtopology()
-	answer := make([]kmsg.TaskIDs, 0, len(ids))
+	result := make([]kmsg.TaskIDs, 0, len(ids))
 	for _, id := range ids {
-		answer = append(answer, kmsg.TaskIDs{SubtopologyID: id.subtopology, Partitions: id.partitions})
+		result = append(result, kmsg.TaskIDs{SubtopologyID: id.subtopology, Partitions: id.partitions})
 	}
-	return answer
+	return result
 }
 
-// reported returns the tasks that a member reports. known is false if it omits them.
-func reported(r *kmsg.StreamsGroupHeartbeatRequest) (d tasksByRole, known bool) {
+// reportedTasks returns the tasks that a member reports. known is false if it omits them.
+func reportedTasks(r *kmsg.StreamsGroupHeartbeatRequest) (d tasksByRole, known bool) {
 	lists := [numRoles][]kmsg.TaskIDs{active: r.ActiveTasks, standby: r.StandbyTasks, warmup: r.WarmupTasks}
 	for role, ids := range lists {
 		if ids == nil {

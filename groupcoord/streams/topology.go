@@ -86,8 +86,8 @@ func checkTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *metadata.Refus
 			return invalid("Two subtopologies have the id %s.", s.SubtopologyID)
 		}
 		ids[s.SubtopologyID] = true
-		if wrong := checkSubtopology(s); wrong != "" {
-			return invalid("Subtopology %s is invalid: %s.", s.SubtopologyID, wrong)
+		if problem := checkSubtopology(s); problem != "" {
+			return invalid("Subtopology %s is invalid: %s.", s.SubtopologyID, problem)
 		}
 	}
 	return nil
@@ -105,8 +105,8 @@ func checkSubtopology(s *subtopology) string {
 	for _, topic := range topics {
 		if metadata.IsInternalTopic(topic) {
 			return "topic " + topic + " is a Kafka internal topic"
-		} else if refused := metadata.CheckTopicName(topic); refused != nil {
-			return refused.Message
+		} else if kafkaErr := metadata.CheckTopicName(topic); kafkaErr != nil {
+			return kafkaErr.Message
 		}
 	}
 	for _, r := range s.RepartitionSourceTopics {

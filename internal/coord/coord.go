@@ -65,8 +65,8 @@ type Machine interface {
 	Unloaded(out *Output)
 	// Deadline is the Output.Now at which Tick must be called next; ok is false if there is no deadline.
 	Deadline() (nowMillis int64, ok bool)
-	// Patience is the same for Output.Real.
-	Patience() (realMillis int64, ok bool)
+	// RealDeadline is the same for Output.Real.
+	RealDeadline() (realMillis int64, ok bool)
 	// Tick does everything that is due.
 	Tick(out *Output)
 }
@@ -83,7 +83,7 @@ type Log interface {
 	Append(b Batch) (lastOffset int64, err error)
 	// AwaitCommitted calls done once the high watermark is beyond offset, or with the reason why it never will be. If
 	// it already is, AwaitCommitted returns true and doesn't call done. withdraw cancels the wait.
-	AwaitCommitted(offset int64, done func(error)) (already bool, withdraw func())
+	AwaitCommitted(offset int64, done func(error)) (already bool, cancel func())
 	// Leads returns nil while this broker leads the partition under the leader epoch that this Log was created for.
 	Leads() error
 	// MaxBatchBytes is the largest batch that the log takes.
@@ -160,20 +160,20 @@ type Output struct {
 
 	writes  []Write
 	replies []func()
-	// leading are records that the next write starts with.
-	leading []Record
+	// prepended are records that the next write starts with.
+	prepended []Record
 }
 
 // Write writes the records of w after the operation has returned. Writes happen in the order of the calls.
 func (o *Output) Write(w Write) {
-	if len(w.Records) > 0 && len(o.leading) > 0 {
-		w.Records, o.leading = append(o.leading, w.Records...), nil
+	if len(w.Records) > 0 && len(o.prepended) > 0 {
+		w.Records, o.prepended = append(o.prepended, w.Records...), nil
 	}
 	o.writes = append(o.writes, w)
 }
 
-// Lead notes records that the next write with records starts with. If there is none, they are dropped.
-func (o *Output) Lead(records ...Record) { o.leading = append(o.leading, records...) }
+// Prepend notes records that the next write with records starts with. If there is none, they are dropped.
+func (o *Output) Prepend(records ...Record) { o.prepended = append(o.prepended, records...) }
 
 // Reply calls f after the shard's mutex is released.
 func (o *Output) Reply(f func()) { o.replies = append(o.replies, f) }

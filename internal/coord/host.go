@@ -35,16 +35,16 @@ func (h Host) OrProcess() Host {
 	if h.Go != nil {
 		return h
 	}
-	h = process()
+	h = defaultHost()
 	h.WallMillis = func() int64 { return time.Now().UnixMilli() }
 	return h
 }
 
 // HostOf returns the process's own host with a clock that can be moved.
 func HostOf(c *clock.Clock) Host {
-	h := process()
+	h := defaultHost()
 	h.NowMillis, h.WallMillis, h.Clock = c.ElapsedMillis, c.NowMillis, c
-	h.AfterFunc = func(d time.Duration, f func()) Alarm { return alarm{c, c.AfterFunc(d-pastMilli(c), f)} }
+	h.AfterFunc = func(d time.Duration, f func()) Alarm { return alarm{c, c.AfterFunc(d-subMillis(c), f)} }
 	return h
 }
 
@@ -55,12 +55,12 @@ type alarm struct {
 	*clock.Timer
 }
 
-func (a alarm) Reset(d time.Duration) bool { return a.Timer.Reset(d - pastMilli(a.clock)) }
+func (a alarm) Reset(d time.Duration) bool { return a.Timer.Reset(d - subMillis(a.clock)) }
 
-// pastMilli is the part of the clock's time that NowMillis omits.
-func pastMilli(c *clock.Clock) time.Duration { return c.Elapsed() % time.Millisecond }
+// subMillis is the part of the clock's time that NowMillis omits.
+func subMillis(c *clock.Clock) time.Duration { return c.Elapsed() % time.Millisecond }
 
-func process() Host {
+func defaultHost() Host {
 	started := time.Now()
 	now := func() int64 { return time.Since(started).Milliseconds() }
 	after := func(d time.Duration, f func()) Alarm { return time.AfterFunc(d, f) }

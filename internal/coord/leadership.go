@@ -45,13 +45,13 @@ func Follow[M Machine](r *Runtime[M], t *Topic, d metadata.Delta, newInCluster b
 			}
 		case loaded && epoch == c.New.LeaderEpoch:
 		default:
-			take(r, t, c, newInCluster)
+			loadPartition(r, t, c, newInCluster)
 		}
 	}
 }
 
-// take loads a partition that this broker leads.
-func take[M Machine](r *Runtime[M], t *Topic, c metadata.PartitionChange, newInCluster bool) {
+// loadPartition loads a partition that this broker leads.
+func loadPartition[M Machine](r *Runtime[M], t *Topic, c metadata.PartitionChange, newInCluster bool) {
 	p, err := t.Partition(c.Partition)
 	if err != nil {
 		r.Unload(c.Partition)

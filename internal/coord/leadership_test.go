@@ -106,8 +106,8 @@ func TestFollow_CGRP_38_the_shard_is_where_the_leader_is(t *testing.T) {
 	var want []string
 	for i, node := range []int32{0, 1, 2, 0, 0, 2} {
 		if i > 0 {
-			j.Lead(journalTopic, 0, node)
-			j.Tell()
+			j.SetLeader(journalTopic, 0, node)
+			j.PublishMetadata()
 			j.loaded()
 		}
 		key := fmt.Sprintf("k%d", i)
@@ -122,8 +122,8 @@ func TestFollow_CGRP_38_the_shard_is_where_the_leader_is(t *testing.T) {
 			}
 		}
 	}
-	j.Lead(journalTopic, 0, -1)
-	j.Tell()
+	j.SetLeader(journalTopic, 0, -1)
+	j.PublishMetadata()
 	for node := range int32(3) {
 		j.wantNobody(t, node)
 	}
@@ -134,17 +134,17 @@ func TestFollow_a_change_that_skips_leaderships(t *testing.T) {
 	j := newJournals(t, 3)
 	testkit.Check(t, j.write(0, "a"))
 	// Broker 0 is cut off and learns only of the last of three changes. Meanwhile another broker has written.
-	j.Lead(journalTopic, 0, 1, 1, 2)
-	j.Tell(1, 2)
+	j.SetLeader(journalTopic, 0, 1, 1, 2)
+	j.PublishMetadata(1, 2)
 	j.loaded()
-	j.Cut(0)
+	j.Isolate(0)
 	testkit.Check(t, j.write(1, "b"))
-	j.Mend(0)
-	j.Lead(journalTopic, 0, 2, 2)
-	j.Lead(journalTopic, 0, 0, 0, 1, 2)
-	j.Tell(1, 2)
+	j.Reconnect(0)
+	j.SetLeader(journalTopic, 0, 2, 2)
+	j.SetLeader(journalTopic, 0, 0, 0, 1, 2)
+	j.PublishMetadata(1, 2)
 	j.wantNobody(t, 1)
-	j.Tell(0)
+	j.PublishMetadata(0)
 	j.loaded()
 	epoch, ok := j.runtimes[0].LeaderEpoch(0)
 	if !ok || epoch != 3 {
@@ -159,21 +159,21 @@ func TestFollow_a_change_that_skips_leaderships(t *testing.T) {
 func TestFollow_OFFS_01_TXN_24_an_old_leader_acknowledges_nothing(t *testing.T) {
 	j := newJournals(t, 3)
 	testkit.Check(t, j.write(0, "a"))
-	j.Cut(0)
+	j.Isolate(0)
 	lost := make(chan error, 1)
 	go func() { lost <- j.write(0, "lost") }()
-	j.Lead(journalTopic, 0, 1, 1, 2)
-	j.Tell(1, 2)
+	j.SetLeader(journalTopic, 0, 1, 1, 2)
+	j.PublishMetadata(1, 2)
 	j.loaded()
 	testkit.Check(t, j.write(1, "b"))
-	j.Mend(0)
-	j.Tell(0)
+	j.Reconnect(0)
+	j.PublishMetadata(0)
 	if err := <-lost; !notHere(err) {
 		t.Fatalf("a write that was never committed: %v", err)
 	}
 	j.wantRead(t, 1, "0:a=v", "1:b=v")
 	// When broker 0 leads again, it has the other leader's record. Its own uncommitted record is gone.
-	j.Lead(journalTopic, 0, 0, 1, 2, 0)
+	j.SetLeader(journalTopic, 0, 0, 1, 2, 0)
 	for { // it joins the ISR once it has fetched everything
 		p, _ := j.Partition(0, journalTopic, 0)
 		if p.LogEndOffset() == 2 && p.EpochOf(1) == 1 {
@@ -181,7 +181,7 @@ func TestFollow_OFFS_01_TXN_24_an_old_leader_acknowledges_nothing(t *testing.T) 
 		}
 		j.Wake(0, false)
 	}
-	j.Tell()
+	j.PublishMetadata()
 	j.loaded()
 	j.wantRead(t, 0, "0:a=v", "1:b=v")
 }
@@ -330,16 +330,16 @@ func TestFollow_loads_and_unloads_race(t *testing.T) {
 		}()
 	}
 	for i := range 60 {
-		j.Lead(journalTopic, 0, int32(i%3))
+		j.SetLeader(journalTopic, 0, int32(i%3))
 		switch i % 4 {
 		case 0:
-			j.Tell(int32(i%3), int32((i+1)%3), int32((i+2)%3))
+			j.PublishMetadata(int32(i%3), int32((i+1)%3), int32((i+2)%3))
 		case 1:
-			j.Tell(int32((i+2)%3), int32((i+1)%3))
-			j.Tell()
+			j.PublishMetadata(int32((i+2)%3), int32((i+1)%3))
+			j.PublishMetadata()
 		case 2:
-			j.Tell((int32(i) + 1) % 3)
-			j.Tell()
+			j.PublishMetadata((int32(i) + 1) % 3)
+			j.PublishMetadata()
 		default: // no broker learns of this change before the next one
 			continue
 		}
@@ -353,8 +353,8 @@ func TestFollow_loads_and_unloads_race(t *testing.T) {
 	for range 3 {
 		<-writers
 	}
-	j.Lead(journalTopic, 0, 1)
-	j.Tell()
+	j.SetLeader(journalTopic, 0, 1)
+	j.PublishMetadata()
 	j.loaded()
 	list, err := j.read(1)
 	testkit.Check(t, err)

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// parallelOpenings is how many logs may be opened at the same time to be loaded. After a crash, that includes their
+	// parallelOpens is how many logs may be opened at the same time to be loaded. After a crash, that includes their
 	// recovery.
-	parallelOpenings = 8
+	parallelOpens = 8
 	// parallelLongLoads is how many shards with more than shortLogBytes may load at the same time, in addition to
 	// Config.ParallelLoads others.
 	parallelLongLoads = 2
@@ -25,23 +25,23 @@ type loadQueues struct {
 }
 
 func newLoadQueues(parallel int) *loadQueues {
-	return &loadQueues{openings: make(chan struct{}, parallelOpenings), short: make(chan struct{}, parallel),
+	return &loadQueues{openings: make(chan struct{}, parallelOpens), short: make(chan struct{}, parallel),
 		long: longLoadQueue{free: parallelLongLoads}}
 }
 
-// enter opens a log and waits until it may be loaded. The caller then calls leave. If over is closed first, leave is
+// acquire opens a log and waits until it may be loaded. The caller then calls leave. If over is closed first, leave is
 // nil. isLong is called before the wait for a long load.
-func (l *loadQueues) enter(log Log, over <-chan struct{}, isLong func()) (leave func()) {
-	if !enterSlot(l.openings, over) {
+func (l *loadQueues) acquire(log Log, canceled <-chan struct{}, isLong func()) (release func()) {
+	if !acquireSlot(l.openings, canceled) {
 		return nil
 	}
 	bytes := openedSize(log)
 	<-l.openings
 	if bytes > shortLogBytes {
 		isLong()
-		return l.long.enter(bytes, over)
+		return l.long.acquire(bytes, canceled)
 	}
-	if !enterSlot(l.short, over) {
+	if !acquireSlot(l.short, canceled) {
 		return nil
 	}
 	return func() { <-l.short }
@@ -55,11 +55,11 @@ func openedSize(log Log) int64 {
 	return 0
 }
 
-func enterSlot(slots chan struct{}, over <-chan struct{}) bool {
+func acquireSlot(slots chan struct{}, canceled <-chan struct{}) bool {
 	select {
 	case slots <- struct{}{}:
 		return true
-	case <-over:
+	case <-canceled:
 		return false
 	}
 }
@@ -73,21 +73,21 @@ type longLoadQueue struct {
 
 type longLoad struct {
 	bytes int64
-	turn  chan struct{} // closed when the load may begin
+	ready chan struct{} // closed when the load may begin
 }
 
-func (l *longLoadQueue) enter(bytes int64, over <-chan struct{}) (leave func()) {
-	load := &longLoad{bytes: bytes, turn: make(chan struct{})}
+func (l *longLoadQueue) acquire(bytes int64, canceled <-chan struct{}) (release func()) {
+	load := &longLoad{bytes: bytes, ready: make(chan struct{})}
 	l.mu.Lock()
 	// Behind those of the same size.
 	at, _ := slices.BinarySearchFunc(l.waiting, bytes+1, func(w *longLoad, n int64) int { return cmp.Compare(w.bytes, n) })
 	l.waiting = slices.Insert(l.waiting, at, load)
-	l.next()
+	l.startWaiting()
 	l.mu.Unlock()
 	select {
-	case <-load.turn:
-		return l.leave
-	case <-over:
+	case <-load.ready:
+		return l.release
+	case <-canceled:
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,22 +95,22 @@ func (l *longLoadQueue) enter(bytes int64, over <-chan struct{}) (leave func()) 
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 	} else { // it has reached the front of the queue meanwhile
 		l.free++
-		l.next()
+		l.startWaiting()
 	}
 	return nil
 }
 
-func (l *longLoadQueue) leave() {
+func (l *longLoadQueue) release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.free++
-	l.next()
+	l.startWaiting()
 }
 
-// next starts the first waiting loads, up to the limit. l.mu is held.
-func (l *longLoadQueue) next() {
+// startWaiting starts the first waiting loads, up to the limit. l.mu is held.
+func (l *longLoadQueue) startWaiting() {
 	for l.free > 0 && len(l.waiting) > 0 {
-		close(l.waiting[0].turn)
+		close(l.waiting[0].ready)
 		l.waiting = slices.Delete(l.waiting, 0, 1)
 		l.free--
 	}

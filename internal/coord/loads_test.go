@@ -24,7 +24,7 @@ func TestLoadLines_short_logs_do_not_wait_for_long_ones(t *testing.T) {
 		enter := func(name string, bytes int64) {
 			over[name] = make(chan struct{})
 			go func() {
-				if leave := lines.enter(sized{bytes: bytes}, over[name], func() {}); leave != nil {
+				if leave := lines.acquire(sized{bytes: bytes}, over[name], func() {}); leave != nil {
 					begun = append(begun, name)
 					leaves[name] = leave
 				}

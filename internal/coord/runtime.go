@@ -47,7 +47,7 @@ const (
 type Runtime[M Machine] struct {
 	cfg        Config
 	newMachine func(partition, leaderEpoch int32) M
-	lines      *loadQueues
+	loadQueues *loadQueues
 	loads      sync.WaitGroup
 	shortLoads sync.WaitGroup // loads that aren't known to be long
 	watchers   watchers
@@ -66,7 +66,7 @@ func New[M Machine](cfg Config, newMachine func(partition, leaderEpoch int32) M)
 	}
 	return &Runtime[M]{
 		cfg: cfg, newMachine: newMachine,
-		lines: newLoadQueues(cfg.ParallelLoads), shards: map[int32]*shard[M]{},
+		loadQueues: newLoadQueues(cfg.ParallelLoads), shards: map[int32]*shard[M]{},
 	}
 }
 
@@ -95,11 +95,11 @@ func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 	counted := sync.OnceFunc(r.shortLoads.Done)
 	r.cfg.Host.Go(&r.loads, func() {
 		defer counted()
-		leave := r.lines.enter(log, s.loaded, counted)
-		if leave == nil {
+		release := r.loadQueues.acquire(log, s.loaded, counted)
+		if release == nil {
 			return // a request has loaded it already, or it was unloaded
 		}
-		defer leave()
+		defer release()
 		s.load()
 		<-s.loaded // a request may have started the load
 	})
@@ -116,7 +116,7 @@ func (r *Runtime[M]) loadNow(s *shard[M]) {
 
 func (r *Runtime[M]) add(partition, leaderEpoch int32, log Log) *shard[M] {
 	s := &shard[M]{runtime: r, partition: partition, leaderEpoch: leaderEpoch, log: log, state: loading,
-		taken: r.cfg.Host.RealMillis(), loaded: make(chan struct{})}
+		loadRequestedAt: r.cfg.Host.RealMillis(), loaded: make(chan struct{})}
 	r.mu.Lock()
 	if r.closed {
 		r.mu.Unlock()

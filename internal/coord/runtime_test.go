@@ -53,8 +53,8 @@ func (j *journal) Unloaded(out *coord.Output) {
 		out.Reply(func() { p("unloaded") })
 	}
 }
-func (j *journal) Deadline() (int64, bool) { return j.deadline, j.deadline > 0 }
-func (j *journal) Patience() (int64, bool) { return 0, false }
+func (j *journal) Deadline() (int64, bool)     { return j.deadline, j.deadline > 0 }
+func (j *journal) RealDeadline() (int64, bool) { return 0, false }
 func (j *journal) Tick(out *coord.Output) {
 	j.ticks = append(j.ticks, out.Now)
 	j.deadline = 0
@@ -475,14 +475,14 @@ func TestDo_answers_nobody_while_another_broker_may_coordinate(t *testing.T) {
 	r.LoadEmpty(0, 1, l)
 	ran := 0
 	op := func(*journal, *coord.Output) { ran++ }
-	l.Deposed(errors.New("no lease"))
+	l.EndEpoch(errors.New("no lease"))
 	if err := r.Do(0, op); !errors.Is(err, coord.ErrNotCoordinator) || ran != 0 {
 		t.Errorf("%v, and the request ran %d times", err, ran)
 	}
 	if err := r.DoLoaded(0, op); err != nil || ran != 1 {
 		t.Errorf("%v, and what the shard wants ran %d times", err, ran)
 	}
-	l.Deposed(nil)
+	l.EndEpoch(nil)
 	if err := r.Do(0, op); err != nil || ran != 2 {
 		t.Errorf("with a lease again: %v, %d", err, ran)
 	}

@@ -30,18 +30,19 @@ type shard[M Machine] struct {
 	leaderEpoch int32
 	log         Log
 
-	taken int64 // when Load or LoadEmpty was called, in the host's real time
+	loadRequestedAt int64 // when Load or LoadEmpty was called, in the host's real time
 	// claimed reports that a goroutine runs the load, or is about to.
 	claimed atomic.Bool
 	// loaded is closed when the first load has ended, successfully or not, or the shard is unloaded.
-	loaded   chan struct{}
-	loadOver sync.Once
-	hold     clock.Hold // until loaded is closed: timers restored from the log may be due
+	loaded      chan struct{}
+	closeLoaded sync.Once
+	hold        clock.Hold // until loaded is closed: timers restored from the log may be due
 
-	// gone is set by unload before it takes mu, so that a running load ends soon.
-	gone atomic.Bool
-	// signal reports that a commit was reported while mu was held. The holder of mu then checks for committed writes.
-	signal atomic.Bool
+	// unloading is set by unload before it takes mu, so that a running load ends soon.
+	unloading atomic.Bool
+	// commitSignaled reports that a commit was reported while mu was held. The holder of mu then checks for committed
+	// writes.
+	commitSignaled atomic.Bool
 
 	mu      sync.Mutex
 	state   shardState
@@ -50,7 +51,7 @@ type shard[M Machine] struct {
 	lastOffset int64
 	pending    []*pendingWrite // in the order of their offsets
 	// deadline and patience fire for the machine's timers, and patience for the pending writes, too.
-	deadline, patience shardTimer
+	deadline, realDeadline shardTimer
 }
 
 // shardTimer is a timer of a shard.
@@ -60,14 +61,14 @@ type shardTimer struct {
 }
 
 // set schedules the timer. If it would ring earlier, it stays as it is and rings once for nothing.
-func (b *shardTimer) set(after func(time.Duration, func()) Alarm, now, at int64, ring func()) {
+func (b *shardTimer) set(after func(time.Duration, func()) Alarm, now, at int64, fire func()) {
 	if at >= b.at {
 		return
 	}
 	b.at = at
 	wait := time.Duration(max(at-now, 0)) * time.Millisecond
 	if b.alarm == nil {
-		b.alarm = after(wait, ring)
+		b.alarm = after(wait, fire)
 	} else {
 		b.alarm.Reset(wait)
 	}
@@ -81,24 +82,24 @@ func (b *shardTimer) stop() {
 
 // pendingWrite is a write that is in the log and waits for its commit.
 type pendingWrite struct {
-	offset   int64
-	deadline int64 // Output.Real
-	done     func(*Output, error)
-	withdraw func()
-	failure  atomic.Pointer[error]
-	hold     clock.Hold // until done's replies are delivered
+	offset     int64
+	deadline   int64 // Output.Real
+	done       func(*Output, error)
+	cancelWait func()
+	failure    atomic.Pointer[error]
+	hold       clock.Hold // until done's replies are delivered
 }
 
-func (p *pendingWrite) end(out *Output, err error) {
+func (p *pendingWrite) complete(out *Output, err error) {
 	p.done(out, err)
 	if p.hold != (clock.Hold{}) {
 		out.Reply(p.hold.Release)
 	}
 }
 
-func (s *shard[M]) do(op func(M, *Output), asked bool) error {
+func (s *shard[M]) do(op func(M, *Output), fromClient bool) error {
 	s.mu.Lock()
-	if s.state == loading && asked {
+	if s.state == loading && fromClient {
 		s.mu.Unlock()
 		s.awaitLoad()
 		s.mu.Lock()
@@ -112,7 +113,7 @@ func (s *shard[M]) do(op func(M, *Output), asked bool) error {
 		s.mu.Unlock()
 		return ErrNotCoordinator
 	}
-	if asked && s.log.Leads() != nil {
+	if fromClient && s.log.Leads() != nil {
 		s.mu.Unlock()
 		return ErrNotCoordinator
 	}
@@ -131,18 +132,18 @@ func (s *shard[M]) do(op func(M, *Output), asked bool) error {
 
 // awaitLoad starts the load if it hasn't started, and waits for it until loadWaitTimeout has elapsed.
 func (s *shard[M]) awaitLoad() {
-	left := loadWaitTimeout - time.Duration(s.runtime.cfg.Host.RealMillis()-s.taken)*time.Millisecond
+	left := loadWaitTimeout - time.Duration(s.runtime.cfg.Host.RealMillis()-s.loadRequestedAt)*time.Millisecond
 	if left <= 0 {
 		return
 	}
 	if !s.claimed.Load() {
 		s.runtime.loadNow(s)
 	}
-	patience := time.NewTimer(left)
-	defer patience.Stop()
+	timeoutMillis := time.NewTimer(left)
+	defer timeoutMillis.Stop()
 	select {
 	case <-s.loaded:
-	case <-patience.C:
+	case <-timeoutMillis.C:
 	}
 }
 
@@ -151,19 +152,19 @@ func (s *shard[M]) finish(out *Output) {
 	wrote := false
 	func() {
 		defer s.mu.Unlock()
-		wrote = s.settle(out)
-		s.arm(out)
+		wrote = s.flushWrites(out)
+		s.armTimers(out)
 	}()
 	s.runtime.cfg.Host.Note(out.Due)
 	out.Deliver()
 	s.runtime.watchers.notify(wrote)
-	if s.signal.Load() {
-		s.committed()
+	if s.commitSignaled.Load() {
+		s.onCommit()
 	}
 }
 
-// settle executes writes until there are none left, and reports whether any of them had records.
-func (s *shard[M]) settle(out *Output) (wrote bool) {
+// flushWrites executes writes until there are none left, and reports whether any of them had records.
+func (s *shard[M]) flushWrites(out *Output) (wrote bool) {
 	for {
 		writes := out.Writes()
 		if len(writes) == 0 {
@@ -200,17 +201,17 @@ func (s *shard[M]) write(w *Write, out *Output) {
 	}
 	p := &pendingWrite{offset: s.lastOffset, deadline: out.Real + s.runtime.cfg.CommitTimeout.Milliseconds(), done: w.Done,
 		hold: s.runtime.cfg.Host.Hold()}
-	already, withdraw := s.log.AwaitCommitted(p.offset, func(err error) {
+	already, cancel := s.log.AwaitCommitted(p.offset, func(err error) {
 		if err != nil {
 			p.failure.Store(&err)
 		}
-		s.committed()
+		s.onCommit()
 	})
 	if already {
-		p.end(out, nil)
+		p.complete(out, nil)
 		return
 	}
-	p.withdraw = withdraw
+	p.cancelWait = cancel
 	s.pending = append(s.pending, p)
 }
 
@@ -287,20 +288,20 @@ func recordSize(r Record) int {
 	return len(r.Key) + len(r.Value) + overhead
 }
 
-// committed completes the writes that are committed by now. An append can move the high watermark, so the caller may
+// onCommit completes the writes that are committed by now. An append can move the high watermark, so the caller may
 // itself hold the mutex. Then finish calls committed again after it has released the mutex.
-func (s *shard[M]) committed() {
-	s.signal.Store(true)
-	for s.signal.Load() && s.mu.TryLock() {
-		s.signal.Store(false)
+func (s *shard[M]) onCommit() {
+	s.commitSignaled.Store(true)
+	for s.commitSignaled.Load() && s.mu.TryLock() {
+		s.commitSignaled.Store(false)
 		if s.state != active {
 			s.mu.Unlock()
 			return
 		}
 		out := s.runtime.output()
 		s.completePending(out)
-		s.settle(out)
-		s.arm(out)
+		s.flushWrites(out)
+		s.armTimers(out)
 		s.mu.Unlock()
 		s.runtime.cfg.Host.Note(out.Due)
 		out.Deliver()
@@ -315,21 +316,21 @@ func (s *shard[M]) completePending(out *Output) {
 	highWatermark := s.log.HighWatermark()
 	// The high watermark counts only if it was reached under the shard's epoch: in a later epoch, other records may be at
 	// these offsets.
-	deposed := s.log.Leads()
+	notLeader := s.log.Leads()
 	kept := s.pending[:0]
 	var ready []*pendingWrite
 	var errs []error
 	for _, p := range s.pending {
 		switch failure := p.failure.Load(); {
-		case deposed != nil:
-			p.withdraw()
-			ready, errs = append(ready, p), append(errs, deposed)
+		case notLeader != nil:
+			p.cancelWait()
+			ready, errs = append(ready, p), append(errs, notLeader)
 		case p.offset < highWatermark:
 			ready, errs = append(ready, p), append(errs, nil)
 		case failure != nil:
 			ready, errs = append(ready, p), append(errs, *failure)
 		case p.deadline <= out.Real:
-			p.withdraw()
+			p.cancelWait()
 			ready, errs = append(ready, p), append(errs, ErrTimeout)
 		default:
 			kept = append(kept, p)
@@ -338,12 +339,12 @@ func (s *shard[M]) completePending(out *Output) {
 	clear(s.pending[len(kept):])
 	s.pending = kept
 	for i, p := range ready {
-		p.end(out, errs[i])
+		p.complete(out, errs[i])
 	}
 }
 
-// arm sets the bells for the earliest deadlines.
-func (s *shard[M]) arm(out *Output) {
+// armTimers sets the bells for the earliest deadlines.
+func (s *shard[M]) armTimers(out *Output) {
 	if s.state != active {
 		return
 	}
@@ -351,11 +352,11 @@ func (s *shard[M]) arm(out *Output) {
 	if at, ok := s.machine.Deadline(); ok {
 		s.deadline.set(host.AfterFunc, out.Now, at, s.tick)
 	}
-	if at, ok := s.machine.Patience(); ok {
-		s.patience.set(host.AfterReal, out.Real, at, s.tick)
+	if at, ok := s.machine.RealDeadline(); ok {
+		s.realDeadline.set(host.AfterReal, out.Real, at, s.tick)
 	}
 	if len(s.pending) > 0 {
-		s.patience.set(host.AfterReal, out.Real, s.pending[0].deadline, s.tick)
+		s.realDeadline.set(host.AfterReal, out.Real, s.pending[0].deadline, s.tick)
 	}
 }
 
@@ -365,7 +366,7 @@ func (s *shard[M]) tick() {
 		s.mu.Unlock()
 		return
 	}
-	s.deadline.at, s.patience.at = math.MaxInt64, math.MaxInt64
+	s.deadline.at, s.realDeadline.at = math.MaxInt64, math.MaxInt64
 	out := s.runtime.output()
 	s.completePending(out)
 	s.machine.Tick(out)
@@ -373,13 +374,13 @@ func (s *shard[M]) tick() {
 }
 
 func (s *shard[M]) unload() {
-	s.gone.Store(true)
+	s.unloading.Store(true)
 	s.endLoad()
 	s.mu.Lock()
 	was := s.state
 	s.state = unloaded
 	s.deadline.stop()
-	s.patience.stop()
+	s.realDeadline.stop()
 	if was != active {
 		s.mu.Unlock()
 		return
@@ -388,11 +389,11 @@ func (s *shard[M]) unload() {
 	pending := s.pending
 	s.pending = nil
 	for _, p := range pending {
-		p.withdraw()
-		p.end(out, ErrNotCoordinator)
+		p.cancelWait()
+		p.complete(out, ErrNotCoordinator)
 	}
-	if look := s.runtime.unloading.Load(); look != nil {
-		(*look)(s.partition, s.leaderEpoch, s.machine)
+	if inspect := s.runtime.unloading.Load(); inspect != nil {
+		(*inspect)(s.partition, s.leaderEpoch, s.machine)
 	}
 	s.machine.Unloaded(out)
 	// Nothing is written any more. Fail the machine's remaining writes.
@@ -412,7 +413,7 @@ func (s *shard[M]) unload() {
 
 // endLoad wakes the requests that wait for the load.
 func (s *shard[M]) endLoad() {
-	s.loadOver.Do(func() {
+	s.closeLoaded.Do(func() {
 		close(s.loaded)
 		s.hold.Release()
 	})
@@ -427,7 +428,7 @@ func (s *shard[M]) activate(m M, lastOffset int64) {
 		return
 	}
 	s.machine, s.lastOffset, s.state = m, lastOffset, active
-	s.deadline.at, s.patience.at = math.MaxInt64, math.MaxInt64
+	s.deadline.at, s.realDeadline.at = math.MaxInt64, math.MaxInt64
 	out := s.runtime.output()
 	m.Loaded(out)
 	s.finish(out)
@@ -442,7 +443,7 @@ func (s *shard[M]) load() {
 	m, started := s.runtime.newMachine(s.partition, s.leaderEpoch), time.Now()
 	records, end, err := s.replayAll(m)
 	if err != nil {
-		s.loadAgain(err)
+		s.retryLoad(err)
 		return
 	}
 	if records > 0 {
@@ -455,9 +456,9 @@ func (s *shard[M]) load() {
 	}
 }
 
-// loadAgain retries a failed load after a while: no other broker coordinates the partition while this one leads it.
-func (s *shard[M]) loadAgain(err error) {
-	if s.gone.Load() {
+// retryLoad retries a failed load after a while: no other broker coordinates the partition while this one leads it.
+func (s *shard[M]) retryLoad(err error) {
+	if s.unloading.Load() {
 		return
 	}
 	wait := failedLoadRetry
@@ -469,7 +470,7 @@ func (s *shard[M]) loadAgain(err error) {
 			s.partition, "error", err)
 	}
 	s.runtime.cfg.Host.AfterReal(wait, func() {
-		if !s.gone.Load() {
+		if !s.unloading.Load() {
 			s.claimed.Store(false)
 			s.runtime.loadNow(s)
 		}
@@ -487,7 +488,7 @@ func (s *shard[M]) replayAll(m M) (records int, end int64, err error) {
 		return 0, 0, err
 	}
 	for offset < end {
-		if s.gone.Load() {
+		if s.unloading.Load() {
 			return records, end, ErrNotCoordinator
 		}
 		b, err := s.log.Read(offset, loadReadBytes)

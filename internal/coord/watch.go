@@ -50,7 +50,7 @@ func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 
 // Look lets a watcher see a shard's machine, which it must not change. Watchers aren't notified. Errors:
 // ErrNotCoordinator, ErrLoading.
-func (r *Runtime[M]) Look(partition int32, look func(m M)) error {
+func (r *Runtime[M]) Look(partition int32, inspect func(m M)) error {
 	r.mu.RLock()
 	s := r.shards[partition]
 	r.mu.RUnlock()
@@ -60,8 +60,8 @@ func (r *Runtime[M]) Look(partition int32, look func(m M)) error {
 	s.mu.Lock()
 	defer func() {
 		s.mu.Unlock()
-		if s.signal.Load() { // a commit was reported meanwhile
-			s.committed()
+		if s.commitSignaled.Load() { // a commit was reported meanwhile
+			s.onCommit()
 		}
 	}()
 	switch {
@@ -70,10 +70,12 @@ func (r *Runtime[M]) Look(partition int32, look func(m M)) error {
 	case s.state != active || s.log.Leads() != nil:
 		return ErrNotCoordinator
 	}
-	look(s.machine)
+	inspect(s.machine)
 	return nil
 }
 
 // OnUnload calls look with the machine of each loaded shard that is unloaded, as it is after its last response. It
 // replaces an earlier function. The shard's lock is held, so look must not call the Runtime.
-func (r *Runtime[M]) OnUnload(look func(partition, leaderEpoch int32, m M)) { r.unloading.Store(&look) }
+func (r *Runtime[M]) OnUnload(inspect func(partition, leaderEpoch int32, m M)) {
+	r.unloading.Store(&inspect)
+}

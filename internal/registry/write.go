@@ -108,7 +108,7 @@ func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights
 		default:
 			o, err = r.forward(ctx, b, t, change)
 		}
-		if errors.Is(err, errUncertain) && !change.Kind.Repeatable() {
+		if errors.Is(err, errUncertain) && !change.Kind.Idempotent() {
 			return r.timeoutError(err)
 		}
 		return err

@@ -16,7 +16,7 @@ const (
 	// time that a producer waits for its broker.
 	admissionTimeoutMillis = 5_000
 	// concurrentTimeoutMillis is how long an Admission waits for the previous transaction's markers. A coordinator on
-	// this broker waits equally long (Limits.ParkMillis).
+	// this broker waits equally long (Limits.MaxDelayMillis).
 	concurrentTimeoutMillis = 1_000
 	// admissionRetryMin is the first wait before a coordinator is queried again; each further wait is twice as long.
 	// Kafka's add.partitions.to.txn.retry.backoff.ms has the same value.
@@ -54,7 +54,7 @@ type Admission struct {
 
 	waiting atomic.Int32
 	remote  interbroker.Queue[*coordinatorQuery]
-	repeats coord.Alarms
+	retries coord.Alarms
 }
 
 // coordinatorQuery is a pending query to a coordinator.
@@ -63,13 +63,13 @@ type coordinatorQuery struct {
 	producer   Producer
 	partitions []TopicPartition
 	// add reports that the partitions are to be added to the transaction, not only looked up.
-	add   bool
-	reply func(codes []int16)
-	begun int64         // when the query was first sent, in ms on the host's clock
-	wait  time.Duration // how long to wait before the next attempt
+	add       bool
+	reply     func(codes []int16)
+	startedAt int64         // when the query was first sent, in ms on the host's clock
+	backoff   time.Duration // how long to wait before the next attempt
 }
 
-func (x *coordinatorQuery) all(code int16) []int16 {
+func (x *coordinatorQuery) sameCodes(code int16) []int16 {
 	return slices.Repeat([]int16{code}, len(x.partitions))
 }
 
@@ -103,9 +103,9 @@ func (a *Admission) VerifyPartitions(r *VerifyPartitions) {
 }
 
 func (a *Admission) begin(x *coordinatorQuery) {
-	x.begun, x.wait = a.host.RealMillis(), admissionRetryMin
+	x.startedAt, x.backoff = a.host.RealMillis(), admissionRetryMin
 	if a.waiting.Add(1) > maxAdmissions {
-		a.finish(x, x.all(kerr.CoordinatorNotAvailable.Code))
+		a.finish(x, x.sameCodes(kerr.CoordinatorNotAvailable.Code))
 		return
 	}
 	a.sendQuery(x)
@@ -119,13 +119,13 @@ func (a *Admission) finish(x *coordinatorQuery, codes []int16) {
 // sendQuery sends a query to the current coordinator.
 func (a *Admission) sendQuery(x *coordinatorQuery) {
 	node, ok := a.leader(a.local.PartitionFor(x.id))
-	answered := a.handleResult
+	onResult := a.handleResult
 	switch {
 	case !ok:
 		// No transaction has ever been started. This broker's coordinator gives the right error for that.
-		answered = a.finish
+		onResult = a.finish
 	case node < 0:
-		answered(x, x.all(kerr.CoordinatorNotAvailable.Code))
+		onResult(x, x.sameCodes(kerr.CoordinatorNotAvailable.Code))
 		return
 	case node != a.nodeID:
 		a.remote.Ask(interbroker.Lane{Node: node}, x)
@@ -133,28 +133,28 @@ func (a *Admission) sendQuery(x *coordinatorQuery) {
 	}
 	if x.add {
 		a.local.AddPartitions(&AddPartitions{ID: x.id, Producer: x.producer, Partitions: x.partitions, Implicit: true,
-			Reply: func(code int16) { answered(x, x.all(code)) }})
+			Reply: func(code int16) { onResult(x, x.sameCodes(code)) }})
 		return
 	}
 	a.local.VerifyPartitions(&VerifyPartitions{ID: x.id, Producer: x.producer, Partitions: x.partitions,
-		Reply: func(codes []int16) { answered(x, codes) }})
+		Reply: func(codes []int16) { onResult(x, codes) }})
 }
 
 // handleResult completes a query, or retries it later if the coordinator may soon respond differently.
 func (a *Admission) handleResult(x *coordinatorQuery, codes []int16) {
-	patience := int64(0)
+	timeoutMillis := int64(0)
 	for _, code := range codes {
-		patience = max(patience, retryTimeoutFor(code))
+		timeoutMillis = max(timeoutMillis, retryTimeoutFor(code))
 	}
-	if a.host.RealMillis()+x.wait.Milliseconds() >= x.begun+patience {
+	if a.host.RealMillis()+x.backoff.Milliseconds() >= x.startedAt+timeoutMillis {
 		a.finish(x, codes)
 		return
 	}
-	wait := x.wait
-	x.wait = min(2*wait, admissionRetryMax)
-	a.repeats.After(a.host, wait, func(closed bool) {
+	wait := x.backoff
+	x.backoff = min(2*wait, admissionRetryMax)
+	a.retries.After(a.host, wait, func(closed bool) {
 		if closed {
-			a.finish(x, x.all(kerr.CoordinatorNotAvailable.Code))
+			a.finish(x, x.sameCodes(kerr.CoordinatorNotAvailable.Code))
 			return
 		}
 		a.sendQuery(x)
@@ -175,9 +175,9 @@ func retryTimeoutFor(code int16) (millis int64) {
 }
 
 // handleRemoteResponse passes another broker's response on.
-func (a *Admission) handleRemoteResponse(questions []*coordinatorQuery, resp kmsg.Response, err error) {
-	for i, x := range questions {
-		codes := x.all(kerr.CoordinatorNotAvailable.Code)
+func (a *Admission) handleRemoteResponse(queries []*coordinatorQuery, resp kmsg.Response, err error) {
+	for i, x := range queries {
+		codes := x.sameCodes(kerr.CoordinatorNotAvailable.Code)
 		if err == nil {
 			codes = admissionCodes(resp.(*kmsg.AddPartitionsToTxnResponse), i, x)
 		}
@@ -186,21 +186,21 @@ func (a *Admission) handleRemoteResponse(questions []*coordinatorQuery, resp kms
 }
 
 // admissionRequest builds a request from the first n queries.
-func admissionRequest(questions []*coordinatorQuery) (r kmsg.Request, n int) {
-	n = min(len(questions), maxTransactionsPerRequest)
+func admissionRequest(queries []*coordinatorQuery) (r kmsg.Request, n int) {
+	n = min(len(queries), maxTransactionsPerRequest)
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.Version = admissionVersion
-	for _, x := range questions[:n] {
+	for _, x := range queries[:n] {
 		t := kmsg.NewAddPartitionsToTxnRequestTransaction()
 		t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = x.id, x.producer.ID, x.producer.Epoch, !x.add
-		places := map[string]int{}
+		indexes := map[string]int{}
 		for _, p := range x.partitions {
-			i, ok := places[p.Topic]
+			i, ok := indexes[p.Topic]
 			if !ok {
 				topic := kmsg.NewAddPartitionsToTxnRequestTransactionTopic()
 				topic.Topic = p.Topic
 				i = len(t.Topics)
-				places[p.Topic] = i
+				indexes[p.Topic] = i
 				t.Topics = append(t.Topics, topic)
 			}
 			t.Topics[i].Partitions = append(t.Topics[i].Partitions, p.Partition)
@@ -212,21 +212,21 @@ func admissionRequest(questions []*coordinatorQuery) (r kmsg.Request, n int) {
 
 // admissionCodes returns the error codes of the partitions of x, the i-th transaction in the response.
 func admissionCodes(resp *kmsg.AddPartitionsToTxnResponse, i int, x *coordinatorQuery) []int16 {
-	codes := x.all(kerr.UnknownServerError.Code)
+	codes := x.sameCodes(kerr.UnknownServerError.Code)
 	if resp.ErrorCode != 0 {
-		return x.all(resp.ErrorCode)
+		return x.sameCodes(resp.ErrorCode)
 	}
 	if i >= len(resp.Transactions) || resp.Transactions[i].TransactionalID != x.id {
 		return codes
 	}
-	answers := map[TopicPartition]int16{}
+	results := map[TopicPartition]int16{}
 	for _, t := range resp.Transactions[i].Topics {
 		for _, p := range t.Partitions {
-			answers[TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.ErrorCode
+			results[TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.ErrorCode
 		}
 	}
 	for j, p := range x.partitions {
-		if code, ok := answers[p]; ok {
+		if code, ok := results[p]; ok {
 			codes[j] = code
 		}
 	}
@@ -235,4 +235,4 @@ func admissionCodes(resp *kmsg.AddPartitionsToTxnResponse, i int, x *coordinator
 
 // Close completes the queries that await a retry. Those in progress are completed by the coordinator, or when the
 // client for other brokers is closed.
-func (a *Admission) Close() { a.repeats.Close() }
+func (a *Admission) Close() { a.retries.Close() }

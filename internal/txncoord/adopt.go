@@ -38,26 +38,26 @@ func (s *Service) Adopt(o Owner, done func(code int16)) {
 func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	id, p := o.TransactionalID, o.Producer
 	t := s.transactions[id]
-	answer := func(out *coord.Output, code int16) { out.Reply(func() { done(code) }) }
+	respond := func(out *coord.Output, code int16) { out.Reply(func() { done(code) }) }
 	again := func(out *coord.Output) { s.adopt(out, o, done) }
-	if s.busy(out, t, again, answer) || s.waitForMarkerSync(out, t, again, answer) {
+	if s.deferIfWriting(out, t, again, respond) || s.waitForMarkerSync(out, t, again, respond) {
 		return
 	}
 	switch {
 	case t == nil && !s.ensureCapacity(out):
-		answer(out, kerr.PolicyViolation.Code)
+		respond(out, kerr.PolicyViolation.Code)
 		return
 	case t == nil:
 		t = s.newTransaction(id, image{})
-	case t.deciding():
-		s.park(out, t, s.cfg.Limits.ParkMillis, again, answer)
+	case t.isPrepared():
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, respond)
 		return
 	case t.state == Ongoing: // markers with a higher epoch would fence the producer in their partitions
 		aborted := t.image
 		aborted.state, aborted.version = PrepareAbort, 0
-		s.decide(out, t, aborted, noProducerEpoch, func(out *coord.Output, err error) {
+		s.writeDecision(out, t, aborted, noProducerEpoch, func(out *coord.Output, err error) {
 			if err != nil {
-				answer(out, coord.ResponseCode(err))
+				respond(out, coord.ResponseCode(err))
 				return
 			}
 			again(out)
@@ -71,6 +71,6 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	s.write(out, t, next, func(out *coord.Output) {
 		s.transactions[id] = t
 		t.lastProducerEpoch = o.LastEpoch
-		s.awake(out)
-	}, func(out *coord.Output, err error) { answer(out, coord.ResponseCode(err)) })
+		s.scheduleCleanup(out)
+	}, func(out *coord.Output, err error) { respond(out, coord.ResponseCode(err)) })
 }

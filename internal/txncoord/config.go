@@ -20,12 +20,12 @@ type Limits struct {
 	IDsPerShard int
 	// PartitionsPerTransaction is how many partitions a transaction may have.
 	PartitionsPerTransaction int
-	// ParkedPerTransaction is how many requests may wait for a transaction's markers.
-	ParkedPerTransaction int
-	// ParkMillis is how long such a request waits before it fails with CONCURRENT_TRANSACTIONS.
-	ParkMillis int64
-	// EndPatienceMillis is how long the response to EndTxn waits for the markers.
-	EndPatienceMillis int64
+	// DelayedPerTransaction is how many requests may wait for a transaction's markers.
+	DelayedPerTransaction int
+	// MaxDelayMillis is how long such a request waits before it fails with CONCURRENT_TRANSACTIONS.
+	MaxDelayMillis int64
+	// EndTxnWaitMillis is how long the response to EndTxn waits for the markers.
+	EndTxnWaitMillis int64
 	// RetryMillis is how long the coordinator waits before it retries a failed write.
 	RetryMillis int64
 	// AbortRetryMillis is how long the coordinator waits before it retries aborting a timed-out transaction.
@@ -42,9 +42,9 @@ func DefaultConfig() Config {
 		Limits: Limits{
 			IDsPerShard:              100_000,
 			PartitionsPerTransaction: 20_000,
-			ParkedPerTransaction:     32,
-			ParkMillis:               1000,
-			EndPatienceMillis:        100,
+			DelayedPerTransaction:    32,
+			MaxDelayMillis:           1000,
+			EndTxnWaitMillis:         100,
 			RetryMillis:              100,
 			AbortRetryMillis:         1000,
 		},

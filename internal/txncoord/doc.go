@@ -28,10 +28,10 @@
 // # What waits
 //
 // A request may find that the transaction's markers are still being written. Kafka returns CONCURRENT_TRANSACTIONS
-// immediately. This coordinator parks the request until they are written, for Limits.ParkMillis at most; on a single
-// node that takes microseconds.
+// immediately. This coordinator parks the request until they are written, for Limits.MaxDelayMillis at most; on a
+// single node that takes microseconds.
 //
-// EndTxn responds when the markers are written, but at the latest Limits.EndPatienceMillis after the decision was
+// EndTxn responds when the markers are written, but at the latest Limits.EndTxnWaitMillis after the decision was
 // committed. So a consumer that reads committed records finds them as soon as the commit is acknowledged, unless that
 // wait ran out. Where markers must be synced and the broker is standalone, EndTxn doesn't wait for that sync, and
 // consumers find the records a little later. InitProducerId aborts an open transaction, waits for its markers in the

@@ -18,71 +18,71 @@ type EndTxn struct {
 	Commit   bool
 	// V2 reports that the client speaks the second protocol (TXN-14).
 	V2 bool
-	// Fresh is an unused producer ID, in case the client needs a new one; -1 for none.
-	Fresh int64
+	// NewProducerID is an unused producer ID, in case the client needs a new one; -1 for none.
+	NewProducerID int64
 	// Reply is called once, with the producer that the client must use from now on.
 	Reply func(p Producer, code int16)
 	// NeedsID is called instead of Reply if a new producer ID is needed and Fresh is -1.
 	NeedsID func()
 }
 
-func (r *EndTxn) answer(out *coord.Output, p Producer, code int16) {
+func (r *EndTxn) respond(out *coord.Output, p Producer, code int16) {
 	replyWithProducer(out, r.Reply, p, code)
 }
 
 // endTxn commits or aborts a transaction (TXN-11 to -13).
 func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	if r.ID == "" {
-		r.answer(out, noProducer, kerr.InvalidRequest.Code)
+		r.respond(out, noProducer, kerr.InvalidRequest.Code)
 		return
 	}
 	t := s.transactions[r.ID]
-	refuse := func(out *coord.Output, code int16) { r.answer(out, noProducer, code) }
+	rejectWith := func(out *coord.Output, code int16) { r.respond(out, noProducer, code) }
 	again := func(out *coord.Output) { s.endTxn(out, r) }
-	if s.busy(out, t, again, refuse) || s.waitForMarkerSync(out, t, again, refuse) {
+	if s.deferIfWriting(out, t, again, rejectWith) || s.waitForMarkerSync(out, t, again, rejectWith) {
 		return
 	}
 	// In the second protocol, the epoch distinguishes a repeated request from the end of the next transaction.
 	repeated := r.V2 && t != nil && (t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch+1 ||
 		t.previousProducerID == r.Producer.ID && r.Producer.Epoch == epochLimit && t.producerEpoch == 0)
 	switch {
-	case t != nil && t.becomes(r.Producer): // the end of the next transaction
-		s.park(out, t, s.cfg.Limits.ParkMillis, again, refuse)
+	case t != nil && t.isSuccessor(r.Producer): // the end of the next transaction
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, rejectWith)
 	case t == nil, t.producerID != r.Producer.ID && !repeated:
-		r.answer(out, noProducer, kerr.InvalidProducerIDMapping.Code)
+		r.respond(out, noProducer, kerr.InvalidProducerIDMapping.Code)
 	case r.V2 && !s.validEpoch(t, r, repeated), !r.V2 && t.producerEpoch != r.Producer.Epoch:
-		r.answer(out, noProducer, kerr.ProducerFenced.Code)
+		r.respond(out, noProducer, kerr.ProducerFenced.Code)
 	case repeated && t.producerEpoch > epochLimit && t.nextProducerID < 0:
-		r.answer(out, noProducer, kerr.ProducerFenced.Code) // fenced with the epoch that no client ever gets
+		r.respond(out, noProducer, kerr.ProducerFenced.Code) // fenced with the epoch that no client ever gets
 	case t.state == Ongoing:
-		s.end(out, t, r)
-	case t.deciding() && (t.state == PrepareCommit) == r.Commit:
-		s.park(out, t, s.cfg.Limits.ParkMillis, again, refuse)
-	case !t.deciding() && t.state != Empty && (t.state == CompleteCommit) == r.Commit && (!r.V2 || repeated):
-		s.done(out, t, r)
-	case r.V2 && !r.Commit && !t.deciding() && !repeated:
-		s.end(out, t, r) // nothing to abort, only the epoch is raised (TXN-13)
+		s.prepareEnd(out, t, r)
+	case t.isPrepared() && (t.state == PrepareCommit) == r.Commit:
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, rejectWith)
+	case !t.isPrepared() && t.state != Empty && (t.state == CompleteCommit) == r.Commit && (!r.V2 || repeated):
+		s.handleEndRetry(out, t, r)
+	case r.V2 && !r.Commit && !t.isPrepared() && !repeated:
+		s.prepareEnd(out, t, r) // nothing to abort, only the epoch is raised (TXN-13)
 	default:
-		r.answer(out, noProducer, kerr.InvalidTxnState.Code)
+		r.respond(out, noProducer, kerr.InvalidTxnState.Code)
 	}
 }
 
-// done responds to an EndTxn whose result is already recorded: the request is a retry. In the first protocol it may
-// also be the end of a later transaction, known only to a newer coordinator on another broker. So the state is written
-// again. That succeeds only if this broker still leads, confirmed by all in-sync replicas.
-func (s *Shard) done(out *coord.Output, t *transaction, r *EndTxn) {
+// handleEndRetry responds to an EndTxn whose result is already recorded: the request is a retry. In the first protocol
+// it may also be the end of a later transaction, known only to a newer coordinator on another broker. So the state is
+// written again. That succeeds only if this broker still leads, confirmed by all in-sync replicas.
+func (s *Shard) handleEndRetry(out *coord.Output, t *transaction, r *EndTxn) {
 	p := t.producer()
 	if r.V2 {
-		r.answer(out, p, 0)
+		r.respond(out, p, 0)
 		return
 	}
-	answer := func(out *coord.Output, err error) { r.answer(out, p, coord.ResponseCode(err)) }
+	respond := func(out *coord.Output, err error) { r.respond(out, p, coord.ResponseCode(err)) }
 	s.write(out, t, t.image, nil, func(out *coord.Output, err error) {
 		if err != nil {
-			answer(out, err)
+			respond(out, err)
 			return
 		}
-		s.committed(out, answer)
+		s.awaitCommitted(out, respond)
 	})
 }
 
@@ -100,8 +100,8 @@ func (s *Shard) validEpoch(t *transaction, r *EndTxn, again bool) bool {
 	}
 }
 
-// end writes the producer's decision to commit or abort a transaction.
-func (s *Shard) end(out *coord.Output, t *transaction, r *EndTxn) {
+// prepareEnd writes the producer's decision to commit or abort a transaction.
+func (s *Shard) prepareEnd(out *coord.Output, t *transaction, r *EndTxn) {
 	next, last := t.image, t.lastProducerEpoch
 	next.state, next.version = PrepareAbort, 0
 	if r.Commit {
@@ -111,28 +111,28 @@ func (s *Shard) end(out *coord.Output, t *transaction, r *EndTxn) {
 		next.partitions, next.startWall = nil, out.Wall
 	}
 	if r.V2 {
-		if t.exhausted() {
-			if r.Fresh < 0 {
+		if t.epochExhausted() {
+			if r.NewProducerID < 0 {
 				out.Reply(r.NeedsID)
 				return
 			}
-			next.nextProducerID = r.Fresh
+			next.nextProducerID = r.NewProducerID
 		}
 		next.version = ProtocolV2
 		next.producerEpoch, last = t.producerEpoch+1, t.producerEpoch
 	}
 	then := next.successor()
-	s.decide(out, t, next, last, func(out *coord.Output, err error) {
+	s.writeDecision(out, t, next, last, func(out *coord.Output, err error) {
 		if err != nil {
-			r.answer(out, noProducer, coord.ResponseCode(err))
+			r.respond(out, noProducer, coord.ResponseCode(err))
 			return
 		}
-		answer := func(out *coord.Output) { r.answer(out, then, 0) }
-		if !t.deciding() || t.image.producerEpoch != next.producerEpoch {
-			answer(out)
+		respond := func(out *coord.Output) { r.respond(out, then, 0) }
+		if !t.isPrepared() || t.image.producerEpoch != next.producerEpoch {
+			respond(out)
 			return
 		}
-		s.park(out, t, s.cfg.Limits.EndPatienceMillis, answer, func(out *coord.Output, _ int16) { answer(out) })
+		s.delay(out, t, s.cfg.Limits.EndTxnWaitMillis, respond, func(out *coord.Output, _ int16) { respond(out) })
 	})
 }
 
@@ -142,14 +142,14 @@ func (s *Shard) fence(out *coord.Output, t *transaction, done func(out *coord.Ou
 	next := t.image
 	next.state, next.version = PrepareAbort, ProtocolV2
 	next.producerEpoch = min(t.producerEpoch, math.MaxInt16-1) + 1
-	s.decide(out, t, next, t.producerEpoch, done)
+	s.writeDecision(out, t, next, t.producerEpoch, done)
 }
 
-// timedOut aborts a transaction that has exceeded its timeout (TXN-25).
-func (s *Shard) timedOut(out *coord.Output, t *transaction) {
-	again := func(out *coord.Output) { s.timedOut(out, t) }
+// abortTimedOut aborts a transaction that has exceeded its timeout (TXN-25).
+func (s *Shard) abortTimedOut(out *coord.Output, t *transaction) {
+	again := func(out *coord.Output) { s.abortTimedOut(out, t) }
 	later := func(out *coord.Output, _ int16) { s.timers.SetReal(t.timeout, out.Real+s.cfg.Limits.AbortRetryMillis) }
-	if s.busy(out, t, again, func(*coord.Output, int16) {}) || t.state != Ongoing ||
+	if s.deferIfWriting(out, t, again, func(*coord.Output, int16) {}) || t.state != Ongoing ||
 		s.waitForMarkerSync(out, t, again, later) {
 		return
 	}
@@ -167,45 +167,46 @@ func (s *Shard) timedOut(out *coord.Output, t *transaction) {
 	})
 }
 
-// decide writes a decision, and carries it out once it is committed. done is called when it is committed or has failed.
-func (s *Shard) decide(out *coord.Output, t *transaction, next image, last int16,
+// writeDecision writes a decision, and carries it out once it is committed. done is called when it is committed or has
+// failed.
+func (s *Shard) writeDecision(out *coord.Output, t *transaction, next image, last int16,
 	done func(out *coord.Output, err error)) {
 	s.write(out, t, next, func(out *coord.Output) {
 		t.lastProducerEpoch = last
-		s.decided(out, t)
+		s.onDecisionAppended(out, t)
 	}, done)
 }
 
-// decided starts to execute a decision that is in the log.
-func (s *Shard) decided(out *coord.Output, t *transaction) {
+// onDecisionAppended starts to execute a decision that is in the log.
+func (s *Shard) onDecisionAppended(out *coord.Output, t *transaction) {
 	t.decision++
-	t.lazy, t.begun = false, nil
-	t.unmarked = make(map[TopicPartition]struct{}, len(t.partitions))
+	t.lazy, t.nextTxnPartitions = false, nil
+	t.pendingMarkers = make(map[TopicPartition]struct{}, len(t.partitions))
 	for _, p := range t.partitions {
-		t.unmarked[p] = struct{}{}
+		t.pendingMarkers[p] = struct{}{}
 	}
-	s.carryOut(out, t)
+	s.sendMarkers(out, t)
 }
 
-// carryOut writes the markers of a decision, once the decision is committed.
-func (s *Shard) carryOut(out *coord.Output, t *transaction) {
+// sendMarkers writes the markers of a decision, once the decision is committed.
+func (s *Shard) sendMarkers(out *coord.Output, t *transaction) {
 	decision := t.decision
-	s.committed(out, func(out *coord.Output, err error) {
+	s.awaitCommitted(out, func(out *coord.Output, err error) {
 		switch {
-		case t.decision != decision || !t.deciding():
+		case t.decision != decision || !t.isPrepared():
 		case err != nil:
 			s.retryLater(out, t)
-		case len(t.unmarked) == 0:
+		case len(t.pendingMarkers) == 0:
 			s.complete(out, t)
 		default:
 			var left []TopicPartition
 			for _, p := range t.partitions {
-				if _, ok := t.unmarked[p]; ok {
+				if _, ok := t.pendingMarkers[p]; ok {
 					left = append(left, p)
 				}
 			}
 			m := s.markers(t, left)
-			m.Lazy = s.mayLeaveOut(t)
+			m.Lazy = s.canDeferWrite(t)
 			t.lazy = t.lazy || m.Lazy
 			out.Reply(func() { s.effects.WriteMarkers(m) })
 		}
@@ -220,40 +221,41 @@ func (s *Shard) markers(t *transaction, partitions []TopicPartition) Markers {
 	}
 }
 
-// begun reports partitions that have rejected their marker because the next transaction has begun there. So an earlier
-// coordinator has written the marker already.
-func (s *Shard) begun(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
-	if s.awaits(id, decision) {
+// onNextTxnStarted reports partitions that have rejected their marker because the next transaction has begun there. So
+// an earlier coordinator has written the marker already.
+func (s *Shard) onNextTxnStarted(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
+	if s.awaitsMarkers(id, decision) {
 		t := s.transactions[id]
-		t.begun = union(t.begun, partitions)
-		s.marked(out, id, decision, partitions)
+		t.nextTxnPartitions = union(t.nextTxnPartitions, partitions)
+		s.onMarkersWritten(out, id, decision, partitions)
 	}
 }
 
-// marked reports partitions whose markers are committed, or that are gone permanently (TXN-23).
-func (s *Shard) marked(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
-	if !s.awaits(id, decision) {
+// onMarkersWritten reports partitions whose markers are committed, or that are gone permanently (TXN-23).
+func (s *Shard) onMarkersWritten(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
+	if !s.awaitsMarkers(id, decision) {
 		return
 	}
 	t := s.transactions[id]
 	for _, p := range partitions {
-		delete(t.unmarked, p)
+		delete(t.pendingMarkers, p)
 	}
-	if len(t.unmarked) == 0 {
+	if len(t.pendingMarkers) == 0 {
 		s.complete(out, t)
 	}
 }
 
-// awaits reports whether a decision still waits for markers.
-func (s *Shard) awaits(id string, decision uint64) bool {
+// awaitsMarkers reports whether a decision still waits for markers.
+func (s *Shard) awaitsMarkers(id string, decision uint64) bool {
 	t := s.transactions[id]
-	return t != nil && t.decision == decision && t.deciding()
+	return t != nil && t.decision == decision && t.isPrepared()
 }
 
 // complete records that all markers of a decision are written. If the next transaction has begun already, it is open
 // and its timeout restarts.
 func (s *Shard) complete(out *coord.Output, t *transaction) {
-	if s.busy(out, t, func(out *coord.Output) { s.complete(out, t) }, func(*coord.Output, int16) {}) || !t.deciding() {
+	if s.deferIfWriting(out, t, func(out *coord.Output) { s.complete(out, t) }, func(*coord.Output, int16) {}) ||
+		!t.isPrepared() {
 		return
 	}
 	next, decision := t.image, t.decision
@@ -265,23 +267,23 @@ func (s *Shard) complete(out *coord.Output, t *transaction) {
 		next.previousProducerID, next.producerID, next.nextProducerID, next.producerEpoch = t.producerID, t.nextProducerID,
 			noProducerID, 0
 	}
-	if len(t.begun) > 0 {
-		next.state, next.partitions, next.startWall = Ongoing, t.begun, out.Wall
+	if len(t.nextTxnPartitions) > 0 {
+		next.state, next.partitions, next.startWall = Ongoing, t.nextTxnPartitions, out.Wall
 	}
 	completed := func(out *coord.Output) {
-		t.unmarked = nil
+		t.pendingMarkers = nil
 		if t.state == Ongoing {
-			s.startClock(out, t)
+			s.startTimeout(out, t)
 		}
 		s.resume(out, t)
 	}
 	if t.lazy {
-		s.leaveOut(out, t, next)
+		s.deferWrite(out, t, next)
 		completed(out)
 		return
 	}
 	s.write(out, t, next, completed, func(out *coord.Output, err error) {
-		if err != nil && t.decision == decision && t.deciding() {
+		if err != nil && t.decision == decision && t.isPrepared() {
 			s.retryLater(out, t)
 		}
 	})

@@ -7,9 +7,9 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// awake schedules the periodic cleanup of expired transactional IDs, unless it is already scheduled. A shard without
-// IDs has no timer.
-func (s *Shard) awake(out *coord.Output) {
+// scheduleCleanup schedules the periodic cleanup of expired transactional IDs, unless it is already scheduled. A shard
+// without IDs has no timer.
+func (s *Shard) scheduleCleanup(out *coord.Output) {
 	if !s.cleanup.Pending() {
 		s.timers.Set(s.cleanup, out.Now+s.cfg.RemoveExpiredIntervalMillis)
 	}
@@ -21,15 +21,15 @@ func (s *Shard) expireIDs(out *coord.Output) {
 	s.removeIdleIDs(out, expired)
 	out.Due.IDsExpired += len(expired)
 	if len(s.transactions) > len(expired) {
-		s.awake(out)
+		s.scheduleCleanup(out)
 	}
 }
 
 const (
 	// earlyIdleMillis is how long an ID must have been idle before it may be removed early.
 	earlyIdleMillis = 3600 * 1000
-	// fullMillis is how long a full shard rejects new IDs before it looks for idle ones again.
-	fullMillis = 1000
+	// fullRecheckMillis is how long a full shard rejects new IDs before it looks for idle ones again.
+	fullRecheckMillis = 1000
 )
 
 // ensureCapacity reports whether there is capacity for another ID. If every producer uses an ID of its own, a shard
@@ -44,7 +44,7 @@ func (s *Shard) ensureCapacity(out *coord.Output) bool {
 	}
 	idle := s.idleFor(out, earlyIdleMillis)
 	if len(idle) == 0 {
-		s.fullUntil = out.Real + fullMillis
+		s.fullUntil = out.Real + fullRecheckMillis
 		return false
 	}
 	s.removeIdleIDs(out, idle[:min(len(idle), len(s.transactions)-most+max(1, most/32))])
@@ -91,6 +91,6 @@ func (s *Shard) removeIdleIDs(out *coord.Output, idle []*transaction) {
 
 func (s *Shard) drop(t *transaction) {
 	s.timers.Cancel(t.timeout)
-	s.timers.Cancel(t.wake)
+	s.timers.Cancel(t.retryTimer)
 	delete(s.transactions, t.id)
 }

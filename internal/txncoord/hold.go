@@ -9,8 +9,8 @@ import (
 // maxHeld is how many requests a hold delays. Further ones pass.
 const maxHeld = 100_000
 
-// hold delays the ends of transactions.
-type hold struct {
+// endTxnHold delays the ends of transactions.
+type endTxnHold struct {
 	on      atomic.Bool
 	mu      sync.Mutex
 	timer   *time.Timer
@@ -43,8 +43,8 @@ func (s *Service) ReleaseEnds() {
 	}
 }
 
-// delays reports whether it has taken the request.
-func (h *hold) delays(r *EndTxn) bool {
+// tryDelay reports whether it has taken the request.
+func (h *endTxnHold) tryDelay(r *EndTxn) bool {
 	if !h.on.Load() {
 		return false
 	}

@@ -19,15 +19,15 @@ type InitProducerID struct {
 	TimeoutMillis int32
 	// Expected is the producer that the client already has (KIP-360); noProducer if it has none.
 	Expected Producer
-	// Fresh is an unused producer ID, in case a new one is needed; -1 for none.
-	Fresh int64
+	// NewProducerID is an unused producer ID, in case a new one is needed; -1 for none.
+	NewProducerID int64
 	// Reply is called once.
 	Reply func(p Producer, code int16)
 	// NeedsID is called instead of Reply if a new producer ID is needed and Fresh is -1.
 	NeedsID func()
 }
 
-func (r *InitProducerID) answer(out *coord.Output, p Producer, code int16) {
+func (r *InitProducerID) respond(out *coord.Output, p Producer, code int16) {
 	replyWithProducer(out, r.Reply, p, code)
 }
 
@@ -43,61 +43,64 @@ func replyWithProducer(out *coord.Output, reply func(p Producer, code int16), p 
 // (TXN-02). An open transaction is aborted first (TXN-03).
 func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
 	t := s.transactions[r.ID]
-	refuse := func(out *coord.Output, code int16) { r.answer(out, noProducer, code) }
+	rejectWith := func(out *coord.Output, code int16) { r.respond(out, noProducer, code) }
 	again := func(out *coord.Output) { s.initProducerID(out, r) }
-	if s.busy(out, t, again, refuse) || s.waitForMarkerSync(out, t, again, refuse) {
+	if s.deferIfWriting(out, t, again, rejectWith) || s.waitForMarkerSync(out, t, again, rejectWith) {
 		return
 	}
 	switch {
 	case t == nil:
 		s.initNew(out, r)
-	case t.becomes(r.Expected):
-		s.parkInit(out, t, r)
+	case t.isSuccessor(r.Expected):
+		s.delayInit(out, t, r)
 	case r.Expected != noProducer && r.Expected.ID != t.producerID &&
 		!(r.Expected.ID == t.previousProducerID && r.Expected.Epoch >= epochLimit):
 		// TXN-05
-		r.answer(out, noProducer, kerr.ProducerFenced.Code)
-	case t.deciding():
-		s.parkInit(out, t, r)
+		r.respond(out, noProducer, kerr.ProducerFenced.Code)
+	case t.isPrepared():
+		s.delayInit(out, t, r)
 	case t.state == Ongoing:
 		s.fence(out, t, func(out *coord.Output, err error) {
 			if err != nil {
-				r.answer(out, noProducer, coord.ResponseCode(err))
+				r.respond(out, noProducer, coord.ResponseCode(err))
 				return
 			}
-			s.parkInit(out, t, r)
+			s.delayInit(out, t, r)
 		})
 	default:
 		s.initIdle(out, t, r)
 	}
 }
 
-func (s *Shard) parkInit(out *coord.Output, t *transaction, r *InitProducerID) {
+func (s *Shard) delayInit(out *coord.Output, t *transaction, r *InitProducerID) {
 	again := func(out *coord.Output) { s.initProducerID(out, r) }
-	if !t.deciding() { // the markers are already written
+	if !t.isPrepared() { // the markers are already written
 		again(out)
 		return
 	}
-	s.park(out, t, s.cfg.Limits.ParkMillis, again, func(out *coord.Output, code int16) { r.answer(out, noProducer, code) })
+	s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, func(out *coord.Output, code int16) {
+		r.respond(out, noProducer,
+			code)
+	})
 }
 
 func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
 	if !s.ensureCapacity(out) {
-		r.answer(out, noProducer, kerr.PolicyViolation.Code)
+		r.respond(out, noProducer, kerr.PolicyViolation.Code)
 		return
 	}
-	if r.Fresh < 0 {
+	if r.NewProducerID < 0 {
 		out.Reply(r.NeedsID)
 		return
 	}
 	t := s.newTransaction(r.ID, image{})
 	next := image{
-		producerID: r.Fresh, previousProducerID: noProducerID, nextProducerID: noProducerID, producerEpoch: 0,
+		producerID: r.NewProducerID, previousProducerID: noProducerID, nextProducerID: noProducerID, producerEpoch: 0,
 		timeoutMillis: r.TimeoutMillis, state: Empty, startWall: -1,
 	}
 	s.write(out, t, next, func(out *coord.Output) {
 		s.transactions[t.id] = t
-		s.awake(out)
+		s.scheduleCleanup(out)
 	}, initDone(r, next))
 }
 
@@ -110,12 +113,12 @@ func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 	// that would have set lastProducerEpoch to -1.
 	again := expected && r.Expected.Epoch != t.producerEpoch && r.Expected.Epoch == t.lastProducerEpoch
 	switch {
-	case t.exhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), again && t.producerEpoch > epochLimit:
-		if r.Fresh < 0 {
+	case t.epochExhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), again && t.producerEpoch > epochLimit:
+		if r.NewProducerID < 0 {
 			out.Reply(r.NeedsID)
 			return
 		}
-		next.producerID, next.producerEpoch = r.Fresh, 0
+		next.producerID, next.producerEpoch = r.NewProducerID, 0
 		if expected {
 			last = t.producerEpoch
 		}
@@ -126,7 +129,7 @@ func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 	case again:
 		last = t.lastProducerEpoch
 	default:
-		r.answer(out, noProducer, kerr.ProducerFenced.Code)
+		r.respond(out, noProducer, kerr.ProducerFenced.Code)
 		return
 	}
 	next.previousProducerID = t.producerID
@@ -135,5 +138,5 @@ func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 }
 
 func initDone(r *InitProducerID, next image) func(*coord.Output, error) {
-	return func(out *coord.Output, err error) { r.answer(out, next.producer(), coord.ResponseCode(err)) }
+	return func(out *coord.Output, err error) { r.respond(out, next.producer(), coord.ResponseCode(err)) }
 }

@@ -41,7 +41,7 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 		return
 	}
 	if m.RaisedEpoch {
-		done = begunOr(done, p, m)
+		done = detectNextTxn(done, p, m)
 	}
 	if tp.Topic == l.OffsetsTopic {
 		l.EndTransaction(tp.Partition, m, done)
@@ -71,9 +71,9 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 	}
 }
 
-// begunOr returns done with ErrBegun in place of the log's error if that means that the producer's next transaction has
-// begun: its records have the marker's epoch.
-func begunOr(done func(error), p MarkerPartition, m coord.Marker) func(error) {
+// detectNextTxn returns done with ErrBegun in place of the log's error if that means that the producer's next
+// transaction has begun: its records have the marker's epoch.
+func detectNextTxn(done func(error), p MarkerPartition, m coord.Marker) func(error) {
 	return func(err error) {
 		if errors.Is(err, storage.ErrInvalidProducerEpoch) {
 			if _, ongoing := p.TxnPoint(m.ProducerID, m.Epoch, batch.NoSequence); ongoing {

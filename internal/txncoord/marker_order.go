@@ -16,8 +16,8 @@ type MarkerOrder struct {
 
 // markerSender is another broker that sends markers.
 type markerSender struct {
-	mu     sync.Mutex
-	newest uint64 // the latest connection that a request came over
+	mu               sync.Mutex
+	latestConnection uint64 // the latest connection that a request came over
 }
 
 // maxMarkerSenders limits how many senders are remembered. No cluster has that many brokers.
@@ -38,10 +38,10 @@ func (o *MarkerOrder) Write(sender string, connection uint64, write func()) bool
 	o.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if connection < s.newest {
+	if connection < s.latestConnection {
 		return false
 	}
-	s.newest = connection
+	s.latestConnection = connection
 	write()
 	return true
 }

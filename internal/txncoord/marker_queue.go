@@ -23,17 +23,17 @@ const (
 	markerRetryMin = 20 * time.Millisecond
 	// markerRetryMax is the longest such wait.
 	markerRetryMax = 500 * time.Millisecond
-	// lazyMarkerPatience is how long a lazy marker waits for another append that it can be synced with.
-	lazyMarkerPatience = time.Millisecond
-	// unreadMarkerPatience is the same where no client waits to read what the marker ends.
-	unreadMarkerPatience = 10 * time.Millisecond
+	// lazyMarkerSyncDelay is how long a lazy marker waits for another append that it can be synced with.
+	lazyMarkerSyncDelay = time.Millisecond
+	// unreadMarkerSyncDelay is the same where no client waits to read what the marker ends.
+	unreadMarkerSyncDelay = 10 * time.Millisecond
 )
 
 // markerQueue writes markers, retrying until they are written, and reports them to their shards. It is bounded by the
 // number of transactions in the shards, since each has only one decision at a time.
 type markerQueue struct {
 	s       *Service
-	repeats coord.Alarms
+	retries coord.Alarms
 }
 
 // write writes the markers of a decision. Partitions that succeed in the same attempt are reported together.
@@ -46,14 +46,14 @@ func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 		RaisedEpoch: m.TransactionVersion >= ProtocolV2, Lazy: m.Lazy,
 	}
 	var mu sync.Mutex
-	var done, begun, failed []TopicPartition
+	var done, started, failed []TopicPartition
 	left := len(m.Partitions)
 	q.s.deps.Markers.WriteMarkers(m.Partitions, marker, func(tp TopicPartition, err error) {
 		mu.Lock()
 		switch {
 		case errors.Is(err, ErrBegun):
-			begun = append(begun, tp)
-		case err == nil, needless(err):
+			started = append(started, tp)
+		case err == nil, isMarkerNotNeeded(err):
 			done = append(done, tp)
 		default:
 			q.s.log.Debug("failed to write transaction marker; retrying", "transactional_id", m.ID, "partition", tp.String(),
@@ -64,30 +64,30 @@ func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 		last := left == 0
 		mu.Unlock()
 		if last {
-			q.report(m, done, begun)
-			q.finish(m, failed, wait, hold)
+			q.report(m, done, started)
+			q.retryFailed(m, failed, wait, hold)
 		}
 	})
 }
 
-// needless reports whether an error means that the marker isn't needed: the partition is gone, or a later epoch of the
-// producer was written there. That can only happen after the transaction has ended.
-func needless(err error) bool {
+// isMarkerNotNeeded reports whether an error means that the marker isn't needed: the partition is gone, or a later
+// epoch of the producer was written there. That can only happen after the transaction has ended.
+func isMarkerNotNeeded(err error) bool {
 	return errors.Is(err, ErrGone) || errors.Is(err, storage.ErrInvalidProducerEpoch)
 }
 
 // report reports to the shard which markers are written, and where the next transaction has begun.
-func (q *markerQueue) report(m Markers, done, begun []TopicPartition) {
-	if len(done)+len(begun) == 0 {
+func (q *markerQueue) report(m Markers, done, started []TopicPartition) {
+	if len(done)+len(started) == 0 {
 		return
 	}
 	// A shard that was unloaded doesn't need the report: the next coordinator writes the markers again.
 	_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, out *coord.Output) {
-		if len(begun) > 0 {
-			s.begun(out, m.ID, m.Decision, begun)
+		if len(started) > 0 {
+			s.onNextTxnStarted(out, m.ID, m.Decision, started)
 		}
 		if len(done) > 0 {
-			s.marked(out, m.ID, m.Decision, done)
+			s.onMarkersWritten(out, m.ID, m.Decision, done)
 		}
 	})
 	if m.Lazy && !q.s.MarkersCommitted(m.ProducerID, done) {
@@ -114,11 +114,11 @@ func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
 			unread = append(unread, marker)
 		}
 	}
-	after := func(patience time.Duration, markers []writtenMarker) {
+	after := func(timeoutMillis time.Duration, markers []writtenMarker) {
 		if len(markers) == 0 {
 			return
 		}
-		q.repeats.After(q.s.deps.Host, patience, func(bool) {
+		q.retries.After(q.s.deps.Host, timeoutMillis, func(bool) {
 			for _, w := range markers {
 				if own.LastMarker(w.tp, m.ProducerID) == w.offset {
 					own.AwaitCommitted(w.tp, m.ProducerID, func(error) {})
@@ -126,16 +126,16 @@ func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
 			}
 		})
 	}
-	after(lazyMarkerPatience, read)
-	after(unreadMarkerPatience, unread)
+	after(lazyMarkerSyncDelay, read)
+	after(unreadMarkerSyncDelay, unread)
 }
 
 // await reports to the shard once all markers are committed. If some can't be, the shard retries shortly.
 func (q *markerQueue) await(m Markers) {
 	var mu sync.Mutex
 	left, failed := len(m.Partitions), false
-	tell := func(bool) {
-		_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, out *coord.Output) { s.markersAwaited(out, m.ID, m.Decision) })
+	notify := func(bool) {
+		_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, out *coord.Output) { s.onMarkersCommitted(out, m.ID, m.Decision) })
 	}
 	for _, tp := range m.Partitions {
 		q.s.deps.Own.AwaitCommitted(tp, m.ProducerID, func(err error) {
@@ -146,16 +146,16 @@ func (q *markerQueue) await(m Markers) {
 			mu.Unlock()
 			switch {
 			case last && wait:
-				q.repeats.After(q.s.deps.Host, markerRetryMax, tell)
+				q.retries.After(q.s.deps.Host, markerRetryMax, notify)
 			case last:
-				tell(false)
+				notify(false)
 			}
 		})
 	}
 }
 
-// finish writes the markers again that have failed.
-func (q *markerQueue) finish(m Markers, failed []TopicPartition, wait time.Duration, hold clock.Hold) {
+// retryFailed writes the markers again that have failed.
+func (q *markerQueue) retryFailed(m Markers, failed []TopicPartition, wait time.Duration, hold clock.Hold) {
 	if len(failed) == 0 || wait == markerRetryMax { // a partition may have no leader for long
 		hold.Release()
 		hold = clock.Hold{}
@@ -164,13 +164,13 @@ func (q *markerQueue) finish(m Markers, failed []TopicPartition, wait time.Durat
 		return
 	}
 	m.Partitions = failed
-	q.repeats.After(q.s.deps.Host, wait, func(closed bool) {
+	q.retries.After(q.s.deps.Host, wait, func(closed bool) {
 		if closed {
 			hold.Release()
 			return
 		}
 		waiting := false
-		_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, _ *coord.Output) { waiting = s.awaits(m.ID, m.Decision) })
+		_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, _ *coord.Output) { waiting = s.awaitsMarkers(m.ID, m.Decision) })
 		if waiting {
 			q.attempt(m, min(2*wait, markerRetryMax), hold)
 		} else {

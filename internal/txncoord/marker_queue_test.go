@@ -52,13 +52,13 @@ func TestLazyMarkersAreSyncedUnlessThereIsALaterOne(t *testing.T) {
 			}
 		}
 		s.markers.syncLater(Markers{ProducerID: 3}, []TopicPartition{t0, t1})
-		after(lazyMarkerPatience / 2)
+		after(lazyMarkerSyncDelay / 2)
 		own.mu.Lock()
 		own.last[t0] = 9 // the next transaction's
 		own.mu.Unlock()
 		s.markers.syncLater(Markers{ProducerID: 3}, []TopicPartition{t0})
-		after(lazyMarkerPatience * 3 / 4)
-		after(lazyMarkerPatience, t0)
-		after(unreadMarkerPatience, t0, t1)
+		after(lazyMarkerSyncDelay * 3 / 4)
+		after(lazyMarkerSyncDelay, t0)
+		after(unreadMarkerSyncDelay, t0, t1)
 	})
 }

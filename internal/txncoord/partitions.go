@@ -23,12 +23,12 @@ type AddPartitions struct {
 	Reply func(code int16)
 }
 
-func (r *AddPartitions) answer(out *coord.Output, code int16) { out.Reply(func() { r.Reply(code) }) }
+func (r *AddPartitions) respond(out *coord.Output, code int16) { out.Reply(func() { r.Reply(code) }) }
 
-// refusal returns the error code if the producer may not use the transaction, otherwise 0 (TXN-08).
-func refusal(t *transaction, p Producer) int16 {
+// validateProducer returns the error code if the producer may not use the transaction, otherwise 0 (TXN-08).
+func validateProducer(t *transaction, p Producer) int16 {
 	switch {
-	case t != nil && t.becomes(p):
+	case t != nil && t.isSuccessor(p):
 		return 0
 	case t == nil, t.producerID != p.ID:
 		return kerr.InvalidProducerIDMapping.Code
@@ -41,62 +41,62 @@ func refusal(t *transaction, p Producer) int16 {
 // addPartitions adds partitions to a transaction. If none is open, it opens one.
 func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 	if r.ID == "" {
-		r.answer(out, kerr.InvalidRequest.Code)
+		r.respond(out, kerr.InvalidRequest.Code)
 		return
 	}
 	t := s.transactions[r.ID]
 	again := func(out *coord.Output) { s.addPartitions(out, r) }
-	if s.busy(out, t, again, r.answer) {
+	if s.deferIfWriting(out, t, again, r.respond) {
 		return
 	}
-	if code := refusal(t, r.Producer); code != 0 {
-		r.answer(out, code)
+	if code := validateProducer(t, r.Producer); code != 0 {
+		r.respond(out, code)
 		return
 	}
-	if t.deciding() {
+	if t.isPrepared() {
 		if r.NoWait {
-			r.answer(out, kerr.ConcurrentTransactions.Code)
+			r.respond(out, kerr.ConcurrentTransactions.Code)
 			return
 		}
-		s.park(out, t, s.cfg.Limits.ParkMillis, again, r.answer)
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, r.respond)
 		return
 	}
-	done := func(out *coord.Output, err error) { r.answer(out, addCode(err)) }
+	done := func(out *coord.Output, err error) { r.respond(out, addPartitionsErrorCode(err)) }
 	next := t.image
 	if t.state != Ongoing {
 		next.state, next.partitions, next.startWall = Ongoing, nil, out.Wall
 	}
 	newPartitions := next.missing(r.Partitions)
 	if len(newPartitions) == 0 && t.state == Ongoing {
-		s.committed(out, done) // the request that added them may not be committed yet
+		s.awaitCommitted(out, done) // the request that added them may not be committed yet
 		return
 	}
 	if len(next.partitions)+len(newPartitions) > s.cfg.Limits.PartitionsPerTransaction {
-		r.answer(out, kerr.PolicyViolation.Code)
+		r.respond(out, kerr.PolicyViolation.Code)
 		return
 	}
 	opens := t.state != Ongoing
 	next.partitions = union(next.partitions, newPartitions)
 	added := func(out *coord.Output) {
 		if opens {
-			s.startClock(out, t)
+			s.startTimeout(out, t)
 		}
 	}
 	if r.Implicit && t.unwritten != nil && t.unwritten.coversAll(newPartitions) {
 		next.updateWall = out.Wall
 		t.image = next
 		added(out)
-		r.answer(out, 0)
+		r.respond(out, 0)
 		return
 	}
-	if !s.waitForMarkerSync(out, t, again, r.answer) {
+	if !s.waitForMarkerSync(out, t, again, r.respond) {
 		s.write(out, t, next, added, done)
 	}
 }
 
-// addCode returns the error code of a failed AddPartitions. If the transaction doesn't fit into a record of
-// __transaction_state, it has too many partitions.
-func addCode(err error) int16 {
+// addPartitionsErrorCode returns the error code of a failed AddPartitions. If the transaction doesn't fit into a record
+// of __transaction_state, it has too many partitions.
+func addPartitionsErrorCode(err error) int16 {
 	if errors.Is(err, coord.ErrTooLarge) {
 		return kerr.PolicyViolation.Code
 	}
@@ -116,27 +116,27 @@ type VerifyPartitions struct {
 
 // verifyPartitions reports which partitions are part of the transaction (TXN-16).
 func (s *Shard) verifyPartitions(out *coord.Output, r *VerifyPartitions) {
-	answer := func(out *coord.Output, all int16) {
+	respond := func(out *coord.Output, all int16) {
 		out.Reply(func() { r.Reply(slices.Repeat([]int16{all}, len(r.Partitions))) })
 	}
 	if r.ID == "" {
-		answer(out, kerr.InvalidRequest.Code)
+		respond(out, kerr.InvalidRequest.Code)
 		return
 	}
 	t := s.transactions[r.ID]
-	if s.busy(out, t, func(out *coord.Output) { s.verifyPartitions(out, r) }, answer) {
+	if s.deferIfWriting(out, t, func(out *coord.Output) { s.verifyPartitions(out, r) }, respond) {
 		return
 	}
-	if code := refusal(t, r.Producer); code != 0 {
-		answer(out, code)
+	if code := validateProducer(t, r.Producer); code != 0 {
+		respond(out, code)
 		return
 	}
-	if t.deciding() {
+	if t.isPrepared() {
 		if r.NoWait {
-			answer(out, kerr.ConcurrentTransactions.Code)
+			respond(out, kerr.ConcurrentTransactions.Code)
 			return
 		}
-		s.park(out, t, s.cfg.Limits.ParkMillis, func(out *coord.Output) { s.verifyPartitions(out, r) }, answer)
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, func(out *coord.Output) { s.verifyPartitions(out, r) }, respond)
 		return
 	}
 	codes := make([]int16, len(r.Partitions))
@@ -145,9 +145,9 @@ func (s *Shard) verifyPartitions(out *coord.Output, r *VerifyPartitions) {
 			codes[i] = kerr.TransactionAbortable.Code
 		}
 	}
-	s.committed(out, func(out *coord.Output, err error) {
+	s.awaitCommitted(out, func(out *coord.Output, err error) {
 		if err != nil {
-			answer(out, coord.ResponseCode(err))
+			respond(out, coord.ResponseCode(err))
 			return
 		}
 		out.Reply(func() { r.Reply(codes) })

@@ -34,7 +34,7 @@ func (r ProduceRules) Refusal(code int16) (message string, err error) {
 	if code == 0 {
 		return "", nil
 	}
-	said := kerr.TypedErrorForCode(code)
+	cause := kerr.TypedErrorForCode(code)
 	switch code {
 	case kerr.ProducerFenced.Code, kerr.InvalidProducerEpoch.Code:
 		return "", kerr.InvalidProducerEpoch
@@ -44,8 +44,8 @@ func (r ProduceRules) Refusal(code int16) (message string, err error) {
 		}
 	case kerr.ConcurrentTransactions.Code, kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code,
 		kerr.NotCoordinator.Code:
-		return "Unable to verify the partition has been added to the transaction. Underlying error: " + said.Message,
+		return "Unable to verify the partition has been added to the transaction. Underlying error: " + cause.Message,
 			kerr.NotEnoughReplicas
 	}
-	return "", said
+	return "", cause
 }

@@ -59,7 +59,7 @@ func TestRecovery_TXN_27_TXN_24_after_every_record(t *testing.T) {
 					o.Epoch != last[o.ID].producerEpoch {
 					t.Fatalf("%+v for %+v", o, want)
 				}
-				d.Do(func(s *Shard, out *coord.Output) { s.marked(out, o.ID, o.Decision, o.Partitions) })
+				d.Do(func(s *Shard, out *coord.Output) { s.onMarkersWritten(out, o.ID, o.Decision, o.Partitions) })
 			}
 			for id, m := range last {
 				x, ok := d.Machine.describe(id)
@@ -78,7 +78,7 @@ func TestRecovery_TXN_27_TXN_24_after_every_record(t *testing.T) {
 				orders := len(d.orders)
 				d.run([]string{"init", "again", id})
 				for _, o := range d.orders[orders:] {
-					d.Do(func(s *Shard, out *coord.Output) { s.marked(out, o.ID, o.Decision, o.Partitions) })
+					d.Do(func(s *Shard, out *coord.Output) { s.onMarkersWritten(out, o.ID, o.Decision, o.Partitions) })
 				}
 				x, _ = d.Machine.describe(id)
 				if seen, known := highest[x.Producer.ID]; x.State != Empty || known && x.Producer.Epoch <= seen {

@@ -85,7 +85,7 @@ func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done
 
 // handleMarkersResponse passes another broker's response to the writers of the markers.
 func handleMarkersResponse(markers []queuedMarker, resp kmsg.Response, err error) {
-	var codes map[markerRow]int16
+	var codes map[markerKey]int16
 	if err == nil {
 		codes = markerCodes(resp.(*kmsg.WriteTxnMarkersResponse))
 	}
@@ -94,7 +94,7 @@ func handleMarkersResponse(markers []queuedMarker, resp kmsg.Response, err error
 			x.done(x.tp, err)
 			continue
 		}
-		code, ok := codes[markerRow{x.m.ProducerID, x.tp}]
+		code, ok := codes[markerKey{x.m.ProducerID, x.tp}]
 		if !ok {
 			code = kerr.UnknownServerError.Code
 		}
@@ -102,8 +102,8 @@ func handleMarkersResponse(markers []queuedMarker, resp kmsg.Response, err error
 	}
 }
 
-// markerRow identifies a marker in a response.
-type markerRow struct {
+// markerKey identifies a marker in a response.
+type markerKey struct {
 	producerID int64
 	tp         TopicPartition
 }
@@ -115,10 +115,10 @@ type markerRow struct {
 // next transaction arrives. If both went into one request, the error for the fenced marker could be taken for the other
 // one's, which would then never be written.
 func countForRequest(waiting []queuedMarker) (n int) {
-	seen := map[markerRow]coord.Marker{}
+	seen := map[markerKey]coord.Marker{}
 	for n < min(len(waiting), maxMarkersPerRequest) {
 		x := waiting[n]
-		row := markerRow{x.m.ProducerID, x.tp}
+		row := markerKey{x.m.ProducerID, x.tp}
 		if other, there := seen[row]; there && other != x.m {
 			return n
 		}
@@ -165,12 +165,12 @@ func markersRequest(waiting []queuedMarker) (r kmsg.Request, n int) {
 	return req, n
 }
 
-func markerCodes(resp *kmsg.WriteTxnMarkersResponse) map[markerRow]int16 {
-	codes := map[markerRow]int16{}
+func markerCodes(resp *kmsg.WriteTxnMarkersResponse) map[markerKey]int16 {
+	codes := map[markerKey]int16{}
 	for _, m := range resp.Markers {
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
-				codes[markerRow{m.ProducerID, TopicPartition{Topic: t.Topic, Partition: p.Partition}}] = p.ErrorCode
+				codes[markerKey{m.ProducerID, TopicPartition{Topic: t.Topic, Partition: p.Partition}}] = p.ErrorCode
 			}
 		}
 	}

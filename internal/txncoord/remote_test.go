@@ -213,12 +213,12 @@ func TestClusterMarkers_TXN_23_a_partition_that_its_leader_does_not_know(t *test
 	}
 	write()
 	answerMarkers(k.peers.next(), map[string]*kerr.Error{"t-0": kerr.UnknownTopicOrPartition})
-	if needless(got) || got == nil {
+	if isMarkerNotNeeded(got) || got == nil {
 		t.Errorf("the marker counts as needless: %v", got)
 	}
 	delete(k.leaders, tp)
 	write()
-	if !needless(got) {
+	if !isMarkerNotNeeded(got) {
 		t.Errorf("the partition is gone: %v", got)
 	}
 }

@@ -85,7 +85,7 @@ func (d *driver) MarkersCommitted(producerID int64, _ []TopicPartition) bool {
 }
 
 // Alone is part of effects.
-func (d *driver) Alone() bool { return d.alone }
+func (d *driver) Standalone() bool { return d.alone }
 
 func producerText(p Producer) string { return fmt.Sprintf("%d/%d", p.ID, p.Epoch) }
 
@@ -163,11 +163,11 @@ func (d *driver) run(words []string) {
 		d.Do(func(s *Shard, out *coord.Output) {
 			switch words[0] {
 			case "begun":
-				s.begun(out, m.ID, m.Decision, partitions)
+				s.onNextTxnStarted(out, m.ID, m.Decision, partitions)
 			case "awaited":
-				s.markersAwaited(out, m.ID, m.Decision)
+				s.onMarkersCommitted(out, m.ID, m.Decision)
 			default:
-				s.marked(out, m.ID, m.Decision, partitions)
+				s.onMarkersWritten(out, m.ID, m.Decision, partitions)
 			}
 		})
 	case "tick", "hold", "release", "restart", "unload":
@@ -206,7 +206,7 @@ func (d *driver) run(words []string) {
 		case "partitions":
 			d.cfg.Limits.PartitionsPerTransaction = n
 		case "parked":
-			d.cfg.Limits.ParkedPerTransaction = n
+			d.cfg.Limits.DelayedPerTransaction = n
 		default:
 			d.t.Fatalf("no limit %q", words[1])
 		}
@@ -217,7 +217,7 @@ func (d *driver) run(words []string) {
 }
 
 func (d *driver) init(words []string) {
-	r := InitProducerID{ID: words[1], TimeoutMillis: 60000, Expected: noProducer, Fresh: -1}
+	r := InitProducerID{ID: words[1], TimeoutMillis: 60000, Expected: noProducer, NewProducerID: -1}
 	for _, w := range words[2:] {
 		switch k, v, _ := strings.Cut(w, "="); k {
 		case "timeout":
@@ -232,7 +232,7 @@ func (d *driver) init(words []string) {
 	r.NeedsID = func() {
 		again := r
 		d.ids++
-		again.Fresh = d.ids
+		again.NewProducerID = d.ids
 		d.Do(func(s *Shard, out *coord.Output) { s.initProducerID(out, &again) })
 	}
 	d.Do(func(s *Shard, out *coord.Output) { s.initProducerID(out, &r) })
@@ -250,7 +250,7 @@ func (d *driver) replyTo(name string) func(Producer, int16) {
 }
 
 func (d *driver) end(words []string) {
-	r := EndTxn{ID: words[2], Producer: d.producer(words[3]), Commit: words[0] == "commit", V2: true, Fresh: -1}
+	r := EndTxn{ID: words[2], Producer: d.producer(words[3]), Commit: words[0] == "commit", V2: true, NewProducerID: -1}
 	if len(words) > 4 && words[4] == "v1" {
 		r.V2 = false
 	}
@@ -258,7 +258,7 @@ func (d *driver) end(words []string) {
 	r.NeedsID = func() {
 		again := r
 		d.ids++
-		again.Fresh = d.ids
+		again.NewProducerID = d.ids
 		d.Do(func(s *Shard, out *coord.Output) { s.endTxn(out, &again) })
 	}
 	d.Do(func(s *Shard, out *coord.Output) { s.endTxn(out, &r) })

@@ -60,8 +60,8 @@ type Service struct {
 	log     *slog.Logger
 	deps    Deps
 	runtime *coord.Runtime[*Shard]
-	// lives numbers the shards, see Shard.life.
-	lives atomic.Uint32
+	// incarnations numbers the shards, see Shard.life.
+	incarnations atomic.Uint32
 	// ctx is canceled when Close is called.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -70,7 +70,7 @@ type Service struct {
 	mu         sync.Mutex
 	closed     bool
 	markers    markerQueue
-	hold       hold
+	hold       endTxnHold
 }
 
 // New returns a coordinator that has no shards yet.
@@ -82,7 +82,7 @@ func New(cfg Config, log *slog.Logger, deps Deps) *Service {
 	s.runtime = coord.New(coord.Config{Host: deps.Host, Logger: log,
 		CommitTimeout: time.Duration(cfg.CommitTimeoutMillis) * time.Millisecond},
 		func(partition, leaderEpoch int32) *Shard {
-			return newShard(cfg, log, partition, leaderEpoch, s.lives.Add(1), s)
+			return newShard(cfg, log, partition, leaderEpoch, s.incarnations.Add(1), s)
 		})
 	return s
 }
@@ -95,11 +95,11 @@ func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 func (s *Service) Close() {
 	for _, partition := range s.runtime.Partitions() {
 		// What a shard omits that is loading, the next coordinator finds out.
-		_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.WriteOut(out) })
+		_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.Flush(out) })
 	}
 	s.cancel()
 	s.runtime.Close()
-	s.markers.repeats.Close()
+	s.markers.retries.Close()
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
@@ -119,12 +119,12 @@ func (s *Service) do(id string, op func(m *Shard, out *coord.Output)) error {
 	return s.runtime.Do(s.PartitionFor(id), op)
 }
 
-// producerIDPatience is how long to wait for the controller when a new block of producer IDs is needed.
-const producerIDPatience = 3 * time.Second
+// producerIDTimeout is how long to wait for the controller when a new block of producer IDs is needed.
+const producerIDTimeout = 3 * time.Second
 
-// withID gets a new producer ID and calls then with it. If there is none, it calls fail with the error code for the
-// client.
-func (s *Service) withID(then func(id int64), fail func(code int16)) {
+// withNewProducerID gets a new producer ID and calls then with it. If there is none, it calls fail with the error code
+// for the client.
+func (s *Service) withNewProducerID(then func(id int64), fail func(code int16)) {
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
@@ -137,7 +137,7 @@ func (s *Service) withID(then func(id int64), fail func(code int16)) {
 	}
 	s.deps.Host.Go(&s.background, func() {
 		defer s.background.Done()
-		ctx, cancel := context.WithTimeout(s.ctx, producerIDPatience)
+		ctx, cancel := context.WithTimeout(s.ctx, producerIDTimeout)
 		id, err := s.deps.ProducerIDs.NextProducerID(ctx)
 		cancel()
 		switch {
@@ -154,15 +154,15 @@ func (s *Service) withID(then func(id int64), fail func(code int16)) {
 
 // InitProducerID gives a transactional ID its producer. The caller sets only ID, TimeoutMillis, Expected and Reply.
 func (s *Service) InitProducerID(r InitProducerID) {
-	r.Fresh = noProducerID
+	r.NewProducerID = noProducerID
 	s.initProducerID(&r)
 }
 
 func (s *Service) initProducerID(r *InitProducerID) {
 	r.NeedsID = func() {
-		s.withID(func(id int64) {
+		s.withNewProducerID(func(id int64) {
 			again := *r
-			again.Fresh = id
+			again.NewProducerID = id
 			s.initProducerID(&again)
 		}, func(code int16) { r.Reply(noProducer, code) })
 	}
@@ -187,17 +187,17 @@ func (s *Service) VerifyPartitions(r *VerifyPartitions) {
 
 // EndTxn commits or aborts a transaction. The caller sets only ID, Producer, Commit, V2 and Reply.
 func (s *Service) EndTxn(r EndTxn) {
-	r.Fresh = noProducerID
-	if !s.hold.delays(&r) {
+	r.NewProducerID = noProducerID
+	if !s.hold.tryDelay(&r) {
 		s.endTxn(&r)
 	}
 }
 
 func (s *Service) endTxn(r *EndTxn) {
 	r.NeedsID = func() {
-		s.withID(func(id int64) {
+		s.withNewProducerID(func(id int64) {
 			again := *r
-			again.Fresh = id
+			again.NewProducerID = id
 			s.endTxn(&again)
 		}, func(code int16) { r.Reply(noProducer, code) })
 	}
@@ -248,7 +248,7 @@ func (s *Service) MarkersCommitted(producerID int64, partitions []TopicPartition
 	return true
 }
 
-// Alone is part of effects.
-func (s *Service) Alone() bool { return s.deps.Own != nil }
+// Standalone is part of effects.
+func (s *Service) Standalone() bool { return s.deps.Own != nil }
 
 var _ effects = (*Service)(nil)

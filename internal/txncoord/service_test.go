@@ -181,7 +181,7 @@ func TestService_closed_while_an_id_is_asked_for(t *testing.T) {
 		s.InitProducerID(InitProducerID{ID: "x", TimeoutMillis: 1, Expected: noProducer, Reply: b.end})
 		b.want(noProducer, kerr.NotCoordinator)
 		c := &answer{t: t}
-		s.withID(func(int64) { t.Error("an id") }, c.code1)
+		s.withNewProducerID(func(int64) { t.Error("an id") }, c.code1)
 		c.want(noProducer, kerr.NotCoordinator)
 	})
 }

@@ -36,12 +36,13 @@ type effects interface {
 	// WriteMarkers writes markers, and reports the written ones with Shard.marked until all partitions are reported. It is
 	// called with no lock held.
 	WriteMarkers(m Markers)
-	// AwaitMarkers calls Shard.markersAwaited once lazily written markers are committed. It is called with no lock held.
+	// AwaitMarkers calls Shard.onMarkersCommitted once lazily written markers are committed. It is called with no lock
+	// held.
 	AwaitMarkers(m Markers)
 	// MarkersCommitted reports whether a producer's last markers in these partitions are committed.
 	MarkersCommitted(producerID int64, partitions []TopicPartition) bool
-	// Alone reports whether no other broker may coordinate transactions, or lead a partition.
-	Alone() bool
+	// Standalone reports whether no other broker may coordinate transactions, or lead a partition.
+	Standalone() bool
 }
 
 // Shard holds the transactional IDs of one partition of __transaction_state. It is the coordinator's core: what it does
@@ -52,10 +53,10 @@ type Shard struct {
 	partition int32
 	// leaderEpoch is the partition's leader epoch under which this shard coordinates.
 	leaderEpoch int32
-	// life distinguishes this shard from earlier ones of the same partition, so that it ignores reports about their
+	// incarnation distinguishes this shard from earlier ones of the same partition, so that it ignores reports about their
 	// markers.
-	life    uint32
-	effects effects
+	incarnation uint32
+	effects     effects
 
 	transactions map[string]*transaction
 	timers       coord.Timers
@@ -67,8 +68,9 @@ type Shard struct {
 
 // newShard returns an empty shard for a partition under a leader epoch. life must differ from that of every other shard
 // of the partition in this process.
-func newShard(cfg Config, log *slog.Logger, partition, leaderEpoch int32, life uint32, effects effects) *Shard {
-	s := &Shard{cfg: cfg, log: log, partition: partition, leaderEpoch: leaderEpoch, life: life, effects: effects,
+func newShard(cfg Config, log *slog.Logger, partition, leaderEpoch int32, incarnation uint32, effects effects) *Shard {
+	s := &Shard{cfg: cfg, log: log, partition: partition, leaderEpoch: leaderEpoch, incarnation: incarnation,
+		effects:      effects,
 		transactions: map[string]*transaction{}}
 	s.cleanup = coord.NewTimer(s.expireIDs)
 	return s
@@ -77,8 +79,8 @@ func newShard(cfg Config, log *slog.Logger, partition, leaderEpoch int32, life u
 // Deadline is part of coord.Machine.
 func (s *Shard) Deadline() (int64, bool) { return s.timers.Earliest() }
 
-// Patience is part of coord.Machine.
-func (s *Shard) Patience() (int64, bool) { return s.timers.EarliestReal() }
+// RealDeadline is part of coord.Machine.
+func (s *Shard) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
 
 // Tick is part of coord.Machine.
 func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
@@ -103,9 +105,9 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 }
 
 func (s *Shard) newTransaction(id string, m image) *transaction {
-	t := &transaction{id: id, image: m, lastProducerEpoch: noProducerEpoch, decision: uint64(s.life) << 32}
-	t.timeout = coord.NewTimer(func(out *coord.Output) { s.timedOut(out, t) })
-	t.wake = coord.NewTimer(func(out *coord.Output) { s.wake(out, t) })
+	t := &transaction{id: id, image: m, lastProducerEpoch: noProducerEpoch, decision: uint64(s.incarnation) << 32}
+	t.timeout = coord.NewTimer(func(out *coord.Output) { s.abortTimedOut(out, t) })
+	t.retryTimer = coord.NewTimer(func(out *coord.Output) { s.onRetryTimer(out, t) })
 	return t
 }
 
@@ -113,15 +115,15 @@ func (s *Shard) newTransaction(id string, m image) *transaction {
 // transactions, which still count from their start.
 func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.transactions) > 0 {
-		s.awake(out)
+		s.scheduleCleanup(out)
 	}
 	for _, id := range s.ids() {
 		t := s.transactions[id]
 		switch {
-		case t.deciding():
-			s.decided(out, t)
+		case t.isPrepared():
+			s.onDecisionAppended(out, t)
 		case t.state == Ongoing:
-			s.startClock(out, t)
+			s.startTimeout(out, t)
 		}
 	}
 }
@@ -130,19 +132,19 @@ func (s *Shard) Loaded(out *coord.Output) {
 func (s *Shard) Unloaded(out *coord.Output) {
 	for _, id := range s.ids() {
 		t := s.transactions[id]
-		for _, p := range t.parked {
-			p.end(out, kerr.NotCoordinator.Code)
+		for _, p := range t.delayed {
+			p.fail(out, kerr.NotCoordinator.Code)
 		}
-		t.parked = nil
+		t.delayed = nil
 	}
 	s.transactions = nil
 }
 
 func (s *Shard) ids() []string { return slices.Sorted(maps.Keys(s.transactions)) }
 
-// startClock aborts an open transaction when it exceeds its timeout, counted from when its first partition was added
+// startTimeout aborts an open transaction when it exceeds its timeout, counted from when its first partition was added
 // (TXN-10).
-func (s *Shard) startClock(out *coord.Output, t *transaction) {
+func (s *Shard) startTimeout(out *coord.Output, t *transaction) {
 	left := t.startWall + int64(t.timeoutMillis) - out.Wall
 	s.timers.Set(t.timeout, out.Now+max(left, 0))
 }
@@ -186,10 +188,10 @@ func (s *Shard) write(out *coord.Output, t *transaction, next image, then func(o
 // partition, because of its tagged fields.
 const endReserveBytes = 64
 
-// busy delays an operation if an earlier one has requested a write of the transaction's next image, and that isn't in
-// the log yet. again runs the operation after that write; end is called if it can't run. busy returns false, and calls
-// neither, if there is no such write.
-func (s *Shard) busy(out *coord.Output, t *transaction, again func(out *coord.Output),
+// deferIfWriting delays an operation if an earlier one has requested a write of the transaction's next image, and that
+// isn't in the log yet. again runs the operation after that write; end is called if it can't run. busy returns false,
+// and calls neither, if there is no such write.
+func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !t.writing {
 		return false
@@ -209,37 +211,37 @@ func (s *Shard) busy(out *coord.Output, t *transaction, again func(out *coord.Ou
 	return true
 }
 
-// committed calls done once everything written so far is committed.
-func (s *Shard) committed(out *coord.Output, done func(out *coord.Output, err error)) {
+// awaitCommitted calls done once everything written so far is committed.
+func (s *Shard) awaitCommitted(out *coord.Output, done func(out *coord.Output, err error)) {
 	out.Write(coord.Write{Done: done})
 }
 
-// park delays a request until the transaction's markers are written, then calls resume. If that takes longer than
+// delay delays a request until the transaction's markers are written, then calls resume. If that takes longer than
 // waitMillis, it calls end with CONCURRENT_TRANSACTIONS.
-func (s *Shard) park(out *coord.Output, t *transaction, waitMillis int64, resume func(out *coord.Output),
+func (s *Shard) delay(out *coord.Output, t *transaction, waitMillis int64, resume func(out *coord.Output),
 	end func(out *coord.Output, code int16)) {
-	if len(t.parked) >= s.cfg.Limits.ParkedPerTransaction {
+	if len(t.delayed) >= s.cfg.Limits.DelayedPerTransaction {
 		end(out, kerr.ConcurrentTransactions.Code)
 		return
 	}
-	t.parked = append(t.parked, parked{at: out.Real + waitMillis, resume: resume, end: end})
-	s.armWake(t)
+	t.delayed = append(t.delayed, delayedRequest{deadline: out.Real + waitMillis, resume: resume, fail: end})
+	s.armRetryTimer(t)
 }
 
 // resume continues all parked requests.
 func (s *Shard) resume(out *coord.Output, t *transaction) {
-	waiting := t.parked
-	t.parked = nil
-	s.armWake(t)
+	waiting := t.delayed
+	t.delayed = nil
+	s.armRetryTimer(t)
 	for _, p := range waiting {
 		p.resume(out)
 	}
 }
 
-func (s *Shard) armWake(t *transaction) {
+func (s *Shard) armRetryTimer(t *transaction) {
 	next := int64(math.MaxInt64)
-	for _, p := range t.parked {
-		next = min(next, p.at)
+	for _, p := range t.delayed {
+		next = min(next, p.deadline)
 	}
 	if t.retryAt > 0 {
 		next = min(next, t.retryAt)
@@ -248,40 +250,40 @@ func (s *Shard) armWake(t *transaction) {
 		next = min(next, t.unwritten.writeAt)
 	}
 	if next == math.MaxInt64 {
-		s.timers.Cancel(t.wake)
+		s.timers.Cancel(t.retryTimer)
 		return
 	}
-	s.timers.SetReal(t.wake, next)
+	s.timers.SetReal(t.retryTimer, next)
 }
 
-// wake fails parked requests that have waited too long, retries a decision that couldn't be executed, and writes what
-// was omitted.
-func (s *Shard) wake(out *coord.Output, t *transaction) {
-	waiting := t.parked
-	t.parked = nil
+// onRetryTimer fails parked requests that have waited too long, retries a decision that couldn't be executed, and
+// writes what was omitted.
+func (s *Shard) onRetryTimer(out *coord.Output, t *transaction) {
+	waiting := t.delayed
+	t.delayed = nil
 	for _, p := range waiting {
-		if p.at <= out.Real {
-			p.end(out, kerr.ConcurrentTransactions.Code)
+		if p.deadline <= out.Real {
+			p.fail(out, kerr.ConcurrentTransactions.Code)
 		} else {
-			t.parked = append(t.parked, p)
+			t.delayed = append(t.delayed, p)
 		}
 	}
 	if t.retryAt > 0 && t.retryAt <= out.Real {
 		t.retryAt = 0
-		if t.deciding() {
-			s.carryOut(out, t)
+		if t.isPrepared() {
+			s.sendMarkers(out, t)
 		}
 	}
 	if u := t.unwritten; u != nil && u.writeAt <= out.Real {
 		u.writeAt = math.MaxInt64
-		s.writeOut(out, t)
+		s.flushUnwritten(out, t)
 	}
-	s.armWake(t)
+	s.armRetryTimer(t)
 }
 
 func (s *Shard) retryLater(out *coord.Output, t *transaction) {
 	t.retryAt = out.Real + s.cfg.Limits.RetryMillis
-	s.armWake(t)
+	s.armRetryTimer(t)
 }
 
 var _ coord.Machine = (*Shard)(nil)

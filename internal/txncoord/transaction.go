@@ -72,40 +72,40 @@ type transaction struct {
 	// -1 if no client may. As in Kafka, it isn't in the log.
 	lastProducerEpoch int16
 
-	// unmarked are the partitions whose markers are still to be written, while a decision is executed.
-	unmarked map[TopicPartition]struct{}
+	// pendingMarkers are the partitions whose markers are still to be written, while a decision is executed.
+	pendingMarkers map[TopicPartition]struct{}
 	// decision is the number of the last decision. It distinguishes reports about its markers from those of earlier
 	// decisions.
 	decision uint64
-	parked   []parked
+	delayed  []delayedRequest
 	// writing reports that an operation has requested a write of the next image, and that it isn't in the log yet.
 	writing bool
 	// timeout aborts an open transaction. wake fails parked requests that waited too long, and retries a decision at
 	// retryAt.
-	timeout, wake *coord.Timer
-	retryAt       int64 // Output.Real at which to carry on the decision; 0: nothing to retry
+	timeout, retryTimer *coord.Timer
+	retryAt             int64 // Output.Real at which to carry on the decision; 0: nothing to retry
 
 	// lazy reports that markers of the decision may be in their logs without being committed.
 	lazy bool
-	// begun are partitions where the next transaction has begun, as the decision's markers found out.
-	begun []TopicPartition
+	// nextTxnPartitions are partitions where the next transaction has begun, as the decision's markers found out.
+	nextTxnPartitions []TopicPartition
 	// unwritten is nil if image is in the log.
 	unwritten *unwritten
 }
 
 // parked is a request that waits for a transaction's markers.
-type parked struct {
-	at int64 // Output.Real at which the request times out
+type delayedRequest struct {
+	deadline int64 // Output.Real at which the request times out
 	// resume continues the request once the markers are written.
 	resume func(out *coord.Output)
-	// end fails the request with an error code instead.
-	end func(out *coord.Output, code int16)
+	// fail fails the request with an error code instead.
+	fail func(out *coord.Output, code int16)
 }
 
-func (t *transaction) exhausted() bool { return t.producerEpoch >= epochLimit }
+func (t *transaction) epochExhausted() bool { return t.producerEpoch >= epochLimit }
 
-// deciding reports that the transaction is decided, but not all of its markers are written yet.
-func (t *transaction) deciding() bool { return t.state == PrepareCommit || t.state == PrepareAbort }
+// isPrepared reports that the transaction is decided, but not all of its markers are written yet.
+func (t *transaction) isPrepared() bool { return t.state == PrepareCommit || t.state == PrepareAbort }
 
 // successor returns the producer that replaces this one once the markers of a decision are written.
 func (m *image) successor() Producer {
@@ -115,10 +115,10 @@ func (m *image) successor() Producer {
 	return m.producer()
 }
 
-// becomes reports whether p becomes the transaction's producer once its markers are written. In the second protocol,
-// the response to EndTxn already names p.
-func (t *transaction) becomes(p Producer) bool {
-	return t.deciding() && t.version == ProtocolV2 && p == t.successor()
+// isSuccessor reports whether p becomes the transaction's producer once its markers are written. In the second
+// protocol, the response to EndTxn already names p.
+func (t *transaction) isSuccessor(p Producer) bool {
+	return t.isPrepared() && t.version == ProtocolV2 && p == t.successor()
 }
 
 // idle reports that the transactional ID has no open transaction.

@@ -26,14 +26,14 @@ type unwritten struct {
 // unwrittenMillis is how long a state may stay unwritten.
 const unwrittenMillis = 1000
 
-// mayLeaveOut reports whether the records after a transaction's decision may be omitted. Other brokers may be older
+// canDeferWrite reports whether the records after a transaction's decision may be omitted. Other brokers may be older
 // ones, whose coordinators wouldn't understand what the partitions report.
-func (s *Shard) mayLeaveOut(t *transaction) bool {
-	return t.version == ProtocolV2 && t.nextProducerID == noProducerID && s.effects.Alone()
+func (s *Shard) canDeferWrite(t *transaction) bool {
+	return t.version == ProtocolV2 && t.nextProducerID == noProducerID && s.effects.Standalone()
 }
 
-// leaveOut makes next current without a record. The markers of its decision are in their logs.
-func (s *Shard) leaveOut(out *coord.Output, t *transaction, next image) {
+// deferWrite makes next current without a record. The markers of its decision are in their logs.
+func (s *Shard) deferWrite(out *coord.Output, t *transaction, next image) {
 	next.updateWall = out.Wall
 	t.unwritten = &unwritten{partitions: t.partitions, writeAt: out.Real + unwrittenMillis}
 	t.image = next
@@ -63,7 +63,7 @@ func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, again func(
 	if t == nil || !s.hasUnsyncedMarkers(t) {
 		return false
 	}
-	s.park(out, t, s.cfg.Limits.ParkMillis, again, end)
+	s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, end)
 	if !t.unwritten.awaited {
 		t.unwritten.awaited = true
 		m := s.markers(t, t.unwritten.partitions)
@@ -72,9 +72,9 @@ func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, again func(
 	return true
 }
 
-// markersAwaited continues with what waited for a decision's markers to be committed. If they still aren't, it waits
-// again.
-func (s *Shard) markersAwaited(out *coord.Output, id string, decision uint64) {
+// onMarkersCommitted continues with what waited for a decision's markers to be committed. If they still aren't, it
+// waits again.
+func (s *Shard) onMarkersCommitted(out *coord.Output, id string, decision uint64) {
 	t := s.transactions[id]
 	if t == nil || t.decision != decision {
 		return
@@ -85,19 +85,19 @@ func (s *Shard) markersAwaited(out *coord.Output, id string, decision uint64) {
 	s.resume(out, t)
 }
 
-// writeOut writes a state that is unwritten.
-func (s *Shard) writeOut(out *coord.Output, t *transaction) {
+// flushUnwritten writes a state that is unwritten.
+func (s *Shard) flushUnwritten(out *coord.Output, t *transaction) {
 	if t.unwritten == nil {
 		return
 	}
 	later := func(out *coord.Output, _ int16) {
 		if t.unwritten != nil {
 			t.unwritten.writeAt = out.Real + s.cfg.Limits.RetryMillis
-			s.armWake(t)
+			s.armRetryTimer(t)
 		}
 	}
-	again := func(out *coord.Output) { s.writeOut(out, t) }
-	if s.busy(out, t, again, later) || s.waitForMarkerSync(out, t, again, later) {
+	again := func(out *coord.Output) { s.flushUnwritten(out, t) }
+	if s.deferIfWriting(out, t, again, later) || s.waitForMarkerSync(out, t, again, later) {
 		return
 	}
 	s.write(out, t, t.image, nil, func(out *coord.Output, err error) {
@@ -107,12 +107,12 @@ func (s *Shard) writeOut(out *coord.Output, t *transaction) {
 	})
 }
 
-// WriteOut writes what is unwritten, unless it would have to wait. It is for a coordinator that ends.
-func (s *Shard) WriteOut(out *coord.Output) {
+// Flush writes what is unwritten, unless it would have to wait. It is for a coordinator that ends.
+func (s *Shard) Flush(out *coord.Output) {
 	for _, id := range s.ids() {
 		t := s.transactions[id]
 		if !s.hasUnsyncedMarkers(t) {
-			s.writeOut(out, t)
+			s.flushUnwritten(out, t)
 		}
 	}
 }

@@ -13,9 +13,9 @@ const maxQueries = 2
 // The shells call Decide. While it returns true, they query the coordinator, and call Decide again after each
 // confirmation. Then they append with Point.
 type Verification struct {
-	needed    bool
-	point     storage.TxnPoint
-	questions int
+	needed  bool
+	point   storage.TxnPoint
+	queries int
 }
 
 // Decide takes the results of the partition's TxnPoint, and reports whether the coordinator has to be queried.
@@ -26,16 +26,16 @@ type Verification struct {
 // if the point has moved, the coordinator is queried again. After the last query the point stays, and the log rejects
 // the append if the producer has moved once more (storage.ErrTxnMoved).
 func (v *Verification) Decide(point storage.TxnPoint, ongoing bool) (ask bool) {
-	if !v.needed || v.questions == maxQueries {
+	if !v.needed || v.queries == maxQueries {
 		return false
 	}
 	point.FromZero = v.point.FromZero
-	confirmed := v.questions > 0 && point == v.point
+	confirmed := v.queries > 0 && point == v.point
 	v.point = point
 	if ongoing || confirmed {
 		return false
 	}
-	v.questions++
+	v.queries++
 	return true
 }
 

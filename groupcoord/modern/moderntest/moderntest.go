@@ -76,19 +76,19 @@ type Shard[G modern.Group] struct {
 }
 
 func (s *Shard[G]) Replay(_ coord.Position, key, value []byte) error {
-	kind, _, about, err := modern.ReadKey(key)
+	kind, _, subkey, err := modern.ReadKey(key)
 	if err != nil {
 		return err
 	}
-	return s.Group.Replay(kind, about, value)
+	return s.Group.Replay(kind, subkey, value)
 }
 
-func (s *Shard[G]) EndTransaction(int64, bool) {}
-func (s *Shard[G]) Loaded(out *coord.Output)   { s.Group.Loaded(out) }
-func (s *Shard[G]) Unloaded(*coord.Output)     { s.Group.Close() }
-func (s *Shard[G]) Deadline() (int64, bool)    { return s.timers.Earliest() }
-func (s *Shard[G]) Patience() (int64, bool)    { return s.timers.EarliestReal() }
-func (s *Shard[G]) Tick(out *coord.Output)     { s.timers.Tick(out) }
+func (s *Shard[G]) EndTransaction(int64, bool)  {}
+func (s *Shard[G]) Loaded(out *coord.Output)    { s.Group.Loaded(out) }
+func (s *Shard[G]) Unloaded(*coord.Output)      { s.Group.Close() }
+func (s *Shard[G]) Deadline() (int64, bool)     { return s.timers.Earliest() }
+func (s *Shard[G]) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
+func (s *Shard[G]) Tick(out *coord.Output)      { s.timers.Tick(out) }
 
 // Driver runs the group "g" by hand.
 type Driver[G modern.Group] struct {
@@ -127,8 +127,8 @@ func (d *Driver[G]) On(op func(g G, out *coord.Output)) {
 func (d *Driver[G]) ShowLog(kinds map[int16]string) {
 	for ; d.shown < len(d.Log); d.shown++ {
 		r := d.Log[d.shown].Record
-		kind, _, about, _ := modern.ReadKey(r.Key) // Replay has read it
-		line := strings.TrimSpace(kinds[kind] + " " + about)
+		kind, _, subkey, _ := modern.ReadKey(r.Key) // Replay has read it
+		line := strings.TrimSpace(kinds[kind] + " " + subkey)
 		if r.Value == nil {
 			line += " deleted"
 		}
@@ -139,7 +139,7 @@ func (d *Driver[G]) ShowLog(kinds map[int16]string) {
 // Rewrite checks that the records that Kafka wrote are written with the same bytes after read has read them. The file
 // has a key and a value in hex in each line, and so many kinds of records.
 func Rewrite(t *testing.T, file string, kinds int,
-	read func(kind int16, about string, value []byte) (schema.Record, error)) {
+	read func(kind int16, subkey string, value []byte) (schema.Record, error)) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -152,15 +152,15 @@ func Rewrite(t *testing.T, file string, kinds int,
 		k, v, _ := strings.Cut(strings.TrimSpace(line), " ")
 		key, _ := hex.DecodeString(k)
 		want, _ := hex.DecodeString(v)
-		kind, group, about, err := modern.ReadKey(key)
+		kind, group, subkey, err := modern.ReadKey(key)
 		if err != nil {
 			t.Fatal(err)
 		}
-		value, err := read(kind, about, want)
+		value, err := read(kind, subkey, want)
 		if err != nil {
 			t.Fatalf("kind %d: %v", kind, err)
 		}
-		if r := modern.NewRecord(kind, group, about, value); !bytes.Equal(r.Key, key) || !bytes.Equal(r.Value, want) {
+		if r := modern.NewRecord(kind, group, subkey, value); !bytes.Equal(r.Key, key) || !bytes.Equal(r.Value, want) {
 			t.Errorf("kind %d\n got %x %x\nwant %x %x", kind, r.Key, r.Value, key, want)
 		}
 		seen[kind] = true

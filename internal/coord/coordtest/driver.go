@@ -49,10 +49,10 @@ func (d *Driver[M]) out() *coord.Output { return &coord.Output{Now: d.Now, Wall:
 func (d *Driver[M]) Do(op func(m M, out *coord.Output)) {
 	out := d.out()
 	op(d.Machine, out)
-	d.settle(out)
+	d.flushWrites(out)
 }
 
-func (d *Driver[M]) settle(out *coord.Output) {
+func (d *Driver[M]) flushWrites(out *coord.Output) {
 	for writes := out.Writes(); len(writes) > 0; writes = out.Writes() {
 		for i := range writes {
 			d.write(&writes[i], out)
@@ -124,7 +124,7 @@ func (d *Driver[M]) Complete(err error) {
 	for _, done := range held {
 		done(out, err)
 	}
-	d.settle(out)
+	d.flushWrites(out)
 }
 
 // FailNext makes the next append fail.
@@ -135,8 +135,8 @@ func (d *Driver[M]) Tick(millis int64) {
 	start := d.Now
 	for {
 		at, ok := d.Machine.Deadline()
-		if patience, waits := d.Machine.Patience(); waits && (!ok || patience < at) {
-			at, ok = patience, true
+		if realAt, waits := d.Machine.RealDeadline(); waits && (!ok || realAt < at) {
+			at, ok = realAt, true
 		}
 		if !ok || at > start+millis {
 			break

@@ -87,8 +87,8 @@ func (l *Log) SetMaxBatchBytes(n int) {
 	l.maxBytes = n
 }
 
-// Deposed ends the log's leader epoch. Nothing can be appended afterwards.
-func (l *Log) Deposed(err error) {
+// EndEpoch ends the log's leader epoch. Nothing can be appended afterwards.
+func (l *Log) EndEpoch(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leads, l.appendErr = err, err

@@ -29,22 +29,22 @@ type Replicas struct {
 	work    chan struct{}
 	done    sync.WaitGroup
 
-	mu  sync.Mutex
-	cut map[int32]bool
+	mu       sync.Mutex
+	isolated map[int32]bool
 }
 
 type replicaNode struct {
 	id      int32
 	manager *dirs.Manager
 	parts   map[storage.TopicPartition]*replica.Partition
-	// told holds what this node currently knows about the partitions.
-	told   map[storage.TopicPartition]*metadata.PartitionInfo
-	follow []func(d metadata.Delta)
+	// known holds what this node currently knows about the partitions.
+	known       map[storage.TopicPartition]*metadata.PartitionInfo
+	subscribers []func(d metadata.Delta)
 }
 
 // NewReplicas returns topics with the given numbers of partitions, all led by broker 0.
 func NewReplicas(t testing.TB, nodes int, topics map[string]int) *Replicas {
-	r := &Replicas{t: t, topic: map[string]*metadata.TopicInfo{}, work: make(chan struct{}, 1), cut: map[int32]bool{}}
+	r := &Replicas{t: t, topic: map[string]*metadata.TopicInfo{}, work: make(chan struct{}, 1), isolated: map[int32]bool{}}
 	var all []int32
 	for id := range int32(nodes) {
 		all = append(all, id)
@@ -57,7 +57,7 @@ func NewReplicas(t testing.TB, nodes int, topics map[string]int) *Replicas {
 		}
 		r.nodes = append(r.nodes, &replicaNode{
 			id: id, manager: m, parts: map[storage.TopicPartition]*replica.Partition{},
-			told: map[storage.TopicPartition]*metadata.PartitionInfo{},
+			known: map[storage.TopicPartition]*metadata.PartitionInfo{},
 		})
 	}
 	n := byte(0)
@@ -79,7 +79,7 @@ func NewReplicas(t testing.TB, nodes int, topics map[string]int) *Replicas {
 				if _, err := node.manager.Open(tp, topic.ID, storage.DefaultLogConfig()); err != nil {
 					t.Fatal(err)
 				}
-				node.parts[tp], node.told[tp] = p, info
+				node.parts[tp], node.known[tp] = p, info
 				p.WatchEnd(r)
 			}
 		}
@@ -125,7 +125,7 @@ func (r *Replicas) Partition(node int32, topic string, partition int32) (*replic
 func (r *Replicas) Leader(node int32, tp storage.TopicPartition) (leader int32, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	info := r.nodes[node].told[tp]
+	info := r.nodes[node].known[tp]
 	if info == nil {
 		return -1, false
 	}
@@ -142,13 +142,13 @@ func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
 			d.Partitions = append(d.Partitions, metadata.PartitionChange{Topic: t, Partition: int32(i), New: info})
 		}
 	}
-	n.follow = append(n.follow, follow)
+	n.subscribers = append(n.subscribers, follow)
 	follow(d)
 }
 
-// Lead makes a broker the leader of a partition, or none if node is -1. isr is the new ISR; without it, all replicas
-// are in sync. No broker knows about the change until Tell is called. Lead returns the new leader epoch.
-func (r *Replicas) Lead(topic string, partition, node int32, isr ...int32) int32 {
+// SetLeader makes a broker the leader of a partition, or none if node is -1. isr is the new ISR; without it, all
+// replicas are in sync. No broker knows about the change until Tell is called. Lead returns the new leader epoch.
+func (r *Replicas) SetLeader(topic string, partition, node int32, isr ...int32) int32 {
 	t := r.topic[topic]
 	old := t.Partitions[partition]
 	info := *old
@@ -164,8 +164,8 @@ func (r *Replicas) Lead(topic string, partition, node int32, isr ...int32) int32
 	return info.LeaderEpoch
 }
 
-// Tell lets brokers learn the latest decisions. Without arguments, all brokers do.
-func (r *Replicas) Tell(nodes ...int32) {
+// PublishMetadata lets brokers learn the latest decisions. Without arguments, all brokers do.
+func (r *Replicas) PublishMetadata(nodes ...int32) {
 	if len(nodes) == 0 {
 		for _, n := range r.nodes {
 			nodes = append(nodes, n.id)
@@ -177,35 +177,35 @@ func (r *Replicas) Tell(nodes ...int32) {
 		for _, t := range r.topic {
 			for i, info := range t.Partitions {
 				tp := storage.TopicPartition{Topic: t.Name, Partition: int32(i)}
-				if n.told[tp] == info {
+				if n.known[tp] == info {
 					continue
 				}
-				d.Partitions = append(d.Partitions, metadata.PartitionChange{Topic: t, Partition: int32(i), Old: n.told[tp],
+				d.Partitions = append(d.Partitions, metadata.PartitionChange{Topic: t, Partition: int32(i), Old: n.known[tp],
 					New: info})
 				n.parts[tp].Update(info, 1)
 				r.mu.Lock()
-				n.told[tp] = info
+				n.known[tp] = info
 				r.mu.Unlock()
 			}
 		}
-		for _, follow := range n.follow {
+		for _, follow := range n.subscribers {
 			follow(d)
 		}
 	}
 	r.Wake(0, false)
 }
 
-// Cut stops all replication to and from a broker, until Mend is called.
-func (r *Replicas) Cut(node int32) { r.set(node, true) }
+// Isolate stops all replication to and from a broker, until Mend is called.
+func (r *Replicas) Isolate(node int32) { r.setIsolated(node, true) }
 
-// Mend undoes Cut.
-func (r *Replicas) Mend(node int32) { r.set(node, false) }
+// Reconnect undoes Cut.
+func (r *Replicas) Reconnect(node int32) { r.setIsolated(node, false) }
 
-func (r *Replicas) set(node int32, cut bool) {
+func (r *Replicas) setIsolated(node int32, isolated bool) {
 	r.mu.Lock()
-	r.cut[node] = cut
+	r.isolated[node] = isolated
 	r.mu.Unlock()
-	if !cut {
+	if !isolated {
 		r.Wake(0, false)
 		return
 	}
@@ -213,10 +213,10 @@ func (r *Replicas) set(node int32, cut bool) {
 	r.copying.Unlock() //nolint:staticcheck // waiting is all that is wanted
 }
 
-func (r *Replicas) isCut(node int32) bool {
+func (r *Replicas) isIsolated(node int32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.cut[node]
+	return r.isolated[node]
 }
 
 // Wake is part of replica.Watcher.
@@ -229,7 +229,7 @@ func (r *Replicas) replicate() {
 	for _, node := range r.nodes {
 		for tp, p := range node.parts {
 			r.copying.Lock()
-			if f, ok := p.Following(); ok && !r.isCut(node.id) && !r.isCut(f.Leader) {
+			if f, ok := p.Following(); ok && !r.isIsolated(node.id) && !r.isIsolated(f.Leader) {
 				if err := replicateOne(node.id, p, r.nodes[f.Leader].parts[tp], f); err != nil {
 					r.t.Errorf("replicating %v to %d: %v", tp, node.id, err)
 				}

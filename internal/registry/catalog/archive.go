@@ -74,7 +74,7 @@ func (a *Archive) add(c *Catalog, e *entry, added map[*entry]*archived) *archive
 		return known
 	}
 	added[e] = nil // in case the references form a cycle
-	s := &archived{Version: e.anyUse().public(), index: len(a.all), digest: e.digest}
+	s := &archived{Version: e.anyVersion().public(), index: len(a.all), digest: e.digest}
 	for _, r := range e.References {
 		target := c.versionAt(r.target(e.context.name))
 		if target == nil || a.add(c, target.entry, added) == nil {
@@ -107,8 +107,8 @@ func (s *archived) parseWithReferences() (*schema.Schema, error) {
 	return schema.ParseStored(s.Type, s.Text, refs)
 }
 
-// served returns s with references that clients can follow, whatever has become of the subjects.
-func (s *archived) served() Version {
+// forClients returns s with references that clients can follow, whatever has become of the subjects.
+func (s *archived) forClients() Version {
 	v := s.Version
 	v.References = slices.Clone(v.References)
 	for i, target := range s.references {
@@ -147,7 +147,7 @@ func (c *Catalog) archivedVersion(name string, number int32) (Version, bool) {
 		number != 1 && number != Latest {
 		return Version{}, false
 	}
-	v := c.archive.all[index].served()
+	v := c.archive.all[index].forClients()
 	v.Subject, v.Version = name, 1
 	return v, true
 }

@@ -15,11 +15,11 @@ type Catalog struct {
 	contexts map[string]*context
 	subjects map[string]*subject
 	// settings and modes are keyed by subject, by context (":.name:"), or by "" for the whole registry.
-	settings  map[string]*storedSettings
-	modes     map[string]Mode
-	referrers map[key]map[*version]struct{}
-	byGUID    map[GUID][]*entry
-	spellings spellings
+	settings     map[string]*storedSettings
+	modes        map[string]Mode
+	referrers    map[key]map[*version]struct{}
+	byGUID       map[GUID][]*entry
+	keyEncodings keyEncodings
 	// defaultLevel applies where no level is set.
 	defaultLevel Level
 	// versions counts the versions of all subjects. storedBytes is the size of their records.
@@ -49,8 +49,8 @@ type entry struct {
 	Content
 	// uses are the versions that have this ID, oldest first. The entry is removed with the last one.
 	uses []*version
-	// ourForm is set if this version of kbroker has printed the text.
-	ourForm bool
+	// canonical is set if this version of kbroker has printed the text.
+	canonical bool
 	// forms is nil until the text is first compared. It is guarded by parsedSchemas.mu.
 	forms *forms
 }
@@ -67,15 +67,15 @@ type version struct {
 	deleted bool
 	size    int32 // of its record
 	millis  int64
-	// foreign is the record's value without the schema text, if it has unknown fields; otherwise nil.
-	foreign []byte
+	// unknownFields is the record's value without the schema text, if it has unknown fields; otherwise nil.
+	unknownFields []byte
 }
 
 // New returns an empty catalog. defaultLevel applies where no level is set; empty means Backward.
 func New(defaultLevel Level) *Catalog {
 	return &Catalog{contexts: map[string]*context{}, subjects: map[string]*subject{},
 		settings: map[string]*storedSettings{}, modes: map[string]Mode{}, referrers: map[key]map[*version]struct{}{},
-		byGUID: map[GUID][]*entry{}, spellings: spellings{}, defaultLevel: cmp.Or(defaultLevel, Backward)}
+		byGUID: map[GUID][]*entry{}, keyEncodings: keyEncodings{}, defaultLevel: cmp.Or(defaultLevel, Backward)}
 }
 
 // Successor returns an empty catalog for rereading the same topic. It never assigns an ID that c has seen.
@@ -128,7 +128,7 @@ func (c *Catalog) Apply(r Record) error {
 		}
 	case contextKey:
 		x := c.context(k.Context)
-		c.spellings.observe(keyOfContext(k.Context), r, x.declared)
+		c.keyEncodings.observe(keyOfContext(k.Context), r, x.declared)
 		x.declared = r.Value != nil
 	}
 	return nil
@@ -137,13 +137,13 @@ func (c *Catalog) Apply(r Record) error {
 func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 	old := c.subjects[k.Subject].version(k.Version)
 	if r.Value == nil {
-		c.spellings.observe(k, r, old != nil)
+		c.keyEncodings.observe(k, r, old != nil)
 		if old != nil {
 			c.remove(old)
 		}
 		return nil
 	}
-	value, foreign, err := decodeSchema(r.Value)
+	value, unknownFields, err := decodeSchema(r.Value)
 	if err != nil {
 		return fmt.Errorf("invalid value: %w", err)
 	}
@@ -156,8 +156,8 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 	case e != nil && e.Text != value.Text:
 		return fmt.Errorf("ID %d already belongs to another schema", value.ID)
 	}
-	if !ours || c.spellings[k] != nil {
-		c.spellings.observe(k, r, old != nil)
+	if !ours || c.keyEncodings[k] != nil {
+		c.keyEncodings.observe(k, r, old != nil)
 	}
 	v := old
 	if old == nil || old.entry != e {
@@ -166,13 +166,13 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 		}
 		if e == nil {
 			e = c.addEntry(x, value)
-			e.ourForm = r.OurForm
+			e.canonical = r.OurForm
 			c.parsed.added(e)
 		}
 		v = c.add(k, e)
 	}
 	c.storedBytes += int64(len(r.Value)) - int64(v.size)
-	v.deleted, v.size, v.millis, v.foreign = value.Deleted, int32(len(r.Value)), r.Millis, foreign
+	v.deleted, v.size, v.millis, v.unknownFields = value.Deleted, int32(len(r.Value)), r.Millis, unknownFields
 	return nil
 }
 

@@ -27,8 +27,8 @@ const (
 	Replay Kind = "replay"
 )
 
-// Repeatable reports whether a change is idempotent, so that it can be retried after an uncertain result.
-func (k Kind) Repeatable() bool {
+// Idempotent reports whether a change is idempotent, so that it can be retried after an uncertain result.
+func (k Kind) Idempotent() bool {
 	return k == Register || k == SetSettings || k == SetMode || k == Replay
 }
 

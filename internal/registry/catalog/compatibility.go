@@ -28,9 +28,9 @@ func (c *Catalog) Incompatibilities(name string, number int32, d Draft, normaliz
 	if err != nil {
 		return nil, err
 	}
-	if n.legacy != nil {
+	if n.strictErr != nil {
 		if v, _ := c.findExisting(n, Live); v == nil { // it is parsed, so there is no error
-			return nil, n.legacy
+			return nil, n.strictErr
 		}
 	}
 	c.inherit(n)

@@ -72,8 +72,8 @@ func mergeMetadata(layers ...*Metadata) *Metadata {
 	return merged
 }
 
-// unnumbered returns the metadata without a version's number.
-func (m *Metadata) unnumbered() *Metadata {
+// withoutVersion returns the metadata without a version's number.
+func (m *Metadata) withoutVersion() *Metadata {
 	if m.property(versionProperty) == "" {
 		return m
 	}

@@ -12,7 +12,7 @@ import (
 // Most of a large topic is escaped schema text, which encoding/json reads at less than half the speed of this code.
 // SCHEMA values are therefore split into fields here, and only nested or unusual values are left to that package.
 
-var errNoObject = errors.New("not a JSON object")
+var errNotObject = errors.New("not a JSON object")
 
 // decodeKey parses a key. ours reports whether it is known to have the bytes that kbroker would write.
 func decodeKey(b []byte) (k key, ours bool, err error) {
@@ -31,7 +31,7 @@ func decodeKey(b []byte) (k key, ours bool, err error) {
 
 // decodeSchema reads the value of a SCHEMA record. If it has fields that are missing from schemaValue, at any depth, it
 // also returns a copy of the value without the schema's text.
-func decodeSchema(b []byte) (v schemaValue, foreign []byte, err error) {
+func decodeSchema(b []byte) (v schemaValue, unknownFields []byte, err error) {
 	known, textAt, textEnd := true, 0, 0
 	err = eachField(b, func(name string, at, end int) (err error) {
 		raw := b[at:end]
@@ -72,15 +72,15 @@ func decodeSchema(b []byte) (v schemaValue, foreign []byte, err error) {
 		default:
 			known = false
 			if !json.Valid(raw) {
-				err = errNoObject
+				err = errNotObject
 			}
 		}
 		return err
 	})
 	if !known && textEnd > 0 {
-		foreign = bytes.Join([][]byte{b[:textAt], b[textEnd:]}, []byte("null"))
+		unknownFields = bytes.Join([][]byte{b[:textAt], b[textEnd:]}, []byte("null"))
 	}
-	return v, foreign, err
+	return v, unknownFields, err
 }
 
 // eachField calls fn with the name and the position of each field of a JSON object. fn must validate the value.
@@ -103,25 +103,25 @@ func eachField(b []byte, fn func(name string, at, end int) error) error {
 		return start
 	}
 	if next("{") == 0 {
-		return errNoObject
+		return errNotObject
 	}
 	for last := next("}"); last != '}'; {
 		start := value()
 		name, err := unquote(b[start:at])
 		if err != nil || b[start] != '"' || next(":") == 0 {
-			return errNoObject
+			return errNotObject
 		}
 		start = value()
 		if err := fn(name, start, at); err != nil {
 			return err
 		}
 		if last = next(",}"); last == 0 {
-			return errNoObject
+			return errNotObject
 		}
 	}
 	next("")
 	if at < len(b) {
-		return errNoObject
+		return errNotObject
 	}
 	return nil
 }

@@ -12,14 +12,14 @@ func (c *Catalog) deleteSubject(name string, permanent bool) (d Decision, err er
 	case !permanent && !live:
 		return d, Errorf(SubjectSoftDeleted, "Subject '%s' was soft deleted. Set permanent=true to delete permanently", name)
 	}
-	var doomed []*version
+	var toDelete []*version
 	for _, v := range s.versions {
 		if permanent || !v.deleted {
-			doomed = append(doomed, v)
+			toDelete = append(toDelete, v)
 		}
 	}
-	if d, err = c.decideDeletion(s, doomed, permanent); err == nil && !permanent {
-		d.Records = []Record{c.spellings.put(key{Type: deleteSubjectKey, Subject: name},
+	if d, err = c.decideDeletion(s, toDelete, permanent); err == nil && !permanent {
+		d.Records = []Record{c.keyEncodings.put(key{Type: deleteSubjectKey, Subject: name},
 			deleteSubjectValue{Subject: name, Version: s.latest(All).number})}
 	}
 	return d, err
@@ -43,16 +43,16 @@ func (c *Catalog) deleteVersion(name string, number int32, permanent bool) (d De
 	}
 	if d, err = c.decideDeletion(v.subject, []*version{v}, permanent); err == nil && !permanent {
 		var value any = schemaValue{Subject: name, Version: v.number, ID: v.id, Content: v.Content, Deleted: true}
-		if all := (fields{}); json.Unmarshal(v.foreign, &all) == nil {
+		if all := (fields{}); json.Unmarshal(v.unknownFields, &all) == nil {
 			value = all.with("schema", v.Text).with("deleted", true)
 		}
-		d.Records = []Record{c.spellings.put(v.key(), value)}
+		d.Records = []Record{c.keyEncodings.put(v.key(), value)}
 	}
 	return d, err
 }
 
 // decideDeletion checks that versions of a subject may be deleted. It returns records only for a permanent deletion.
-func (c *Catalog) decideDeletion(s *subject, doomed []*version, permanent bool) (d Decision, err error) {
+func (c *Catalog) decideDeletion(s *subject, toDelete []*version, permanent bool) (d Decision, err error) {
 	blocking := Live
 	if permanent {
 		blocking = All
@@ -60,34 +60,34 @@ func (c *Catalog) decideDeletion(s *subject, doomed []*version, permanent bool) 
 	if err := c.checkWritable(s.name); err != nil {
 		return d, err
 	}
-	if err := c.checkUnreferenced(doomed, blocking); err != nil {
+	if err := c.checkUnreferenced(toDelete, blocking); err != nil {
 		return d, err
 	}
-	for _, v := range doomed {
+	for _, v := range toDelete {
 		d.Outcome.Deleted = append(d.Outcome.Deleted, v.number)
 	}
 	if !permanent {
 		return d, nil
 	}
-	d.Records = c.removalRecords(doomed)
-	if len(doomed) == len(s.versions) {
+	d.Records = c.removalRecords(toDelete)
+	if len(toDelete) == len(s.versions) {
 		if c.settings[s.name] != nil {
-			d.Records = append(d.Records, c.spellings.remove(key{Type: configKey, Subject: s.name})...)
+			d.Records = append(d.Records, c.keyEncodings.remove(key{Type: configKey, Subject: s.name})...)
 		}
 		if c.modes[s.name] != "" {
-			d.Records = append(d.Records, c.spellings.remove(key{Type: modeKey, Subject: s.name})...)
+			d.Records = append(d.Records, c.keyEncodings.remove(key{Type: modeKey, Subject: s.name})...)
 		}
 	}
 	return d, nil
 }
 
 // checkUnreferenced fails if a remaining version that matches blocking references one of the versions to delete.
-func (c *Catalog) checkUnreferenced(doomed []*version, blocking Filter) error {
-	goes := make(map[*version]bool, len(doomed))
-	for _, v := range doomed {
+func (c *Catalog) checkUnreferenced(toDelete []*version, blocking Filter) error {
+	goes := make(map[*version]bool, len(toDelete))
+	for _, v := range toDelete {
 		goes[v] = true
 	}
-	for _, v := range doomed {
+	for _, v := range toDelete {
 		for referrer := range c.referrers[v.key()] {
 			if blocking.matches(referrer) && !goes[referrer] {
 				return Errorf(Referenced, "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,"+
@@ -99,15 +99,15 @@ func (c *Catalog) checkUnreferenced(doomed []*version, blocking Filter) error {
 }
 
 // removalRecords returns the records that permanently delete versions of one context.
-func (c *Catalog) removalRecords(doomed []*version) []Record {
+func (c *Catalog) removalRecords(toDelete []*version) []Record {
 	var keeper, tombstones []Record
-	for _, v := range doomed {
+	for _, v := range toDelete {
 		if x := v.context; v.id == x.highestID {
 			name := join(x.name, highestIDSubject)
-			keeper = []Record{c.spellings.put(key{Type: deleteSubjectKey, Subject: name},
+			keeper = []Record{c.keyEncodings.put(key{Type: deleteSubjectKey, Subject: name},
 				deleteSubjectValue{Subject: name, HighestID: v.id})}
 		}
-		tombstones = append(tombstones, c.spellings.remove(v.key())...)
+		tombstones = append(tombstones, c.keyEncodings.remove(v.key())...)
 	}
 	return append(keeper, tombstones...)
 }
@@ -117,7 +117,7 @@ func (c *Catalog) deleteContext(name string) (d Decision, err error) {
 	case x != nil && len(x.ids) > 0:
 		return d, Errorf(ContextNotEmpty, "The specified context '%s' is not empty.", name)
 	case x != nil && x.declared:
-		d.Records = c.spellings.remove(keyOfContext(name))
+		d.Records = c.keyEncodings.remove(keyOfContext(name))
 	}
 	return d, nil
 }

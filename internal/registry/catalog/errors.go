@@ -10,16 +10,16 @@ type Code int
 
 // The error codes that clients know.
 const (
-	SubjectNotFound       Code = 40401
-	VersionNotFound       Code = 40402
-	SchemaNotFound        Code = 40403
-	SubjectSoftDeleted    Code = 40404
-	SubjectNotSoftDeleted Code = 40405
-	VersionSoftDeleted    Code = 40406
-	VersionNotSoftDeleted Code = 40407
-	NoOwnLevel            Code = 40408
-	NoOwnMode             Code = 40409
-	Forbidden             Code = 40301
+	SubjectNotFound           Code = 40401
+	VersionNotFound           Code = 40402
+	SchemaNotFound            Code = 40403
+	SubjectSoftDeleted        Code = 40404
+	SubjectNotSoftDeleted     Code = 40405
+	VersionSoftDeleted        Code = 40406
+	VersionNotSoftDeleted     Code = 40407
+	SubjectLevelNotConfigured Code = 40408
+	SubjectModeNotConfigured  Code = 40409
+	Forbidden                 Code = 40301
 	// Incompatible is 40901 in Confluent's latest releases, but some clients know only 409.
 	Incompatible     Code = 409
 	InvalidSchema    Code = 42201
@@ -28,7 +28,7 @@ const (
 	InvalidMode      Code = 42204
 	NotPermitted     Code = 42205
 	Referenced       Code = 42206
-	IDDiffers        Code = 42207
+	IDMismatch       Code = 42207
 	InvalidSubject   Code = 42208
 	TooLarge         Code = 42209
 	InvalidRules     Code = 42210

@@ -34,7 +34,7 @@ type modeValue struct {
 }
 
 func (c *Catalog) applyMode(k key, r Record) error {
-	c.spellings.observe(k, r, c.modes[k.Subject] != "")
+	c.keyEncodings.observe(k, r, c.modes[k.Subject] != "")
 	if r.Value == nil {
 		delete(c.modes, k.Subject)
 		return nil
@@ -65,7 +65,7 @@ func (c *Catalog) EffectiveMode(name string) Mode {
 // OwnMode returns the mode that is set for a subject or a context. The registry itself always has one.
 func (c *Catalog) OwnMode(name string) (Mode, error) {
 	if name != "" && c.modes[name] == "" {
-		return "", Errorf(NoOwnMode, "Subject '%s' does not have subject-level mode configured", name)
+		return "", Errorf(SubjectModeNotConfigured, "Subject '%s' does not have subject-level mode configured", name)
 	}
 	return cmp.Or(c.modes[name], c.EffectiveMode(name)), nil
 }
@@ -89,7 +89,7 @@ func (c *Catalog) setMode(name string, mode Mode, force bool) (Decision, error) 
 	case !mode.valid():
 		return d, Errorf(InvalidMode, "Invalid mode. Valid values are READWRITE, READONLY, READONLY_OVERRIDE, IMPORT and "+
 			"FORWARD.")
-	case mode == Forwarding && name != "" && name != aboveContexts:
+	case mode == Forwarding && name != "" && name != globalContext:
 		return d, Errorf(InvalidMode, "Forward mode is only supported for the whole registry")
 	case mode == Import && !force && c.EffectiveMode(name) != Import:
 		// Soft-deleted versions are removed, because imported ones may reuse their numbers and IDs.
@@ -102,7 +102,7 @@ func (c *Catalog) setMode(name string, mode Mode, force bool) (Decision, error) 
 		}
 		d.Records = c.removalRecords(old)
 	}
-	d.Records = append(d.Records, c.spellings.put(key{Type: modeKey, Subject: name}, modeValue{name, mode}))
+	d.Records = append(d.Records, c.keyEncodings.put(key{Type: modeKey, Subject: name}, modeValue{name, mode}))
 	return d, nil
 }
 
@@ -113,7 +113,7 @@ func (c *Catalog) deleteMode(name string) (Decision, error) {
 	}
 	d := Decision{Outcome: Outcome{Mode: old}}
 	if c.modes[name] != "" {
-		d.Records = c.spellings.remove(key{Type: modeKey, Subject: name})
+		d.Records = c.keyEncodings.remove(key{Type: modeKey, Subject: name})
 	}
 	return d, nil
 }

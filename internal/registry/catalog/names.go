@@ -11,8 +11,8 @@ const (
 	DefaultContext = "."
 	// AllContexts starts a subject prefix that is searched in every context.
 	AllContexts = ":*:"
-	// aboveContexts holds the level and mode that apply where nothing else is set.
-	aboveContexts = ":.__GLOBAL:"
+	// globalContext holds the level and mode that apply where nothing else is set.
+	globalContext = ":.__GLOBAL:"
 	// highestIDSubject is the subject of the record that keeps a context's highest ID.
 	highestIDSubject = "__highest_id"
 	// maxSubjectBytes bounds a subject's name, with its context.
@@ -78,7 +78,7 @@ func checkScope(name string) error {
 
 // checkSubject validates the name of a subject before a version is added.
 func checkSubject(name string) error {
-	if _, subject := Split(name); subject == "" || strings.HasPrefix(name, aboveContexts) {
+	if _, subject := Split(name); subject == "" || strings.HasPrefix(name, globalContext) {
 		return invalidSubject(name)
 	}
 	return checkScope(name)

@@ -34,18 +34,18 @@ type parsedSchemas struct {
 	young, old map[*entry]*schema.Schema
 	youngBytes int
 	// unscanned lists the entries that may be in a non-canonical form, oldest first; places indexes the list.
-	unscanned list.List
-	places    map[*entry]*list.Element
-	// reprinted has the entries whose text is not canonical, keyed by the digest of their canonical form.
-	reprinted map[digest][]*entry
+	unscanned      list.List
+	unscannedIndex map[*entry]*list.Element
+	// nonCanonical has the entries whose text is not canonical, keyed by the digest of their canonical form.
+	nonCanonical map[digest][]*entry
 }
 
 func (p *parsedSchemas) added(e *entry) {
-	if p.places == nil {
-		p.places, p.reprinted = map[*entry]*list.Element{}, map[digest][]*entry{}
+	if p.unscannedIndex == nil {
+		p.unscannedIndex, p.nonCanonical = map[*entry]*list.Element{}, map[digest][]*entry{}
 	}
-	if !e.ourForm {
-		p.places[e] = p.unscanned.PushBack(e)
+	if !e.canonical {
+		p.unscannedIndex[e] = p.unscanned.PushBack(e)
 	}
 }
 
@@ -54,14 +54,14 @@ func (p *parsedSchemas) removed(e *entry) {
 	delete(p.young, e)
 	delete(p.old, e)
 	if e.forms != nil {
-		removeFromIndex(p.reprinted, e.forms.canonical, e)
+		removeFromIndex(p.nonCanonical, e.forms.canonical, e)
 	}
 }
 
 func (p *parsedSchemas) markScanned(e *entry) {
-	if place := p.places[e]; place != nil {
+	if place := p.unscannedIndex[e]; place != nil {
 		p.unscanned.Remove(place)
-		delete(p.places, e)
+		delete(p.unscannedIndex, e)
 	}
 }
 
@@ -159,7 +159,7 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	s, err := c.parser().stored(e)
 	if err == nil {
 		f.canonical, f.identity = e.digestWith(s.Canonical()), digestOf(s.Identity())
-		if e.Type == schema.Protobuf && !e.ourForm {
+		if e.Type == schema.Protobuf && !e.canonical {
 			f.normalized = digestOf(s.Normalized())
 		}
 	}
@@ -169,7 +169,7 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	if e.forms == nil && (err == nil || len(e.References) == 0) { // its references may still arrive
 		e.forms = f
 		if err == nil && f.canonical != e.digest {
-			p.reprinted[f.canonical] = append(p.reprinted[f.canonical], e)
+			p.nonCanonical[f.canonical] = append(p.nonCanonical[f.canonical], e)
 		}
 	}
 	return f
@@ -200,7 +200,7 @@ func (c *Catalog) entryWith(context string, content *Content) *entry {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, e := range p.reprinted[wanted] {
+	for _, e := range p.nonCanonical[wanted] {
 		if e.context == x {
 			return e
 		}

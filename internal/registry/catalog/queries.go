@@ -157,17 +157,17 @@ func (c *Catalog) entry(context string, id int32) *entry {
 	return nil
 }
 
-// useOf returns a version that has an ID, preferably of the subject in the hint. The hint also selects the ID's
+// versionWithID returns a version that has an ID, preferably of the subject in the hint. The hint also selects the ID's
 // context; an unqualified subject is searched in all contexts.
-func (c *Catalog) useOf(id int32, hint string) (*version, error) {
+func (c *Catalog) versionWithID(id int32, hint string) (*version, error) {
 	context, bare := Split(hint)
 	e := c.entry(context, id)
-	if v := c.useIn(e, hint); v != nil {
+	if v := c.versionInSubject(e, hint); v != nil {
 		return v, nil
 	}
 	if bare != "" && context == DefaultContext && len(c.contexts) > 0 {
 		for _, other := range slices.Sorted(maps.Keys(c.contexts)) {
-			if v := c.useIn(c.entry(other, id), join(other, bare)); v != nil {
+			if v := c.versionInSubject(c.entry(other, id), join(other, bare)); v != nil {
 				return v, nil
 			}
 		}
@@ -175,11 +175,11 @@ func (c *Catalog) useOf(id int32, hint string) (*version, error) {
 	if e == nil {
 		return nil, Errorf(SchemaNotFound, "Schema %d not found", id)
 	}
-	return e.anyUse(), nil
+	return e.anyVersion(), nil
 }
 
-// useIn returns the latest version of a subject that uses an entry, or nil.
-func (c *Catalog) useIn(e *entry, name string) *version {
+// versionInSubject returns the latest version of a subject that uses an entry, or nil.
+func (c *Catalog) versionInSubject(e *entry, name string) *version {
 	if e == nil {
 		return nil
 	}
@@ -195,24 +195,24 @@ func (c *Catalog) useIn(e *entry, name string) *version {
 	return nil
 }
 
-// anyUse returns the entry's first version that is not deleted, or else its first one.
-func (e *entry) anyUse() *version { return e.uses[max(0, slices.IndexFunc(e.uses, Live.matches))] }
+// anyVersion returns the entry's first version that is not deleted, or else its first one.
+func (e *entry) anyVersion() *version { return e.uses[max(0, slices.IndexFunc(e.uses, Live.matches))] }
 
 // ByID returns a version that has an ID, deleted or not. hint is a subject or a context, or empty.
 func (c *Catalog) ByID(id int32, hint string) (Version, error) {
-	v, err := c.useOf(id, hint)
+	v, err := c.versionWithID(id, hint)
 	if err == nil {
 		return v.public(), nil
 	}
 	if old := c.archivedByID(contextOf(hint), id); old != nil {
-		return old.served(), nil
+		return old.forClients(), nil
 	}
 	return Version{}, err
 }
 
 // Uses returns all versions that have an ID, sorted by subject and number. hint is as for ByID.
 func (c *Catalog) Uses(id int32, hint string, f Filter) (found []Version, err error) {
-	one, err := c.useOf(id, hint)
+	one, err := c.versionWithID(id, hint)
 	if err != nil {
 		return nil, err
 	}
@@ -230,13 +230,13 @@ func (c *Catalog) Uses(id int32, hint string, f Filter) (found []Version, err er
 // ByGUID returns a version for each ID that has a GUID, at least one.
 func (c *Catalog) ByGUID(guid GUID) (found []Version, err error) {
 	for _, e := range c.byGUID[guid] {
-		found = append(found, e.anyUse().public())
+		found = append(found, e.anyVersion().public())
 	}
 	if found != nil {
 		return found, nil
 	}
 	if old := c.findArchived(func(_ string, s *archived) bool { return s.GUID == guid }); old != nil {
-		return []Version{old.served()}, nil
+		return []Version{old.forClients()}, nil
 	}
 	return nil, Errorf(SchemaNotFound, "Schema %s not found", guid)
 }

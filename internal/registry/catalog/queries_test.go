@@ -110,8 +110,8 @@ func TestGUID_is_the_MD5_of_all_parts(t *testing.T) {
 	f.want([]any{Incompatible.Status(), InvalidSchema.Status(),
 		len(truncateForMessage(strings.Repeat("x", maxQuotedBytes))),
 		len(truncateForMessage(strings.Repeat("x", maxQuotedBytes+9)))}, []any{409, 422, maxQuotedBytes, maxQuotedBytes + 3})
-	f.want([]bool{Register.Repeatable(), SetSettings.Repeatable(), SetMode.Repeatable(), Replay.Repeatable(),
-		DeleteVersion.Repeatable()},
+	f.want([]bool{Register.Idempotent(), SetSettings.Idempotent(), SetMode.Idempotent(), Replay.Idempotent(),
+		DeleteVersion.Idempotent()},
 		"[true true true true false]")
 }
 

@@ -87,15 +87,15 @@ func (f fields) with(name string, value any) fields {
 	return changed
 }
 
-// spellings remembers the keys that other writers serialized differently, for as long as they have a value. The latest
-// spelling comes last.
-type spellings map[key][]string
+// keyEncodings remembers the keys that other writers serialized differently, for as long as they have a value. The
+// latest spelling comes last.
+type keyEncodings map[key][]string
 
-// maxSpellings is how many spellings of one key are remembered. Redpanda uses a new one for each write.
-const maxSpellings = 256
+// maxKeyEncodings is how many spellings of one key are remembered. Redpanda uses a new one for each write.
+const maxKeyEncodings = 256
 
 // observe is called before each record is applied. had reports whether the key currently has a value.
-func (s spellings) observe(k key, r Record, had bool) {
+func (s keyEncodings) observe(k key, r Record, had bool) {
 	if r.Value == nil {
 		delete(s, k)
 		return
@@ -108,23 +108,23 @@ func (s spellings) observe(k key, r Record, had bool) {
 		known = []string{string(ours)}
 	}
 	known = append(slices.DeleteFunc(known, func(other string) bool { return other == string(r.Key) }), string(r.Key))
-	s[k] = known[max(0, len(known)-maxSpellings):]
+	s[k] = known[max(0, len(known)-maxKeyEncodings):]
 }
 
 // put returns the record that gives a key a value.
-func (s spellings) put(k key, value any) Record {
-	for _, spelling := range slices.Backward(s[k]) {
-		if _, pinned := sequenceOf([]byte(spelling)); !pinned { // a pinned key would not count at a new offset
-			return Record{Key: []byte(spelling), Value: compact(value)}
+func (s keyEncodings) put(k key, value any) Record {
+	for _, encoding := range slices.Backward(s[k]) {
+		if _, pinned := sequenceOf([]byte(encoding)); !pinned { // a pinned key would not count at a new offset
+			return Record{Key: []byte(encoding), Value: compact(value)}
 		}
 	}
 	return Record{Key: k.bytes(), Value: compact(value)}
 }
 
 // remove returns the tombstones that remove a key in all of its spellings.
-func (s spellings) remove(k key) (tombstones []Record) {
-	for _, spelling := range s[k] {
-		tombstones = append(tombstones, Record{Key: []byte(spelling)})
+func (s keyEncodings) remove(k key) (tombstones []Record) {
+	for _, encoding := range s[k] {
+		tombstones = append(tombstones, Record{Key: []byte(encoding)})
 	}
 	if tombstones == nil {
 		return []Record{{Key: k.bytes()}}

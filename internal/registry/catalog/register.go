@@ -23,8 +23,8 @@ type candidate struct {
 	// parsed is nil until parse has put Text into canonical form. identity is as in forms.
 	parsed   *schema.Schema
 	identity digest
-	// legacy is set if only the lenient rules for stored schemas accept it. It is the error for registering it.
-	legacy error
+	// strictErr is set if only the lenient rules for stored schemas accept it. It is the error for registering it.
+	strictErr error
 }
 
 // newCandidate runs the checks that need no parsing, and resolves the versions of references.
@@ -107,7 +107,7 @@ func (n *candidate) parseText(refs []schema.Reference) (err error) {
 	}
 	n.parsed = lenient
 	if validate := n.settings.ValidateNewSchemas; validate == nil || *validate {
-		n.legacy = Errorf(InvalidSchema, "Invalid schema: %v. To accept it anyway, set validateNewSchemas to false in "+
+		n.strictErr = Errorf(InvalidSchema, "Invalid schema: %v. To accept it anyway, set validateNewSchemas to false in "+
 			"the subject's config", err)
 	}
 	return nil
@@ -144,7 +144,7 @@ func (c *Catalog) findMatching(n *candidate, among Filter, sameSchema func(*vers
 		}
 		metadata := v.Metadata
 		if n.Metadata.property(versionProperty) == "" {
-			metadata = metadata.unnumbered()
+			metadata = metadata.withoutVersion()
 		}
 		if bytes.Equal(compact(metadata), compact(n.Metadata)) && bytes.Equal(compact(v.RuleSet), compact(n.RuleSet)) {
 			return v
@@ -158,7 +158,7 @@ func (c *Catalog) findMatching(n *candidate, among Filter, sameSchema func(*vers
 func (c *Catalog) inherit(n *candidate) {
 	if latest := c.subjects[n.subject].latest(Live); latest != nil {
 		if !n.ownMetadata {
-			n.Metadata = latest.Metadata.unnumbered()
+			n.Metadata = latest.Metadata.withoutVersion()
 		}
 		if !n.ownRules {
 			n.RuleSet = latest.RuleSet
@@ -198,13 +198,13 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 		return Decision{}, err
 	}
 	if v != nil {
-		return Decision{}, Errorf(IDDiffers, "Schema already registered with id %d instead of input id %d", v.id, n.ID)
+		return Decision{}, Errorf(IDMismatch, "Schema already registered with id %d instead of input id %d", v.id, n.ID)
 	}
 	if mode == Import {
 		return c.decideImport(n)
 	}
-	if n.legacy != nil {
-		return Decision{}, n.legacy
+	if n.strictErr != nil {
+		return Decision{}, n.strictErr
 	}
 	return c.nextVersion(n, sent, change.MinID)
 }
@@ -245,7 +245,7 @@ func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision,
 	d := c.decideAddition(n.subject, number, e)
 	for _, v := range c.subjects[n.subject].all() {
 		if v.entry == e && v.deleted && len(c.referrers[v.key()]) == 0 { // the new version replaces it
-			d.Records = append(d.Records, c.spellings.remove(v.key())...)
+			d.Records = append(d.Records, c.keyEncodings.remove(v.key())...)
 		}
 	}
 	return d, nil
@@ -300,10 +300,11 @@ func (c *Catalog) decideAddition(name string, number int32, e *entry) Decision {
 	d := Decision{Outcome: Outcome{Version: &Version{Subject: name, Version: number, ID: e.id, GUID: e.guid,
 		Content: e.Content}}}
 	if in := contextOf(name); in != DefaultContext && (c.contexts[in] == nil || !c.contexts[in].declared) {
-		d.Records = append(d.Records, c.spellings.put(keyOfContext(in), map[string]string{"tenant": tenant, "context": in}))
+		d.Records = append(d.Records, c.keyEncodings.put(keyOfContext(in), map[string]string{"tenant": tenant,
+			"context": in}))
 	}
 	value := schemaValue{Subject: name, Version: number, ID: e.id, Content: e.Content}
-	r := c.spellings.put(versionKey(name, number), value)
+	r := c.keyEncodings.put(versionKey(name, number), value)
 	r.OurForm = e.context == nil // it is a new entry
 	d.Records = append(d.Records, r)
 	return d

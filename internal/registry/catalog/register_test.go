@@ -230,7 +230,7 @@ func TestImport(t *testing.T) {
 	f.want(f.add("a", v1), NotPermitted)
 	f.want(f.add("a", v1, `"id":7`, `"version":3`), "a/3#7")
 	f.want(f.add("a", strict, `"id":5`), "a/4#5")
-	f.want([]any{f.add("a", v1), f.add("a", v1, `"id":7`), f.add("a", v1, `"id":8`)}, []any{"a/3#7", "a/3#7", IDDiffers})
+	f.want([]any{f.add("a", v1), f.add("a", v1, `"id":7`), f.add("a", v1, `"id":8`)}, []any{"a/3#7", "a/3#7", IDMismatch})
 	f.want([]any{f.add("a", v2, `"id":7`), f.add("a", v2, `"id":8`, `"version":3`)}, []Code{NotPermitted, NotPermitted})
 	f.want(f.mode("a", Import, false), Import)
 	f.want(f.mode("", Import, true), Import)

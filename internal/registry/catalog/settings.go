@@ -64,7 +64,7 @@ type storedSettings struct {
 }
 
 func (c *Catalog) applySettings(k key, r Record) error {
-	c.spellings.observe(k, r, c.settings[k.Subject] != nil)
+	c.keyEncodings.observe(k, r, c.settings[k.Subject] != nil)
 	if r.Value == nil {
 		delete(c.settings, k.Subject)
 		return nil
@@ -82,10 +82,10 @@ func (c *Catalog) applySettings(k key, r Record) error {
 
 // scopes lists the scopes in which settings and modes are looked up, narrowest first.
 func scopes(name string) [4]string {
-	if name == aboveContexts {
+	if name == globalContext {
 		return [4]string{name, name, name, name}
 	}
-	return [4]string{name, join(contextOf(name), ""), "", aboveContexts}
+	return [4]string{name, join(contextOf(name), ""), "", globalContext}
 }
 
 // EffectiveSettings returns the settings that apply to a subject, a context, or with "" the whole registry. Each comes
@@ -122,7 +122,7 @@ func (c *Catalog) OwnSettings(name string) (Settings, error) {
 	case name == "":
 		return effective, nil
 	case own == nil:
-		return Settings{}, Errorf(NoOwnLevel, "Subject '%s' does not have subject-level compatibility configured", name)
+		return Settings{}, Errorf(SubjectLevelNotConfigured, "Subject '%s' does not have subject-level compatibility configured", name)
 	}
 	s := own.Settings
 	s.Level = effective.Level
@@ -172,11 +172,11 @@ func (c *Catalog) setSettings(name string, request fields) (Decision, error) {
 	delete(changed, "subject")
 	switch {
 	case len(changed) > 0 && name != "":
-		d.Records = []Record{c.spellings.put(k, changed.with("subject", name))}
+		d.Records = []Record{c.keyEncodings.put(k, changed.with("subject", name))}
 	case len(changed) > 0:
-		d.Records = []Record{c.spellings.put(k, changed)}
+		d.Records = []Record{c.keyEncodings.put(k, changed)}
 	case c.settings[name] != nil:
-		d.Records = c.spellings.remove(k)
+		d.Records = c.keyEncodings.remove(k)
 	}
 	return d, nil
 }
@@ -206,7 +206,7 @@ func (c *Catalog) deleteSettings(name string) (Decision, error) {
 	}
 	d := Decision{Outcome: Outcome{Settings: &old}}
 	if c.settings[name] != nil {
-		d.Records = c.spellings.remove(key{Type: configKey, Subject: name})
+		d.Records = c.keyEncodings.remove(key{Type: configKey, Subject: name})
 	}
 	return d, c.checkWritable(name)
 }

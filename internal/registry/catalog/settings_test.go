@@ -14,8 +14,9 @@ func TestSettings_come_from_the_nearest_scope(t *testing.T) {
 		return or(string(compact(o.Settings)), err)
 	}
 	f.want([]any{own(""), own("a"), remove("a"), remove(""), len(f.log)},
-		[]any{`{"compatibilityLevel":"BACKWARD"}`, NoOwnLevel, SubjectNotFound, `{"compatibilityLevel":"BACKWARD"}`, 0})
-	f.want(f.configure(aboveContexts, `{"validateRules":true,"unknown":1}`), `{"validateRules":true}`)
+		[]any{`{"compatibilityLevel":"BACKWARD"}`, SubjectLevelNotConfigured, SubjectNotFound,
+			`{"compatibilityLevel":"BACKWARD"}`, 0})
+	f.want(f.configure(globalContext, `{"validateRules":true,"unknown":1}`), `{"validateRules":true}`)
 	f.want(f.configure("", `{"compatibility":"full","validateFields":true}`),
 		`{"compatibility":"full","validateFields":true}`)
 	f.want(f.last(), `{"keytype":"CONFIG","magic":0} {"compatibilityLevel":"FULL","validateFields":true}`)
@@ -23,13 +24,13 @@ func TestSettings_come_from_the_nearest_scope(t *testing.T) {
 	f.configure(":.x:a", `{"normalize":false}`)
 	f.want(f.last(), `{"keytype":"CONFIG","subject":":.x:a","magic":0} {"normalize":false,"subject":":.x:a"}`)
 	f.want(effective(":.x:a"), `{"normalize":false,"validateFields":true,"validateRules":true,"compatibilityLevel":"NONE"}`)
-	f.want(effective(aboveContexts), `{"validateRules":true,"compatibilityLevel":"BACKWARD"}`)
+	f.want(effective(globalContext), `{"validateRules":true,"compatibilityLevel":"BACKWARD"}`)
 	f.want(own(":.x:a"), `{"normalize":false,"compatibilityLevel":"NONE"}`)
 	f.configure("", `{"validateFields":null}`)
 	f.want(effective("a"), `{"validateRules":true,"compatibilityLevel":"FULL"}`)
 	f.configure(":.x:a", `{"normalize":null}`)
 	f.want([]any{remove(":.x:"), own(":.x:"), own(":.x:a")},
-		[]any{`{"normalize":true,"compatibilityLevel":"NONE"}`, NoOwnLevel, NoOwnLevel})
+		[]any{`{"normalize":true,"compatibilityLevel":"NONE"}`, SubjectLevelNotConfigured, SubjectLevelNotConfigured})
 	written := len(f.log)
 	for request, code := range map[string]Code{`{"compatibility":"SOME"}`: InvalidLevel,
 		`{"compatibility":""}`:           InvalidLevel,
@@ -64,7 +65,7 @@ func TestModes(t *testing.T) {
 		return or(o.Mode, err)
 	}
 	f.want([]any{or(f.OwnMode("")), or(f.OwnMode("a")), remove("a"), remove(""), len(f.log)},
-		[]any{ReadWrite, NoOwnMode, SubjectNotFound, ReadWrite, 0})
+		[]any{ReadWrite, SubjectModeNotConfigured, SubjectNotFound, ReadWrite, 0})
 	f.want([]any{f.mode("a", "SOME", false), f.mode("a", Forwarding, false), f.mode("__EMPTY", ReadOnly, false)},
 		[]Code{InvalidMode, InvalidMode, InvalidSubject})
 	f.add("a", v1)
@@ -76,10 +77,10 @@ func TestModes(t *testing.T) {
 	f.mode("a", ReadWrite, false)
 	f.want(f.last(), `{"keytype":"MODE","subject":"a","magic":0} {"subject":"a","mode":"READWRITE"}`)
 	f.want(f.add("a", v2), "a/2#2")
-	f.want(f.mode(aboveContexts, Forwarding, false), Forwarding)
+	f.want(f.mode(globalContext, Forwarding, false), Forwarding)
 	f.mode("", ReadOnlyOverride, false)
 	f.want([]any{f.EffectiveMode("a"), or(f.OwnMode("a")), remove("a"), or(f.OwnMode("a"))},
-		[]any{ReadOnlyOverride, ReadWrite, ReadWrite, NoOwnMode})
+		[]any{ReadOnlyOverride, ReadWrite, ReadWrite, SubjectModeNotConfigured})
 
 	f = newFixture(t)
 	f.add("r", v1)

@@ -11,7 +11,7 @@ func (c *Catalog) IsRegistered(subject string, id int32, guid GUID) (Version, bo
 		candidates = []*entry{c.entry(contextOf(subject), id)}
 	}
 	for _, e := range slices.Backward(candidates) {
-		if v := c.useIn(e, subject); v != nil {
+		if v := c.versionInSubject(e, subject); v != nil {
 			return v.public(), true
 		}
 	}

@@ -60,8 +60,8 @@ func newShard(cfg Config, log *slog.Logger, partition int32, topics Topics, expe
 // Deadline is part of coord.Machine.
 func (s *Shard) Deadline() (int64, bool) { return s.timers.Earliest() }
 
-// Patience is part of coord.Machine.
-func (s *Shard) Patience() (int64, bool) { return s.timers.EarliestReal() }
+// RealDeadline is part of coord.Machine.
+func (s *Shard) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
 
 // Tick is part of coord.Machine.
 func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }

@@ -14,11 +14,11 @@ import (
 
 var errMalformed = errors.New("malformed metadata of a classic member")
 
-// embedded reads such data. Time and memory are linear in their length.
-type embedded struct{ kbin.Reader }
+// protocolReader reads such data. Time and memory are linear in their length.
+type protocolReader struct{ kbin.Reader }
 
 // array reads an array, stopping when the input is exhausted.
-func (r *embedded) array(element func()) {
+func (r *protocolReader) array(element func()) {
 	n := r.Int32()
 	if n < 0 {
 		r.Span(-1) // fails: no array here may be null
@@ -34,7 +34,7 @@ type topicPartitions struct {
 	partitions []int32
 }
 
-func (r *embedded) partitions() (all []topicPartitions) {
+func (r *protocolReader) partitions() (all []topicPartitions) {
 	r.array(func() {
 		t := topicPartitions{topic: r.String()}
 		r.array(func() { t.partitions = append(t.partitions, r.Int32()) })
@@ -52,7 +52,7 @@ type classicSubscription struct {
 }
 
 func readSubscription(b []byte) (s classicSubscription, err error) {
-	r := &embedded{kbin.Reader{Src: b}}
+	r := &protocolReader{kbin.Reader{Src: b}}
 	s.version = r.Int16()
 	r.array(func() { s.topics = append(s.topics, r.String()) })
 	r.NullableBytes() // the assignor's
@@ -76,7 +76,7 @@ func readAssignment(b []byte) (all []topicPartitions, hasUserData bool, err erro
 	if len(b) == 0 {
 		return nil, false, nil
 	}
-	r := &embedded{kbin.Reader{Src: b}}
+	r := &protocolReader{kbin.Reader{Src: b}}
 	version := r.Int16()
 	all = r.partitions()
 	hasUserData = r.Int32() > 0

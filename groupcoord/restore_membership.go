@@ -38,7 +38,7 @@ func (s *Service) RestoreMembership(m *Membership) error {
 				for _, member := range g.members {
 					shard.startSession(out, g, member, int64(member.sessionTimeoutMillis))
 				}
-				shard.awake(out)
+				shard.scheduleCleanup(out)
 			},
 			Done: func(out *coord.Output, err error) { out.Reply(func() { done <- err }) }})
 	})
