@@ -105,9 +105,9 @@ func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
 	}
 	switch kind {
 	case schema.KindOffsetCommitV0, schema.KindOffsetCommit:
-		var k kmsg.OffsetCommitKey
-		if err := k.ReadFrom(key); err != nil {
-			return nil, nil, fmt.Errorf("%w: offset commit key: %w", schema.ErrMalformed, err)
+		k, _, err := schema.ReadOffsetCommitKey(key)
+		if err != nil {
+			return nil, nil, fmt.Errorf("offset commit: %w", err)
 		}
 		r := &replayedOffset{group: k.Group, topic: k.Topic, partition: k.Partition}
 		if value == nil {

@@ -44,12 +44,9 @@ func (m *image) record(id string) coord.Record {
 
 // decodeRecord reads a record. The image is nil for a tombstone. id is empty for an unknown kind of record.
 func decodeRecord(key, value []byte) (id string, m *image, err error) {
-	if kind, err := schema.KindOf(key); err != nil || kind != schema.KindTxnMetadata {
+	k, ok, err := schema.ReadTxnMetadataKey(key)
+	if !ok {
 		return "", nil, err
-	}
-	var k kmsg.TxnMetadataKey
-	if err := k.ReadFrom(key); err != nil {
-		return "", nil, fmt.Errorf("%w: key: %w", schema.ErrMalformed, err)
 	}
 	if value == nil {
 		return k.TransactionalID, nil, nil

@@ -3,6 +3,7 @@ package schema
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -23,6 +24,37 @@ const (
 	maxGroupMetadataVersion = 4
 	maxTxnMetadataVersion   = 1
 )
+
+// ReadOffsetCommitKey decodes a key of __consumer_offsets. ok is false on an error, and if the record is not a committed
+// offset.
+func ReadOffsetCommitKey(b []byte) (k kmsg.OffsetCommitKey, ok bool, err error) {
+	ok, err = readKey(b, k.ReadFrom, KindOffsetCommitV0, KindOffsetCommit)
+	return k, ok, err
+}
+
+// ReadTxnMetadataKey decodes a key of __transaction_state. ok is false on an error, and for an unknown kind of record.
+func ReadTxnMetadataKey(b []byte) (k kmsg.TxnMetadataKey, ok bool, err error) {
+	ok, err = readKey(b, k.ReadFrom, KindTxnMetadata)
+	return k, ok, err
+}
+
+func readKey(b []byte, read func([]byte) error, kinds ...int16) (ok bool, err error) {
+	if kind, err := KindOf(b); err != nil || !slices.Contains(kinds, kind) {
+		return false, err
+	}
+	if err := read(b); err != nil {
+		return false, fmt.Errorf("%w: key: %w", ErrMalformed, err)
+	}
+	return true, nil
+}
+
+// GroupOf returns the group ID in a key of __consumer_offsets. In every kind of record, it is the first field.
+func GroupOf(key []byte) (group string, err error) {
+	c, kind := Codec{b: key, reading: true}, int16(0)
+	c.Int16(&kind)
+	c.String(&group)
+	return group, c.err
+}
 
 // ReadOffsetCommit decodes the value of a committed offset.
 func ReadOffsetCommit(b []byte) (v kmsg.OffsetCommitValue, err error) {

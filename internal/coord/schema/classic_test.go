@@ -32,3 +32,28 @@ func TestRead_rejects_later_versions_and_truncated_values(t *testing.T) {
 		}
 	}
 }
+
+func TestReadKeys_tell_other_kinds_from_malformed_keys(t *testing.T) {
+	offset := (&kmsg.OffsetCommitKey{Version: KindOffsetCommit, Group: "g", Topic: "t", Partition: 3}).AppendTo(nil)
+	group := (&kmsg.GroupMetadataKey{Version: KindGroupMetadata, Group: "g"}).AppendTo(nil)
+	if k, ok, err := ReadOffsetCommitKey(offset); !ok || err != nil || k.Topic != "t" || k.Partition != 3 {
+		t.Errorf("an offset's key: %+v, %v, %v", k, ok, err)
+	}
+	if _, ok, err := ReadOffsetCommitKey(group); ok || err != nil {
+		t.Errorf("a group's key: %v, %v", ok, err)
+	}
+	if _, ok, err := ReadTxnMetadataKey(group); ok || err != nil {
+		t.Errorf("an unknown kind: %v, %v", ok, err)
+	}
+	for _, key := range [][]byte{offset, group} {
+		if name, err := GroupOf(key); name != "g" || err != nil {
+			t.Errorf("the group of %x: %q, %v", key, name, err)
+		}
+	}
+	for _, bad := range [][]byte{offset[:4], {0}} {
+		_, ok, err := ReadOffsetCommitKey(bad)
+		if _, groupErr := GroupOf(bad); ok || !errors.Is(err, ErrMalformed) || !errors.Is(groupErr, ErrMalformed) {
+			t.Errorf("key %x: %v, %v, %v", bad, ok, err, groupErr)
+		}
+	}
+}

@@ -1,12 +1,8 @@
 package adopt
 
 import (
-	"encoding/binary"
-	"strings"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -20,8 +16,7 @@ type groupState struct {
 	topics map[string]storage.TopicID
 }
 
-// read adds the contents of a partition of __consumer_offsets. Every key there starts with the kind of record and the
-// name of the group.
+// read adds the contents of a partition of __consumer_offsets.
 func (g *groupState) read(fsys vfs.FS, dir string) error {
 	live := map[string]storage.TopicID{} // all keys that have a value, with the topic ID in that value
 	err := eachBatchIn(fsys, dir, func(h batch.Header, b []byte) error {
@@ -41,29 +36,27 @@ func (g *groupState) read(fsys vfs.FS, dir string) error {
 		return err
 	}
 	for key, id := range live {
-		group, ok := groupOf(key)
-		if !ok {
+		group, err := schema.GroupOf([]byte(key))
+		if err != nil {
 			continue
 		}
 		g.groups[group] = true
-		if k := kmsg.NewOffsetCommitKey(); isOffset([]byte(key)) && k.ReadFrom([]byte(key)) == nil &&
-			(id != storage.TopicID{} || g.topics[k.Topic] == storage.TopicID{}) {
+		k, isOffset, _ := schema.ReadOffsetCommitKey([]byte(key))
+		if isOffset && (id != storage.TopicID{} || g.topics[k.Topic] == storage.TopicID{}) {
 			g.topics[k.Topic] = id
 		}
 	}
 	return nil
 }
 
-// isOffset reports whether a key of __consumer_offsets belongs to a committed offset: its kind is 0 or 1.
-func isOffset(key []byte) bool { return len(key) >= 2 && binary.BigEndian.Uint16(key) <= 1 }
-
-// offsetTopicID returns the topic ID that a committed offset contains.
-func offsetTopicID(r batch.Record) (id storage.TopicID) {
-	v := kmsg.NewOffsetCommitValue()
-	if isOffset(r.Key) && v.ReadFrom(r.Value) == nil {
-		id = v.TopicID
+// offsetTopicID returns the topic ID in a committed offset, or zero for any other record.
+func offsetTopicID(r batch.Record) storage.TopicID {
+	if _, isOffset, _ := schema.ReadOffsetCommitKey(r.Key); isOffset {
+		if v, err := schema.ReadOffsetCommit(r.Value); err == nil {
+			return v.TopicID
+		}
 	}
-	return id
+	return storage.TopicID{}
 }
 
 // expectedTopics returns the topics that groups have offsets for, or that share groups have read, but that this run
@@ -107,17 +100,4 @@ func (r *run) expectedTopics(offsets map[string]storage.TopicID,
 		delete(expected, t.name)
 	}
 	return expected
-}
-
-// groupOf returns the name of the group in a key of __consumer_offsets.
-func groupOf(key string) (string, bool) {
-	const kind, length = 2, 2
-	if len(key) < kind+length {
-		return "", false
-	}
-	n := int(binary.BigEndian.Uint16([]byte(key[kind:])))
-	if n > len(key)-kind-length {
-		return "", false
-	}
-	return strings.Clone(key[kind+length : kind+length+n]), true
 }

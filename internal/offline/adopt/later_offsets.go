@@ -8,11 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -50,8 +49,7 @@ func (r *offsetReplay) batch(h batch.Header, b []byte) error {
 			}
 			return nil
 		}
-		k := kmsg.NewOffsetCommitKey()
-		if !isOffset(record.Key) || k.ReadFrom(record.Key) != nil || !r.wanted(k.Topic) {
+		if k, isOffset, _ := schema.ReadOffsetCommitKey(record.Key); !isOffset || !r.wanted(k.Topic) {
 			return nil
 		}
 		to[string(record.Key)] = committedOffset{slices.Clone(record.Value), h.BaseOffset + int64(record.OffsetDelta)}
@@ -96,7 +94,7 @@ func (r *run) takeLaterOffsets(ctx context.Context, node *cluster.Node) error {
 		var records []keyValue
 		for _, key := range slices.Sorted(maps.Keys(replay.committed)) {
 			value := replay.committed[key].value
-			if group, ok := groupOf(key); ok && value != nil {
+			if group, err := schema.GroupOf([]byte(key)); err == nil && value != nil {
 				groups[group] = true
 			}
 			records = append(records, keyValue{[]byte(key), value})

@@ -62,8 +62,8 @@ func (g groupRecords) batch(h batch.Header, b []byte) error {
 	}
 	return batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
 		kind, err := schema.KindOf(r.Key)
-		group, ok := groupOf(string(r.Key))
-		if err != nil || !ok {
+		group, groupErr := schema.GroupOf(r.Key)
+		if err != nil || groupErr != nil {
 			return nil
 		}
 		switch kind {

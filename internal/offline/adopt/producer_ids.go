@@ -7,10 +7,10 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -101,8 +101,7 @@ func eachSnapshotEntry(fsys vfs.FS, name string, fn func(storage.ProducerSnapsho
 func eachTransactionalID(fsys vfs.FS, name string, saw func(int64)) error {
 	return eachBatch(fsys, name, func(_ batch.Header, b []byte) error {
 		return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {
-			v := kmsg.NewTxnMetadataValue()
-			if record.Value != nil && v.ReadFrom(record.Value) == nil {
+			if v, err := schema.ReadTxnMetadata(record.Value); err == nil {
 				saw(max(v.ProducerID, v.PreviousProducerID, v.NextProducerID))
 			}
 			return nil

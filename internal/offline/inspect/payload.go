@@ -212,7 +212,7 @@ func decodeOffsets(key, value []byte) *decoded {
 	case schema.KindOffsetCommitV0, schema.KindOffsetCommit:
 		d := &decoded{kind: "offset-commit"}
 		var k kmsg.OffsetCommitKey
-		if d.err = k.ReadFrom(key); d.err != nil {
+		if k, _, d.err = schema.ReadOffsetCommitKey(key); d.err != nil {
 			return d
 		}
 		d.names = []string{k.Group, k.Topic}
@@ -393,7 +393,7 @@ func decodeTxn(key, value []byte) *decoded {
 		return d
 	}
 	var k kmsg.TxnMetadataKey
-	if d.err = k.ReadFrom(key); d.err != nil {
+	if k, _, d.err = schema.ReadTxnMetadataKey(key); d.err != nil {
 		return d
 	}
 	d.names = []string{k.TransactionalID}
