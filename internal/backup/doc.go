@@ -43,7 +43,7 @@
 //
 // # Cores
 //
-// The decisions are made by partitionCopy, reusableChunks, retention, staying, strayOffsets and the functions of
-// history.go and expiry.go. The code around them gets the source, the store, the file system and the clock as
-// arguments, so that the scenarios and the simulation in this package's tests run all of it.
+// The decisions are made by partitionCopy, reusableChunks, retention, planner and strayOffsets, which have no clock or
+// I/O. The code around them gets the source, the store, the file system and the clock as arguments, so that the
+// scenarios and the simulation in this package's tests run all of it.
 package backup

@@ -1,21 +1,14 @@
 package backup
 
 import (
-	"encoding/binary"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
-)
-
-// The value of a committed offset starts with its version and the offset. From version 3 on, the leader epoch follows.
-const (
-	offsetAt          = 2
-	leaderEpochAt     = 10
-	firstEpochVersion = 3
 )
 
 // strayOffsets finds, in a partition of __consumer_offsets, the committed offsets that are beyond the end of their
@@ -47,9 +40,9 @@ func (s *strayOffsets) replay(h batch.Header, b []byte) error {
 		return nil
 	}
 	return batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
-		var k kmsg.OffsetCommitKey
-		if len(r.Key) < 2 || binary.BigEndian.Uint16(r.Key) > 1 || k.ReadFrom(r.Key) != nil {
-			return nil // another kind of record
+		k, ok, _ := schema.ReadOffsetCommitKey(r.Key)
+		if !ok {
+			return nil // any other record is restored unchanged, also a malformed one
 		}
 		key, value := string(r.Key), s.corrected(k, r.Value)
 		if h.IsTransactional() {
@@ -81,15 +74,12 @@ func (s *strayOffsets) corrected(k kmsg.OffsetCommitKey, value []byte) []byte {
 		return []byte{}
 	}
 	end, known := s.ends[storage.TopicPartition{Topic: k.Topic, Partition: k.Partition}]
-	if !known || len(value) < leaderEpochAt+4 || int64(binary.BigEndian.Uint64(value[offsetAt:])) <= end {
+	v, err := schema.ReadOffsetCommit(value)
+	if !known || err != nil || v.Offset <= end {
 		return nil
 	}
-	value = slices.Clone(value)
-	binary.BigEndian.PutUint64(value[offsetAt:], uint64(end))
-	if binary.BigEndian.Uint16(value) >= firstEpochVersion {
-		binary.BigEndian.PutUint32(value[leaderEpochAt:], ^uint32(0)) // unknown
-	}
-	return value
+	v.Offset, v.LeaderEpoch = end, -1
+	return v.AppendTo(nil)
 }
 
 // corrections returns a batch for each offset that has to change.

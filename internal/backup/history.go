@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -9,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -17,6 +17,8 @@ import (
 // those that neither backup has.
 type history struct {
 	*plan
+	// rewound are the plan's partitions except those of __transaction_state.
+	rewound             []*partition
 	until, backupMillis int64
 	decidedAtBackup     map[int64]kmsg.TxnMetadataValue
 	splitPoints         splitPoints
@@ -48,140 +50,176 @@ func (j *join) omits(h batch.Header) bool {
 }
 
 // rewind changes the plan, and sets losses.
-func (h *history) rewind(ctx context.Context) error {
+func (h *history) rewind(run scanner) bool {
 	h.backupMillis, h.decidedAtBackup = h.millis, h.decided
 	h.millis, h.decided = h.until, nil
-	if err := h.truncate(ctx); err != nil {
-		return err
+	h.rewound = slices.DeleteFunc(slices.Clone(h.partitions), func(p *partition) bool {
+		return p.Topic == metadata.TransactionStateTopic
+	})
+	if !h.truncate(run) || !h.recoverRemoved(run) {
+		return false
 	}
-	for _, p := range h.partitions {
-		if p.Topic == metadata.TransactionStateTopic {
+	return len(h.joins) == 0 || h.truncate(run) // the added chunks may have markers near the time
+}
+
+// removal describes what was deleted or compacted in a partition between the time and the backup.
+type removal struct {
+	partition *partition
+	// earlier is its copy in the earlier backup, from earlierStart up to earlierEnd. It may be nil.
+	earlier                  *partition
+	earlierStart, earlierEnd int64
+	// deleted means that records from earlierStart on may have been deleted after the time.
+	deleted    bool
+	compaction compactionScan
+	// lostFrom and lostEnd enclose the records that neither backup has.
+	lostFrom, lostEnd int64
+	cause             string
+	join              *join
+}
+
+// recoverRemoved adds to the partitions what was deleted or compacted after the time, and lists what it can't.
+func (h *history) recoverRemoved(run scanner) bool {
+	var removals []*removal
+	var scans []*scan
+	for _, p := range h.rewound {
+		r := &removal{partition: p}
+		if earlier := h.earlier[p.PartitionID]; earlier != nil && earlier.Start <= p.Start {
+			r.earlier, r.earlierStart, r.earlierEnd = earlier, earlier.Start, earlier.End
+		}
+		removals, scans = append(removals, r), append(scans, h.removalScans(r)...)
+	}
+	if !run(scans) {
+		return false
+	}
+	scans = nil
+	for _, r := range removals {
+		h.joinRemoved(r)
+		if j := r.join; j != nil && r.lostEnd > r.lostFrom {
+			j.undecided = map[int64]int64{}
+			scans = append(scans, &scan{chunks: r.partition.Chunks[:j.chunks], visit: func(b batch.Header, _ []byte) bool {
+				trackTransaction(j.undecided, b)
+				return true
+			}})
+		}
+	}
+	if !run(scans) {
+		return false
+	}
+	for _, r := range removals {
+		if r.lostEnd <= r.lostFrom {
 			continue
 		}
-		if err := h.recoverRemoved(ctx, p); err != nil {
-			return err
-		}
-	}
-	if len(h.joins) == 0 {
-		return nil
-	}
-	return h.truncate(ctx) // the added chunks may have markers near the time
-}
-
-// recoverRemoved adds to a partition what was deleted or compacted after the time.
-func (h *history) recoverRemoved(ctx context.Context, p *partition) error {
-	earlier := h.earlier[p.PartitionID]
-	if earlier != nil && earlier.Start > p.Start {
-		earlier = nil
-	}
-	earlierStart, earlierEnd := int64(0), int64(0)
-	if earlier != nil {
-		earlierStart, earlierEnd = earlier.Start, earlier.End
-	}
-	deleted, err := h.deletedAfter(ctx, p, earlierStart)
-	if err != nil {
-		return err
-	}
-	scan, err := h.scanCompaction(ctx, p, max(earlierEnd, p.Start))
-	if err != nil {
-		return err
-	}
-	compacted := scan.removed && p.Cleaned > scan.lastStable
-	if !deleted && !compacted {
-		return nil
-	}
-
-	// The loss is the range that the earlier backup doesn't cover, and from which the later one is missing records.
-	lostFrom, lostEnd, cause := earlierEnd, earlierEnd, "deletion"
-	if deleted {
-		lostEnd = max(lostEnd, p.Start)
-	}
-	if scan.gapEnd > 0 && (compacted || earlierEnd > earlierStart) {
-		if lostEnd == lostFrom {
-			lostFrom = scan.gapFrom
-		}
-		lostEnd, cause = scan.gapEnd, "compaction"
-	}
-	if earlier != nil {
-		j := h.joinEarlier(p, earlier, deleted)
-		if j != nil && lostEnd > lostFrom {
-			if j.undecided, err = h.openTransactions(ctx, p.Chunks[:j.chunks]); err != nil {
-				return err
-			}
-			for _, first := range j.undecided {
-				lostFrom = min(lostFrom, first)
+		if r.join != nil {
+			for _, first := range r.join.undecided {
+				r.lostFrom = min(r.lostFrom, first)
 			}
 		}
-	}
-	if lostEnd > lostFrom {
 		h.losses = append(h.losses, fmt.Sprintf("%v: %s may have existed at that time, but a %s before the backup "+
-			"removed records there", p, offsets(lostFrom, lostEnd), cause))
+			"removed records there", r.partition, offsets(r.lostFrom, r.lostEnd), r.cause))
 	}
-	return nil
+	return true
 }
 
-// deletedAfter reports whether records from earlierStart on may have been deleted after the time. They weren't if even
-// the first remaining batch had expired by then.
-func (h *history) deletedAfter(ctx context.Context, p *partition, earlierStart int64) (deleted bool, err error) {
-	if p.Start == earlierStart {
-		return false, nil
+// removalScans returns the scans that set r.deleted and r.compaction.
+func (h *history) removalScans(r *removal) (scans []*scan) {
+	p := r.partition
+	if p.Start != r.earlierStart {
+		// Nothing was deleted after the time if even the first remaining batch had expired by then.
+		retention := h.retentionMillis(p)
+		r.deleted = true
+		scans = append(scans, &scan{chunks: p.Chunks, visit: func(b batch.Header, _ []byte) bool {
+			if b.NextOffset() <= p.Start {
+				return true
+			}
+			r.deleted = !isExpired(b.MaxTimestamp, retention, h.until)
+			return false
+		}})
 	}
-	for header := range h.batches(ctx, p.Chunks, &err) {
-		if header.NextOffset() > p.Start {
-			return !isExpired(header.MaxTimestamp, h.retentionMillis(p), h.until), nil
+	if p.Cleaned > 0 {
+		end := h.ends[p.TopicPartition()]
+		r.compaction = compactionScan{partition: p.TopicPartition(), revoked: h.revoked, end: end, firstRevoked: end,
+			covered: max(r.earlierEnd, p.Start), next: p.Start, open: map[int64]int64{}}
+		scans = append(scans, &scan{chunks: p.Chunks, visit: r.compaction.visit})
+	}
+	return scans
+}
+
+// joinRemoved takes the removed records of a partition from the earlier backup, and sets the range that is lost: what
+// the earlier backup doesn't cover, and the later one has incompletely.
+func (h *history) joinRemoved(r *removal) {
+	p, c := r.partition, &r.compaction
+	compacted := c.removed && p.Cleaned > c.lastStable()
+	if !r.deleted && !compacted {
+		return
+	}
+	r.lostFrom, r.lostEnd, r.cause = r.earlierEnd, r.earlierEnd, "deletion"
+	if r.deleted {
+		r.lostEnd = max(r.lostEnd, p.Start)
+	}
+	if c.gapEnd > 0 && (compacted || r.earlierEnd > r.earlierStart) {
+		if r.lostEnd == r.lostFrom {
+			r.lostFrom = c.gapFrom
 		}
+		r.lostEnd, r.cause = c.gapEnd, "compaction"
 	}
-	return true, err
+	if r.earlier != nil {
+		r.join = h.joinEarlier(p, r.earlier, r.deleted)
+	}
 }
 
-// compactionScan describes the restored part of a compacted partition.
+// compactionScan finds the records that are missing in the restored part of a compacted partition.
 type compactionScan struct {
+	partition storage.TopicPartition
+	revoked   map[position]bool
+	// end is the planned end, covered the end of the earlier backup, and next the offset after the last batch.
+	end, covered, next int64
+	// open has the first offsets of the open transactions, by producer ID. firstRevoked is the first offset of a
+	// transaction whose commit is revoked, or end.
+	open         map[int64]int64
+	firstRevoked int64
+
 	// removed means that records are missing.
 	removed bool
 	// gapFrom and gapEnd enclose the missing records that the earlier backup doesn't cover. gapEnd is 0 if there are none.
 	gapFrom, gapEnd int64
-	// lastStable is the first offset that is not restored, or that belongs to a transaction that is not restored.
-	lastStable int64
 }
 
-func (s *compactionScan) addGap(from, end, covered int64) {
+func (s *compactionScan) visit(h batch.Header, _ []byte) bool {
+	if h.BaseOffset > s.next { // the timestamps of what is missing just after the end are unknown
+		s.addGap(s.next, h.BaseOffset)
+	}
+	s.next = max(s.next, h.NextOffset())
+	if h.BaseOffset >= s.end {
+		return false
+	}
+	if h.NumRecords <= h.LastOffsetDelta {
+		s.addGap(h.BaseOffset, h.NextOffset())
+	}
+	if first, ok := s.open[h.ProducerID]; ok && s.revoked[position{s.partition, h.BaseOffset}] {
+		s.firstRevoked = min(s.firstRevoked, first)
+	}
+	trackTransaction(s.open, h)
+	return true
+}
+
+func (s *compactionScan) addGap(from, end int64) {
 	s.removed = true
-	if end > covered && s.gapEnd == 0 {
-		s.gapFrom = max(from, covered)
+	if end <= s.covered {
+		return
 	}
-	if end > covered {
-		s.gapEnd = end
+	if s.gapEnd == 0 {
+		s.gapFrom = max(from, s.covered)
 	}
+	s.gapEnd = end
 }
 
-// scanCompaction reads a partition up to its planned end. covered is where the earlier backup ends.
-func (h *history) scanCompaction(ctx context.Context, p *partition, covered int64) (s compactionScan, err error) {
-	tp := p.TopicPartition()
-	end, next, open := h.ends[tp], p.Start, map[int64]int64{}
-	s.lastStable = end
-	if p.Cleaned == 0 {
-		return s, nil
+// lastStable returns the first offset that is not restored, or that belongs to a transaction that is not restored.
+func (s *compactionScan) lastStable() int64 {
+	offset := s.firstRevoked
+	for _, first := range s.open {
+		offset = min(offset, first)
 	}
-	for header := range h.batches(ctx, p.Chunks, &err) {
-		if header.BaseOffset > next { // the timestamps of what is missing just after the end are unknown
-			s.addGap(next, header.BaseOffset, covered)
-		}
-		next = max(next, header.NextOffset())
-		if header.BaseOffset >= end {
-			break
-		}
-		if header.NumRecords <= header.LastOffsetDelta {
-			s.addGap(header.BaseOffset, header.NextOffset(), covered)
-		}
-		if first, ok := open[header.ProducerID]; ok && h.revoked[position{tp, header.BaseOffset}] {
-			s.lastStable = min(s.lastStable, first)
-		}
-		trackTransaction(open, header)
-	}
-	for _, first := range open {
-		s.lastStable = min(s.lastStable, first)
-	}
-	return s, err
+	return offset
 }
 
 // trackTransaction maintains the first offsets of the open transactions, by producer ID.
@@ -191,14 +229,6 @@ func trackTransaction(open map[int64]int64, h batch.Header) {
 	} else if h.IsTransactional() && !ok {
 		open[h.ProducerID] = h.BaseOffset
 	}
-}
-
-func (h *history) openTransactions(ctx context.Context, chunks []chunk) (open map[int64]int64, err error) {
-	open = map[int64]int64{}
-	for header := range h.batches(ctx, chunks, &err) {
-		trackTransaction(open, header)
-	}
-	return open, err
 }
 
 // joinEarlier replaces the start of a partition with its earlier copy. With extend, that includes the records below its

@@ -1,16 +1,13 @@
 package backup
 
 import (
-	"context"
 	"fmt"
-	"iter"
 	"slices"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -18,10 +15,10 @@ import (
 // plan describes what a restore writes: where the partitions end, and what becomes of transactions. It is the same for
 // all brokers.
 type plan struct {
-	store objectstore.Store
-	env   environment
 	// partitions are those that are restored. They are copies, which may have chunks of an earlier backup.
 	partitions []*partition
+	// omitted are the backup's topics that aren't restored.
+	omitted map[string]bool
 	// millis is the time that is restored.
 	millis int64
 	// ends are the offsets below which batches are restored.
@@ -40,76 +37,20 @@ type position struct {
 	offset int64
 }
 
-// newPlan returns the plan that restores partitions as they were at the backup's consistent point. It calls found
-// with each decision to commit that __transaction_state still has.
-func newPlan(ctx context.Context, s objectstore.Store, env environment, partitions []*partition, millis int64,
-	found func(kmsg.TxnMetadataValue)) (*plan, error) {
-	pl := &plan{store: s, env: env, millis: millis, ends: map[storage.TopicPartition]int64{},
+// newPlan returns the plan that restores the wanted topics as they were at a backup's consistent point. It has no
+// transaction decisions yet.
+func newPlan(m *Manifest, wanted func(topic string) bool) *plan {
+	pl := &plan{millis: m.Time.UnixMilli(), omitted: map[string]bool{}, ends: map[storage.TopicPartition]int64{},
 		decided: map[int64]kmsg.TxnMetadataValue{}, joins: map[storage.TopicPartition]*join{}}
-	var coordinators []*partition
-	for _, p := range partitions {
-		pl.partitions = append(pl.partitions, new(*p))
-		pl.ends[p.TopicPartition()] = p.End
-		if p.Topic == metadata.TransactionStateTopic {
-			coordinators = append(coordinators, p)
+	for _, p := range m.Partitions {
+		if wanted(p.Topic) {
+			pl.partitions = append(pl.partitions, new(*p))
+			pl.ends[p.TopicPartition()] = p.End
+		} else {
+			pl.omitted[p.Topic] = true
 		}
 	}
-	var mu sync.Mutex
-	err := forEach(ctx, env, Workers, coordinators, func(ctx context.Context, p *partition) error {
-		decided, err := pl.readDecisions(ctx, p, func(d kmsg.TxnMetadataValue) {
-			mu.Lock()
-			defer mu.Unlock()
-			found(d)
-		})
-		mu.Lock()
-		defer mu.Unlock()
-		for _, d := range decided {
-			pl.decided[d.ProducerID] = d
-		}
-		return err
-	})
-	return pl, err
-}
-
-// batches ranges over the batches of chunks. If one can't be read, it stops and sets *err.
-func (pl *plan) batches(ctx context.Context, chunks []chunk, err *error) iter.Seq2[batch.Header, []byte] {
-	return func(yield func(batch.Header, []byte) bool) {
-		for _, c := range chunks {
-			batches, loadErr := c.load(ctx, pl.store)
-			if loadErr != nil {
-				*err = loadErr
-				return
-			}
-			for h, b := range eachBatch(batches) {
-				if !yield(h, b) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// readDecisions returns the transactions in a partition of __transaction_state whose last record is the decision to
-// commit, by key. It calls found with each such decision, including earlier ones.
-func (pl *plan) readDecisions(ctx context.Context, p *partition,
-	found func(kmsg.TxnMetadataValue)) (decided map[string]kmsg.TxnMetadataValue, err error) {
-	decided = map[string]kmsg.TxnMetadataValue{}
-	for _, b := range pl.batches(ctx, p.Chunks, &err) {
-		err := batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
-			v := kmsg.NewTxnMetadataValue()
-			if r.Value != nil && v.ReadFrom(r.Value) == nil && v.State == kmsg.TransactionStatePrepareCommit {
-				decided[string(r.Key)] = v
-				found(v)
-			} else {
-				delete(decided, string(r.Key))
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, fmt.Errorf("%v: %w", p, err)
-		}
-	}
-	return decided, err
+	return pl
 }
 
 // commits reports whether a transaction that is open at the end of a partition was decided to be committed.
@@ -124,7 +65,7 @@ func (pl *plan) commits(tp storage.TopicPartition, producerID int64, epoch int16
 	})
 }
 
-// chunks returns those of a partition that are restored.
+// chunks returns the chunks of a partition that are restored.
 func (pl *plan) chunks(p *partition) []chunk {
 	if p.Topic == metadata.TransactionStateTopic {
 		return nil
@@ -133,4 +74,42 @@ func (pl *plan) chunks(p *partition) []chunk {
 		return p.Chunks[:i]
 	}
 	return p.Chunks
+}
+
+// decisionScan collects the decisions to commit in a partition of __transaction_state.
+type decisionScan struct {
+	partition *partition
+	until     int64
+	// pending has the transactions whose last record is the decision, by transactional ID.
+	pending map[string]kmsg.TxnMetadataValue
+	// splits come from all decisions, including those of completed transactions.
+	splits splitPoints
+	// loss describes the first batch that can't be decoded.
+	loss string
+}
+
+func (s *decisionScan) visit(h batch.Header, b []byte) bool {
+	err := batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error { return s.replay(r) })
+	if err != nil && s.loss == "" {
+		s.loss = fmt.Sprintf("%v: the batch at offset %d can't be decoded (%v), so a committed transaction may be "+
+			"restored as aborted", s.partition, h.BaseOffset, err)
+	}
+	return true
+}
+
+func (s *decisionScan) replay(r batch.Record) error {
+	key, ok, err := schema.ReadTxnMetadataKey(r.Key)
+	if !ok {
+		return err
+	}
+	delete(s.pending, key.TransactionalID)
+	if r.Value == nil {
+		return nil
+	}
+	v, err := schema.ReadTxnMetadata(r.Value)
+	if err == nil && v.State == kmsg.TransactionStatePrepareCommit {
+		s.pending[key.TransactionalID] = v
+		s.splits.add(v, s.until)
+	}
+	return err
 }

@@ -7,13 +7,11 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/base/progress"
-	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -24,32 +22,18 @@ const maxIdleFiles, maxOpenFiles = 32, 128
 
 // RestoreOptions are the arguments of Restore.
 type RestoreOptions struct {
+	RestoreRequest
 	// From has the backups. If it is nil, Stream has one.
 	From   objectstore.Store
 	Stream io.Reader
-	// Name is the backup. Empty means the first one after Until, or the latest.
-	Name string
-	// Until omits what was written later. The zero value omits nothing.
-	Until time.Time
-	// Topics are the topics to restore; empty means all. Internal topics and SchemasTopic are always restored.
-	Topics       []string
-	SchemasTopic string
-	// AcceptLoss proceeds although records that were requested are in no backup.
-	AcceptLoss bool
-	Expired    ExpiredPolicy
 
 	// FS has DataDirs and MetadataDir, the broker's directories, which are absolute paths with slashes. To restore a
 	// Stream, it must be vfs.OS.
 	FS          vfs.FS
 	DataDirs    []string
 	MetadataDir string
-	// NodeID is the broker; -1 means the only one.
-	NodeID int32
-	// Alone puts all partitions of a cluster on one broker.
-	Alone  bool
-	Static *config.Static
-	Logger *slog.Logger
-	Meter  *progress.Meter
+	Logger      *slog.Logger
+	Meter       *progress.Meter
 
 	env environment
 }
@@ -71,11 +55,9 @@ type Restored struct {
 type restorer struct {
 	RestoreOptions
 	result Restored
-	// source is the backup's metadata, and image the metadata that is written.
-	source, image *metadata.Image
-	// omitted are the backup's topics that aren't restored.
-	omitted map[string]bool
-	plan    *plan
+	// image and plan are what is written.
+	image *metadata.Image
+	plan  *plan
 }
 
 // Restore creates a broker's directories from a backup. They must be empty, or hold what an interrupted Restore has
@@ -140,10 +122,6 @@ func (r *restorer) prepareFromStream(ctx context.Context, spool string) error {
 		return err
 	}
 	return r.prepare(ctx)
-}
-
-func (r *restorer) note(format string, args ...any) {
-	r.result.Notes = append(r.result.Notes, fmt.Sprintf(format, args...))
 }
 
 // writeLogs writes the broker's partitions, and closes its data directories cleanly.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -36,22 +37,22 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 	w := &logWriter{log: l, now: r.env.now().UnixMilli(), timestamp: r.plan.millis, start: p.Start,
 		open: map[int64]int16{}}
 	if p.Topic == metadata.ConsumerOffsetsTopic {
-		w.offsets = newStrayOffsets(r.plan.ends, r.omitted)
+		w.offsets = newStrayOffsets(r.plan.ends, r.plan.omitted)
 	}
 	end := r.plan.ends[tp]
-	for h, b := range r.plan.batches(ctx, r.plan.chunks(p), &err) {
+	var appendErr error
+	err = r.runScan(ctx, &scan{chunks: r.plan.chunks(p), visit: func(h batch.Header, b []byte) bool {
 		r.Meter.Add(int64(len(b)))
 		if h.NextOffset() <= p.Start || h.NextOffset() > end || r.plan.joins[tp].omits(h) {
-			continue
+			return true
 		}
 		if r.plan.revoked[position{tp, h.BaseOffset}] {
 			b = abortInstead(h, b)
 		}
-		if err := w.append(h, b); err != nil {
-			return err
-		}
-	}
-	if err != nil {
+		appendErr = w.append(h, b)
+		return appendErr == nil
+	}})
+	if err = cmp.Or(err, appendErr); err != nil {
 		return err
 	}
 	if !w.started && end > 0 {

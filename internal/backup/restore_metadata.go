@@ -15,15 +15,15 @@ const epochLeap = 1000
 
 // restoredImage returns the metadata with which the brokers start. It has no address or directory of the former
 // cluster. All replicas are in sync, because each is restored. A cluster elects leaders when its brokers register.
-func (r *restorer) restoredImage() (*metadata.Image, error) {
-	brokers, index := r.result.Brokers, max(r.source.Index, 1)
+func (pl *planner) restoredImage() (*metadata.Image, error) {
+	brokers, index := pl.brokers, max(pl.source.Index, 1)
 	var records []metadata.Record
 	for _, id := range brokers {
 		info := metadata.BrokerInfo{ID: id, Epoch: int64(index), Fenced: len(brokers) > 1}
 		records = append(records, metadata.BrokerRecord{BrokerInfo: info})
 	}
-	keepTopic := func(name string) bool { return !r.omitted[name] }
-	for _, record := range r.source.Records() {
+	keepTopic := func(name string) bool { return !pl.plan.omitted[name] }
+	for _, record := range pl.source.Records() {
 		switch old := record.(type) {
 		case metadata.BrokerRecord:
 		case metadata.ConfigRecord:
@@ -33,7 +33,7 @@ func (r *restorer) restoredImage() (*metadata.Image, error) {
 				records = append(records, old)
 			}
 		case metadata.PartitionRecord:
-			if keepTopic(r.source.TopicByID(old.TopicID).Name) {
+			if keepTopic(pl.source.TopicByID(old.TopicID).Name) {
 				old.PartitionInfo = restoredPartition(old.PartitionInfo, brokers)
 				records = append(records, old)
 			}
@@ -41,12 +41,12 @@ func (r *restorer) restoredImage() (*metadata.Image, error) {
 			records = append(records, record)
 		}
 	}
-	if r.Expired == KeepExpired {
-		records = append(records, r.disableRetention()...)
+	if pl.Expired == KeepExpired {
+		records = append(records, pl.disableRetention()...)
 	}
 	img, _, err := (&metadata.Image{}).Apply(index, records)
 	if err == nil {
-		img, _, err = (&metadata.Image{}).Apply(index, append(records, metadata.FormationRecord(r.restoreID(img))))
+		img, _, err = (&metadata.Image{}).Apply(index, append(records, metadata.FormationRecord(pl.restoreID(img))))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("its metadata is %w: %w", errCorrupt, err)
@@ -72,15 +72,15 @@ func restoredPartition(old metadata.PartitionInfo, brokers []int32) metadata.Par
 
 // restoreID returns restored.Identity.ID: the backup's name, and a digest of everything that the brokers of a cluster
 // must agree on.
-func (r *restorer) restoreID(img *metadata.Image) string {
+func (pl *planner) restoreID(img *metadata.Image) string {
 	digest := sha256.New()
 	digest.Write(img.EncodeSnapshot())
-	fmt.Fprintln(digest, r.plan.millis)
-	for _, p := range r.plan.partitions {
-		fmt.Fprintln(digest, p.PartitionID, p.Start, r.plan.ends[p.TopicPartition()])
-		for _, c := range r.plan.chunks(p) {
+	fmt.Fprintln(digest, pl.plan.millis)
+	for _, p := range pl.plan.partitions {
+		fmt.Fprintln(digest, p.PartitionID, p.Start, pl.plan.ends[p.TopicPartition()])
+		for _, c := range pl.plan.chunks(p) {
 			fmt.Fprintln(digest, c.SHA256)
 		}
 	}
-	return fmt.Sprintf("%s%s (restore %x)", restored.IDPrefix, r.result.Backup.Name, digest.Sum(nil)[:8])
+	return fmt.Sprintf("%s%s (restore %x)", restored.IDPrefix, pl.backup.Name, digest.Sum(nil)[:8])
 }

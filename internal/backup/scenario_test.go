@@ -135,14 +135,15 @@ func (s *script) changeCluster(c scenario.Command) bool {
 
 // writeTransactionState logs the decision to commit a producer's transaction in a topic, or its completion.
 func (s *script) writeTransactionState(c scenario.Command) {
-	producer := c.Number(1)
-	value := kmsg.TxnMetadataValue{Version: 1, ProducerID: producer, ProducerEpoch: s.epochs[producer] + 1,
+	producer, key := c.Number(1), kmsg.TxnMetadataKey{TransactionalID: c.Words[1]}
+	value := kmsg.TxnMetadataValue{ProducerID: producer, ProducerEpoch: s.epochs[producer] + 1,
 		State: kmsg.TransactionStateCompleteCommit, ClientTransactionVersion: 2,
 		Topics: []kmsg.TxnMetadataValueTopic{{Topic: c.Words[2], Partitions: []int32{0}}}}
+	value.Version = int16(c.Int("version", 1))
 	if c.Has("decides") {
 		value.State = kmsg.TransactionStatePrepareCommit
 	}
-	b := batch.NewBuilder().Append(s.tick(), []byte(c.Words[1]), value.AppendTo(nil))
+	b := batch.NewBuilder().Append(s.tick(), key.AppendTo(nil), value.AppendTo(nil))
 	s.topics[metadata.TransactionStateTopic].append(b.Build(), s.millis)
 }
 
@@ -278,7 +279,7 @@ func (s *script) report(err error) {
 }
 
 func (s *script) runRestore(c scenario.Command) {
-	o := RestoreOptions{Name: s.expand(c.Text("backup", "")), AcceptLoss: c.Has("accept-loss"), Alone: c.Has("alone"),
+	o := RestoreRequest{Name: s.expand(c.Text("backup", "")), AcceptLoss: c.Has("accept-loss"), Alone: c.Has("alone"),
 		NodeID: int32(c.Int("node", -1)), SchemasTopic: "_schemas"}
 	if c.Optional("topics") != nil {
 		o.Topics = c.List("topics")

@@ -237,7 +237,7 @@ func (s *simulation) checkExit(p *process) {
 	if !slices.Contains(testkit.Must(Names(s.t.Context(), s.store)), m.Name) {
 		return // a later one has replaced it
 	}
-	result, err := s.restore(RestoreOptions{Name: m.Name, NodeID: -1})
+	result, err := s.restore(RestoreRequest{Name: m.Name, NodeID: -1})
 	testkit.Check(s.t, err)
 	warned := strings.Contains(fmt.Sprint(p.taken.Warnings), "were deleted before")
 	s.compare(result, m.Time.UnixMilli(), warned)
@@ -250,7 +250,7 @@ func (s *simulation) checkRewind() {
 		return
 	}
 	until := written[s.random.IntN(len(written))].millis + s.random.Int64N(3)
-	o := RestoreOptions{Until: time.UnixMilli(until), NodeID: -1}
+	o := RestoreRequest{Until: time.UnixMilli(until), NodeID: -1}
 	result, err := s.restore(o)
 	if _, lossy := errors.AsType[*LossError](err); lossy {
 		s.counts["lossy rewind"]++

@@ -64,8 +64,9 @@ func TestRestoreStreamIntoDirectories(t *testing.T) {
 	root := filepath.ToSlash(t.TempDir())
 	data, meta := root+"/data", root+"/meta"
 	restore := func(archive []byte) error {
-		_, err := Restore(t.Context(), RestoreOptions{Stream: bytes.NewReader(archive), FS: vfs.OS(), NodeID: -1,
-			DataDirs: []string{data}, MetadataDir: meta, Static: w.static, Logger: slog.New(slog.DiscardHandler)})
+		_, err := Restore(t.Context(), RestoreOptions{Stream: bytes.NewReader(archive), FS: vfs.OS(),
+			RestoreRequest: RestoreRequest{NodeID: -1, Static: w.static}, DataDirs: []string{data}, MetadataDir: meta,
+			Logger: slog.New(slog.DiscardHandler)})
 		return err
 	}
 	exists := func(name string) bool {

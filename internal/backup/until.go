@@ -2,13 +2,11 @@ package backup
 
 import (
 	"cmp"
-	"context"
 	"slices"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // A point-in-time restore truncates each partition before its first batch with a later timestamp. The markers of one
@@ -45,26 +43,27 @@ func (s splitPoints) add(d kmsg.TxnMetadataValue, until int64) {
 
 // truncate sets the plan's ends and revoked markers for the time h.until. It can be called again after partitions have
 // changed.
-func (h *history) truncate(ctx context.Context) error {
+func (h *history) truncate(run scanner) bool {
+	var scans []*scan
+	var results []*endScan
+	for _, p := range h.rewound {
+		s := newEndScan(p, h.earlier[p.PartitionID], h.until)
+		scans, results = append(scans, &scan{chunks: p.Chunks, skip: s.skip, visit: s.visit}), append(results, s)
+	}
+	if !run(scans) {
+		return false
+	}
 	commits := map[int64][]commitMarker{}  // by producer ID
 	for id, d := range h.decidedAtBackup { // their missing markers would come after the backup
 		commits[id] = []commitMarker{{millis: h.backupMillis, epoch: d.ProducerEpoch,
 			bumped: d.ClientTransactionVersion >= 2}}
 	}
-	var mu sync.Mutex
-	err := forEach(ctx, h.env, Workers, h.partitions, func(ctx context.Context, p *partition) error {
-		if p.Topic == metadata.TransactionStateTopic {
-			return nil
-		}
-		end, near, err := h.findEnd(ctx, p)
-		mu.Lock()
-		defer mu.Unlock()
-		h.ends[p.TopicPartition()] = end
-		for id, markers := range near {
+	for _, s := range results {
+		h.ends[s.partition.TopicPartition()] = max(s.end, s.known)
+		for id, markers := range s.near {
 			commits[id] = append(commits[id], markers...)
 		}
-		return err
-	})
+	}
 	h.revoked = map[position]bool{}
 	for id, markers := range commits {
 		slices.SortFunc(markers, func(a, b commitMarker) int {
@@ -78,55 +77,69 @@ func (h *history) truncate(ctx context.Context) error {
 			h.revoked[c.position] = true
 		}
 	}
-	return err
+	return true
 }
 
-// findEnd returns where a partition ended at h.until, and the commit markers near that time by producer ID.
-func (h *history) findEnd(ctx context.Context, p *partition) (end int64, near map[int64][]commitMarker, err error) {
-	// What an earlier backup has was written before the time, whatever the timestamps of its producers are.
-	known := p.Start
-	if earlier := h.earlier[p.PartitionID]; earlier != nil {
-		known = min(max(known, earlier.End), p.End)
+// endScan finds where a partition ended at the time until, and the commit markers near that time.
+type endScan struct {
+	partition *partition
+	until     int64
+	// known is the end of the earlier backup. Everything below it was written before the time, whatever the timestamps
+	// of its producers are.
+	known int64
+	// found means that a batch is later than the time. previousEnd is the offset after the last batch.
+	found            bool
+	end, previousEnd int64
+	// epochs are those of the open transactions, and near the markers, both by producer ID.
+	epochs map[int64]int16
+	near   map[int64][]commitMarker
+}
+
+// newEndScan returns the scan of a partition. earlier is its copy in the earlier backup, or nil.
+func newEndScan(p, earlier *partition, until int64) *endScan {
+	s := &endScan{partition: p, until: until, known: p.Start, end: p.End, previousEnd: p.Start,
+		epochs: map[int64]int16{}, near: map[int64][]commitMarker{}}
+	if earlier != nil {
+		s.known = min(max(p.Start, earlier.End), p.End)
 	}
-	end, near = p.End, map[int64][]commitMarker{}
-	found, previousEnd, epochs := false, p.Start, map[int64]int16{}
-	for _, c := range p.Chunks {
-		hasEnd := !found && c.MaxMillis > h.until
-		hasNear := c.MarkerMillis != 0 && c.MarkerMillis <= h.until+nearMillis &&
-			(found || c.MaxMillis >= h.until-nearMillis)
-		if !hasEnd && !hasNear {
-			previousEnd = c.End
-			clear(epochs)
-			continue
-		}
-		for header, b := range h.batches(ctx, []chunk{c}, &err) {
-			if !found && header.MaxTimestamp > h.until && header.NextOffset() > known {
-				found, end = true, previousEnd // which is below the batch's offset in a compacted log
-			}
-			previousEnd = header.NextOffset()
-			if !header.IsControl() {
-				if header.IsTransactional() {
-					epochs[header.ProducerID] = header.ProducerEpoch
-				}
-				continue
-			}
-			recordsEpoch, seen := epochs[header.ProducerID]
-			delete(epochs, header.ProducerID)
-			switch commits, _ := readMarker(header, b); {
-			case !commits || header.MaxTimestamp > h.until+nearMillis:
-			case header.MaxTimestamp < h.until-nearMillis: // a broker's timestamp proves that everything before it existed
-				end = max(end, header.NextOffset())
-			default:
-				near[header.ProducerID] = append(near[header.ProducerID], commitMarker{
-					position: position{p.TopicPartition(), header.BaseOffset}, millis: header.MaxTimestamp,
-					epoch: header.ProducerEpoch, bumped: seen && header.ProducerEpoch > recordsEpoch})
-			}
-		}
-		if err != nil {
-			return 0, nil, err
-		}
+	return s
+}
+
+func (s *endScan) skip(c chunk) bool {
+	hasEnd := !s.found && c.MaxMillis > s.until
+	hasNear := c.MarkerMillis != 0 && c.MarkerMillis <= s.until+nearMillis &&
+		(s.found || c.MaxMillis >= s.until-nearMillis)
+	if hasEnd || hasNear {
+		return false
 	}
-	return max(end, known), near, nil
+	s.previousEnd = c.End
+	clear(s.epochs)
+	return true
+}
+
+func (s *endScan) visit(h batch.Header, b []byte) bool {
+	if !s.found && h.MaxTimestamp > s.until && h.NextOffset() > s.known {
+		s.found, s.end = true, s.previousEnd // which is below the batch's offset in a compacted log
+	}
+	s.previousEnd = h.NextOffset()
+	if !h.IsControl() {
+		if h.IsTransactional() {
+			s.epochs[h.ProducerID] = h.ProducerEpoch
+		}
+		return true
+	}
+	recordsEpoch, seen := s.epochs[h.ProducerID]
+	delete(s.epochs, h.ProducerID)
+	switch commits, _ := readMarker(h, b); {
+	case !commits || h.MaxTimestamp > s.until+nearMillis:
+	case h.MaxTimestamp < s.until-nearMillis: // a broker's timestamp proves that everything before it existed
+		s.end = max(s.end, h.NextOffset())
+	default:
+		s.near[h.ProducerID] = append(s.near[h.ProducerID], commitMarker{
+			position: position{s.partition.TopicPartition(), h.BaseOffset}, millis: h.MaxTimestamp,
+			epoch: h.ProducerEpoch, bumped: seen && h.ProducerEpoch > recordsEpoch})
+	}
+	return true
 }
 
 // staying returns how many of a producer's commit markers stay. They are sorted by epoch and time. splits are times at

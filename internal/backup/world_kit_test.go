@@ -90,7 +90,8 @@ type restoredWorld struct {
 	logs  map[string]restoredLog
 }
 
-func (w *world) restore(o RestoreOptions) (result restoredWorld, err error) {
+func (w *world) restore(request RestoreRequest) (result restoredWorld, err error) {
+	o := RestoreOptions{RestoreRequest: request}
 	result.fs = vfs.NewMem(vfs.MemOptions{})
 	o.From, o.FS, o.DataDirs, o.MetadataDir = w.store, result.fs, []string{"/data"}, "/data"
 	o.Logger, o.env = slog.New(slog.DiscardHandler), w.environment()

@@ -1,0 +1,234 @@
+package backup
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// RestoreRequest describes what to restore.
+type RestoreRequest struct {
+	// Name is the backup. Empty means the first one after Until, or the latest.
+	Name string
+	// Until omits what was written later. The zero value omits nothing.
+	Until time.Time
+	// Topics are the topics to restore; empty means all. Internal topics and SchemasTopic are always restored.
+	Topics       []string
+	SchemasTopic string
+	// AcceptLoss proceeds although records that were requested are in no backup.
+	AcceptLoss bool
+	Expired    ExpiredPolicy
+	// NodeID is the broker; -1 means the only one.
+	NodeID int32
+	// Alone puts all partitions of a cluster on one broker.
+	Alone bool
+	// Static is the configuration of the broker that will be started.
+	Static *config.Static
+}
+
+func (r RestoreRequest) wantsTopic(name string) bool {
+	return len(r.Topics) == 0 || slices.Contains(r.Topics, name) || metadata.IsInternalTopic(name) ||
+		name == r.SchemasTopic
+}
+
+// firstCandidate returns the index of the first backup that may be the requested one.
+func (r RestoreRequest) firstCandidate(names []string) (int, error) {
+	switch {
+	case r.Name != "" || len(names) == 0:
+		return indexOf(names, r.Name)
+	case r.Until.IsZero():
+		return len(names) - 1, nil
+	}
+	after, _ := slices.BinarySearch(names, nameAfter("", r.Until))
+	return min(len(names)-1, after), nil
+}
+
+// prefersLater reports whether a later backup than a candidate should be used. A name can be later than its backup,
+// after a clock was set back.
+func (r RestoreRequest) prefersLater(m *Manifest) bool {
+	return r.Name == "" && m.Time.Before(r.Until.Truncate(time.Millisecond))
+}
+
+// rewinds reports whether the requested time is before a backup's consistent point.
+func (r RestoreRequest) rewinds(m *Manifest) bool {
+	return !r.Until.IsZero() && r.Until.Truncate(time.Millisecond).Before(m.Time)
+}
+
+// missingTopicError means that the chosen backup doesn't have a requested topic.
+type missingTopicError struct{ backup, topic string }
+
+func (e *missingTopicError) Error() string {
+	return fmt.Sprintf("backup %s has no topic %q", e.backup, e.topic)
+}
+
+// planner is the core of a restore. It decides what is written, and compares that with the request. Its inputs are
+// manifests, the time, and the batches of the scans that it returns.
+type planner struct {
+	RestoreRequest
+	now    time.Time
+	backup *Manifest
+	// earlier is the last backup before Until, or nil.
+	earlier *Manifest
+	// source is the backup's metadata.
+	source *metadata.Image
+	// brokers are the node IDs of the restored cluster.
+	brokers []int32
+	plan    *plan
+	splits  splitPoints
+	// losses describe what is in no backup, and expiring what retention would delete.
+	losses, expiring []string
+	notes            []string
+}
+
+// scanner runs scans to their ends, and reports whether it could.
+type scanner func([]*scan) bool
+
+// newPlanner checks a request against the chosen backup. earlier is needed only if the request rewinds that backup.
+func newPlanner(r RestoreRequest, backup, earlier *Manifest, now time.Time) (*planner, error) {
+	source, err := metadata.DecodeSnapshot(backup.Metadata)
+	if err != nil {
+		return nil, fmt.Errorf("its metadata is %w: %w", errCorrupt, err)
+	}
+	pl := &planner{RestoreRequest: r, now: now, backup: backup, earlier: earlier, source: source,
+		plan: newPlan(backup, r.wantsTopic), splits: splitPoints{}}
+	if err := pl.chooseBrokers(); err != nil {
+		return nil, err
+	}
+	for _, topic := range r.Topics {
+		if source.Topic(topic) == nil {
+			return nil, &missingTopicError{backup.Name, topic}
+		}
+	}
+	pl.losses = (&Manifest{Partitions: pl.plan.partitions}).Missing()
+	return pl, nil
+}
+
+func (pl *planner) chooseBrokers() error {
+	switch all := pl.backup.Brokers; {
+	case pl.Alone || len(all) == 1:
+		if pl.NodeID < 0 {
+			pl.NodeID = all[0]
+		}
+		pl.brokers = []int32{pl.NodeID}
+	case slices.Contains(all, pl.NodeID):
+		pl.brokers = all
+	default:
+		return fmt.Errorf("the backup is of a cluster with the brokers %v. Restore each of them with its --node-id, or "+
+			"pass --alone for one broker with all partitions", all)
+	}
+	return nil
+}
+
+// rounds is an iterator over the scans that planning needs. Each round depends on the results of the previous ones, so
+// the caller runs its scans to their ends before it continues. After the last round, the caller calls finish.
+func (pl *planner) rounds(yield func([]*scan) bool) {
+	if pl.findDecisions(yield) && pl.rewind(yield) && pl.Expired != KeepExpired {
+		pl.findExpiring(yield)
+	}
+}
+
+// findDecisions reads __transaction_state.
+func (pl *planner) findDecisions(run scanner) bool {
+	var scans []*scan
+	var results []*decisionScan
+	for _, p := range pl.plan.partitions {
+		if p.Topic == metadata.TransactionStateTopic {
+			s := &decisionScan{partition: p, until: pl.Until.UnixMilli(), splits: splitPoints{},
+				pending: map[string]kmsg.TxnMetadataValue{}}
+			scans, results = append(scans, &scan{chunks: p.Chunks, visit: s.visit}), append(results, s)
+		}
+	}
+	if !run(scans) {
+		return false
+	}
+	for _, s := range results {
+		for _, d := range s.pending {
+			pl.plan.decided[d.ProducerID] = d
+		}
+		maps.Copy(pl.splits, s.splits) // a producer has one coordinator
+		if s.loss != "" {
+			pl.losses = append(pl.losses, s.loss)
+		}
+	}
+	return true
+}
+
+// rewind changes the plan to restore the time Until, if there is one.
+func (pl *planner) rewind(run scanner) bool {
+	if until := pl.Until.Truncate(time.Millisecond); until.After(pl.backup.Time) {
+		pl.losses = append(pl.losses, fmt.Sprintf("backup %s ends at %s, so everything written from then until %s is "+
+			"missing", pl.backup.Name, pl.backup.Time.Format(time.RFC3339Nano), until.UTC().Format(time.RFC3339Nano)))
+	}
+	if !pl.rewinds(pl.backup) {
+		return true
+	}
+	h := &history{plan: pl.plan, until: pl.Until.UnixMilli(), splitPoints: pl.splits, retentionMillis: pl.retentionMillis}
+	if pl.earlier != nil {
+		pl.losses = append(pl.losses, pl.deletedTopics()...)
+		// After a restore in between, the same offsets can have other records.
+		if img, err := metadata.DecodeSnapshot(pl.earlier.Metadata); err == nil && img.Formation() == pl.source.Formation() {
+			h.earlier = pl.earlier.byPartition()
+		} else {
+			pl.losses = append(pl.losses, fmt.Sprintf("the cluster was restored after backup %s. If that was after the "+
+				"time, the records are those of the restored cluster", pl.earlier.Name))
+		}
+	}
+	if !h.rewind(run) {
+		return false
+	}
+	var joined []string
+	for _, p := range pl.plan.partitions {
+		if pl.plan.joins[p.TopicPartition()] != nil {
+			joined = append(joined, p.Topic)
+		}
+	}
+	if len(joined) > 0 {
+		pl.note("Records that were deleted or compacted later come from backup %s: %s.", pl.earlier.Name,
+			text.Some(slices.Compact(joined), 10))
+	}
+	pl.losses = append(pl.losses, h.losses...)
+	return true
+}
+
+// deletedTopics describes the requested topics that the earlier backup has, but the chosen one doesn't.
+func (pl *planner) deletedTopics() (losses []string) {
+	remaining := pl.backup.byPartition()
+	for _, p := range pl.earlier.Partitions {
+		if p.Partition == 0 && remaining[p.PartitionID] == nil && pl.wantsTopic(p.Topic) {
+			losses = append(losses, fmt.Sprintf("%[1]s: the topic was deleted before the backup, and may have existed at "+
+				"that time; --backup %[2]s --only-topic %[1]s restores it", p.Topic, pl.earlier.Name))
+		}
+	}
+	return losses
+}
+
+// finish returns the metadata to write. The error is a *LossError unless the request accepts all differences.
+func (pl *planner) finish() (*metadata.Image, error) {
+	var rejected, remedies []string
+	if len(pl.losses) > 0 && !pl.AcceptLoss {
+		rejected = pl.losses
+		remedies = append(remedies, "records are missing from the backups. Pass --accept-loss to restore the rest")
+	}
+	if len(pl.expiring) > 0 && pl.Expired == RejectExpired {
+		rejected = slices.Concat(rejected, pl.expiring)
+		remedies = append(remedies, "retention would delete restored records as soon as the broker starts. Pass "+
+			"--keep-expired to disable retention for the restored topics, or --drop-expired to let it delete them")
+	}
+	if len(rejected) > 0 {
+		return nil, &LossError{Differences: rejected, Summary: "nothing was restored: " + strings.Join(remedies, ". Also, ")}
+	}
+	pl.noteExpiringOffsets()
+	return pl.restoredImage()
+}
+
+func (pl *planner) note(format string, args ...any) {
+	pl.notes = append(pl.notes, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,37 @@
+package backup
+
+import (
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// scan is one pass over chunks that the planner needs. The shell reads the chunks that next returns, and passes their
+// batches to add. Different scans share no state, so the shell may run them concurrently.
+type scan struct {
+	chunks []chunk
+	// skip is called once for each chunk, in order, and reports whether it need not be read. It may be nil.
+	skip func(chunk) bool
+	// visit is called for each batch, and reports whether the scan continues.
+	visit func(h batch.Header, b []byte) bool
+}
+
+// next returns the next chunk to read, or false at the end of the scan.
+func (s *scan) next() (chunk, bool) {
+	for len(s.chunks) > 0 {
+		c := s.chunks[0]
+		s.chunks = s.chunks[1:]
+		if s.skip == nil || !s.skip(c) {
+			return c, true
+		}
+	}
+	return chunk{}, false
+}
+
+// add processes the batches of the chunk that next has returned.
+func (s *scan) add(batches []byte) {
+	for h, b := range eachBatch(batches) {
+		if !s.visit(h, b) {
+			s.chunks = nil
+			return
+		}
+	}
+}
