@@ -35,11 +35,20 @@ func (p program) followCommand() *cobra.Command {
 	}
 	cmd.AddCommand(p.followStartCommand(), p.followUpdateCommand(), p.followStatusCommand(), p.followPromoteCommand(),
 		p.linkCommand("pause", "Pause mirroring; the topics can still be read", http.MethodPost, "/pause", nil),
-		p.linkCommand("resume", "Resume a paused link, and retry stopped and unverified topics", http.MethodPost, "/resume",
+		p.linkCommand("resume", "Resume a paused link, and retry topics whose mirroring failed", http.MethodPost, "/resume",
 			nil),
 		p.linkCommand("recover", "Append records that the source received after the promotion", http.MethodPost, "/recover",
 			nil),
-		p.linkCommand("stop", "Remove a link; its topics keep their records and accept writes", http.MethodDelete, "", nil))
+		p.followStopCommand())
+	return cmd
+}
+
+func (p program) followStopCommand() *cobra.Command {
+	var a clusterlink.Stop
+	cmd := p.linkCommand("stop", "Remove a link; its topics keep their records and accept writes", http.MethodDelete, "",
+		func() (any, error) { return a, nil })
+	cmd.Flags().BoolVar(&a.AcceptLoss, "accept-loss", false, "Remove the link even if the source has received records "+
+		"since the promotion that were not recovered.")
 	return cmd
 }
 
@@ -110,9 +119,10 @@ func (p program) followUpdateCommand() *cobra.Command {
 				Writable: ifChanged(cmd, "writable", &a.Writable), Forward: ifChanged(cmd, "forward", &a.Forward),
 			}, a.readProperties()
 		})
-	cmd.Long = "Changes the settings that are given, and keeps the others. New addresses and credentials are tried " +
-		"first. --topic and --exclude replace all earlier patterns. An empty value restores the default, and " +
-		"--forward=false turns a switch off. --since applies only to partitions that have no records here yet."
+	cmd.Long = "Changes the settings that are given, and keeps the others. New addresses and credentials are tested " +
+		"before the change is applied. --topic and --exclude replace all earlier patterns. An empty value restores the " +
+		"default. To disable a boolean option, pass =false, as in --forward=false. --since applies only to partitions " +
+		"that have no records here yet."
 	cmd.Example = "  kbroker follow update prod --from-config new-password.properties\n" +
 		"  kbroker follow update prod --rate 200MiB"
 	a.register(cmd, "")
@@ -124,13 +134,14 @@ func (p program) followPromoteCommand() *cobra.Command {
 	cmd := p.linkCommand("promote", "Catch up with the source, then make the topics writable", http.MethodPost,
 		"/promote", func() (any, error) { return a, nil })
 	cmd.Long = "Waits until no producer writes to the source and the mirrors have caught up, compares topics, settings, " +
-		"groups, ACLs and schemas with the source, and makes the topics writable. Meanwhile, producers that connect " +
-		"here retry.\n\nIf the wait times out or there are differences, nothing is promoted and the exit code is 1."
+		"groups, ACLs and schemas with the source, and makes the topics writable. During the promotion, producers " +
+		"on this cluster get a retriable error.\n\nIf the wait times out or there are differences, nothing is promoted " +
+		"and the exit code is 1."
 	f := cmd.Flags()
 	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
-	f.StringVar(&a.Quiet, "quiet", "", "Require that no producer has written to the source for `DURATION`; by default "+
-		clusterlink.DefaultQuiet.String()+", during which a link with --forward holds its own writes for only 1s.")
+	f.StringVar(&a.Quiet, "quiet", "", "Require `DURATION` without writes to the source. With --forward, forwarded "+
+		"writes are paused only for the last second. Default: "+clusterlink.DefaultQuiet.String())
 	f.BoolVar(&a.Force, "force", false, "Do not wait for the source, which may be gone, and list what is missing.")
 	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote despite differences from the source, and list them.")
 	return cmd
@@ -260,6 +271,9 @@ func printStopped(out io.Writer, link string, response []byte) error {
 	if len(stopped.NotCompared) > 0 {
 		message += "These topics had not been promoted, and may be missing records: " +
 			text.Printable(strings.Join(stopped.NotCompared, ", ")) + "\n"
+	}
+	for _, late := range stopped.Late {
+		message += "Not recovered: " + text.Printable(late) + "\n"
 	}
 	_, err := io.WriteString(out, message)
 	return err

@@ -160,6 +160,8 @@ func (c *Client) decode(status int, body []byte) (service.Response, error) {
 		err = fmt.Errorf("%s is not a kbroker, or its version is too old", c.URL)
 	case resp.Error != "":
 		err = errors.New(resp.Error)
+	case status == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS server")):
+		err = fmt.Errorf("%s requires TLS. Pass --http-tls", c.URL)
 	default:
 		err = fmt.Errorf("%s responded with status %d: %.200s", c.URL, status, bytes.TrimSpace(body))
 	}

@@ -223,28 +223,58 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 	return err
 }
 
+// Stop is the request to remove a link.
+type Stop struct {
+	// AcceptLoss removes the link although the source has late records.
+	AcceptLoss bool `json:"acceptLoss,omitempty"`
+}
+
 // Stopped is the result of Stop.
 type Stopped struct {
 	// NotCompared are the topics that had not been promoted. They may be missing records.
 	NotCompared []string `json:"notCompared,omitempty"`
+	// Late describes the records that the source received after the promotion, and that were not recovered.
+	Late []string `json:"late,omitempty"`
 }
 
-// Stop removes a link. Its topics keep their records and accept writes. It does not contact the source, unless the link
-// forwards: then writes that were acknowledged here may not be mirrored yet, so it first catches up.
-func (s *Service) Stop(ctx context.Context, name string) (Stopped, error) {
+// unrecovered describes a link's late records, by topic.
+func (s *Service) unrecovered(ctx context.Context, spec metadata.Link) (lines []string) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	l := s.newLink(ctx, spec)
+	defer l.stop()
+	topics := l.lateRecords(ctx)
+	for _, name := range sortedKeys(topics) {
+		if late := topics[name].late; late != "" {
+			lines = append(lines, "topic "+name+": "+late)
+		}
+	}
+	return lines
+}
+
+// Stop removes a link. Its topics keep their records and accept writes. It rejects a link with late records, which only
+// the link can recover. A link that forwards first catches up, because writes that were acknowledged here may not be
+// mirrored yet. Otherwise the source need not be reachable.
+func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error) {
 	l, err := s.linkNamed(ctx, name)
 	if err != nil {
 		return Stopped{}, err
+	}
+	late := s.unrecovered(ctx, l)
+	if len(late) > 0 && !a.AcceptLoss && !l.Ending {
+		return Stopped{}, metadata.Refuse(kerr.PolicyViolation, "link %s was not removed: %s. Copy them with 'kbroker "+
+			"follow recover', or pass --accept-loss", name, summary(late, "; "))
 	}
 	if active := topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting); l.Forward && !l.Ending &&
 		len(active) > 0 {
 		err := s.promote(ctx, name, Promote{Topics: active, Quiet: "0s", Wait: requestTimeout.String(), AcceptLoss: true})
 		if err != nil {
 			return Stopped{}, metadata.Refuse(kerr.PolicyViolation, "link %s forwards writes, and those may be only at the "+
-				"source (%s). Promote it first, with --force if the source is gone", name, reasonOf(err))
+				"source (%s). Promote it first, with --force if the source is gone", name,
+				strings.TrimPrefix(reasonOf(err), errNotPromoted.Error()+": "))
 		}
 	}
-	result := Stopped{topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting, metadata.Stopped)}
+	result := Stopped{topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting, metadata.Stopped), late}
 	_, err = s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {
 		l.Ending = true
 		return l, nil

@@ -29,7 +29,7 @@ const maxBodyBytes = 1 << 20
 //	POST   /follow/NAME/resume
 //	POST   /follow/NAME/promote    Promote
 //	POST   /follow/NAME/recover
-//	DELETE /follow/NAME            responds with Stopped
+//	DELETE /follow/NAME            Stop; responds with Stopped
 func Handler(service func() *Service) http.Handler {
 	mux := http.NewServeMux()
 	route := func(pattern string, do func(*Service, *http.Request) (any, error)) {
@@ -60,7 +60,11 @@ func Handler(service func() *Service) http.Handler {
 	route("POST /follow/{name}/pause", change(withoutBody((*Service).Pause)))
 	route("POST /follow/{name}/resume", change(withoutBody((*Service).Resume)))
 	route("DELETE /follow/{name}", func(s *Service, r *http.Request) (any, error) {
-		return s.Stop(r.Context(), r.PathValue("name"))
+		var a Stop
+		if err := readBody(r, &a); err != nil {
+			return nil, err
+		}
+		return s.Stop(r.Context(), r.PathValue("name"), a)
 	})
 	return mux
 }
@@ -76,7 +80,7 @@ func change[A any](do command[A]) func(*Service, *http.Request) (any, error) {
 	return func(s *Service, r *http.Request) (any, error) {
 		var argument A
 		if err := readBody(r, &argument); err != nil {
-			return nil, invalid("the request body is invalid: %s", strings.TrimPrefix(err.Error(), "json: "))
+			return nil, err
 		}
 		if err := do(s, r.Context(), r.PathValue("name"), argument); err != nil {
 			return nil, err
@@ -85,7 +89,15 @@ func change[A any](do command[A]) func(*Service, *http.Request) (any, error) {
 	}
 }
 
+// readBody decodes a request's body, which may be empty.
 func readBody(r *http.Request, into any) error {
+	if err := decodeBody(r, into); err != nil {
+		return invalid("the request body is invalid: %s", strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return nil
+}
+
+func decodeBody(r *http.Request, into any) error {
 	body, err := io.ReadAll(r.Body)
 	if err != nil || len(bytes.TrimSpace(body)) == 0 {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -51,10 +52,11 @@ type lateTopic struct {
 	recovered recoveredOffsets
 	// late describes the records that are only at the source; "" if there are none.
 	late string
+	// gone is "deleted" or "re-created" if the source no longer has the promoted topic. The other fields are then empty.
+	gone string
 }
 
-// findLateRecords compares the source with the topics that the operator promoted after sinceMillis. It omits those that
-// no longer exist there.
+// findLateRecords compares the source with the topics that the operator promoted after sinceMillis.
 func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[string]*lateTopic, error) {
 	img, followed := l.Node.Image(), map[string]metadata.Followed{}
 	for _, name := range topicsIn(img, l.Name, metadata.Promoted) {
@@ -69,7 +71,12 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 	topics, err := l.source.topics(ctx, sortedKeys(followed))
 	found, partitions := map[string]*lateTopic{}, map[partition]int32{}
 	for name, t := range topics {
-		if errors.Is(t.err, kerr.UnknownTopicOrPartition) || wasRecreated(followed[name], t) {
+		if errors.Is(t.err, kerr.UnknownTopicOrPartition) {
+			found[name] = &lateTopic{gone: "deleted"}
+			continue
+		}
+		if wasRecreated(followed[name], t) {
+			found[name] = &lateTopic{gone: "re-created"}
 			continue
 		}
 		err = cmp.Or(err, t.err)
@@ -91,14 +98,36 @@ func (l *link) watchLateRecords(ctx context.Context) {
 	_ = l.recordLateRecords(ctx, topics, err == nil) // retried with the next sync
 }
 
-// recordLateRecords stores what findLateRecords has found. Only a complete result clears a finding.
+// lateRecords returns what is only at the source of each promoted topic: as the source has it now or, if it doesn't
+// respond, as it was last seen.
+func (l *link) lateRecords(ctx context.Context) map[string]lateTopic {
+	all := map[string]lateTopic{}
+	for name, late := range l.Node.Image().LinkNotes(l.Name, lateNote) {
+		all[name] = lateTopic{late: late}
+	}
+	if l.knownUnreachable() {
+		return all
+	}
+	topics, err := l.findLateRecords(ctx, 0)
+	for name, t := range topics {
+		if t.gone != "" {
+			all[name] = lateTopic{late: all[name].late, gone: t.gone}
+		} else if t.late != "" || err == nil {
+			all[name] = *t
+		}
+	}
+	return all
+}
+
+// recordLateRecords stores what findLateRecords has found. Only a complete result clears a finding, and only Recover
+// that of a topic that is gone.
 func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTopic, complete bool) error {
 	notes := map[string]string{}
 	for name, t := range topics {
 		if t.late != "" && l.note(lateNote+name) == "" {
 			l.log.Warn("the source has records that were written after the promotion", "topic", name, "offsets", t.late)
 		}
-		if t.late != "" || complete {
+		if t.late != "" || complete && t.gone == "" {
 			notes[lateNote+name] = t.late
 		}
 	}
@@ -106,7 +135,8 @@ func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTop
 }
 
 // Recover appends the committed records that the source has received since the promotion to the promoted topics, at new
-// offsets. If it is interrupted, the next call may repeat the last batch.
+// offsets. If it is interrupted, the next call may repeat the last batch. If the source has deleted late records, it
+// copies the others and returns an error, once.
 func (s *Service) Recover(ctx context.Context, name string) error {
 	spec, err := s.linkNamed(ctx, name)
 	if err != nil {
@@ -132,20 +162,20 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	}
 	for _, name := range sortedKeys(topics) {
 		if err := r.recoverTopic(ctx, name, topics[name]); err != nil {
-			return fmt.Errorf("recovering topic %s: %w", name, err)
+			return r.withLosses(fmt.Errorf("recovering topic %s: %w", name, err))
 		}
 	}
 	topics, err = r.findLateRecords(ctx, 0)
 	if err := cmp.Or(err, r.recordLateRecords(ctx, topics, err == nil)); err != nil {
-		return err
+		return r.withLosses(err)
 	}
 	for _, name := range sortedKeys(topics) {
 		if late := topics[name].late; late != "" {
-			return metadata.Refuse(kerr.PolicyViolation, "topic %s: %s. A producer is still writing there, or its "+
-				"transaction is open. Stop it and recover again", name, late)
+			return r.withLosses(metadata.Refuse(kerr.PolicyViolation, "topic %s: %s. A producer is still writing there, "+
+				"or its transaction is open. Stop it and recover again", name, late))
 		}
 	}
-	return nil
+	return r.withLosses(nil)
 }
 
 // recovery is one run of Recover.
@@ -153,6 +183,21 @@ type recovery struct {
 	*link
 	// lock is the text of the recoveryLockNote.
 	lock string
+	// lost describes the late records that the source had deleted.
+	lost []string
+}
+
+// withLosses adds the lost records to the result of the recovery, which may be nil.
+func (r *recovery) withLosses(err error) error {
+	if len(r.lost) == 0 {
+		return err
+	}
+	rest := "All other late records were recovered"
+	if err != nil {
+		rest = "Also, " + reasonOf(err)
+	}
+	return metadata.Refuse(kerr.PolicyViolation, "the source deleted late records before they were recovered: %s. %s",
+		summary(r.lost, "; "), rest)
 }
 
 // checkpoint writes notes and extends the lock, unless another recovery has taken it.
@@ -166,6 +211,12 @@ func (r *recovery) checkpoint(ctx context.Context, notes map[string]string) erro
 }
 
 func (r *recovery) recoverTopic(ctx context.Context, name string, t *lateTopic) error {
+	now := time.Now().UTC().Format(time.RFC3339)
+	if seen := r.note(lateNote + name); t.gone != "" && seen != "" {
+		r.lost = append(r.lost, fmt.Sprintf("topic %s was %s when %s", name, t.gone, seen))
+		return r.checkpoint(ctx, map[string]string{lateNote + name: "", recoveredNote + name: asJSON(r.recoveredOf(name, 0)),
+			eventNote + name: now + " late records were lost with the source's topic"})
+	}
 	local := r.Node.Image().Topic(name)
 	if t.late == "" || local == nil {
 		return nil
@@ -173,10 +224,14 @@ func (r *recovery) recoverTopic(ctx context.Context, name string, t *lateTopic) 
 	if name == r.SchemasTopic {
 		return r.importSchemasTopic(ctx)
 	}
-	count := 0
+	count, lostBefore := 0, len(r.lost)
 	for n := range int32(len(t.leaders)) {
 		from, to := partition{Topic: name, Partition: n}, partition{Topic: name, Partition: n % int32(len(local.Partitions))}
-		err := r.readSource(ctx, from, t.leader(n), t.recovered.Next[n], func(records []*kgo.Record, next int64) error {
+		deleted := func(first, end int64) {
+			r.lost = append(r.lost, fmt.Sprintf("%v, offsets %d to %d", from, first, end-1))
+		}
+		err := r.readSource(ctx, from, t.leader(n), t.recovered.Next[n], deleted, func(records []*kgo.Record,
+			next int64) error {
 			for {
 				written, err := r.appendRecords(ctx, to, records)
 				if err != nil {
@@ -187,8 +242,11 @@ func (r *recovery) recoverTopic(ctx context.Context, name string, t *lateTopic) 
 				if len(records) > 0 {
 					t.recovered.Next[n] = records[0].Offset
 				}
-				err = r.checkpoint(ctx, map[string]string{recoveredNote + name: asJSON(t.recovered),
-					eventNote + name: fmt.Sprintf("%s recovered %d late records", time.Now().UTC().Format(time.RFC3339), count)})
+				event := now + " recovered " + text.Counted(count, "late record")
+				if lost := r.lost[lostBefore:]; len(lost) > 0 {
+					event += "; the source had deleted " + summary(lost, "; ")
+				}
+				err = r.checkpoint(ctx, map[string]string{recoveredNote + name: asJSON(t.recovered), eventNote + name: event})
 				if err != nil || len(records) == 0 {
 					return err
 				}
@@ -214,7 +272,7 @@ func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.R
 		}
 		b.Append(r.Timestamp.UnixMilli(), r.Key, r.Value, headers...)
 	}
-	count := b.Len()
+	count, size := b.Len(), b.Size()
 	if count == 0 {
 		return 0, nil
 	}
@@ -224,12 +282,17 @@ func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.R
 	if err != nil {
 		return 0, err
 	}
-	return count, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	if errors.Is(err, kerr.MessageTooLarge) {
+		err = fmt.Errorf("the records from offset %d of partition %d need %d bytes uncompressed. Raise the topic's "+
+			"max.message.bytes in this cluster, and recover again", records[0].Offset, tp.Partition, size)
+	}
+	return count, err
 }
 
 // readSource passes a partition's committed records to handle, from an offset up to the current last stable offset.
-// next is where to continue after them.
-func (l *link) readSource(ctx context.Context, tp partition, address string, offset int64,
+// next is where to continue after them. It first calls deleted if the source's log starts after the offset.
+func (l *link) readSource(ctx context.Context, tp partition, address string, offset int64, deleted func(first, end int64),
 	handle func(records []*kgo.Record, next int64) error) error {
 	one := map[partition]int32{tp: -1}
 	start := l.listSource(ctx, one, earliest)[tp]
@@ -240,6 +303,7 @@ func (l *link) readSource(ctx context.Context, tp partition, address string, off
 	if offset < start.offset {
 		l.log.Warn("the source has deleted records before they were recovered", "partition", tp.String(), "from", offset,
 			"to", start.offset-1)
+		deleted(offset, start.offset)
 		offset = start.offset
 		if err := handle(nil, offset); err != nil {
 			return err

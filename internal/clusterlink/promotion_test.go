@@ -336,6 +336,44 @@ func TestLate_records_of_a_recreated_topic_do_not_count(t *testing.T) {
 		w.source.create("orders", 2)
 		w.source.write("orders", 0, "other")
 		w.settle()
-		w.wantStatus(true)
+		w.wantStatus(true, "its new records are not copied")
+	})
+}
+
+func TestRecover_fails_once_if_the_source_has_deleted_late_records(t *testing.T) {
+	for want, lose := range map[string]func(s *fakeSource){
+		"orders-0, offsets 0 to 0":                          func(s *fakeSource) { s.topics["orders"].partitions[0].start = 1 },
+		"orders was deleted when 2 offsets are only at the": func(s *fakeSource) { delete(s.topics, "orders") },
+		"orders was re-created when 2 offsets are only at":  func(s *fakeSource) { s.createLocked("orders", 2) },
+	} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.start(Start{})
+			testkit.Check(t, w.promote(Promote{}))
+			w.source.write("orders", 0, "lost", "late")
+			w.settle()
+			w.source.change(func() { lose(w.source) })
+			w.settle()
+			w.wantStatus(false, "2 offsets are only at the source")
+			w.wantError(w.service().Recover(t.Context(), "prod"), "the source deleted late records", want)
+			testkit.Check(t, w.service().Recover(t.Context(), "prod"))
+			w.wantStatus(true)
+		})
+	}
+}
+
+func TestStop_needs_accept_loss_while_there_are_late_records(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start(Start{Interval: "1h"})
+		testkit.Check(t, w.promote(Promote{}))
+		w.source.write("orders", 0, "late")
+		_, err := w.service().Stop(t.Context(), "prod", Stop{})
+		w.wantError(err, "was not removed: topic orders: 1 offsets are only at the source", "--accept-loss")
+		w.want(len(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{AcceptLoss: true})).Late), "1")
+	})
+	inWorld(t, func(t *testing.T, w *world) { // the source was shut down after the migration
+		w.start(Start{})
+		testkit.Check(t, w.promote(Promote{}))
+		w.source.change(func() { w.source.brokers = nil })
+		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] []}")
 	})
 }

@@ -113,7 +113,8 @@ func (l *link) importSchemasTopic(ctx context.Context) error {
 	}
 	progress := l.recoveredOf(l.SchemasTopic, 1)
 	tp := partition{Topic: l.SchemasTopic}
-	return l.readSource(ctx, tp, t.leader(0), progress.Next[0], func(fetched []*kgo.Record, next int64) error {
+	deleted := func(int64, int64) {} // a registry that starts at the source ignores those records, too
+	return l.readSource(ctx, tp, t.leader(0), progress.Next[0], deleted, func(fetched []*kgo.Record, next int64) error {
 		records := make([]catalog.Record, len(fetched))
 		for i, r := range fetched {
 			records[i] = catalog.Record{Key: r.Key, Value: r.Value}

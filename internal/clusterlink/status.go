@@ -191,10 +191,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	lag := lagView{source: l.listSource(limited, partitions, latest), local: l.listLocal(ctx, partitions, latest)}
 	maps.DeleteFunc(partitions, func(tp partition, _ int32) bool { return lag.source[tp].offset <= lag.local[tp].offset })
 	lag.latest = l.listLocal(ctx, partitions, maxTimestamp)
-	late, lateErr := map[string]*lateTopic(nil), errUnreachable
-	if !l.knownUnreachable() {
-		late, lateErr = l.findLateRecords(limited, 0)
-	}
+	late := l.lateRecords(limited)
 	problems, missed := liveBrokerNotes(img, l.Name, problemNote), missedTombstones(img, l.Name)
 	all := []TopicStatus{}
 	for _, name := range img.FollowedTopics(l.Name) {
@@ -209,13 +206,14 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 		case metadata.Sealed:
 			t.State = string(metadata.Promoting)
 		case metadata.Promoted:
-			t.Trouble = l.note(lateNote + name)
-			if found := late[name]; found != nil && (found.late != "" || lateErr == nil) {
-				t.Trouble = found.late
-			}
-			if t.Trouble != "" {
-				t.Trouble += ". 'kbroker follow recover' copies them"
-			} else if l.note(recoveredNote+name) != "" {
+			switch found := late[name]; {
+			case found.late != "" && found.gone != "":
+				t.Trouble = found.late + ", where the topic was " + found.gone + ". 'kbroker follow recover' clears this"
+			case found.late != "":
+				t.Trouble = found.late + ". 'kbroker follow recover' copies them"
+			case found.gone == "re-created":
+				t.Note = "the topic was re-created at the source, and its new records are not copied"
+			case l.note(recoveredNote+name) != "":
 				t.Note = cmp.Or(event, reason)
 			}
 		default:

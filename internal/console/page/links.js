@@ -309,16 +309,20 @@ function promote(link, topics) {
 
 /** @param {Link} link */
 function stop(link) {
+  const acceptLoss = checkbox();
   dialog({
     title: `Stop ${link.name}`,
-    content: h(
-      "p",
-      {},
-      "This removes the link. Its topics keep their records and accept writes. ",
-      "Topics that were not promoted may be missing records.",
-    ),
+    content: [
+      h(
+        "p",
+        {},
+        "This removes the link. Its topics keep their records and accept writes. ",
+        "Topics that were not promoted may be missing records.",
+      ),
+      h("label", "check", acceptLoss, "Leave records behind that the source received after the promotion"),
+    ],
     confirm: "Stop",
     danger: true,
-    run: () => call("DELETE", path(link.name)).then(() => "Link removed."),
+    run: () => call("DELETE", path(link.name), { acceptLoss: acceptLoss.checked }).then(() => "Link removed."),
   });
 }

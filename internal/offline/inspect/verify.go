@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"regexp"
 	"strings"
 	"time"
 
@@ -186,12 +187,15 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 	return v.missing(dir, seen)
 }
 
+// brokerFiles matches the files that layers above the storage keep in a data directory.
+var brokerFiles = regexp.MustCompile(`^((former-)?tls-[a-z-]+\.pem|kbroker-restored|quorum-format\.json)$`)
+
 // dirFile reports files that don't belong in a data directory.
 func (v *verifier) dirFile(p, name string) error {
 	n, ok := dirs.ParseFileName(name)
 	switch {
 	case ok && n.Leftover == "" && n.Base < 0, name == "bootstrap.checkpoint", name == dirs.FormationFile,
-		name == dirs.UnsyncedFile, name == dirs.StartsFile:
+		name == dirs.UnsyncedFile, name == dirs.StartsFile, brokerFiles.MatchString(name):
 		return nil
 	case ok && n.Leftover != "":
 		return v.foundIn(p, Note, "leftover", "a partial file left by a crash")
