@@ -30,31 +30,33 @@ type adoptFlags struct {
 func (p program) adoptCommand() *cobra.Command {
 	var f adoptFlags
 	cmd := &cobra.Command{
-		Use:   "adopt --from DIR [--from DIR2] --data-dir OUR_DIR",
-		Short: "Import topics from the data directories of a stopped Kafka", Args: noArguments,
-		Long: "Copies topics, their settings and consumer group offsets from the data directories (log.dirs) of a stopped " +
-			"Kafka into --data-dir, which is new or belongs to a stopped broker. Kafka's directories are not changed. If a " +
-			"run is interrupted, run it again.",
+		Use:   "adopt --from DIR [--from DIR2] --data-dir TARGET_DIR",
+		Short: "Import topics from the data directories of stopped Kafka brokers", Args: noArguments,
+		Long: "Copy topics, topic configs and consumer group offsets from the data directories (log.dirs) of stopped Kafka " +
+			"brokers into --data-dir, which must be new or belong to a stopped kbroker. Kafka's directories are not changed. " +
+			"If a run is interrupted, run it again.",
 		Example: "  kbroker adopt --from /var/lib/kafka/data --data-dir kbroker-data",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return p.adopt(cmd, &f) },
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.from, "from", nil, "A data directory of the stopped Kafka. Repeatable.")
+	flags.StringArrayVar(&f.from, "from", nil, "A log directory (log.dirs) of a stopped Kafka broker. Repeatable.")
 	flags.StringVar(&f.topics, "topic", "",
 		"Adopt only topics whose whole name matches `REGEXP`, with their group offsets.")
 	flags.BoolVar(&f.noGroups, "no-groups", false, "Skip group offsets (__consumer_offsets).")
 	flags.BoolVar(&f.noTransactions, "no-transactions", false,
 		"Skip transactional IDs (__transaction_state). Open transactions then stay open.")
 	flags.BoolVar(&f.copy, "copy", false, "Copy all files (the default).")
-	flags.BoolVar(&f.link, "link", false, "Hard link closed segments instead of copying them; needs the same file system.")
+	flags.BoolVar(&f.link, "link", false, "Hard-link inactive segments instead of copying them. Source and target must "+
+		"be on the same file system.")
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil,
-		"A topic's setting as NAME:KEY=VALUE, or a file of such lines or of the output of kafka-configs --describe --entity-type "+
-			"topics. Overrides Kafka's metadata. Repeatable.")
-	flags.StringVar(&f.clusterID, "cluster-id", "", "The cluster ID of a new --data-dir, instead of Kafka's.")
+		"A topic config as TOPIC:KEY=VALUE, or a file that contains such lines or the output of kafka-configs --describe "+
+			"--entity-type topics. Overrides the configs in Kafka's metadata. Repeatable.")
+	flags.StringVar(&f.clusterID, "cluster-id", "", "Cluster ID for a new --data-dir. The default is the Kafka "+
+		"cluster's ID.")
 	flags.BoolVar(&f.missingEmpty, "missing-as-empty", false,
-		"Create partitions that are in none of the directories as empty.")
+		"Create an empty partition for each partition that is not found in any --from directory.")
 	flags.BoolVar(&f.acceptLoss, "accept-loss", false,
-		"Adopt partitions even if records are lost: corrupt files, or records that are only in tiered storage.")
+		"Adopt partitions even if records would be lost because files are corrupt or the records are only in tiered storage.")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "Print what would be done, and change nothing.")
 	return cmd
 }

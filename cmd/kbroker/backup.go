@@ -42,10 +42,11 @@ func (p program) backupCommand() *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
 		Use: "backup DIR|-|s3://BUCKET/PATH", Short: "Back up a running broker or cluster", Args: oneLocation,
-		Long: "Backs up the cluster of the broker at --http as of one consistent point: topics, configs, users, ACLs, " +
-			"quotas, records, committed offsets and schemas. The broker needs --backups on or --user.\n\n" +
-			"Backups in one location share files, so only new records are copied. With -, a tar archive is written to " +
-			"standard output. The exit code is 0 only if nothing is missing.\n\n" + s3Help,
+		Long: "Take a consistent point-in-time backup of the cluster that the broker at --http belongs to. It includes " +
+			"topics, configs, users, ACLs, quotas, records, committed offsets and schemas. The broker must have been started " +
+			"with --backups on or --user.\\n\\nBackups in one location share files, so only new records are copied. If the " +
+			"location is -, a tar archive is written to standard output. The exit code is 0 only if the backup is " +
+			"complete.\\n\\n" + s3Help,
 		Example: "  kbroker backup /var/backups/kbroker --keep 7\n" +
 			"  kbroker backup s3://my-bucket/kbroker --http broker-1:9644 --user-file users.txt\n" +
 			"  kbroker backup - | gzip > kbroker.tar.gz",
@@ -53,28 +54,29 @@ func (p program) backupCommand() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&f.options.Keep, "keep", 0, "Afterwards, delete all but the latest `N` backups. By default all are kept.")
-	flags.BoolVar(&f.options.Full, "full", false, "Copy all records, including those that earlier backups have.")
-	flags.BoolVar(&f.options.SkipVerify, "skip-verify", false, "Reuse the files of earlier backups without reading "+
-		"them. Faster, but corruption goes unnoticed until kbroker backup verify runs.")
+	flags.BoolVar(&f.options.Full, "full", false, "Copy all records, including those that earlier backups already "+
+		"contain.")
+	flags.BoolVar(&f.options.SkipVerify, "skip-verify", false, "Reuse the files of earlier backups without verifying "+
+		"their checksums. Faster, but corruption goes unnoticed until kbroker backup verify runs.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Store the backup even if some partitions are offline "+
 		"or corrupt.")
 	flags.StringVar(&f.rate, "rate", "", "Read at most this `SIZE` per second from the brokers, such as 50MiB.")
 	flags.Var(text.NewDurationFlag(&f.wait, 2*time.Minute), "wait", "How long to wait for a restarting broker or for a "+
 		"partition leader.")
 	addS3AddressingFlag(flags, &f.s3)
-	flags.StringVar(&f.s3.Encryption, "s3-sse", "", "Server-side encryption `TYPE`: AES256, aws:kms or aws:kms:dsse. By "+
-		"default the bucket's.")
+	flags.StringVar(&f.s3.Encryption, "s3-sse", "", "Server-side encryption `TYPE`: AES256, aws:kms or aws:kms:dsse. "+
+		"The default is the bucket's setting.")
 	flags.StringVar(&f.s3.KMSKeyID, "s3-sse-kms-key-id", "", "Encrypt with the KMS key that has this `ID`.")
 	cmd.AddCommand(p.verifyBackupCommand())
 	return cmd
 }
 
 func addS3AddressingFlag(flags *pflag.FlagSet, o *objectstore.S3Options) {
-	flags.StringVar(&o.Addressing, "s3-addressing", "", "S3 URL `STYLE`: virtual or path. By default virtual for Amazon "+
-		"S3, and path with AWS_ENDPOINT_URL.")
+	flags.StringVar(&o.Addressing, "s3-addressing", "", "S3 URL `STYLE`: virtual or path. The default is virtual for "+
+		"Amazon S3, and path if AWS_ENDPOINT_URL is set.")
 }
 
-// oneLocation accepts the one argument that says where backups are.
+// oneLocation accepts exactly one argument, the backup location.
 func oneLocation(_ *cobra.Command, args []string) error {
 	if len(args) == 0 || strings.TrimSpace(args[0]) == "" {
 		return usageError{errors.New("the backup location is missing. Pass a directory, s3://BUCKET/PATH, or - for a stream")}
@@ -107,7 +109,8 @@ func openStore(ctx context.Context, location string, s3 objectstore.S3Options) (
 	return objectstore.Directory(dir), nil
 }
 
-// rejectS3Flags keeps users from believing that a directory or a stream is encrypted.
+// rejectS3Flags rejects the S3 flags for other locations, so that users don't assume that a directory or a stream is
+// encrypted.
 func rejectS3Flags(s3 objectstore.S3Options) error {
 	if s3 != (objectstore.S3Options{}) {
 		return errors.New("the --s3 flags apply only to a location s3://BUCKET/PATH")

@@ -18,8 +18,9 @@ func (p program) verifyBackupCommand() *cobra.Command {
 	var s3 objectstore.S3Options
 	cmd := &cobra.Command{
 		Use: "verify DIR|-|s3://BUCKET/PATH", Short: "Check that backups are complete and intact", Args: oneLocation,
-		Long: "Reads every file of every backup in a location and compares its checksum. It needs no broker and changes " +
-			"nothing. The exit code is 1 if a backup is damaged or incomplete, or if there is none.\n\n" + s3Help,
+		Long: "Verify the checksum of every file of every backup in a location. The command is read-only and needs no " +
+			"broker. The exit code is 1 if a backup is corrupt or incomplete, or if the location has no " +
+			"backups.\\n\\n" + s3Help,
 		Example: "  kbroker backup verify /var/backups/kbroker\n  gunzip < kbroker.tar.gz | kbroker backup verify -",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.From, err = openBackups(cmd.Context(), args[0], s3); err != nil {

@@ -26,15 +26,15 @@ import (
 
 func (p program) followCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "follow", Short: "Mirror topics from a running Kafka cluster, and promote them",
-		Long: "Manages the cluster links of the broker at --http. A link mirrors another Kafka cluster while it runs: " +
-			"records at the same offsets, topic settings, consumer group offsets, ACLs, quotas and schemas.",
+		Use: "follow", Short: "Manage cluster links, which mirror topics from a running Kafka cluster",
+		Long: "Manage the cluster links of the broker at --http. A cluster link continuously mirrors a source Kafka " +
+			"cluster. It copies records with their offsets, topic configs, consumer group offsets, ACLs, quotas and schemas.",
 		Example: "  kbroker follow start prod --from kafka-1:9092 --forward\n  kbroker follow status prod\n" +
 			"  kbroker follow promote prod",
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(p.followStartCommand(), p.followUpdateCommand(), p.followStatusCommand(), p.followPromoteCommand(),
-		p.linkCommand("pause", "Pause mirroring; the topics can still be read", http.MethodPost, "/pause", nil),
+		p.linkCommand("pause", "Pause mirroring; mirror topics remain readable", http.MethodPost, "/pause", nil),
 		p.linkCommand("resume", "Resume a paused link, and retry topics whose mirroring failed", http.MethodPost, "/resume",
 			nil),
 		p.linkCommand("recover", "Append records that the source received after the promotion", http.MethodPost, "/recover",
@@ -45,7 +45,8 @@ func (p program) followCommand() *cobra.Command {
 
 func (p program) followStopCommand() *cobra.Command {
 	var a clusterlink.Stop
-	cmd := p.linkCommand("stop", "Remove a link; its topics keep their records and accept writes", http.MethodDelete, "",
+	cmd := p.linkCommand("stop", "Remove a link; its mirror topics keep their records and become writable",
+		http.MethodDelete, "",
 		func() (any, error) { return a, nil })
 	cmd.Flags().BoolVar(&a.AcceptLoss, "accept-loss", false, "Remove the link even if the source has received records "+
 		"since the promotion that were not recovered.")
@@ -69,11 +70,14 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f.StringArrayVar(&a.Exclude, "exclude", nil, "Do not mirror topics whose whole name matches `REGEXP`. Repeatable.")
 	f.StringVar(&a.Since, "since", "", "Skip records older than `DURATION`, such as 24h or 7d; by default none are skipped.")
 	f.StringVar(&a.Rate, "rate", "", "Mirror at most `SIZE` per second, such as 50MiB; 0 for no limit.")
-	f.StringVar(&a.Interval, "interval", interval, "Sync topics, settings, groups and ACLs once per `DURATION`.")
+	f.StringVar(&a.Interval, "interval", interval, "Interval (`DURATION`) at which topics, configs, group offsets and "+
+		"ACLs are synchronized.")
 	f.BoolVar(&a.NoGroups, "no-groups", false, "Do not copy consumer group offsets.")
 	f.BoolVar(&a.NoRights, "no-rights", false, "Do not copy ACLs and quotas.")
-	f.BoolVar(&a.Forward, "forward", false, "Forward writes to the source until the topics are promoted.")
-	f.BoolVar(&a.Writable, "writable", false, "Stop mirroring a topic when it is first written to here.")
+	f.BoolVar(&a.Forward, "forward", false, "Forward produce requests for mirror topics to the source cluster until the "+
+		"topics are promoted.")
+	f.BoolVar(&a.Writable, "writable", false, "Allow writes to mirror topics. The first write to a topic stops its "+
+		"mirroring.")
 }
 
 func (a *linkFlags) readProperties() (err error) {
@@ -107,7 +111,7 @@ func ifChanged[T any](cmd *cobra.Command, flag string, value *T) *T {
 func (p program) followUpdateCommand() *cobra.Command {
 	var a linkFlags
 	var cmd *cobra.Command
-	cmd = p.linkCommand("update", "Change a link's settings; its mirrors are kept", http.MethodPatch, "",
+	cmd = p.linkCommand("update", "Change a link's settings without re-creating its mirror topics", http.MethodPatch, "",
 		func() (any, error) {
 			a.Properties = map[string]string{} // an empty --from-config removes the properties
 			return clusterlink.Update{
@@ -119,10 +123,10 @@ func (p program) followUpdateCommand() *cobra.Command {
 				Writable: ifChanged(cmd, "writable", &a.Writable), Forward: ifChanged(cmd, "forward", &a.Forward),
 			}, a.readProperties()
 		})
-	cmd.Long = "Changes the settings that are given, and keeps the others. New addresses and credentials are tested " +
-		"before the change is applied. --topic and --exclude replace all earlier patterns. An empty value restores the " +
-		"default. To disable a boolean option, pass =false, as in --forward=false. --since applies only to partitions " +
-		"that have no records here yet."
+	cmd.Long = "Change the specified settings of a link and keep the others. New addresses and credentials are " +
+		"validated before the change is applied. --topic and --exclude replace all earlier patterns. An empty value " +
+		"restores the default. To disable a boolean option, pass =false, as in --forward=false. --since applies only to " +
+		"mirror partitions that are still empty."
 	cmd.Example = "  kbroker follow update prod --from-config new-password.properties\n" +
 		"  kbroker follow update prod --rate 200MiB"
 	a.register(cmd, "")
@@ -131,7 +135,7 @@ func (p program) followUpdateCommand() *cobra.Command {
 
 func (p program) followPromoteCommand() *cobra.Command {
 	var a clusterlink.Promote
-	cmd := p.linkCommand("promote", "Catch up with the source, then make the topics writable", http.MethodPost,
+	cmd := p.linkCommand("promote", "Catch up with the source, then make the mirror topics writable", http.MethodPost,
 		"/promote", func() (any, error) { return a, nil })
 	cmd.Long = "Waits until no producer writes to the source and the mirrors have caught up, compares topics, settings, " +
 		"groups, ACLs and schemas with the source, and makes the topics writable. During the promotion, producers " +
@@ -142,7 +146,8 @@ func (p program) followPromoteCommand() *cobra.Command {
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
 	f.StringVar(&a.Quiet, "quiet", "", "Require `DURATION` without writes to the source. With --forward, forwarded "+
 		"writes are paused only for the last second. Default: "+clusterlink.DefaultQuiet.String())
-	f.BoolVar(&a.Force, "force", false, "Do not wait for the source, which may be gone, and list what is missing.")
+	f.BoolVar(&a.Force, "force", false, "Promote without waiting for the source, for example if it is down, and list "+
+		"what is missing.")
 	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote despite differences from the source, and list them.")
 	return cmd
 }
@@ -186,7 +191,7 @@ func (p program) linkCommand(name, short, method, path string, body func() (any,
 func (p program) followStatusCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "status [LINK]", Short: "Show the state and lag of links; exit with 1 if one is not healthy",
+		Use: "status [LINK]", Short: "Show the state and lag of cluster links (exit code 1 if any is unhealthy)",
 		Example: "  kbroker follow status prod",
 		Args:    func(cmd *cobra.Command, args []string) error { return noArguments(cmd, args[min(len(args), 1):]) },
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -21,12 +21,11 @@ func (p program) logVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify DIR", Short: "Check a data directory for corruption", Args: onePath,
 		Long: "Check the batches, records, offsets, epochs, indexes, transactions, snapshots and checkpoints of a data " +
-			"directory or a partition directory against each other. Nothing is modified: recovery is simulated in " +
-			"memory, to report what the next start would truncate.\n\nEach finding has a severity:\n" +
-			"  damage  records are lost or unreadable, or would be after a start\n" +
-			"  mend    a file that the next start or read will rebuild\n" +
-			"  note    no action is needed\n\n" +
-			"The exit code is 1 if there are findings other than notes, and 0 otherwise.",
+			"directory or a partition directory for corruption and inconsistencies. Nothing is modified: recovery is " +
+			"simulated in memory, to report what the next startup would truncate.\\n\\nEach finding has a severity:\\n  damage  " +
+			"records are lost or unreadable, or would be after a restart\\n  mend    repairable: the file is rebuilt at the " +
+			"next startup or read\\n  note    no action is needed\\n\\nThe exit code is 1 if there are findings other than " +
+			"notes, and 0 otherwise.",
 		Example: "  kbroker log verify kbroker-data\n  kbroker log verify --quick --json kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkLimits(o.Limits); err != nil {

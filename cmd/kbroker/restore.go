@@ -34,10 +34,10 @@ func (p program) restoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use: "restore DIR|-|s3://BUCKET/PATH", Short: "Create a broker's data directory from a backup", Args: oneLocation,
-		Long: "Fills an empty --data-dir from the latest backup in a location. Then start the broker on it. For a " +
-			"cluster, stop all brokers and restore each one with its --node-id, the same backup and the same options.\n\n" +
-			"If records would be missing, or would expire when the broker starts, the command lists them, restores nothing " +
-			"and exits with 1. An interrupted restore can be run again.\n\n" + s3Help,
+		Long: "Restore the latest backup in a location into an empty --data-dir. You can then start a broker with that " +
+			"directory. For a cluster, stop all brokers and restore each one with its --node-id, the same backup and the " +
+			"same options.\\n\\nIf records would be missing, or would expire when the broker starts, the command lists them, " +
+			"restores nothing and exits with 1. An interrupted restore can be run again.\\n\\n" + s3Help,
 		Example: "  kbroker restore /var/backups/kbroker --list\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir old --alone --only-topic orders --keep-expired\n" +
@@ -46,16 +46,17 @@ func (p program) restoreCommand() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.list, "list", false, "List the backups and change nothing.")
-	flags.StringVar(&f.options.Name, "backup", "", "Restore the backup with this `NAME`. By default the latest, or the "+
-		"first after --until.")
-	flags.StringVar(&f.until, "until", "", "Restore the state at this `TIME`, such as 2026-03-01T14:30:00Z. Without a "+
-		"zone, it is local time.")
+	flags.StringVar(&f.options.Name, "backup", "", "Restore the backup with this `NAME`. The default is the latest "+
+		"backup or, with --until, the first backup taken after that time.")
+	flags.StringVar(&f.until, "until", "", "Restore the state as of this `TIME`, such as 2026-03-01T14:30:00Z. A time "+
+		"without a time zone is interpreted as local time.")
 	flags.StringSliceVar(&f.options.Topics, "only-topic", nil, "Restore only the topic with this `NAME`. Repeatable.")
-	flags.BoolVar(&f.options.Alone, "alone", false, "Put all partitions of a cluster on a single broker.")
+	flags.BoolVar(&f.options.Alone, "alone", false, "Restore all partitions of a cluster's backup to a single broker.")
 	flags.BoolVar(&f.keepExpired, "keep-expired", false, "Keep records that are past retention.ms, by setting it to -1 "+
 		"on the restored topics.")
 	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Let retention delete records that are past retention.ms.")
-	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Restore even if some requested records are in no backup.")
+	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Restore even if some of the requested records are "+
+		"missing from the backups.")
 	addS3AddressingFlag(flags, &f.s3)
 	return cmd
 }

@@ -20,21 +20,23 @@ import (
 )
 
 const (
-	// statusLines is the most that kbroker status prints.
+	// statusLines is the maximum number of lines that kbroker status prints.
 	statusLines = 10
 	// nearlyFull is the usage of a disk or budget, in percent, that counts as a problem.
 	nearlyFull = 90
-	// expiryWarning is how long before its expiry a certificate is a problem. The broker's log warns then too.
+	// expiryWarning is the remaining validity below which a certificate is reported as a problem. The broker logs a
+	// warning at the same threshold.
 	expiryWarning = 14 * 24 * time.Hour
 )
 
 func (p program) statusCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "status [HOST:PORT]", Short: "Check a broker's health and suggest remedies", Args: oneAddress,
-		Long: "Summarizes the broker at the HTTP address HOST:PORT or --http in at most ten lines: its clients, cluster, " +
-			"disk usage, last backup and certificates. Without flags, it checks this machine's service if the package is " +
-			"installed.\n\nThe exit code is 0 if the broker is healthy, and 1 otherwise.",
+		Use: "status [HOST:PORT]", Short: "Check a broker's health and suggest fixes", Args: oneAddress,
+		Long: "Print a health summary, of at most ten lines, for the broker at the HTTP address HOST:PORT or --http. It " +
+			"covers client connections, cluster state, disk usage, last backup and certificates. Without flags, the command " +
+			"checks the local kbroker systemd service, if one is installed.\\n\\nThe exit code is 0 if the broker is healthy, " +
+			"and 1 otherwise.",
 		Example: "  kbroker status\n  kbroker status broker-2:9644",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())
@@ -44,7 +46,7 @@ func (p program) statusCommand() *cobra.Command {
 			r := report{log: "its log"}
 			if len(args) == 0 && meansService(cmd) {
 				r.log = "journalctl -u kbroker"
-				// Files that this user can't read leave the default address.
+				// If this user can't read the service's files, the default address is used.
 				if ofService, err := serviceConfig(); err == nil {
 					cfg = ofService
 				} else if !errors.Is(err, fs.ErrPermission) {
@@ -65,11 +67,11 @@ func (p program) statusCommand() *cobra.Command {
 	return cmd
 }
 
-// report is what kbroker status has found.
+// report collects the findings of kbroker status.
 type report struct {
-	// log is where the broker's log is.
+	// log tells the user where to find the broker's log.
 	log string
-	// facts and problems are lines. The most serious problem comes first.
+	// facts and problems hold output lines. The most serious problem comes first.
 	facts, problems []string
 }
 
@@ -100,7 +102,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 		}
 		return
 	}
-	cluster, _, err := askCluster(ctx, cfg, address) // older versions have only this
+	cluster, _, err := askCluster(ctx, cfg, address) // older versions serve only this endpoint
 	if known {
 		r.ofBroker(self, nodeName(cluster, cluster.Node))
 	}
@@ -226,14 +228,15 @@ func (r *report) ofCertificates(s httpapi.BrokerStatus) {
 	r.fact("certificates", "valid until %s (%s)", first.Ends.UTC().Format(time.DateOnly), first.Listener)
 }
 
-// print prints the report, and returns an error if there are problems. With it, there are statusLines at most.
+// print prints the report, and returns an error if there are problems. Together with that error, the output has at most
+// statusLines lines.
 func (r *report) print(out io.Writer) (verdict error) {
 	lines := slices.Concat(r.facts, r.problems)
 	if len(r.problems) == 0 {
 		lines = append(lines, "Healthy.")
 	} else {
 		verdict = errors.New("unhealthy: " + text.Counted(len(r.problems), "problem"))
-		// Problems displace all facts but the first.
+		// Facts are dropped to make room for problems, but the first fact is always kept.
 		facts := r.facts[:min(len(r.facts), max(1, statusLines-1-len(r.problems)))]
 		if lines = slices.Concat(facts, r.problems); len(lines) >= statusLines {
 			lines = lines[:statusLines-1]
@@ -248,7 +251,7 @@ func (r *report) print(out io.Writer) (verdict error) {
 	return verdict
 }
 
-// roughly formats a duration in the largest unit that fits twice.
+// roughly formats a duration in the largest unit in which its value is at least 2.
 func roughly(d time.Duration) string {
 	for _, unit := range []struct {
 		size time.Duration
