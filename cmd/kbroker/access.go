@@ -29,9 +29,9 @@ const (
 
 // access holds the settings with which a command connects to a cluster as a Kafka client.
 type access struct {
-	// listeners come from the command's own configuration.
+	// listeners are the listeners in the command's own flags and configuration file.
 	listeners []config.Listener
-	// elsewhere is set if --http was given without --listen, so listeners may be those of another broker.
+	// elsewhere is set if --http was given without --listen, in which case listeners may describe a different broker.
 	elsewhere bool
 	// protocol is the security.protocol of --command-config, or nil without that file.
 	protocol *config.Protocol
@@ -56,14 +56,14 @@ func newAccess(cfg *config.Config, file string) (access, error) {
 	return a, nil
 }
 
-// isDefault reports whether one of the program's own settings has its default.
+// isDefault reports whether a kbroker flag is at its default value.
 func isDefault(cfg *config.Config, name string) bool {
 	return slices.ContainsFunc(cfg.Effective(false), func(s config.EffectiveSetting) bool {
 		return s.Name == name && s.Origin == config.Origin{}.String()
 	})
 }
 
-// read reads a file of Kafka client properties. It ignores those that aren't about security.
+// read reads a file of Kafka client properties. It ignores properties that are unrelated to security.
 func (a *access) read(file string) error {
 	values, err := kafkaclient.ReadProperties(file)
 	if err != nil {
@@ -166,7 +166,7 @@ func (a access) protocolOf(listener string) config.Protocol {
 	return a.listeners[0].Protocol
 }
 
-// refusal is an error that isn't retriable.
+// refusal wraps an error that isn't retriable.
 type refusal struct{ error }
 
 func (r refusal) Unwrap() error { return r.error }

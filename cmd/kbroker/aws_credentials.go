@@ -5,5 +5,6 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient/awsauth"
 )
 
-// The program links the AWS SDK for MSK's IAM authentication; a broker that is embedded in a test does not.
+// Only the kbroker binary links the AWS SDK for MSK IAM authentication, so that tests that embed a broker don't have
+// to.
 func init() { kafkaclient.AWSCredentials = awsauth.Credentials }

@@ -21,16 +21,16 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// maxStatusBytes bounds a broker's response with the cluster's status.
+// maxStatusBytes is the maximum size of a cluster status response.
 const maxStatusBytes = 16 << 20
 
-// partitionsShown bounds how many unhealthy partitions the text output lists. JSON output has all that the broker
-// lists.
+// partitionsShown is the maximum number of unhealthy partitions in the text output. The JSON output includes all that
+// the broker returns.
 const partitionsShown = 20
 
 func (p program) clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "cluster", Short: "Check, rebalance and shrink a running cluster",
+		Use: "cluster", Short: "Show cluster status, rebalance partitions and decommission brokers",
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(p.clusterStatusCommand(), p.clusterRebalanceCommand(), p.clusterDecommissionCommand(),
@@ -45,9 +45,9 @@ func (p program) clusterStatusCommand() *cobra.Command {
 		Use:   "status [HOST:PORT]",
 		Short: "Show the brokers, the controller and unhealthy partitions",
 		Args:  oneAddress,
-		Long: "Shows the brokers, the controller, the metadata quorum, and the partitions that are under-replicated, " +
-			"under min.insync.replicas or offline, as seen by the broker at the HTTP address HOST:PORT or --http.\n\n" +
-			"The exit code is 0 if the cluster is healthy. Otherwise it is 1, and standard error names the problems.",
+		Long: "Show the brokers, the controller, the metadata quorum, and the partitions that are under-replicated, under " +
+			"min.insync.replicas or offline, as seen by the broker at the HTTP address HOST:PORT or --http.\\n\\nThe exit code " +
+			"is 0 if the cluster is healthy. Otherwise it is 1, and the problems are printed to standard error.",
 		Example: "  kbroker cluster status\n  kbroker cluster status broker-2:9644 --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())
@@ -92,12 +92,12 @@ func askCluster(ctx context.Context, cfg *config.Config, broker string) (status 
 		return status, nil, fmt.Errorf("%s responded with %d: %.200s", url, code, strings.TrimSpace(string(raw)))
 	}
 	if err := json.Unmarshal(raw, &status); err != nil {
-		return status, nil, fmt.Errorf("%s is not a kbroker: %w", url, err)
+		return status, nil, fmt.Errorf("%s is not a kbroker endpoint: %w", url, err)
 	}
 	return status, raw, nil
 }
 
-// get fetches a page of at most limit bytes.
+// get sends a GET request and reads at most limit bytes of the response body.
 func get(ctx context.Context, cfg *config.Config, url string, limit int64) (status int, body []byte, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -106,7 +106,7 @@ func get(ctx context.Context, cfg *config.Config, url string, limit int64) (stat
 	return send(cfg, request, limit)
 }
 
-// send returns the response to a request, with at most limit bytes of its body.
+// send sends an HTTP request and reads at most limit bytes of the response body.
 func send(cfg *config.Config, request *http.Request, limit int64) (status int, body []byte, err error) {
 	// No proxy: the broker is on this machine or in its network.
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
@@ -197,7 +197,7 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	return w.Flush()
 }
 
-// nodeName returns what to call a node: a dedicated controller is not a broker.
+// nodeName returns "broker N", or "node N" for a dedicated controller.
 func nodeName(s httpapi.ClusterStatus, id int32) string {
 	if slices.ContainsFunc(s.Nodes, func(n httpapi.NodeStatus) bool { return n.ID == id && n.ControllerOnly }) {
 		return "node " + strconv.Itoa(int(id))

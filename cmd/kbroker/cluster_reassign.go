@@ -22,23 +22,23 @@ import (
 const (
 	// spreadClient is the client ID of the commands that reassign partitions.
 	spreadClient = "kbroker cluster"
-	// clusterStatusTimeout bounds the request that finds the cluster's brokers.
+	// clusterStatusTimeout is the timeout of the request that discovers the brokers.
 	clusterStatusTimeout = 5 * time.Second
 )
 
-// reassignHelp ends the help of all commands that reassign partitions.
-const reassignHelp = "\n\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
-	"continue. It finds the cluster through the HTTP address HOST:PORT or --http. If clients must authenticate, it uses " +
-	"SCRAM with the first user of --user or --user-file, or the properties of --command-config.\n\n" +
-	"The exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
+// reassignHelp is appended to the help of all commands that reassign partitions.
+const reassignHelp = "\\n\\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
+	"continue. It finds the cluster through the HTTP address HOST:PORT or --http. If clients must authenticate, it " +
+	"uses SCRAM with the credentials from --user or --user-file, or the client properties in --command-config.\\n\\nThe " +
+	"exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
 
 func (p program) clusterSpreadCommand() *cobra.Command {
 	var topics string
 	cmd := &cobra.Command{
 		Use: "spread [HOST:PORT]", Short: "Raise existing topics to the default replication factor", Args: oneAddress,
-		Long: "Adds replicas to topics that have fewer than a new topic gets, and waits until they are in sync. Their " +
-			"min.insync.replicas is raised to the default too, unless the topic has its own. No replica is moved or " +
-			"removed." + reassignHelp,
+		Long: "Raise the replication factor of topics that are below the cluster's default, and wait until the new " +
+			"replicas are in sync. min.insync.replicas is also raised to the default, unless the topic overrides it. " +
+			"Existing replicas are not moved or removed." + reassignHelp,
 		Example: "  kbroker cluster spread --dry-run\n  kbroker cluster spread --topic 'orders.*' --throttle 50MiB",
 	}
 	flags := addReassignFlags(cmd, "0")
@@ -62,11 +62,11 @@ func (p program) clusterSpreadCommand() *cobra.Command {
 
 func (p program) clusterRebalanceCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rebalance [HOST:PORT]", Short: "Even out replicas, bytes and leaders across brokers and racks",
+		Use: "rebalance [HOST:PORT]", Short: "Balance replicas, disk usage and leaders across brokers and racks",
 		Args: oneAddress,
-		Long: "Moves as few replicas as it can to spread each partition over the racks and to even out the brokers, then " +
-			"elects the preferred leaders. No partition ends up with fewer replicas or spans fewer racks. All brokers " +
-			"must be running; cordoned ones are left as they are." + reassignHelp,
+		Long: "Move as few replicas as possible to spread each partition across racks and to balance the load of the " +
+			"brokers, then elect the preferred leaders. No partition ends up with fewer replicas or spans fewer racks. All " +
+			"brokers must be running; cordoned brokers are skipped." + reassignHelp,
 		Example: "  kbroker cluster rebalance --dry-run\n  kbroker cluster rebalance broker-1:9644 --throttle 200MiB",
 	}
 	flags := addReassignFlags(cmd, defaultThrottle())
@@ -79,9 +79,9 @@ func (p program) clusterRebalanceCommand() *cobra.Command {
 func (p program) clusterDecommissionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "decommission ID[,ID]... [HOST:PORT]", Short: "Move all replicas off a broker and unregister it",
-		Long: "Cordons the broker, moves its replicas to other brokers, unregisters it, and waits until it has left the " +
-			"metadata quorum. Shut the broker down afterwards. It may also be down already. If a partition would end up " +
-			"with fewer replicas or span fewer racks, the command changes nothing." + reassignHelp,
+		Long: "Cordon the broker, move its replicas to other brokers, unregister it, and wait until it has left the " +
+			"metadata quorum. You can then shut it down. The command also works for a broker that is already down. If a " +
+			"partition would end up with fewer replicas or span fewer racks, the command changes nothing." + reassignHelp,
 		Example: "  kbroker cluster decommission 4 --dry-run\n  kbroker cluster decommission 4,5 broker-1:9644",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -129,14 +129,16 @@ type reassignFlags struct {
 func addReassignFlags(cmd *cobra.Command, throttle string) *reassignFlags {
 	f := &reassignFlags{}
 	cmd.Flags().StringVar(&f.throttle, "throttle", throttle,
-		"Maximum `SIZE` that each broker copies per second, such as 50MiB or a number of bytes; 0 for no limit.")
+		"Replication throttle: the maximum `SIZE` that each broker copies per second, such as 50MiB or a number of bytes; "+
+			"0 for no limit.")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
 		"A `FILE` with Kafka client properties, such as security.protocol and sasl.jaas.config.")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "Print the plan and change nothing.")
 	return f
 }
 
-// reassign connects to the cluster and calls run. Requests that any broker can serve avoid the leaving brokers.
+// reassign connects to the cluster and calls run. Requests that any broker can serve are not sent to brokers that are
+// being decommissioned.
 func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, leaving []int32,
 	run func(context.Context, reassign.Options) error) error {
 	cfg, err := config.Load(cmd.Flags())
@@ -197,7 +199,7 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 	return run(cmd.Context(), o)
 }
 
-// withBrokers returns the status with only the nodes that a request for this broker may go to.
+// withBrokers returns a copy of status that lists only the nodes that can serve a request addressed to broker.
 func withBrokers(status httpapi.ClusterStatus, broker int32, leaving []int32) httpapi.ClusterStatus {
 	nodes := slices.DeleteFunc(slices.Clone(status.Nodes), func(n httpapi.NodeStatus) bool {
 		if broker != reassign.AnyBroker {

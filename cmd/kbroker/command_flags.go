@@ -21,12 +21,12 @@ func brokerFlags() *pflag.FlagSet {
 	return flags
 }
 
-// sharedFlags are the broker's flags that matter to another command.
+// sharedFlags describes the broker flags that are relevant to a subcommand.
 type sharedFlags struct {
-	// title is their help section.
+	// title is the title of their help section.
 	title string
-	// usage has the description of each for this command. If it is nil, all flags matter and mean what they do for the
-	// broker.
+	// usage maps each relevant flag to its description for this command. If it is nil, all broker flags are relevant and
+	// keep their descriptions.
 	usage map[string]string
 }
 
@@ -37,13 +37,13 @@ func (s sharedFlags) with(usage map[string]string) sharedFlags {
 }
 
 // sharedFlagsByCommand lists the commands that read a broker's configuration. They accept the broker's whole command
-// line, so that a script can pass the same one to both, but help and completion offer only the flags that matter. All
+// line, so that a script can pass the same one to both, but help and completion offer only the relevant flags. All
 // other commands reject the broker's flags. A * stands for any subcommand.
 func sharedFlagsByCommand() map[string]sharedFlags {
 	overHTTP := sharedFlags{connectionFlagsTitle, map[string]string{
 		"http":     "`HOST:PORT` of the broker's HTTP listener.",
 		"http-tls": "Connect to --http with TLS.",
-		"config":   "Read these flags from the broker's configuration file.",
+		"config":   "The broker's configuration file, from which the connection settings are read.",
 		"data-dir": "With TLS, trust the CA that the broker generated in this data directory.",
 	}}
 	authenticated := overHTTP.with(map[string]string{
@@ -55,10 +55,10 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 			"tls": "Connect to --listen with TLS."}
 	}
 	offline := sharedFlags{targetFlagsTitle, map[string]string{
-		"data-dir": "Data directory to write. Separate several directories with commas.",
+		"data-dir": "Target data directory. Separate several directories with commas.",
 		"node-id":  "Node ID of the broker that will use the data directory.",
-		"config":   "Read these flags from that broker's configuration file.",
-		"set":      "A Kafka broker property of that broker. Repeatable.",
+		"config":   "Configuration file of the kbroker broker that will use the data directory.",
+		"set":      "Set a Kafka broker property that the broker will run with. Repeatable.",
 		"profile":  "The profile that the broker will run with.",
 	}}
 	return map[string]sharedFlags{
@@ -75,8 +75,8 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 	}
 }
 
-// shareBrokerFlags adds the broker's flags to the commands at and below cmd that read them. A command's own flag wins
-// over the broker's flag of the same name.
+// shareBrokerFlags adds the broker's flags to the commands at and below cmd that read them. A command's own flag takes
+// precedence over a broker flag with the same name.
 func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[string]sharedFlags) {
 	for _, c := range cmd.Commands() {
 		shareBrokerFlags(c, broker, byCommand)
@@ -92,7 +92,7 @@ func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[s
 		if cmd.Flags().Lookup(f.Name) == nil {
 			cmd.Flags().AddFlag(shared.describe(*f))
 		}
-		// The parent must know boolean flags, or it would take the next word for a value: cluster --tls status.
+		// The parent must know boolean flags, or it would parse the subcommand as their value, as in "cluster --tls status".
 		if parent := cmd.Parent().Flags(); f.NoOptDefVal != "" && parent.Lookup(f.Name) == nil {
 			hidden := *f
 			hidden.Hidden = true
@@ -101,7 +101,7 @@ func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[s
 	})
 }
 
-// describe returns a broker's flag as the command shows it.
+// describe returns a copy of a broker flag with the description and visibility for this command.
 func (s sharedFlags) describe(f pflag.Flag) *pflag.Flag {
 	if s.usage != nil {
 		usage, matters := s.usage[f.Name]

@@ -27,7 +27,7 @@ import (
 // brokerFunc runs a broker until its context is canceled.
 type brokerFunc func(ctx context.Context, cfg *config.Config, log *slog.Logger) error
 
-// usageError is an error in the command line. The program exits with 2.
+// usageError is an error in the command line. The process exits with code 2.
 type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
@@ -38,10 +38,9 @@ func oneLine(err error) string {
 }
 
 const rootDescription = "kbroker is a small, fast broker that implements the Kafka protocol. Without a command, it " +
-	"runs the broker.\n\n" +
-	"Each flag can also be set as an environment variable (--data-dir as KBROKER_DATA_DIR), and so can each Kafka " +
-	"broker property (log.retention.ms as KAFKA_LOG_RETENTION_MS). Flags take precedence over the environment, and " +
-	"the environment over --config."
+	"runs the broker.\\n\\nEvery flag and every Kafka broker property can also be set as an environment variable, such " +
+	"as KBROKER_DATA_DIR for --data-dir or KAFKA_LOG_RETENTION_MS for log.retention.ms. Flags override environment " +
+	"variables, which override --config."
 
 const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbroker-data
   kbroker
@@ -135,8 +134,7 @@ func limitMemory() {
 }
 
 func newLogger(cfg *config.Config, w io.Writer) *slog.Logger {
-	// The broker filters by the configured level, which can change at run time. So this handler lets everything
-	// through.
+	// The broker filters by the configured level, which can change at run time. This handler therefore accepts all levels.
 	options := &slog.HandlerOptions{Level: logger.LevelTrace}
 	if cfg.LogFormat == config.LogJSON {
 		return slog.New(slog.NewJSONHandler(w, options))
@@ -146,10 +144,10 @@ func newLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 
 func (p program) versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Print the version and its data format version", Args: noArguments,
-		Long: "Print the program's version, and on a second line the format version of the data that it stores and " +
-			"exchanges with other brokers. The upgrade steps in the documentation are listed by format version. " +
-			"kbroker --version prints only the first line.",
+		Use: "version", Short: "Print the kbroker version and its data format version", Args: noArguments,
+		Long: "Print the kbroker version and, on a second line, the format version of the data that it stores and " +
+			"exchanges with other brokers. The upgrade steps in the documentation are listed by format version. kbroker " +
+			"--version prints only the first line.",
 		RunE: func(*cobra.Command, []string) error {
 			_, err := io.WriteString(p.out, version.Report(p.version))
 			return err
@@ -160,11 +158,11 @@ func (p program) versionCommand() *cobra.Command {
 func (p program) configCommand() *cobra.Command {
 	var asJSON, all, running bool
 	cmd := &cobra.Command{
-		Use: "config", Short: "Print the effective configuration, or change that of a running cluster", Args: noArguments,
+		Use: "config", Short: "Print the effective configuration, or manage dynamic configs", Args: noArguments,
 		Long: "Print the configuration that a broker would have with the same flags and environment, and the source of " +
-			"each value. If the kbroker package is installed and neither flags nor variables are set, print the " +
-			"configuration of the system service.\n\nThe subcommands describe and change the dynamic configuration of a " +
-			"running cluster.",
+			"each value. If kbroker was installed from a deb or rpm package and no flags or environment variables are set, " +
+			"print the configuration of its systemd service.\\n\\nThe subcommands describe and change the dynamic " +
+			"configuration of a running cluster.",
 		Example: "  kbroker config --config server.properties\n  kbroker config --running --all\n" +
 			"  kbroker config set topic orders retention.ms=3600000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -212,8 +210,8 @@ func (p program) healthCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "healthcheck [HOST:PORT]", Short: "Check whether a broker is ready", Args: oneAddress,
-		Long: "Exit with 0 if the broker is ready, and with 1 otherwise. The command queries the broker's HTTP listener " +
-			"at HOST:PORT or --http. If HTTP is disabled, it sends a Kafka request to --listen.",
+		Long: "Exit with code 0 if the broker is ready, and with code 1 otherwise. The command queries the broker's HTTP " +
+			"listener at HOST:PORT or --http. If HTTP is disabled, it sends a Kafka request to --listen.",
 		Example: "  kbroker healthcheck\n  kbroker healthcheck localhost:9644 --timeout 10s",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())

@@ -27,33 +27,34 @@ import (
 // securityFlag is the only flag that for-tests adds to the broker's.
 const securityFlag = "security-protocol"
 
-// testGreeting is the one line that "kbroker for-tests" prints. The packages in sdk/ read it, so its field names stay.
+// testGreeting is the one line that "kbroker for-tests" prints. The packages in sdk/ read it, so its field names must
+// not change.
 type testGreeting struct {
 	Bootstrap string `json:"bootstrap,omitempty"`
-	// URL is that of the HTTP port. It includes the first user's credentials, if there are users.
+	// URL is the base URL of the HTTP listener. It includes the first user's credentials, if there are users.
 	URL      string            `json:"url,omitempty"`
 	Security *control.Security `json:"security,omitempty"`
 	Error    string            `json:"error,omitempty"`
 }
 
 // forTestsCommand runs a broker as the child of a test run. Every operating system closes a pipe when its writer dies,
-// so the end of in signals the end of the parent.
+// so EOF on in means that the parent has exited.
 func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "for-tests", Short: "Run a broker for a test run, until standard input closes",
-		Long: "Runs an in-memory broker on free ports until standard input closes. A program that starts it with a " +
-			"pipe as standard input leaves no broker behind, even if it is killed.\n\n" +
-			"It prints one line of JSON: {\"bootstrap\": ..., \"url\": ...} when it is ready, or {\"error\": ...}. With " +
-			"TLS or SASL, \"security\" has the CA certificate, its path and the credentials.\n\n" +
-			"The broker's flags apply. KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are " +
-			"ignored: they are meant for the service under test, or for a broker with real data.",
+		Use: "for-tests", Short: "Run a temporary broker for tests until standard input closes",
+		Long: "Run an in-memory broker on free ports until standard input closes. If a program starts the broker with a " +
+			"pipe as standard input, the broker exits together with that program, even if the program is killed.\\n\\nThe " +
+			`command prints one line of JSON: {"bootstrap": ..., "url": ...} when it is ready, or {"error": ...}. With TLS ` +
+			`or SASL, "security" has the CA certificate, its path and the credentials.\n\nAll broker flags are accepted. ` +
+			"KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are ignored: they are meant for the " +
+			"service under test, or for a broker with real data.",
 		Example: "  kbroker for-tests --topic orders:3 --security-protocol SASL_SSL",
 	}
 	cmd.Flags().String(securityFlag, "", "Enable TLS, SASL or both with a generated certificate and user: SSL, "+
 		"SASL_PLAINTEXT or SASL_SSL.")
 	reject := func(err error) error {
 		if err != nil {
-			_ = json.NewEncoder(p.out).Encode(testGreeting{Error: oneLine(err)}) // standard error has it, too
+			_ = json.NewEncoder(p.out).Encode(testGreeting{Error: oneLine(err)}) // also printed to standard error
 		}
 		return err
 	}
@@ -107,7 +108,7 @@ func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 	var errs []error
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
-		if name == config.Environment("kafka-version") { // it lets CI run a suite against several releases
+		if name == config.Environment("kafka-version") { // this variable lets CI run a suite against several releases
 			continue
 		}
 		if strings.HasPrefix(name, "KAFKA_") || strings.HasPrefix(name, "KBROKER_") || name == "CLUSTER_ID" {
@@ -118,7 +119,7 @@ func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 		"data-dir": config.MemoryDataDir, "log-level": "warn"} {
 		errs = append(errs, os.Setenv(config.Environment(flag), value))
 	}
-	// Members learn of a reset with their next heartbeat, which these groups send every 5 seconds otherwise.
+	// Members learn of a reset with their next heartbeat, so the default interval of 5 seconds is shortened.
 	for _, group := range []string{"CONSUMER", "SHARE", "STREAMS"} {
 		errs = append(errs, os.Setenv("KAFKA_GROUP_"+group+"_HEARTBEAT_INTERVAL_MS", "100"),
 			os.Setenv("KAFKA_GROUP_"+group+"_MIN_HEARTBEAT_INTERVAL_MS", "1"))
@@ -179,8 +180,9 @@ func (h quietHandler) WithGroup(name string) slog.Handler {
 	return quietHandler{h.Handler.WithGroup(name)}
 }
 
-// whileOpen returns a context that ends when in does. Ctrl-C goes to a terminal's whole process group. If in is a pipe,
-// the signal is left to the parent, whose tests still need the broker while they clean up or pause in a debugger.
+// whileOpen returns a context that is canceled when in reaches EOF. Ctrl-C goes to a terminal's whole process group. If
+// in is a pipe, the signal is left to the parent, whose tests still need the broker while they clean up or pause in a
+// debugger.
 func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.CancelFunc) {
 	if file, ok := in.(*os.File); ok {
 		if info, err := file.Stat(); err == nil && info.Mode()&os.ModeCharDevice == 0 {
@@ -190,12 +192,12 @@ func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.Canc
 	ctx, stop := context.WithCancel(ctx)
 	go func() {
 		defer stop()
-		_, _ = io.Copy(io.Discard, in) // an error is an end, too
+		_, _ = io.Copy(io.Discard, in) // a read error counts as EOF
 	}()
 	return ctx, stop
 }
 
-// greetingOf returns where clients reach a broker that listens on these addresses.
+// greetingOf returns the connection details of a broker that listens on these addresses.
 func greetingOf(cfg *config.Config, kafka, http string) testGreeting {
 	u := url.URL{Scheme: "http", Host: dialable(http)}
 	if user, password := cfg.FirstUser(); user != "" {

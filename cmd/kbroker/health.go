@@ -42,7 +42,8 @@ func addressToAsk(cfg *config.Config, args []string) (string, error) {
 	return scheme + reachable(address), nil
 }
 
-// reachable returns the address to connect to for an address that a broker listens on.
+// reachable returns the address to connect to for a broker's listen address. A wildcard host becomes the loopback
+// address.
 func reachable(address string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -54,7 +55,8 @@ func reachable(address string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// checkReady returns an error if the broker isn't ready. If it is ready but reports a problem, it prints that.
+// checkReady returns an error if the broker isn't ready. If the broker is ready but reports a problem, the problem is
+// printed.
 func checkReady(ctx context.Context, cfg *config.Config, broker string, out io.Writer) error {
 	url := broker + "/ready"
 	status, body, err := get(ctx, cfg, url, 200)

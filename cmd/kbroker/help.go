@@ -18,16 +18,16 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// The width of the help in columns: if the terminal's is unknown, and its limits otherwise.
+// Help widths in columns. The default applies if the terminal width is unknown.
 const defaultHelpWidth, minHelpWidth, maxHelpWidth = 80, 50, 120
 
-// maxNameColumn is the widest column of flag or command names. A longer name gets a line of its own.
+// maxNameColumn is the maximum width of the column with flag or command names. A longer name gets a line of its own.
 const maxNameColumn = 32
 
 // groupAnnotation is the key of the flag annotation that holds the title of the flag's help section.
 const groupAnnotation = "group"
 
-// Titles of flag sections. Those of the broker's flags come from config.FlagGroups.
+// Titles of flag sections. The titles for the broker's flags come from config.FlagGroups.
 const (
 	ownFlagsTitle        = "Flags"
 	connectionFlagsTitle = "Connection flags"
@@ -195,7 +195,8 @@ func flagSections(cmd *cobra.Command) (sections []helpSection) {
 	return sections
 }
 
-// placeholders replace the names of Go types that pflag shows for a flag whose description names no `VALUE`.
+// placeholders replace the names of Go types that pflag shows for a flag whose description has no backquoted
+// placeholder.
 var placeholders = map[string]string{"string": "TEXT", "strings": "LIST", "stringArray": "TEXT", "int": "N",
 	"int16": "N", "int32": "N", "int32Slice": "N,...", "duration": "DURATION"}
 
@@ -208,7 +209,7 @@ func flagEntry(f *pflag.Flag) helpEntry {
 	if f.NoOptDefVal == "" {
 		e.name += " " + cmp.Or(placeholders[placeholder], placeholder)
 	}
-	// These values stand for "not set". The description explains what happens then.
+	// These values stand for "not set". The description explains the default behavior.
 	if !slices.Contains([]string{"", "false", "0", "0s", "-1", "[]"}, f.DefValue) {
 		e.description += " Default: " + f.DefValue
 	}

@@ -34,7 +34,7 @@ var commandHints = []struct {
 	{[]string{"schemas", "subjects", "registry"}, "did you mean kbroker schema?"},
 	{[]string{"topics", "metadata"}, "did you mean kbroker topic?"},
 	{[]string{"create", "delete", "list", "ls", "describe", "alter"},
-		"name the resource first: kbroker topic, group, config or acl"},
+		"specify the resource type first: kbroker topic, group, config or acl"},
 	{[]string{"groups", "consumer-groups", "lag", "offsets"}, "did you mean kbroker group?"},
 	{[]string{"producer", "console-producer", "send", "publish"}, "did you mean kbroker produce?"},
 	{[]string{"consumer", "console-consumer", "read", "tail", "subscribe"}, "did you mean kbroker consume?"},

@@ -7,13 +7,14 @@ import (
 )
 
 const (
-	// idleInterval is how often a broker of a cluster checks whether it was idle.
+	// idleInterval is how often a broker in a cluster checks whether it was idle.
 	idleInterval = 20 * time.Second
-	// idleShare is the share of one CPU below which a broker was idle. Heartbeats take a fifth to half of it.
+	// idleShare is the fraction of one CPU below which a broker counts as idle. Heartbeats alone use 20% to 50% of this
+	// amount.
 	idleShare = 0.02
 )
 
-// whenIdle calls f whenever the broker was idle for idleInterval, until ctx ends.
+// whenIdle calls f whenever the broker was idle for idleInterval, until ctx is canceled.
 func whenIdle(ctx context.Context, f func()) {
 	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()

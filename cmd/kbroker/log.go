@@ -16,7 +16,7 @@ var errFindings = errors.New("verification found problems; see the list above")
 func (p program) logCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "log", Short: "Inspect and verify data directories", Args: noArguments,
-		Long: "Inspect a data directory or some of its files, even if they are corrupt. These commands are read-only " +
+		Long: "Inspect a data directory or individual log files, even if they are corrupt. These commands are read-only " +
 			"and safe to use while a broker is running.",
 		Example: "  kbroker log verify kbroker-data\n  kbroker log dump --records kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -35,7 +35,7 @@ func onePath(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// checkLimits validates the flags of addLimits.
+// checkLimits validates the flags that addLimits defines.
 func checkLimits(l inspect.Limits) error {
 	if l.MaxBatchBytes < 1 || l.MaxDecompressedBytes < 1 {
 		return usageError{errors.New("--max-batch and --max-decompressed must be at least 1")}

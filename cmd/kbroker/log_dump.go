@@ -41,7 +41,8 @@ func (p program) logDumpCommand() *cobra.Command {
 	f.BoolVar(&o.Records, "records", false, "Print the records of each batch.")
 	f.BoolVar(&o.Indexes, "indexes", false, "Include the index files of directories.")
 	f.StringVar(&key, "key", "",
-		"Print only records with this `KEY`. In internal topics, match part of the group, topic or transactional ID.")
+		"Print only records with this `KEY`. In internal topics, KEY is matched as a substring of the group ID, topic name "+
+			"or transactional ID.")
 	f.Int64Var(&o.FromOffset, "from-offset", 0, "Start at this `OFFSET`.")
 	f.Int64Var(&o.ToOffset, "to-offset", -1, "Stop after this `OFFSET`.")
 	f.Int64Var(&o.Limit, "limit", 0, "Print at most `N` batches, records or entries.")

@@ -52,7 +52,7 @@ func main() {
 				defer notifySystemdAfter(log, clusterStartTimeout)()
 				ballast := make([]byte, ballastBytes)
 				defer runtime.KeepAlive(ballast)
-				go whenIdle(ctx, debug.FreeOSMemory) // heartbeats leave garbage even without clients
+				go whenIdle(ctx, debug.FreeOSMemory) // heartbeats create garbage even without clients
 			}
 			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log}
 			defer func() { _ = clusters.CloseAll() }() // the process is about to exit
@@ -63,7 +63,7 @@ func main() {
 	os.Exit(p.main(ctx, os.Args[1:]))
 }
 
-// kafkaTool returns the name of the Kafka tool that the program was invoked as, through a link or as its first
+// kafkaTool returns the name of the Kafka tool that the program was invoked as, through a symbolic link or as its first
 // argument, or "" if there is none.
 func kafkaTool(args []string) (tool string, rest []string) {
 	if tool = kafka.Named(args[0]); tool == "" && len(args) > 1 {
@@ -83,10 +83,10 @@ func hostOf(cfg *config.Config) string {
 	return cmp.Or(host, "0.0.0.0")
 }
 
-// ballastBytes is the size of an allocation that a cluster's broker never touches, so that it uses no physical memory.
-// The garbage collector runs when the heap has doubled. With the ballast that happens after 5 MB of garbage instead of
-// 3, so collections are rarer. That matters because a record waits for three brokers, and each collection may delay it
-// by milliseconds.
+// ballastBytes is the size of an allocation that a broker in a cluster makes and never accesses, so that it uses no
+// physical memory. The garbage collector runs when the heap has doubled. With the ballast that happens after 5 MB of
+// garbage instead of 3, so collections are rarer. That matters because a replicated write waits for three brokers, and
+// each collection may delay it by milliseconds.
 const ballastBytes = 4 << 20
 
 // main runs the command line and returns the exit code.
@@ -105,7 +105,7 @@ func (p program) main(ctx context.Context, args []string) int {
 	return 1
 }
 
-// program is the command line, with everything that it needs from its environment.
+// program holds the dependencies of the commands, so that tests can replace them.
 type program struct {
 	out, errOut io.Writer
 	runBroker   brokerFunc

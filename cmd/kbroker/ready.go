@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// addresses are those of a broker that is ready.
+// addresses provides the listen addresses of a broker that is ready.
 type addresses interface {
 	Addrs() []string
 	RegistryURL() string
@@ -27,11 +27,11 @@ func announceReady(cfg *config.Config, at addresses, log *slog.Logger, out io.Wr
 	notifySystemd(log)
 }
 
-// clusterStartTimeout is how long systemd is kept waiting by a broker that is waiting for the rest of its cluster.
+// clusterStartTimeout is how long a broker delays its systemd notification while it waits for the rest of its cluster.
 const clusterStartTimeout = 10 * time.Second
 
 // notifySystemdAfter notifies systemd after a delay that the broker has started, even if it isn't ready. Otherwise an
-// operator who starts the brokers of a new cluster one by one would never get to the second.
+// operator who starts the brokers of a new cluster one by one would be blocked on the first broker forever.
 func notifySystemdAfter(log *slog.Logger, delay time.Duration) (cancel func() bool) {
 	return time.AfterFunc(delay, func() { notifySystemd(log) }).Stop
 }

@@ -16,11 +16,12 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// settingsTimeout limits the wait for a running broker's settings.
+// settingsTimeout is the timeout for fetching the configuration of a running broker.
 const settingsTimeout = 5 * time.Second
 
-// settingsToShow returns what kbroker config shows: the settings of the system service if the command refers to it,
-// those of the broker at --http if running is set, or else those that a broker would have with this command line.
+// settingsToShow returns the configuration that kbroker config prints. If the command refers to the systemd service,
+// that is the service's configuration. If running is set, it is fetched from the broker at --http. Otherwise it is
+// computed from the command line.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
 	if !meansService(cmd) {
 		cfg, err := config.Load(cmd.Flags())
@@ -65,7 +66,8 @@ func settingsOf(cfg *config.Config, all bool) httpapi.Settings {
 	return s
 }
 
-// fetchSettings fetches the settings of the broker at --http, as the first user of --user if there is one.
+// fetchSettings fetches the configuration of the broker at --http. If authentication is required, it uses the first
+// --user.
 func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi.Settings, err error) {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()

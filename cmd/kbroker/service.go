@@ -19,11 +19,11 @@ import (
 // serviceDir is the configuration directory of the systemd service. Tests override it.
 var serviceDir = "/etc/kbroker"
 
-// serviceEnvironment is what packaging/kbroker.service sets before it reads the file environment.
+// serviceEnvironment holds the variables that packaging/kbroker.service sets before it reads its EnvironmentFile.
 var serviceEnvironment = []string{"KBROKER_PROFILE=production"}
 
-// meansService reports whether a command refers to the system service: the package is installed, and neither flags
-// nor variables describe another broker.
+// meansService reports whether a command refers to the system service: kbroker is installed from an OS package, and no
+// broker flag or environment variable is set.
 func meansService(cmd *cobra.Command) bool {
 	if _, err := os.Stat(filepath.Join(serviceDir, "server.properties")); errors.Is(err, fs.ErrNotExist) {
 		return false
@@ -38,7 +38,7 @@ func meansService(cmd *cobra.Command) bool {
 	})
 }
 
-// serviceConfig returns the configuration in the service's files. Drop-ins of its unit aren't read.
+// serviceConfig loads the configuration from the service's files. It ignores systemd drop-in files.
 func serviceConfig() (*config.Config, error) {
 	file := filepath.Join(serviceDir, "environment")
 	content, err := os.ReadFile(file)
@@ -64,7 +64,7 @@ func withSudo(err error) error {
 	return err
 }
 
-// environmentFile returns NAME=VALUE for each variable of a file as systemd's EnvironmentFile reads it.
+// environmentFile parses a systemd EnvironmentFile and returns its variables as NAME=VALUE.
 func environmentFile(content string) (variables []string) {
 	for content != "" {
 		line, next, _ := strings.Cut(content, "\n")
@@ -80,7 +80,8 @@ func environmentFile(content string) (variables []string) {
 	return variables
 }
 
-// environmentValue parses one value. Quotes are special only at its start, and may span several lines.
+// environmentValue parses one value. A quote is special only at the start of the value. A quoted value may span several
+// lines.
 func environmentValue(s string) (value, rest string) {
 	s = strings.TrimLeft(s, " \t")
 	var b strings.Builder

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// duplicateSignalWindow is how long after the first signal further signals count as duplicates. The timeout command
-// signals the process and then its group, and a terminal and make both forward Ctrl-C. On a busy machine the duplicate
-// may be late.
+// duplicateSignalWindow is how long after the first signal further signals count as duplicates. Duplicates are common:
+// timeout(1) signals both the process and its group, and Ctrl-C arrives from both the terminal and make(1). On a busy
+// machine the duplicate may be late.
 const duplicateSignalWindow = time.Second
 
 // signalContext returns a context that SIGINT or SIGTERM cancels. A second signal after duplicateSignalWindow exits the
@@ -26,8 +26,8 @@ func signalContext() (ctx context.Context, reexec func()) {
 		select {
 		case <-signals:
 		case <-reexecs:
-			// Only this goroutine handles signals, so none is lost in the restart. A signal that arrives while the
-			// handling is off terminates the process.
+			// Only this goroutine handles signals, so none is lost in the restart. A signal that arrives while no handler is
+			// installed terminates the process.
 			signal.Stop(signals)
 			if len(signals) == 0 {
 				reexecWithTimerSlack()

@@ -17,12 +17,12 @@ const timerSlack = 4 * time.Millisecond
 //
 // A broker in a cluster switches between idle and busy thousands of times a second, as records and followers' fetches
 // arrive. Each time, a thread of Go's runtime starts to check every 20 microseconds whether other threads are stuck.
-// With the default slack, that takes a fifth of the broker's CPU time. The longer slack doesn't slow down syncs: three
-// brokers with fsync durability even wrote a fifth more.
+// With the default slack, that takes 20% of the broker's CPU time. The longer slack doesn't slow down fsync: three
+// brokers with fsync durability even had 20% more throughput.
 //
-// A thread inherits its slack from the thread that created it, and Go's runtime creates that thread before any code of
-// this program runs. So the program executes itself again, in the same process, with the slack set. If that fails, it
-// continues unchanged.
+// A thread inherits its slack from the thread that created it, and Go's runtime creates its monitor thread before any
+// code of this program runs. So the program executes itself again, in the same process, with the slack set. If that
+// fails, it continues unchanged.
 func reexecWithTimerSlack() {
 	runtime.LockOSThread() // Exec keeps the slack of the thread that calls it
 	defer runtime.UnlockOSThread()

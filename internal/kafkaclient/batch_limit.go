@@ -16,7 +16,7 @@ type BatchLimit struct{ bytes atomic.Int32 }
 const (
 	// UsualBatch is the default maximum batch size.
 	UsualBatch = 1_000_012
-	// The client accepts no limit outside this range.
+	// The client library rejects a limit outside this range.
 	smallestBatch, largestBatch = 512, 90 << 20
 )
 
@@ -25,8 +25,8 @@ func (l *BatchLimit) Option() kgo.Opt {
 	return kgo.ProducerBatchMaxBytesFn(func(string) int32 { return cmp.Or(l.bytes.Load(), UsualBatch) })
 }
 
-// Follow sets the limit to a topic's max.message.bytes, capped at most. It must be called before producing. If the
-// setting cannot be read, the limit is unchanged.
+// Follow sets the limit to a topic's max.message.bytes, but not above most. It must be called before producing. If the
+// config cannot be read, the limit is unchanged.
 func (l *BatchLimit) Follow(ctx context.Context, admin *kadm.Client, topic string, most int64) {
 	found, err := admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {

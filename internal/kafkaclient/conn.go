@@ -69,7 +69,7 @@ func (c *Conn) Close() { _ = c.nc.Close() }
 // Expiring reports whether the broker will soon end the SASL session (KIP-368), so that a new connection is needed.
 func (c *Conn) Expiring() bool { return !c.renewAt.IsZero() && time.Now().After(c.renewAt) }
 
-// LimitVersion keeps requests of an API at or below a version.
+// LimitVersion sets the maximum request version for an API.
 func (c *Conn) LimitVersion(key kmsg.Key, version int16) {
 	if highest, ok := c.versions[int16(key)]; ok {
 		c.versions[int16(key)] = min(highest, version)
@@ -138,7 +138,7 @@ func (c *Conn) Send(r kmsg.Request) error {
 	return err
 }
 
-// Receive reads the response to r, which must be the oldest request that has none yet.
+// Receive reads the response to r, which must be the oldest in-flight request.
 func (c *Conn) Receive(r kmsg.Request) (kmsg.Response, error) {
 	var head [8]byte
 	if _, err := io.ReadFull(c.nc, head[:]); err != nil {

@@ -26,11 +26,11 @@ import (
 
 const (
 	// DefaultPatience is how long a tool waits for a broker that is not up yet. Scripts often run a tool while the broker
-	// is still starting. Kafka's own tools wait as long.
+	// is still starting. Kafka's tools have the same timeout.
 	DefaultPatience = time.Minute
 	dialBackoff     = 100 * time.Millisecond
 	dialTimeout     = 10 * time.Second
-	// noticeDelay is how long a tool waits before it prints what it is waiting for.
+	// noticeDelay is how long a tool waits before it prints that it is waiting for a broker.
 	noticeDelay = 2 * time.Second
 	clientID    = "kbroker-tools"
 )
@@ -41,7 +41,7 @@ type Settings struct {
 	Brokers []string
 	// MultiBroker reports that the cluster is known to have several brokers, even if only one of them is up.
 	MultiBroker bool
-	// Properties are those of the Java client: security.protocol, sasl.*, ssl.*. Others are ignored.
+	// Properties holds Java client properties: security.protocol, sasl.*, ssl.*. Others are ignored.
 	Properties map[string]string
 	// TLS, if not nil, returns the TLS configuration for a host and overrides Properties.
 	TLS func(host string) *tls.Config
@@ -51,7 +51,7 @@ type Settings struct {
 	Patience time.Duration
 	// HandshakeTimeout, if longer than Patience, is how long a broker that accepts the connection may take to respond.
 	HandshakeTimeout time.Duration
-	// Waiting, if not nil, is called once with the reason if the first response takes long.
+	// Waiting, if not nil, is called once with the reason if the first response is delayed.
 	Waiting func(error)
 }
 
@@ -141,11 +141,11 @@ func (s Settings) Property(name string) string {
 }
 
 // dialer connects to brokers. A single-broker cluster is always reached at the bootstrap address: the address that it
-// advertises may work only for others, for example outside the container that the tool runs in.
+// advertises may be reachable only from elsewhere, for example from outside the container that the tool runs in.
 type dialer struct {
 	bootstrap []string
 	tls       func(host string) *tls.Config // nil for plaintext
-	// reached is the bootstrap address that was last connected to. While single is set, it replaces all others.
+	// reached is the bootstrap address that was last connected to. While single is set, it is used for all connections.
 	reached atomic.Pointer[string]
 	single  atomic.Bool
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// probeBytes is how much of a partition is fetched to see where its next record is. A larger batch comes whole.
+// probeBytes is the fetch size used to find a partition's next record. A larger batch is still returned in full.
 const probeBytes = 64 << 10
 
-// NextRecord returns the first offset from at on that may have a record. Offsets have none after compaction, and where
-// transactions were aborted. A consumer skips them silently, so only this check shows that it is at the end.
+// NextRecord returns the first offset at or after at that may hold a record. Compaction and aborted transactions leave
+// gaps, which a consumer skips silently. Without this check, it can't tell that it has reached the end offset.
 func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, partition int32, at int64,
 	committed bool) (int64, error) {
 	request, topic, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()

@@ -16,19 +16,19 @@ type Group struct {
 	Epoch, TargetEpoch int32
 	Coordinator        kadm.BrokerDetail
 	Members            []Member
-	// Err is the coordinator's error: kerr.GroupIDNotFound if there is none.
+	// Err is the coordinator's error: kerr.GroupIDNotFound if the group doesn't exist.
 	Err error
 }
 
 // Member is a member of a Group.
 type Member struct {
 	ID, Client, Host string
-	Instance         string // "" unless it is static
+	Instance         string // "" unless the member is static
 	Epoch            int32
 	Has, Target      kadm.TopicsSet
 }
 
-// DescribeGroup looks a group up, with the newer protocol first.
+// DescribeGroup describes a group. It tries the consumer protocol first, then the classic protocol.
 func DescribeGroup(ctx context.Context, admin *kadm.Client, name string) (Group, error) {
 	instance := func(id *string) string { return *cmp.Or(id, new("")) }
 	newer, err := admin.DescribeConsumerGroups(ctx, name)
@@ -60,8 +60,8 @@ func DescribeGroup(ctx context.Context, admin *kadm.Client, name string) (Group,
 	return g, err
 }
 
-// Owners returns the partitions that the group reads or has an offset for, by topic, each with the member that has it.
-// That is the zero Member if none has.
+// Owners returns the owner of each partition that is assigned or has a committed offset, by topic. The owner of an
+// unassigned partition is the zero Member.
 func (g Group) Owners(committed kadm.OffsetResponses) map[string]map[int32]Member {
 	owners := map[string]map[int32]Member{}
 	own := func(topic string, partition int32, m Member) {

@@ -17,12 +17,12 @@ func IsTerminal(stream any) bool {
 	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
 		return false
 	}
-	null, err := os.Stat(os.DevNull) // a device, too
+	null, err := os.Stat(os.DevNull) // also a character device
 	return err != nil || !os.SameFile(info, null)
 }
 
-// Input reads in until ctx ends. Then reading fails with context.Canceled, even while nothing comes from in, as when a
-// person presses Ctrl-C.
+// Input returns a reader for in that fails with context.Canceled once ctx is canceled, for example by Ctrl-C, even
+// while a read is blocked.
 func Input(ctx context.Context, in io.Reader) io.Reader {
 	r, w := io.Pipe()
 	go func() {
@@ -36,7 +36,8 @@ func Input(ctx context.Context, in io.Reader) io.Reader {
 // shutdownGrace is how long a tool may finish its work after it was interrupted.
 const shutdownGrace = 5 * time.Second
 
-// Finishing returns a context that ends shutdownGrace after ctx, so that what was read before is still written.
+// Finishing returns a context that is canceled shutdownGrace after ctx, so that input that was already read can still
+// be produced.
 func Finishing(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() { time.AfterFunc(shutdownGrace, cancel) })

@@ -17,11 +17,11 @@ import (
 
 const (
 	jaasProperty = "sasl.jaas.config"
-	// iamPackage holds the classes of aws-msk-iam-auth, which client properties for Amazon MSK name.
+	// iamPackage is the Java package of aws-msk-iam-auth, whose classes appear in client properties for Amazon MSK.
 	iamPackage = "software.amazon.msk.auth.iam."
 )
 
-// AWSCredentials returns the source of credentials for AWS_MSK_IAM, given the JAAS options. The program replaces it
+// AWSCredentials returns the source of credentials for AWS_MSK_IAM, given the JAAS options. cmd/kbroker replaces it
 // once, before any client exists, with the AWS SDK's credential chain; tests that embed a broker do not link the SDK.
 var AWSCredentials = environmentCredentials
 

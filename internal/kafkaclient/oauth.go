@@ -27,11 +27,11 @@ const (
 	maxTokenBytes    = 1 << 20
 )
 
-// jwtForm keeps a file that holds something else from being sent to a broker as a token.
+// jwtForm matches a JWT. The check prevents the content of an unrelated file from being sent to a broker as a token.
 var jwtForm = regexp.MustCompile(`^[\w-]+\.[\w-]+\.[\w-]*$`)
 
-// oauthMechanism returns OAUTHBEARER with the token source that the properties and JAAS options of a Java client
-// name: the client credentials grant (KIP-768), a token file, or an unsecured token for development (KIP-255).
+// oauthMechanism returns OAUTHBEARER with the token source configured in the Java client properties and JAAS options:
+// the client credentials grant (KIP-768), a token file, or an unsecured token for development (KIP-255).
 func (s Settings) oauthMechanism(options map[string]string) (franzsasl.Mechanism, error) {
 	var token func(context.Context) (string, error)
 	endpoint, err := url.Parse(s.Property(tokenURLProperty))
@@ -59,7 +59,7 @@ func (s Settings) oauthMechanism(options map[string]string) (franzsasl.Mechanism
 	}), nil
 }
 
-// withPrefix returns the options whose names have a prefix, by the rest of their names.
+// withPrefix returns the options whose names start with prefix, with the prefix removed.
 func withPrefix(options map[string]string, prefix string) map[string]string {
 	found := map[string]string{}
 	for name, value := range options {
@@ -153,7 +153,7 @@ func (c *clientCredentials) request(ctx context.Context) (token string, lifetime
 	r.SetBasicAuth(c.id, c.secret)
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.Header.Set("Accept", "application/json")
-	resp, err := c.transport.RoundTrip(r) // follows no redirect, so the secret goes nowhere else
+	resp, err := c.transport.RoundTrip(r) // no redirects, which could leak the secret
 	if err != nil {
 		return "", 0, err
 	}
@@ -163,7 +163,7 @@ func (c *clientCredentials) request(ctx context.Context) (token string, lifetime
 		ExpiresIn json.Number `json:"expires_in"`
 		Error     string      `json:"error"`
 	}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, maxTokenBytes)).Decode(&body) // a missing token is the error
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxTokenBytes)).Decode(&body) // checked below
 	if resp.StatusCode != http.StatusOK {
 		return "", 0, fmt.Errorf("HTTP %d %.100q", resp.StatusCode, body.Error)
 	}

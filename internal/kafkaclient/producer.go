@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ProducerOptions returns the options for compression.type and acks of Java's producer. Empty values are its defaults.
+// ProducerOptions returns the client options for the Java producer's compression.type and acks. An empty value selects
+// the Java default.
 func ProducerOptions(codec, acks string) ([]kgo.Opt, error) {
 	compression, known := map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "none": kgo.NoCompression(),
 		"gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(),

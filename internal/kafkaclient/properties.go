@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// maxProperties is the size of the largest properties file.
+// maxProperties is the maximum size of a properties file.
 const maxProperties = 1 << 20
 
 // ReadText reads a file of limited size in any common text encoding. It may be a pipe, such as a shell's <(...).
@@ -37,8 +37,8 @@ func ReadText(file string, most int64) (string, error) {
 	return decoded, nil
 }
 
-// ReadProperties reads a client's properties file, as --command-config names it, and resolves its config.providers.
-// Errors contain no values, which may be secret.
+// ReadProperties reads a client properties file, such as the one given by --command-config, and resolves its
+// config.providers. Errors contain no values, which may be secret.
 func ReadProperties(file string) (map[string]string, error) {
 	properties, err := ReadSettings(file)
 	if err != nil {

@@ -24,16 +24,16 @@ import (
 )
 
 const (
-	// localHTTP is where a broker serves HTTP unless it is told otherwise.
+	// localHTTP is the default address of a broker's HTTP listener.
 	localHTTP = "127.0.0.1:9644"
-	// localTime is how long a registry on this machine may take to say which cluster it belongs to.
+	// localTime is the timeout for fetching the cluster ID from the local schema registry.
 	localTime = 5 * time.Second
-	// maxIdentity is the size of the longest such answer.
+	// maxIdentity is the maximum size of the response with the cluster ID.
 	maxIdentity = 4 << 10
 )
 
-// LocalRegistryURL returns the URL of the schema registry of the broker on this machine, as the variables say that the
-// broker reads, and how to encrypt if it is https.
+// LocalRegistryURL returns the URL of the local broker's schema registry, derived from the broker's environment
+// variables. For an https URL, it also returns the TLS configuration.
 func LocalRegistryURL() (string, *tls.Config) {
 	address, path := os.Getenv(config.Environment("http")), "/registry"
 	if own := os.Getenv(config.Environment("registry")); strings.Contains(own, ":") {
@@ -52,8 +52,8 @@ func LocalRegistryURL() (string, *tls.Config) {
 	return "http://" + net.JoinHostPort(host, port) + path, nil
 }
 
-// LocalRegistry returns the registry of the broker on this machine if it belongs to admin's cluster. Every registry has
-// a schema 1, so another cluster's would give wrong answers instead of none.
+// LocalRegistry returns a client for the local broker's schema registry, if that registry belongs to admin's cluster.
+// Schema IDs are not globally unique, so another cluster's registry would silently return the wrong schemas.
 func LocalRegistry(ctx context.Context, admin *kadm.Client, o client.Options) (*client.Client, error) {
 	url, encryption := LocalRegistryURL()
 	o.TLS = cmp.Or(o.TLS, encryption)
@@ -73,7 +73,7 @@ func LocalRegistry(ctx context.Context, admin *kadm.Client, o client.Options) (*
 	return client.New(url, o)
 }
 
-// clusterOf asks a registry for the id of its Kafka cluster.
+// clusterOf fetches the Kafka cluster ID from a schema registry.
 func clusterOf(ctx context.Context, url string, o client.Options) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/v1/metadata/id", nil)
 	if err != nil {
@@ -97,7 +97,7 @@ func clusterOf(ctx context.Context, url string, o client.Options) (string, error
 	return answer.Scope.Clusters["kafka-cluster"], err
 }
 
-// RegistryOptions reads the login and the keys for a registry from properties, as Confluent's serializers have them.
+// RegistryOptions reads the credentials and TLS settings for a schema registry from Confluent serializer properties.
 func RegistryOptions(properties map[string]string) (o client.Options, err error) {
 	const prefix = "schema.registry."
 	either := func(name string) string {

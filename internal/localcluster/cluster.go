@@ -23,13 +23,13 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// Cluster is a cluster of one or more brokers in this process. Its methods may be called from any goroutine; those that
-// change a broker wait for one another. All are idempotent.
+// Cluster is a cluster of one or more brokers in this process. Its methods are safe for concurrent use and idempotent.
+// Calls that change the state of a broker are serialized.
 type Cluster struct {
 	id       string
 	members  []*member
-	clients  memnet.Network // how clients in this process connect
-	brokers  memnet.Network // how the brokers connect
+	clients  memnet.Network // the network of in-process clients
+	brokers  memnet.Network // the inter-broker network
 	founders []formation.Founder
 	control  *control.Control
 	clock    *clock.Clock // all brokers share it
@@ -48,21 +48,22 @@ type member struct {
 	spec      *Spec
 	memory    broker.Memory
 	listeners clientListeners
-	// forClients and forBrokers are where its connections pass.
+	// forClients and forBrokers control its client and inter-broker connections.
 	forClients, forBrokers gate
 
 	turn sync.Mutex // held while the broker starts or stops
-	// links has the listener for the other brokers' connections. All listeners exist before the first broker starts, since
-	// that one connects to the others immediately.
+	// links holds the inter-broker listener. All listeners are opened before the first broker starts, because it connects
+	// to the others immediately.
 	links   broker.Cluster
 	mu      sync.Mutex // guards the fields below
 	running *broker.Broker
-	// stopping is a broker that Stop is ending, which still takes part in the cluster.
+	// stopping is a broker in controlled shutdown, which still participates in the cluster.
 	stopping *broker.Broker
-	address  string // where clients reach it; empty before the first start
+	address  string // the client address; empty before the first start
 }
 
-// Start starts a cluster, and returns when all its brokers are ready. If one can't start, none is left.
+// Start starts a cluster, and returns when all its brokers are ready. If a broker fails to start, the others are
+// stopped.
 func Start(ctx context.Context, spec Spec) (*Cluster, error) {
 	n := max(spec.Brokers, 1)
 	if spec.Brokers < 0 || n > MaxBrokers {
@@ -108,7 +109,7 @@ func (c *Cluster) fill(ctx context.Context) error {
 	return err
 }
 
-// startAll starts all brokers. None may run.
+// startAll starts all brokers. No broker may be running when it is called.
 func (c *Cluster) startAll(ctx context.Context) error {
 	if err := c.each(c.members, (*member).listen); err != nil {
 		return err
@@ -116,7 +117,7 @@ func (c *Cluster) startAll(ctx context.Context) error {
 	return c.each(c.members, func(m *member) error { return m.start(ctx) })
 }
 
-// each calls do for members at the same time.
+// each calls do for the members concurrently.
 func (c *Cluster) each(members []*member, do func(*member) error) error {
 	errs := make([]error, len(members))
 	var all sync.WaitGroup
@@ -131,11 +132,11 @@ func (c *Cluster) each(members []*member, do func(*member) error) error {
 	return errors.Join(errs...)
 }
 
-// Close stops all brokers immediately, like Kill, and discards their in-memory data. Its error names a part of a broker
-// that had failed before.
+// Close stops all brokers immediately, like Kill, and discards their in-memory data. It returns an error if a component
+// of a broker had failed earlier.
 func (c *Cluster) Close() error {
 	c.CloseRegistry()
-	for _, m := range c.members { // first all, so that no broker takes over another's partitions
+	for _, m := range c.members { // disconnect all first, to avoid leader elections
 		m.forBrokers.close()
 	}
 	err := c.each(c.members, func(m *member) error {
@@ -148,7 +149,7 @@ func (c *Cluster) Close() error {
 	return errors.Join(err, c.security.Close())
 }
 
-// Security returns how clients connect, or nil for PLAINTEXT.
+// Security returns the security settings for clients, or nil for PLAINTEXT.
 func (c *Cluster) Security() *control.Security { return c.security.ForClients(c.members[0].cfg) }
 
 // Control returns the control API of the running brokers.
@@ -181,7 +182,7 @@ func (c *Cluster) States() []control.BrokerState {
 	return all
 }
 
-// Len returns how many brokers there are, running or not.
+// Len returns the number of brokers, including stopped ones.
 func (c *Cluster) Len() int { return len(c.members) }
 
 func (c *Cluster) member(id int) (*member, error) {
@@ -191,7 +192,7 @@ func (c *Cluster) member(id int) (*member, error) {
 	return c.members[id-1], nil
 }
 
-// Broker returns a broker; nil if it doesn't run.
+// Broker returns a broker, or nil if it isn't running.
 func (c *Cluster) Broker(id int) *broker.Broker {
 	m, err := c.member(id)
 	if err != nil {
@@ -202,7 +203,7 @@ func (c *Cluster) Broker(id int) *broker.Broker {
 	return m.running
 }
 
-// Addr returns where clients reach a broker, HOST:PORT, whether it runs or not.
+// Addr returns a broker's client address as HOST:PORT, even if the broker is stopped.
 func (c *Cluster) Addr(id int) string {
 	m, err := c.member(id)
 	if err != nil {
@@ -222,14 +223,15 @@ func (c *Cluster) Addrs() []string {
 	return addrs
 }
 
-// Dial connects to a broker's address in memory, whether there is a port with this address or not. It is the dial
-// function that clients take, for example kgo.Dialer.
+// Dial connects to a broker's address in memory, even if no TCP port is bound to that address. Pass it to a client as
+// its dial function, for example with kgo.Dialer.
 func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return c.clients.DialContext(ctx, network, address)
 }
 
 // Start starts a broker that was stopped or killed, with its data and at the same address. It returns when the broker
-// is ready, which needs a majority of the brokers, and the other running brokers list it.
+// is ready and appears in the metadata of the other running brokers. This requires a majority of the brokers to be
+// running.
 func (c *Cluster) Start(ctx context.Context, id int) error {
 	m, err := c.member(id)
 	if err != nil {
@@ -250,11 +252,11 @@ func (c *Cluster) Start(ctx context.Context, id int) error {
 	return nil
 }
 
-// listedTimeout limits awaitListed, since a broker may be paused or cut off while it is awaited.
+// listedTimeout is the timeout of awaitListed, because a broker may be paused or disconnected during the wait.
 const listedTimeout = 5 * time.Second
 
-// awaitListed waits until the undisturbed brokers list a broker that has just started in their Metadata responses. Each
-// applies the record that unfences it in its own time.
+// awaitListed waits until a newly started broker appears in the Metadata responses of all reachable brokers. Each of
+// them applies the unfence record independently.
 func (c *Cluster) awaitListed(ctx context.Context, id int) {
 	ctx, cancel := context.WithTimeout(ctx, listedTimeout)
 	defer cancel()
@@ -272,13 +274,13 @@ func (c *Cluster) awaitListed(ctx context.Context, id int) {
 			continue
 		}
 		for _, b := range other.Steered() {
-			// An error means that this broker has stopped or was disturbed meanwhile.
+			// An error means that this broker was stopped, paused or disconnected during the wait.
 			_ = b.Node().AwaitImage(ctx, func(img *metadata.Image) bool { return img.Index >= index })
 		}
 	}
 }
 
-// listen lets other brokers connect, who then wait until this one is there.
+// listen opens the inter-broker listener. Connections from other brokers are queued until this broker has started.
 func (m *member) listen() error {
 	if len(m.cluster.members) == 1 {
 		return nil
@@ -301,7 +303,7 @@ func (m *member) start(ctx context.Context) error {
 	b, err := broker.StartWith(ctx, m.cfg, m.spec.logger(m.id, len(m.cluster.members)), options)
 	if err != nil {
 		if options.Cluster != nil {
-			_ = m.links.Listener.Close() // the broker may not have got so far
+			_ = m.links.Listener.Close() // the broker may have failed before it closed it
 		}
 		return err
 	}
@@ -313,8 +315,8 @@ func (m *member) start(ctx context.Context) error {
 	return nil
 }
 
-// Stop stops a broker as SIGTERM does: other brokers first take over its partitions. If too few are running for that,
-// it is like Kill.
+// Stop performs a controlled shutdown, like SIGTERM: leadership moves to other brokers first. If too few brokers are
+// running for that, it behaves like Kill.
 func (c *Cluster) Stop(id int) error {
 	m, err := c.member(id)
 	if err != nil {
@@ -342,8 +344,8 @@ func (m *member) setStopping(b *broker.Broker) {
 	m.stopping = b
 }
 
-// headless reports whether several brokers run, but too few to have a controller. Then none can take over from another,
-// and a broker that stops would wait for that until its timeout.
+// headless reports whether several brokers are running, but too few to elect a controller. Leadership can't be
+// transferred then, so a controlled shutdown would block until its timeout.
 func (c *Cluster) headless() bool {
 	var voters []int32
 	var running []control.Broker
@@ -369,8 +371,8 @@ func (c *Cluster) headless() bool {
 	return len(running) > 1 && voting <= len(voters)/2
 }
 
-// Kill ends a broker as kill -9 does: it hands over no leadership, sends no more responses and flushes nothing.
-// Acknowledged records are there when it starts again.
+// Kill stops a broker abruptly, like kill -9: it transfers no leadership, sends no more responses and flushes nothing.
+// Acknowledged records survive the restart.
 func (c *Cluster) Kill(id int) error {
 	m, err := c.member(id)
 	if err != nil {
@@ -388,7 +390,7 @@ func (m *member) kill() error {
 	}
 	cut := [2]bool{m.forClients.isCut(), m.forBrokers.isCut()}
 	for _, g := range []*gate{&m.forClients, &m.forBrokers} {
-		g.close() // before the pause ends: nothing that waited for its end may still happen
+		g.close() // close before resuming, so that no suspended I/O completes
 		g.resume()
 	}
 	err := b.Kill()
@@ -436,8 +438,8 @@ func (m *member) dialBroker(ctx context.Context, network, address string) (net.C
 	return nil, &net.OpError{Op: "dial", Net: network, Err: errCut}
 }
 
-// Pause stops a broker as SIGSTOP does: it doesn't respond, and connections stay open. The others take over from it
-// after its session.
+// Pause suspends a broker, like SIGSTOP: it doesn't respond, and connections stay open. Its partitions get new leaders
+// when its broker session expires.
 func (c *Cluster) Pause(id int) error {
 	return c.change(id, func(m *member) {
 		m.forClients.pause()
@@ -453,8 +455,8 @@ func (c *Cluster) Resume(id int) error {
 	})
 }
 
-// CutOff breaks a broker's connections to one side or both, and rejects new ones, as if a cable had been pulled. The
-// broker keeps running.
+// CutOff simulates a network partition: it closes a broker's connections to clients, to other brokers or to both, and
+// rejects new ones. The broker keeps running.
 func (c *Cluster) CutOff(id int, from control.Side) error {
 	return c.change(id, func(m *member) {
 		if from != control.FromBrokers {

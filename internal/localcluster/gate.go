@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// gate is where the connections of a broker pass: those of clients, or those of other brokers. It can suspend their
+// gate intercepts either the client connections or the inter-broker connections of a broker. It can suspend their
 // traffic, as if the process were stopped, or close them.
 type gate struct {
 	paused atomic.Bool // whether resumed is set, for a check without the lock
@@ -18,7 +18,7 @@ type gate struct {
 	conns   map[*gatedConn]struct{}
 }
 
-// pass waits until there is no pause.
+// pass blocks while the gate is paused.
 func (g *gate) pass() {
 	for g.paused.Load() {
 		g.mu.Lock()
@@ -49,7 +49,7 @@ func (g *gate) resume() {
 	}
 }
 
-// close closes all connections, and rejects new ones until open.
+// close closes all connections, and rejects new ones until open is called.
 func (g *gate) close() {
 	g.mu.Lock()
 	g.cut = true
@@ -75,7 +75,7 @@ func (g *gate) isCut() bool {
 	return g.cut
 }
 
-// through returns the connection as the broker sees it; nil if the gate is closed, which ends the connection.
+// through wraps a connection for the broker. If the gate is closed, it closes the connection and returns nil.
 func (g *gate) through(nc net.Conn) net.Conn {
 	c := &gatedConn{Conn: nc, gate: g}
 	g.mu.Lock()
@@ -99,7 +99,7 @@ func resetConn(nc net.Conn) {
 	_ = nc.Close()
 }
 
-// gatedConn is a connection as the broker sees it.
+// gatedConn is a connection whose I/O blocks while its gate is paused.
 type gatedConn struct {
 	net.Conn
 	gate *gate
@@ -107,7 +107,7 @@ type gatedConn struct {
 
 func (c *gatedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.gate.pass() // the bytes arrived in the meantime, as they do for a suspended process
+	c.gate.pass() // hold back data that arrived during a pause
 	return n, err
 }
 
@@ -146,6 +146,6 @@ func (l gatedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// errCut is what one broker gets when it connects to another and one of them is cut off. It isn't ECONNREFUSED, which
-// would prove that the other process is gone.
+// errCut is the dial error between two brokers if either is cut off from the network. It isn't ECONNREFUSED, which
+// would be taken as proof that the other process has exited.
 var errCut error = syscall.EHOSTUNREACH

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxClusters is how many clusters a Host runs at the same time.
+	// maxClusters is the maximum number of clusters per Host.
 	maxClusters = 100
 	// maxClusterName is the maximum length of a cluster ID.
 	maxClusterName = 64
@@ -27,7 +27,7 @@ const (
 
 // Host runs the clusters that the control API creates (control.Clusters). The zero Host is ready for use.
 type Host struct {
-	// Address is the host at which the clusters' brokers listen; empty: 127.0.0.1.
+	// Address is the host that the brokers listen on. The default is 127.0.0.1.
 	Address string
 	Logger  *slog.Logger // may be nil
 
@@ -43,18 +43,19 @@ type hosted struct {
 	handler http.Handler
 	info    control.ClusterInfo
 	err     error
-	// closed is closed when the cluster is no longer one of the Host.
+	// closed is closed when the cluster is removed from the Host.
 	closed chan struct{}
 }
 
 // Make starts a cluster, and returns when it is ready. An existing cluster with the same ID is left unchanged.
 func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.ClusterInfo, error) {
 	if r.Brokers < 0 || r.Brokers > MaxBrokers {
-		return control.ClusterInfo{}, rest.Refuse("a cluster can't have %d brokers: the number must be 1 to %d",
+		return control.ClusterInfo{}, rest.Refuse("a cluster can't have %d brokers: the number must be between 1 and %d",
 			r.Brokers, MaxBrokers)
 	}
 	if n := max(r.Brokers, 1); r.Port < 0 || r.Port > 65536-n {
-		return control.ClusterInfo{}, rest.Refuse("%d brokers can't have ports from %d on: the first port must be 1 to %d",
+		return control.ClusterInfo{}, rest.Refuse("cannot assign %d consecutive ports starting at %d: the first port must "+
+			"be between 1 and %d",
 			n, r.Port, 65536-n)
 	}
 	if !validName(r.ID) {
@@ -92,8 +93,8 @@ func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.Clus
 	return c.info, c.err
 }
 
-// handler serves the cluster's calls, and its schema registry below /registry. It is no ServeMux, which would redirect
-// subjects with slashes and dots.
+// handler serves the cluster's control API, and its schema registry under /registry. It doesn't use http.ServeMux,
+// which would redirect requests for subjects with slashes and dots.
 func (c *Cluster) handler() http.Handler {
 	calls, registry := c.Control().Handler(), http.StripPrefix("/registry", http.HandlerFunc(c.serveRegistry))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -158,7 +159,7 @@ func validName(id string) bool {
 	})
 }
 
-// reachable returns addresses as clients on this machine can use them.
+// reachable converts listen addresses to addresses that local clients can connect to.
 func reachable(addrs []string) []string {
 	for i, a := range addrs {
 		if at, err := netip.ParseAddrPort(a); err == nil && at.Addr().IsUnspecified() {
@@ -211,7 +212,7 @@ func (h *Host) Handler(id string) http.Handler {
 	return nil
 }
 
-// Close stops a cluster and discards its data. An unknown ID is no error.
+// Close stops a cluster and discards its data. An unknown ID is ignored.
 func (h *Host) Close(id string) error {
 	if c := h.find(id); c != nil {
 		return h.close(id, c)
@@ -219,7 +220,7 @@ func (h *Host) Close(id string) error {
 	return nil
 }
 
-// CloseWith waits until a cluster stops, and stops it if ctx ends first.
+// CloseWith waits until a cluster stops, and stops it if ctx is canceled first.
 func (h *Host) CloseWith(ctx context.Context, id string) {
 	c := h.find(id)
 	if c == nil {
@@ -229,7 +230,7 @@ func (h *Host) CloseWith(ctx context.Context, id string) {
 	case <-c.closed:
 	case <-ctx.Done():
 		if err := h.close(id, c); err != nil && h.Logger != nil {
-			h.Logger.Warn("a cluster had failed", "in", id, "error", err)
+			h.Logger.Warn("a test cluster failed before it was closed", "in", id, "error", err)
 		}
 	}
 }

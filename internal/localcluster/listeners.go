@@ -8,9 +8,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
 )
 
-// clientListeners opens a broker's listeners for clients, at the same addresses on each start.
-// Clients in this process can connect to each of them in memory, through network. Unless private is set, there is a
-// port of the machine with the same address for all others.
+// clientListeners opens a broker's listeners for clients, at the same addresses on each start. Clients in this process
+// can connect to each of them in memory, through network. Unless private is set, a TCP port with the same address is
+// opened for all other clients.
 type clientListeners struct {
 	network *memnet.Network
 	private bool
@@ -23,7 +23,7 @@ type clientListeners struct {
 // listenerKey is a listener's name and configured address.
 type listenerKey struct{ listener, address string }
 
-// listen opens a listener for a broker that starts.
+// listen opens a listener for a broker that is starting.
 func (d *clientListeners) listen(name, address string) (net.Listener, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -61,7 +61,7 @@ func (d *clientListeners) open(address string) (net.Listener, error) {
 	return newTwoListeners(port, inside), nil
 }
 
-// twoListeners accepts what either of two listeners accepts. Its address is the first one's.
+// twoListeners accepts connections from two listeners. It reports the address of the first.
 type twoListeners struct {
 	net.Listener
 	other  net.Listener

@@ -24,14 +24,15 @@ type Schema struct {
 	catalog.Content
 }
 
-// registryPort is where a cluster's schema registry is served, whichever of its brokers run.
+// registryPort is the port of a cluster's schema registry. It stays the same when individual brokers stop.
 type registryPort struct {
 	mu   sync.Mutex
 	url  string
 	stop func() // nil while the port isn't open
 }
 
-// registryBroker returns a broker that runs, if possible one that nothing disturbs; nil if none runs.
+// registryBroker returns a running broker, preferably one that is neither paused nor cut off. It returns nil if no
+// broker is running.
 func (c *Cluster) registryBroker() (found *broker.Broker) {
 	for _, m := range c.members {
 		if b := c.Broker(m.id); b != nil {
@@ -64,7 +65,7 @@ func (c *Cluster) fillSchemas(ctx context.Context, schemas []Schema) error {
 func (c *Cluster) serveRegistry(w http.ResponseWriter, r *http.Request) {
 	switch b := c.registryBroker(); {
 	case b == nil:
-		rejectRegistryRequest(w, http.StatusServiceUnavailable, "no broker runs")
+		rejectRegistryRequest(w, http.StatusServiceUnavailable, "no broker is running")
 	case b.RegistryHandler() == nil:
 		rejectRegistryRequest(w, http.StatusForbidden, errRegistryOff.Error())
 	default:
@@ -75,10 +76,10 @@ func (c *Cluster) serveRegistry(w http.ResponseWriter, r *http.Request) {
 func rejectRegistryRequest(w http.ResponseWriter, status int, reason string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(catalog.Error{Code: catalog.Code(status), Message: reason}) // the client may have gone
+	_ = json.NewEncoder(w).Encode(catalog.Error{Code: catalog.Code(status), Message: reason}) // the client may have disconnected
 }
 
-// RegistryURL returns the URL of the cluster's schema registry. The first call opens a port of 127.0.0.1 for it, which
+// RegistryURL returns the URL of the cluster's schema registry. The first call opens a port on 127.0.0.1 for it, which
 // stays open until CloseRegistry or Close.
 func (c *Cluster) RegistryURL() (string, error) {
 	p := &c.registry
@@ -88,7 +89,7 @@ func (c *Cluster) RegistryURL() (string, error) {
 		return p.url, nil
 	}
 	if b := c.registryBroker(); b == nil {
-		return "", errors.New("no broker runs")
+		return "", errors.New("no broker is running")
 	} else if b.Registry() == nil {
 		return "", errRegistryOff
 	}
@@ -100,7 +101,7 @@ func (c *Cluster) RegistryURL() (string, error) {
 		Refuse: rejectRegistryRequest}})
 	ctx, cancel := context.WithCancel(context.Background())
 	var served sync.WaitGroup
-	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // clients report a failed port
+	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // clients will notice a failure
 	u := url.URL{Scheme: "http", Host: l.Addr().String()}
 	if s := c.Security(); c.members[0].spec.Security != "" && s != nil && s.Username != "" {
 		u.User = url.UserPassword(s.Username, s.Password)

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// Reset is part of control.States. It also starts, resumes and reconnects brokers.
+// Reset implements control.States. It also starts, resumes and reconnects brokers.
 func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 	return c.replace(ctx, func(t *reset.Cluster) error { return t.Reset(ctx, r) })
 }
@@ -37,7 +37,7 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 		t.Running = append(t.Running, b.Resettable())
 		t.SkipCommitWait = t.SkipCommitWait || m.unreachable()
 	}
-	if len(t.Running) == 0 { // what clients remember is in the data
+	if len(t.Running) == 0 { // the stored state is needed to keep clients working
 		if err := c.startAll(ctx); err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func (m *member) unreachable() bool {
 	return m.forClients.paused.Load() || m.forBrokers.paused.Load() || m.forClients.isCut() || m.forBrokers.isCut()
 }
 
-// connect undoes a pause and a cut.
+// connect resumes the broker and restores its network connections.
 func (m *member) connect() {
 	for _, g := range []*gate{&m.forClients, &m.forBrokers} {
 		g.resume()
@@ -86,7 +86,7 @@ func (m *member) connect() {
 	m.disturb()
 }
 
-// disturb applies the gate's state to the clients of a plain broker, whose connections don't pass the gate.
+// disturb applies the gate's state to the clients of a broker with Spec.Plain, whose connections bypass the gate.
 func (m *member) disturb() {
 	if b := m.cluster.Broker(m.id); b != nil && m.spec.Plain {
 		b.Disturb(m.forClients.paused.Load(), m.forClients.isCut())
@@ -115,7 +115,7 @@ func (c *Cluster) reconnect(others []*member) error {
 // FormerGroups lists the groups that had members at the last reset.
 func (c *Cluster) FormerGroups() []control.Group { return c.history.Groups() }
 
-// Closures is part of control.States.
+// Closures implements control.States.
 func (c *Cluster) Closures() (all []wire.Closure) {
 	for _, m := range c.members {
 		if b := c.Broker(m.id); b != nil {
@@ -125,7 +125,7 @@ func (c *Cluster) Closures() (all []wire.Closure) {
 	return all
 }
 
-// ClearClosures is part of control.States.
+// ClearClosures implements control.States.
 func (c *Cluster) ClearClosures() {
 	for _, m := range c.members {
 		if b := c.Broker(m.id); b != nil {

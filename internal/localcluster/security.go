@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 )
 
-// testUser is the SASL user of a broker that wasn't given one.
+// testUser is the SASL user of a test broker that has no configured users.
 const testUser = "test:test-secret"
 
 var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
@@ -29,7 +29,8 @@ type Security struct {
 	dir, caPEM string
 }
 
-// NewSecurity creates what brokers with this configuration need for a security.protocol. "" means PLAINTEXT.
+// NewSecurity generates the certificate and user that brokers with this configuration need for a security.protocol. ""
+// means PLAINTEXT.
 func NewSecurity(protocol string, cfg *config.Config) (*Security, error) {
 	protocol = strings.ToUpper(protocol)
 	if protocol != "" && !slices.Contains(securityProtocols, protocol) {
@@ -73,7 +74,7 @@ func (s *Security) createCertificate(names []string) (err error) {
 		os.WriteFile(made.Authority, ca, 0o600))
 }
 
-// ForClients returns how clients connect to the first listener of a broker, or nil for PLAINTEXT.
+// ForClients returns the client security settings for a broker's first listener, or nil for PLAINTEXT.
 func (s *Security) ForClients(cfg *config.Config) *control.Security {
 	protocol := cfg.Listeners[0].Protocol
 	if !protocol.TLS() && !protocol.SASL() {
@@ -87,7 +88,7 @@ func (s *Security) ForClients(cfg *config.Config) *control.Security {
 		c.CAFile, c.CA = tlskeys.AuthorityIn(s.dir), s.caPEM
 	} else if protocol.TLS() && !cfg.InMemory() {
 		file := tlskeys.AuthorityIn(cfg.DataDirs[0])
-		if ca, err := os.ReadFile(file); err == nil { // there is none with the user's own certificate
+		if ca, err := os.ReadFile(file); err == nil { // absent if the user supplied the certificate
 			c.CAFile, c.CA = file, string(ca)
 		}
 	}

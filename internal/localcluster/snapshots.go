@@ -10,9 +10,9 @@ import (
 	"github.com/kbroker/kbroker/internal/reset"
 )
 
-// Snapshot returns all data of the cluster as one file, in the format of package statefile. Clients stay
-// connected; their parked requests fail, as in a restart. All brokers must be running and reachable, or the file could
-// miss records.
+// Snapshot returns all data of the cluster as one file, in the format of package statefile. Clients stay connected;
+// their delayed requests fail, as in a restart. All brokers must be running and reachable, or the file could miss
+// records.
 func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 	for _, m := range c.members {
 		switch {
@@ -35,7 +35,7 @@ func conflict(format string, args ...any) error {
 	return &rest.Problem{Status: http.StatusConflict, Text: fmt.Sprintf(format, args...)}
 }
 
-// CheckSnapshot returns why a snapshot doesn't fit the cluster, or nil.
+// CheckSnapshot returns an error if the snapshot can't be restored to this cluster.
 func (c *Cluster) CheckSnapshot(file []byte) error {
 	return broker.SnapshotTarget(c.members[0].cfg, len(c.members)).Check(file)
 }

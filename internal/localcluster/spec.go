@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// MaxBrokers is how many brokers a cluster may have.
+	// MaxBrokers is the maximum number of brokers in a cluster.
 	MaxBrokers = config.MaxBootstrapExpect
-	// DefaultMemoryBudget is the default memory limit for a broker's records, in bytes. Requests may take another quarter
-	// of it.
+	// DefaultMemoryBudget is the default memory limit for a broker's records, in bytes. In-flight requests may use an
+	// additional 25%.
 	DefaultMemoryBudget = 256 << 20
 )
 
@@ -27,25 +27,24 @@ type Spec struct {
 	Brokers int
 	// Topics exist when Start returns, and after each reset.
 	Topics []config.SeedTopic
-	// Filled are additional such topics, which may have configs and records.
+	// Filled is like Topics, but its topics may have configs and records.
 	Filled []control.NewTopic
 	// Schemas are registered when Start returns, and after each reset.
 	Schemas []Schema
-	// Settings are Kafka's broker properties. Flags are the program's own settings, by the names of their flags. Both are
-	// for all brokers.
+	// Settings are Kafka's broker properties. Flags are kbroker's own settings, by flag name. Both apply to all brokers.
 	Settings map[string]string
 	Flags    map[string][]string
 	// Security is the security.protocol for clients; see NewSecurity.
 	Security string
 	// Port is the port of broker 1; the others use the following ones. 0 means the configured ports, or free ones.
 	Port int
-	// InProcess: only clients that use Dial can connect. No port is used, and no goroutine waits for anything outside the
-	// process, so a testing/synctest bubble can hold the cluster with its clients.
+	// InProcess restricts access to clients that use Dial. No port is used, and no goroutine waits for anything outside
+	// the process, so a testing/synctest bubble can contain the cluster and its clients.
 	InProcess bool
-	// Plain: clients' connections pass no gate, and are as fast as those of a broker of its own. The broker itself keeps
-	// them waiting during a pause.
+	// Plain makes client connections bypass the gate, so that they are as fast as with a standalone broker. The broker
+	// itself then suspends them during a pause.
 	Plain bool
-	// Logger, unless nil, gets the log lines of all brokers, with the node ID if there are several.
+	// Logger, if not nil, receives the log output of all brokers. With several brokers, each line has the node ID.
 	Logger *slog.Logger
 }
 
@@ -60,7 +59,7 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 	}
 	settings := map[string]string{}
 	if n > 1 {
-		settings["broker.session.timeout.ms"] = "2000" // unset, it would grow when a test pauses a broker repeatedly
+		settings["broker.session.timeout.ms"] = "2000" // the adaptive default grows with repeated pauses
 		own["node-id"], own["bootstrap-expect"] = []string{strconv.Itoa(id)}, []string{strconv.Itoa(n)}
 		for _, unused := range []string{"gossip", "internal"} { // the brokers are connected in memory
 			own[unused] = []string{"127.0.0.1:0"}

@@ -16,8 +16,8 @@ import (
 
 const (
 	cordonKey = "cordoned.log.dirs"
-	// voterTimeout is how long an unregistered broker may take to leave the metadata quorum. A controller that was
-	// elected in the meantime waits two minutes for it.
+	// voterTimeout is how long an unregistered broker may take to leave the metadata quorum. If the controller changes in
+	// the meantime, the new one waits two minutes before it removes the voter.
 	voterTimeout = 3 * time.Minute
 	// minNodes is the smallest cluster that survives the failure of any one node.
 	minNodes = 3
@@ -60,8 +60,8 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 			return err
 		}
 	}
-	// A topic may get replicas on the brokers until they are unregistered: by a manual assignment, or if they are down
-	// and so not cordoned. The second pass moves those.
+	// Until the brokers are unregistered, they can still get new replicas: through a manual assignment, or because a
+	// broker that is down can't be cordoned. The second pass moves those replicas.
 	for pass := range 2 {
 		if err := r.evacuate(ctx, plan); err != nil {
 			return err
@@ -96,20 +96,20 @@ func (r *run) evacuate(ctx context.Context, plan planner) error {
 			return err
 		}
 		if len(st.moving) > 0 {
-			moves = nil // the next plan is made when they are done
+			moves = nil // plan again once they have completed
 		}
 		if _, err := r.execute(ctx, st, moves, plan); err != nil {
 			return err
 		}
 		if len(moves)+len(st.moving) == 0 {
-			return r.electPreferred(ctx, st.notLedByPreferred()) // an interrupted run may have left some
+			return r.electPreferred(ctx, st.notLedByPreferred()) // left over from an interrupted run
 		}
 	}
-	return fmt.Errorf("something else keeps reassigning partitions: %w", errRunAgain)
+	return fmt.Errorf("another client keeps reassigning partitions: %w", errRunAgain)
 }
 
-// redirect starts those of the moves whose partitions are already being reassigned, and updates st. Such a reassignment
-// has a leaving broker among its targets, and never completes if that broker is down.
+// redirect replaces ongoing reassignments with the planned moves for the same partitions, and updates st. Such a
+// reassignment has a leaving broker among its targets, and never completes if that broker is down.
 func (r *run) redirect(ctx context.Context, st *state, moves []balance.Move) error {
 	var redirected []balance.Move
 	for _, m := range moves {
@@ -132,7 +132,8 @@ func (r *run) redirect(ctx context.Context, st *state, moves []balance.Move) err
 	return err
 }
 
-// checkMembers returns an error if a leaving broker is unknown, or if the metadata quorum cannot do without them.
+// checkMembers returns an error if a leaving broker is unknown, or if the metadata quorum would become too small
+// without the leaving brokers.
 func (r *run) checkMembers(ctx context.Context, st *state, leaving []int32) error {
 	voters, observers, err := r.describeQuorum(ctx)
 	if err != nil {
@@ -153,8 +154,8 @@ func (r *run) checkMembers(ctx context.Context, st *state, leaving []int32) erro
 		return fmt.Errorf("only %d nodes would remain, too few for a metadata quorum that survives a failure. Add a broker "+
 			"first", remaining)
 	case len(without(voters, leaving)) == 0:
-		return errors.New("no voter of the metadata quorum would remain. Make another node one with " +
-			"kafka-metadata-quorum add-controller first")
+		return errors.New("no voter of the metadata quorum would remain. Add another voter with kafka-metadata-quorum " +
+			"add-controller first")
 	}
 	return nil
 }
@@ -187,8 +188,8 @@ func (r *run) describeQuorum(ctx context.Context) (voters, observers []int32, er
 	return voters, observers, nil
 }
 
-// unregister removes the brokers' registrations. It never unregisters a dedicated controller, which the same request
-// would.
+// unregister removes the brokers' registrations. It skips IDs that aren't registered brokers, because UnregisterBroker
+// would also remove a dedicated controller.
 func (r *run) unregister(ctx context.Context, brokers []int32) error {
 	st := &state{}
 	if err := r.describeBrokers(ctx, st); err != nil {
@@ -204,7 +205,7 @@ func (r *run) unregister(ctx context.Context, brokers []int32) error {
 		if err == nil {
 			err = kafkaError(resp.ErrorCode, resp.ErrorMessage)
 		}
-		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) { // a repeated request
+		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) { // a retry may find it already gone
 			return fmt.Errorf("cannot unregister broker %d: %w", id, err)
 		}
 		r.printf("Unregistered broker %d. Waiting for it to leave the metadata quorum.\n", id)
@@ -212,7 +213,8 @@ func (r *run) unregister(ctx context.Context, brokers []int32) error {
 	return nil
 }
 
-// awaitNoVotes waits until the brokers no longer vote. Stopping a voter would cost the quorum its margin.
+// awaitNoVotes waits until the brokers are no longer voters. Stopping a voter would reduce the fault tolerance of the
+// quorum.
 func (r *run) awaitNoVotes(ctx context.Context, brokers []int32) error {
 	for waited := time.Duration(0); waited < voterTimeout; waited += pollInterval {
 		if !r.sleep(ctx, pollInterval) {
@@ -221,12 +223,13 @@ func (r *run) awaitNoVotes(ctx context.Context, brokers []int32) error {
 		if err := r.checkUnregistered(ctx, brokers); err != nil {
 			return err
 		}
-		voters, _, err := r.describeQuorum(ctx) // it fails while the controller changes
+		voters, _, err := r.describeQuorum(ctx) // fails during a controller failover
 		if err == nil && len(without(voters, brokers)) == len(voters) {
 			return nil
 		}
 	}
-	return fmt.Errorf("the broker still votes in the metadata quorum. Check kbroker cluster status, and %w", errRunAgain)
+	return fmt.Errorf("the broker is still a voter in the metadata quorum. Check kbroker cluster status, and %w",
+		errRunAgain)
 }
 
 func (r *run) checkUnregistered(ctx context.Context, brokers []int32) error {

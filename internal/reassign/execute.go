@@ -13,27 +13,28 @@ import (
 )
 
 const (
-	// A batch copies at most maxBatchPartitions partitions, and maxBatchBytes unless a single one is larger. Until it
-	// is done, these take twice their space. Moves that only reorder replicas have a larger limit.
+	// A batch copies at most maxBatchPartitions partitions, and at most maxBatchBytes unless a single partition is larger.
+	// The copied replicas use twice their disk space until the batch completes. Moves that only reorder replicas have a
+	// larger limit.
 	maxBatchPartitions = 100
 	maxBatchBytes      = 10 << 30
 	maxBatchMoves      = 2000
-	// maxPlans is how often a run plans, if the cluster keeps changing under it.
+	// maxPlans is the maximum number of plans per run, in case the cluster keeps changing concurrently.
 	maxPlans = 5
 
 	pollInterval = 500 * time.Millisecond
 	// fencedTimeout is how long a run waits for a fenced broker that a reassignment needs.
 	fencedTimeout = 30 * time.Second
-	// stalledWarning is how long a batch may make no progress before the user is told.
+	// stalledWarning is how long a batch may make no progress before a warning is printed.
 	stalledWarning = 2 * time.Minute
 	// electionTimeout is how long preferred leaders may take to be elected.
 	electionTimeout = 30 * time.Second
 )
 
-// planner returns the moves for a state that has sizes.
+// planner returns the moves for a cluster state, which must include partition sizes.
 type planner func(*state) ([]balance.Move, error)
 
-// snapshot returns the state of the cluster with sizes and cordons.
+// snapshot returns the state of the cluster including partition sizes and cordoned brokers.
 func (r *run) snapshot(ctx context.Context) (*state, error) {
 	st, err := r.describe(ctx)
 	if err != nil {
@@ -42,8 +43,8 @@ func (r *run) snapshot(ctx context.Context) (*state, error) {
 	return st, r.describeLogs(ctx, st)
 }
 
-// execute completes the reassignments that are in progress in st, then the moves. If some could not be made as planned,
-// it continues with a new plan. It returns how many partitions it has changed.
+// execute waits for the ongoing reassignments in st, then executes the moves. If some moves could not be executed as
+// planned, it continues with a new plan. It returns how many partitions it has changed.
 func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan planner) (changed int, err error) {
 	resumed := slices.DeleteFunc(slices.Collect(maps.Values(st.moving)), func(m balance.Move) bool {
 		return !r.selected(m.Topic)
@@ -79,10 +80,10 @@ func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan
 			return changed, err
 		}
 	}
-	return changed, fmt.Errorf("something else keeps reassigning partitions: %w", errRunAgain)
+	return changed, fmt.Errorf("another client keeps reassigning partitions: %w", errRunAgain)
 }
 
-// executePlan makes the moves in batches, and returns how many have their target replicas in the end.
+// executePlan executes the moves in batches, and returns the number of partitions that reached their target assignment.
 func (r *run) executePlan(ctx context.Context, moves []balance.Move) (made int, err error) {
 	for rest := moves; len(rest) > 0; {
 		var batch []balance.Move
@@ -117,7 +118,7 @@ func (r *run) executePlan(ctx context.Context, moves []balance.Move) (made int, 
 			if err := rejected[idOf(m.Partition)]; err != nil {
 				return made, fmt.Errorf("cannot reassign %s: %w", idOf(m.Partition), err)
 			}
-			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) { // or else the move was cancelled
+			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) { // false if it was cancelled
 				made++
 				if d.leader != m.To[0] {
 					elect = append(elect, idOf(m.Partition))
@@ -145,7 +146,8 @@ func nextBatch(moves []balance.Move) (batch, rest []balance.Move) {
 	return moves, nil
 }
 
-// cordonedTargets returns the running brokers that the batch would add replicas to, but that take none any more.
+// cordonedTargets returns the running brokers that are targets of the batch but have been cordoned since the plan was
+// made.
 func (r *run) cordonedTargets(ctx context.Context, st *state, batch []balance.Move) (ids []int32, err error) {
 	for broker, partitions := range byTarget(batch) {
 		if !st.registered(broker) || slices.Contains(st.fenced, broker) {
@@ -162,7 +164,8 @@ func (r *run) cordonedTargets(ctx context.Context, st *state, batch []balance.Mo
 	return ids, nil
 }
 
-// allows reports whether a move is still valid: its partition is as the plan saw it, and its targets are available.
+// allows reports whether a move is still valid: its partition's assignment hasn't changed since the plan was made, and
+// its targets are available.
 func (st *state) allows(m balance.Move, cordoned []int32) bool {
 	_, moving := st.moving[idOf(m.Partition)]
 	return !moving && slices.Equal(st.details[idOf(m.Partition)].replicas, m.Replicas) &&
@@ -215,7 +218,8 @@ func (r *run) await(ctx context.Context, batch []balance.Move) error {
 	}
 }
 
-// blockingBrokers returns the brokers that are down and that a move needs: a target, or else all sources.
+// blockingBrokers returns the brokers that are down and that a move needs: a target broker, or all source brokers if
+// none of them is up.
 func blockingBrokers(st *state, moves []balance.Move) (ids []int32) {
 	up := func(id int32) bool { return st.registered(id) && !slices.Contains(st.fenced, id) }
 	for _, m := range moves {
@@ -245,7 +249,7 @@ func (r *run) bytesMissing(ctx context.Context, st *state, moves []balance.Move)
 	return missing
 }
 
-// byTarget returns the partitions that each broker gets a new replica of.
+// byTarget returns the partitions of the new replicas, grouped by target broker.
 func byTarget(moves []balance.Move) map[int32][]partitionID {
 	targets := map[int32][]partitionID{}
 	for _, m := range moves {

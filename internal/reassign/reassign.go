@@ -28,7 +28,8 @@ const (
 	// RequestTimeout is how long a client should wait for a response. A change has to wait for the controller.
 	RequestTimeout = 40 * time.Second
 
-	// maxAttempts is how often a request is sent, retryBackoff apart. A broker may restart in the meantime.
+	// maxAttempts is the maximum number of attempts per request. With retryBackoff between them, they outlast a broker
+	// restart.
 	maxAttempts  = 10
 	retryBackoff = time.Second
 )
@@ -50,7 +51,7 @@ type Options struct {
 	Meter *progress.Meter
 }
 
-// errRunAgain ends the message of a run that could not finish yet.
+// errRunAgain is appended to the error of a run that could not finish but can be resumed.
 var errRunAgain = errors.New("run the command again to continue")
 
 // run is one call of Spread, Rebalance or Decommission.
@@ -60,7 +61,7 @@ type run struct {
 	selected func(topic string) bool
 	// sleep waits between two polls, and reports whether ctx is still active. Tests replace it.
 	sleep func(ctx context.Context, d time.Duration) bool
-	// throttled is true while this run has a rate set on the brokers.
+	// throttled is true while this run has set a throttle rate on the brokers.
 	throttled bool
 	// copied and total are the bytes of the finished batches and of the whole run.
 	copied, total int64
@@ -72,7 +73,7 @@ func newRun(o Options) *run {
 
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.Out, format, args...) }
 
-// explain replaces the error of an interrupted run with what the user needs to know.
+// explain replaces the error of an interrupted run with one that explains how to resume.
 func explain(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("interrupted; reassignments in progress continue, with their throttle: %w", errRunAgain)

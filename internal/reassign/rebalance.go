@@ -17,7 +17,7 @@ import (
 // maxMovesShown is how many moves a plan lists. A dry run lists all.
 const maxMovesShown = 20
 
-// Rebalance evens out replicas, bytes and leaders across brokers and racks. All brokers must be running.
+// Rebalance balances replicas, disk usage and leaders across brokers and racks. All brokers must be running.
 func Rebalance(ctx context.Context, o Options) error { return explain(ctx, newRun(o).rebalance(ctx)) }
 
 func (r *run) rebalance(ctx context.Context) error {
@@ -48,8 +48,8 @@ func (r *run) rebalance(ctx context.Context) error {
 	return nil
 }
 
-// checkHealthy returns an error if a broker is down that is not leaving, or if a partition that may have to move has no
-// leader to copy from. With leaving brokers, only their partitions may have to.
+// checkHealthy returns an error if a broker other than the leaving ones is down, or if a partition that may have to
+// move is offline. If there are leaving brokers, only their partitions are checked.
 func (st *state) checkHealthy(leaving []int32) error {
 	if down := without(st.fenced, leaving); len(down) > 0 {
 		return fmt.Errorf("broker %d is down. Start it, or decommission it", down[0])
@@ -109,7 +109,8 @@ func (r *run) printPlan(st *state, moves []balance.Move) error {
 	}
 	fmt.Fprintf(w, "\n%s\n", r.summary(moves))
 	if len(st.moving) > 0 {
-		fmt.Fprintf(w, "It counts %s in progress as done.\n", text.Counted(len(st.moving), "reassignment"))
+		fmt.Fprintf(w, "The plan assumes that the %s in progress will complete.\\n",
+			text.Counted(len(st.moving), "reassignment"))
 	}
 	return w.Flush()
 }

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// requestMillis bounds how long the controller may take for a change.
+	// requestMillis is the timeout in requests that the controller handles.
 	requestMillis = 30_000
-	// maxDescribed is how many topics one DescribeConfigs request names.
+	// maxDescribed is the maximum number of topics per DescribeConfigs request.
 	maxDescribed = 500
 )
 
-// kafkaError converts an error code and its message to an error; nil if there is none.
+// kafkaError converts an error code and its message to an error. It returns nil for error code 0.
 func kafkaError(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err != nil && message != nil && *message != "" {
@@ -33,10 +33,10 @@ func kafkaError(code int16, message *string) error {
 type state struct {
 	brokers []balance.Broker // by ID
 	fenced  []int32
-	// partitions are sorted. One that is being reassigned has its target replicas.
+	// partitions is sorted. A partition that is being reassigned is listed with its target replicas.
 	partitions []balance.Partition
 	details    map[partitionID]detail
-	// internal has every topic, and whether it is an internal one.
+	// internal has an entry for every topic, which is true for internal topics.
 	internal map[string]bool
 	// moving has the partitions that are being reassigned.
 	moving map[partitionID]balance.Move
@@ -61,7 +61,7 @@ func (st *state) registered(id int32) bool {
 	return slices.ContainsFunc(st.brokers, func(b balance.Broker) bool { return b.ID == id })
 }
 
-// describe returns the state of the cluster without sizes and cordons, which describeLogs adds.
+// describe returns the state of the cluster without partition sizes and cordoned brokers, which describeLogs adds.
 func (r *run) describe(ctx context.Context) (*state, error) {
 	st := &state{details: map[partitionID]detail{}, internal: map[string]bool{}, moving: map[partitionID]balance.Move{}}
 	for _, step := range []func(context.Context, *state) error{r.describeBrokers, r.listReassignments, r.describeTopics} {
@@ -163,8 +163,8 @@ func (r *run) describeLogs(ctx context.Context, st *state) error {
 	return nil
 }
 
-// logSizes returns the sizes of some replicas on a broker, or of all if only is nil. cordoned reports whether none of
-// its directories takes new replicas.
+// logSizes returns the sizes of some replicas on a broker, or of all if only is nil. cordoned reports whether all of
+// the broker's log directories are cordoned.
 func (r *run) logSizes(ctx context.Context, broker int32, only []partitionID) (sizes map[partitionID]int64,
 	cordoned bool, err error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
@@ -198,13 +198,13 @@ func without(ids, others []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(others, id) })
 }
 
-// topicSetting is the value of a topic's setting. own is true if it is set for the topic itself.
+// topicSetting is the value of a topic config. own is true if the topic overrides the default.
 type topicSetting struct {
 	value string
 	own   bool
 }
 
-// settings returns the given settings of topics.
+// settings returns the given configs of the topics.
 func (r *run) settings(ctx context.Context, topics []string, keys ...string) (map[string]map[string]topicSetting,
 	error) {
 	found := map[string]map[string]topicSetting{}
@@ -234,13 +234,13 @@ func (r *run) settings(ctx context.Context, topics []string, keys ...string) (ma
 	return found, nil
 }
 
-// change is a new value for a setting. An empty value removes the setting.
+// change is a new value for a config. An empty value deletes the config.
 type change struct {
 	resource, key, value string
 }
 
-// alterConfigs changes settings of topics, or of brokers, where the resource "" means all of them. A topic that was
-// deleted in the meantime is not an error.
+// alterConfigs alters topic or broker configs. For brokers, the resource name "" means the cluster-wide default. A
+// topic that was deleted in the meantime is not an error.
 func (r *run) alterConfigs(ctx context.Context, broker int32, kind kmsg.ConfigResourceType, changes ...change) error {
 	if len(changes) == 0 {
 		return nil
@@ -300,7 +300,7 @@ func (r *run) reassign(ctx context.Context, moves []balance.Move) (rejected map[
 	return rejected, kafkaError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// electPreferred requests preferred leader elections. It ignores the results for single partitions.
+// electPreferred requests preferred leader elections. It ignores per-partition errors.
 func (r *run) electPreferred(ctx context.Context, sorted []partitionID) error {
 	if len(sorted) == 0 {
 		return nil // an empty request would mean all partitions

@@ -30,9 +30,9 @@ type spreader struct {
 	replicas, minISR int
 }
 
-// Spread gives existing topics the replication factor and the min.insync.replicas of new ones. It removes no replica,
-// and keeps a topic's own min.insync.replicas. If too few brokers are available, it adds what it can and returns an
-// error.
+// Spread raises the replication factor and min.insync.replicas of existing topics to the defaults for new topics. It
+// never removes a replica, and keeps a topic-level min.insync.replicas override. If too few brokers are available, it
+// adds what it can and returns an error.
 func Spread(ctx context.Context, o Options) error {
 	if o.Topics == nil {
 		o.Topics = func(string) bool { return true }
@@ -71,7 +71,7 @@ func (s *spreader) spread(ctx context.Context) error {
 	return s.finish(ctx)
 }
 
-// readDefaults finds the defaults for new topics by validating one without creating it.
+// readDefaults finds the defaults for new topics with a validate-only CreateTopics request.
 func (s *spreader) readDefaults(ctx context.Context) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.ValidateOnly, req.TimeoutMillis = 7, true, requestMillis
@@ -108,10 +108,10 @@ func (s *spreader) printTopics(st *state, moves []balance.Move, raised []string)
 		byTopic[m.Topic] = append(byTopic[m.Topic], m)
 	}
 	names := slices.Sorted(maps.Keys(byTopic))
-	s.printf("A new topic has %s and min.insync.replicas %d.\n", text.Counted(s.replicas, "replica"), s.minISR)
+	s.printf("New topics get %s and min.insync.replicas %d.\\n", text.Counted(s.replicas, "replica"), s.minISR)
 	if len(names) == 0 {
 		if len(st.moving) == 0 {
-			s.printf("Older ones need no change.\n")
+			s.printf("Existing topics need no change.\\n")
 		}
 		return nil
 	}
@@ -141,7 +141,8 @@ func (s *spreader) printTopics(st *state, moves []balance.Move, raised []string)
 	return w.Flush()
 }
 
-// toRaise lists the topics whose min.insync.replicas is lower than a new topic's and not their own.
+// toRaise lists the topics whose min.insync.replicas is below the default for new topics and is not a topic-level
+// override.
 func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(st.internal)), func(name string) bool {
 		return !s.Topics(name) || st.internal[name] && name != consumerOffsets
@@ -153,7 +154,7 @@ func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool {
 		is := settings[name][minISRKey]
 		n, err := strconv.Atoi(strings.TrimSpace(is.value))
-		// For __consumer_offsets, the controller sets the topic's own value.
+		// For __consumer_offsets, the topic-level value was set by the controller, not by the user.
 		return err != nil || n >= s.minISR || is.own && name != consumerOffsets
 	}), nil
 }

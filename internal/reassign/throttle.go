@@ -20,8 +20,9 @@ const (
 	followerRateKey = "follower.replication.throttled.rate"
 )
 
-// throttle limits the copying for these moves. Without a limit, it lifts that of an earlier run for them. A list of
-// throttled replicas that is * stays: an operator has set it, and it covers the moves.
+// throttle sets the replication throttle for these moves. If there is no limit, it removes any throttle that an earlier
+// run set for them. A throttled replica list with the value * is kept, because an operator set it and it already covers
+// the moves.
 func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 	lists := map[string]map[string][]string{} // by topic and key
 	for _, m := range moves {
@@ -98,7 +99,8 @@ func (r *run) removeThrottles(ctx context.Context) error {
 			}
 		}
 	}
-	// The rate goes first: the lists are what tells a later run that there is something to remove.
+	// Remove the rate first. If this run is interrupted, the remaining replica lists tell the next run that it has to
+	// clean up.
 	if (len(changes) > 0 || r.throttled) && !rateInUse {
 		if err := r.setRate(ctx, ""); err != nil {
 			return err

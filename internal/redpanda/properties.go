@@ -43,7 +43,7 @@ var tuning = []string{"core_balancing_continuous", "core_balancing_on_core_count
 	"topic_memory_per_partition", "topic_partitions_per_shard", "topic_partitions_reserve_shard0",
 	"write_caching_default"}
 
-// fixed has the properties for which kbroker always behaves as with this value.
+// fixed maps properties that can't be configured in kbroker to the value that matches its behavior.
 var fixed = map[string]string{"enable_idempotence": "true", "enable_transactions": "true"}
 
 // Setting returns the broker setting for a property.
@@ -54,12 +54,12 @@ func Setting(property string) (*config.Key, bool) {
 // Properties lists the properties that have a broker setting, sorted.
 func Properties() []string { return slices.Sorted(maps.Keys(settings)) }
 
-// NeedsNoSetting reports whether a property with this value can be ignored without a difference for clients.
+// NeedsNoSetting reports whether a property with this value can be ignored without any effect on clients.
 func NeedsNoSetting(property, value string) bool {
 	return slices.Contains(tuning, property) || fixed[property] != "" && fixed[property] == value
 }
 
-// Format returns a value from YAML or JSON as the text of a setting. ok is false for null.
+// Format converts a YAML or JSON value to a config string. ok is false for null.
 func Format(value any) (s string, ok bool) {
 	switch v := value.(type) {
 	case nil:

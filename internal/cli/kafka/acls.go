@@ -17,20 +17,21 @@ import (
 
 func aclsTool() tool {
 	return tool{"This tool helps to manage acls on kafka.", slices.Concat(connection, []option{
-		{"add", "", "Add or remove ACLs."}, {"remove", "", "Remove rules."}, {"list", "", "List rules."},
+		{"add", "", "Add ACLs."}, {"remove", "", "Remove ACLs."}, {"list", "", "List ACLs."},
 		{"topic", "<NAME>", "A topic. Repeatable."}, {"group", "<NAME>", "A group. Repeatable."},
 		{"transactional-id", "<ID>", "A transactional ID. Repeatable."}, {"cluster", "", "The cluster."},
 		{"delegation-token", "<ID>", "A delegation token. Repeatable."},
 		{"user-principal", "<NAME>", "A user principal as the resource, for token operations. Repeatable."},
-		{"resource-pattern-type", "<TYPE>", "literal, prefixed, and for --list and --remove any and match."},
+		{"resource-pattern-type", "<TYPE>", "Pattern type: literal or prefixed. --list and --remove also accept any and " +
+			"match."},
 		{"allow-principal", "<TYPE:NAME>", "Principal to allow. Repeatable."}, {"deny-principal", "<TYPE:NAME>",
 			"Principal to deny. Repeatable."},
 		{"allow-host", "<HOST>", "Host to allow; * by default. Repeatable."}, {"deny-host", "<HOST>",
 			"Host to deny. Repeatable."},
 		{"principal", "<TYPE:NAME>", "With --list: list only this principal's ACLs. Repeatable."},
 		{"operation", "<NAME>", "Operation, such as read, write or create; all by default. Repeatable."},
-		{"producer", "", "The ACLs that a producer needs."}, {"consumer", "", "The ACLs that a consumer needs."},
-		{"idempotent", "", "With --producer: also IdempotentWrite, which older brokers require."},
+		{"producer", "", "Shorthand for the ACLs that a producer needs."}, {"consumer", "", "Shorthand for the ACLs that a consumer needs."},
+		{"idempotent", "", "With --producer, also grant IdempotentWrite, which older brokers require."},
 		{"force", "", "Remove ACLs without confirmation."},
 	}), func(c *call) error {
 		action, err := c.one("add", "remove", "list")
@@ -60,19 +61,19 @@ func aclsTool() tool {
 	}}
 }
 
-// resource is what rules are about.
+// resource is the resource pattern of an ACL.
 type resource struct {
 	kind    kmsg.ACLResourceType
 	name    string
 	pattern kmsg.ACLResourcePatternType
 }
 
-// String writes a resource as Java does; scripts look for it.
+// String formats the pattern like Java's ResourcePattern.toString, because scripts match that text.
 func (r resource) String() string {
 	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", r.kind, r.name, r.pattern)
 }
 
-// rule allows or denies an operation.
+// rule is an ACL entry: it allows or denies an operation to a principal and host.
 type rule struct {
 	principal, host string
 	operation       kmsg.ACLOperation
@@ -84,10 +85,10 @@ func (r rule) String() string {
 		r.permission)
 }
 
-// clusterName is the name of the only resource of its type.
+// clusterName is the fixed name of the cluster resource.
 const clusterName = "kafka-cluster"
 
-// resources reads the resources that the options name.
+// resources returns the resource patterns specified on the command line.
 func (c *call) resources(action string) ([]resource, error) {
 	pattern := kmsg.ACLResourcePatternTypeLiteral
 	if c.has("resource-pattern-type") {
@@ -119,7 +120,7 @@ func (c *call) resources(action string) ([]resource, error) {
 	return all, nil
 }
 
-// rules reads what the options allow and deny, for each resource.
+// rules returns the ACL entries specified on the command line, by resource.
 func (c *call) rules(action string) (map[resource][]rule, error) {
 	named, err := c.resources(action)
 	if err != nil {
@@ -153,7 +154,7 @@ func (c *call) rulesOf(who, where string, operations []kmsg.ACLOperation, p kmsg
 	if len(hosts) == 0 {
 		hosts = []string{"*"}
 	}
-	for _, principal := range c.arguments[who] { // their form was checked
+	for _, principal := range c.arguments[who] { // already validated
 		for _, host := range hosts {
 			for _, operation := range operations {
 				all = append(all, rule{strings.TrimSpace(principal), strings.TrimSpace(host), operation, p})
@@ -163,7 +164,7 @@ func (c *call) rulesOf(who, where string, operations []kmsg.ACLOperation, p kmsg
 	return all
 }
 
-// operationsOn returns the operations that are meant on a type of resource.
+// operationsOn returns the operations that the options select for a resource type.
 func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, error) {
 	all := map[kmsg.ACLOperation]bool{}
 	if c.has("producer") {
@@ -187,7 +188,7 @@ func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, err
 	for _, name := range c.arguments["operation"] {
 		o, err := kmsg.ParseACLOperation(name)
 		if err != nil {
-			return nil, wrong("%s isn't an operation", name)
+			return nil, wrong("%s is not a valid operation", name)
 		}
 		all[o] = true
 	}
@@ -198,7 +199,7 @@ func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, err
 }
 
 func (c *call) addRules(rules map[resource][]rule) error {
-	if _, err := c.currentRules(rules); err != nil { // no authorizer: nothing was added
+	if _, err := c.currentRules(rules); err != nil { // fails early if there is no authorizer
 		return err
 	}
 	request := kmsg.NewPtrCreateACLsRequest()
@@ -221,7 +222,7 @@ func (c *call) addRules(rules map[resource][]rule) error {
 	return err
 }
 
-// listed writes rules one below the other, as Java does.
+// listed formats ACL entries one per line, like Kafka's tool.
 func listed(rules []rule) string {
 	var all []string
 	for _, r := range rules {
@@ -270,7 +271,7 @@ func (c *call) removeRules(rules map[resource][]rule) error {
 	return err
 }
 
-// agreed asks a person whether the rules of a resource may go, all of them if there are none.
+// agreed prompts for confirmation before removing the given ACLs of a resource. An empty list means all of its ACLs.
 func (c *call) agreed(answers *bufio.Reader, r resource, rules []rule) bool {
 	if len(rules) > 0 {
 		c.printf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)\n", listed(rules), r)
@@ -281,7 +282,7 @@ func (c *call) agreed(answers *bufio.Reader, r resource, rules []rule) bool {
 	return strings.EqualFold(strings.TrimSpace(answer), "y")
 }
 
-// listRules shows the rules of the resources, of all without any.
+// listRules prints the ACLs of the given resources, or of all resources if none is given.
 func (c *call) listRules(of map[resource][]rule) error {
 	found, err := c.currentRules(of)
 	if err != nil {
@@ -296,7 +297,7 @@ func (c *call) listRules(of map[resource][]rule) error {
 	return nil
 }
 
-// currentRules looks the rules of the resources up, of all without any.
+// currentRules fetches the ACLs of the given resources, or of all resources if none is given.
 func (c *call) currentRules(of map[resource][]rule) (map[resource][]rule, error) {
 	filters := sortedResources(of)
 	if len(filters) == 0 {

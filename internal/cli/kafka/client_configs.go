@@ -10,16 +10,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// quotaTypes are the names by which brokers know the entities of quotas.
+// quotaTypes maps the values of --entity-type to the quota entity types of the protocol.
 var quotaTypes = map[string]string{"users": "user", "clients": "client-id", "ips": "ip"}
 
 var scramMechanisms = map[string]kadm.ScramMechanism{"SCRAM-SHA-256": kadm.ScramSha256,
 	"SCRAM-SHA-512": kadm.ScramSha512}
 
-// defaultIterations is how often SCRAM hashes a password, unless iterations= says otherwise.
+// defaultIterations is the SCRAM iteration count if iterations= is omitted.
 const defaultIterations = 4096
 
-// alterClients changes quotas, and the passwords of SCRAM users.
+// alterClients alters client quotas or SCRAM credentials.
 func (c *call) alterClients(entities []entity, added map[string]string, removed []string) error {
 	var quotas []kadm.AlterClientQuotaOp
 	var set []kadm.UpsertSCRAM
@@ -78,7 +78,7 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 	return nil
 }
 
-// alterCredentials changes passwords one after the other, since brokers take one mechanism of a user at a time.
+// alterCredentials sends one request per credential, because a request can alter only one mechanism per user.
 func (c *call) alterCredentials(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
 	one := func(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
 		answers, err := c.admin.AlterUserSCRAMs(c.ctx, gone, set)
@@ -105,7 +105,7 @@ func (c *call) alterCredentials(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM)
 	return nil
 }
 
-// scramUser reads iterations=8192,password=secret. The password is all that follows, with its commas.
+// scramUser parses iterations=8192,password=secret. The password extends to the end of the value, including commas.
 func scramUser(name string, mechanism kadm.ScramMechanism, value string) (kadm.UpsertSCRAM, error) {
 	u := kadm.UpsertSCRAM{User: name, Mechanism: mechanism, Iterations: defaultIterations}
 	if rest, given := strings.CutPrefix(value, "iterations="); given {
@@ -121,7 +121,7 @@ func scramUser(name string, mechanism kadm.ScramMechanism, value string) (kadm.U
 	}
 	var given bool
 	if u.Password, given = strings.CutPrefix(value, "password="); !given {
-		return u, errors.New("SCRAM credentials are given as [iterations=N,password=PASSWORD]")
+		return u, errors.New("SCRAM credentials must have the form [iterations=N,password=PASSWORD]")
 	}
 	if u.Password == "" {
 		return u, errors.New("the password is missing")
@@ -129,7 +129,7 @@ func scramUser(name string, mechanism kadm.ScramMechanism, value string) (kadm.U
 	return u, nil
 }
 
-// describeClients shows quotas, and for users their SCRAM mechanisms.
+// describeClients prints client quotas and, for users, their SCRAM credentials.
 func (c *call) describeClients(entities []entity) error {
 	var filter []kadm.DescribeClientQuotaComponent
 	for _, e := range entities {
@@ -175,7 +175,7 @@ func (c *call) describeClients(entities []entity) error {
 	}
 	for _, u := range users.Sorted() {
 		if u.Err != nil {
-			continue // a user with quotas only
+			continue // the user has quotas but no credentials
 		}
 		var all []string
 		for _, i := range u.CredInfos {

@@ -44,10 +44,11 @@ func versionsTool() tool {
 	}}
 }
 
-// telemetry are APIs that brokers leave out while nothing receives client metrics. The original says so.
+// telemetry lists the APIs that brokers advertise only if a client metrics receiver is configured. Kafka's tool prints
+// them as unsupported.
 var telemetry = []kmsg.Key{kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry}
 
-// withUnsupported adds APIs that the broker leaves out, with MaxVersion -1, sorted by key.
+// withUnsupported adds the APIs that the broker doesn't advertise, with MaxVersion -1. The result is sorted by API key.
 func withUnsupported(keys []kmsg.ApiVersionsResponseApiKey) []kmsg.ApiVersionsResponseApiKey {
 	for _, k := range telemetry {
 		if !slices.ContainsFunc(keys, func(there kmsg.ApiVersionsResponseApiKey) bool { return there.ApiKey == int16(k) }) {
@@ -58,7 +59,7 @@ func withUnsupported(keys []kmsg.ApiVersionsResponseApiKey) []kmsg.ApiVersionsRe
 	return keys
 }
 
-// spellings are Kafka's where kmsg has others.
+// spellings converts kmsg's API names to Kafka's spelling.
 var spellings = strings.NewReplacer("SASL", "Sasl", "ACLs", "Acls", "SCRAM", "Scram", "ProducerID", "ProducerId",
 	"PartitionAssignments", "PartitionReassignments")
 
@@ -78,14 +79,14 @@ func versionLine(k kmsg.ApiVersionsResponseApiKey) string {
 		min(ours.MaxVersion(), k.MaxVersion))
 }
 
-// clusterTool has commands before its options.
+// clusterTool returns kafka-cluster, whose subcommand precedes its options.
 func clusterTool() tool {
 	return tool{"This tool is used to get the ID of a cluster and unregister a broker from it.",
 		slices.Concat([]option{{"cluster-id", "", "Print the cluster ID."},
 			{"list-endpoints", "", "List the brokers' addresses."},
 			{"unregister", "", "Unregister a broker that was removed permanently."},
 			{"include-fenced-brokers", "", "Include fenced brokers."},
-			{"id", "<ID>", "The broker to unregister."}, {"config", "<FILE>", "The same as --command-config."}}, connection),
+			{"id", "<ID>", "The broker to unregister."}, {"config", "<FILE>", "Alias of --command-config."}}, connection),
 		func(c *call) error {
 			action, err := c.one("cluster-id", "list-endpoints", "unregister")
 			if err != nil {

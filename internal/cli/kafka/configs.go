@@ -16,15 +16,15 @@ import (
 func configsTool() tool {
 	return tool{"This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip or group.",
 		slices.Concat(connection, []option{
-			{"describe", "", "Show settings."},
-			{"alter", "", "Change settings."},
+			{"describe", "", "List the configs of an entity."},
+			{"alter", "", "Alter the configs of an entity."},
 			{"all", "", "Include configs that have their default value."},
-			{"entity-type", "<TYPE>", "topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups. " +
-				"Repeatable."},
-			{"entity-name", "<NAME>", "Name of the entity, in the order of the types. Repeatable."},
+			{"entity-type", "<TYPE>", "Entity type: topics, clients, users, brokers, broker-loggers, ips, client-metrics or " +
+				"groups. Repeatable."},
+			{"entity-name", "<NAME>", "Entity name. Names are matched with --entity-type options by position. Repeatable."},
 			{"entity-default", "", "Use the default entity instead of a name."},
 			{"topic", "<NAME>", "A topic."}, {"client", "<ID>", "A client ID."}, {"user", "<NAME>", "A user."},
-			{"broker", "<ID>", "A broker."}, {"broker-logger", "<ID>", "A broker's loggers."}, {"ip", "<IP>", "An address."},
+			{"broker", "<ID>", "A broker."}, {"broker-logger", "<ID>", "A broker's loggers."}, {"ip", "<IP>", "An IP address."},
 			{"group", "<NAME>", "A group."}, {"client-metrics", "<NAME>", "A client metrics subscription."},
 			{"user-defaults", "", "The defaults for all users."}, {"client-defaults", "", "The defaults for all clients."},
 			{"broker-defaults", "", "The defaults for all brokers."}, {"ip-defaults", "", "The defaults for all IP addresses."},
@@ -53,19 +53,20 @@ func configsTool() tool {
 		}}
 }
 
-// entity is what settings belong to. Without a name it is the default of its type, or all of the type.
+// entity is a config entity, such as a topic or a user. Without a name, it stands for the default entity or for all
+// entities of its type.
 type entity struct {
 	kind  string // as in --entity-type
 	name  string
 	named bool
-	// fallback says that the default of the type is meant.
+	// fallback is true for the default entity of the type (--entity-default).
 	fallback bool
 }
 
 var entityTypes = []string{"topics", "clients", "users", "brokers", "broker-loggers", "ips", "client-metrics", "groups"}
 
-// entities reads the entities that the options name: the first name or default belongs to the first type. Users and
-// clients can be named together.
+// entities returns the entities specified on the command line. Names and defaults are matched with types by position.
+// Only users and clients can be combined.
 func (c *call) entities() ([]entity, error) {
 	var all []entity
 	names := c.arguments["entity-name"]
@@ -104,7 +105,7 @@ func (c *call) entities() ([]entity, error) {
 	return all, nil
 }
 
-// entitiesOfFlags reads options such as --user and --client-defaults. Names come before defaults.
+// entitiesOfFlags parses shorthand options such as --user and --client-defaults. Names come before defaults.
 func (c *call) entitiesOfFlags() (all []entity) {
 	var defaults []entity
 	for _, kind := range entityTypes {
@@ -122,12 +123,12 @@ func (c *call) entitiesOfFlags() (all []entity) {
 	return append(all, defaults...)
 }
 
-// resources are the types of settings that brokers keep by resource.
+// resources maps entity types to the resource types of DescribeConfigs and IncrementalAlterConfigs.
 var resources = map[string]kmsg.ConfigResourceType{"topics": kmsg.ConfigResourceTypeTopic,
 	"brokers": kmsg.ConfigResourceTypeBroker, "broker-loggers": kmsg.ConfigResourceTypeBrokerLogger,
 	"client-metrics": kmsg.ConfigResourceTypeClientMetrics, "groups": kmsg.ConfigResourceTypeGroupConfig}
 
-// addition reads --add-config and --add-config-file.
+// addition parses --add-config and --add-config-file.
 func (c *call) addition() (map[string]string, error) {
 	all := map[string]string{}
 	if c.has("add-config-file") {
@@ -154,7 +155,7 @@ func (c *call) addition() (map[string]string, error) {
 	return all, nil
 }
 
-// splitOutsideBrackets splits at each separator but those whose next bracket is a closing one.
+// splitOutsideBrackets splits s at each separator that is not inside square brackets.
 func splitOutsideBrackets(s string, separator byte) (parts []string) {
 	end, inside := len(s), false
 	for i := len(s) - 1; i >= 0; i-- {
@@ -247,7 +248,8 @@ func (c *call) describeSettings(entities []entity) error {
 	return nil
 }
 
-// misnamed says whether no entity of the type can have this name, so that the broker has to say why.
+// misnamed reports whether the name is invalid for the entity's type. The request is then sent anyway, to get the
+// broker's error message.
 func misnamed(e entity) bool {
 	switch e.kind {
 	case "topics":
@@ -259,7 +261,7 @@ func misnamed(e entity) bool {
 	return false
 }
 
-// all lists the names of a type's entities.
+// all returns the names of all entities of a type.
 func (c *call) all(kind string) (names []string, err error) {
 	switch kind {
 	case "topics":
@@ -295,12 +297,12 @@ func (c *call) all(kind string) (names []string, err error) {
 	return names, kerr.ErrorForCode(response.ErrorCode)
 }
 
-// sources are Kafka's names of where a setting comes from.
+// sources has Kafka's name for each config source.
 var sources = map[kmsg.ConfigSource]string{1: "DYNAMIC_TOPIC_CONFIG", 2: "DYNAMIC_BROKER_CONFIG",
 	3: "DYNAMIC_DEFAULT_BROKER_CONFIG", 4: "STATIC_BROKER_CONFIG", 5: "DEFAULT_CONFIG", 6: "DYNAMIC_BROKER_LOGGER_CONFIG",
 	7: "DYNAMIC_CLIENT_METRICS_CONFIG", 8: "DYNAMIC_GROUP_CONFIG"}
 
-// ownSource is where settings come from that were made for an entity.
+// ownSource returns the config source of the dynamic configs that are set directly on an entity.
 func ownSource(e entity, name string) kmsg.ConfigSource {
 	switch e.kind {
 	case "topics":
@@ -364,7 +366,7 @@ func orNull(s *string) string {
 	return *s
 }
 
-// described names an entity of quotas as Kafka's tool does.
+// described formats a quota entity like Kafka's tool.
 func described(kind string, name *string) string {
 	noun := cmp.Or(map[string]string{"user": "user-principal"}[kind], kind)
 	if name == nil {

@@ -23,27 +23,28 @@ func consumerTool() tool {
 	return tool{"This tool helps to read data from Kafka topics and outputs it to standard output.", []option{
 		connection[0], connection[1],
 		{"topic", "<NAME>", "The topic."},
-		{"include", "<EXPRESSION>", "Topics, as a regular expression."},
+		{"include", "<EXPRESSION>", "Regular expression of the topics to consume."},
 		{"partition", "<N>", "The partition to read. Without --offset, start at its end."},
-		{"offset", "<OFFSET>", "Where to start in the partition: a number, earliest or latest."},
+		{"offset", "<OFFSET>", "Offset to start at: a number, earliest or latest."},
 		{"from-beginning", "", "Start at the earliest record, unless the group has committed offsets."},
 		{"max-messages", "<N>", "Exit after this many records."},
 		{"timeout-ms", "<MS>", "Exit if no record arrives for this long."},
-		{"group", "<NAME>", "The consumer group; none by default."},
-		{"isolation-level", "<LEVEL>", "read_committed omits records of open and aborted transactions."},
-		{"formatter-property", "<NAME=VALUE>", "What to print: print.key, print.value, print.headers, print.timestamp, " +
-			"print.partition, print.offset, key.separator, line.separator, headers.separator, null.literal. Repeatable."},
+		{"group", "<NAME>", "Consumer group ID. By default, no group is used."},
+		{"isolation-level", "<LEVEL>", "Isolation level. read_committed skips records of open and aborted transactions."},
+		{"formatter-property", "<NAME=VALUE>", "A formatter property: print.key, print.value, print.headers, " +
+			"print.timestamp, print.partition, print.offset, key.separator, line.separator, headers.separator, null.literal. " +
+			"Repeatable."},
 		{"property", "<NAME=VALUE>", "Deprecated; use --formatter-property. Repeatable."},
-		{"formatter-config", "<FILE>", "Properties of the formatter."},
+		{"formatter-config", "<FILE>", "Properties file for the formatter."},
 		{"key-deserializer", "<CLASS>", "Class name of the key deserializer, such as LongDeserializer."},
 		{"value-deserializer", "<CLASS>", "Class name of the value deserializer."},
-		{"command-property", "<NAME=VALUE>", "A property of the consumer. Repeatable."},
+		{"command-property", "<NAME=VALUE>", "A consumer property. Repeatable."},
 		{"consumer-property", "<NAME=VALUE>", "Deprecated; use --command-property. Repeatable."},
 		{"consumer.config", "<FILE>", "Deprecated; use --command-config."},
-		{"formatter", "<CLASS>", "DefaultMessageFormatter; NoOpMessageFormatter, which shows nothing; for internal " +
-			"topics OffsetsMessageFormatter, GroupMetadataMessageFormatter, TransactionLogMessageFormatter, " +
-			"ShareGroupMessageFormatter and ShareGroupStateMessageFormatter; for records with schemas AvroMessageFormatter, " +
-			"ProtobufMessageFormatter and JsonSchemaMessageFormatter, with the properties schema.registry.url and " +
+		{"formatter", "<CLASS>", "Formatter class: DefaultMessageFormatter, or NoOpMessageFormatter, which prints nothing. " +
+			"For internal topics: OffsetsMessageFormatter, GroupMetadataMessageFormatter, TransactionLogMessageFormatter, " +
+			"ShareGroupMessageFormatter or ShareGroupStateMessageFormatter. For records with schemas: AvroMessageFormatter, " +
+			"ProtobufMessageFormatter or JsonSchemaMessageFormatter, which accept the properties schema.registry.url and " +
 			"print.schema.ids."},
 		{"skip-message-on-error", "", "Skip records that can't be formatted."},
 		{"enable-systest-events", "", ignored}, {"new-consumer", "", ignored},
@@ -119,14 +120,14 @@ func (c *call) consume() error {
 	}
 	fmt.Fprintf(c.Err, "Processed a total of %d messages\n", count)
 	if errors.Is(unwritten, syscall.EPIPE) {
-		return nil // nobody reads any more, as with head
+		return nil // standard output was closed, for example by head
 	}
 	return unwritten
 }
 
-// oneGroup refuses different groups in option, property and file.
+// oneGroup returns an error if --group, the client properties and the config file specify different group IDs.
 func (c *call) oneGroup() error {
-	ofFile, _ := c.clientProperties([]string{"consumer.config", "command-config"}, nil) // both were read before
+	ofFile, _ := c.clientProperties([]string{"consumer.config", "command-config"}, nil) // already parsed once
 	ofLine, _ := c.clientProperties(nil, []string{"consumer-property", "command-property"})
 	names := slices.DeleteFunc([]string{c.text("group"), ofLine["group.id"], ofFile["group.id"]},
 		func(name string) bool { return name == "" })
@@ -137,7 +138,7 @@ func (c *call) oneGroup() error {
 	return nil
 }
 
-// fetchError returns an error that won't change by itself, and prints others.
+// fetchError returns a poll's first non-retriable error, and prints the retriable ones.
 func (c *call) fetchError(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
 		if errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled) {
@@ -155,19 +156,19 @@ func (c *call) fetchError(fetches kgo.Fetches) error {
 	return nil
 }
 
-// commit commits what was read, also after Ctrl-C.
+// commit commits the consumed offsets, even after Ctrl-C.
 func (c *call) commit() error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), adminTime)
 	defer cancel()
 	return c.client.CommitMarkedOffsets(ctx)
 }
 
-// writeSize is how many bytes of records are written at once. What a group has read is known so exactly if the reader
-// of the output goes.
+// writeSize is the size of each write to standard output. It is small so that the committed offsets stay accurate if
+// the output is closed.
 const writeSize = 4 << 10
 
-// writeRecords writes at most so many records, all if most is negative, and marks those that are written as read. It
-// returns how many those are.
+// writeRecords prints up to most records, or all if most is negative, and marks the printed ones for commit. It returns
+// their number.
 func (c *call) writeRecords(write formatter, fetches kgo.Fetches, most int64) (count int64, err error) {
 	var out bytes.Buffer
 	var waiting []*kgo.Record
@@ -204,8 +205,8 @@ func (c *call) writeRecords(write formatter, fetches kgo.Fetches, most int64) (c
 	return count, err
 }
 
-// consumerOptions turns the options and properties of Java's consumer into those of the client. group says whether
-// there is a group whose offsets are committed.
+// consumerOptions converts command-line options and Java consumer properties to client options. group reports whether
+// offsets are committed for a consumer group.
 func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group bool, err error) {
 	if id := given["client.id"]; id != "" {
 		opts = append(opts, kgo.ClientID(id))
@@ -234,7 +235,7 @@ func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group b
 		if err != nil {
 			return nil, false, err
 		}
-		opts = append(opts, kgo.ConsumeResetOffset(begin)) // for offsets that aren't there
+		opts = append(opts, kgo.ConsumeResetOffset(begin)) // for out-of-range offsets
 		if begin, err = beginAt(c.text("offset"), begin); err != nil {
 			return nil, false, err
 		}
@@ -262,7 +263,7 @@ func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group b
 	return append(opts, kgo.ConsumeResetOffset(begin)), name != "", nil
 }
 
-// beginAt reads --offset.
+// beginAt parses --offset.
 func beginAt(s string, otherwise kgo.Offset) (kgo.Offset, error) {
 	switch strings.ToLower(s) {
 	case "":

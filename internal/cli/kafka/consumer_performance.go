@@ -10,15 +10,15 @@ import (
 func consumerPerformanceTool() tool {
 	return tool{"This tool is used to verify the consumer performance.", slices.Concat(connection, []option{
 		{"topic", "<NAME>", "The topic."},
-		{"include", "<EXPRESSION>", "Topics, as a regular expression."},
-		{"num-records", "<N>", "How many records to read."},
-		{"group", "<NAME>", "The consumer group; none by default."},
+		{"include", "<EXPRESSION>", "Regular expression of the topics to consume."},
+		{"num-records", "<N>", "Number of records to consume."},
+		{"group", "<NAME>", "Consumer group ID. By default, no group is used."},
 		{"from-latest", "", "Start at the end of the log, unless the group has committed offsets."},
 		{"timeout", "[MS]", "Exit if no record arrives for this long; 10000 by default."},
 		{"show-detailed-stats", "", "Print statistics periodically instead of a total."},
 		{"reporting-interval", "<MS>", "Interval between statistics; 5000 by default."},
 		{"hide-header", "", "Omit the header."},
-		{"command-property", "<NAME=VALUE>", "A property of the consumer. Repeatable."},
+		{"command-property", "<NAME=VALUE>", "A consumer property. Repeatable."},
 		{"consumer.config", "<FILE>", "Deprecated; use --command-config."},
 		{"date-format", "<FORMAT>", ignored}, {"fetch-size", "<BYTES>", ignored}, {"print-metrics", "", ignored},
 		{"socket-buffer-size", "<BYTES>", ignored}, {"threads", "<N>", ignored}, {"num-fetch-threads", "<N>", ignored},
@@ -26,18 +26,18 @@ func consumerPerformanceTool() tool {
 }
 
 const (
-	// usualIdle is how many milliseconds no record may come.
+	// usualIdle is the default of --timeout: the maximum time between two records, in milliseconds.
 	usualIdle = 10_000
 	megabyte  = 1 << 20
 )
 
-// pollSize is how many records are counted at once.
+// pollSize is the maximum number of records per poll.
 const pollSize = 500
 
-// consumption is what was read since a time.
+// consumption holds the statistics of a measurement interval.
 type consumption struct {
 	began          time.Time
-	joining        time.Duration // until the group had given out its partitions
+	joining        time.Duration // time spent waiting for the assignment
 	records, bytes int64
 }
 
@@ -126,7 +126,7 @@ func (c *call) measureConsumer() error {
 	return nil
 }
 
-// since writes the sums, and the rates since before, when less had been read.
+// since formats the totals, and the rates since the earlier sample before.
 func (a consumption) since(before consumption, now time.Time) string {
 	took := max(now.Sub(before.began), time.Millisecond)
 	fetching := max(took-before.joining, time.Millisecond)
@@ -136,7 +136,7 @@ func (a consumption) since(before consumption, now time.Time) string {
 		bytes/fetching.Seconds(), records/fetching.Seconds())
 }
 
-// dateTime writes a time as the original does by default.
+// dateTime formats a time in the default format of Kafka's tool.
 func dateTime(t time.Time) string {
 	return t.Format("2006-01-02 15:04:05:") + fmt.Sprintf("%03d", t.Nanosecond()/int(time.Millisecond))
 }

@@ -10,11 +10,12 @@ import (
 func deleteRecordsTool() tool {
 	return tool{"This tool helps to delete records of the given partitions down to the specified offset.",
 		slices.Concat(connection, []option{{"offset-json-file", "<FILE>",
-			`The offsets, as {"partitions": [{"topic": "orders", "partition": 0, "offset": 5}]}; -1 is the end.`}}),
+			`JSON file with the offsets, such as {"partitions": [{"topic": "orders", "partition": 0, "offset": 5}]}. -1 means ` +
+				"the high watermark."}}),
 		(*call).deleteRecords}
 }
 
-// deletions are the offsets below which records are deleted.
+// deletions is the content of --offset-json-file. Records below its offsets are deleted.
 type deletions struct {
 	Partitions []struct {
 		Topic     *string `json:"topic"`

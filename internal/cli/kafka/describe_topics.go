@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// maxRows is how many partitions one request describes.
+// maxRows is the maximum number of partitions per DescribeTopicPartitions request.
 const maxRows = 2000
 
 func (c *call) describeTopics() error {
@@ -57,7 +57,7 @@ func (c *call) describeTopics() error {
 	return nil
 }
 
-// overrides returns the settings of a topic that aren't defaults, and its min.insync.replicas.
+// overrides returns a topic's non-default configs, and its min.insync.replicas.
 func overrides(all kadm.ResourceConfigs, topic string) (own string, minimum int) {
 	var list []string
 	r, err := all.On(topic, nil)
@@ -86,7 +86,7 @@ func (c *call) inTrouble(p kadm.PartitionDetail, minimum int) bool {
 // eligibleLeaders returns the ELR columns (KIP-966). Older brokers do not report them.
 func (c *call) eligibleLeaders(topics []string) map[place]string {
 	columns := map[place]string{}
-	if c.has("topic-id") { // like Kafka's tool, which uses another API then
+	if c.has("topic-id") { // Kafka's tool uses Metadata in this case, which has no ELR
 		return columns
 	}
 	request := kmsg.NewPtrDescribeTopicPartitionsRequest()

@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// deserializer turns a record's key, value or header into text, as one of Java's deserializers and toString do.
+// deserializer converts a record's key, value or header to text, like a Java deserializer followed by toString.
 type deserializer func(r *kgo.Record, b []byte) (string, error)
 
-// deserializerOf returns the deserializer that a property names. Its own properties begin with that property's name.
+// deserializerOf returns the deserializer whose class is set in a property. The deserializer's own configs have that
+// property's name as their prefix.
 func deserializerOf(property string, given map[string]string) (deserializer, error) {
 	class := given[property]
 	name := strings.TrimSuffix(className(class), "Deserializer")
@@ -50,11 +51,11 @@ func deserializerOf(property string, given map[string]string) (deserializer, err
 
 func long(b []byte) int64 { return int64(binary.BigEndian.Uint64(b)) }
 
-// windowed shows a key of Kafka Streams, whose last bytes say which window it belongs to, as [KEY@START/END].
+// windowed formats a windowed Kafka Streams key, whose last bytes identify the window, as [KEY@START/END].
 func windowed(inner deserializer, size int, window func([]byte) (start, end int64)) deserializer {
 	return func(r *kgo.Record, b []byte) (string, error) {
 		if len(b) < size {
-			return "", fmt.Errorf("%d bytes are too few for a windowed key", len(b))
+			return "", fmt.Errorf("a key of %d bytes is too short for a windowed key", len(b))
 		}
 		key, err := inner(r, b[:len(b)-size])
 		start, end := window(b[len(b)-size:])
@@ -62,7 +63,7 @@ func windowed(inner deserializer, size int, window func([]byte) (start, end int6
 	}
 }
 
-// plainDeserializer returns one of Kafka's deserializers by its class, or by that of its serde.
+// plainDeserializer returns a built-in Kafka deserializer, given its class name or the class name of its Serde.
 func plainDeserializer(class string) (deserializer, error) {
 	name := strings.TrimSuffix(strings.TrimSuffix(className(class), "Deserializer"), "Serde")
 	sized := func(size int, show func([]byte) string) (deserializer, error) {
@@ -102,7 +103,7 @@ func plainDeserializer(class string) (deserializer, error) {
 		"LongDeserializer", class)
 }
 
-// escapedBytes writes all but printable ASCII as \xNN.
+// escapedBytes escapes every byte other than printable ASCII as \xNN.
 func escapedBytes(b []byte) string {
 	var s strings.Builder
 	for _, c := range b {
@@ -117,7 +118,7 @@ func escapedBytes(b []byte) string {
 
 func javaDouble(f float64) string { return javaNumber(f, 64) }
 
-// javaNumber writes a number of 32 or 64 bits as Java does: 1000.0, 0.5, 1.0E7.
+// javaNumber formats a float or double like Java: 1000.0, 0.5, 1.0E7.
 func javaNumber(f float64, bits int) string {
 	if math.IsInf(f, 0) || math.IsNaN(f) {
 		return strings.NewReplacer("+Inf", "Infinity", "Inf", "Infinity").Replace(fmt.Sprint(f))

@@ -33,8 +33,8 @@ func refusalText(code int16, message *string) string {
 	return kerr.TypedErrorForCode(code).Description
 }
 
-// exception returns the error of a response as Java prints it, because scripts match that text. It is nil if there is
-// none.
+// exception returns the error of a response as Java prints it, because scripts match that text. It returns nil for
+// error code 0.
 func exception(code int16, message *string) error {
 	if code == 0 {
 		return nil

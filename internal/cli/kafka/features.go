@@ -13,15 +13,16 @@ import (
 
 func featuresTool() tool {
 	return tool{"This tool manages feature flags in Kafka.", slices.Concat(connection, []option{
-		{"describe", "", "Show the features."},
-		{"upgrade", "", "Raise the level of features."}, {"downgrade", "", "Lower it."}, {"disable", "", "Set it to 0."},
-		{"version-mapping", "", "Show the levels of a release."},
+		{"describe", "", "Describe the feature flags."},
+		{"upgrade", "", "Upgrade features."}, {"downgrade", "", "Downgrade features."},
+		{"disable", "", "Disable features (set their level to 0)."},
+		{"version-mapping", "", "Show the default feature levels of a release."},
 		{"feature-dependencies", "", "Show the dependencies of a feature level."},
-		{"feature", "<NAME=LEVEL>", "A feature; for disable only its name. Repeatable."},
-		{"release-version", "<VERSION>", "All features, at the levels of a release such as 4.0."},
+		{"feature", "<NAME=LEVEL>", "A feature and its level. With disable, pass only the name. Repeatable."},
+		{"release-version", "<VERSION>", "Set all features to the default levels of a release, such as 4.0."},
 		{"metadata", "<VERSION>", "Deprecated; sets only metadata.version."},
 		{"node-id", "<ID>", "The broker to query."},
-		{"unsafe", "", "Even if metadata may be lost."}, {"dry-run", "", "Validate the change without applying it."},
+		{"unsafe", "", "Downgrade even if metadata may be lost."}, {"dry-run", "", "Validate the change without applying it."},
 	}), func(c *call) error {
 		action, err := c.one("describe", "upgrade", "downgrade", "disable", "version-mapping", "feature-dependencies")
 		if err != nil {
@@ -48,7 +49,7 @@ func featuresTool() tool {
 
 const (
 	metadataFeature = "metadata.version"
-	// firstMetadataLevel is the level of the first of metadataVersions.
+	// firstMetadataLevel is the feature level of metadataVersions[0].
 	firstMetadataLevel = 7
 )
 
@@ -57,12 +58,12 @@ var metadataVersions = []string{"3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5
 	"3.7-IV0", "3.7-IV1", "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2",
 	"4.0-IV3", "4.1-IV0", "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0", "4.4-IV1", "4.4-IV2"}
 
-// feature is one of Kafka's other features.
+// feature describes a Kafka feature other than metadata.version.
 type feature struct {
 	name string
-	// since has for each level from 1 on the level of metadata.version whose release has it.
+	// since holds, for each feature level starting at 1, the metadata.version level of the release that introduced it.
 	since []int16
-	// needs is the level of metadata.version that the levels from 1 on need; 0 for none.
+	// needs is the minimum metadata.version level for enabling the feature, or 0 if there is no minimum.
 	needs int16
 }
 
@@ -70,13 +71,14 @@ var features = []feature{{"kraft.version", []int16{21}, 0}, {"transaction.versio
 	{"group.version", []int16{22}, 0}, {"eligible.leader.replicas.version", []int16{26}, 23},
 	{"share.version", []int16{28, 31}, 0}, {"streams.version", []int16{29}, 0}}
 
-// levelAt returns the level that the feature has in the release with a level of metadata.version.
+// levelAt returns the feature's default level for a metadata.version level.
 func (f feature) levelAt(metadata int16) int16 {
 	n, _ := slices.BinarySearch(f.since, metadata+1)
 	return int16(n)
 }
 
-// metadataLevel reads a release such as 4.0, 4.0.1 or 4.0-IV2. A release has its last level.
+// metadataLevel parses a version such as 4.0, 4.0.1 or 4.0-IV2. A version without an IV suffix maps to the release's
+// latest level.
 func metadataLevel(version string) (int16, error) {
 	parts := strings.Split(version, ".")
 	release := strings.Join(parts[:min(2, len(parts))], ".")
@@ -89,7 +91,7 @@ func metadataLevel(version string) (int16, error) {
 		strings.Join(metadataVersions, ", "))
 }
 
-// metadataName returns the name of a level of metadata.version; "" if it isn't known.
+// metadataName returns the name of a metadata.version level, or "" if it is unknown.
 func metadataName(level int16) string {
 	if i := int(level) - firstMetadataLevel; i >= 0 && i < len(metadataVersions) {
 		return metadataVersions[i]
@@ -154,7 +156,7 @@ func (c *call) mapVersion() error {
 	return nil
 }
 
-// featureLevel reads NAME=LEVEL.
+// featureLevel parses NAME=LEVEL.
 func featureLevel(given string) (string, int16, error) {
 	name, number, _ := strings.Cut(given, "=")
 	level, err := strconv.ParseInt(strings.TrimSpace(number), 10, 16)
@@ -190,7 +192,7 @@ func (c *call) featureDependencies() error {
 	return nil
 }
 
-// wantedLevels reads which levels the features should get.
+// wantedLevels returns the target feature levels specified on the command line.
 func (c *call) wantedLevels(action string) (levels map[string]int16, err error) {
 	levels = map[string]int16{}
 	if c.has("release-version") {
@@ -232,7 +234,7 @@ func (c *call) wantedLevels(action string) (levels map[string]int16, err error) 
 	return levels, nil
 }
 
-// The ways in which a feature's level changes, as UpdateFeatures numbers them.
+// The upgrade types of an UpdateFeatures request.
 const upgrade, safeDowngrade, unsafeDowngrade = 1, 2, 3
 
 func (c *call) updateFeatures(action string) error {
@@ -260,7 +262,7 @@ func (c *call) updateFeatures(action string) error {
 		return err
 	}
 	refusals := map[string]string{}
-	for _, r := range response.Results { // only older brokers answer for each feature
+	for _, r := range response.Results { // only older brokers return per-feature results
 		if r.ErrorCode != 0 {
 			refusals[r.Feature] = refusalText(r.ErrorCode, r.ErrorMessage)
 		}

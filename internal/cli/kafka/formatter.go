@@ -9,13 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// formatter writes a record as one of Java's formatters does. If it fails, it has written nothing.
+// formatter formats a record like a Java MessageFormatter. On error, it writes nothing.
 type formatter func(out *bytes.Buffer, r *kgo.Record) error
 
-// className returns the name of a Java class without its package and the classes around it.
+// className returns the simple name of a Java class, without its package and enclosing classes.
 func className(class string) string { return class[strings.LastIndexAny(class, ".$")+1:] }
 
-// formatter returns the formatter that the options ask for.
+// formatter returns the formatter selected on the command line.
 func (c *call) formatter() (formatter, error) {
 	given, err := c.nested("formatter-config", "property", "formatter-property")
 	if err != nil {
@@ -42,14 +42,14 @@ func (c *call) formatter() (formatter, error) {
 		c.text("formatter"))
 }
 
-// format writes records as Kafka's default formatter does.
+// format holds the configuration of Kafka's DefaultMessageFormatter.
 type format struct {
 	timestamp, partition, offset, headers, key, value, epoch, delivery bool
 	separator, end, headerSeparator, null                              string
 	keyText, valueText, headerText                                     deserializer
 }
 
-// newFormat reads the properties of the default formatter.
+// newFormat parses the properties of the default formatter.
 func newFormat(given map[string]string) (f format, err error) {
 	f = format{value: true, separator: "\t", end: "\n", headerSeparator: ",", null: "null"}
 	shown := map[string]*bool{"print.timestamp": &f.timestamp, "print.partition": &f.partition, "print.offset": &f.offset,
@@ -72,7 +72,7 @@ func newFormat(given map[string]string) (f format, err error) {
 	return f, nil
 }
 
-// place returns the columns that say when and where a record was written.
+// place returns the enabled metadata columns of a record, such as its timestamp, partition and offset.
 func (f format) place(r *kgo.Record) (columns []string) {
 	if f.timestamp {
 		kind := "CreateTime"

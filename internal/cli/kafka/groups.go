@@ -19,7 +19,7 @@ func groupsTool() tool {
 		{"describe", "", "Show a group's offsets, members or state."},
 		{"delete", "", "Delete inactive groups."},
 		{"reset-offsets", "", "Reset the offsets of an inactive group. Without --execute, this is a dry run."},
-		{"delete-offsets", "", "Delete a group's offsets of topics."},
+		{"delete-offsets", "", "Delete a group's committed offsets for the given topics."},
 		{"validate-regex", "<EXPRESSION>", "Validate a regular expression for a subscription."},
 		{"group", "<NAME>", "The group. Repeatable."},
 		{"all-groups", "", "All groups."},
@@ -27,12 +27,12 @@ func groupsTool() tool {
 		{"all-topics", "", "All topics that the group has offsets for."},
 		{"members", "", "Show the members."},
 		{"offsets", "", "Show the offsets; this is the default."},
-		{"state", "[STATE,...]", "Show the states, or only groups in these states."},
-		{"type", "[TYPE,...]", "Show the types, or only groups of these types."},
-		{"verbose", "", "Show more."},
+		{"state", "[STATE,...]", "Show the group state. With a value, list only groups in these states."},
+		{"type", "[TYPE,...]", "Show the group type. With a value, list only groups of these types."},
+		{"verbose", "", "Show additional columns."},
 		{"execute", "", "Commit the new offsets."},
 		{"dry-run", "", "Only print the new offsets."},
-		{"export", "", "Print CSV, for --from-file."},
+		{"export", "", "Print the new offsets as CSV, in the format of --from-file."},
 		{"to-earliest", "", "Reset to the earliest offset."},
 		{"to-latest", "", "Reset to the latest offset."},
 		{"to-current", "", "Reset to the committed offsets."},
@@ -75,11 +75,11 @@ func groupsTool() tool {
 			return err
 		}
 		c.printf("\nError: Executing consumer group command failed due to %v\n", err)
-		return nil // the original ends with 0 here, too
+		return nil // Kafka's tool also exits with 0 here
 	}}
 }
 
-// excluding refuses options that exclude one another, and unknown states and types.
+// excluding rejects mutually exclusive options, and unknown group states and types.
 func (c *call) excluding() error {
 	for _, pair := range [][2]string{{"group", "all-groups"}, {"members", "state"}, {"offsets", "state"},
 		{"offsets", "members"}, {"execute", "dry-run"}} {
@@ -121,7 +121,7 @@ func (c *call) validateExpression() error {
 	return nil
 }
 
-// consumerGroups lists the groups that this tool is for, sorted by name.
+// consumerGroups lists the classic and consumer groups, sorted by name.
 func (c *call) consumerGroups(states, types []string) ([]kadm.ListedGroup, map[string]string, error) {
 	kinds := map[string]string{}
 	var found []kadm.ListedGroup
@@ -156,7 +156,7 @@ func (c *call) listGroups() error {
 	for _, g := range found {
 		width = max(width, len(g.Group))
 	}
-	width += 10 // as the original
+	width += 10 // same as Kafka's tool
 	switch {
 	case c.has("type") && c.has("state"):
 		c.printf("%-*s %-20s %-20s\n", width, "GROUP", "TYPE", "STATE")
@@ -180,14 +180,14 @@ func (c *call) listGroups() error {
 	return nil
 }
 
-// columnWidth is the smallest width of columns with names.
+// columnWidth is the minimum width of a name column.
 const columnWidth = 15
 
-// states are those of groups.
+// states lists the valid group states.
 var states = []string{"Assigning", "CompletingRebalance", "Dead", "Empty", "PreparingRebalance", "Reconciling",
 	"Stable"}
 
-// stateName writes a state as brokers do, such as PreparingRebalance.
+// stateName returns a group state in the broker's spelling, such as PreparingRebalance.
 func stateName(s string) string {
 	for _, name := range states {
 		if strings.EqualFold(s, name) {
@@ -197,7 +197,7 @@ func stateName(s string) string {
 	return s
 }
 
-// wantedGroups returns the groups that --group or --all-groups name.
+// wantedGroups returns the groups selected by --group or --all-groups.
 func (c *call) wantedGroups() ([]string, error) {
 	if !c.has("all-groups") {
 		return c.arguments["group"], nil

@@ -11,17 +11,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// field is a field of a record in an internal topic, with the name that Kafka's formatters show.
+// field is a field of a record in an internal topic, with the name that Kafka's formatters print.
 type field struct {
 	name string
 	read reader
-	// first and last are the versions that have it.
+	// first and last delimit the record versions that contain the field.
 	first, last int16
-	// tag is its number among the tagged fields at the end of its struct; -1 if it stands in its place.
+	// tag is the field's tag, or -1 if it is not a tagged field.
 	tag int
 }
 
-// reader reads a value for JSON.
+// reader decodes one value into a form that can be encoded as JSON.
 type reader func(d *decoder) any
 
 func has(name string, read reader) field { return field{name, read, 0, math.MaxInt16, -1} }
@@ -59,7 +59,7 @@ func readBytes(d *decoder) any {
 
 func listOf(item reader) reader {
 	return func(d *decoder) any {
-		length := d.ArrayLen // it refuses more items than there are bytes
+		length := d.ArrayLen // ArrayLen rejects a length that exceeds the remaining bytes
 		if d.flexible {
 			length = d.CompactArrayLen
 		}
@@ -75,7 +75,7 @@ func listOf(item reader) reader {
 	}
 }
 
-// structOf reads fields. Tagged ones that the record doesn't have are left out.
+// structOf returns a reader for a struct with these fields. Tagged fields that are absent from the record are omitted.
 func structOf(fields ...field) reader {
 	return func(d *decoder) any {
 		values := map[string]any{}
@@ -107,17 +107,17 @@ func structOf(fields ...field) reader {
 	}
 }
 
-// recordKind is how the keys and values of one kind are written.
+// recordKind is the key and value schema of one record type.
 type recordKind struct {
 	key, value reader
-	// flexible is the value's first version with compact lengths, newest its last one.
+	// flexible is the first flexible version of the value, and newest is its latest version.
 	flexible, newest int16
 }
 
-// recordKinds are the kinds that a formatter shows, by the number that their keys begin with.
+// recordKinds holds the record types that a formatter prints, indexed by the type ID at the start of the key.
 type recordKinds map[int16]recordKind
 
-// internalRecords returns what a formatter for an internal topic shows; nil if there is none of this name.
+// internalRecords returns the record types of an internal topic's formatter, or nil for an unknown formatter name.
 func internalRecords(formatter string) recordKinds {
 	switch formatter {
 	case "OffsetsMessageFormatter":
@@ -183,7 +183,7 @@ func shareStateRecords() recordKinds {
 
 var errNotInternal = errors.New("the record is not from this formatter's internal topic")
 
-// write writes a record as JSON if it is of one of the kinds. As in the original, no line ends behind it.
+// write prints a record as JSON if it has one of these types. Like Kafka's tool, it appends no newline.
 func (kinds recordKinds) write(out *bytes.Buffer, r *kgo.Record) error {
 	if r.Key == nil {
 		return nil

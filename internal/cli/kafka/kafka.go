@@ -26,7 +26,7 @@ import (
 // kafkaVersion is the version of Kafka's tools that these imitate.
 const kafkaVersion = "4.4.0"
 
-// IO is what a tool reads and writes.
+// IO holds a tool's standard streams.
 type IO struct {
 	In       io.Reader
 	Out, Err io.Writer
@@ -41,11 +41,11 @@ type tool struct {
 	run     func(*call) error
 }
 
-// call is one run of a tool.
+// call is one invocation of a tool.
 type call struct {
 	IO
 	arguments
-	name     string // of the tool
+	name     string // the tool's name
 	ctx      context.Context
 	patience time.Duration // how long to wait for a broker; 0 for the default
 	client   *kgo.Client
@@ -84,12 +84,12 @@ var Names = []string{"cub", "kafka-acls", "kafka-avro-console-consumer", "kafka-
 	"kafka-run-class", "kafka-storage", "kafka-streams-application-reset", "kafka-topics", "kafka-transactions",
 	"kafka-verifiable-consumer", "kafka-verifiable-producer", "ub"}
 
-// others are the tools that only Kafka itself has.
+// others lists the Kafka tools that kbroker doesn't implement.
 var others = []string{"kafka-client-metrics", "kafka-console-share-consumer", "kafka-dump-log", "kafka-e2e-latency",
 	"kafka-groups", "kafka-metadata-shell", "kafka-replica-verification", "kafka-share-consumer-perf-test",
 	"kafka-share-groups", "kafka-streams-groups"}
 
-// Named returns the tool that a program's path names, with or without .sh; "" if Kafka has none of this name.
+// Named returns the name of the tool for a program path, with or without .sh, or "" if Kafka has no such tool.
 func Named(program string) string {
 	name := strings.TrimSuffix(strings.TrimSuffix(path.Base(strings.ReplaceAll(program, `\`, "/")), ".exe"), ".sh")
 	if slices.Contains(Names, name) || slices.Contains(others, name) {
@@ -113,7 +113,8 @@ func run(ctx context.Context, name string, args []string, io IO) int {
 	}
 	t, here := tools()[name]
 	if !here {
-		fmt.Fprintf(io.Err, "%s: kbroker doesn't have this tool; Kafka's own works with it\n", name)
+		fmt.Fprintf(io.Err, "%s: kbroker doesn't have this tool; use the one from the Kafka distribution, which works with "+
+			"kbroker\\n", name)
 		return 1
 	}
 	c := &call{IO: io, name: name, ctx: ctx}
@@ -160,7 +161,7 @@ func (t tool) start(c *call, args []string) (err error) {
 		if i := indexOf(known, word); i >= 0 && !known[i].takes() && slices.Contains(lastValueWins, c.name) {
 			c.arguments[word] = []string{""} // these tools take their subcommand after the connection options
 		} else if word != "" { // "" comes from an empty shell variable
-			fmt.Fprintf(c.Err, "%q is ignored: it belongs to no option\n", word)
+			fmt.Fprintf(c.Err, "%q is ignored: it is not the argument of an option\\n", word)
 		}
 	}
 	if c.has("version") {
@@ -192,14 +193,14 @@ func (t tool) help(w io.Writer) {
 	}
 }
 
-// connection are the options of all tools that connect to brokers.
+// connection holds the options shared by all tools that connect to brokers.
 var connection = []option{
 	{"bootstrap-server", "<HOST:PORT,...>", "The brokers to connect to."},
-	{"command-config", "<FILE>", "Properties of the client: security.protocol, sasl.*, ssl.*."},
+	{"command-config", "<FILE>", "Client properties file (security.protocol, sasl.*, ssl.*)."},
 }
 
-// clientProperties returns the client's properties. files are the options that name properties files, and lines those
-// with single properties, which take precedence.
+// clientProperties returns the client's properties. files lists the options whose value is a properties file. lines
+// lists the options that set a single property, which take precedence.
 func (c *call) clientProperties(files, lines []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, name := range files {
@@ -239,7 +240,7 @@ func (c *call) connect(given map[string]string, opts ...kgo.Opt) (err error) {
 	return err
 }
 
-// administer connects an admin tool. former are older names of --command-config.
+// administer creates the admin client. former lists the tool's deprecated aliases of --command-config.
 func (c *call) administer(former ...string) error {
 	given, err := c.clientProperties(append(former, "command-config"), nil)
 	if err != nil {
@@ -250,7 +251,7 @@ func (c *call) administer(former ...string) error {
 
 func (c *call) printf(format string, args ...any) { fmt.Fprintf(c.Out, format, args...) }
 
-// adminTime is how long a broker may take for a change.
+// adminTime is the timeout of admin requests.
 const adminTime = 30 * time.Second
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

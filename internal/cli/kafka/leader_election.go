@@ -15,9 +15,10 @@ func electionTool() tool {
 		[]option{
 			{"election-type", "<TYPE>", "preferred: elect the first replica. unclean: elect an " +
 				"out-of-sync replica for a partition without a leader."},
-			{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "Its partition."},
+			{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "The partition."},
 			{"all-topic-partitions", "", "All partitions that need an election."},
-			{"path-to-json-file", "<FILE>", `Partitions, as {"partitions": [{"topic": "orders", "partition": 0}]}.`},
+			{"path-to-json-file", "<FILE>", `JSON file with the partitions, such as {"partitions": [{"topic": "orders", ` +
+				`"partition": 0}]}.`},
 			{"admin.config", "<FILE>", "Deprecated; use --command-config."},
 		}), (*call).elect}
 }
@@ -44,7 +45,7 @@ func (c *call) elect() error {
 		if err != nil {
 			return err
 		}
-		request.Topics = []kmsg.ElectLeadersRequestTopic{} // nil would be all
+		request.Topics = []kmsg.ElectLeadersRequestTopic{} // nil would mean all partitions
 		for topic, partitions := range byTopic(places) {
 			request.Topics = append(request.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: partitions})
 		}
@@ -67,7 +68,7 @@ func (c *call) elect() error {
 	return exception(response.ErrorCode, nil)
 }
 
-// electionPlaces returns the partitions that the options or the file name.
+// electionPlaces returns the partitions specified on the command line or in the JSON file.
 func (c *call) electionPlaces() (places []place, err error) {
 	if c.has("topic") {
 		p, err := c.place()

@@ -13,12 +13,12 @@ func logDirsTool() tool {
 	return tool{"This tool helps to query log directory usage on the specified brokers.", slices.Concat(connection,
 		[]option{
 			{"describe", "", "Show the directories, with the size of each partition."},
-			{"topic-list", "<NAME,...>", "Only these topics."},
-			{"broker-list", "<ID,...>", "Only these brokers."},
+			{"topic-list", "<NAME,...>", "Include only these topics."},
+			{"broker-list", "<ID,...>", "Query only these brokers."},
 		}), (*call).describeLogDirs}
 }
 
-// The fields of these types are in the order in which the original prints them.
+// The fields of these types are in the order in which Kafka's tool prints them.
 type (
 	brokerDirs struct {
 		Broker int32    `json:"broker"`

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// membership returns the options of a member of a group.
+// membership returns the client options for joining a consumer group.
 func (c *call) membership(group string, given map[string]string, fromStart bool) []kgo.Opt {
 	return append(memberSettings(given), kgo.ConsumerGroup(group), kgo.AutoCommitMarks(),
 		kgo.OnPartitionsAssigned(func(ctx context.Context, client *kgo.Client, added map[string][]int32) {
@@ -18,7 +18,7 @@ func (c *call) membership(group string, given map[string]string, fromStart bool)
 		}))
 }
 
-// memberSettings returns the options for the properties of Java's consumer that matter to other members.
+// memberSettings returns the client options for those Java consumer properties that affect the rest of the group.
 func memberSettings(given map[string]string) []kgo.Opt {
 	opts := []kgo.Opt{kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer())} // Java's defaults
 	if given["group.protocol"] == "consumer" {

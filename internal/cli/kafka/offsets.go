@@ -14,9 +14,11 @@ import (
 func offsetsTool() tool {
 	return tool{"An interactive shell for getting topic-partition offsets.", slices.Concat(connection, []option{
 		{"topic", "<EXPRESSION>", "Topics to list; all by default."},
-		{"partitions", "<0,1>", "Only these partitions."},
-		{"topic-partitions", "<NAME:0-2,...>", "Topics with partition ranges, whose ends are exclusive."},
-		{"time", "<TIME>", "latest or -1, earliest or -2, max-timestamp or -3, or milliseconds since 1970."},
+		{"partitions", "<0,1>", "List only these partitions."},
+		{"topic-partitions", "<NAME:0-2,...>", "Topic patterns with partition ranges. The upper bound of a range is " +
+			"exclusive."},
+		{"time", "<TIME>", "Timestamp to look up: latest (-1), earliest (-2), max-timestamp (-3), or milliseconds since " +
+			"the epoch."},
 		{"exclude-internal-topics", "", "Omit internal topics."},
 		{"offsets", "<N>", ignored}, {"max-wait-ms", "<MS>", ignored},
 	}), func(c *call) error {
@@ -62,7 +64,7 @@ func offsetsTool() tool {
 	}}
 }
 
-// timeNames are the times with a name.
+// timeNames maps the named values of --time to the special timestamps of ListOffsets.
 var timeNames = map[string]int64{"": -1, "latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4,
 	"latest-tiered": -5, "earliest-pending-upload": -6}
 
@@ -77,7 +79,8 @@ func (c *call) time() (int64, error) {
 	return n, nil
 }
 
-// offsetsAt asks for the first offset at a time. Partitions that have none are missing in the result.
+// offsetsAt returns each partition's first offset at or after a timestamp. Partitions without such an offset are
+// omitted.
 func (c *call) offsetsAt(timestamp int64, rows []place) (map[place]int64, error) {
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.ReplicaID = -1
@@ -110,7 +113,7 @@ func (c *call) offsetsAt(timestamp int64, rows []place) (map[place]int64, error)
 	return offsets, nil
 }
 
-// rangeFilter reads which partitions are wanted.
+// rangeFilter returns a filter for the partitions selected on the command line.
 func (c *call) rangeFilter() (func(topic string, partition int32) bool, error) {
 	if c.has("topic-partitions") {
 		if c.has("topic") || c.has("partitions") {
@@ -135,7 +138,7 @@ func (c *call) rangeFilter() (func(topic string, partition int32) bool, error) {
 	}, nil
 }
 
-// ranges reads rules such as orders:0-2,users:1,.*:5-.
+// ranges parses topic-partition patterns such as orders:0-2,users:1,.*:5-.
 func ranges(list string) (func(string, int32) bool, error) {
 	var rules []func(string, int32) bool
 	for rule := range strings.SplitSeq(list, ",") {

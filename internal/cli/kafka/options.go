@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// option is an option of a tool.
+// option describes a command-line option.
 type option struct {
 	name string
-	// argument follows the option in the usage text, and is "" for a switch. In brackets it is optional, and with ... it
-	// may be repeated.
+	// argument is the placeholder of the option's value in the usage text, or "" for a boolean option. Square brackets
+	// mark an optional value, and ... a repeatable one.
 	argument string
 	doc      string
 }
@@ -23,14 +23,14 @@ func (o option) several() bool  { return strings.HasSuffix(o.argument, "...") }
 // repeatable reports whether the option may have several values.
 func (o option) repeatable() bool { return o.several() || strings.HasSuffix(o.doc, "Repeatable.") }
 
-// usage is an invalid command line. Its message is followed by the list of options.
+// usage is the error for an invalid command line. Its message is followed by the list of options.
 type usage struct{ text string }
 
 func (u usage) Error() string { return u.text }
 
 func wrong(format string, args ...any) error { return usage{fmt.Sprintf(format, args...)} }
 
-// arguments are the options of one call, with all their values.
+// arguments maps each option of an invocation to its values.
 type arguments map[string][]string
 
 // formerNames maps the option names before Kafka 4.0, which scripts still use, to the current ones.
@@ -40,7 +40,7 @@ var formerNames = map[string]string{"broker-list": "bootstrap-server", "whitelis
 // stray is the key in arguments for positional arguments.
 const stray = ""
 
-// parse reads options as Kafka's tools do: --name VALUE or --name=VALUE, with one or two hyphens, in any order.
+// parse parses options like Kafka's tools: --name VALUE or --name=VALUE, with one or two hyphens, in any order.
 // Positional arguments are not an error.
 func parse(known []option, args []string) (arguments, error) {
 	found := arguments{}
@@ -59,7 +59,7 @@ func parse(known []option, args []string) (arguments, error) {
 		switch {
 		case i >= 0:
 		case name == "zookeeper" || name == "authorizer-properties" || name == "bootstrap-controller":
-			return nil, wrong("%s is not a recognized option: name brokers with --bootstrap-server HOST:PORT", name)
+			return nil, wrong("%s is not a recognized option: specify the brokers with --bootstrap-server HOST:PORT", name)
 		default:
 			return nil, wrong("%s is not a recognized option", name)
 		}
@@ -114,7 +114,7 @@ func (a arguments) list(name string) (all []string) {
 	return all
 }
 
-// number returns an option's value as a number, or otherwise if it is not given.
+// number returns an option's value as a number. If the option is absent, it returns the default value otherwise.
 func (a arguments) number(name string, otherwise int64) (int64, error) {
 	if !a.has(name) {
 		return otherwise, nil
@@ -135,7 +135,8 @@ func (a arguments) int32(name string, otherwise int32) (int32, error) {
 	return int32(n), err
 }
 
-// only checks that an action has its required options, and no others than those it takes and the connection options.
+// only checks that an action has its required options, and that all other options are either valid for the action or
+// connection options.
 func (a arguments) only(action string, needs, takes []string) error {
 	for _, name := range sortedKeys(a) {
 		if name != stray && name != action && indexOf(connection, name) < 0 && !slices.Contains(needs, name) &&
@@ -146,7 +147,7 @@ func (a arguments) only(action string, needs, takes []string) error {
 	return a.need(needs...)
 }
 
-// need returns an error for the first of the options that is missing.
+// need returns an error for the first required option that is missing.
 func (a arguments) need(names ...string) error {
 	for _, name := range names {
 		if !a.has(name) {
@@ -156,7 +157,7 @@ func (a arguments) need(names ...string) error {
 	return nil
 }
 
-// needOne rejects several values of a single-valued option, of which all but the last would be ignored.
+// needOne rejects multiple values for a single-valued option, because all but the last would be ignored.
 func (a arguments) needOne(name string) error {
 	if len(a[name]) > 1 {
 		return wrong("Found multiple arguments for option %s, but you asked for only one", name)

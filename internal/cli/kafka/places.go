@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// place is a partition of a topic.
+// place identifies a topic partition.
 type place struct {
 	topic     string
 	partition int32
@@ -30,7 +30,7 @@ func sortedPlaces[V any](m map[place]V) []place {
 	return slices.SortedFunc(maps.Keys(m), place.compare)
 }
 
-// byTopic returns the partitions of each topic.
+// byTopic groups partitions by topic.
 func byTopic(places []place) map[string][]int32 {
 	all := map[string][]int32{}
 	for _, p := range places {
@@ -51,7 +51,7 @@ func joined[T any](things []T, separator string) string {
 // javaList formats values as Java prints a list: [a, b].
 func javaList[T any](things []T) string { return "[" + joined(things, ", ") + "]" }
 
-// plural returns the suffix of a noun for this count.
+// plural returns the plural suffix for a count.
 func plural(n int) string {
 	if n == 1 {
 		return ""
@@ -74,7 +74,7 @@ func repeated[T comparable](things []T) (twice []T) {
 // maxPlan is the maximum size of a JSON input file.
 const maxPlan = 16 << 20
 
-// planText returns the text of the file that an option names.
+// planText returns the content of the file specified by an option.
 func (c *call) planText(option string) (string, error) {
 	content, err := kafkaclient.ReadText(c.text(option), maxPlan)
 	if _, unread := errors.AsType[*fs.PathError](err); unread {
@@ -83,7 +83,7 @@ func (c *call) planText(option string) (string, error) {
 	return content, err
 }
 
-// readPlan reads the JSON file that an option names.
+// readPlan reads the JSON file specified by an option.
 func (c *call) readPlan(option string, into any) error {
 	content, err := c.planText(option)
 	if err != nil {
@@ -129,13 +129,13 @@ func cells(values ...any) []string {
 	return row
 }
 
-// brokerIDs returns the brokers that are up, in order.
+// brokerIDs returns the sorted IDs of the live brokers.
 func (c *call) brokerIDs() ([]int32, error) {
 	brokers, err := c.admin.ListBrokers(c.ctx)
 	return brokers.NodeIDs(), err
 }
 
-// brokerList reads --broker-list.
+// brokerList parses --broker-list.
 func (c *call) brokerList() (ids []int32, err error) {
 	for _, s := range c.list("broker-list") {
 		id, err := strconv.ParseInt(s, 10, 32)
@@ -160,7 +160,7 @@ func (p namedPartition) place() (place, error) {
 	return place{*p.Topic, *p.Partition}, nil
 }
 
-// place reads --topic and --partition.
+// place parses --topic and --partition.
 func (c *call) place() (place, error) {
 	if err := c.need("topic", "partition"); err != nil {
 		return place{}, err

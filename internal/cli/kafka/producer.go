@@ -20,21 +20,22 @@ func producerTool() tool {
 		connection[0], connection[1],
 		{"topic", "<NAME>", "The topic."},
 		{"reader-property", "<NAME=VALUE>",
-			"How lines are read: parse.key, parse.headers, key.separator, headers.delimiter, " +
-				"headers.separator, headers.key.separator, null.marker, ignore.error. Repeatable."},
+			"A line reader property: parse.key, parse.headers, key.separator, headers.delimiter, headers.separator, " +
+				"headers.key.separator, null.marker, ignore.error. Repeatable."},
 		{"property", "<NAME=VALUE>", "Deprecated; use --reader-property. Repeatable."},
-		{"reader-config", "<FILE>", "Properties of the reader."},
-		{"command-property", "<NAME=VALUE>", "A property of the producer. Repeatable."},
+		{"reader-config", "<FILE>", "Properties file for the line reader."},
+		{"command-property", "<NAME=VALUE>", "A producer property. Repeatable."},
 		{"producer-property", "<NAME=VALUE>", "Deprecated; use --command-property. Repeatable."},
 		{"producer.config", "<FILE>", "Deprecated; use --command-config."},
-		{"compression-codec", "[CODEC]", "none, gzip, snappy, lz4 or zstd; gzip without a value."},
-		{"request-required-acks", "<-1|0|1|all>", "The producer's acks."},
+		{"compression-codec", "[CODEC]", "Compression codec: none, gzip, snappy, lz4 or zstd. Without a value, gzip is " +
+			"used."},
+		{"request-required-acks", "<-1|0|1|all>", "Required acknowledgements (acks)."},
 		{"sync", "", "Send records synchronously, one at a time."},
-		{"batch-size", "<BYTES>", "Largest batch."},
+		{"batch-size", "<BYTES>", "Maximum batch size in bytes."},
 		{"timeout", "<MS>", "How long to wait for more records to fill a batch."},
-		{"line-reader", "<CLASS>", "LineMessageReader; for JSON that is encoded by a schema AvroMessageReader, " +
-			"ProtobufMessageReader or JsonSchemaMessageReader, with the properties schema.registry.url and value.schema, " +
-			"value.schema.file or value.schema.id."},
+		{"line-reader", "<CLASS>", "Line reader class: LineMessageReader. To encode JSON input with a schema, use " +
+			"AvroMessageReader, ProtobufMessageReader or JsonSchemaMessageReader, and set schema.registry.url and one of " +
+			"value.schema, value.schema.file and value.schema.id."},
 		{"max-block-ms", "<MS>", ignored}, {"max-memory-bytes", "<BYTES>", ignored},
 		{"max-partition-memory-bytes", "<BYTES>", ignored}, {"message-send-max-retries", "<N>", ignored},
 		{"metadata-expiry-ms", "<MS>", ignored}, {"request-timeout-ms", "<MS>", ignored}, {"retry-backoff-ms", "<MS>",
@@ -43,8 +44,8 @@ func producerTool() tool {
 	}, (*call).produce}
 }
 
-// ignored describes options that are accepted and change nothing.
-const ignored = "Has no effect here."
+// ignored is the help text of options that are accepted but have no effect.
+const ignored = "Accepted for compatibility; has no effect."
 
 func (c *call) produce() error {
 	if err := cmp.Or(c.need("topic"), c.needOne("topic")); err != nil {
@@ -125,10 +126,10 @@ func (c *call) produce() error {
 	return nil
 }
 
-// lineBuffer is how many bytes of the input are read at once. Lines may be longer.
+// lineBuffer is the size of the input buffer in bytes. Lines may be longer.
 const lineBuffer = 64 << 10
 
-// producerOptions turns the options and properties of Java's producer into those of the client.
+// producerOptions converts command-line options and Java producer properties to client options.
 func (c *call) producerOptions(given map[string]string) ([]kgo.Opt, error) {
 	codec, acks := given["compression.type"], cmp.Or(c.text("request-required-acks"), given["acks"])
 	if c.has("compression-codec") {
@@ -141,7 +142,7 @@ func (c *call) producerOptions(given map[string]string) ([]kgo.Opt, error) {
 	return append(opts, kgo.AllowAutoTopicCreation()), nil
 }
 
-// lineReader makes records of lines.
+// lineReader parses input lines into records, like Kafka's LineMessageReader.
 type lineReader struct {
 	keys, headers, lenient                             bool
 	keySeparator, headersEnd, headerSeparator, nameEnd string
@@ -179,14 +180,15 @@ func (c *call) lineReader() (lineReader, error) {
 	return r, nil
 }
 
-// nested reads properties from a file and from options over them, as the readers and writers of lines have them.
+// nested returns the properties of a formatter or line reader: those in a file, overridden by those on the command
+// line.
 func (c *call) nested(file string, options ...string) (map[string]string, error) {
 	return c.clientProperties([]string{file}, options)
 }
 
 func isTrue(s string) bool { return strings.EqualFold(strings.TrimSpace(s), "true") }
 
-// record reads a line: headers, key and value, as far as they are wanted. number is that of the line, for errors.
+// record parses a line into a value and, if enabled, headers and a key. number is the line number for error messages.
 func (l lineReader) record(line string, number int) (*kgo.Record, error) {
 	r := &kgo.Record{}
 	rest := line

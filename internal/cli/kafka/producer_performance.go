@@ -20,13 +20,13 @@ func producerPerformanceTool() tool {
 	return tool{"This tool is used to verify the producer performance.", []option{
 		connection[0], connection[1],
 		{"topic", "<NAME>", "The topic."},
-		{"num-records", "<N>", "How many records to write."},
+		{"num-records", "<N>", "Number of records to produce."},
 		{"record-size", "<BYTES>", "Size of each record in bytes."},
 		{"payload-file", "<FILE>", "File of payloads to choose from, one per line."},
-		{"payload-delimiter", "<TEXT>", "What divides them instead; \\n by default."},
+		{"payload-delimiter", "<TEXT>", "Delimiter of the payloads in --payload-file; \\n by default."},
 		{"payload-monotonic", "", "Use increasing integers as payloads."},
 		{"throughput", "<N>", "Maximum records per second; -1 for no limit."},
-		{"command-property", "<NAME=VALUE>...", "Properties of the producer."},
+		{"command-property", "<NAME=VALUE>...", "Producer properties."},
 		{"producer-props", "<NAME=VALUE>...", "Deprecated; use --command-property and --bootstrap-server."},
 		{"producer.config", "<FILE>", "Deprecated; use --command-config."},
 		{"reporting-interval", "<MS>", "Interval between statistics; 5000 by default."},
@@ -76,7 +76,7 @@ func (c *call) measureProducer() error {
 	began := time.Now()
 	all, window := &latencies{began: began}, &latencies{began: began}
 	var failed int64
-	var mutex sync.Mutex // of these
+	var mutex sync.Mutex // guards the variables above
 	for n := int64(0); n < count && c.ctx.Err() == nil; n++ {
 		if rate > 0 {
 			wake.Sleep(c.ctx, time.Until(began.Add(time.Duration(float64(n)/float64(rate)*float64(time.Second)))))
@@ -114,7 +114,7 @@ func (c *call) measureProducer() error {
 	return nil
 }
 
-// payload returns what makes the value of a record, by its number.
+// payload returns a function that generates the value of the nth record.
 func (c *call) payload() (func(int64) []byte, error) {
 	size, err := c.number("record-size", 0)
 	if err != nil {
@@ -151,16 +151,16 @@ func (c *call) payload() (func(int64) []byte, error) {
 
 const (
 	largestRecord = 64 << 20
-	// maxLatency bounds the latencies that are told apart, in milliseconds.
+	// maxLatency is the upper bound of the latency histogram, in milliseconds.
 	maxLatency = 120_000
 )
 
-// latencies are how long records took.
+// latencies is a histogram of record latencies.
 type latencies struct {
 	began          time.Time
 	count, bytes   int64
 	total, slowest time.Duration
-	byMillis       []int64 // how many took so many milliseconds
+	byMillis       []int64 // record count by latency in milliseconds
 }
 
 func (l *latencies) add(took time.Duration, size int) {
@@ -172,7 +172,8 @@ func (l *latencies) add(took time.Duration, size int) {
 	l.byMillis[ms]++
 }
 
-// summary writes the figures as the original does, with so many digits of the records a second and the latencies.
+// summary formats the statistics like Kafka's tool, with the given number of decimals for the record rate and for the
+// latencies.
 func (l *latencies) summary(rateDigits, latencyDigits int) string {
 	seconds, count := max(time.Since(l.began).Seconds(), 0.001), float64(max(l.count, 1))
 	return fmt.Sprintf("%d records sent, %.*f records/sec (%.2f MB/sec), %.*f ms avg latency, %.*f ms max latency",
@@ -180,7 +181,7 @@ func (l *latencies) summary(rateDigits, latencyDigits int) string {
 		latencyDigits, float64(l.total.Microseconds())/1000/count, latencyDigits, float64(l.slowest.Microseconds())/1000)
 }
 
-// percentile returns the milliseconds within which so many percent of the records were written.
+// percentile returns a latency percentile in milliseconds.
 func (l *latencies) percentile(percent float64) int {
 	seen := int64(0)
 	for ms, n := range l.byMillis {

@@ -16,13 +16,14 @@ import (
 func quorumTool() tool {
 	return tool{"This tool describes kraft metadata quorum status.", slices.Concat(connection, []option{
 		{"describe", "", "Describe the metadata quorum."},
-		{"status", "", "A short summary."},
-		{"replication", "", "The replication state of each node."},
-		{"human-readable", "", "With --replication: relative times instead of timestamps."},
-		{"add-controller", "", "Make the node of --command-config a voter."},
+		{"status", "", "Show a summary of the quorum status."},
+		{"replication", "", "Show the replication state of each node."},
+		{"human-readable", "", "With --replication, print relative times instead of timestamps."},
+		{"add-controller", "", "Add the controller whose configuration is in --command-config as a voter."},
 		{"remove-controller", "", "Remove a node from the voters."},
-		{"controller-id", "<ID>", "The node to remove."}, {"i", "<ID>", "The same."},
-		{"controller-directory-id", "<ID>", "Its directory ID, as describe shows it."}, {"d", "<ID>", "The same."},
+		{"controller-id", "<ID>", "ID of the controller to remove."}, {"i", "<ID>", "Alias of --controller-id."},
+		{"controller-directory-id", "<ID>", "Directory ID of the controller to remove, as shown by describe."},
+		{"d", "<ID>", "Alias of --controller-directory-id."},
 		{"dry-run", "", "Print what would be done, and change nothing."},
 	}), func(c *call) error {
 		switch action, err := c.one("describe", "add-controller", "remove-controller"); action {

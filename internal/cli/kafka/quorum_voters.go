@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// addController makes a voter of the node whose properties are in the file of --command-config.
+// addController adds a voter to the metadata quorum. The node's configuration is read from --command-config.
 func (c *call) addController() error {
 	if !c.has("command-config") {
 		return wrong("You must supply the configuration file of the controller you are adding when using add-controller.")
@@ -68,7 +68,7 @@ func (c *call) addController() error {
 	return nil
 }
 
-// controllerEndpoints returns a node's controller listeners, also as text.
+// controllerEndpoints returns a node's controller listeners, both as request fields and as text for the output.
 func controllerEndpoints(node map[string]string) (listeners []kmsg.AddRaftVoterRequestListener, shown []string) {
 	entries := slices.Concat(config.SplitList(node["advertised.listeners"]), config.SplitList(node["listeners"]))
 	for _, name := range config.SplitList(strings.ToUpper(node["controller.listener.names"])) {

@@ -14,10 +14,11 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// readyPause is how often it is looked whether there are enough brokers.
+// readyPause is the interval between two checks of the broker count.
 const readyPause = 100 * time.Millisecond
 
-// ready is Confluent's cub (later ub) kafka-ready: it waits until there are so many brokers, and returns the exit code.
+// ready implements Confluent's cub kafka-ready (ub in later images). It waits until the given number of brokers is
+// live, and returns the exit code.
 //
 //	cub kafka-ready -b HOST:PORT BROKERS SECONDS
 func ready(ctx context.Context, args []string, io IO) int {

@@ -15,19 +15,20 @@ func reassignTool() tool {
 	return tool{"This tool helps to move topic partitions between replicas.", slices.Concat(connection, []option{
 		{"generate", "", "Generate a reassignment proposal."},
 		{"execute", "", "Start the reassignment."},
-		{"verify", "", "Show its progress, and remove the throttles once it is complete."},
+		{"verify", "", "Show the status of the reassignment, and remove the throttles once it is complete."},
 		{"cancel", "", "Cancel the reassignment."},
 		{"list", "", "List active reassignments."},
-		{"reassignment-json-file", "<FILE>", `The reassignment, as {"partitions": [{"topic": "orders", "partition": 0, ` +
-			`"replicas": [1, 2], "log_dirs": ["any", "/disk2"]}]}.`},
-		{"topics-to-move-json-file", "<FILE>", `The topics for --generate, as {"topics": [{"topic": "orders"}]}.`},
+		{"reassignment-json-file", "<FILE>", `JSON file with the reassignment, such as {"partitions": [{"topic": "orders", ` +
+			`"partition": 0, "replicas": [1, 2], "log_dirs": ["any", "/disk2"]}]}.`},
+		{"topics-to-move-json-file", "<FILE>", `JSON file with the topics for --generate, such as {"topics": [{"topic": ` +
+			`"orders"}]}.`},
 		{"broker-list", "<ID,...>", "The brokers for --generate."},
 		{"disable-rack-aware", "", "Ignore racks in the proposal."},
 		{"throttle", "<BYTES>", "Limit replication between brokers, in bytes per second."},
 		{"replica-alter-log-dirs-throttle", "<BYTES>", "Limit moves between log directories, in bytes per second."},
 		{"timeout", "<MS>", "How long to wait until a move between directories can start; 10000 by default."},
 		{"additional", "", "Execute even if reassignments are active; this also changes their throttle."},
-		{"preserve-throttles", "", "Leave the throttles as they are."},
+		{"preserve-throttles", "", "Do not modify broker or topic throttles."},
 		{"disallow-replication-factor-change", "", "Reject changes of the replication factor."},
 	}), func(c *call) error {
 		action, err := c.one("generate", "execute", "verify", "cancel", "list")
@@ -61,7 +62,7 @@ func reassignTool() tool {
 	}}
 }
 
-// move is a reassignment that is going on. replicas has those that are added and removed, too.
+// move is an ongoing reassignment. replicas includes the adding and removing replicas.
 type move struct{ replicas, adding, removing []int32 }
 
 func (c *call) moves() (map[place]move, error) {
@@ -103,12 +104,12 @@ func (c *call) listMoves() error {
 	return nil
 }
 
-// notThere is the error for a topic or partition that doesn't exist.
+// notThere returns the error for a topic or partition that doesn't exist.
 func notThere(format string, args ...any) error {
 	return exception(kerr.UnknownTopicOrPartition.Code, new(fmt.Sprintf(format, args...)))
 }
 
-// replicasOf returns the replicas of all partitions of topics, and which of the topics don't exist.
+// replicasOf returns the current assignments of the given topics, and the topics that don't exist.
 func (c *call) replicasOf(topics []string) (all assignments, missing []string, err error) {
 	all = assignments{}
 	if len(topics) == 0 {
@@ -132,7 +133,8 @@ func (c *call) replicasOf(topics []string) (all assignments, missing []string, e
 	return all, missing, nil
 }
 
-// currentOf returns the replicas that the partitions of a plan have now. All of them, and all its brokers, must exist.
+// currentOf returns the current assignments of the partitions in a plan. It fails if a partition or broker in the plan
+// doesn't exist.
 func (c *call) currentOf(p plan) (assignments, error) {
 	there, err := c.brokerIDs()
 	if err != nil {
@@ -204,7 +206,8 @@ func (c *call) executeMoves() error {
 	return c.moveToDirs(p.dirs)
 }
 
-// reassign gives partitions their replicas; nil cancels a partition's move. It returns a line for each refusal.
+// reassign sends an AlterPartitionReassignments request. A nil replica list cancels the partition's reassignment. It
+// returns one message for each partition that was rejected.
 func (c *call) reassign(wanted assignments) (refused []string, err error) {
 	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	request.AllowReplicationFactorChange = !c.has("disallow-replication-factor-change")

@@ -26,7 +26,7 @@ func sortedReplicas(m map[replica]string) []replica {
 	})
 }
 
-// brokersOf returns the brokers of replicas, in order.
+// brokersOf returns the sorted IDs of the brokers that host the replicas.
 func brokersOf(m map[replica]string) (ids []int32) {
 	for _, r := range sortedReplicas(m) {
 		ids = append(ids, r.broker)
@@ -34,7 +34,7 @@ func brokersOf(m map[replica]string) (ids []int32) {
 	return slices.Compact(ids)
 }
 
-// replicaDir is the directory that a replica is in, and the one that it is being copied to, if any.
+// replicaDir holds a replica's current log directory and its future log directory, if any.
 type replicaDir struct{ current, future string }
 
 // replicaDirs returns the directories of the replicas of the given topics, or of all if none is given. Brokers that are

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// assignments are the replicas of partitions.
+// assignments maps partitions to their replica lists.
 type assignments map[place][]int32
 
 func (a assignments) topics() []string { return sortedKeys(byTopic(sortedPlaces(a))) }
@@ -25,10 +25,10 @@ func (a assignments) brokers() []int32 {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// anyDir is the directory in a plan of a replica whose broker chooses it.
+// anyDir is the log_dirs entry that lets the broker choose the log directory.
 const anyDir = "any"
 
-// planFile is a plan as JSON.
+// planFile is the JSON format of a reassignment plan.
 type planFile struct {
 	Version    int                `json:"version"`
 	Partitions []plannedPartition `json:"partitions"`
@@ -61,7 +61,7 @@ func (a assignments) json(dirs map[replica]replicaDir) string {
 type plan struct {
 	replicas assignments
 	dirs     map[replica]string // only those that aren't anyDir
-	named    []place            // as the file lists them
+	named    []place            // in file order
 }
 
 // plan reads --reassignment-json-file.
@@ -220,7 +220,7 @@ func propose(current assignments, racks map[int32]string) (assignments, error) {
 		for len(proposed[at]) < len(current[at]) {
 			best := int32(-1)
 			for step := range brokers {
-				// Each round has another starting point, so that a broker's partitions do not all fail over to the same broker.
+				// Each round starts at a different broker, so that a broker's partitions do not all fail over to the same broker.
 				id := brokers[(i+1+i/len(brokers)+step)%len(brokers)]
 				if !slices.Contains(proposed[at], id) && (best < 0 || inRack[racks[id]] < inRack[racks[best]] ||
 					inRack[racks[id]] == inRack[racks[best]] && load[id] < load[best]) {

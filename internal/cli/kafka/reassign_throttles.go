@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The settings that throttle a reassignment. The rates belong to brokers, and the replica lists to topics.
+// The configs that throttle a reassignment. The rates are broker configs, and the replica lists are topic configs.
 const (
 	leaderRate       = "leader.replication.throttled.rate"
 	followerRate     = "follower.replication.throttled.rate"
@@ -18,7 +18,7 @@ const (
 	followerReplicas = "follower.replication.throttled.replicas"
 )
 
-// throttles are in bytes per second; negative for no limit.
+// throttles holds rates in bytes per second. A negative rate means no limit.
 type throttles struct{ betweenBrokers, betweenDirs int64 }
 
 func (c *call) throttles() (t throttles, err error) {
@@ -28,7 +28,7 @@ func (c *call) throttles() (t throttles, err error) {
 	return t, err
 }
 
-// throttle limits the copying for the partitions of a plan, and for those that are already moving.
+// throttle sets the replication throttles for the partitions in a plan and for ongoing reassignments.
 func (c *call) throttle(t throttles, p plan, current assignments, moves map[place]move) error {
 	if t.betweenBrokers < 0 && t.betweenDirs < 0 {
 		return nil
@@ -79,7 +79,7 @@ func copies(planned, current assignments, moves map[place]move) (sources, target
 	return sources, targets
 }
 
-// throttled returns the replicas of each topic in the format of its settings: PARTITION:BROKER,...
+// throttled returns each topic's replicas in the format of the throttled.replicas configs: PARTITION:BROKER,...
 func (a assignments) throttled() map[string]string {
 	all := map[string]string{}
 	for topic, partitions := range byTopic(sortedPlaces(a)) {
@@ -95,7 +95,7 @@ func (a assignments) throttled() map[string]string {
 	return all
 }
 
-// alterBrokers changes the settings of those brokers that are up.
+// alterBrokers alters the configs of the given brokers, skipping those that are down.
 func (c *call) alterBrokers(ids []int32, added map[string]string, removed []string) error {
 	up, err := c.brokerIDs()
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *call) alterBrokers(ids []int32, added map[string]string, removed []stri
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		if !slices.Contains(up, id) {
-			fmt.Fprintf(c.Err, "broker %d isn't up: its throttles stay as they are\n", id)
+			fmt.Fprintf(c.Err, "broker %d isn't up: its throttles were not changed\\n", id)
 		} else if err := c.alterResource(kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), added, removed); err != nil {
 			return err
 		}

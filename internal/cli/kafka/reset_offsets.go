@@ -19,7 +19,8 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// topicPartitions returns the partitions that --topic names; with --all-topics those that the group has offsets for.
+// topicPartitions returns the partitions selected by --topic or, with --all-topics, those for which the group has
+// committed offsets.
 func (c *call) topicPartitions(group string) (kadm.TopicsSet, error) {
 	wanted := kadm.TopicsSet{}
 	if c.has("all-topics") {
@@ -120,7 +121,7 @@ func (c *call) printPlan(groups []string, planned map[string]kadm.Offsets) {
 	}
 }
 
-// howToReset returns what finds the new offsets of a group.
+// howToReset returns a function that computes a group's new offsets for the selected reset scenario.
 func (c *call) howToReset() (func(group string) (kadm.Offsets, error), error) {
 	scenarios := []string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "shift-by", "from-file",
 		"to-current"}
@@ -160,7 +161,7 @@ func (c *call) howToReset() (func(group string) (kadm.Offsets, error), error) {
 // anyOffset is the range of all valid offsets.
 var anyOffset = offsets.Range{End: math.MaxInt64}
 
-// since returns the time that --to-datetime or --by-duration means.
+// since returns the time specified by --to-datetime or --by-duration.
 func (c *call) since() (time.Time, error) {
 	if c.has("by-duration") {
 		d, ok := config.ISODuration(c.text("by-duration"))
@@ -183,7 +184,7 @@ func (c *call) since() (time.Time, error) {
 	return time.Time{}, fmt.Errorf("java.text.ParseException: Unparseable date: %q", given)
 }
 
-// listed takes offsets from one of the brokers' lists.
+// listed returns a reset scenario that uses the result of a ListOffsets request.
 func (c *call) listed(list func(topics []string) (kadm.ListedOffsets, error)) func(string) (kadm.Offsets, error) {
 	return func(group string) (kadm.Offsets, error) {
 		wanted, err := c.topicPartitions(group)
@@ -218,7 +219,8 @@ func errNoPartitions(names []string) error {
 	return fmt.Errorf("The partitions \"%s\" do not exist", strings.Join(names, ","))
 }
 
-// moved changes the committed offsets, within what the partitions have.
+// moved returns a reset scenario that applies a function to the committed offsets and clamps the results to the valid
+// range.
 func (c *call) moved(to func(at int64) int64) func(string) (kadm.Offsets, error) {
 	return func(group string) (kadm.Offsets, error) {
 		wanted, err := c.topicPartitions(group)
@@ -249,7 +251,7 @@ func (c *call) moved(to func(at int64) int64) func(string) (kadm.Offsets, error)
 	}
 }
 
-// offsetsOfFile returns what finds the offsets of a group in --from-file.
+// offsetsOfFile returns a reset scenario that looks up a group's offsets in --from-file.
 func (c *call) offsetsOfFile() (func(string) (kadm.Offsets, error), error) {
 	rows, err := c.offsetRows()
 	return func(group string) (kadm.Offsets, error) {
@@ -261,7 +263,8 @@ func (c *call) offsetsOfFile() (func(string) (kadm.Offsets, error), error) {
 	}, err
 }
 
-// offsetRows reads --from-file: TOPIC,PARTITION,OFFSET, with several groups GROUP before it.
+// offsetRows parses --from-file. Each row is TOPIC,PARTITION,OFFSET, or GROUP,TOPIC,PARTITION,OFFSET if there are
+// several groups.
 func (c *call) offsetRows() ([][]string, error) {
 	content, err := c.planText("from-file")
 	if err != nil {
@@ -276,7 +279,7 @@ func (c *call) offsetRows() ([][]string, error) {
 	return rows, nil
 }
 
-// offsetsOfRows returns the offsets that the rows of a file have for a group.
+// offsetsOfRows returns a group's offsets from the rows of --from-file.
 func offsetsOfRows(rows [][]string, group string) (kadm.Offsets, error) {
 	offsets := kadm.Offsets{}
 	for i, row := range rows {
@@ -299,7 +302,7 @@ func offsetsOfRows(rows [][]string, group string) (kadm.Offsets, error) {
 	return offsets, nil
 }
 
-// within moves offsets that a partition doesn't have to its start or end.
+// within clamps out-of-range offsets to the partition's start or end offset.
 func (c *call) within(offsets kadm.Offsets) (kadm.Offsets, error) {
 	topics := slices.Collect(maps.Keys(offsets))
 	if len(topics) == 0 {

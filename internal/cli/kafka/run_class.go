@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// classes are the tools by the names of their Java classes, without the package: those have moved between versions.
+// classes maps Java class names to tools. The package is ignored, because classes have moved between Kafka versions.
 var classes = map[string]string{"TopicCommand": "kafka-topics", "ConsoleProducer": "kafka-console-producer",
 	"ConsoleConsumer": "kafka-console-consumer", "ConsumerGroupCommand": "kafka-consumer-groups",
 	"ConfigCommand": "kafka-configs", "BrokerApiVersionsCommand": "kafka-broker-api-versions",
@@ -21,7 +21,7 @@ var classes = map[string]string{"TopicCommand": "kafka-topics", "ConsoleProducer
 	"DelegationTokenCommand": "kafka-delegation-tokens", "StreamsResetter": "kafka-streams-application-reset",
 	"VerifiableProducer": "kafka-verifiable-producer", "VerifiableConsumer": "kafka-verifiable-consumer"}
 
-// runClass is kafka-run-class, by which scripts call tools that had no script of their own:
+// runClass implements kafka-run-class, which scripts use for tools that had no wrapper script:
 //
 //	kafka-run-class kafka.tools.GetOffsetShell --broker-list HOST:PORT --topic orders
 func runClass(ctx context.Context, args []string, io IO) int {

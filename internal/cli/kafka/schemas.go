@@ -18,10 +18,10 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// languages are the types of schemas by how the names of Confluent's formatters and readers begin.
+// languages maps the class name prefixes of Confluent's formatters and readers to schema types.
 var languages = map[string]schema.Type{"Avro": schema.Avro, "Protobuf": schema.Protobuf, "JsonSchema": schema.JSON}
 
-// withClass returns the console consumer or producer with another default for an option that names a class.
+// withClass returns the console consumer or producer with a different default formatter or reader class.
 func withClass(t tool, option, class string) tool {
 	run := t.run
 	t.run = func(c *call) error {
@@ -33,11 +33,11 @@ func withClass(t tool, option, class string) tool {
 	return t
 }
 
-// usualRegistry is where Confluent's tools look for a registry that isn't named.
+// usualRegistry is the default schema.registry.url of Confluent's tools.
 const usualRegistry = "http://localhost:8081"
 
-// registry returns the registry that the properties of a formatter or reader name; by default the local broker's, if it
-// is that of the brokers. The client must have connected.
+// registry returns a client for the schema registry in the properties of a formatter or reader. The default is the
+// local broker's registry, if it belongs to the same cluster. The client must have connected.
 func (c *call) registry(given map[string]string) (*client.Client, error) {
 	o, err := kafkaclient.RegistryOptions(given)
 	if err != nil {
@@ -52,8 +52,8 @@ func (c *call) registry(given map[string]string) (*client.Client, error) {
 	return client.New(cmp.Or(url, usualRegistry), o)
 }
 
-// schemaFormatter returns a formatter that prints keys and values as JSON, by the schemas that they name. One for
-// Avro also shows Protobuf and JSON Schema, and so on.
+// schemaFormatter returns a formatter that prints keys and values as JSON, using the schemas that their IDs refer to.
+// Each of the three formatters decodes Avro, Protobuf and JSON Schema.
 func (c *call) schemaFormatter(given map[string]string) (formatter, error) {
 	plainKeys := given["key.deserializer"] != "" && !strings.HasPrefix(given["key.deserializer"], "io.confluent.")
 	delete(given, "value.deserializer")
@@ -104,11 +104,11 @@ func (c *call) schemaFormatter(given map[string]string) (formatter, error) {
 	return f.write, nil
 }
 
-// serializer turns the text of a key or value into its bytes.
+// serializer converts the text of a key or value to bytes.
 type serializer func(text []byte) ([]byte, error)
 
-// schemaReader returns what encodes the keys and values of lines, as --line-reader and its properties say. Without a
-// reader for schemas it changes nothing. The client must have connected.
+// schemaReader returns a function that encodes a record's key and value according to --line-reader and its properties.
+// With LineMessageReader, the function does nothing. The client must have connected.
 func (c *call) schemaReader(given map[string]string) (func(*kgo.Record) error, error) {
 	language, known := languages[strings.TrimSuffix(className(c.text("line-reader")), "MessageReader")]
 	if !known {

@@ -11,11 +11,11 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// services are what cub waits for besides Kafka, with the path that answers once the service is ready.
+// services maps the other readiness commands of cub to the HTTP path that each one polls.
 var services = map[string]string{"sr-ready": "/config", "kr-ready": "/topics", "connect-ready": "/",
 	"ksql-server-ready": "/info"}
 
-// serviceReady waits until a service answers. Scripts call it in the same image, after kafka-ready:
+// serviceReady waits until an HTTP service responds. Scripts call it in the same image, after kafka-ready:
 //
 //	cub sr-ready HOST PORT SECONDS
 func serviceReady(ctx context.Context, name string, args []string) error {
@@ -40,7 +40,7 @@ func serviceReady(ctx context.Context, name string, args []string) error {
 	}
 }
 
-// answers returns nil if there is an answer without an error.
+// answers returns nil if a GET request for the URL succeeds.
 func answers(ctx context.Context, url string) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {

@@ -16,13 +16,14 @@ import (
 )
 
 // storageTool generates cluster IDs and prepares a node's first start. kbroker formats its directories itself, so
-// format only stores what Kafka's settings do not contain: the first users, and the node's part in a new cluster.
+// format only stores what the broker configuration doesn't contain: the initial SCRAM users and the initial quorum
+// options.
 func storageTool() tool {
 	const same = "The same."
 	return tool{"The Kafka storage tool.", []option{{"random-uuid", "", "Print a new cluster ID."},
 		{"format", "", "Store the options below for the node's first start."},
 		{"info", "", "Has no effect."},
-		{"config", "<FILE>", "The node's settings."}, {"c", "<FILE>", same},
+		{"config", "<FILE>", "The node's configuration file."}, {"c", "<FILE>", same},
 		{"add-scram", "<USER>", "A user to create, as SCRAM-SHA-512=[name=alice,password=secret]."}, {"S", "<USER>", same},
 		{"cluster-id", "<ID>", "The ID of the cluster. A single node ignores it."}, {"t", "<ID>", same},
 		{"standalone", "", "This node bootstraps the cluster as its only voter."}, {"s", "", same},
@@ -59,7 +60,7 @@ func (c *call) format() error {
 	}
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
-	// Scripts for Kafka's images name a file that the image would have generated from the environment.
+	// Scripts for Kafka's images pass a config file that the image would have generated from the environment.
 	if _, err := os.Stat(file); err == nil || len(users) > 0 {
 		if err := flags.Set("config", file); err != nil {
 			return err
@@ -71,7 +72,8 @@ func (c *call) format() error {
 	return c.addUsers(flags, users)
 }
 
-// addUsers stores users for the first start of the broker that flags and the environment configure.
+// addUsers stores SCRAM users, which the broker creates at its first startup. The flags and the environment identify
+// the broker.
 func (c *call) addUsers(flags *pflag.FlagSet, texts []string) error {
 	cfg, err := config.Load(flags)
 	if err != nil {
@@ -110,7 +112,7 @@ func newID() string {
 	for {
 		var id [16]byte
 		_, _ = rand.Read(id[:])
-		id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // a UUID of version 4
+		id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // a version 4 UUID
 		if s := base64.RawURLEncoding.EncodeToString(id[:]); s[0] != '-' {
 			return s
 		}

@@ -16,9 +16,9 @@ import (
 
 func streamsResetTool() tool {
 	return tool{"This tool helps to quickly reset an application in order to reprocess its data from scratch. It resets " +
-		"the offsets of input topics and deletes the internal topics. Output topics and local state stay.",
+		"the offsets of input topics and deletes the internal topics. Output topics and local state are not changed.",
 		slices.Concat(connection, []option{
-			{"application-id", "<ID>", "The application."},
+			{"application-id", "<ID>", "The Kafka Streams application.id."},
 			{"input-topics", "<NAME,...>", "Input topics, which are reset to their earliest offsets by default. Repeatable."},
 			{"intermediate-topics", "<NAME,...>", "Intermediate topics, which are reset to their latest offsets. Repeatable."},
 			{"internal-topics", "<NAME,...>", "Delete only these internal topics. Repeatable."},
@@ -73,8 +73,8 @@ func (c *call) resetApplication() error {
 	return errSaid
 }
 
-// members returns the members of a group of the classic or the consumer protocol, as a request names them that makes
-// them leave. A group that doesn't exist has none.
+// members returns the members of a classic or consumer group as entries of a LeaveGroup request. The list is empty if
+// the group doesn't exist.
 func (c *call) members(name string) (all []kmsg.LeaveGroupRequestMember, err error) {
 	g, err := kafkaclient.DescribeGroup(c.ctx, c.admin, name)
 	if err = cmp.Or(err, g.Err); errors.Is(err, kerr.GroupIDNotFound) {
@@ -83,14 +83,14 @@ func (c *call) members(name string) (all []kmsg.LeaveGroupRequestMember, err err
 	for _, m := range g.Members {
 		leaving := kmsg.LeaveGroupRequestMember{MemberID: m.ID}
 		if m.Instance != "" {
-			leaving = kmsg.LeaveGroupRequestMember{InstanceID: &m.Instance} // whoever has the instance now
+			leaving = kmsg.LeaveGroupRequestMember{InstanceID: &m.Instance} // matches any member ID
 		}
 		all = append(all, leaving)
 	}
 	return all, err
 }
 
-// endMembers refuses a group that has members, or removes them if it is forced to.
+// endMembers returns an error if the group has active members. With --force, it removes them instead.
 func (c *call) endMembers(name string) error {
 	members, err := c.members(name)
 	if err != nil {
@@ -116,15 +116,15 @@ func (c *call) endMembers(name string) error {
 	}
 	err = exception(response.ErrorCode, nil)
 	for _, m := range response.Members {
-		if m.ErrorCode != kerr.UnknownMemberID.Code { // it has left by itself
+		if m.ErrorCode != kerr.UnknownMemberID.Code { // otherwise the member had already left
 			err = cmp.Or(err, exception(m.ErrorCode, nil))
 		}
 	}
 	return err
 }
 
-// refuseActive refuses a group that isn't empty though no members were found: one of the streams protocol. Its
-// application would lose its internal topics while it runs.
+// refuseActive returns an error if the group is active although no members were found, which is the case for streams
+// groups. Otherwise the internal topics of a running application would be deleted.
 func (c *call) refuseActive(name string) error {
 	groups, err := c.admin.ListGroups(c.ctx)
 	if g, there := groups[name]; there && !slices.Contains([]string{"", "Empty", "Dead"}, g.State) {
@@ -134,7 +134,8 @@ func (c *call) refuseActive(name string) error {
 	return err
 }
 
-// resetInput sets the group's offsets of input and intermediate topics. complete says that all of them exist.
+// resetInput resets the group's offsets for the input and intermediate topics. complete reports whether all of these
+// topics exist.
 func (c *call) resetInput(topics kadm.TopicDetails) (complete bool, err error) {
 	input, between := c.list("input-topics"), c.list("intermediate-topics")
 	if len(between) > 0 {
@@ -200,12 +201,12 @@ func (c *call) resetInput(topics kadm.TopicDetails) (complete bool, err error) {
 	return complete, nil
 }
 
-// whole returns offsets only if each partition has said its own.
+// whole passes a ListOffsets result through, and returns an error if any partition failed.
 func whole(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	return listed, cmp.Or(err, listed.Error())
 }
 
-// inputOffsets returns where the application goes on in the partitions of its input.
+// inputOffsets returns the offsets at which the application will resume in its input topics.
 func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
 	starts, err := whole(c.admin.ListStartOffsets(c.ctx, topics...))
 	if err != nil {
@@ -240,7 +241,7 @@ func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
 	return offsets, nil
 }
 
-// wantedInput returns the offsets that the options ask for. exact says that the partitions have them for sure.
+// wantedInput returns the offsets for the selected reset scenario. exact reports whether they are known to be in range.
 func (c *call) wantedInput(topics []string, starts, ends kadm.ListedOffsets) (wanted kadm.Offsets, exact bool,
 	err error) {
 	switch {
@@ -290,7 +291,7 @@ func (c *call) wantedInput(topics []string, starts, ends kadm.ListedOffsets) (wa
 	return starts.Offsets(), true, nil
 }
 
-// internalTopics returns which of all topics Kafka Streams has made for the application and should go.
+// internalTopics returns the application's internal topics that are to be deleted.
 func (c *call) internalTopics(all []string) ([]string, error) {
 	form := regexp.MustCompile(`-(changelog|repartition|subscription-(registration|response)-topic|` +
 		`KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+-topic)$`)

@@ -16,13 +16,13 @@ func tokensTool() tool {
 	return tool{"This tool helps to create, renew, expire, or describe delegation tokens.", slices.Concat(connection,
 		[]option{
 			{"create", "", "Create a token."}, {"renew", "", "Renew a token."},
-			{"expire", "", "Expire a token."}, {"describe", "", "Show the tokens that the user may see."},
+			{"expire", "", "Expire a token."}, {"describe", "", "Describe the tokens that the user is authorized to see."},
 			{"owner-principal", "<TYPE:NAME>", "Owner of the token to create, or of the tokens to describe. Repeatable."},
-			{"renewer-principal", "<TYPE:NAME>", "Who else may renew the token. Repeatable."},
+			{"renewer-principal", "<TYPE:NAME>", "A principal that may renew the token. Repeatable."},
 			{"max-life-time-period", "<MS>", "Maximum lifetime of the token; -1 for the brokers' default."},
 			{"renew-time-period", "<MS>", "Time from now until the renewed token expires; -1 for the brokers' default."},
 			{"expiry-time-period", "<MS>", "Time from now until the token expires; -1 for immediately."},
-			{"hmac", "<BASE64>", "The token."},
+			{"hmac", "<BASE64>", "The HMAC of the token."},
 		}), func(c *call) error {
 		action, err := c.one("create", "renew", "expire", "describe")
 		if err != nil {
@@ -47,7 +47,7 @@ func tokensTool() tool {
 	}}
 }
 
-// principal is a user, as requests for tokens name it.
+// principal is a Kafka principal in a delegation token request.
 type principal struct{ kind, name string }
 
 func (p principal) String() string { return p.kind + ":" + p.name }
@@ -63,7 +63,7 @@ func (c *call) principals(option string) (all []principal, err error) {
 	return all, nil
 }
 
-// token is a row of the table of tokens. Its times are in ms since 1970.
+// token is a delegation token in the output table. Its timestamps are in milliseconds since the epoch.
 type token struct {
 	id                    string
 	hmac                  []byte
@@ -139,7 +139,7 @@ func (c *call) expireToken() error {
 	})
 }
 
-// moveExpiry changes when a token ends, by the period of an option.
+// moveExpiry renews or expires a token, with the time period from the given option.
 func (c *call) moveExpiry(action, option string, ask func(hmac []byte, millis int64) (int64, error)) error {
 	millis, err := c.number(option, -1)
 	if err != nil {

@@ -24,11 +24,11 @@ func topicsTool() tool {
 		{"describe", "", "Show partitions and configs."},
 		{"alter", "", "Add partitions."},
 		{"delete", "", "Delete topics."},
-		{"topic", "<NAME>", "The topic, or a regular expression for all but --create."},
+		{"topic", "<NAME>", "Topic name. Except with --create, it can be a regular expression."},
 		{"topic-id", "<ID>", "The topic to describe, by its ID."},
 		{"partitions", "<N>", "Number of partitions; the cluster's default if omitted."},
 		{"replication-factor", "<N>", "Replication factor; the cluster's default if omitted."},
-		{"replica-assignment", "<1:2,2:3>", "The brokers of each partition."},
+		{"replica-assignment", "<1:2,2:3>", "Manual replica assignment: the broker IDs of each partition."},
 		{"config", "<NAME=VALUE>", "A config of the new topic. Repeatable."},
 		{"delete-config", "<NAME>", "No longer supported: see kafka-configs. Repeatable."},
 		{"if-exists", "", "Do nothing if there is no such topic."},
@@ -79,7 +79,7 @@ func topicsTool() tool {
 	}}
 }
 
-// topicOptionsOf refuses options that belong to another action, and so would have no effect.
+// topicOptionsOf rejects options that belong to a different action and would have no effect.
 func (c *call) topicOptionsOf(action string) error {
 	if action == "alter" && c.has("config") {
 		return wrong("Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\" (To " +
@@ -166,7 +166,7 @@ func (c *call) createTopic() error {
 	return nil
 }
 
-// assignment reads the brokers of each partition, such as 1:2,2:3.
+// assignment parses a replica assignment such as 1:2,2:3.
 func assignment(s string) (all []kmsg.CreateTopicsRequestTopicReplicaAssignment, err error) {
 	for i, partition := range strings.Split(s, ",") {
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
@@ -186,7 +186,7 @@ func assignment(s string) (all []kmsg.CreateTopicsRequestTopicReplicaAssignment,
 	return all, nil
 }
 
-// matching returns the topics that --topic asks for, sorted by name.
+// matching returns the topics that match --topic, sorted by name.
 func (c *call) matching() ([]kadm.TopicDetail, error) {
 	all, err := c.admin.ListTopicsWithInternal(c.ctx)
 	if err != nil {
@@ -219,7 +219,8 @@ func (c *call) matching() ([]kadm.TopicDetail, error) {
 	return found, nil
 }
 
-// pattern reads a list of topics or expressions, which must match the whole name. Quotes around them don't count.
+// pattern compiles a list of topic names or regular expressions that must match the whole name. Surrounding quotes are
+// ignored.
 func pattern(s string) (*regexp.Regexp, error) {
 	s = strings.Trim(strings.ReplaceAll(strings.ReplaceAll(s, ",", "|"), " ", ""), `"'`)
 	if s == "" {
@@ -243,7 +244,7 @@ func (c *call) listTopics() error {
 	for _, t := range found {
 		names = append(names, t.Topic)
 	}
-	c.printf("%s\n", strings.Join(names, "\n")) // an empty line if there is none, as in the original
+	c.printf("%s\n", strings.Join(names, "\n")) // an empty line if there is none, like Kafka's tool
 	return nil
 }
 
@@ -269,7 +270,7 @@ func (c *call) addPartitions() error {
 			if err != nil {
 				return err
 			}
-			for _, a := range brokers[min(len(t.Partitions), len(brokers)):] { // the first ones are for partitions that exist
+			for _, a := range brokers[min(len(t.Partitions), len(brokers)):] { // skip the existing partitions
 				added := kmsg.NewCreatePartitionsRequestTopicAssignment()
 				added.Replicas = a.Replicas
 				one.Assignment = append(one.Assignment, added)

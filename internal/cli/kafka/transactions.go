@@ -18,20 +18,20 @@ func transactionsTool() tool {
 	return tool{"This tool is used to analyze the transactional state of producers in the cluster. It can be used to " +
 		"detect and recover from hanging transactions.", slices.Concat(connection, []option{
 		{"list", "", "List the transactional IDs."},
-		{"describe", "", "Show the transaction of --transactional-id."},
+		{"describe", "", "Describe the transaction state of --transactional-id."},
 		{"describe-producers", "", "Show the producers of a partition."},
 		{"find-hanging", "", "Find hanging transactions in --topic or --broker-id."},
 		{"abort", "", "Abort the transaction that begins at --start-offset of a partition."},
 		{"forceTerminateTransaction", "", "Abort the transaction of --transactionalId, and fence its producer."},
 		{"duration-filter", "<MS>", "List only transactions that have been open for longer than this."},
-		{"transactional-id-pattern", "<EXPRESSION>", "List only IDs that match."},
-		{"transactional-id", "<ID>", "The ID to describe."}, {"transactionalId", "<ID>", "The ID to terminate."},
-		{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "Its partition."},
+		{"transactional-id-pattern", "<EXPRESSION>", "List only transactional IDs that match this regular expression."},
+		{"transactional-id", "<ID>", "The transactional ID to describe."}, {"transactionalId", "<ID>", "The transactional ID to terminate."},
+		{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "The partition."},
 		{"broker-id", "<ID>", "Query this broker instead of the leader."},
 		{"max-transaction-timeout", "<MINUTES>", "Minutes of inactivity after which a transaction may be hanging; 15 by default."},
 		{"start-offset", "<OFFSET>", "Start offset of the transaction to abort."},
 		{"producer-id", "<ID>", "Producer ID of the transaction, instead of --start-offset."},
-		{"producer-epoch", "<N>", "Its epoch."},
+		{"producer-epoch", "<N>", "Producer epoch of the transaction."},
 		{"coordinator-epoch", "<N>", "Epoch of the transaction's coordinator."},
 	}), func(c *call) error {
 		action, err := c.one("list", "describe", "describe-producers", "find-hanging", "abort", "forceTerminateTransaction")
@@ -61,13 +61,13 @@ func transactionsTool() tool {
 	}}
 }
 
-// listing is a transactional id as a broker lists it.
+// listing is an entry of a ListTransactions response.
 type listing struct {
 	kmsg.ListTransactionsResponseTransactionState
 	coordinator int32
 }
 
-// transactions asks all brokers for their transactional ids.
+// transactions sends a ListTransactions request to all brokers.
 func (c *call) transactions(request *kmsg.ListTransactionsRequest) (all []listing, err error) {
 	for _, shard := range c.client.RequestSharded(c.ctx, request) {
 		if shard.Err != nil {
@@ -127,10 +127,10 @@ func (c *call) describeTransaction() error {
 	return nil
 }
 
-// producer is what a partition knows of one of its producers.
+// producer is the state of an active producer in a partition.
 type producer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 
-// producers asks the leaders of partitions, or the broker of --broker-id, for their producers.
+// producers sends DescribeProducers requests to the partition leaders, or to the broker given by --broker-id.
 func (c *call) producers(places []place) (map[place][]producer, error) {
 	all := map[place][]producer{}
 	if len(places) == 0 {
@@ -186,7 +186,7 @@ func (c *call) describeProducers() error {
 	return nil
 }
 
-// searched returns the partitions in which find-hanging looks.
+// searched returns the partitions that find-hanging searches.
 func (c *call) searched() ([]place, error) {
 	if !c.has("topic") && !c.has("broker-id") {
 		return nil, errors.New("The `find-hanging` command requires either --topic or --broker-id to limit the scope of " +
@@ -214,7 +214,7 @@ func (c *call) searched() ([]place, error) {
 	return sortedPlaces(replicas), err
 }
 
-// defaultQuietMinutes is the longest that brokers let a transaction be, unless they are set otherwise.
+// defaultQuietMinutes is the default of --max-transaction-timeout. It equals the default of transaction.max.timeout.ms.
 const defaultQuietMinutes = 15
 
 func (c *call) findHanging() error {
@@ -258,7 +258,8 @@ func (c *call) findHanging() error {
 	return nil
 }
 
-// coordinated returns for each partition which of the producers have it in a transaction that a coordinator knows.
+// coordinated returns, for each partition, the producers whose transaction includes it according to the transaction
+// coordinator.
 func (c *call) coordinated(producers []int64) (map[place][]int64, error) {
 	known := map[place][]int64{}
 	if len(producers) == 0 {
@@ -289,7 +290,7 @@ func (c *call) coordinated(producers []int64) (map[place][]int64, error) {
 	return known, nil
 }
 
-// toAbort returns the producer whose transaction the options name.
+// toAbort returns the producer whose transaction is specified on the command line.
 func (c *call) toAbort(at place) (p producer, err error) {
 	if !c.has("start-offset") {
 		if !c.has("producer-id") {
@@ -351,10 +352,11 @@ func (c *call) abortTransaction() error {
 	return nil
 }
 
-// abortPause is the time between two looks whether a coordinator has aborted a transaction.
+// abortPause is the retry backoff while the coordinator is aborting a transaction.
 const abortPause = 20 * time.Millisecond
 
-// terminateTransaction takes the transactional id over, as its next producer would.
+// terminateTransaction aborts the transaction and fences its producer by sending InitProducerId for the transactional
+// ID.
 func (c *call) terminateTransaction() error {
 	request := kmsg.NewPtrInitProducerIDRequest()
 	request.TransactionalID = new(c.text("transactionalId"))

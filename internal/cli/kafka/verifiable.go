@@ -19,13 +19,13 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// events prints what the verifiable clients do, one JSON object a line. Any goroutine may use it.
+// events prints the events of the verifiable clients, one JSON object per line. It is safe for concurrent use.
 type events struct {
 	mu sync.Mutex
 	c  *call
 }
 
-// print prints an event. fields are names, each followed by its value.
+// print prints an event. fields alternates between names and values.
 func (e *events) print(name string, fields ...any) {
 	line := object(append([]any{"timestamp", time.Now().UnixMilli(), "name", name}, fields...)...)
 	e.mu.Lock()
@@ -33,7 +33,7 @@ func (e *events) print(name string, fields ...any) {
 	e.c.printf("%s\n", line)
 }
 
-// object returns a JSON object that keeps its fields in order. They are names, each followed by its value.
+// object returns a JSON object that keeps its fields in order. fields alternates between names and values.
 func object(fields ...any) json.RawMessage {
 	var members []string
 	for pair := range slices.Chunk(fields, 2) {
@@ -57,15 +57,16 @@ func verifiableProducerTool() tool {
 			{"topic", "<NAME>", "The topic."},
 			{"max-messages", "<N>", "Number of records; -1, the default, for no limit."},
 			{"throughput", "<N>", "Maximum records per second; -1 for no limit."},
-			{"acks", "<-1|0|1>", "The producer's acks."},
-			{"message-create-time", "<MS>", "Timestamp of the first record, in milliseconds since 1970."},
+			{"acks", "<-1|0|1>", "Required acknowledgements (acks)."},
+			{"message-create-time", "<MS>", "Timestamp of the first record, in milliseconds since the epoch."},
 			{"value-prefix", "<N>", "Prefix of each value, separated by a dot."},
 			{"repeating-keys", "<N>", "Keys cycle from 0 up to this number."},
 			{"producer.config", "<FILE>", "Deprecated; use --command-config."},
 		}), (*call).produceVerifiably}
 }
 
-// deliveryTime is how long a verifiable record may take until it counts as failed. Java's producer waits as long.
+// deliveryTime is how long a record may remain unacknowledged before it is reported as failed. It equals the Java
+// producer's delivery.timeout.ms.
 const deliveryTime = 2 * time.Minute
 
 func (c *call) produceVerifiably() error {
@@ -95,7 +96,7 @@ func (c *call) produceVerifiably() error {
 	e, began, rate := &events{c: c}, time.Now(), numbers["throughput"]
 	var sent, acked int64
 	var open sync.WaitGroup
-	done := func(r *kgo.Record, err error) { // the client calls it for one record after the other
+	done := func(r *kgo.Record, err error) { // never called concurrently
 		defer open.Done()
 		if err != nil {
 			class := "org.apache.kafka.common.errors.TimeoutException"
@@ -123,10 +124,10 @@ func (c *call) produceVerifiably() error {
 			r.Key = strconv.AppendInt(nil, sent%keys, 10)
 		}
 		if first := numbers["message-create-time"]; first >= 0 {
-			r.Timestamp = time.UnixMilli(first + sent).Add(time.Since(began)) // each is later than the last
+			r.Timestamp = time.UnixMilli(first + sent).Add(time.Since(began)) // strictly increasing
 		}
 		open.Add(1)
-		// The client's own limit counts from a record's timestamp, which may be long ago.
+		// The client measures its own delivery timeout from the record's timestamp, which may be far in the past.
 		delivery, delivered := context.WithTimeout(ctx, deliveryTime)
 		c.client.Produce(delivery, r, func(r *kgo.Record, err error) { delivered(); done(r, err) })
 		if rate == 0 {
@@ -136,7 +137,7 @@ func (c *call) produceVerifiably() error {
 		}
 	}
 	if kafkaclient.Flush(ctx, c.client, c.Err) != nil {
-		c.client.Close() // the records that are left fail
+		c.client.Close() // fails the unacknowledged records
 	}
 	open.Wait()
 	e.print("shutdown_complete")
@@ -150,13 +151,13 @@ func verifiableConsumerTool() tool {
 		"received messages, and offsets committed) as JSON objects to STDOUT.", slices.Concat(connection, []option{
 		{"topic", "<NAME>", "The topic."},
 		{"group-id", "<NAME>", "The group."},
-		{"group-instance-id", "<ID>", "Makes it a static member."},
+		{"group-instance-id", "<ID>", "The group.instance.id, which makes the consumer a static member."},
 		{"group-protocol", "<classic|consumer>", "The group's protocol."},
 		{"group-remote-assignor", "<uniform|range>", "Server-side assignor, for the consumer protocol."},
 		{"assignment-strategy", "<CLASS>", "Assignor for the classic protocol; RangeAssignor by default."},
 		{"session-timeout", "<MS>", "Session timeout."},
 		{"max-messages", "<N>", "Number of records; -1, the default, for no limit."},
-		{"reset-policy", "<earliest|latest|none>", "Where a group without committed offsets starts."},
+		{"reset-policy", "<earliest|latest|none>", "Offset reset policy for partitions without a committed offset."},
 		{"enable-autocommit", "", "Commit periodically instead of after each poll."},
 		{"verbose", "", "Print each record."},
 		{"consumer.config", "<FILE>", "Deprecated; use --command-config."},
@@ -186,7 +187,7 @@ func (c *call) verifiableMember(given map[string]string, e *events) ([]kgo.Opt, 
 				return
 			}
 			if name == "partitions_revoked" && c.has("enable-autocommit") {
-				_ = client.CommitMarkedOffsets(ctx) // else the next owner reads some records again
+				_ = client.CommitMarkedOffsets(ctx) // otherwise the next owner would get duplicates
 			}
 			e.print(name, "partitions", partitions)
 		}
@@ -211,7 +212,7 @@ func (c *call) verifiableMember(given map[string]string, e *events) ([]kgo.Opt, 
 	return append(opts, kgo.DisableAutoCommit()), nil
 }
 
-// pollRecords is how many records Java's consumer returns at once.
+// pollRecords is the Java consumer's default max.poll.records.
 const pollRecords = 500
 
 func (c *call) consumeVerifiably() error {
@@ -250,12 +251,13 @@ func (c *call) consumeVerifiably() error {
 	c.client.Close()
 	e.print("shutdown_complete")
 	if !interrupted {
-		e.print("shutdown_requested") // as the original does when its JVM ends
+		e.print("shutdown_requested") // like the shutdown hook of Kafka's tool
 	}
 	return err
 }
 
-// account prints and commits the records of a poll, at most so many unless that is negative. It returns how many.
+// account prints and commits the records of a poll, up to most records unless most is negative. It returns their
+// number.
 func (c *call) account(e *events, fetches kgo.Fetches, most int64) (count int64) {
 	var summaries, offsets []any
 	var last []*kgo.Record

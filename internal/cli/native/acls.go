@@ -51,9 +51,9 @@ func (s *Session) aclCommand() *cobra.Command {
 	return cmd
 }
 
-var errNoAuthorizer = errors.New("ACLs are disabled because the broker has no authorizer. Restart it with " +
-	"--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, and name its " +
-	"administrators with --set super.users=User:NAME (User:ANONYMOUS for clients that don't authenticate)")
+var errNoAuthorizer = errors.New("ACLs are disabled because the broker has no authorizer. Restart it with --set " +
+	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, and specify the administrators " +
+	"with --set super.users=User:NAME (User:ANONYMOUS for clients that don't authenticate)")
 
 // aclError returns the error of a response to an ACL request, or nil.
 func aclError(code int16, message *string) error {

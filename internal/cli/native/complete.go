@@ -20,7 +20,7 @@ func (s *Session) complete(cmd *cobra.Command) {
 	}
 	for flag, kind := range map[string]string{"group": "GROUP", "from": "POSITION", "to": "POSITION",
 		"schema": "SUBJECT", "key-schema": "SUBJECT"} {
-		if f := cmd.Flags().Lookup(flag); f != nil && f.DefValue != "*" { // an ACL's --from is an address
+		if f := cmd.Flags().Lookup(flag); f != nil && f.DefValue != "*" { // for ACLs, --from is an IP address
 			_ = cmd.RegisterFlagCompletionFunc(flag, // it fails only for an unknown flag
 				func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 					return s.names(c.Context(), kind), cobra.ShellCompDirectiveNoFileComp
@@ -44,8 +44,8 @@ func (s *Session) complete(cmd *cobra.Command) {
 	}
 }
 
-// argumentKind returns the word that describes the argument after args. A last word that ends with dots is
-// repeatable. The config commands start with "topic NAME|broker [ID]".
+// argumentKind returns the usage placeholder of the argument that follows args. If the last placeholder ends with
+// "...", it is repeatable. The config commands start with "topic NAME|broker [ID]".
 func argumentKind(kinds, args []string) string {
 	i, last := len(args), kinds[len(kinds)-1]
 	switch {

@@ -22,7 +22,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// defaultBroker is the address of a broker on this machine.
+// defaultBroker is the default bootstrap address.
 const defaultBroker = "localhost:9092"
 
 // brokersVariable is the environment variable for --broker.
@@ -100,8 +100,9 @@ func (a *access) login() (*sasl.Password, error) {
 	return p, nil
 }
 
-// trust returns the TLS configuration. Without --tls-ca, any certificate is accepted on loopback, as in the program's
-// other commands, because the CA that a broker generates is in its data directory, which other users may not read.
+// trust returns the TLS configuration. Without --tls-ca, any certificate is accepted on loopback, as in the other
+// kbroker commands, because the CA that a broker generates is in its data directory, which other users may be unable to
+// read.
 func (a *access) trust() (func(host string) *tls.Config, error) {
 	if a.authority == "" {
 		return func(host string) *tls.Config { return &tls.Config{InsecureSkipVerify: config.IsLoopback(host)} }, nil

@@ -26,10 +26,10 @@ import (
 const (
 	// outputBuffer is the size of the buffer for standard output.
 	outputBuffer = 64 << 10
-	// idleTime is how long the command waits for a record before it checks whether any are left.
+	// idleTime is how long the command waits for a record before it checks whether any records remain.
 	idleTime = 250 * time.Millisecond
-	// defaultTimeout is how long the command waits for records that exist. It exceeds the 45 seconds that a group waits
-	// for a member that was killed.
+	// defaultTimeout is how long the command waits for records below the end offsets. It exceeds the default session
+	// timeout of 45 seconds, after which a group evicts a killed member.
 	defaultTimeout = time.Minute
 )
 
@@ -39,8 +39,8 @@ func (s *Session) consumeCommand() *cobra.Command {
 	r := &consumeRun{Session: s}
 	cmd := &cobra.Command{Use: "consume TOPIC", Short: "Print the records of a topic", Args: cobra.ExactArgs(1),
 		Long: "Print a topic's records up to the end offsets that it had when the command started, then exit. If the " +
-			"command cannot reach these offsets, it exits with 1. With --follow, it keeps waiting for new records.\n\n" +
-			"Keys and values that have a schema ID are decoded and printed as JSON.",
+			"command cannot reach these offsets, the exit code is 1. With --follow, it keeps waiting for new " +
+			"records.\\n\\nKeys and values that have a schema ID are decoded and printed as JSON.",
 		Example: "  kbroker consume orders\n  kbroker consume orders --from 10m --json\n" +
 			"  kbroker consume orders --group billing --follow",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -67,14 +67,14 @@ func (s *Session) consumeCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&from, "from", "start", "The `POSITION` to start at: "+positionUsage)
 	f.StringVarP(&r.group, "group", "g", "",
-		"Join this consumer `GROUP`, resume from its committed offsets, and commit what is printed.")
+		"Join this consumer `GROUP`, resume from its committed offsets, and commit the offsets of printed records.")
 	f.Int64VarP(&r.maxRecords, "count", "n", 0, "Exit after `N` records.")
 	f.BoolVarP(&r.follow, "follow", "f", false, "Keep waiting for new records.")
 	f.Int32SliceVarP(&r.only, "partition", "p", nil, "Consume only these partitions.")
 	f.Var(text.NewDurationFlag(&r.timeout, 0), "timeout",
 		"Exit if no record arrives for this long. The default is 1m, or no limit with --follow.")
 	f.StringVar(&isolation, "isolation-level", "read_uncommitted",
-		"With the `LEVEL` read_committed, skip the records of open and aborted transactions.")
+		"Isolation `LEVEL`. read_committed skips the records of open and aborted transactions.")
 	f.BoolVar(&asBytes, "bytes", false, "Don't decode keys and values with their schemas.")
 	s.addRegistryFlag(f)
 	cmd.MarkFlagsMutuallyExclusive("bytes", "registry-url")
@@ -96,12 +96,12 @@ type consumeRun struct {
 
 	schemas  *decoding
 	consumer *kgo.Client
-	count    int64 // of printed records
+	count    int64 // number of printed records
 	lastErr  error // the last retriable error
 
 	// mu guards the following fields, because the group's callbacks run concurrently with the poll loop.
 	mu sync.Mutex
-	// spans has the partitions as they were when the command started. at is the next offset to print.
+	// spans holds each partition's offset range when the command started. Its field at is the next offset to print.
 	spans map[int32]*span
 	// assigned are the partitions assigned to this member, or all without a group.
 	assigned map[int32]bool
@@ -123,17 +123,17 @@ func (r *consumeRun) run(ctx context.Context) (err error) {
 	}
 	defer r.leave()
 	if r.group != "" {
-		signal.Ignore(syscall.SIGPIPE) // a member that is killed would block the next rebalance
+		signal.Ignore(syscall.SIGPIPE) // dying without LeaveGroup would delay the next rebalance
 	}
 	if err = r.read(ctx); errors.Is(err, syscall.EPIPE) {
-		err = nil // the reader has exited, as head does
+		err = nil // standard output was closed, for example by head
 	}
 	return errors.Join(err, r.commit())
 }
 
 // prepare looks up the partitions' offsets and returns the consumer's options.
 func (r *consumeRun) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
-	// Transaction markers show that the last offsets of a partition have been consumed.
+	// Control records are needed to detect the end of a partition whose last offsets are transaction markers.
 	opts = []kgo.Opt{kgo.KeepControlRecords()}
 	ends := r.admin.ListEndOffsets
 	if r.committed {
@@ -144,7 +144,7 @@ func (r *consumeRun) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
 	}
 	if !r.follow {
 		r.timeout = cmp.Or(r.timeout, defaultTimeout)
-		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset())) // it is an error if records are deleted meanwhile
+		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset())) // fail if unread records are deleted
 	}
 	r.assigned = map[int32]bool{}
 	if r.group != "" {

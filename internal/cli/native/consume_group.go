@@ -27,7 +27,7 @@ func (r *consumeRun) membership() []kgo.Opt {
 			"them, use kbroker group reset-offsets.", r.group)
 	})
 	return []kgo.Opt{kgo.ConsumeTopics(r.topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(),
-		kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()), // most clients have one of them
+		kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()), // most clients support one of these
 		kgo.OnPartitionsRevoked(func(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
 			_ = client.CommitMarkedOffsets(ctx) // otherwise the next owner would print some records again
 			unassign(partitions)
@@ -49,7 +49,7 @@ func (r *consumeRun) onAssigned(given map[int32]kgo.Offset) (committed bool) {
 	defer r.mu.Unlock()
 	r.joined = true
 	for p, o := range given {
-		if r.spans[p] == nil { // it was added after the command started
+		if r.spans[p] == nil { // the partition was added after the command started
 			r.spans[p] = &span{}
 		}
 		s := r.spans[p]
@@ -134,6 +134,6 @@ func (r *consumeRun) commit() (err error) {
 func (r *consumeRun) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	_ = r.consumer.LeaveGroupContext(ctx) // otherwise the session times out
+	_ = r.consumer.LeaveGroupContext(ctx) // on failure, the session times out
 	r.consumer.Close()
 }

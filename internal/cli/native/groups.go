@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// group is the output of kbroker group. Lag is unknown if that of any partition is.
+// group is the output of kbroker group. Its lag is unknown if the lag of any partition is unknown.
 type group struct {
 	Name    string     `json:"name"`
 	Kind    string     `json:"kind"`
@@ -70,7 +70,7 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 			"  kbroker group reset-offsets billing orders --to '2026-03-01 14:30'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("to") {
-				if cmd.CalledAs() != "move" { // under that name, the flag has always had a default
+				if cmd.CalledAs() != "move" { // under the alias "move", --to has a default
 					return errors.New("--to is required, for example --to start, --to end or --to 2h")
 				}
 				to = "start"
@@ -89,10 +89,10 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 }
 
 // positionUsage describes the values of --from and --to.
-const positionUsage = "start, end, an offset, -N for the last N offsets of each partition, a date or time, or a " +
-	"duration before now such as 10m or 7d."
+const positionUsage = "start, end, an offset, -N (the last N offsets of each partition), a date or time, or a " +
+	"duration before now, such as 10m or 7d."
 
-// kinds are the types of groups whose offsets this command can show.
+// kinds lists the group types whose offsets this command can show.
 var kinds = []string{"classic", "consumer"}
 
 func (s *Session) listGroups(ctx context.Context, _ []string) error {
@@ -144,7 +144,7 @@ func (s *Session) describe(ctx context.Context, name string) (group, error) {
 type noGroup struct{ error }
 
 func (s *Session) missingGroup(ctx context.Context, name string) error {
-	existing, _ := s.admin.ListGroupsByType(ctx, kinds) // they only improve the message
+	existing, _ := s.admin.ListGroupsByType(ctx, kinds) // only used for suggestions
 	return noGroup{missing("group", name, existing.Groups(), "group")}
 }
 
@@ -182,7 +182,7 @@ func (s *Session) addProgress(ctx context.Context, g *group, found kafkaclient.G
 		return err
 	}
 	for topic, partitions := range owners {
-		for p := range ends[topic] { // partitions without a committed offset count, too
+		for p := range ends[topic] { // include partitions without a committed offset
 			if _, known := partitions[p]; !known && p >= 0 {
 				partitions[p] = kafkaclient.Member{}
 			}

@@ -9,14 +9,14 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// kafkaFlagNames maps the flag names of Kafka's tools to ours.
+// kafkaFlagNames maps the flag names of Kafka's tools to the equivalent kbroker flags.
 var kafkaFlagNames = map[string]string{"bootstrap-server": "broker", "bootstrap-servers": "broker", "brokers": "broker",
 	"broker-list": "broker", "command-config": "client-config", "consumer.config": "client-config",
 	"producer.config": "client-config", "replication-factor": "replicas", "config": "set", "max-messages": "count",
 	"schema-registry-url": "registry-url", "offset": "from", "to-offset": "to"}
 
-// shorthands are Kafka's flags that set one of ours to a value. %s is replaced with their own value; without it, they
-// take no value.
+// shorthands lists the flags of Kafka's tools that set a kbroker flag to a given value. In that value, %s stands for
+// the argument of the Kafka flag. If there is no %s, the Kafka flag takes no argument.
 var shorthands = []struct{ command, name, ours, value string }{
 	{"consume", "from-beginning", "from", "start"}, {"consume", "timeout-ms", "timeout", "%sms"},
 	{"reset-offsets", "to-earliest", "to", "start"}, {"reset-offsets", "to-latest", "to", "end"},
@@ -47,7 +47,7 @@ func acceptKafkaFlags(cmd *cobra.Command) {
 	})
 }
 
-// shorthand is a flag that sets another.
+// shorthand is a flag that sets another flag.
 type shorthand struct {
 	flags       *pflag.FlagSet
 	ours, value string

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// printRecord prints a record: the key if there is one, a tab and the value; or JSON.
+// printRecord prints a record as JSON, or as text: the key and a tab if there is a key, then the value.
 func (r *consumeRun) printRecord(ctx context.Context, out io.Writer, one *kgo.Record) error {
 	key, value := r.schemas.decode(ctx, one, serde.Key, one.Key), r.schemas.decode(ctx, one, serde.Value, one.Value)
 	if r.asJSON {
@@ -44,7 +44,7 @@ func readable(b []byte, d *decoded) string {
 		return "null"
 	case d != nil && d.Error == "":
 		return string(text.PrintableJSON(d.JSON))
-	case d != nil && d.JSON != nil: // only a part could be decoded, or it violates its schema
+	case d != nil && d.JSON != nil: // partially decoded, or invalid for its schema
 		return string(text.PrintableJSON(d.JSON)) + " (" + text.Printable(d.Error) + ")"
 	case d != nil:
 		return "base64:" + base64.StdEncoding.EncodeToString(b) + " (" + text.Printable(d.Error) + ")"

@@ -33,7 +33,7 @@ type record struct {
 	Value       *string    `json:"value,omitempty"`
 	ValueBase64 []byte     `json:"valueBase64,omitempty"`
 	Headers     []header   `json:"headers,omitempty"`
-	// KeyDecoded and ValueDecoded accompany the bytes of keys and values that have a schema ID.
+	// KeyDecoded and ValueDecoded are set, in addition to the raw bytes, for keys and values that have a schema ID.
 	KeyDecoded   *decoded `json:"keyDecoded,omitempty"`
 	ValueDecoded *decoded `json:"valueDecoded,omitempty"`
 }
@@ -101,7 +101,7 @@ func (s *Session) produceCommand() *cobra.Command {
 				}
 				template.Headers = append(template.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 			}
-			template.Headers = slices.Clip(template.Headers) // each record adds its own
+			template.Headers = slices.Clip(template.Headers) // each record appends its own headers
 			if cmd.Flags().Changed("key") {
 				template.Key = []byte(key)
 			}

@@ -25,8 +25,8 @@ func (a *access) addRegistryFlag(f *pflag.FlagSet) {
 		"(default: $"+registryVariable+", or the registry of the local broker).")
 }
 
-// registry returns a registry client, which must be closed. Without a URL it uses the local broker's registry, but if
-// the session has brokers, only if it belongs to their cluster.
+// registry returns a registry client, which must be closed. Without a URL, it uses the local broker's registry. If the
+// session is connected to brokers, that registry must belong to the same cluster.
 func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	settings, err := s.access.settings()
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	return client.New(url, o)
 }
 
-// decoding decodes records by their schema IDs. It looks for the registry at the first record that has one.
+// decoding decodes records by their schema IDs. It connects to the registry when it sees the first schema ID.
 type decoding struct {
 	session *Session
 	codec   *serde.Codec   // nil if records are not decoded
@@ -104,7 +104,7 @@ func (d *decoding) SchemaByGUID(ctx context.Context, guid string) (serde.Registe
 }
 
 func (d *decoding) Newest(context.Context, string) (serde.Registered, error) {
-	return serde.Registered{}, errors.ErrUnsupported // only encoding needs it
+	return serde.Registered{}, errors.ErrUnsupported // only needed for encoding
 }
 
 func (d *decoding) close() {
@@ -177,7 +177,7 @@ func (e *encoding) encode(r *kgo.Record) (err error) {
 		if *p.data, err = p.encoder.Encode(*p.data); err != nil {
 			return fmt.Errorf("the %s cannot be encoded for subject %s: %w", p.part, p.subject, err)
 		}
-		// Such a header names the schema of the record that this one was copied from.
+		// A schema header would still refer to the schema of the source record, so it is dropped.
 		r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
 			return h.Key == p.part.HeaderKey()
 		})
@@ -190,7 +190,7 @@ func explainSubject(ctx context.Context, registry *client.Client, subject string
 	if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Code != client.CodeSubjectNotFound {
 		return err
 	}
-	there, _ := registry.Subjects(ctx) // they only improve the error
+	there, _ := registry.Subjects(ctx) // only used for suggestions
 	if ofTopic := serde.Value.Subject(subject); slices.Contains(there, ofTopic) {
 		return fmt.Errorf("subject %s does not exist; did you mean %s?", subject, ofTopic)
 	}

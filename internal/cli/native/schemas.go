@@ -39,7 +39,7 @@ func (s *Session) schemaCommand() *cobra.Command {
 	show.Flags().IntVar(&id, "id", 0, "Print the schema with this `ID`.")
 	var file schemaFile
 	add := &cobra.Command{Use: "add SUBJECT FILE", Short: "Register a schema as a subject's next version",
-		Long: "Register a schema as a subject's next version. FILE is a schema, or a registry request such as " +
+		Long: "Register a schema as a subject's next version. FILE contains a schema, or a registry request body such as " +
 			`{"schema": "..."}. Use - to read standard input.`,
 		Example: "  kbroker schema add orders-value order.avsc", Args: cobra.ExactArgs(2),
 		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
@@ -47,7 +47,7 @@ func (s *Session) schemaCommand() *cobra.Command {
 		})}
 	add.Flags().BoolVar(&file.normalize, "normalize", false, "Normalize the schema before registering it.")
 	check := &cobra.Command{Use: "check SUBJECT FILE", Args: cobra.ExactArgs(2),
-		Short: "Check a schema's compatibility with a subject; exit with 1 if it is incompatible", Example: "  kbroker schema check orders-value order.avsc",
+		Short: "Check whether a schema is compatible with a subject (exit code 1 if not)", Example: "  kbroker schema check orders-value order.avsc",
 		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
 			return s.checkSchema(ctx, registry, args[0], args[1], file)
 		})}
@@ -55,7 +55,7 @@ func (s *Session) schemaCommand() *cobra.Command {
 		c.Flags().StringVar(&file.kind, "type", "",
 			"Schema `TYPE`: avro, protobuf or json (default: detected from the file's name and content).")
 		c.Flags().StringArrayVar(&file.references, "reference", nil,
-			"A schema that it references, as `NAME=SUBJECT[:VERSION]`. Repeatable.")
+			"A schema reference, as `NAME=SUBJECT[:VERSION]`. Repeatable.")
 	}
 	cmd.AddCommand(list, show, add, check)
 	s.access.addLoginFlags(cmd.PersistentFlags())
@@ -76,7 +76,7 @@ func (s *Session) withRegistry(do func(context.Context, *client.Client, []string
 	}
 }
 
-// subjectsAtOnce bounds the concurrent requests for subjects.
+// subjectsAtOnce is the maximum number of concurrent subject requests.
 const subjectsAtOnce = 2
 
 func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ []string) error {
@@ -99,7 +99,7 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 			v, err := registry.Version(ctx, name, client.Latest)
 			all[i] = (subject{name, v.Version, v.ID, v.Type})
 			if errors.Is(err, serde.ErrNotFound) {
-				return nil // it was deleted meanwhile
+				return nil // the subject was deleted concurrently
 			}
 			return err
 		})
@@ -188,7 +188,7 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	}
 	kind := f.kind
 	if body, ok := catalog.ParseRequestBody(d.Text); ok {
-		encoded, _ := json.Marshal(body) // it was JSON
+		encoded, _ := json.Marshal(body) // it was parsed from JSON
 		if err := json.Unmarshal(encoded, &d); err != nil {
 			return d, fmt.Errorf("%s looks like a registry request, but cannot be read: %w", path, err)
 		}
@@ -249,7 +249,7 @@ func hasNoKeywords(content string) bool {
 	return !slices.ContainsFunc(keywords, func(keyword string) bool { return top[keyword] != nil })
 }
 
-// reference reads NAME=SUBJECT:VERSION. Without a version it is the subject's latest.
+// reference parses NAME=SUBJECT:VERSION. The default is the subject's latest version.
 func reference(ctx context.Context, registry *client.Client, given string) (r client.Reference, err error) {
 	if r.Name, r.Subject, _ = strings.Cut(given, "="); r.Name == "" || r.Subject == "" {
 		return r, fmt.Errorf("%q must be NAME=SUBJECT or NAME=SUBJECT:VERSION", given)
@@ -306,7 +306,7 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 	if !verdict.Compatible {
 		return s.incompatible(ctx, registry, subject, verdict)
 	}
-	// Anything is compatible with a mistyped name.
+	// Any schema is compatible with a subject that doesn't exist, so point out a possible typo.
 	if _, err := registry.Versions(ctx, subject); errors.Is(err, serde.ErrNotFound) {
 		s.remark("This would be the first version: %v", explainSubject(ctx, registry, subject, err))
 	}
@@ -319,7 +319,7 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 
 // incompatible prints why a subject rejects a schema, and returns the error.
 func (s *Session) incompatible(ctx context.Context, registry *client.Client, subject string, v client.Verdict) error {
-	// Registries add the whole old schema and their settings to the reasons.
+	// Drop the previous schema and the compatibility settings, which registries append to the reasons.
 	reasons := slices.DeleteFunc(append([]string{}, v.Reasons...), func(reason string) bool {
 		return strings.HasPrefix(reason, "{oldSchema:") || strings.HasPrefix(reason, "{validateFields:") ||
 			strings.HasPrefix(reason, "{compatibility:")

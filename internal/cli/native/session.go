@@ -34,7 +34,7 @@ type Session struct {
 	admin  *kadm.Client
 }
 
-// Commands returns the commands. ofConfig are subcommands for the program's own config command.
+// Commands returns the commands. ofConfig holds the subcommands of kbroker config.
 func Commands(in io.Reader, out io.Writer) (commands []*cobra.Command, ofConfig []*cobra.Command) {
 	s := &Session{In: in, Out: out}
 	commands = []*cobra.Command{s.topicCommand(), s.produceCommand(), s.consumeCommand(), s.groupCommand(), s.aclCommand()}

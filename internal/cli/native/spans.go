@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// span is a partition's start and end offset at one moment, and a position between them.
+// span is a snapshot of a partition's start and end offsets, with a position between them.
 type span struct{ start, at, end int64 }
 
 // offsetLister lists one offset for each partition of the topics.

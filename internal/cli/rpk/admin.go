@@ -70,14 +70,15 @@ func (c *call) callAdmin(method, path string, body, response any) error {
 		}
 		if status != http.StatusOK {
 			var problem struct{ Message string }
-			_ = json.Unmarshal(content, &problem) // else it is text
+			_ = json.Unmarshal(content, &problem) // the body may be plain text
 			return fmt.Errorf("%s: %s", url, cmp.Or(problem.Message, strings.TrimSpace(string(content))))
 		}
 		decoder := json.NewDecoder(bytes.NewReader(content))
 		decoder.UseNumber()
 		return decoder.Decode(response)
 	}
-	return fmt.Errorf("can't reach the Admin API; name it with -X admin.hosts=HOST:PORT: %w", errors.Join(failures...))
+	return fmt.Errorf("can't reach the Admin API; specify its address with -X admin.hosts=HOST:PORT: %w",
+		errors.Join(failures...))
 }
 
 func (c *call) requestAdmin(method, url string, settings map[string]string, body []byte) (int, []byte, error) {
@@ -169,7 +170,7 @@ func (c *call) configCommand() *cobra.Command {
 	return group("config", "Get and set cluster properties", get, set)
 }
 
-// setProperties takes PROPERTY VALUE, or any number of PROPERTY=VALUE.
+// setProperties accepts PROPERTY VALUE, or any number of PROPERTY=VALUE.
 func (c *call) setProperties(args []string) error {
 	if len(args) == 2 && !strings.Contains(args[0], "=") {
 		args = []string{args[0] + "=" + args[1]}

@@ -17,14 +17,14 @@ import (
 	"github.com/kbroker/kbroker/internal/redpanda"
 )
 
-// maxConfigFile is the size of the largest redpanda.yaml or .bootstrap.yaml.
+// maxConfigFile is the maximum size of redpanda.yaml or .bootstrap.yaml.
 const maxConfigFile = 1 << 20
 
 // handledByScript lists the properties that the image's start script reads itself.
 var handledByScript = []string{"enable_sasl"}
 
-// bootstrapCommand returns the command with which the image's start script translates Redpanda's cluster properties.
-// It prints one KAFKA_ variable per line. Whatever it can't translate gets a warning, and the broker starts.
+// bootstrapCommand returns the command with which the image's start script translates Redpanda's cluster properties. It
+// prints one KAFKA_ variable per line. It prints a warning for each property that it can't translate, but doesn't fail.
 func (c *call) bootstrapCommand() *cobra.Command {
 	return &cobra.Command{Use: "bootstrap-variables DIRECTORY [PROPERTY=VALUE]...", Hidden: true,
 		Args: cobra.MinimumNArgs(1), Run: func(_ *cobra.Command, args []string) {
@@ -49,12 +49,12 @@ func (c *call) bootstrapCommand() *cobra.Command {
 		}}
 }
 
-// bootstrapProperties merges the cluster properties of redpanda.yaml, .bootstrap.yaml and the --set options. The last
-// one wins.
+// bootstrapProperties merges the cluster properties of redpanda.yaml, .bootstrap.yaml and the --set options. Later
+// sources take precedence.
 func (c *call) bootstrapProperties(directory string, options []string) map[string]any {
 	properties := map[string]any{}
 	for property, node := range entries(entries(c.readYAML(filepath.Join(directory, "redpanda.yaml")))["redpanda"]) {
-		if _, known := redpanda.Setting(property); known { // most are properties of the node
+		if _, known := redpanda.Setting(property); known { // most are node properties
 			properties[property] = valueOf(node)
 		}
 	}

@@ -39,7 +39,7 @@ func (c *call) infoCommand() *cobra.Command {
 	return cmd
 }
 
-// brokerRows returns the table of brokers. The controller has a star.
+// brokerRows returns the table of brokers. The controller is marked with an asterisk.
 func brokerRows(m kadm.Metadata) table {
 	rows := table{{"ID", "HOST", "PORT"}}
 	if slices.ContainsFunc(m.Brokers, func(b kadm.BrokerDetail) bool { return b.Rack != nil }) {

@@ -27,7 +27,7 @@ type consuming struct {
 	expressions, committed, pretty, metaOnly bool
 
 	formatter *kgo.RecordFormatter // nil for JSON
-	// left has the partitions whose end hasn't been reached. It is nil if there is no end.
+	// left has the partitions whose end hasn't been reached. It is nil if --offset has no upper bound.
 	left  map[topicPartition]*span
 	count int
 }
@@ -93,7 +93,7 @@ func (r *consuming) options(topics []string) ([]kgo.Opt, error) {
 	return append(opts, kgo.ConsumePartitions(wanted)), err
 }
 
-// idleTime is how long the command waits for a record before it checks whether any are left before the end.
+// idleTime is how long the command waits for a record before it checks whether any records remain below the end offset.
 const idleTime = 500 * time.Millisecond
 
 func (r *consuming) done() bool {
@@ -113,7 +113,7 @@ func (r *consuming) run(topics []string) (err error) {
 	if err := r.connect(opts...); err != nil {
 		return err
 	}
-	signal.Ignore(syscall.SIGPIPE) // a member that is killed would block its group's next rebalance
+	signal.Ignore(syscall.SIGPIPE) // dying without LeaveGroup would delay the next rebalance
 	for err == nil && !r.done() && r.ctx.Err() == nil {
 		wait, cancel := context.WithTimeout(r.ctx, idleTime)
 		fetches := r.client.PollFetches(wait)
@@ -124,7 +124,7 @@ func (r *consuming) run(topics []string) (err error) {
 		}
 	}
 	if errors.Is(err, syscall.EPIPE) {
-		err = nil // the reader has exited, as head does
+		err = nil // standard output was closed, for example by head
 	}
 	if r.group != "" {
 		ctx, cancel := kafkaclient.Finishing(r.ctx)
@@ -172,7 +172,7 @@ func (r *consuming) skipGaps(topics []string) {
 	}
 }
 
-// write prints the records of a poll. They count as read once they are written.
+// write prints the records of a poll. They count as consumed once they are printed.
 func (r *consuming) write(fetches kgo.Fetches) error {
 	var out []byte
 	var read []*kgo.Record

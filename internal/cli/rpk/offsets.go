@@ -17,7 +17,7 @@ import (
 // bound is where reading starts or ends in each partition.
 type bound struct {
 	kind boundKind
-	// n is a number of records, an offset, or a time in ms since 1970.
+	// n is a number of records, an offset, or a timestamp in milliseconds since the epoch.
 	n int64
 }
 
@@ -25,7 +25,7 @@ type boundKind int
 
 const (
 	afterStart boundKind = iota
-	afterEnd             // with a negative number, before it
+	afterEnd             // before the end, if n is negative
 	atOffset
 	atTime
 	never
@@ -73,7 +73,7 @@ func parseRange(s string, now time.Time) (from, to bound, err error) {
 	return from, to, nil
 }
 
-// parseTime parses seconds or ms since 1970, a date, a time in UTC, or a duration from now.
+// parseTime parses a Unix timestamp in seconds or milliseconds, a date, a time in UTC, or a duration from now.
 func parseTime(s string, now time.Time) (at time.Time, absolute bool, err error) {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil && len(s) == 13 {
 		return time.UnixMilli(n), true, nil
@@ -109,7 +109,7 @@ type topicPartition struct {
 	partition int32
 }
 
-// span is what is left to read of a partition.
+// span is the offset range that remains to be consumed in a partition.
 type span struct{ at, end int64 }
 
 // spans returns the offsets between two bounds in the given partitions of topics, or in all if only is empty.

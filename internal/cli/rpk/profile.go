@@ -40,7 +40,7 @@ var otherServices = []string{"admin.", "registry.", "cloud.", "globals."}
 // profile has the connection flags.
 type profile struct {
 	flags    *pflag.FlagSet
-	assigned []string // of -X
+	assigned []string // the values of -X
 }
 
 func (p *profile) addFlags(f *pflag.FlagSet) {
@@ -56,7 +56,7 @@ func (p *profile) addFlags(f *pflag.FlagSet) {
 	f.BoolP("verbose", "v", false, "Has no effect.")
 }
 
-// flagAliases maps the other names that scripts use for flags.
+// flagAliases maps alternative flag names that scripts use to the canonical names.
 func flagAliases(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 	return pflag.NormalizedName(cmp.Or(map[string]string{"broker": "brokers", "config": "topic-config",
 		"hosts": "api-urls"}[name], name))
@@ -107,7 +107,7 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 	return s, err
 }
 
-// maxCAFile is the size of the largest file with CA certificates.
+// maxCAFile is the maximum size of a CA file.
 const maxCAFile = 1 << 20
 
 // encryption returns the TLS configuration, or nil if TLS is disabled.

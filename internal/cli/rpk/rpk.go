@@ -61,7 +61,7 @@ func Call(ctx context.Context, args []string, in io.Reader, out, errs io.Writer)
 	return 1
 }
 
-// group returns a command that only has subcommands. It rejects those of rpk that aren't implemented.
+// group returns a command that only has subcommands. It rejects the rpk subcommands that aren't implemented.
 func group(name, about string, commands ...*cobra.Command) *cobra.Command {
 	var names []string
 	for _, c := range commands {
@@ -70,7 +70,7 @@ func group(name, about string, commands ...*cobra.Command) *cobra.Command {
 		}
 	}
 	cmd := &cobra.Command{Use: name, Short: about, Args: cobra.ArbitraryArgs,
-		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // the missing command is the better error
+		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // report the unknown command, not its flags
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cmd.Help()
@@ -109,7 +109,7 @@ func (c *call) connected(do func(args []string) error) func(*cobra.Command, []st
 	}
 }
 
-// table is rows of cells.
+// table holds the rows of an output table.
 type table [][]any
 
 func (t *table) add(cells ...any) { *t = append(*t, cells) }
@@ -129,13 +129,13 @@ func (c *call) print(t table) {
 	_ = w.Flush() // a closed pipe is not an error
 }
 
-// section is a part of an output.
+// section is a titled part of a command's output.
 type section struct {
 	title string
 	rows  table
 }
 
-// printSections prints parts of an output, with their titles if there are several.
+// printSections prints sections. Titles are printed only if there are several sections.
 func (c *call) printSections(sections []section) {
 	for _, s := range sections {
 		if len(sections) > 1 {

@@ -58,8 +58,8 @@ func (c *call) createCommand() *cobra.Command {
 	return cmd
 }
 
-// named returns the topics that the arguments name, or match if they are regular expressions. Topics that don't exist
-// have an error.
+// named returns the topics specified by the arguments, which are names or regular expressions. The entry of a topic
+// that doesn't exist has an error.
 func (c *call) named(args []string, expressions bool) ([]kadm.TopicDetail, error) {
 	if !expressions {
 		found, err := c.admin.ListTopicsWithInternal(c.ctx, args...)

@@ -1,4 +1,4 @@
-// Package awsauth finds AWS credentials for Amazon MSK with the AWS SDK. Only the program imports it.
+// Package awsauth finds AWS credentials for Amazon MSK with the AWS SDK. Only cmd/kbroker imports it.
 package awsauth
 
 import (

@@ -1,5 +1,5 @@
-// Package balance plans the placement of existing partitions. It is a core: it has no I/O, clock or randomness, and its
-// plans depend only on their arguments.
+// Package balance plans the placement of existing partitions. It has no I/O, clock or randomness, and its plans depend
+// only on their arguments.
 //
 // A plan changes each partition at most once. Rebalance and Evacuate never lower a partition's fault tolerance: it
 // keeps its replication factor, spans at least as many racks, and has no more replicas in one rack than before.
@@ -18,7 +18,7 @@ type Broker struct {
 	Unavailable bool
 }
 
-// Partition is a partition and its replicas, the preferred leader first.
+// Partition is a partition with its replica list, which starts with the preferred leader.
 type Partition struct {
 	Topic     string
 	Partition int32
@@ -41,7 +41,7 @@ func (m Move) Added() []int32 {
 // BytesToCopy returns how much data the move copies.
 func (m Move) BytesToCopy() int64 { return int64(len(m.Added())) * m.Bytes }
 
-// Load is what a broker hosts. Leaders counts the partitions whose preferred leader it is.
+// Load summarizes the replicas on a broker. Leaders is the number of partitions for which it is the preferred leader.
 type Load struct {
 	Replicas, Leaders int
 	Bytes             int64
@@ -71,7 +71,7 @@ func Loads(partitions []Partition, moves []Move) map[int32]Load {
 	return loads
 }
 
-// node is a broker while a plan is being made.
+// node is the planner's working state for a broker.
 type node struct {
 	Broker
 	hosted  []*placed // in no particular order
@@ -80,13 +80,13 @@ type node struct {
 	cursor  int // where the next search in hosted starts
 }
 
-// placed is a partition while a plan is being made.
+// placed is the planner's working state for a partition.
 type placed struct {
 	*Partition
 	now []int32
 }
 
-// layout is the cluster while a plan is being made.
+// layout is the planner's working state for the cluster.
 type layout struct {
 	nodes      map[int32]*node
 	available  []*node // by ID
@@ -107,7 +107,7 @@ func newLayout(brokers []Broker, partitions []Partition) *layout {
 		p := &placed{&partitions[i], slices.Clone(partitions[i].Replicas)}
 		l.partitions = append(l.partitions, p)
 		for _, id := range p.now {
-			if n := l.nodes[id]; n != nil { // nil: the broker was unregistered with its replicas
+			if n := l.nodes[id]; n != nil { // nil if the broker is no longer registered
 				n.add(p)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 // NoTargetError reports a replica that cannot leave its broker without lowering its partition's fault tolerance.
 type NoTargetError struct {
 	Partition Partition
-	// LosesRack is true if there is a broker for the replica, but only in a rack that has as many already.
+	// LosesRack is true if target brokers exist, but moving the replica to any of them would reduce rack diversity.
 	LosesRack bool
 }
 
@@ -35,7 +35,7 @@ func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move
 	affected := slices.DeleteFunc(slices.Clone(l.partitions), func(p *placed) bool {
 		return !slices.ContainsFunc(p.now, isLeaving)
 	})
-	// The largest go first, so that the small ones can even out what remains.
+	// Move the largest partitions first, so that the small ones can correct the remaining imbalance.
 	slices.SortStableFunc(affected, func(a, b *placed) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	for _, p := range affected {
 		for _, id := range p.Replicas {
@@ -53,7 +53,8 @@ func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move
 	return l.moves(), nil
 }
 
-// targetFor returns the broker that takes over a replica: in a rack without one if possible, and else the lightest.
+// targetFor chooses the target broker for a replica. It prefers a rack that has no replica of the partition, then the
+// least loaded broker.
 func (l *layout) targetFor(p *placed, from int32) (*node, error) {
 	free := slices.DeleteFunc(slices.Clone(l.available), func(n *node) bool { return slices.Contains(p.now, n.ID) })
 	allowed := slices.DeleteFunc(slices.Clone(free), func(n *node) bool { return !l.mayMove(p, from, n) })

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// evenLeaders reorders the replicas of the given partitions, so that the available brokers are the preferred leaders of
-// equally many, as far as their replicas allow.
+// evenLeaders reorders the replicas of the given partitions, to distribute preferred leadership as evenly as possible
+// across the available brokers.
 func (l *layout) evenLeaders(reorderable []*placed) {
 	count, led := map[int32]int{}, map[int32][]*placed{}
 	for _, p := range l.partitions {
@@ -54,9 +54,9 @@ type handover struct {
 	to        int32
 }
 
-// leaderChain returns the shortest chain of handovers that takes one leadership from start to a broker with at least
-// two fewer, or nil if there is none. The brokers in between keep their counts. Of the nearest such brokers it picks
-// the one with the fewest.
+// leaderChain returns the shortest chain of handovers that moves one leadership from start to a broker that leads at
+// least two fewer partitions, or nil if there is none. The leader counts of the intermediate brokers don't change.
+// Among equally short chains, it picks the one that ends at the broker with the fewest leaders.
 func (l *layout) leaderChain(start int32, count map[int32]int, led map[int32][]*placed) (chain []handover) {
 	via := map[int32]*placed{start: nil}
 	for level := []int32{start}; len(level) > 0; {

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// Two brokers have equal bytes if they differ by less than byteTolerancePercent of the larger amount, or by less
-	// than minByteGap. Sizes change all the time, and a second rebalance should find nothing to do.
+	// Two brokers count as balanced if their disk usage differs by less than byteTolerancePercent of the larger amount, or
+	// by less than minByteGap. Sizes change all the time, and a second rebalance should find nothing to do.
 	byteTolerancePercent = 10
 	minByteGap           = 16 << 20
 	// maxCandidates is how many movable replicas of a broker are compared for one move. It keeps planning fast with
@@ -15,18 +15,19 @@ const (
 	maxCandidates = 128
 )
 
-// Rebalance returns the moves that even out the available brokers. Its goals, the most important first:
+// Rebalance returns the moves that balance the available brokers. Its goals are, in order of priority:
 //
 //  1. Each partition spans as many racks as it can.
-//  2. No broker has two replicas more than another that could take one of them.
-//  3. Bytes are even, as far as moving or swapping single replicas helps enough to be worth the copy.
-//  4. The numbers of preferred leaders are as even as the replicas allow. That copies nothing.
+//  2. Replica counts differ by at most one between brokers that can exchange replicas.
+//  3. Disk usage is balanced, as long as the gain from moving or swapping a replica justifies copying it.
+//  4. Preferred leaders are distributed as evenly as the replica lists allow. This step copies no data.
 //
 // Every move serves one of these goals, and goes from a broker with a surplus directly to one with a deficit.
 func Rebalance(brokers []Broker, partitions []Partition) []Move {
 	l := newLayout(brokers, partitions)
 	l.spreadOverRacks()
-	// Each pass lowers the sum of the squared replica counts, or keeps it and lowers that of the bytes, so this ends.
+	// Each pass lowers the sum of the squared replica counts, or leaves it unchanged and lowers the sum of the squared
+	// sizes, so the loop terminates.
 	for changed := true; changed; {
 		changed = l.evenOut(lighter, l.moveForCount)
 		changed = l.evenOut(fewerBytes, l.moveForBytes) || changed
@@ -35,7 +36,7 @@ func Rebalance(brokers []Broker, partitions []Partition) []Move {
 	return l.moves()
 }
 
-// spreadOverRacks moves replicas that share a rack to racks without one.
+// spreadOverRacks moves replicas that share a rack to racks that have no replica of the partition.
 func (l *layout) spreadOverRacks() {
 	for _, p := range l.partitions {
 		for range p.now {
@@ -61,8 +62,8 @@ func (l *layout) spreadOverRacks() {
 
 func fewerBytes(a, b *node) int { return cmp.Or(cmp.Compare(a.bytes, b.bytes), lighter(a, b)) }
 
-// evenOut calls step for pairs of brokers, the most unequal first, until it has failed for every pair. It reports
-// whether any step succeeded.
+// evenOut calls step for pairs of brokers, starting with the largest imbalance, until it has failed for every pair. It
+// reports whether any step succeeded.
 func (l *layout) evenOut(order func(a, b *node) int, step func(from, to *node) bool) (changed bool) {
 	nodes, failed := slices.Clone(l.available), map[[2]*node]bool{}
 	stepOnce := func() bool {
@@ -99,8 +100,9 @@ func (l *layout) movable(from, to *node) (found []*placed) {
 	return found
 }
 
-// moveForCount moves a replica if one broker has at least two more than the other. It picks the size that evens out
-// their bytes too, and among similar sizes the topic that is most uneven between them.
+// moveForCount moves a replica if one broker has at least two more than the other. It prefers a replica whose size also
+// balances their disk usage. Among similar sizes, it prefers the topic that is most unevenly distributed between the
+// two.
 func (l *layout) moveForCount(from, to *node) bool {
 	surplus := len(from.hosted) - len(to.hosted)
 	if surplus < 2 {
@@ -125,14 +127,15 @@ func (l *layout) moveForCount(from, to *node) bool {
 	return true
 }
 
-// moveForBytes narrows the gap in bytes between two brokers, without making their replica counts less even: it moves a
-// replica to the broker that has fewer, or swaps a large one for a small one.
+// moveForBytes reduces the difference in disk usage between two brokers without unbalancing their replica counts. It
+// either moves a replica to the broker with fewer replicas, or swaps a large replica for a small one.
 func (l *layout) moveForBytes(from, to *node) bool {
 	gap := from.bytes - to.bytes
 	if gap < max(from.bytes/100*byteTolerancePercent, minByteGap) {
 		return false
 	}
-	// The replicas that matter are the largest that fit and the smallest, so they are searched in order of size.
+	// The best candidates are the largest replicas that fit into the gap and the smallest ones to swap back, so both lists
+	// are sorted by size.
 	bySize := func(a, b *node) []*placed {
 		list := slices.DeleteFunc(slices.Clone(a.hosted), func(p *placed) bool { return !l.mayMove(p, a.ID, b) })
 		slices.SortStableFunc(list, func(p, q *placed) int { return cmp.Compare(p.Bytes, q.Bytes) })
@@ -140,7 +143,7 @@ func (l *layout) moveForBytes(from, to *node) bool {
 	}
 	back := bySize(to, from)
 	if len(from.hosted) > len(to.hosted) {
-		back = slices.Insert(back, 0, nil) // nothing needs to come back
+		back = slices.Insert(back, 0, nil) // a plain move, without a swap
 	}
 	var bestOut, bestBack *placed
 	var bestGain int64
@@ -154,7 +157,7 @@ func (l *layout) moveForBytes(from, to *node) bool {
 			return cmp.Compare(p.Bytes, n)
 		})
 		for _, large := range out[max(at-1, 0):min(at+1, len(out))] {
-			// The gain is how much the gap shrinks, less half of what is copied for that.
+			// The gain is the reduction of the gap, minus half of the bytes that must be copied.
 			gain := gap - abs(gap-2*(large.Bytes-smallBytes)) - (large.Bytes+smallBytes)/2
 			if gain > bestGain {
 				bestOut, bestBack, bestGain = large, small, gain

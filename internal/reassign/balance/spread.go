@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Spread returns moves that give the partitions of the wanted topics this many replicas, if they have fewer. New
-// replicas go to racks without one first, then to the brokers with the fewest replicas. Existing replicas stay.
-// Preferred leaders are spread evenly.
+// Spread returns moves that raise the replication factor of the selected topics to the given value. New replicas go
+// first to racks that have no replica of the partition, then to the brokers with the fewest replicas. Existing replicas
+// are not moved. Preferred leaders are spread evenly.
 func Spread(brokers []Broker, all []Partition, wanted func(topic string) bool, replicas int) (moves []Move) {
 	byID := map[int32]Broker{}
 	for _, b := range brokers {

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// maxBodyBytes is the size of the largest request.
+	// maxBodyBytes is the maximum size of a request body.
 	maxBodyBytes = 64 << 10
-	// maxListedPartitions is how many partitions a health overview names in each list, as in Redpanda.
+	// maxListedPartitions is the maximum length of each partition list in a health overview, as in Redpanda.
 	maxListedPartitions = 128
 )
 
@@ -32,7 +32,7 @@ type Node interface {
 // API has the handlers. The caller routes and authorizes requests.
 type API struct {
 	Static *config.Static
-	// Ready returns the node, its ID and the controller's. node is nil unless the broker is ready.
+	// Ready returns the node, its ID and the controller's ID. node is nil unless the broker is ready.
 	Ready func() (node Node, id, controller int32)
 }
 
@@ -109,7 +109,7 @@ func healthOf(img *metadata.Image, controller int32) redpanda.Health {
 	return h
 }
 
-// GetConfig serves GET /v1/cluster_config: the properties that have a broker setting.
+// GetConfig serves GET /v1/cluster_config. It returns the properties that map to a Kafka broker config.
 func (a *API) GetConfig(w http.ResponseWriter, _ *http.Request) {
 	node, id, _ := a.ready(w)
 	if node == nil {
@@ -121,7 +121,7 @@ func (a *API) GetConfig(w http.ResponseWriter, _ *http.Request) {
 	for _, property := range redpanda.Properties() {
 		key, _ := redpanda.Setting(property)
 		value := layers.Effective(config.Broker, key.Name)
-		switch key.Name { // these have defaults that come from elsewhere
+		switch key.Name { // these defaults are derived from other configs
 		case "log.retention.ms":
 			value = layers.Effective(config.Topic, "retention.ms")
 		case "log.roll.ms":
@@ -167,7 +167,7 @@ func (a *API) PutConfig(w http.ResponseWriter, r *http.Request) {
 	respond(w, http.StatusOK, redpanda.ConfigResult{Version: node.Image().Index, Ignored: ignored})
 }
 
-// changesOf translates a patch. ignored lists the properties that need no setting.
+// changesOf translates a patch. ignored lists the properties that are accepted but have no effect.
 func changesOf(patch redpanda.ConfigPatch) (changes []metadata.ConfigChange, ignored []string, err error) {
 	values := map[string]any{}
 	maps.Copy(values, patch.Upsert)
