@@ -31,17 +31,18 @@ const (
 type access struct {
 	// listeners are the listeners in the command's own flags and configuration file.
 	listeners []config.Listener
-	// elsewhere is set if --http was given without --listen, in which case listeners may describe a different broker.
-	elsewhere bool
+	// listenersUnknown is set if --http was given without --listen, in which case listeners may describe a different
+	// broker.
+	listenersUnknown bool
 	// protocol is the security.protocol of --command-config, or nil without that file.
-	protocol *config.Protocol
-	login    *sasl.Password // nil without SASL
-	tls      func(address string) *tls.Config
+	protocol    *config.Protocol
+	credentials *sasl.Password // nil without SASL
+	tls         func(address string) *tls.Config
 }
 
 // newAccess uses the Kafka client properties in file, or else the first user of --user and --user-file.
 func newAccess(cfg *config.Config, file string) (access, error) {
-	a := access{listeners: cfg.Listeners, elsewhere: isDefault(cfg, "listen") && !isDefault(cfg, "http"),
+	a := access{listeners: cfg.Listeners, listenersUnknown: isDefault(cfg, "listen") && !isDefault(cfg, "http"),
 		tls: func(address string) *tls.Config { return askingTLS(cfg, address) }}
 	if file != "" {
 		if err := a.read(file); err != nil {
@@ -50,7 +51,7 @@ func newAccess(cfg *config.Config, file string) (access, error) {
 		return a, nil
 	}
 	if user, password := cfg.FirstUser(); user != "" {
-		a.login = &sasl.Password{Mechanisms: []string{sasl.ScramSHA256, sasl.ScramSHA512}, User: user,
+		a.credentials = &sasl.Password{Mechanisms: []string{sasl.ScramSHA256, sasl.ScramSHA512}, User: user,
 			Password: string(password)}
 	}
 	return a, nil
@@ -98,7 +99,7 @@ func (a *access) use(s kafkaclient.Settings) error {
 		return nil
 	}
 	login, err := s.Password()
-	a.login = &login
+	a.credentials = &login
 	return err
 }
 
@@ -122,7 +123,7 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 		}
 	}
 	if len(all) == 0 {
-		if a.elsewhere {
+		if a.listenersUnknown {
 			return nil, errors.New("the broker doesn't report its Kafka address. Pass it as --listen HOST:PORT")
 		}
 		first := a.listeners[0]
@@ -134,7 +135,8 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	}
 	var usable []endpoint
 	for _, e := range all {
-		if a.protocol != nil && e.protocol == *a.protocol || a.protocol == nil && e.protocol.SASL() == (a.login != nil) {
+		if a.protocol != nil && e.protocol == *a.protocol ||
+			a.protocol == nil && e.protocol.SASL() == (a.credentials != nil) {
 			usable = append(usable, e)
 		}
 	}
@@ -144,7 +146,7 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	case a.protocol != nil:
 		return nil, fmt.Errorf("the cluster has no listener with %s. Set security.protocol=%s in --command-config",
 			a.protocol, all[0].protocol)
-	case a.login != nil:
+	case a.credentials != nil:
 		return nil, errors.New("no listener of the cluster uses SASL authentication. Omit --user")
 	}
 	return nil, errors.New("every listener of the cluster requires authentication. Pass --user or --command-config")
@@ -166,10 +168,10 @@ func (a access) protocolOf(listener string) config.Protocol {
 	return a.listeners[0].Protocol
 }
 
-// refusal wraps an error that isn't retriable.
-type refusal struct{ error }
+// permanentError wraps an error that isn't retriable.
+type permanentError struct{ error }
 
-func (r refusal) Unwrap() error { return r.error }
+func (r permanentError) Unwrap() error { return r.error }
 
 // dialer returns a function that connects to any of the endpoints, and authenticates.
 func (a access) dialer(endpoints []endpoint) func(context.Context, int32) (net.Conn, error) {
@@ -177,14 +179,14 @@ func (a access) dialer(endpoints []endpoint) func(context.Context, int32) (net.C
 		for _, e := range endpoints {
 			mechanisms := []string{""}
 			if e.protocol.SASL() {
-				mechanisms = a.login.Mechanisms
+				mechanisms = a.credentials.Mechanisms
 			}
 			for _, m := range mechanisms {
 				conn, connectErr := a.connect(ctx, e, m)
 				if connectErr == nil {
 					return conn, nil
 				}
-				if _, rejected := errors.AsType[refusal](err); !rejected {
+				if _, rejected := errors.AsType[permanentError](err); !rejected {
 					err = connectErr
 				}
 			}
@@ -206,13 +208,13 @@ func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.
 			err = fmt.Errorf("TLS handshake with %s failed: %w", e.address, err)
 		}
 		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-			err = refusal{fmt.Errorf("%w. To trust its CA, set ssl.truststore.location in --command-config, or "+
+			err = permanentError{fmt.Errorf("%w. To trust its CA, set ssl.truststore.location in --command-config, or "+
 				"SSL_CERT_FILE", err)}
 		}
 		conn = session
 	}
 	if err == nil && mechanism != "" {
-		err = authenticate(conn, *a.login, mechanism)
+		err = authenticate(conn, *a.credentials, mechanism)
 	}
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
@@ -228,12 +230,12 @@ func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.
 func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
 	handshake := kmsg.NewPtrSASLHandshakeRequest()
 	handshake.Version, handshake.Mechanism = 1, mechanism
-	response, err := exchange(conn, spreadClient, handshake)
+	response, err := exchange(conn, reassignClientID, handshake)
 	if err != nil {
 		return err
 	}
 	if h := response.(*kmsg.SASLHandshakeResponse); h.ErrorCode != 0 {
-		return refusal{fmt.Errorf("%s doesn't support %s. Set sasl.mechanism in --command-config to one of: %s",
+		return permanentError{fmt.Errorf("%s doesn't support %s. Set sasl.mechanism in --command-config to one of: %s",
 			conn.RemoteAddr(), mechanism, strings.Join(h.SupportedMechanisms, ", "))}
 	}
 	next := p.Begin(mechanism)
@@ -241,14 +243,14 @@ func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
 	for {
 		token, err := next(challenge)
 		if err != nil {
-			return refusal{fmt.Errorf("cannot authenticate with %s as user %s: %w", conn.RemoteAddr(), p.User, err)}
+			return permanentError{fmt.Errorf("cannot authenticate with %s as user %s: %w", conn.RemoteAddr(), p.User, err)}
 		}
 		if len(token) == 0 {
 			return nil
 		}
 		request := kmsg.NewPtrSASLAuthenticateRequest()
 		request.Version, request.SASLAuthBytes = 1, token // version 2 has a different header
-		response, err := exchange(conn, spreadClient, request)
+		response, err := exchange(conn, reassignClientID, request)
 		if err != nil {
 			return err
 		}
@@ -258,7 +260,7 @@ func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
 			if r.ErrorMessage != nil {
 				reason = *r.ErrorMessage
 			}
-			return refusal{fmt.Errorf("%s rejected the user %s: %s", conn.RemoteAddr(), p.User, reason)}
+			return permanentError{fmt.Errorf("%s rejected the user %s: %s", conn.RemoteAddr(), p.User, reason)}
 		}
 		challenge = r.SASLAuthBytes
 	}

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// spreadClient is the client ID of the commands that reassign partitions.
-	spreadClient = "kbroker cluster"
+	// reassignClientID is the client ID of the commands that reassign partitions.
+	reassignClientID = "kbroker cluster"
 	// clusterStatusTimeout is the timeout of the request that discovers the brokers.
 	clusterStatusTimeout = 5 * time.Second
 )
@@ -153,7 +153,7 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 	if err != nil {
 		return err
 	}
-	in.elsewhere = in.elsewhere || len(args) > 0 && isDefault(cfg, "listen")
+	in.listenersUnknown = in.listenersUnknown || len(args) > 0 && isDefault(cfg, "listen")
 	address, err := addressToAsk(cfg, args)
 	if err != nil {
 		return err
@@ -187,10 +187,10 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 		}
 		return in.dialer(endpoints)(ctx, broker)
 	}
-	client := interbroker.New(interbroker.Config{Dial: dial, ClientID: spreadClient, Timeout: reassign.RequestTimeout})
+	client := interbroker.New(interbroker.Config{Dial: dial, ClientID: reassignClientID, Timeout: reassign.RequestTimeout})
 	defer client.Close()
 	o.Send = reassign.Retrying(client, func(err error) bool {
-		_, rejected := errors.AsType[refusal](err)
+		_, rejected := errors.AsType[permanentError](err)
 		return rejected
 	})
 	o.Meter = progress.Start(p.errOut, "copied", progress.Bytes)

@@ -27,9 +27,9 @@ import (
 // securityFlag is the only flag that for-tests adds to the broker's.
 const securityFlag = "security-protocol"
 
-// testGreeting is the one line that "kbroker for-tests" prints. The packages in sdk/ read it, so its field names must
+// testBrokerInfo is the one line that "kbroker for-tests" prints. The packages in sdk/ read it, so its field names must
 // not change.
-type testGreeting struct {
+type testBrokerInfo struct {
 	Bootstrap string `json:"bootstrap,omitempty"`
 	// URL is the base URL of the HTTP listener. It includes the first user's credentials, if there are users.
 	URL      string            `json:"url,omitempty"`
@@ -54,7 +54,7 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		"SASL_PLAINTEXT or SASL_SSL.")
 	reject := func(err error) error {
 		if err != nil {
-			_ = json.NewEncoder(p.out).Encode(testGreeting{Error: oneLine(err)}) // also printed to standard error
+			_ = json.NewEncoder(p.out).Encode(testBrokerInfo{Error: oneLine(err)}) // also printed to standard error
 		}
 		return err
 	}
@@ -85,7 +85,7 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 			return reject(err)
 		}
 		defer clusters.CloseAll() //nolint:errcheck // only to remove their CA certificates
-		greeting := greetingOf(cfg, b.Addrs()[0], b.HTTPAddr().String())
+		greeting := newTestBrokerInfo(cfg, b.Addrs()[0], b.HTTPAddr().String())
 		greeting.Security = security.ForClients(cfg)
 		if err := json.NewEncoder(p.out).Encode(greeting); err != nil {
 			return errors.Join(err, b.Stop())
@@ -197,13 +197,13 @@ func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.Canc
 	return ctx, stop
 }
 
-// greetingOf returns the connection details of a broker that listens on these addresses.
-func greetingOf(cfg *config.Config, kafka, http string) testGreeting {
+// newTestBrokerInfo returns the connection details of a broker that listens on these addresses.
+func newTestBrokerInfo(cfg *config.Config, kafka, http string) testBrokerInfo {
 	u := url.URL{Scheme: "http", Host: dialable(http)}
 	if user, password := cfg.FirstUser(); user != "" {
 		u.User = url.UserPassword(user, string(password))
 	}
-	return testGreeting{Bootstrap: dialable(kafka), URL: u.String()}
+	return testBrokerInfo{Bootstrap: dialable(kafka), URL: u.String()}
 }
 
 // dialable replaces a wildcard host with the loopback address.

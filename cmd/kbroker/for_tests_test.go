@@ -50,8 +50,8 @@ func TestForTests_refuses_a_broker_that_tests_could_not_steer(t *testing.T) {
 func TestForTests_names_addresses_that_can_be_dialled_and_the_first_login(t *testing.T) {
 	cfg, err := configForTests(t, "--user=alice:s/cret")
 	testkit.Check(t, err)
-	want := testGreeting{Bootstrap: "127.0.0.1:1", URL: "http://alice:s%2Fcret@[::1]:2"}
-	if got := greetingOf(cfg, "[::]:1", "[::1]:2"); got != want {
+	want := testBrokerInfo{Bootstrap: "127.0.0.1:1", URL: "http://alice:s%2Fcret@[::1]:2"}
+	if got := newTestBrokerInfo(cfg, "[::]:1", "[::1]:2"); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }

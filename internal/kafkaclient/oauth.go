@@ -27,8 +27,8 @@ const (
 	maxTokenBytes    = 1 << 20
 )
 
-// jwtForm matches a JWT. The check prevents the content of an unrelated file from being sent to a broker as a token.
-var jwtForm = regexp.MustCompile(`^[\w-]+\.[\w-]+\.[\w-]*$`)
+// jwtPattern matches a JWT. The check prevents the content of an unrelated file from being sent to a broker as a token.
+var jwtPattern = regexp.MustCompile(`^[\w-]+\.[\w-]+\.[\w-]*$`)
 
 // oauthMechanism returns OAUTHBEARER with the token source configured in the Java client properties and JAAS options:
 // the client credentials grant (KIP-768), a token file, or an unsecured token for development (KIP-255).
@@ -76,7 +76,7 @@ func tokenFromFile(path string) (string, error) {
 		return "", fmt.Errorf("%s: %w", tokenURLProperty, err)
 	}
 	token := strings.TrimSpace(content)
-	if !jwtForm.MatchString(token) {
+	if !jwtPattern.MatchString(token) {
 		return "", fmt.Errorf("%s: %s does not contain a JWT", tokenURLProperty, path)
 	}
 	return token, nil

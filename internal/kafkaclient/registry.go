@@ -24,12 +24,12 @@ import (
 )
 
 const (
-	// localHTTP is the default address of a broker's HTTP listener.
-	localHTTP = "127.0.0.1:9644"
-	// localTime is the timeout for fetching the cluster ID from the local schema registry.
-	localTime = 5 * time.Second
-	// maxIdentity is the maximum size of the response with the cluster ID.
-	maxIdentity = 4 << 10
+	// defaultHTTPAddress is the default address of a broker's HTTP listener.
+	defaultHTTPAddress = "127.0.0.1:9644"
+	// localRegistryTimeout is the timeout for fetching the cluster ID from the local schema registry.
+	localRegistryTimeout = 5 * time.Second
+	// maxClusterIDResponseBytes is the maximum size of the response with the cluster ID.
+	maxClusterIDResponseBytes = 4 << 10
 )
 
 // LocalRegistryURL returns the URL of the local broker's schema registry, derived from the broker's environment
@@ -41,7 +41,7 @@ func LocalRegistryURL() (string, *tls.Config) {
 	}
 	host, port, err := net.SplitHostPort(strings.TrimSuffix(strings.TrimPrefix(address, "http://"), "/"))
 	if err != nil {
-		host, port, _ = net.SplitHostPort(localHTTP)
+		host, port, _ = net.SplitHostPort(defaultHTTPAddress)
 	}
 	if a, err := netip.ParseAddr(host); host == "" || err == nil && a.IsUnspecified() {
 		host = "127.0.0.1"
@@ -57,13 +57,13 @@ func LocalRegistryURL() (string, *tls.Config) {
 func LocalRegistry(ctx context.Context, admin *kadm.Client, o client.Options) (*client.Client, error) {
 	url, encryption := LocalRegistryURL()
 	o.TLS = cmp.Or(o.TLS, encryption)
-	ctx, cancel := context.WithTimeout(ctx, localTime)
+	ctx, cancel := context.WithTimeout(ctx, localRegistryTimeout)
 	defer cancel()
 	cluster, err := admin.BrokerMetadata(ctx)
 	if err != nil {
 		return nil, err
 	}
-	id, err := clusterOf(ctx, url, o)
+	id, err := fetchClusterID(ctx, url, o)
 	if err != nil {
 		return nil, fmt.Errorf("no schema registry responds at %s: %w", url, err)
 	}
@@ -73,8 +73,8 @@ func LocalRegistry(ctx context.Context, admin *kadm.Client, o client.Options) (*
 	return client.New(url, o)
 }
 
-// clusterOf fetches the Kafka cluster ID from a schema registry.
-func clusterOf(ctx context.Context, url string, o client.Options) (string, error) {
+// fetchClusterID fetches the Kafka cluster ID from a schema registry.
+func fetchClusterID(ctx context.Context, url string, o client.Options) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/v1/metadata/id", nil)
 	if err != nil {
 		return "", err
@@ -93,7 +93,7 @@ func clusterOf(ctx context.Context, url string, o client.Options) (string, error
 	var answer struct {
 		Scope struct{ Clusters map[string]string }
 	}
-	err = json.NewDecoder(io.LimitReader(response.Body, maxIdentity)).Decode(&answer)
+	err = json.NewDecoder(io.LimitReader(response.Body, maxClusterIDResponseBytes)).Decode(&answer)
 	return answer.Scope.Clusters["kafka-cluster"], err
 }
 

@@ -70,7 +70,8 @@ func Start(ctx context.Context, spec Spec) (*Cluster, error) {
 		return nil, fmt.Errorf("invalid number of brokers %d: it must be 1 to %d", spec.Brokers, MaxBrokers)
 	}
 	c := &Cluster{id: formation.NewClusterID(), clock: clock.New(), filled: spec.Filled, schemas: spec.Schemas}
-	c.control = control.New(control.Config{Brokers: c.steered, States: c, Operator: c, Logger: spec.logger(0, 1)})
+	c.control = control.New(control.Config{Brokers: c.controlledBrokers, States: c, Operator: c,
+		Logger: spec.logger(0, 1)})
 	var err error
 	if c.security, err = spec.secure(n); err != nil {
 		return nil, err
@@ -155,7 +156,7 @@ func (c *Cluster) Security() *control.Security { return c.security.ForClients(c.
 // Control returns the control API of the running brokers.
 func (c *Cluster) Control() *control.Control { return c.control }
 
-func (c *Cluster) steered() (all []control.Broker) {
+func (c *Cluster) controlledBrokers() (all []control.Broker) {
 	for _, m := range c.members {
 		if b := c.Broker(m.id); b != nil {
 			all = append(all, b.Steered()...)
@@ -310,7 +311,7 @@ func (m *member) start(ctx context.Context) error {
 	m.mu.Lock()
 	m.running, m.address = b, b.Addrs()[0]
 	m.mu.Unlock()
-	m.disturb()
+	m.applyGateState()
 	m.cluster.control.BrokersChanged()
 	return nil
 }
@@ -324,13 +325,13 @@ func (c *Cluster) Stop(id int) error {
 	}
 	m.turn.Lock()
 	defer m.turn.Unlock()
-	if c.headless() {
+	if c.lacksQuorum() {
 		return m.kill()
 	}
 	m.forClients.resume()
 	m.forBrokers.resume()
-	m.disturb()
-	b := m.gone()
+	m.applyGateState()
+	b := m.markStopping()
 	if b == nil {
 		return nil
 	}
@@ -344,9 +345,9 @@ func (m *member) setStopping(b *broker.Broker) {
 	m.stopping = b
 }
 
-// headless reports whether several brokers are running, but too few to elect a controller. Leadership can't be
+// lacksQuorum reports whether several brokers are running, but too few to elect a controller. Leadership can't be
 // transferred then, so a controlled shutdown would block until its timeout.
-func (c *Cluster) headless() bool {
+func (c *Cluster) lacksQuorum() bool {
 	var voters []int32
 	var running []control.Broker
 	voting := 0
@@ -384,7 +385,7 @@ func (c *Cluster) Kill(id int) error {
 }
 
 func (m *member) kill() error {
-	b := m.gone()
+	b := m.markStopping()
 	if b == nil {
 		return nil
 	}
@@ -404,8 +405,8 @@ func (m *member) kill() error {
 	return err
 }
 
-// gone returns the running broker, which is about to stop, and marks it as stopping.
-func (m *member) gone() *broker.Broker {
+// markStopping returns the running broker, which is about to stop, and marks it as stopping.
+func (m *member) markStopping() *broker.Broker {
 	m.mu.Lock()
 	b := m.running
 	m.running, m.stopping = nil, b
@@ -420,7 +421,7 @@ func internalAddress(id int) string { return net.JoinHostPort("127.0.0.1", strco
 
 // dialBroker connects this broker to another one.
 func (m *member) dialBroker(ctx context.Context, network, address string) (net.Conn, error) {
-	m.forBrokers.pass()
+	m.forBrokers.awaitResume()
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return nil, err
@@ -432,7 +433,7 @@ func (m *member) dialBroker(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, err
 	}
-	if through := m.forBrokers.through(nc); through != nil {
+	if through := m.forBrokers.wrap(nc); through != nil {
 		return through, nil
 	}
 	return nil, &net.OpError{Op: "dial", Net: network, Err: errCut}
@@ -485,7 +486,7 @@ func (c *Cluster) change(id int, do func(*member)) error {
 	m.turn.Lock()
 	defer m.turn.Unlock()
 	do(m)
-	m.disturb()
+	m.applyGateState()
 	c.control.BrokersChanged()
 	return nil
 }

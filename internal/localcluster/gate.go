@@ -18,8 +18,8 @@ type gate struct {
 	conns   map[*gatedConn]struct{}
 }
 
-// pass blocks while the gate is paused.
-func (g *gate) pass() {
+// awaitResume blocks while the gate is paused.
+func (g *gate) awaitResume() {
 	for g.paused.Load() {
 		g.mu.Lock()
 		resumed := g.resumed
@@ -75,8 +75,8 @@ func (g *gate) isCut() bool {
 	return g.cut
 }
 
-// through wraps a connection for the broker. If the gate is closed, it closes the connection and returns nil.
-func (g *gate) through(nc net.Conn) net.Conn {
+// wrap wraps a connection for the broker. If the gate is closed, it closes the connection and returns nil.
+func (g *gate) wrap(nc net.Conn) net.Conn {
 	c := &gatedConn{Conn: nc, gate: g}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -107,17 +107,17 @@ type gatedConn struct {
 
 func (c *gatedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.gate.pass() // hold back data that arrived during a pause
+	c.gate.awaitResume() // hold back data that arrived during a pause
 	return n, err
 }
 
 func (c *gatedConn) Write(p []byte) (int, error) {
-	c.gate.pass()
+	c.gate.awaitResume()
 	return c.Conn.Write(p)
 }
 
 func (c *gatedConn) Close() error {
-	c.gate.pass()
+	c.gate.awaitResume()
 	c.gate.mu.Lock()
 	delete(c.gate.conns, c)
 	c.gate.mu.Unlock()
@@ -139,8 +139,8 @@ func (l gatedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		l.gate.pass()
-		if through := l.gate.through(nc); through != nil {
+		l.gate.awaitResume()
+		if through := l.gate.wrap(nc); through != nil {
 			return through, nil
 		}
 	}

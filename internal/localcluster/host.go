@@ -31,13 +31,13 @@ type Host struct {
 	Address string
 	Logger  *slog.Logger // may be nil
 
-	mu       sync.Mutex
-	clusters map[string]*hosted
-	made     int // how many IDs were generated
+	mu           sync.Mutex
+	clusters     map[string]*hostedCluster
+	generatedIDs int // how many IDs were generated
 }
 
-// hosted is a cluster of a Host.
-type hosted struct {
+// hostedCluster is a Host's entry for one cluster.
+type hostedCluster struct {
 	ready   chan struct{} // closed when the fields below are set
 	cluster *Cluster      // nil if it failed to start
 	handler http.Handler
@@ -62,7 +62,7 @@ func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.Clus
 		return control.ClusterInfo{}, rest.Refuse("invalid cluster ID %q: it must have up to %d letters, digits, - and _",
 			r.ID, maxClusterName)
 	}
-	c, first, err := h.enter(&r)
+	c, first, err := h.findOrAdd(&r)
 	if err != nil {
 		return control.ClusterInfo{}, err
 	}
@@ -110,13 +110,14 @@ func (c *Cluster) handler() http.Handler {
 	})
 }
 
-// enter returns the cluster with the request's ID, or a new entry that the caller must fill. It generates a missing ID.
-func (h *Host) enter(r *control.ClusterRequest) (c *hosted, first bool, err error) {
+// findOrAdd returns the cluster with the request's ID, or a new entry that the caller must fill. It generates a missing
+// ID.
+func (h *Host) findOrAdd(r *control.ClusterRequest) (c *hostedCluster, first bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for r.ID == "" {
-		h.made++
-		if id := strconv.Itoa(h.made); h.clusters[id] == nil {
+		h.generatedIDs++
+		if id := strconv.Itoa(h.generatedIDs); h.clusters[id] == nil {
 			r.ID = id
 		}
 	}
@@ -128,9 +129,9 @@ func (h *Host) enter(r *control.ClusterRequest) (c *hosted, first bool, err erro
 			Text: fmt.Sprintf("there are already %d clusters. DELETE those that you no longer need", maxClusters)}
 	}
 	if h.clusters == nil {
-		h.clusters = map[string]*hosted{}
+		h.clusters = map[string]*hostedCluster{}
 	}
-	c = &hosted{ready: make(chan struct{}), closed: make(chan struct{})}
+	c = &hostedCluster{ready: make(chan struct{}), closed: make(chan struct{})}
 	h.clusters[r.ID] = c
 	return c, true, nil
 }
@@ -170,7 +171,7 @@ func reachable(addrs []string) []string {
 }
 
 // find returns a cluster that is ready, or nil.
-func (h *Host) find(id string) *hosted {
+func (h *Host) find(id string) *hostedCluster {
 	h.mu.Lock()
 	c := h.clusters[id]
 	h.mu.Unlock()
@@ -235,7 +236,7 @@ func (h *Host) CloseWith(ctx context.Context, id string) {
 	}
 }
 
-func (h *Host) close(id string, c *hosted) error {
+func (h *Host) close(id string, c *hostedCluster) error {
 	h.mu.Lock()
 	if h.clusters[id] == c {
 		delete(h.clusters, id)

@@ -91,8 +91,8 @@ func TestHost_clusters_over_HTTP(t *testing.T) {
 func TestHost_refuses_what_cant_be(t *testing.T) {
 	a := newAPI(t)
 	for _, c := range []struct{ path, body, says string }{
-		{"/clusters", `{"brokers":10}`, "must be 1 to 9"},
-		{"/clusters", `{"brokers":3,"port":65535}`, "must be 1 to 65533"},
+		{"/clusters", `{"brokers":10}`, "must be between 1 and 9"},
+		{"/clusters", `{"brokers":3,"port":65535}`, "must be between 1 and 65533"},
 		{"/clusters", `{"id":"a/b"}`, "letters, digits"},
 		{"/clusters", `{"config":{"num.partitions":"x"}}`, "num.partitions"},
 		{"/clusters", `{"topics":[{"name":"a b"}]}`, "a b"},

@@ -76,7 +76,7 @@ func (c *Cluster) serveRegistry(w http.ResponseWriter, r *http.Request) {
 func rejectRegistryRequest(w http.ResponseWriter, status int, reason string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(catalog.Error{Code: catalog.Code(status), Message: reason}) // the client may have disconnected
+	_ = json.NewEncoder(w).Encode(catalog.Error{Code: catalog.Code(status), Message: reason}) // best effort
 }
 
 // RegistryURL returns the URL of the cluster's schema registry. The first call opens a port on 127.0.0.1 for it, which

@@ -83,11 +83,12 @@ func (m *member) connect() {
 		g.resume()
 		g.open()
 	}
-	m.disturb()
+	m.applyGateState()
 }
 
-// disturb applies the gate's state to the clients of a broker with Spec.Plain, whose connections bypass the gate.
-func (m *member) disturb() {
+// applyGateState applies the gate's state to the clients of a broker with Spec.Plain, whose connections bypass the
+// gate.
+func (m *member) applyGateState() {
 	if b := m.cluster.Broker(m.id); b != nil && m.spec.Plain {
 		b.Disturb(m.forClients.paused.Load(), m.forClients.isCut())
 	}

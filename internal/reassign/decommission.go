@@ -72,7 +72,7 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 			}
 		}
 	}
-	if err := r.awaitNoVotes(ctx, leaving); err != nil {
+	if err := r.awaitVoterRemoval(ctx, leaving); err != nil {
 		return err
 	}
 	for _, id := range leaving {
@@ -213,9 +213,9 @@ func (r *run) unregister(ctx context.Context, brokers []int32) error {
 	return nil
 }
 
-// awaitNoVotes waits until the brokers are no longer voters. Stopping a voter would reduce the fault tolerance of the
-// quorum.
-func (r *run) awaitNoVotes(ctx context.Context, brokers []int32) error {
+// awaitVoterRemoval waits until the brokers are no longer voters. Stopping a voter would reduce the fault tolerance of
+// the quorum.
+func (r *run) awaitVoterRemoval(ctx context.Context, brokers []int32) error {
 	for waited := time.Duration(0); waited < voterTimeout; waited += pollInterval {
 		if !r.sleep(ctx, pollInterval) {
 			return ctx.Err()

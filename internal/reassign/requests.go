@@ -198,16 +198,16 @@ func without(ids, others []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(others, id) })
 }
 
-// topicSetting is the value of a topic config. own is true if the topic overrides the default.
-type topicSetting struct {
+// topicConfig is the value of a topic config. own is true if the topic overrides the default.
+type topicConfig struct {
 	value string
 	own   bool
 }
 
-// settings returns the given configs of the topics.
-func (r *run) settings(ctx context.Context, topics []string, keys ...string) (map[string]map[string]topicSetting,
+// topicConfigs returns the given configs of the topics.
+func (r *run) topicConfigs(ctx context.Context, topics []string, keys ...string) (map[string]map[string]topicConfig,
 	error) {
-	found := map[string]map[string]topicSetting{}
+	found := map[string]map[string]topicConfig{}
 	for some := range slices.Chunk(topics, maxDescribed) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.Version = 4
@@ -223,10 +223,10 @@ func (r *run) settings(ctx context.Context, topics []string, keys ...string) (ma
 			if err := kafkaError(t.ErrorCode, t.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 				return nil, fmt.Errorf("cannot read the configuration of topic %s: %w", t.ResourceName, err)
 			}
-			found[t.ResourceName] = map[string]topicSetting{}
+			found[t.ResourceName] = map[string]topicConfig{}
 			for _, c := range t.Configs {
 				if c.Value != nil {
-					found[t.ResourceName][c.Name] = topicSetting{*c.Value, c.Source == kmsg.ConfigSourceDynamicTopicConfig}
+					found[t.ResourceName][c.Name] = topicConfig{*c.Value, c.Source == kmsg.ConfigSourceDynamicTopicConfig}
 				}
 			}
 		}

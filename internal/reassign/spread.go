@@ -147,7 +147,7 @@ func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(st.internal)), func(name string) bool {
 		return !s.Topics(name) || st.internal[name] && name != consumerOffsets
 	})
-	settings, err := s.settings(ctx, names, minISRKey)
+	settings, err := s.topicConfigs(ctx, names, minISRKey)
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 		}
 	}
 	topics := slices.Sorted(maps.Keys(lists))
-	current, err := r.settings(ctx, topics, leaderListKey, followerListKey)
+	current, err := r.topicConfigs(ctx, topics, leaderListKey, followerListKey)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (r *run) removeThrottles(ctx context.Context) error {
 		busy[id.topic] = true
 	}
 	topics := slices.Sorted(maps.Keys(st.internal))
-	current, err := r.settings(ctx, topics, leaderListKey, followerListKey)
+	current, err := r.topicConfigs(ctx, topics, leaderListKey, followerListKey)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,8 @@ func aclsTool() tool {
 			"Host to deny. Repeatable."},
 		{"principal", "<TYPE:NAME>", "With --list: list only this principal's ACLs. Repeatable."},
 		{"operation", "<NAME>", "Operation, such as read, write or create; all by default. Repeatable."},
-		{"producer", "", "Shorthand for the ACLs that a producer needs."}, {"consumer", "", "Shorthand for the ACLs that a consumer needs."},
+		{"producer", "", "Shorthand for the ACLs that a producer needs."},
+		{"consumer", "", "Shorthand for the ACLs that a consumer needs."},
 		{"idempotent", "", "With --producer, also grant IdempotentWrite, which older brokers require."},
 		{"force", "", "Remove ACLs without confirmation."},
 	}), func(c *call) error {
@@ -38,24 +39,24 @@ func aclsTool() tool {
 		if err != nil {
 			return err
 		}
-		rules, err := c.rules(action)
+		rules, err := c.aclsFromOptions(action)
 		if err != nil {
 			return err
 		}
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		switch action {
 		case "add":
-			err = c.addRules(rules)
+			err = c.addACLs(rules)
 		case "remove":
-			err = c.removeRules(rules)
+			err = c.removeACLs(rules)
 		default:
-			err = c.listRules(rules)
+			err = c.listACLs(rules)
 		}
 		if err != nil {
 			c.printf("Error while executing ACL command: %v\n", err)
-			return errSaid
+			return errReported
 		}
 		return nil
 	}}
@@ -73,14 +74,14 @@ func (r resource) String() string {
 	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", r.kind, r.name, r.pattern)
 }
 
-// rule is an ACL entry: it allows or denies an operation to a principal and host.
-type rule struct {
+// aclEntry allows or denies an operation to a principal and host.
+type aclEntry struct {
 	principal, host string
 	operation       kmsg.ACLOperation
 	permission      kmsg.ACLPermissionType
 }
 
-func (r rule) String() string {
+func (r aclEntry) String() string {
 	return fmt.Sprintf("(principal=%s, host=%s, operation=%s, permissionType=%s)", r.principal, r.host, r.operation,
 		r.permission)
 }
@@ -95,7 +96,7 @@ func (c *call) resources(action string) ([]resource, error) {
 		p, err := kmsg.ParseACLResourcePatternType(c.text("resource-pattern-type"))
 		if err != nil || action == "add" && p != kmsg.ACLResourcePatternTypeLiteral &&
 			p != kmsg.ACLResourcePatternTypePrefixed {
-			return nil, wrong("Invalid resource-pattern-type %s", c.text("resource-pattern-type"))
+			return nil, usageErrorf("Invalid resource-pattern-type %s", c.text("resource-pattern-type"))
 		}
 		pattern = p
 	}
@@ -114,14 +115,14 @@ func (c *call) resources(action string) ([]resource, error) {
 		all = append(all, resource{kmsg.ACLResourceTypeCluster, clusterName, kmsg.ACLResourcePatternTypeLiteral})
 	}
 	if len(all) == 0 && action != "list" {
-		return nil, wrong("You must specify at least one resource: --topic <topic> or --cluster or --group <group> or " +
+		return nil, usageErrorf("You must specify at least one resource: --topic <topic> or --cluster or --group <group> or " +
 			"--delegation-token <Delegation Token ID>")
 	}
 	return all, nil
 }
 
-// rules returns the ACL entries specified on the command line, by resource.
-func (c *call) rules(action string) (map[resource][]rule, error) {
+// aclsFromOptions returns the ACL entries specified on the command line, by resource.
+func (c *call) aclsFromOptions(action string) (map[resource][]aclEntry, error) {
 	named, err := c.resources(action)
 	if err != nil {
 		return nil, err
@@ -130,26 +131,27 @@ func (c *call) rules(action string) (map[resource][]rule, error) {
 		if !strings.Contains(who, ":") {
 			c.printf("Error while executing ACL command: expected a string in format principalType:principalName but got %s\n",
 				who)
-			return nil, errSaid
+			return nil, errReported
 		}
 	}
-	all := map[resource][]rule{}
+	all := map[resource][]aclEntry{}
 	for _, r := range named {
 		operations, err := c.operationsOn(r.kind)
 		if err != nil {
 			return nil, err
 		}
 		all[r] = slices.Concat(
-			c.rulesOf("allow-principal", "allow-host", operations, kmsg.ACLPermissionTypeAllow),
-			c.rulesOf("deny-principal", "deny-host", operations, kmsg.ACLPermissionTypeDeny))
+			c.aclEntriesFor("allow-principal", "allow-host", operations, kmsg.ACLPermissionTypeAllow),
+			c.aclEntriesFor("deny-principal", "deny-host", operations, kmsg.ACLPermissionTypeDeny))
 		if action == "add" && len(all[r]) == 0 && len(operations) > 0 {
-			return nil, wrong("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
+			return nil, usageErrorf("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
 		}
 	}
 	return all, nil
 }
 
-func (c *call) rulesOf(who, where string, operations []kmsg.ACLOperation, p kmsg.ACLPermissionType) (all []rule) {
+func (c *call) aclEntriesFor(who, where string, operations []kmsg.ACLOperation,
+	p kmsg.ACLPermissionType) (all []aclEntry) {
 	hosts := c.arguments[where]
 	if len(hosts) == 0 {
 		hosts = []string{"*"}
@@ -157,7 +159,7 @@ func (c *call) rulesOf(who, where string, operations []kmsg.ACLOperation, p kmsg
 	for _, principal := range c.arguments[who] { // already validated
 		for _, host := range hosts {
 			for _, operation := range operations {
-				all = append(all, rule{strings.TrimSpace(principal), strings.TrimSpace(host), operation, p})
+				all = append(all, aclEntry{strings.TrimSpace(principal), strings.TrimSpace(host), operation, p})
 			}
 		}
 	}
@@ -188,7 +190,7 @@ func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, err
 	for _, name := range c.arguments["operation"] {
 		o, err := kmsg.ParseACLOperation(name)
 		if err != nil {
-			return nil, wrong("%s is not a valid operation", name)
+			return nil, usageErrorf("%s is not a valid operation", name)
 		}
 		all[o] = true
 	}
@@ -198,13 +200,13 @@ func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, err
 	return slices.Sorted(maps.Keys(all)), nil
 }
 
-func (c *call) addRules(rules map[resource][]rule) error {
-	if _, err := c.currentRules(rules); err != nil { // fails early if there is no authorizer
+func (c *call) addACLs(rules map[resource][]aclEntry) error {
+	if _, err := c.currentACLs(rules); err != nil { // fails early if there is no authorizer
 		return err
 	}
 	request := kmsg.NewPtrCreateACLsRequest()
 	for _, r := range sortedResources(rules) {
-		c.printf("Adding ACLs for resource `%s`: \n %s\n\n", r, listed(rules[r]))
+		c.printf("Adding ACLs for resource `%s`: \n %s\n\n", r, formatACLs(rules[r]))
 		for _, one := range rules[r] {
 			n := kmsg.NewCreateACLsRequestCreation()
 			n.ResourceType, n.ResourceName, n.ResourcePatternType = r.kind, r.name, r.pattern
@@ -222,8 +224,8 @@ func (c *call) addRules(rules map[resource][]rule) error {
 	return err
 }
 
-// listed formats ACL entries one per line, like Kafka's tool.
-func listed(rules []rule) string {
+// formatACLs formats ACL entries one per line, like Kafka's tool.
+func formatACLs(rules []aclEntry) string {
 	var all []string
 	for _, r := range rules {
 		all = append(all, "\t"+r.String())
@@ -237,16 +239,16 @@ func sortedResources[V any](m map[resource]V) []resource {
 	})
 }
 
-func (c *call) removeRules(rules map[resource][]rule) error {
+func (c *call) removeACLs(rules map[resource][]aclEntry) error {
 	request := kmsg.NewPtrDeleteACLsRequest()
 	answers := bufio.NewReader(kafkaclient.Input(c.ctx, c.In))
 	for _, r := range sortedResources(rules) {
 		one := rules[r]
-		if kafkaclient.IsTerminal(c.In) && !c.has("force") && !c.agreed(answers, r, one) {
+		if kafkaclient.IsTerminal(c.In) && !c.has("force") && !c.confirmRemoval(answers, r, one) {
 			continue
 		}
 		if len(one) == 0 {
-			one = []rule{{operation: kmsg.ACLOperationAny, permission: kmsg.ACLPermissionTypeAny}}
+			one = []aclEntry{{operation: kmsg.ACLOperationAny, permission: kmsg.ACLPermissionTypeAny}}
 		}
 		for _, o := range one {
 			f := kmsg.NewDeleteACLsRequestFilter()
@@ -271,10 +273,11 @@ func (c *call) removeRules(rules map[resource][]rule) error {
 	return err
 }
 
-// agreed prompts for confirmation before removing the given ACLs of a resource. An empty list means all of its ACLs.
-func (c *call) agreed(answers *bufio.Reader, r resource, rules []rule) bool {
+// confirmRemoval prompts for confirmation before removing the given ACLs of a resource. An empty list means all of its
+// ACLs.
+func (c *call) confirmRemoval(answers *bufio.Reader, r resource, rules []aclEntry) bool {
 	if len(rules) > 0 {
-		c.printf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)\n", listed(rules), r)
+		c.printf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)\n", formatACLs(rules), r)
 	} else {
 		c.printf("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)\n", r)
 	}
@@ -282,9 +285,9 @@ func (c *call) agreed(answers *bufio.Reader, r resource, rules []rule) bool {
 	return strings.EqualFold(strings.TrimSpace(answer), "y")
 }
 
-// listRules prints the ACLs of the given resources, or of all resources if none is given.
-func (c *call) listRules(of map[resource][]rule) error {
-	found, err := c.currentRules(of)
+// listACLs prints the ACLs of the given resources, or of all resources if none is given.
+func (c *call) listACLs(of map[resource][]aclEntry) error {
+	found, err := c.currentACLs(of)
 	if err != nil {
 		return err
 	}
@@ -292,18 +295,18 @@ func (c *call) listRules(of map[resource][]rule) error {
 		c.printf("ACLs for principal `%s`\n", who)
 	}
 	for _, r := range sortedResources(found) {
-		c.printf("Current ACLs for resource `%s`:\n%s\n\n", r, listed(found[r]))
+		c.printf("Current ACLs for resource `%s`:\n%s\n\n", r, formatACLs(found[r]))
 	}
 	return nil
 }
 
-// currentRules fetches the ACLs of the given resources, or of all resources if none is given.
-func (c *call) currentRules(of map[resource][]rule) (map[resource][]rule, error) {
+// currentACLs fetches the ACLs of the given resources, or of all resources if none is given.
+func (c *call) currentACLs(of map[resource][]aclEntry) (map[resource][]aclEntry, error) {
 	filters := sortedResources(of)
 	if len(filters) == 0 {
 		filters = []resource{{kmsg.ACLResourceTypeAny, "", kmsg.ACLResourcePatternTypeAny}}
 	}
-	found := map[resource][]rule{}
+	found := map[resource][]aclEntry{}
 	for _, f := range filters {
 		request := kmsg.NewPtrDescribeACLsRequest()
 		request.ResourceType, request.ResourcePatternType = f.kind, f.pattern
@@ -325,7 +328,7 @@ func (c *call) currentRules(of map[resource][]rule) (map[resource][]rule, error)
 			at := resource{r.ResourceType, r.ResourceName, r.ResourcePatternType}
 			for _, a := range r.ACLs {
 				if who := c.arguments["principal"]; len(who) == 0 || slices.Contains(who, a.Principal) {
-					found[at] = append(found[at], rule{a.Principal, a.Host, a.Operation, a.PermissionType})
+					found[at] = append(found[at], aclEntry{a.Principal, a.Host, a.Operation, a.PermissionType})
 				}
 			}
 		}

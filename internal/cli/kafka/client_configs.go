@@ -26,7 +26,7 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 	var gone []kadm.DeleteSCRAM
 	for _, key := range sortedKeys(added) {
 		if mechanism, ok := scramMechanisms[key]; ok {
-			user, err := scramUser(entities[0].name, mechanism, added[key])
+			user, err := parseScramCredential(entities[0].name, mechanism, added[key])
 			if err != nil {
 				return err
 			}
@@ -105,8 +105,9 @@ func (c *call) alterCredentials(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM)
 	return nil
 }
 
-// scramUser parses iterations=8192,password=secret. The password extends to the end of the value, including commas.
-func scramUser(name string, mechanism kadm.ScramMechanism, value string) (kadm.UpsertSCRAM, error) {
+// parseScramCredential parses iterations=8192,password=secret. The password extends to the end of the value, including
+// commas.
+func parseScramCredential(name string, mechanism kadm.ScramMechanism, value string) (kadm.UpsertSCRAM, error) {
 	u := kadm.UpsertSCRAM{User: name, Mechanism: mechanism, Iterations: defaultIterations}
 	if rest, given := strings.CutPrefix(value, "iterations="); given {
 		var number string
@@ -136,7 +137,7 @@ func (c *call) describeClients(entities []entity) error {
 		part := kadm.DescribeClientQuotaComponent{Type: quotaTypes[e.kind], MatchType: kadm.QuotasMatchType(2)}
 		if e.named {
 			part.MatchName, part.MatchType = &e.name, 0
-		} else if e.fallback {
+		} else if e.isDefault {
 			part.MatchType = 1
 		}
 		filter = append(filter, part)
@@ -152,7 +153,7 @@ func (c *call) describeClients(entities []entity) error {
 			return strings.Compare(b.Type, a.Type)
 		})
 		for _, part := range q.Entity {
-			who = append(who, described(part.Type, part.Name))
+			who = append(who, formatQuotaEntity(part.Type, part.Name))
 		}
 		for _, v := range q.Values {
 			what = append(what, v.Key+"="+javaDouble(v.Value))
@@ -162,7 +163,7 @@ func (c *call) describeClients(entities []entity) error {
 	}
 	slices.Sort(lines)
 	c.printf("%s", strings.Join(lines, ""))
-	if entities[0].kind != "users" || len(entities) > 1 || entities[0].fallback {
+	if entities[0].kind != "users" || len(entities) > 1 || entities[0].isDefault {
 		return nil
 	}
 	var names []string

@@ -15,7 +15,7 @@ import (
 
 func versionsTool() tool {
 	return tool{"This tool helps to retrieve broker version information.", connection, func(c *call) error {
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		brokers, err := c.admin.ListBrokers(c.ctx)
@@ -44,13 +44,13 @@ func versionsTool() tool {
 	}}
 }
 
-// telemetry lists the APIs that brokers advertise only if a client metrics receiver is configured. Kafka's tool prints
-// them as unsupported.
-var telemetry = []kmsg.Key{kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry}
+// telemetryAPIs lists the APIs that brokers advertise only if a client metrics receiver is configured. Kafka's tool
+// prints them as unsupported.
+var telemetryAPIs = []kmsg.Key{kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry}
 
 // withUnsupported adds the APIs that the broker doesn't advertise, with MaxVersion -1. The result is sorted by API key.
 func withUnsupported(keys []kmsg.ApiVersionsResponseApiKey) []kmsg.ApiVersionsResponseApiKey {
-	for _, k := range telemetry {
+	for _, k := range telemetryAPIs {
 		if !slices.ContainsFunc(keys, func(there kmsg.ApiVersionsResponseApiKey) bool { return there.ApiKey == int16(k) }) {
 			keys = append(keys, kmsg.ApiVersionsResponseApiKey{ApiKey: int16(k), MaxVersion: -1})
 		}
@@ -59,8 +59,8 @@ func withUnsupported(keys []kmsg.ApiVersionsResponseApiKey) []kmsg.ApiVersionsRe
 	return keys
 }
 
-// spellings converts kmsg's API names to Kafka's spelling.
-var spellings = strings.NewReplacer("SASL", "Sasl", "ACLs", "Acls", "SCRAM", "Scram", "ProducerID", "ProducerId",
+// apiNameSpellings converts kmsg's API names to Kafka's spelling.
+var apiNameSpellings = strings.NewReplacer("SASL", "Sasl", "ACLs", "Acls", "SCRAM", "Scram", "ProducerID", "ProducerId",
 	"PartitionAssignments", "PartitionReassignments")
 
 func versionLine(k kmsg.ApiVersionsResponseApiKey) string {
@@ -75,7 +75,7 @@ func versionLine(k kmsg.ApiVersionsResponseApiKey) string {
 	if ours == nil {
 		return fmt.Sprintf("UNKNOWN(%d): %s", k.ApiKey, versions)
 	}
-	return fmt.Sprintf("%s(%d): %s [usable: %d]", spellings.Replace(kmsg.NameForKey(k.ApiKey)), k.ApiKey, versions,
+	return fmt.Sprintf("%s(%d): %s [usable: %d]", apiNameSpellings.Replace(kmsg.NameForKey(k.ApiKey)), k.ApiKey, versions,
 		min(ours.MaxVersion(), k.MaxVersion))
 }
 

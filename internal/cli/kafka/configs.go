@@ -37,19 +37,19 @@ func configsTool() tool {
 				return err
 			}
 			if action == "describe" && (c.has("add-config") || c.has("delete-config")) {
-				return wrong("Option \"[describe]\" can't be used with option \"[add-config]\" or \"[delete-config]\"")
+				return usageErrorf("Option \"[describe]\" can't be used with option \"[add-config]\" or \"[delete-config]\"")
 			}
 			entities, err := c.entities()
 			if err != nil {
 				return err
 			}
-			if err := c.administer(); err != nil {
+			if err := c.connectAdmin(); err != nil {
 				return err
 			}
 			if action == "alter" {
-				return c.alterSettings(entities)
+				return c.alterConfigs(entities)
 			}
-			return c.describeSettings(entities)
+			return c.describeConfigs(entities)
 		}}
 }
 
@@ -59,8 +59,8 @@ type entity struct {
 	kind  string // as in --entity-type
 	name  string
 	named bool
-	// fallback is true for the default entity of the type (--entity-default).
-	fallback bool
+	// isDefault is true for the default entity of the type (--entity-default).
+	isDefault bool
 }
 
 var entityTypes = []string{"topics", "clients", "users", "brokers", "broker-loggers", "ips", "client-metrics", "groups"}
@@ -72,16 +72,17 @@ func (c *call) entities() ([]entity, error) {
 	names := c.arguments["entity-name"]
 	for i, kind := range c.arguments["entity-type"] {
 		if !slices.Contains(entityTypes, kind) {
-			return nil, wrong("Invalid entity type %s, the entity type must be one of %s", kind, strings.Join(entityTypes, ", "))
+			return nil, usageErrorf("Invalid entity type %s, the entity type must be one of %s", kind,
+				strings.Join(entityTypes, ", "))
 		}
 		e := entity{kind: kind}
 		if i < len(names) {
-			e.name, e.named, e.fallback = names[i], names[i] != "", names[i] == ""
+			e.name, e.named, e.isDefault = names[i], names[i] != "", names[i] == ""
 		}
 		all = append(all, e)
 	}
 	if short := c.entitiesOfFlags(); len(short) > 0 && len(all)+len(names) > 0 {
-		return nil, wrong("--entity-{type,name,default} should not be used in conjunction with specific entity flags")
+		return nil, usageErrorf("--entity-{type,name,default} should not be used in conjunction with specific entity flags")
 	} else if len(short) > 0 {
 		all = short
 	}
@@ -90,17 +91,17 @@ func (c *call) entities() ([]entity, error) {
 		kinds[i] = e.kind
 	}
 	slices.Sort(kinds)
-	switch unnamed := slices.IndexFunc(all, func(e entity) bool { return !e.named && !e.fallback }); {
+	switch unnamed := slices.IndexFunc(all, func(e entity) bool { return !e.named && !e.isDefault }); {
 	case len(all) == 0:
-		return nil, wrong("At least one of --entity-type, --%s must be specified", strings.Join(entityTypes, ", --"))
+		return nil, usageErrorf("At least one of --entity-type, --%s must be specified", strings.Join(entityTypes, ", --"))
 	case len(all) > 1 && !slices.Equal(kinds, []string{"clients", "users"}):
-		return nil, wrong("Only 'users' and 'clients' entity types may be specified together")
+		return nil, usageErrorf("Only 'users' and 'clients' entity types may be specified together")
 	case len(names) > len(all):
-		return nil, wrong("More entity names specified than entity types")
+		return nil, usageErrorf("More entity names specified than entity types")
 	case c.has("alter") && unnamed >= 0:
-		return nil, wrong("An entity name must be specified with --alter of %s", all[unnamed].kind)
-	case all[0].fallback && quotaTypes[all[0].kind] == "" && all[0].kind != "brokers":
-		return nil, wrong("--entity-default must not be specified with %s", all[0].kind)
+		return nil, usageErrorf("An entity name must be specified with --alter of %s", all[unnamed].kind)
+	case all[0].isDefault && quotaTypes[all[0].kind] == "" && all[0].kind != "brokers":
+		return nil, usageErrorf("--entity-default must not be specified with %s", all[0].kind)
 	}
 	return all, nil
 }
@@ -114,26 +115,26 @@ func (c *call) entitiesOfFlags() (all []entity) {
 			short = kind
 		}
 		if name := c.text(short); c.has(short) {
-			all = append(all, entity{kind: kind, name: name, named: name != "", fallback: name == ""})
+			all = append(all, entity{kind: kind, name: name, named: name != "", isDefault: name == ""})
 		}
 		if c.has(short + "-defaults") {
-			defaults = append(defaults, entity{kind: kind, fallback: true})
+			defaults = append(defaults, entity{kind: kind, isDefault: true})
 		}
 	}
 	return append(all, defaults...)
 }
 
-// resources maps entity types to the resource types of DescribeConfigs and IncrementalAlterConfigs.
-var resources = map[string]kmsg.ConfigResourceType{"topics": kmsg.ConfigResourceTypeTopic,
+// configResourceTypes maps entity types to the resource types of DescribeConfigs and IncrementalAlterConfigs.
+var configResourceTypes = map[string]kmsg.ConfigResourceType{"topics": kmsg.ConfigResourceTypeTopic,
 	"brokers": kmsg.ConfigResourceTypeBroker, "broker-loggers": kmsg.ConfigResourceTypeBrokerLogger,
 	"client-metrics": kmsg.ConfigResourceTypeClientMetrics, "groups": kmsg.ConfigResourceTypeGroupConfig}
 
-// addition parses --add-config and --add-config-file.
-func (c *call) addition() (map[string]string, error) {
+// configsToAdd parses --add-config and --add-config-file.
+func (c *call) configsToAdd() (map[string]string, error) {
 	all := map[string]string{}
 	if c.has("add-config-file") {
 		if c.has("add-config") {
-			return nil, wrong("Only one of --add-config or --add-config-file must be specified")
+			return nil, usageErrorf("Only one of --add-config or --add-config-file must be specified")
 		}
 		read, err := kafkaclient.ReadSettings(c.text("add-config-file"))
 		if err != nil {
@@ -147,7 +148,7 @@ func (c *call) addition() (map[string]string, error) {
 	for _, setting := range splitOutsideBrackets(strings.TrimRight(c.text("add-config"), ","), ',') {
 		parts := splitOutsideBrackets(setting, '=')
 		if len(parts) != 2 {
-			return nil, wrong("Invalid entity config: all configs to be added must be in the format \"key=val\" or " +
+			return nil, usageErrorf("Invalid entity config: all configs to be added must be in the format \"key=val\" or " +
 				"\"key=[val1,val2]\" to group values which contain commas.")
 		}
 		all[strings.TrimSpace(parts[0])] = strings.TrimSpace(strings.NewReplacer("[", "", "]", "").Replace(parts[1]))
@@ -171,17 +172,17 @@ func splitOutsideBrackets(s string, separator byte) (parts []string) {
 	return parts
 }
 
-func (c *call) alterSettings(entities []entity) error {
-	added, err := c.addition()
+func (c *call) alterConfigs(entities []entity) error {
+	added, err := c.configsToAdd()
 	if err != nil {
 		return err
 	}
 	removed := c.list("delete-config")
 	if len(added)+len(removed) == 0 {
-		return wrong("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
+		return usageErrorf("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
 	}
 	first := entities[0]
-	if kind, ok := resources[first.kind]; ok {
+	if kind, ok := configResourceTypes[first.kind]; ok {
 		err = c.alterResource(kind, first.name, added, removed)
 	} else {
 		err = c.alterClients(entities, added, removed)
@@ -189,7 +190,7 @@ func (c *call) alterSettings(entities []entity) error {
 	if err != nil {
 		return fmt.Errorf("Error while executing config command: %w", err)
 	}
-	if first.fallback {
+	if first.isDefault {
 		c.printf("Completed updating default config for %s in the cluster.\n", first.kind)
 	} else {
 		c.printf("Completed updating config for %s %s.\n", strings.TrimSuffix(first.kind, "s"), first.name)
@@ -220,21 +221,21 @@ func (c *call) alterResource(kind kmsg.ConfigResourceType, name string, added ma
 	return exception(response.Resources[0].ErrorCode, response.Resources[0].ErrorMessage)
 }
 
-func (c *call) describeSettings(entities []entity) error {
+func (c *call) describeConfigs(entities []entity) error {
 	first := entities[0]
-	kind, ok := resources[first.kind]
+	kind, ok := configResourceTypes[first.kind]
 	if !ok {
 		return c.describeClients(entities)
 	}
 	names := []string{first.name}
-	if !first.fallback {
-		there, err := c.all(first.kind)
+	if !first.isDefault {
+		there, err := c.entityNames(first.kind)
 		if err != nil {
 			return err
 		}
 		if !first.named {
 			names = there
-		} else if !slices.Contains(there, first.name) && !misnamed(first) {
+		} else if !slices.Contains(there, first.name) && !hasInvalidName(first) {
 			c.printf("The %s '%s' doesn't exist and doesn't have dynamic config.\n", strings.TrimSuffix(first.kind, "s"),
 				first.name)
 			return nil
@@ -248,9 +249,9 @@ func (c *call) describeSettings(entities []entity) error {
 	return nil
 }
 
-// misnamed reports whether the name is invalid for the entity's type. The request is then sent anyway, to get the
+// hasInvalidName reports whether the name is invalid for the entity's type. The request is then sent anyway, to get the
 // broker's error message.
-func misnamed(e entity) bool {
+func hasInvalidName(e entity) bool {
 	switch e.kind {
 	case "topics":
 		return strings.ContainsAny(e.name, " /") || e.name == ""
@@ -261,8 +262,8 @@ func misnamed(e entity) bool {
 	return false
 }
 
-// all returns the names of all entities of a type.
-func (c *call) all(kind string) (names []string, err error) {
+// entityNames returns the names of all entities of a type.
+func (c *call) entityNames(kind string) (names []string, err error) {
 	switch kind {
 	case "topics":
 		found, err := c.admin.ListTopicsWithInternal(c.ctx)
@@ -284,7 +285,7 @@ func (c *call) all(kind string) (names []string, err error) {
 		names = found.Groups()
 	}
 	request := kmsg.NewPtrListConfigResourcesRequest()
-	request.ResourceTypes = []int8{int8(resources[kind])}
+	request.ResourceTypes = []int8{int8(configResourceTypes[kind])}
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err != nil {
 		return nil, err
@@ -297,13 +298,13 @@ func (c *call) all(kind string) (names []string, err error) {
 	return names, kerr.ErrorForCode(response.ErrorCode)
 }
 
-// sources has Kafka's name for each config source.
-var sources = map[kmsg.ConfigSource]string{1: "DYNAMIC_TOPIC_CONFIG", 2: "DYNAMIC_BROKER_CONFIG",
+// configSourceNames has Kafka's name for each config source.
+var configSourceNames = map[kmsg.ConfigSource]string{1: "DYNAMIC_TOPIC_CONFIG", 2: "DYNAMIC_BROKER_CONFIG",
 	3: "DYNAMIC_DEFAULT_BROKER_CONFIG", 4: "STATIC_BROKER_CONFIG", 5: "DEFAULT_CONFIG", 6: "DYNAMIC_BROKER_LOGGER_CONFIG",
 	7: "DYNAMIC_CLIENT_METRICS_CONFIG", 8: "DYNAMIC_GROUP_CONFIG"}
 
-// ownSource returns the config source of the dynamic configs that are set directly on an entity.
-func ownSource(e entity, name string) kmsg.ConfigSource {
+// dynamicSource returns the config source of the dynamic configs that are set directly on an entity.
+func dynamicSource(e entity, name string) kmsg.ConfigSource {
 	switch e.kind {
 	case "topics":
 		return 1
@@ -347,12 +348,12 @@ func (c *call) describeResource(e entity, kind kmsg.ConfigResourceType, name str
 		return strings.Compare(a.Name, b.Name)
 	})
 	for _, s := range answer.Configs {
-		if !c.has("all") && s.Source != ownSource(e, name) {
+		if !c.has("all") && s.Source != dynamicSource(e, name) {
 			continue
 		}
 		var synonyms []string
 		for _, o := range s.ConfigSynonyms {
-			synonyms = append(synonyms, sources[o.Source]+":"+o.Name+"="+orNull(o.Value))
+			synonyms = append(synonyms, configSourceNames[o.Source]+":"+o.Name+"="+orNull(o.Value))
 		}
 		c.printf("  %s=%s sensitive=%t synonyms={%s}\n", s.Name, orNull(s.Value), s.IsSensitive, strings.Join(synonyms, ", "))
 	}
@@ -366,8 +367,8 @@ func orNull(s *string) string {
 	return *s
 }
 
-// described formats a quota entity like Kafka's tool.
-func described(kind string, name *string) string {
+// formatQuotaEntity formats a quota entity like Kafka's tool.
+func formatQuotaEntity(kind string, name *string) string {
 	noun := cmp.Or(map[string]string{"user": "user-principal"}[kind], kind)
 	if name == nil {
 		return "the default " + noun

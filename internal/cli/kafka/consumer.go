@@ -53,7 +53,7 @@ func consumerTool() tool {
 
 func (c *call) consume() error {
 	if c.has("topic") == c.has("include") {
-		return wrong("Exactly one of the following arguments is required: [topic], [include]")
+		return usageErrorf("Exactly one of the following arguments is required: [topic], [include]")
 	}
 	if err := c.needOne("topic"); err != nil {
 		return err
@@ -67,10 +67,10 @@ func (c *call) consume() error {
 		return err
 	}
 	if c.has("partition") && c.has("group") {
-		return wrong("Options group and partition cannot be specified together.")
+		return usageErrorf("Options group and partition cannot be specified together.")
 	}
 	if level := c.text("isolation-level"); level != "" && level != "read_committed" && level != "read_uncommitted" {
-		return wrong("Invalid value %s for configuration isolation.level: must be read_committed or read_uncommitted", level)
+		return usageErrorf("Invalid value %s for configuration isolation.level: must be read_committed or read_uncommitted", level)
 	}
 	format, err := c.formatter()
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *call) consume() error {
 	if err != nil {
 		return err
 	}
-	if err := c.oneGroup(); err != nil {
+	if err := c.checkGroupIDs(); err != nil {
 		return err
 	}
 	opts, group, err := c.consumerOptions(given)
@@ -125,14 +125,14 @@ func (c *call) consume() error {
 	return unwritten
 }
 
-// oneGroup returns an error if --group, the client properties and the config file specify different group IDs.
-func (c *call) oneGroup() error {
+// checkGroupIDs returns an error if --group, the client properties and the config file specify different group IDs.
+func (c *call) checkGroupIDs() error {
 	ofFile, _ := c.clientProperties([]string{"consumer.config", "command-config"}, nil) // already parsed once
 	ofLine, _ := c.clientProperties(nil, []string{"consumer-property", "command-property"})
 	names := slices.DeleteFunc([]string{c.text("group"), ofLine["group.id"], ofFile["group.id"]},
 		func(name string) bool { return name == "" })
 	if names = slices.Compact(names); len(names) > 1 {
-		return wrong("The group ids provided in different places (directly using '--group', via '--command-property', or "+
+		return usageErrorf("The group ids provided in different places (directly using '--group', via '--command-property', or "+
 			"via '--command-config') do not match. Detected group ids: '%s'", strings.Join(names, "', '"))
 	}
 	return nil
@@ -158,7 +158,7 @@ func (c *call) fetchError(fetches kgo.Fetches) error {
 
 // commit commits the consumed offsets, even after Ctrl-C.
 func (c *call) commit() error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), adminTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), adminTimeout)
 	defer cancel()
 	return c.client.CommitMarkedOffsets(ctx)
 }
@@ -187,7 +187,7 @@ func (c *call) writeRecords(write formatter, fetches kgo.Fetches, most int64) (c
 			break
 		}
 		if err := write(&out, r); err != nil {
-			err = fmt.Errorf("offset %d of %s: %w", r.Offset, place{r.Topic, r.Partition}, err)
+			err = fmt.Errorf("offset %d of %s: %w", r.Offset, topicPartition{r.Topic, r.Partition}, err)
 			if !c.has("skip-message-on-error") {
 				err = cmp.Or(flush(), err)
 				return count, err
@@ -218,7 +218,7 @@ func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group b
 			"remove one option", reset)
 	}
 	if c.has("from-beginning") && c.has("offset") {
-		return nil, false, wrong("Options from-beginning and offset cannot be specified together.")
+		return nil, false, usageErrorf("Options from-beginning and offset cannot be specified together.")
 	}
 	begin := kgo.NewOffset().AtEnd()
 	if c.has("from-beginning") || given["auto.offset.reset"] == "earliest" {
@@ -229,20 +229,20 @@ func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group b
 	}
 	if c.has("partition") {
 		if !c.has("topic") {
-			return nil, false, wrong("The topic is required when partition is specified.")
+			return nil, false, usageErrorf("The topic is required when partition is specified.")
 		}
 		n, err := c.number("partition", 0)
 		if err != nil {
 			return nil, false, err
 		}
 		opts = append(opts, kgo.ConsumeResetOffset(begin)) // for out-of-range offsets
-		if begin, err = beginAt(c.text("offset"), begin); err != nil {
+		if begin, err = parseStartOffset(c.text("offset"), begin); err != nil {
 			return nil, false, err
 		}
 		return append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.text("topic"): {int32(n): begin}})),
 			false, nil
 	} else if c.has("offset") {
-		return nil, false, wrong("The partition is required when offset is specified.")
+		return nil, false, usageErrorf("The partition is required when offset is specified.")
 	}
 	if c.has("include") {
 		e, err := pattern(c.text("include"))
@@ -263,8 +263,8 @@ func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group b
 	return append(opts, kgo.ConsumeResetOffset(begin)), name != "", nil
 }
 
-// beginAt parses --offset.
-func beginAt(s string, otherwise kgo.Offset) (kgo.Offset, error) {
+// parseStartOffset parses --offset.
+func parseStartOffset(s string, otherwise kgo.Offset) (kgo.Offset, error) {
 	switch strings.ToLower(s) {
 	case "":
 		return otherwise, nil
@@ -275,7 +275,7 @@ func beginAt(s string, otherwise kgo.Offset) (kgo.Offset, error) {
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil || n < 0 {
-		return otherwise, wrong("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a "+
+		return otherwise, usageErrorf("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a "+
 			"non-negative long.", s)
 	}
 	return kgo.NewOffset().At(n), nil

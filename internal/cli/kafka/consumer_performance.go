@@ -26,16 +26,16 @@ func consumerPerformanceTool() tool {
 }
 
 const (
-	// usualIdle is the default of --timeout: the maximum time between two records, in milliseconds.
-	usualIdle = 10_000
-	megabyte  = 1 << 20
+	// defaultTimeoutMillis is the default of --timeout: the maximum time between two records, in milliseconds.
+	defaultTimeoutMillis = 10_000
+	megabyte             = 1 << 20
 )
 
 // pollSize is the maximum number of records per poll.
 const pollSize = 500
 
-// consumption holds the statistics of a measurement interval.
-type consumption struct {
+// consumerStats holds the statistics of a measurement interval.
+type consumerStats struct {
 	began          time.Time
 	joining        time.Duration // time spent waiting for the assignment
 	records, bytes int64
@@ -43,16 +43,16 @@ type consumption struct {
 
 func (c *call) measureConsumer() error {
 	if c.has("topic") == c.has("include") {
-		return wrong("Exactly one of the following arguments is required: [topic], [include]")
+		return usageErrorf("Exactly one of the following arguments is required: [topic], [include]")
 	}
 	if !c.has("num-records") {
-		return wrong("Exactly one of the following arguments is required: [messages], [num-records]")
+		return usageErrorf("Exactly one of the following arguments is required: [messages], [num-records]")
 	}
 	most, err := c.number("num-records", 0)
 	if err != nil {
 		return err
 	}
-	idle := int64(usualIdle)
+	idle := int64(defaultTimeoutMillis)
 	if c.text("timeout") != "" {
 		if idle, err = c.number("timeout", 0); err != nil {
 			return err
@@ -86,7 +86,7 @@ func (c *call) measureConsumer() error {
 		c.printf("%s, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, "+
 			"fetch.MB.sec, fetch.nMsg.sec\n", times)
 	}
-	all := consumption{began: time.Now()}
+	all := consumerStats{began: time.Now()}
 	window := all
 	for all.records < most && c.ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(c.ctx, time.Duration(idle)*time.Millisecond)
@@ -113,11 +113,11 @@ func (c *call) measureConsumer() error {
 		}
 		if now := time.Now(); detailed && now.Sub(window.began) >= time.Duration(interval)*time.Millisecond {
 			c.printf("%s, 0, %s\n", dateTime(now), all.since(window, now))
-			window = consumption{began: now, records: all.records, bytes: all.bytes}
+			window = consumerStats{began: now, records: all.records, bytes: all.bytes}
 		}
 	}
 	if now := time.Now(); !detailed {
-		c.printf("%s, %s, %s\n", dateTime(all.began), dateTime(now), all.since(consumption{began: all.began,
+		c.printf("%s, %s, %s\n", dateTime(all.began), dateTime(now), all.since(consumerStats{began: all.began,
 			joining: all.joining}, now))
 	}
 	if group {
@@ -127,7 +127,7 @@ func (c *call) measureConsumer() error {
 }
 
 // since formats the totals, and the rates since the earlier sample before.
-func (a consumption) since(before consumption, now time.Time) string {
+func (a consumerStats) since(before consumerStats, now time.Time) string {
 	took := max(now.Sub(before.began), time.Millisecond)
 	fetching := max(took-before.joining, time.Millisecond)
 	bytes, records := float64(a.bytes-before.bytes)/megabyte, float64(a.records-before.records)

@@ -43,7 +43,7 @@ func (c *call) deleteRecords() error {
 		}
 		offsets.AddOffset(*p.Topic, *p.Partition, *p.Offset, -1)
 	}
-	if err := c.administer(); err != nil {
+	if err := c.connectAdmin(); err != nil {
 		return err
 	}
 	c.printf("Executing records delete operation\n")
@@ -54,7 +54,7 @@ func (c *call) deleteRecords() error {
 	c.printf("Records delete operation completed:\n")
 	for _, a := range answers.Sorted() {
 		if a.Err != nil {
-			c.printf("partition: %s-%d\terror: %s\n", a.Topic, a.Partition, explained(a.Err))
+			c.printf("partition: %s-%d\terror: %s\n", a.Topic, a.Partition, formatException(a.Err))
 		} else {
 			c.printf("partition: %s-%d\tlow_watermark: %d\n", a.Topic, a.Partition, a.LowWatermark)
 		}

@@ -24,9 +24,9 @@ func (c *call) group(name string) (kafkaclient.Group, error) {
 	case err != nil, g.Err == nil:
 		return g, err
 	case errors.Is(g.Err, kerr.GroupIDNotFound):
-		return g, fmt.Errorf("org.apache.kafka.common.errors.GroupIdNotFoundException: %s", c.whyNoGroup(name))
+		return g, fmt.Errorf("org.apache.kafka.common.errors.GroupIdNotFoundException: %s", c.missingGroupMessage(name))
 	}
-	return g, errors.New(explained(g.Err))
+	return g, errors.New(formatException(g.Err))
 }
 
 // epochIn formats the epoch of a group or member, or "-" for the classic protocol.
@@ -37,8 +37,8 @@ func epochIn(g kafkaclient.Group, epoch int32) string {
 	return strconv.Itoa(int(epoch))
 }
 
-// whyNoGroup returns the broker's message for a group that does not exist or is of another type.
-func (c *call) whyNoGroup(name string) string {
+// missingGroupMessage returns the broker's message for a group that does not exist or is of another type.
+func (c *call) missingGroupMessage(name string) string {
 	request := kmsg.NewPtrConsumerGroupDescribeRequest()
 	request.Groups = []string{name}
 	response, err := request.RequestWith(c.ctx, c.client)
@@ -49,7 +49,7 @@ func (c *call) whyNoGroup(name string) string {
 }
 
 func (c *call) describeGroups() error {
-	names, err := c.wantedGroups()
+	names, err := c.selectedGroups()
 	if err != nil {
 		return err
 	}
@@ -124,15 +124,15 @@ func (c *call) printMembers(g kafkaclient.Group) {
 		}
 		row(g.Name, m.ID, m.Instance, m.Host, m.Client, strconv.Itoa(count))
 		if c.has("verbose") {
-			c.printf("%-15s %-20s %-15s %-20s", epochIn(g, m.Epoch), assigned(m.Has), epochIn(g, g.TargetEpoch),
-				assigned(m.Target))
+			c.printf("%-15s %-20s %-15s %-20s", epochIn(g, m.Epoch), formatAssignment(m.Has), epochIn(g, g.TargetEpoch),
+				formatAssignment(m.Target))
 		}
 		c.printf("\n")
 	}
 }
 
-// assigned formats partitions as orders:0,1;users:2, or "-" if there are none.
-func assigned(set kadm.TopicsSet) string {
+// formatAssignment formats partitions as orders:0,1;users:2, or "-" if there are none.
+func formatAssignment(set kadm.TopicsSet) string {
 	var all []string
 	for _, t := range set.Sorted() {
 		all = append(all, t.Topic+":"+kafkaclient.IDs(t.Partitions))
@@ -151,10 +151,10 @@ func (c *call) printOffsets(g kafkaclient.Group) error {
 		return err
 	}
 	groupWidth, topicWidth, idWidth, hostWidth := max(columnWidth, len(g.Name)), columnWidth, columnWidth, columnWidth
-	rows := map[place]kafkaclient.Member{}
+	rows := map[topicPartition]kafkaclient.Member{}
 	for topic, partitions := range owners {
 		for p, m := range partitions {
-			rows[place{topic, p}] = m
+			rows[topicPartition{topic, p}] = m
 			topicWidth, idWidth, hostWidth = max(topicWidth, len(topic)), max(idWidth, len(m.ID)), max(hostWidth, len(m.Host))
 		}
 	}
@@ -167,7 +167,7 @@ func (c *call) printOffsets(g kafkaclient.Group) error {
 	}
 	c.printf("\n"+line, groupWidth, "GROUP", topicWidth, "TOPIC", "PARTITION", epoch("LEADER-EPOCH"), "CURRENT-OFFSET",
 		"LOG-END-OFFSET", "LAG", idWidth, "CONSUMER-ID", hostWidth, "HOST", "CLIENT-ID")
-	for _, at := range sortedPlaces(rows) {
+	for _, at := range sortedPartitions(rows) {
 		current, end, lag, leader := "-", "-", "-", "-"
 		o, hasOffset := committed.Lookup(at.topic, at.partition)
 		hasOffset = hasOffset && o.At >= 0

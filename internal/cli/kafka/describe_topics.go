@@ -12,11 +12,11 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// maxRows is the maximum number of partitions per DescribeTopicPartitions request.
-const maxRows = 2000
+// maxPartitionsPerRequest is the maximum number of partitions per DescribeTopicPartitions request.
+const maxPartitionsPerRequest = 2000
 
 func (c *call) describeTopics() error {
-	found, err := c.matching()
+	found, err := c.matchingTopics()
 	if err != nil || len(found) == 0 {
 		return err
 	}
@@ -43,7 +43,7 @@ func (c *call) describeTopics() error {
 			continue
 		}
 		for _, p := range rows {
-			if filtered && !c.inTrouble(p, minimum) {
+			if filtered && !c.matchesHealthFilter(p, minimum) {
 				continue
 			}
 			leader := "none"
@@ -51,7 +51,8 @@ func (c *call) describeTopics() error {
 				leader = strconv.Itoa(int(p.Leader))
 			}
 			c.printf("\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s%s\n", t.Topic, p.Partition, leader,
-				kafkaclient.IDs(p.Replicas), kafkaclient.IDs(p.ISR), cmp.Or(eligible[place{t.Topic, p.Partition}], unknown))
+				kafkaclient.IDs(p.Replicas), kafkaclient.IDs(p.ISR),
+				cmp.Or(eligible[topicPartition{t.Topic, p.Partition}], unknown))
 		}
 	}
 	return nil
@@ -75,8 +76,8 @@ func overrides(all kadm.ResourceConfigs, topic string) (own string, minimum int)
 	return strings.Join(list, ","), minimum
 }
 
-// inTrouble reports whether a partition matches the options that select unhealthy partitions.
-func (c *call) inTrouble(p kadm.PartitionDetail, minimum int) bool {
+// matchesHealthFilter reports whether a partition matches the options that select unhealthy partitions.
+func (c *call) matchesHealthFilter(p kadm.PartitionDetail, minimum int) bool {
 	return c.has("under-replicated-partitions") && len(p.ISR) < len(p.Replicas) ||
 		c.has("unavailable-partitions") && p.Leader < 0 ||
 		c.has("under-min-isr-partitions") && len(p.ISR) < minimum ||
@@ -84,13 +85,13 @@ func (c *call) inTrouble(p kadm.PartitionDetail, minimum int) bool {
 }
 
 // eligibleLeaders returns the ELR columns (KIP-966). Older brokers do not report them.
-func (c *call) eligibleLeaders(topics []string) map[place]string {
-	columns := map[place]string{}
+func (c *call) eligibleLeaders(topics []string) map[topicPartition]string {
+	columns := map[topicPartition]string{}
 	if c.has("topic-id") { // Kafka's tool uses Metadata in this case, which has no ELR
 		return columns
 	}
 	request := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	request.ResponsePartitionLimit = maxRows
+	request.ResponsePartitionLimit = maxPartitionsPerRequest
 	for _, name := range topics {
 		t := kmsg.NewDescribeTopicPartitionsRequestTopic()
 		t.Topic = name
@@ -104,7 +105,7 @@ func (c *call) eligibleLeaders(topics []string) map[place]string {
 		for _, t := range response.Topics {
 			for _, p := range t.Partitions {
 				if t.Topic != nil {
-					columns[place{*t.Topic, p.Partition}] = fmt.Sprintf("\tElr: %s\tLastKnownElr: %s",
+					columns[topicPartition{*t.Topic, p.Partition}] = fmt.Sprintf("\tElr: %s\tLastKnownElr: %s",
 						kafkaclient.IDs(p.EligibleLeaderReplicas), kafkaclient.IDs(p.LastKnownELR))
 				}
 			}

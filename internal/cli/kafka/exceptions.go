@@ -25,8 +25,8 @@ func exceptionClass(e *kerr.Error) string {
 	return "org.apache.kafka.common.errors." + cmp.Or(irregularExceptions[e.Message], name.String()) + "Exception"
 }
 
-// refusalText returns the error message of a response, or else Kafka's default message for its code.
-func refusalText(code int16, message *string) string {
+// errorMessage returns the error message of a response, or else Kafka's default message for its code.
+func errorMessage(code int16, message *string) string {
 	if message != nil && *message != "" {
 		return *message
 	}
@@ -39,11 +39,11 @@ func exception(code int16, message *string) error {
 	if code == 0 {
 		return nil
 	}
-	return errors.New(exceptionClass(kerr.TypedErrorForCode(code)) + ": " + refusalText(code, message))
+	return errors.New(exceptionClass(kerr.TypedErrorForCode(code)) + ": " + errorMessage(code, message))
 }
 
-// explained formats a broker's error with the name of its Java exception.
-func explained(err error) string {
+// formatException formats a broker's error with the name of its Java exception.
+func formatException(err error) string {
 	if e, ok := errors.AsType[*kerr.Error](err); ok {
 		return exception(e.Code, nil).Error()
 	}

@@ -22,7 +22,8 @@ func featuresTool() tool {
 		{"release-version", "<VERSION>", "Set all features to the default levels of a release, such as 4.0."},
 		{"metadata", "<VERSION>", "Deprecated; sets only metadata.version."},
 		{"node-id", "<ID>", "The broker to query."},
-		{"unsafe", "", "Downgrade even if metadata may be lost."}, {"dry-run", "", "Validate the change without applying it."},
+		{"unsafe", "", "Downgrade even if metadata may be lost."},
+		{"dry-run", "", "Validate the change without applying it."},
 	}), func(c *call) error {
 		action, err := c.one("describe", "upgrade", "downgrade", "disable", "version-mapping", "feature-dependencies")
 		if err != nil {
@@ -104,7 +105,7 @@ func (c *call) describeFeatures() error {
 	if err != nil {
 		return err
 	}
-	if err := c.administer(); err != nil {
+	if err := c.connectAdmin(); err != nil {
 		return err
 	}
 	asked := kmsg.Requestor(c.client)
@@ -192,8 +193,8 @@ func (c *call) featureDependencies() error {
 	return nil
 }
 
-// wantedLevels returns the target feature levels specified on the command line.
-func (c *call) wantedLevels(action string) (levels map[string]int16, err error) {
+// targetLevels returns the target feature levels specified on the command line.
+func (c *call) targetLevels(action string) (levels map[string]int16, err error) {
 	levels = map[string]int16{}
 	if c.has("release-version") {
 		if c.has("metadata") || c.has("feature") {
@@ -238,7 +239,7 @@ func (c *call) wantedLevels(action string) (levels map[string]int16, err error) 
 const upgrade, safeDowngrade, unsafeDowngrade = 1, 2, 3
 
 func (c *call) updateFeatures(action string) error {
-	levels, err := c.wantedLevels(action)
+	levels, err := c.targetLevels(action)
 	if err != nil {
 		return err
 	}
@@ -254,7 +255,7 @@ func (c *call) updateFeatures(action string) error {
 		request.FeatureUpdates = append(request.FeatureUpdates, kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: name,
 			MaxVersionLevel: levels[name], UpgradeType: way, AllowDowngrade: way != upgrade})
 	}
-	if err := c.administer(); err != nil {
+	if err := c.connectAdmin(); err != nil {
 		return err
 	}
 	response, err := request.RequestWith(c.ctx, c.client)
@@ -264,7 +265,7 @@ func (c *call) updateFeatures(action string) error {
 	refusals := map[string]string{}
 	for _, r := range response.Results { // only older brokers return per-feature results
 		if r.ErrorCode != 0 {
-			refusals[r.Feature] = refusalText(r.ErrorCode, r.ErrorMessage)
+			refusals[r.Feature] = errorMessage(r.ErrorCode, r.ErrorMessage)
 		}
 	}
 	is, not := "was", "Could not"
@@ -277,7 +278,7 @@ func (c *call) updateFeatures(action string) error {
 			to = ""
 		}
 		if response.ErrorCode != 0 {
-			refusals[name] = refusalText(response.ErrorCode, response.ErrorMessage)
+			refusals[name] = errorMessage(response.ErrorCode, response.ErrorMessage)
 		}
 		if why, refused := refusals[name]; refused {
 			c.printf("%s %s %s%s. %s\n", not, action, name, to, why)

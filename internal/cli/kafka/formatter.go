@@ -17,7 +17,7 @@ func className(class string) string { return class[strings.LastIndexAny(class, "
 
 // formatter returns the formatter selected on the command line.
 func (c *call) formatter() (formatter, error) {
-	given, err := c.nested("formatter-config", "property", "formatter-property")
+	given, err := c.componentProperties("formatter-config", "property", "formatter-property")
 	if err != nil {
 		return nil, err
 	}
@@ -72,8 +72,8 @@ func newFormat(given map[string]string) (f format, err error) {
 	return f, nil
 }
 
-// place returns the enabled metadata columns of a record, such as its timestamp, partition and offset.
-func (f format) place(r *kgo.Record) (columns []string) {
+// metadataColumns returns the enabled metadata columns of a record, such as its timestamp, partition and offset.
+func (f format) metadataColumns(r *kgo.Record) (columns []string) {
 	if f.timestamp {
 		kind := "CreateTime"
 		if r.Attrs.TimestampType() == 1 {
@@ -105,7 +105,7 @@ func (f format) write(out *bytes.Buffer, r *kgo.Record) (problem error) {
 		problem = cmp.Or(problem, err)
 		return s
 	}
-	columns := f.place(r)
+	columns := f.metadataColumns(r)
 	if f.headers {
 		var headers []string
 		for _, h := range r.Headers {

@@ -48,15 +48,15 @@ func groupsTool() tool {
 			return err
 		}
 		if action != "list" && action != "validate-regex" && !c.has("group") && !c.has("all-groups") {
-			return wrong("Option [%s] takes one of these options: [all-groups], [group]", action)
+			return usageErrorf("Option [%s] takes one of these options: [all-groups], [group]", action)
 		}
-		if err := c.excluding(); err != nil {
+		if err := c.validateGroupOptions(); err != nil {
 			return err
 		}
 		if action == "validate-regex" {
 			return c.validateExpression()
 		}
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		switch action {
@@ -71,7 +71,7 @@ func groupsTool() tool {
 		case "delete-offsets":
 			err = c.deleteOffsets()
 		}
-		if u := (usage{}); err == nil || errors.As(err, &u) || errors.Is(err, errSaid) {
+		if u := (usage{}); err == nil || errors.As(err, &u) || errors.Is(err, errReported) {
 			return err
 		}
 		c.printf("\nError: Executing consumer group command failed due to %v\n", err)
@@ -79,12 +79,12 @@ func groupsTool() tool {
 	}}
 }
 
-// excluding rejects mutually exclusive options, and unknown group states and types.
-func (c *call) excluding() error {
+// validateGroupOptions rejects mutually exclusive options, and unknown group states and types.
+func (c *call) validateGroupOptions() error {
 	for _, pair := range [][2]string{{"group", "all-groups"}, {"members", "state"}, {"offsets", "state"},
 		{"offsets", "members"}, {"execute", "dry-run"}} {
 		if c.has(pair[0]) && c.has(pair[1]) {
-			return wrong("Option \"[%s]\" can't be used with option \"[%s]\"", pair[0], pair[1])
+			return usageErrorf("Option \"[%s]\" can't be used with option \"[%s]\"", pair[0], pair[1])
 		}
 	}
 	if c.has("delete-offsets") {
@@ -93,16 +93,16 @@ func (c *call) excluding() error {
 		}
 	}
 	if c.has("delete") && (c.has("topic") || c.has("all-topics")) {
-		return wrong("The consumer does not support topic-specific offset deletion from a consumer group.")
+		return usageErrorf("The consumer does not support topic-specific offset deletion from a consumer group.")
 	}
 	for _, s := range c.list("state") {
 		if !slices.Contains(states, stateName(s)) {
-			return wrong("Invalid state list '%s'. Valid states are: %s", c.text("state"), strings.Join(states, ", "))
+			return usageErrorf("Invalid state list '%s'. Valid states are: %s", c.text("state"), strings.Join(states, ", "))
 		}
 	}
 	for _, t := range c.list("type") {
 		if !strings.EqualFold(t, "classic") && !strings.EqualFold(t, "consumer") {
-			return wrong("Invalid types list '%s'. Valid types are: Consumer, Classic", c.text("type"))
+			return usageErrorf("Invalid types list '%s'. Valid types are: Consumer, Classic", c.text("type"))
 		}
 	}
 	return nil
@@ -197,8 +197,8 @@ func stateName(s string) string {
 	return s
 }
 
-// wantedGroups returns the groups selected by --group or --all-groups.
-func (c *call) wantedGroups() ([]string, error) {
+// selectedGroups returns the groups selected by --group or --all-groups.
+func (c *call) selectedGroups() ([]string, error) {
 	if !c.has("all-groups") {
 		return c.arguments["group"], nil
 	}
@@ -211,7 +211,7 @@ func (c *call) wantedGroups() ([]string, error) {
 }
 
 func (c *call) deleteGroups() error {
-	names, err := c.wantedGroups()
+	names, err := c.selectedGroups()
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (c *call) deleteGroups() error {
 	var gone, kept []string
 	for _, name := range names {
 		if err := answers[name].Err; err != nil {
-			kept = append(kept, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", name, explained(err)))
+			kept = append(kept, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", name, formatException(err)))
 		} else {
 			gone = append(gone, "'"+name+"'")
 		}
@@ -250,14 +250,14 @@ func (c *call) deleteOffsets() error {
 		return err
 	}
 	answers, refusal := c.admin.DeleteOffsets(c.ctx, group, wanted)
-	status, failed := map[place]string{}, false
+	status, failed := map[topicPartition]string{}, false
 	for _, t := range wanted.Sorted() {
 		for _, p := range t.Partitions {
-			status[place{t.Topic, p}] = "Successful"
+			status[topicPartition{t.Topic, p}] = "Successful"
 			if err, ok := answers.Lookup(t.Topic, p); ok && err != nil {
-				status[place{t.Topic, p}], failed = "Error: "+explained(err), true
+				status[topicPartition{t.Topic, p}], failed = "Error: "+formatException(err), true
 			} else if refusal != nil {
-				status[place{t.Topic, p}] = "Error: " + explained(refusal)
+				status[topicPartition{t.Topic, p}] = "Error: " + formatException(refusal)
 			}
 		}
 	}
@@ -277,7 +277,7 @@ func (c *call) deleteOffsets() error {
 	c.printf("\n%-*s %-10s %-15s\n", width, "TOPIC", "PARTITION", "STATUS")
 	for _, t := range wanted.Sorted() {
 		for _, p := range t.Partitions {
-			c.printf("%-*s %-10d %-15s\n", width, t.Topic, p, status[place{t.Topic, p}])
+			c.printf("%-*s %-10d %-15s\n", width, t.Topic, p, status[topicPartition{t.Topic, p}])
 		}
 	}
 	return nil

@@ -111,7 +111,7 @@ func structOf(fields ...field) reader {
 type recordKind struct {
 	key, value reader
 	// flexible is the first flexible version of the value, and newest is its latest version.
-	flexible, newest int16
+	flexible, latest int16
 }
 
 // recordKinds holds the record types that a formatter prints, indexed by the type ID at the start of the key.
@@ -199,7 +199,7 @@ func (kinds recordKinds) write(out *bytes.Buffer, r *kgo.Record) error {
 	key, value := object("type", number, "data", kind.key(d)), json.RawMessage("null")
 	if d.Ok() && r.Value != nil {
 		d = &decoder{Reader: kbin.Reader{Src: r.Value}}
-		if d.version = d.Int16(); d.version < 0 || d.version > kind.newest {
+		if d.version = d.Int16(); d.version < 0 || d.version > kind.latest {
 			return fmt.Errorf("unknown value version %d", d.version)
 		}
 		d.flexible = d.version >= kind.flexible

@@ -84,15 +84,16 @@ var Names = []string{"cub", "kafka-acls", "kafka-avro-console-consumer", "kafka-
 	"kafka-run-class", "kafka-storage", "kafka-streams-application-reset", "kafka-topics", "kafka-transactions",
 	"kafka-verifiable-consumer", "kafka-verifiable-producer", "ub"}
 
-// others lists the Kafka tools that kbroker doesn't implement.
-var others = []string{"kafka-client-metrics", "kafka-console-share-consumer", "kafka-dump-log", "kafka-e2e-latency",
+// unsupportedTools lists the Kafka tools that kbroker doesn't implement.
+var unsupportedTools = []string{
+	"kafka-client-metrics", "kafka-console-share-consumer", "kafka-dump-log", "kafka-e2e-latency",
 	"kafka-groups", "kafka-metadata-shell", "kafka-replica-verification", "kafka-share-consumer-perf-test",
 	"kafka-share-groups", "kafka-streams-groups"}
 
 // Named returns the name of the tool for a program path, with or without .sh, or "" if Kafka has no such tool.
 func Named(program string) string {
 	name := strings.TrimSuffix(strings.TrimSuffix(path.Base(strings.ReplaceAll(program, `\`, "/")), ".exe"), ".sh")
-	if slices.Contains(Names, name) || slices.Contains(others, name) {
+	if slices.Contains(Names, name) || slices.Contains(unsupportedTools, name) {
 		return name
 	}
 	return ""
@@ -132,7 +133,7 @@ func run(ctx context.Context, name string, args []string, io IO) int {
 	case errors.As(err, &u):
 		fmt.Fprintln(io.Err, text.Printable(u.text))
 		t.help(io.Err)
-	case !errors.Is(err, errSaid):
+	case !errors.Is(err, errReported):
 		fmt.Fprintf(io.Err, "%s: %s\n", name, text.Printable(err.Error()))
 	}
 	return 1
@@ -145,8 +146,8 @@ var lastValueWins = []string{"kafka-cluster", "kafka-storage", "kafka-metadata-q
 // HasOption reports whether a tool has an option with this name.
 func HasOption(tool, name string) bool { return indexOf(tools()[tool].options, name) >= 0 }
 
-// errSaid is a failure that the tool has already printed.
-var errSaid = errors.New("said")
+// errReported is a failure that the tool has already printed.
+var errReported = errors.New("said")
 
 func (t tool) start(c *call, args []string) (err error) {
 	known := slices.Concat(t.options, []option{{"help", "", "Print usage information."},
@@ -232,7 +233,7 @@ func (c *call) connect(given map[string]string, opts ...kgo.Opt) (err error) {
 		fmt.Fprintf(c.Err, "waiting for %s: %v\n", text.Printable(c.text("bootstrap-server")), err)
 	}}
 	if s.Brokers, err = kafkaclient.Addresses(c.text("bootstrap-server")); err != nil {
-		return wrong("%v", err)
+		return usageErrorf("%v", err)
 	}
 	if c.client, err = kafkaclient.New(c.ctx, s, opts...); err == nil {
 		c.admin = kadm.NewClient(c.client)
@@ -240,8 +241,8 @@ func (c *call) connect(given map[string]string, opts ...kgo.Opt) (err error) {
 	return err
 }
 
-// administer creates the admin client. former lists the tool's deprecated aliases of --command-config.
-func (c *call) administer(former ...string) error {
+// connectAdmin creates the admin client. former lists the tool's deprecated aliases of --command-config.
+func (c *call) connectAdmin(former ...string) error {
 	given, err := c.clientProperties(append(former, "command-config"), nil)
 	if err != nil {
 		return err
@@ -251,8 +252,8 @@ func (c *call) administer(former ...string) error {
 
 func (c *call) printf(format string, args ...any) { fmt.Fprintf(c.Out, format, args...) }
 
-// adminTime is the timeout of admin requests.
-const adminTime = 30 * time.Second
+// adminTimeout is the timeout of admin requests.
+const adminTimeout = 30 * time.Second
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 

@@ -29,19 +29,19 @@ func (c *call) elect() error {
 	}
 	kind := strings.ToUpper(c.text("election-type"))
 	request := kmsg.NewPtrElectLeadersRequest()
-	request.TimeoutMillis = int32(adminTime.Milliseconds())
+	request.TimeoutMillis = int32(adminTimeout.Milliseconds())
 	if request.ElectionType = int8(slices.Index([]string{"PREFERRED", "UNCLEAN"}, kind)); request.ElectionType < 0 {
-		return wrong("Cannot parse argument '%s' of option election-type", c.text("election-type"))
+		return usageErrorf("Cannot parse argument '%s' of option election-type", c.text("election-type"))
 	}
 	scope, err := c.one("topic", "all-topic-partitions", "path-to-json-file")
 	if err != nil {
 		return err
 	}
 	if c.has("topic") != c.has("partition") {
-		return wrong("--topic and --partition must be used together")
+		return usageErrorf("--topic and --partition must be used together")
 	}
 	if scope != "all-topic-partitions" {
-		places, err := c.electionPlaces()
+		places, err := c.electionPartitions()
 		if err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func (c *call) elect() error {
 			request.Topics = append(request.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: partitions})
 		}
 	}
-	if err := c.administer("admin.config"); err != nil {
+	if err := c.connectAdmin("admin.config"); err != nil {
 		return err
 	}
 	response, err := request.RequestWith(c.ctx, c.client)
@@ -68,11 +68,11 @@ func (c *call) elect() error {
 	return exception(response.ErrorCode, nil)
 }
 
-// electionPlaces returns the partitions specified on the command line or in the JSON file.
-func (c *call) electionPlaces() (places []place, err error) {
+// electionPartitions returns the partitions specified on the command line or in the JSON file.
+func (c *call) electionPartitions() (places []topicPartition, err error) {
 	if c.has("topic") {
-		p, err := c.place()
-		return []place{p}, err
+		p, err := c.partitionOption()
+		return []topicPartition{p}, err
 	}
 	var given struct {
 		Partitions *[]namedPartition `json:"partitions"`
@@ -84,23 +84,23 @@ func (c *call) electionPlaces() (places []place, err error) {
 		return nil, errors.New(`Replica election data is missing "partitions" field`)
 	}
 	for _, p := range *given.Partitions {
-		at, err := p.place()
+		at, err := p.topicPartition()
 		if err != nil {
 			return nil, err
 		}
 		places = append(places, at)
 	}
-	if twice := repeated(places); len(twice) > 0 {
+	if twice := duplicates(places); len(twice) > 0 {
 		return nil, fmt.Errorf("Replica election data contains duplicate partitions: %s", javaList(twice))
 	}
 	return places, nil
 }
 
 func (c *call) printElections(kind string, response *kmsg.ElectLeadersResponse) error {
-	elected, needless, failed := map[place]bool{}, map[place]bool{}, map[place]error{}
+	elected, needless, failed := map[topicPartition]bool{}, map[topicPartition]bool{}, map[topicPartition]error{}
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
-			switch at := (place{t.Topic, p.Partition}); p.ErrorCode {
+			switch at := (topicPartition{t.Topic, p.Partition}); p.ErrorCode {
 			case 0:
 				elected[at] = true
 			case kerr.ElectionNotNeeded.Code:
@@ -111,12 +111,13 @@ func (c *call) printElections(kind string, response *kmsg.ElectLeadersResponse) 
 		}
 	}
 	if len(elected) > 0 {
-		c.printf("Successfully completed leader election (%s) for partitions %s\n", kind, joined(sortedPlaces(elected), ", "))
+		c.printf("Successfully completed leader election (%s) for partitions %s\n", kind,
+			joined(sortedPartitions(elected), ", "))
 	}
 	if len(needless) > 0 {
-		c.printf("Valid replica already elected for partitions %s\n", joined(sortedPlaces(needless), ", "))
+		c.printf("Valid replica already elected for partitions %s\n", joined(sortedPartitions(needless), ", "))
 	}
-	for _, at := range sortedPlaces(failed) {
+	for _, at := range sortedPartitions(failed) {
 		c.printf("Error completing leader election (%s) for partition: %s: %v\n", kind, at, failed[at])
 	}
 	if len(failed) > 0 {

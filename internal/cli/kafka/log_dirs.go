@@ -34,7 +34,7 @@ type (
 		Size      int64  `json:"size"`
 		OffsetLag int64  `json:"offsetLag"`
 		IsFuture  bool   `json:"isFuture"`
-		at        place
+		at        topicPartition
 	}
 )
 
@@ -46,7 +46,7 @@ func (c *call) describeLogDirs() error {
 	if err != nil {
 		return err
 	}
-	if err := c.administer(); err != nil {
+	if err := c.connectAdmin(); err != nil {
 		return err
 	}
 	there, err := c.brokerIDs()
@@ -97,7 +97,7 @@ func (c *call) logDirs(broker int32, topics []string) ([]logDir, error) {
 		}
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
-				if at := (place{t.Topic, p.Partition}); len(wanted) == 0 || wanted[t.Topic] {
+				if at := (topicPartition{t.Topic, p.Partition}); len(wanted) == 0 || wanted[t.Topic] {
 					dir.Partitions = append(dir.Partitions, replicaSize{at.String(), p.Size, p.OffsetLag, p.IsFuture, at})
 				}
 			}

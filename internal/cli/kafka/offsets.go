@@ -33,18 +33,18 @@ func offsetsTool() tool {
 		if err := c.needOne("topic"); err != nil {
 			return err
 		}
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		found, err := c.admin.ListTopicsWithInternal(c.ctx)
 		if err != nil {
 			return err
 		}
-		var rows []place
+		var rows []topicPartition
 		for _, t := range found.Sorted() {
 			for _, p := range t.Partitions.Sorted() {
 				if (!t.IsInternal || !c.has("exclude-internal-topics")) && wanted(t.Topic, p.Partition) {
-					rows = append(rows, place{t.Topic, p.Partition})
+					rows = append(rows, topicPartition{t.Topic, p.Partition})
 				}
 			}
 		}
@@ -74,14 +74,14 @@ func (c *call) time() (int64, error) {
 	}
 	n, err := strconv.ParseInt(c.text("time"), 10, 64)
 	if err != nil {
-		return 0, wrong("Malformed time argument %s.", c.text("time"))
+		return 0, usageErrorf("Malformed time argument %s.", c.text("time"))
 	}
 	return n, nil
 }
 
 // offsetsAt returns each partition's first offset at or after a timestamp. Partitions without such an offset are
 // omitted.
-func (c *call) offsetsAt(timestamp int64, rows []place) (map[place]int64, error) {
+func (c *call) offsetsAt(timestamp int64, rows []topicPartition) (map[topicPartition]int64, error) {
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.ReplicaID = -1
 	for _, row := range rows {
@@ -95,7 +95,7 @@ func (c *call) offsetsAt(timestamp int64, rows []place) (map[place]int64, error)
 		t := &request.Topics[len(request.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 	}
-	offsets := map[place]int64{}
+	offsets := map[topicPartition]int64{}
 	for _, shard := range c.client.RequestSharded(c.ctx, request) {
 		if shard.Err != nil {
 			return nil, shard.Err
@@ -105,7 +105,7 @@ func (c *call) offsetsAt(timestamp int64, rows []place) (map[place]int64, error)
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 					fmt.Fprintf(c.Err, "Skip getting offsets for topic-partition %s-%d due to error: %v\n", t.Topic, p.Partition, err)
 				} else if p.Offset >= 0 {
-					offsets[place{t.Topic, p.Partition}] = p.Offset
+					offsets[topicPartition{t.Topic, p.Partition}] = p.Offset
 				}
 			}
 		}
@@ -117,7 +117,7 @@ func (c *call) offsetsAt(timestamp int64, rows []place) (map[place]int64, error)
 func (c *call) rangeFilter() (func(topic string, partition int32) bool, error) {
 	if c.has("topic-partitions") {
 		if c.has("topic") || c.has("partitions") {
-			return nil, wrong("--topic-partitions cannot be used with --topic or --partitions")
+			return nil, usageErrorf("--topic-partitions cannot be used with --topic or --partitions")
 		}
 		return ranges(c.text("topic-partitions"))
 	}
@@ -129,7 +129,7 @@ func (c *call) rangeFilter() (func(topic string, partition int32) bool, error) {
 	for _, s := range c.list("partitions") {
 		n, err := strconv.ParseInt(s, 10, 32)
 		if err != nil {
-			return nil, wrong("%q is not a partition", s)
+			return nil, usageErrorf("%q is not a partition", s)
 		}
 		only = append(only, int32(n))
 	}
@@ -151,7 +151,7 @@ func ranges(list string) (func(string, int32) bool, error) {
 		from, to := int64(0), int64(1)<<31
 		if first != "" {
 			if from, err = strconv.ParseInt(first, 10, 32); err != nil {
-				return nil, wrong("Invalid rule specification: %s", rule)
+				return nil, usageErrorf("Invalid rule specification: %s", rule)
 			}
 			if !isRange {
 				to = from + 1
@@ -159,7 +159,7 @@ func ranges(list string) (func(string, int32) bool, error) {
 		}
 		if last != "" {
 			if to, err = strconv.ParseInt(last, 10, 32); err != nil {
-				return nil, wrong("Invalid rule specification: %s", rule)
+				return nil, usageErrorf("Invalid rule specification: %s", rule)
 			}
 		}
 		rules = append(rules, func(topic string, p int32) bool {

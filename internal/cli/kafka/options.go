@@ -28,7 +28,7 @@ type usage struct{ text string }
 
 func (u usage) Error() string { return u.text }
 
-func wrong(format string, args ...any) error { return usage{fmt.Sprintf(format, args...)} }
+func usageErrorf(format string, args ...any) error { return usage{fmt.Sprintf(format, args...)} }
 
 // arguments maps each option of an invocation to its values.
 type arguments map[string][]string
@@ -59,22 +59,22 @@ func parse(known []option, args []string) (arguments, error) {
 		switch {
 		case i >= 0:
 		case name == "zookeeper" || name == "authorizer-properties" || name == "bootstrap-controller":
-			return nil, wrong("%s is not a recognized option: specify the brokers with --bootstrap-server HOST:PORT", name)
+			return nil, usageErrorf("%s is not a recognized option: specify the brokers with --bootstrap-server HOST:PORT", name)
 		default:
-			return nil, wrong("%s is not a recognized option", name)
+			return nil, usageErrorf("%s is not a recognized option", name)
 		}
 		o := known[i]
 		switch {
 		case !o.takes():
 			if assigned {
-				return nil, wrong("Option %s takes no argument", name)
+				return nil, usageErrorf("Option %s takes no argument", name)
 			}
 			value = ""
 		case assigned:
 		case len(args) > 0 && (!o.optional() || !strings.HasPrefix(args[0], "-")):
 			value, args = args[0], args[1:]
 		case !o.optional():
-			return nil, wrong("Option %s requires an argument", name)
+			return nil, usageErrorf("Option %s requires an argument", name)
 		}
 		found[o.name] = append(found[o.name], value)
 		if o.name == "entity-default" { // its position among the names determines its entity type
@@ -121,7 +121,7 @@ func (a arguments) number(name string, otherwise int64) (int64, error) {
 	}
 	n, err := strconv.ParseInt(a.text(name), 10, 64)
 	if err != nil {
-		return 0, wrong("Cannot parse argument '%s' of option %s", a.text(name), name)
+		return 0, usageErrorf("Cannot parse argument '%s' of option %s", a.text(name), name)
 	}
 	return n, nil
 }
@@ -130,7 +130,7 @@ func (a arguments) number(name string, otherwise int64) (int64, error) {
 func (a arguments) int32(name string, otherwise int32) (int32, error) {
 	n, err := a.number(name, int64(otherwise))
 	if err == nil && n != int64(int32(n)) {
-		err = wrong("Cannot parse argument '%s' of option %s", a.text(name), name)
+		err = usageErrorf("Cannot parse argument '%s' of option %s", a.text(name), name)
 	}
 	return int32(n), err
 }
@@ -141,7 +141,7 @@ func (a arguments) only(action string, needs, takes []string) error {
 	for _, name := range sortedKeys(a) {
 		if name != stray && name != action && indexOf(connection, name) < 0 && !slices.Contains(needs, name) &&
 			!slices.Contains(takes, name) {
-			return wrong("Option \"[%s]\" can't be used with action \"[%s]\"", name, action)
+			return usageErrorf("Option \"[%s]\" can't be used with action \"[%s]\"", name, action)
 		}
 	}
 	return a.need(needs...)
@@ -151,7 +151,7 @@ func (a arguments) only(action string, needs, takes []string) error {
 func (a arguments) need(names ...string) error {
 	for _, name := range names {
 		if !a.has(name) {
-			return wrong("Missing required argument \"[%s]\"", name)
+			return usageErrorf("Missing required argument \"[%s]\"", name)
 		}
 	}
 	return nil
@@ -160,7 +160,7 @@ func (a arguments) need(names ...string) error {
 // needOne rejects multiple values for a single-valued option, because all but the last would be ignored.
 func (a arguments) needOne(name string) error {
 	if len(a[name]) > 1 {
-		return wrong("Found multiple arguments for option %s, but you asked for only one", name)
+		return usageErrorf("Found multiple arguments for option %s, but you asked for only one", name)
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (a arguments) one(actions ...string) (string, error) {
 		}
 	}
 	if len(given) != 1 {
-		return "", wrong("Command must include exactly one action: --%s", strings.Join(actions, ", --"))
+		return "", usageErrorf("Command must include exactly one action: --%s", strings.Join(actions, ", --"))
 	}
 	return given[0], nil
 }
@@ -195,7 +195,7 @@ func properties(values []string) (map[string]string, error) {
 	for _, v := range values {
 		name, value, ok := strings.Cut(v, "=")
 		if !ok {
-			return nil, wrong("Invalid command line properties: %s", v)
+			return nil, usageErrorf("Invalid command line properties: %s", v)
 		}
 		all[name] = value
 	}

@@ -32,7 +32,7 @@ func TestParse_reads_options_as_Java_s_tools_do(t *testing.T) {
 		{"--list=yes", nil, "Option list takes no argument"},
 		{"word --list", arguments{"list": {""}, stray: {"word"}}, ""},
 		{"--props a=1 b=2 --list", arguments{"props": {"a=1", "b=2"}, "list": {""}}, ""},
-		{"--zookeeper a:2181", nil, "name brokers with --bootstrap-server"},
+		{"--zookeeper a:2181", nil, "specify the brokers with --bootstrap-server"},
 	} {
 		got, err := parse(known, strings.Fields(c.args))
 		if c.err != "" {
@@ -158,8 +158,8 @@ func TestLatencies_give_percentiles_and_rates(t *testing.T) {
 
 func TestConsumption_rates_leave_out_what_was_before(t *testing.T) {
 	began := time.UnixMilli(0)
-	all := consumption{records: 300, bytes: 3 << 20}
-	before := consumption{began: began, joining: time.Second, records: 100, bytes: 1 << 20}
+	all := consumerStats{records: 300, bytes: 3 << 20}
+	before := consumerStats{began: began, joining: time.Second, records: 100, bytes: 1 << 20}
 	if got := all.since(before, began.Add(2*time.Second)); got !=
 		"3.0000, 1.0000, 300, 100.0000, 1000, 1000, 2.0000, 200.0000" {
 		t.Error(got)

@@ -137,7 +137,7 @@ func (c *call) producerOptions(given map[string]string) ([]kgo.Opt, error) {
 	}
 	opts, err := kafkaclient.ProducerOptions(codec, acks)
 	if err != nil {
-		return nil, wrong("%v", err)
+		return nil, usageErrorf("%v", err)
 	}
 	return append(opts, kgo.AllowAutoTopicCreation()), nil
 }
@@ -152,7 +152,7 @@ type lineReader struct {
 
 func (c *call) lineReader() (lineReader, error) {
 	r := lineReader{keySeparator: "\t", headersEnd: "\t", headerSeparator: ",", nameEnd: ":"}
-	given, err := c.nested("reader-config", "property", "reader-property")
+	given, err := c.componentProperties("reader-config", "property", "reader-property")
 	if err != nil {
 		return r, err
 	}
@@ -180,9 +180,9 @@ func (c *call) lineReader() (lineReader, error) {
 	return r, nil
 }
 
-// nested returns the properties of a formatter or line reader: those in a file, overridden by those on the command
-// line.
-func (c *call) nested(file string, options ...string) (map[string]string, error) {
+// componentProperties returns the properties of a formatter or line reader: those in a file, overridden by those on the
+// command line.
+func (c *call) componentProperties(file string, options ...string) (map[string]string, error) {
 	return c.clientProperties([]string{file}, options)
 }
 

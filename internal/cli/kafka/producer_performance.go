@@ -138,7 +138,7 @@ func (c *call) payload() (func(int64) []byte, error) {
 		}
 		return func(int64) []byte { return lines[rand.IntN(len(lines))] }, nil
 	case size <= 0 || size > largestRecord:
-		return nil, wrong("one of the arguments --record-size --payload-file --payload-monotonic is required")
+		return nil, usageErrorf("one of the arguments --record-size --payload-file --payload-monotonic is required")
 	}
 	return func(int64) []byte {
 		value := make([]byte, size)

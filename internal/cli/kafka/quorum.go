@@ -43,7 +43,7 @@ func (c *call) describeQuorum() error {
 	if c.has("status") == c.has("replication") {
 		return errors.New("One of --status or --replication must be specified with describe sub-command")
 	}
-	if err := c.administer(); err != nil {
+	if err := c.connectAdmin(); err != nil {
 		return err
 	}
 	request := kmsg.NewPtrDescribeQuorumRequest()

@@ -20,14 +20,14 @@ import (
 // addController adds a voter to the metadata quorum. The node's configuration is read from --command-config.
 func (c *call) addController() error {
 	if !c.has("command-config") {
-		return wrong("You must supply the configuration file of the controller you are adding when using add-controller.")
+		return usageErrorf("You must supply the configuration file of the controller you are adding when using add-controller.")
 	}
 	node, err := kafkaclient.ReadProperties(c.text("command-config"))
 	if err != nil {
 		return err
 	}
 	request := kmsg.NewPtrAddRaftVoterRequest()
-	request.TimeoutMillis = int32(adminTime.Milliseconds())
+	request.TimeoutMillis = int32(adminTimeout.Milliseconds())
 	id, err := strconv.ParseInt(strings.TrimSpace(node["node.id"]), 10, 32)
 	if err != nil {
 		return errors.New("node.id not found in configuration file. Is this a valid controller configuration file?")
@@ -51,7 +51,7 @@ func (c *call) addController() error {
 	}
 	verb := "DRY RUN of adding"
 	if !c.has("dry-run") {
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		response, err := request.RequestWith(c.ctx, c.client)
@@ -93,7 +93,7 @@ func (c *call) removeController() error {
 	directory := cmp.Or(c.text("controller-directory-id"), c.text("d"))
 	id, err := strconv.ParseInt(number, 10, 32)
 	if err != nil || id < 0 || directory == "" {
-		return wrong("remove-controller needs --controller-id and --controller-directory-id")
+		return usageErrorf("remove-controller needs --controller-id and --controller-directory-id")
 	}
 	request := kmsg.NewPtrRemoveRaftVoterRequest()
 	request.VoterID = int32(id)
@@ -102,7 +102,7 @@ func (c *call) removeController() error {
 	}
 	verb := "DRY RUN of removing "
 	if !c.has("dry-run") {
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		response, err := request.RequestWith(c.ctx, c.client)

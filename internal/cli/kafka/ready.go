@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// readyPause is the interval between two checks of the broker count.
-const readyPause = 100 * time.Millisecond
+// readyPollInterval is the interval between two checks of the broker count.
+const readyPollInterval = 100 * time.Millisecond
 
 // ready implements Confluent's cub kafka-ready (ub in later images). It waits until the given number of brokers is
 // live, and returns the exit code.
@@ -36,7 +36,7 @@ func ready(ctx context.Context, args []string, io IO) int {
 		return 0
 	}
 	if len(args) == 0 || args[0] != "kafka-ready" {
-		return fail(wrong("usage: cub kafka-ready -b HOST:PORT BROKERS SECONDS, cub %s HOST PORT SECONDS",
+		return fail(usageErrorf("usage: cub kafka-ready -b HOST:PORT BROKERS SECONDS, cub %s HOST PORT SECONDS",
 			strings.Join(sortedKeys(services), "|")))
 	}
 	var s kafkaclient.Settings
@@ -60,14 +60,14 @@ func ready(ctx context.Context, args []string, io IO) int {
 			s.Properties = kafkaclient.Merge(s.Properties, map[string]string{"security.protocol": value})
 		case "-z", "--zookeeper_connect":
 		default:
-			err = wrong("unknown option %s", rest[0])
+			err = usageErrorf("unknown option %s", rest[0])
 		}
 		if err != nil {
 			return fail(err)
 		}
 	}
 	if len(numbers) != 2 || len(s.Brokers) == 0 {
-		return fail(wrong("cub kafka-ready -b HOST:PORT BROKERS SECONDS"))
+		return fail(usageErrorf("cub kafka-ready -b HOST:PORT BROKERS SECONDS"))
 	}
 	s.Patience = time.Duration(numbers[1]) * time.Second
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
@@ -82,7 +82,7 @@ func ready(ctx context.Context, args []string, io IO) int {
 		if err == nil && len(found) >= numbers[0] {
 			return 0
 		}
-		if !wake.Sleep(ctx, readyPause) {
+		if !wake.Sleep(ctx, readyPollInterval) {
 			return fail(fmt.Errorf("Expected %d brokers but found only %d. Timed out after %d seconds.", numbers[0], len(found),
 				numbers[1]))
 		}

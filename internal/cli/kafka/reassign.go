@@ -50,31 +50,31 @@ func reassignTool() tool {
 		if err := c.only(action, a.needs, a.takes); err != nil {
 			return err
 		}
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		err = a.do()
-		if _, wrongly := errors.AsType[usage](err); err == nil || wrongly || errors.Is(err, errSaid) {
+		if _, wrongly := errors.AsType[usage](err); err == nil || wrongly || errors.Is(err, errReported) {
 			return err
 		}
-		c.printf("Error: %s\n", explained(err))
-		return errSaid
+		c.printf("Error: %s\n", formatException(err))
+		return errReported
 	}}
 }
 
 // move is an ongoing reassignment. replicas includes the adding and removing replicas.
 type move struct{ replicas, adding, removing []int32 }
 
-func (c *call) moves() (map[place]move, error) {
+func (c *call) moves() (map[topicPartition]move, error) {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err != nil {
 		return nil, err
 	}
-	all := map[place]move{}
+	all := map[topicPartition]move{}
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
-			all[place{t.Topic, p.Partition}] = move{p.Replicas, p.AddingReplicas, p.RemovingReplicas}
+			all[topicPartition{t.Topic, p.Partition}] = move{p.Replicas, p.AddingReplicas, p.RemovingReplicas}
 		}
 	}
 	return all, exception(response.ErrorCode, response.ErrorMessage)
@@ -90,7 +90,7 @@ func (c *call) listMoves() error {
 		return nil
 	}
 	c.printf("Current partition reassignments:\n")
-	for _, at := range sortedPlaces(moves) {
+	for _, at := range sortedPartitions(moves) {
 		m := moves[at]
 		line := fmt.Sprintf("%s: replicas: %s.", at, joined(m.replicas, ","))
 		if len(m.adding) > 0 {
@@ -104,8 +104,8 @@ func (c *call) listMoves() error {
 	return nil
 }
 
-// notThere returns the error for a topic or partition that doesn't exist.
-func notThere(format string, args ...any) error {
+// unknownPartitionError returns the error for a topic or partition that doesn't exist.
+func unknownPartitionError(format string, args ...any) error {
 	return exception(kerr.UnknownTopicOrPartition.Code, new(fmt.Sprintf(format, args...)))
 }
 
@@ -127,15 +127,15 @@ func (c *call) replicasOf(topics []string) (all assignments, missing []string, e
 			return nil, nil, t.Err
 		}
 		for _, p := range t.Partitions {
-			all[place{name, p.Partition}] = p.Replicas
+			all[topicPartition{name, p.Partition}] = p.Replicas
 		}
 	}
 	return all, missing, nil
 }
 
-// currentOf returns the current assignments of the partitions in a plan. It fails if a partition or broker in the plan
-// doesn't exist.
-func (c *call) currentOf(p plan) (assignments, error) {
+// currentAssignments returns the current assignments of the partitions in a plan. It fails if a partition or broker in
+// the plan doesn't exist.
+func (c *call) currentAssignments(p plan) (assignments, error) {
 	there, err := c.brokerIDs()
 	if err != nil {
 		return nil, err
@@ -150,12 +150,12 @@ func (c *call) currentOf(p plan) (assignments, error) {
 		return nil, err
 	}
 	if len(missing) > 0 {
-		return nil, notThere("Topic %s not found.", missing[0])
+		return nil, unknownPartitionError("Topic %s not found.", missing[0])
 	}
-	maps.DeleteFunc(current, func(at place, _ []int32) bool { return p.replicas[at] == nil })
-	unknown := slices.DeleteFunc(sortedPlaces(p.replicas), func(at place) bool { return current[at] != nil })
+	maps.DeleteFunc(current, func(at topicPartition, _ []int32) bool { return p.replicas[at] == nil })
+	unknown := slices.DeleteFunc(sortedPartitions(p.replicas), func(at topicPartition) bool { return current[at] != nil })
 	if len(unknown) > 0 {
-		return nil, notThere("Unable to find partition: %s", joined(unknown, ", "))
+		return nil, unknownPartitionError("Unable to find partition: %s", joined(unknown, ", "))
 	}
 	return current, nil
 }
@@ -180,9 +180,9 @@ func (c *call) executeMoves() error {
 		c.printf("Cannot execute because there is an existing partition assignment.  Use --additional to override this " +
 			"and create a new partition assignment in addition to the existing one. The --additional flag can also be " +
 			"used to change the throttle by resubmitting the current reassignment.\n")
-		return errSaid
+		return errReported
 	}
-	current, err := c.currentOf(p)
+	current, err := c.currentAssignments(p)
 	if err != nil {
 		return err
 	}
@@ -199,10 +199,10 @@ func (c *call) executeMoves() error {
 		return err
 	} else if len(refused) > 0 {
 		c.printf("Error reassigning partition(s):\n%s\n", strings.Join(refused, "\n"))
-		return errSaid
+		return errReported
 	}
 	c.printf("Successfully started partition reassignment%s for %s\n", plural(len(p.replicas)),
-		joined(sortedPlaces(p.replicas), ","))
+		joined(sortedPartitions(p.replicas), ","))
 	return c.moveToDirs(p.dirs)
 }
 
@@ -211,11 +211,11 @@ func (c *call) executeMoves() error {
 func (c *call) reassign(wanted assignments) (refused []string, err error) {
 	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	request.AllowReplicationFactorChange = !c.has("disallow-replication-factor-change")
-	for topic, partitions := range byTopic(sortedPlaces(wanted)) {
+	for topic, partitions := range byTopic(sortedPartitions(wanted)) {
 		t := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: topic}
 		for _, p := range partitions {
 			t.Partitions = append(t.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p,
-				Replicas: wanted[place{topic, p}]})
+				Replicas: wanted[topicPartition{topic, p}]})
 		}
 		request.Topics = append(request.Topics, t)
 	}
@@ -223,17 +223,17 @@ func (c *call) reassign(wanted assignments) (refused []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	reasons := map[place]string{}
+	reasons := map[topicPartition]string{}
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 {
-				reasons[place{t.Topic, p.Partition}] = refusalText(p.ErrorCode, p.ErrorMessage)
+				reasons[topicPartition{t.Topic, p.Partition}] = errorMessage(p.ErrorCode, p.ErrorMessage)
 			}
 		}
 	}
-	for _, at := range sortedPlaces(wanted) {
+	for _, at := range sortedPartitions(wanted) {
 		if response.ErrorCode != 0 {
-			reasons[at] = refusalText(response.ErrorCode, response.ErrorMessage)
+			reasons[at] = errorMessage(response.ErrorCode, response.ErrorMessage)
 		}
 		if reasons[at] != "" {
 			refused = append(refused, at.String()+": "+reasons[at])
@@ -256,7 +256,7 @@ func (c *call) verifyMoves() error {
 		return err
 	}
 	c.printf("Status of partition reassignment:\n")
-	for _, at := range sortedPlaces(p.replicas) {
+	for _, at := range sortedPartitions(p.replicas) {
 		switch _, moving := moves[at]; {
 		case moving:
 			c.printf("Reassignment of partition %s is still in progress.\n", at)
@@ -295,10 +295,10 @@ func (c *call) cancelMoves() error {
 		return err
 	} else if len(refused) > 0 {
 		c.printf("Error cancelling partition reassignment%s for:\n%s\n", plural(len(refused)), strings.Join(refused, "\n"))
-		return errSaid
+		return errReported
 	} else {
 		c.printf("Successfully cancelled partition reassignment%s for: %s\n", plural(len(active)),
-			joined(sortedPlaces(active), ","))
+			joined(sortedPartitions(active), ","))
 	}
 	if err := c.cancelDirs(p.dirs); err != nil {
 		return err

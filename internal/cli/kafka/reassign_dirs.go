@@ -14,7 +14,7 @@ import (
 
 // replica is a partition on one broker.
 type replica struct {
-	at     place
+	at     topicPartition
 	broker int32
 }
 
@@ -99,7 +99,7 @@ func (c *call) moveToDirs(wanted map[replica]string) error {
 			case kerr.ReplicaNotAvailable.Code:
 			default:
 				c.printf("Error: Failed to alter dir for %s\nCaused by: %v\n", r, cmp.Or(err, exception(code, nil)))
-				return errSaid
+				return errReported
 			}
 		}
 		if len(waiting) == 0 {
@@ -108,7 +108,7 @@ func (c *call) moveToDirs(wanted map[replica]string) error {
 		if !time.Now().Before(deadline) {
 			c.printf("Timed out before log directory move%s could be started for: %s\n", plural(len(waiting)),
 				joined(sortedReplicas(waiting), ","))
-			return errSaid
+			return errReported
 		}
 		wake.Sleep(c.ctx, movePause)
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 // assignments maps partitions to their replica lists.
-type assignments map[place][]int32
+type assignments map[topicPartition][]int32
 
-func (a assignments) topics() []string { return sortedKeys(byTopic(sortedPlaces(a))) }
+func (a assignments) topics() []string { return sortedKeys(byTopic(sortedPartitions(a))) }
 
 func (a assignments) brokers() []int32 {
 	all := map[int32]bool{}
@@ -43,7 +43,7 @@ type plannedPartition struct {
 // json formats assignments as a plan, with the directories that are known.
 func (a assignments) json(dirs map[replica]replicaDir) string {
 	file := planFile{Version: 1, Partitions: []plannedPartition{}}
-	for _, at := range sortedPlaces(a) {
+	for _, at := range sortedPartitions(a) {
 		p := plannedPartition{namedPartition: namedPartition{&at.topic, &at.partition}, Replicas: a[at]}
 		for _, id := range a[at] {
 			dir := dirs[replica{at, id}].current
@@ -61,7 +61,7 @@ func (a assignments) json(dirs map[replica]replicaDir) string {
 type plan struct {
 	replicas assignments
 	dirs     map[replica]string // only those that aren't anyDir
-	named    []place            // in file order
+	named    []topicPartition   // in file order
 }
 
 // plan reads --reassignment-json-file.
@@ -74,7 +74,7 @@ func (c *call) plan() (plan, error) {
 		return p, fmt.Errorf("Not supported version field value %d", file.Version)
 	}
 	for _, given := range file.Partitions {
-		at, err := given.place()
+		at, err := given.topicPartition()
 		switch {
 		case err != nil:
 			return p, err
@@ -99,7 +99,7 @@ func (p plan) check() error {
 	if len(p.named) == 0 {
 		return errors.New("Partition reassignment list cannot be empty")
 	}
-	if twice := repeated(p.named); len(twice) > 0 {
+	if twice := duplicates(p.named); len(twice) > 0 {
 		return fmt.Errorf("Partition reassignment contains duplicate topic partitions: %s", joined(twice, ","))
 	}
 	var faults []string
@@ -107,7 +107,7 @@ func (p plan) check() error {
 		if len(p.replicas[at]) == 0 {
 			return errors.New("Partition replica list cannot be empty")
 		}
-		if twice := repeated(p.replicas[at]); len(twice) > 0 {
+		if twice := duplicates(p.replicas[at]); len(twice) > 0 {
 			faults = append(faults, fmt.Sprintf("%s contains multiple entries for %s", at, joined(twice, ",")))
 		}
 	}
@@ -135,7 +135,7 @@ func (c *call) topicsToMove() (topics []string, err error) {
 		}
 		topics = append(topics, *t.Topic)
 	}
-	if twice := repeated(topics); len(twice) > 0 {
+	if twice := duplicates(topics); len(twice) > 0 {
 		return nil, fmt.Errorf("List of topics to reassign contains duplicate entries: %s", javaList(twice))
 	}
 	return topics, nil
@@ -146,7 +146,7 @@ func (c *call) proposeMoves() error {
 	if err != nil {
 		return err
 	}
-	if twice := repeated(ids); len(twice) > 0 {
+	if twice := duplicates(ids); len(twice) > 0 {
 		return fmt.Errorf("Broker list contains duplicate entries: %s", javaList(twice))
 	}
 	topics, err := c.topicsToMove()
@@ -158,7 +158,7 @@ func (c *call) proposeMoves() error {
 		return err
 	}
 	if len(missing) > 0 {
-		return notThere("Topic %s not found.", missing[0])
+		return unknownPartitionError("Topic %s not found.", missing[0])
 	}
 	brokers, err := c.admin.ListBrokers(c.ctx)
 	if err != nil {
@@ -205,7 +205,7 @@ func (c *call) racksOf(brokers kadm.BrokerDetails) (map[int32]string, error) {
 // fewest replicas.
 func propose(current assignments, racks map[int32]string) (assignments, error) {
 	brokers := slices.Sorted(maps.Keys(racks))
-	places := sortedPlaces(current)
+	places := sortedPartitions(current)
 	proposed, load := assignments{}, map[int32]int{}
 	for i, at := range places {
 		if n := len(current[at]); n > len(brokers) {

@@ -14,7 +14,7 @@ func TestPropose_spreads_over_racks_and_brokers(t *testing.T) {
 	} {
 		current := assignments{}
 		for p := range int32(24) {
-			current[place{"orders", p}] = []int32{1, 2, 3}
+			current[topicPartition{"orders", p}] = []int32{1, 2, 3}
 		}
 		proposed, err := propose(current, racks)
 		if err != nil || len(proposed) != len(current) {
@@ -27,7 +27,8 @@ func TestPropose_spreads_over_racks_and_brokers(t *testing.T) {
 				has[id]++
 				used[racks[id]] = true
 			}
-			if leads[replicas[0]]++; len(replicas) != 3 || repeated(replicas) != nil || name == "three racks" && len(used) != 3 {
+			if leads[replicas[0]]++; len(replicas) != 3 || duplicates(replicas) != nil ||
+				name == "three racks" && len(used) != 3 {
 				t.Errorf("%s: %s is on %v", name, at, replicas)
 			}
 		}

@@ -29,14 +29,14 @@ func (c *call) throttles() (t throttles, err error) {
 }
 
 // throttle sets the replication throttles for the partitions in a plan and for ongoing reassignments.
-func (c *call) throttle(t throttles, p plan, current assignments, moves map[place]move) error {
+func (c *call) throttle(t throttles, p plan, current assignments, moves map[topicPartition]move) error {
 	if t.betweenBrokers < 0 && t.betweenDirs < 0 {
 		return nil
 	}
 	c.printf("Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is " +
 		"removed.\n")
 	if t.betweenBrokers >= 0 {
-		sources, targets := copies(p.replicas, current, moves)
+		sources, targets := throttledBrokers(p.replicas, current, moves)
 		from, to := sources.throttled(), targets.throttled()
 		for _, topic := range sources.topics() {
 			if err := c.alterResource(kmsg.ConfigResourceTypeTopic, topic,
@@ -61,8 +61,8 @@ func (c *call) throttle(t throttles, p plan, current assignments, moves map[plac
 	return nil
 }
 
-// copies returns the source and target brokers of the planned and ongoing moves.
-func copies(planned, current assignments, moves map[place]move) (sources, targets assignments) {
+// throttledBrokers returns the source and target brokers of the planned and ongoing moves.
+func throttledBrokers(planned, current assignments, moves map[topicPartition]move) (sources, targets assignments) {
 	without := func(all, some []int32) []int32 {
 		return slices.DeleteFunc(slices.Clone(all), func(id int32) bool { return slices.Contains(some, id) })
 	}
@@ -82,10 +82,10 @@ func copies(planned, current assignments, moves map[place]move) (sources, target
 // throttled returns each topic's replicas in the format of the throttled.replicas configs: PARTITION:BROKER,...
 func (a assignments) throttled() map[string]string {
 	all := map[string]string{}
-	for topic, partitions := range byTopic(sortedPlaces(a)) {
+	for topic, partitions := range byTopic(sortedPartitions(a)) {
 		var names []string
 		for _, p := range partitions {
-			for _, id := range a[place{topic, p}] {
+			for _, id := range a[topicPartition{topic, p}] {
 				names = append(names, fmt.Sprintf("%d:%d", p, id))
 			}
 		}

@@ -38,7 +38,7 @@ func (c *call) topicPartitions(group string) (kadm.TopicsSet, error) {
 			for n := range strings.SplitSeq(numbers, ",") {
 				p, err := strconv.ParseInt(strings.TrimSpace(n), 10, 32)
 				if err != nil {
-					return nil, wrong("%q is not a partition", n)
+					return nil, usageErrorf("%q is not a partition", n)
 				}
 				wanted.Add(name, int32(p))
 			}
@@ -60,16 +60,16 @@ func (c *call) topicPartitions(group string) (kadm.TopicsSet, error) {
 
 func (c *call) resetOffsets() error {
 	if !c.has("from-file") && !c.has("all-topics") && !c.has("topic") {
-		return wrong("One of the reset scopes should be defined: --all-topics, --topic.")
+		return usageErrorf("One of the reset scopes should be defined: --all-topics, --topic.")
 	}
-	how, err := c.howToReset()
+	how, err := c.resetScenario()
 	if err != nil {
 		return err
 	}
 	if !c.has("execute") && !c.has("dry-run") {
 		fmt.Fprintln(c.Err, "WARN: No action will be performed as the --execute option is missing.")
 	}
-	names, err := c.wantedGroups()
+	names, err := c.selectedGroups()
 	if err != nil {
 		return err
 	}
@@ -121,48 +121,48 @@ func (c *call) printPlan(groups []string, planned map[string]kadm.Offsets) {
 	}
 }
 
-// howToReset returns a function that computes a group's new offsets for the selected reset scenario.
-func (c *call) howToReset() (func(group string) (kadm.Offsets, error), error) {
+// resetScenario returns a function that computes a group's new offsets for the selected reset scenario.
+func (c *call) resetScenario() (func(group string) (kadm.Offsets, error), error) {
 	scenarios := []string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "shift-by", "from-file",
 		"to-current"}
 	given := slices.DeleteFunc(slices.Clone(scenarios), func(s string) bool { return !c.has(s) })
 	if len(given) != 1 {
-		return nil, wrong("Option 'reset-offsets' requires one of the following scenarios: [%s]",
+		return nil, usageErrorf("Option 'reset-offsets' requires one of the following scenarios: [%s]",
 			strings.Join(scenarios, ", "))
 	}
 	switch given[0] {
 	case "from-file":
 		return c.offsetsOfFile()
 	case "to-earliest":
-		return c.listed(func(topics []string) (kadm.ListedOffsets,
+		return c.resetToListed(func(topics []string) (kadm.ListedOffsets,
 			error) {
 			return c.admin.ListStartOffsets(c.ctx, topics...)
 		}), nil
 	case "to-latest":
-		return c.listed(func(topics []string) (kadm.ListedOffsets,
+		return c.resetToListed(func(topics []string) (kadm.ListedOffsets,
 			error) {
 			return c.admin.ListEndOffsets(c.ctx, topics...)
 		}), nil
 	case "to-datetime", "by-duration":
-		since, err := c.since()
-		return c.listed(func(topics []string) (kadm.ListedOffsets, error) {
+		since, err := c.resetTime()
+		return c.resetToListed(func(topics []string) (kadm.ListedOffsets, error) {
 			return c.admin.ListOffsetsAfterMilli(c.ctx, since.UnixMilli(), topics...)
 		}), err
 	case "to-offset":
 		n, err := c.number("to-offset", 0)
-		return c.moved(func(int64) int64 { return n }), err
+		return c.resetRelative(func(int64) int64 { return n }), err
 	case "shift-by":
 		n, err := c.number("shift-by", 0)
-		return c.moved(func(at int64) int64 { return anyOffset.Shift(at, n) }), err
+		return c.resetRelative(func(at int64) int64 { return anyOffset.Shift(at, n) }), err
 	}
-	return c.moved(func(at int64) int64 { return at }), nil
+	return c.resetRelative(func(at int64) int64 { return at }), nil
 }
 
 // anyOffset is the range of all valid offsets.
 var anyOffset = offsets.Range{End: math.MaxInt64}
 
-// since returns the time specified by --to-datetime or --by-duration.
-func (c *call) since() (time.Time, error) {
+// resetTime returns the time specified by --to-datetime or --by-duration.
+func (c *call) resetTime() (time.Time, error) {
 	if c.has("by-duration") {
 		d, ok := config.ISODuration(c.text("by-duration"))
 		if !ok {
@@ -184,8 +184,8 @@ func (c *call) since() (time.Time, error) {
 	return time.Time{}, fmt.Errorf("java.text.ParseException: Unparseable date: %q", given)
 }
 
-// listed returns a reset scenario that uses the result of a ListOffsets request.
-func (c *call) listed(list func(topics []string) (kadm.ListedOffsets, error)) func(string) (kadm.Offsets, error) {
+// resetToListed returns a reset scenario that uses the result of a ListOffsets request.
+func (c *call) resetToListed(list func([]string) (kadm.ListedOffsets, error)) func(string) (kadm.Offsets, error) {
 	return func(group string) (kadm.Offsets, error) {
 		wanted, err := c.topicPartitions(group)
 		if err != nil || len(wanted) == 0 {
@@ -219,9 +219,9 @@ func errNoPartitions(names []string) error {
 	return fmt.Errorf("The partitions \"%s\" do not exist", strings.Join(names, ","))
 }
 
-// moved returns a reset scenario that applies a function to the committed offsets and clamps the results to the valid
-// range.
-func (c *call) moved(to func(at int64) int64) func(string) (kadm.Offsets, error) {
+// resetRelative returns a reset scenario that applies a function to the committed offsets and clamps the results to the
+// valid range.
+func (c *call) resetRelative(to func(at int64) int64) func(string) (kadm.Offsets, error) {
 	return func(group string) (kadm.Offsets, error) {
 		wanted, err := c.topicPartitions(group)
 		if err != nil || len(wanted) == 0 {
@@ -247,7 +247,7 @@ func (c *call) moved(to func(at int64) int64) func(string) (kadm.Offsets, error)
 				offsets.AddOffset(topic, p, to(at), -1)
 			}
 		}
-		return c.within(offsets)
+		return c.clampOffsets(offsets)
 	}
 }
 
@@ -259,7 +259,7 @@ func (c *call) offsetsOfFile() (func(string) (kadm.Offsets, error), error) {
 		if err != nil {
 			return nil, err
 		}
-		return c.within(offsets)
+		return c.clampOffsets(offsets)
 	}, err
 }
 
@@ -302,8 +302,8 @@ func offsetsOfRows(rows [][]string, group string) (kadm.Offsets, error) {
 	return offsets, nil
 }
 
-// within clamps out-of-range offsets to the partition's start or end offset.
-func (c *call) within(offsets kadm.Offsets) (kadm.Offsets, error) {
+// clampOffsets clamps out-of-range offsets to the partition's start or end offset.
+func (c *call) clampOffsets(offsets kadm.Offsets) (kadm.Offsets, error) {
 	topics := slices.Collect(maps.Keys(offsets))
 	if len(topics) == 0 {
 		return offsets, nil

@@ -33,8 +33,8 @@ func withClass(t tool, option, class string) tool {
 	return t
 }
 
-// usualRegistry is the default schema.registry.url of Confluent's tools.
-const usualRegistry = "http://localhost:8081"
+// defaultRegistryURL is the default schema.registry.url of Confluent's tools.
+const defaultRegistryURL = "http://localhost:8081"
 
 // registry returns a client for the schema registry in the properties of a formatter or reader. The default is the
 // local broker's registry, if it belongs to the same cluster. The client must have connected.
@@ -49,7 +49,7 @@ func (c *call) registry(given map[string]string) (*client.Client, error) {
 			return local, nil
 		}
 	}
-	return client.New(cmp.Or(url, usualRegistry), o)
+	return client.New(cmp.Or(url, defaultRegistryURL), o)
 }
 
 // schemaFormatter returns a formatter that prints keys and values as JSON, using the schemas that their IDs refer to.

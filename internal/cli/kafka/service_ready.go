@@ -20,28 +20,28 @@ var services = map[string]string{"sr-ready": "/config", "kr-ready": "/topics", "
 //	cub sr-ready HOST PORT SECONDS
 func serviceReady(ctx context.Context, name string, args []string) error {
 	if len(args) != 3 {
-		return wrong("cub %s HOST PORT SECONDS", name)
+		return usageErrorf("cub %s HOST PORT SECONDS", name)
 	}
 	seconds, err := strconv.ParseFloat(args[2], 64)
 	if err != nil {
-		return wrong("%q is not a number of seconds", args[2])
+		return usageErrorf("%q is not a number of seconds", args[2])
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
 	defer cancel()
 	url := "http://" + net.JoinHostPort(args[0], args[1]) + services[name]
 	for {
-		problem := answers(ctx, url)
+		problem := checkHTTP(ctx, url)
 		if problem == nil {
 			return nil
 		}
-		if !wake.Sleep(ctx, readyPause) {
+		if !wake.Sleep(ctx, readyPollInterval) {
 			return fmt.Errorf("%s isn't ready: %w", net.JoinHostPort(args[0], args[1]), problem)
 		}
 	}
 }
 
-// answers returns nil if a GET request for the URL succeeds.
-func answers(ctx context.Context, url string) error {
+// checkHTTP returns nil if a GET request for the URL succeeds.
+func checkHTTP(ctx context.Context, url string) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return err

@@ -51,12 +51,12 @@ func (c *call) format() error {
 		InitialControllers:   cmp.Or(c.text("initial-controllers"), c.text("I")),
 		NoInitialControllers: c.has("no-initial-controllers") || c.has("N")}
 	if f.Standalone && f.NoInitialControllers || f.InitialControllers != "" && (f.Standalone || f.NoInitialControllers) {
-		return wrong("Only one of --standalone, --initial-controllers and --no-initial-controllers may be given")
+		return usageErrorf("Only one of --standalone, --initial-controllers and --no-initial-controllers may be given")
 	}
 	users := append(c.arguments["add-scram"], c.arguments["S"]...)
 	file := cmp.Or(c.text("config"), c.text("c"))
 	if file == "" && len(users) > 0 {
-		return wrong("--add-scram needs --config")
+		return usageErrorf("--add-scram needs --config")
 	}
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)

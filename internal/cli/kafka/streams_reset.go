@@ -41,15 +41,15 @@ func (c *call) resetApplication() error {
 	ways := slices.DeleteFunc([]string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file",
 		"shift-by"}, func(way string) bool { return !c.has(way) })
 	if len(ways) > 1 {
-		return wrong("Option \"[%s]\" can't be used with option \"[%s]\"", ways[0], ways[1])
+		return usageErrorf("Option \"[%s]\" can't be used with option \"[%s]\"", ways[0], ways[1])
 	}
 	if !c.has("bootstrap-server") {
 		c.arguments["bootstrap-server"] = []string{"localhost:9092"}
 	}
-	if err := c.administer("config-file"); err != nil {
+	if err := c.connectAdmin("config-file"); err != nil {
 		return err
 	}
-	if err := c.endMembers(c.text("application-id")); err != nil {
+	if err := c.ensureNoMembers(c.text("application-id")); err != nil {
 		return err
 	}
 	topics, err := c.admin.ListTopics(c.ctx)
@@ -70,7 +70,7 @@ func (c *call) resetApplication() error {
 	if err := c.deleteInternal(internal); err != nil || complete {
 		return err
 	}
-	return errSaid
+	return errReported
 }
 
 // members returns the members of a classic or consumer group as entries of a LeaveGroup request. The list is empty if
@@ -90,14 +90,14 @@ func (c *call) members(name string) (all []kmsg.LeaveGroupRequestMember, err err
 	return all, err
 }
 
-// endMembers returns an error if the group has active members. With --force, it removes them instead.
-func (c *call) endMembers(name string) error {
+// ensureNoMembers returns an error if the group has active members. With --force, it removes them instead.
+func (c *call) ensureNoMembers(name string) error {
 	members, err := c.members(name)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if len(members) == 0 {
-		return c.refuseActive(name)
+		return c.checkInactive(name)
 	}
 	if !c.has("force") {
 		return fmt.Errorf("Consumer group '%s' is still active and has %d members. Make sure to stop all running "+
@@ -123,9 +123,9 @@ func (c *call) endMembers(name string) error {
 	return err
 }
 
-// refuseActive returns an error if the group is active although no members were found, which is the case for streams
+// checkInactive returns an error if the group is active although no members were found, which is the case for streams
 // groups. Otherwise the internal topics of a running application would be deleted.
-func (c *call) refuseActive(name string) error {
+func (c *call) checkInactive(name string) error {
 	groups, err := c.admin.ListGroups(c.ctx)
 	if g, there := groups[name]; there && !slices.Contains([]string{"", "Empty", "Dead"}, g.State) {
 		return fmt.Errorf("Group '%s' is still active: it is %s. Make sure to stop all running application instances "+
@@ -183,7 +183,7 @@ func (c *call) resetInput(topics kadm.TopicDetails) (complete bool, err error) {
 	}
 	if len(between) > 0 {
 		c.printf("Following intermediate topics offsets will be reset to end (for consumer group %s)\n", group)
-		ends, err := whole(c.admin.ListEndOffsets(c.ctx, between...))
+		ends, err := requireAllPartitions(c.admin.ListEndOffsets(c.ctx, between...))
 		if err != nil {
 			return false, err
 		}
@@ -201,22 +201,22 @@ func (c *call) resetInput(topics kadm.TopicDetails) (complete bool, err error) {
 	return complete, nil
 }
 
-// whole passes a ListOffsets result through, and returns an error if any partition failed.
-func whole(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+// requireAllPartitions passes a ListOffsets result through, and returns an error if any partition failed.
+func requireAllPartitions(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	return listed, cmp.Or(err, listed.Error())
 }
 
 // inputOffsets returns the offsets at which the application will resume in its input topics.
 func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
-	starts, err := whole(c.admin.ListStartOffsets(c.ctx, topics...))
+	starts, err := requireAllPartitions(c.admin.ListStartOffsets(c.ctx, topics...))
 	if err != nil {
 		return nil, err
 	}
-	ends, err := whole(c.admin.ListEndOffsets(c.ctx, topics...))
+	ends, err := requireAllPartitions(c.admin.ListEndOffsets(c.ctx, topics...))
 	if err != nil {
 		return nil, err
 	}
-	wanted, exact, err := c.wantedInput(topics, starts, ends)
+	wanted, exact, err := c.targetInputOffsets(topics, starts, ends)
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +229,7 @@ func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
 		o, named := wanted.Lookup(start.Topic, start.Partition)
 		switch {
 		case !named:
-			return nil, fmt.Errorf("there is no offset for %s", place{start.Topic, start.Partition})
+			return nil, fmt.Errorf("there is no offset for %s", topicPartition{start.Topic, start.Partition})
 		case exact:
 		case o.At >= r.End:
 			c.printf("New offset (%d) is higher than latest offset. Value will be set to %d\n", o.At, r.End)
@@ -241,8 +241,9 @@ func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
 	return offsets, nil
 }
 
-// wantedInput returns the offsets for the selected reset scenario. exact reports whether they are known to be in range.
-func (c *call) wantedInput(topics []string, starts, ends kadm.ListedOffsets) (wanted kadm.Offsets, exact bool,
+// targetInputOffsets returns the offsets for the selected reset scenario. exact reports whether they are known to be in
+// range.
+func (c *call) targetInputOffsets(topics []string, starts, ends kadm.ListedOffsets) (wanted kadm.Offsets, exact bool,
 	err error) {
 	switch {
 	case c.has("to-latest"):
@@ -255,11 +256,11 @@ func (c *call) wantedInput(topics []string, starts, ends kadm.ListedOffsets) (wa
 		wanted, err = offsetsOfRows(rows, c.text("application-id"))
 		return wanted, false, err
 	case c.has("to-datetime") || c.has("by-duration"):
-		since, err := c.since()
+		since, err := c.resetTime()
 		if err != nil {
 			return nil, false, err
 		}
-		found, err := whole(c.admin.ListOffsetsAfterMilli(c.ctx, since.UnixMilli(), topics...))
+		found, err := requireAllPartitions(c.admin.ListOffsetsAfterMilli(c.ctx, since.UnixMilli(), topics...))
 		for _, o := range found.Offsets().Sorted() {
 			if found[o.Topic][o.Partition].Timestamp < 0 && err == nil {
 				c.printf("Partition %d from topic %s is empty, without a committed record. Falling back to latest known "+

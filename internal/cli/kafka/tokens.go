@@ -40,7 +40,7 @@ func tokensTool() tool {
 		if err := cmp.Or(c.need("command-config"), c.only(action, a.needs, a.takes)); err != nil {
 			return err
 		}
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		return a.do()
@@ -120,7 +120,7 @@ func (c *call) createToken() (err error) {
 }
 
 func (c *call) renewToken() error {
-	return c.moveExpiry("renew", "renew-time-period", func(hmac []byte, millis int64) (int64, error) {
+	return c.changeExpiry("renew", "renew-time-period", func(hmac []byte, millis int64) (int64, error) {
 		r, err := (&kmsg.RenewDelegationTokenRequest{HMAC: hmac, RenewTimeMillis: millis}).RequestWith(c.ctx, c.client)
 		if err != nil {
 			return 0, err
@@ -130,7 +130,7 @@ func (c *call) renewToken() error {
 }
 
 func (c *call) expireToken() error {
-	return c.moveExpiry("expire", "expiry-time-period", func(hmac []byte, millis int64) (int64, error) {
+	return c.changeExpiry("expire", "expiry-time-period", func(hmac []byte, millis int64) (int64, error) {
 		r, err := (&kmsg.ExpireDelegationTokenRequest{HMAC: hmac, ExpiryPeriodMillis: millis}).RequestWith(c.ctx, c.client)
 		if err != nil {
 			return 0, err
@@ -139,8 +139,8 @@ func (c *call) expireToken() error {
 	})
 }
 
-// moveExpiry renews or expires a token, with the time period from the given option.
-func (c *call) moveExpiry(action, option string, ask func(hmac []byte, millis int64) (int64, error)) error {
+// changeExpiry renews or expires a token, with the time period from the given option.
+func (c *call) changeExpiry(action, option string, ask func(hmac []byte, millis int64) (int64, error)) error {
 	millis, err := c.number(option, -1)
 	if err != nil {
 		return err

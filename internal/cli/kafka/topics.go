@@ -53,10 +53,10 @@ func topicsTool() tool {
 		if err := c.needOne("topic"); err != nil {
 			return err
 		}
-		if err := c.topicOptionsOf(action); err != nil {
+		if err := c.validateTopicOptions(action); err != nil {
 			return err
 		}
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		switch action {
@@ -75,14 +75,14 @@ func topicsTool() tool {
 			return err
 		}
 		c.printf("Error while executing topic command : %v\n", err)
-		return errSaid
+		return errReported
 	}}
 }
 
-// topicOptionsOf rejects options that belong to a different action and would have no effect.
-func (c *call) topicOptionsOf(action string) error {
+// validateTopicOptions rejects options that belong to a different action and would have no effect.
+func (c *call) validateTopicOptions(action string) error {
 	if action == "alter" && c.has("config") {
-		return wrong("Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\" (To " +
+		return usageErrorf("Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\" (To " +
 			"alter topic configurations, the kafka-configs tool can be used.)")
 	}
 	belongs := map[string]string{"config": "create", "partitions": "create alter", "replication-factor": "create",
@@ -91,7 +91,7 @@ func (c *call) topicOptionsOf(action string) error {
 		"under-min-isr-partitions": "describe", "at-min-isr-partitions": "describe", "topics-with-overrides": "describe"}
 	for _, name := range sortedKeys(belongs) {
 		if c.has(name) && !strings.Contains(belongs[name], action) {
-			return wrong("Option \"[%s]\" can't be used with option \"[%s]\"", name, action)
+			return usageErrorf("Option \"[%s]\" can't be used with option \"[%s]\"", name, action)
 		}
 	}
 	return nil
@@ -100,7 +100,7 @@ func (c *call) topicOptionsOf(action string) error {
 func (c *call) createTopic() error {
 	name := c.text("topic")
 	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = int32(adminTime.Milliseconds())
+	request.TimeoutMillis = int32(adminTimeout.Milliseconds())
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic = name
 	partitions, err := c.number("partitions", -1)
@@ -122,7 +122,7 @@ func (c *call) createTopic() error {
 	t.NumPartitions, t.ReplicationFactor = int32(partitions), int16(replicas)
 	if c.has("replica-assignment") {
 		if c.has("partitions") || c.has("replication-factor") {
-			return wrong("Option \"[replica-assignment]\" can't be used with option \"[partitions]\"")
+			return usageErrorf("Option \"[replica-assignment]\" can't be used with option \"[partitions]\"")
 		}
 		if t.ReplicaAssignment, err = assignment(c.text("replica-assignment")); err != nil {
 			return err
@@ -174,7 +174,7 @@ func assignment(s string) (all []kmsg.CreateTopicsRequestTopicReplicaAssignment,
 		for id := range strings.SplitSeq(partition, ":") {
 			n, err := strconv.ParseInt(strings.TrimSpace(id), 10, 32)
 			if err != nil {
-				return nil, wrong("%q is not a broker ID", id)
+				return nil, usageErrorf("%q is not a broker ID", id)
 			}
 			if slices.Contains(a.Replicas, int32(n)) {
 				return nil, fmt.Errorf("Partition replica lists may not contain duplicate entries: %d", n)
@@ -186,8 +186,8 @@ func assignment(s string) (all []kmsg.CreateTopicsRequestTopicReplicaAssignment,
 	return all, nil
 }
 
-// matching returns the topics that match --topic, sorted by name.
-func (c *call) matching() ([]kadm.TopicDetail, error) {
+// matchingTopics returns the topics that match --topic, sorted by name.
+func (c *call) matchingTopics() ([]kadm.TopicDetail, error) {
 	all, err := c.admin.ListTopicsWithInternal(c.ctx)
 	if err != nil {
 		return nil, err
@@ -228,7 +228,7 @@ func pattern(s string) (*regexp.Regexp, error) {
 	}
 	e, err := regexp.Compile("^(?:" + s + ")$")
 	if err != nil {
-		return nil, wrong("%s is an invalid regex.", s)
+		return nil, usageErrorf("%s is an invalid regex.", s)
 	}
 	return e, nil
 }
@@ -236,7 +236,7 @@ func pattern(s string) (*regexp.Regexp, error) {
 func topicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
 func (c *call) listTopics() error {
-	found, err := c.matching()
+	found, err := c.matchingTopics()
 	if err != nil {
 		return err
 	}
@@ -256,12 +256,12 @@ func (c *call) addPartitions() error {
 	if err != nil {
 		return err
 	}
-	found, err := c.matching()
+	found, err := c.matchingTopics()
 	if err != nil || len(found) == 0 {
 		return err
 	}
 	request := kmsg.NewPtrCreatePartitionsRequest()
-	request.TimeoutMillis = int32(adminTime.Milliseconds())
+	request.TimeoutMillis = int32(adminTimeout.Milliseconds())
 	for _, t := range found {
 		one := kmsg.NewCreatePartitionsRequestTopic()
 		one.Topic, one.Count = t.Topic, int32(wanted)
@@ -291,7 +291,7 @@ func (c *call) addPartitions() error {
 }
 
 func (c *call) deleteTopics() error {
-	found, err := c.matching()
+	found, err := c.matchingTopics()
 	if err != nil || len(found) == 0 {
 		return err
 	}

@@ -25,7 +25,8 @@ func transactionsTool() tool {
 		{"forceTerminateTransaction", "", "Abort the transaction of --transactionalId, and fence its producer."},
 		{"duration-filter", "<MS>", "List only transactions that have been open for longer than this."},
 		{"transactional-id-pattern", "<EXPRESSION>", "List only transactional IDs that match this regular expression."},
-		{"transactional-id", "<ID>", "The transactional ID to describe."}, {"transactionalId", "<ID>", "The transactional ID to terminate."},
+		{"transactional-id", "<ID>", "The transactional ID to describe."},
+		{"transactionalId", "<ID>", "The transactional ID to terminate."},
 		{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "The partition."},
 		{"broker-id", "<ID>", "Query this broker instead of the leader."},
 		{"max-transaction-timeout", "<MINUTES>", "Minutes of inactivity after which a transaction may be hanging; 15 by default."},
@@ -54,7 +55,7 @@ func transactionsTool() tool {
 		if err := cmp.Or(c.only(action, a.needs, a.takes), c.need("bootstrap-server")); err != nil {
 			return err
 		}
-		if err := c.administer(); err != nil {
+		if err := c.connectAdmin(); err != nil {
 			return err
 		}
 		return a.do()
@@ -118,12 +119,12 @@ func (c *call) describeTransaction() error {
 	if t.StartTimestamp >= 0 {
 		start, duration = t.StartTimestamp, time.Now().UnixMilli()-t.StartTimestamp
 	}
-	places := map[place]bool{}
-	t.Topics.Each(func(topic string, p int32) { places[place{topic, p}] = true })
+	places := map[topicPartition]bool{}
+	t.Topics.Each(func(topic string, p int32) { places[topicPartition{topic, p}] = true })
 	c.printTable([][]string{{"CoordinatorId", "TransactionalId", "ProducerId", "ProducerEpoch", "TransactionState",
 		"TransactionTimeoutMs", "CurrentTransactionStartTimeMs", "TransactionDurationMs", "TopicPartitions"},
 		cells(t.Coordinator, id, t.ProducerID, t.ProducerEpoch, t.State, t.TimeoutMillis, start, duration,
-			joined(sortedPlaces(places), ","))})
+			joined(sortedPartitions(places), ","))})
 	return nil
 }
 
@@ -131,8 +132,8 @@ func (c *call) describeTransaction() error {
 type producer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 
 // producers sends DescribeProducers requests to the partition leaders, or to the broker given by --broker-id.
-func (c *call) producers(places []place) (map[place][]producer, error) {
-	all := map[place][]producer{}
+func (c *call) producers(places []topicPartition) (map[topicPartition][]producer, error) {
+	all := map[topicPartition][]producer{}
 	if len(places) == 0 {
 		return all, nil
 	}
@@ -152,7 +153,7 @@ func (c *call) producers(places []place) (map[place][]producer, error) {
 	}
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
-			at := place{t.Topic, p.Partition}
+			at := topicPartition{t.Topic, p.Partition}
 			if err := exception(p.ErrorCode, p.ErrorMessage); err != nil {
 				return nil, fmt.Errorf("Failed to describe producers for partition %s: %w", at, err)
 			}
@@ -165,11 +166,11 @@ func (c *call) producers(places []place) (map[place][]producer, error) {
 }
 
 func (c *call) describeProducers() error {
-	at, err := c.place()
+	at, err := c.partitionOption()
 	if err != nil {
 		return err
 	}
-	found, err := c.producers([]place{at})
+	found, err := c.producers([]topicPartition{at})
 	if err != nil {
 		return err
 	}
@@ -186,15 +187,15 @@ func (c *call) describeProducers() error {
 	return nil
 }
 
-// searched returns the partitions that find-hanging searches.
-func (c *call) searched() ([]place, error) {
+// partitionsToSearch returns the partitions that find-hanging searches.
+func (c *call) partitionsToSearch() ([]topicPartition, error) {
 	if !c.has("topic") && !c.has("broker-id") {
 		return nil, errors.New("The `find-hanging` command requires either --topic or --broker-id to limit the scope of " +
 			"the search")
 	}
 	if c.has("partition") {
-		at, err := c.place()
-		return []place{at}, err
+		at, err := c.partitionOption()
+		return []topicPartition{at}, err
 	}
 	broker, err := c.int32("broker-id", -1)
 	if err != nil {
@@ -202,27 +203,30 @@ func (c *call) searched() ([]place, error) {
 	}
 	topics := []string{c.text("topic")}
 	if !c.has("topic") {
-		if topics, err = c.all("topics"); err != nil {
+		if topics, err = c.entityNames("topics"); err != nil {
 			return nil, err
 		}
 	}
 	replicas, missing, err := c.replicasOf(topics)
 	if err == nil && len(missing) > 0 && c.has("topic") {
-		err = notThere("Topic %s not found.", missing[0])
+		err = unknownPartitionError("Topic %s not found.", missing[0])
 	}
-	maps.DeleteFunc(replicas, func(_ place, ids []int32) bool { return broker >= 0 && !slices.Contains(ids, broker) })
-	return sortedPlaces(replicas), err
+	maps.DeleteFunc(replicas, func(_ topicPartition, ids []int32) bool {
+		return broker >= 0 && !slices.Contains(ids, broker)
+	})
+	return sortedPartitions(replicas), err
 }
 
-// defaultQuietMinutes is the default of --max-transaction-timeout. It equals the default of transaction.max.timeout.ms.
-const defaultQuietMinutes = 15
+// defaultMaxTransactionMinutes is the default of --max-transaction-timeout. It equals the default of
+// transaction.max.timeout.ms.
+const defaultMaxTransactionMinutes = 15
 
 func (c *call) findHanging() error {
-	minutes, err := c.int32("max-transaction-timeout", defaultQuietMinutes)
+	minutes, err := c.int32("max-transaction-timeout", defaultMaxTransactionMinutes)
 	if err != nil {
 		return err
 	}
-	places, err := c.searched()
+	places, err := c.partitionsToSearch()
 	if err != nil {
 		return err
 	}
@@ -240,13 +244,13 @@ func (c *call) findHanging() error {
 			ids = append(ids, p.ProducerID)
 		}
 	}
-	known, err := c.coordinated(ids)
+	known, err := c.producersByPartition(ids)
 	if err != nil {
 		return err
 	}
 	rows := [][]string{{"Topic", "Partition", "ProducerId", "ProducerEpoch", "CoordinatorEpoch", "StartOffset",
 		"LastTimestamp", "Duration(min)"}}
-	for _, at := range sortedPlaces(open) {
+	for _, at := range sortedPartitions(open) {
 		for _, p := range open[at] {
 			if !slices.Contains(known[at], p.ProducerID) {
 				rows = append(rows, cells(at.topic, at.partition, p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch,
@@ -258,10 +262,10 @@ func (c *call) findHanging() error {
 	return nil
 }
 
-// coordinated returns, for each partition, the producers whose transaction includes it according to the transaction
-// coordinator.
-func (c *call) coordinated(producers []int64) (map[place][]int64, error) {
-	known := map[place][]int64{}
+// producersByPartition returns, for each partition, the producers whose transaction includes it according to the
+// transaction coordinator.
+func (c *call) producersByPartition(producers []int64) (map[topicPartition][]int64, error) {
+	known := map[topicPartition][]int64{}
 	if len(producers) == 0 {
 		return known, nil
 	}
@@ -284,14 +288,14 @@ func (c *call) coordinated(producers []int64) (map[place][]int64, error) {
 			return nil, fmt.Errorf("Failed to describe the transaction of %s: %w", t.TxnID, t.Err)
 		}
 		t.Topics.Each(func(topic string, p int32) {
-			known[place{topic, p}] = append(known[place{topic, p}], t.ProducerID)
+			known[topicPartition{topic, p}] = append(known[topicPartition{topic, p}], t.ProducerID)
 		})
 	}
 	return known, nil
 }
 
-// toAbort returns the producer whose transaction is specified on the command line.
-func (c *call) toAbort(at place) (p producer, err error) {
+// producerToAbort returns the producer whose transaction is specified on the command line.
+func (c *call) producerToAbort(at topicPartition) (p producer, err error) {
 	if !c.has("start-offset") {
 		if !c.has("producer-id") {
 			return p, errors.New("The transaction to abort must be identified either with --start-offset or with " +
@@ -302,7 +306,7 @@ func (c *call) toAbort(at place) (p producer, err error) {
 		p.ProducerEpoch, errs[1] = c.int32("producer-epoch", 0)
 		p.CoordinatorEpoch, errs[2] = c.int32("coordinator-epoch", 0)
 		if p.ProducerEpoch < 0 || p.ProducerEpoch > math.MaxInt16 {
-			errs[1] = wrong("Cannot parse argument '%s' of option producer-epoch", c.text("producer-epoch"))
+			errs[1] = usageErrorf("Cannot parse argument '%s' of option producer-epoch", c.text("producer-epoch"))
 		}
 		return p, cmp.Or(c.need("producer-epoch", "coordinator-epoch"), cmp.Or(errs[:]...))
 	}
@@ -310,7 +314,7 @@ func (c *call) toAbort(at place) (p producer, err error) {
 	if err != nil {
 		return p, err
 	}
-	found, err := c.producers([]place{at})
+	found, err := c.producers([]topicPartition{at})
 	if err != nil {
 		return p, err
 	}
@@ -322,11 +326,11 @@ func (c *call) toAbort(at place) (p producer, err error) {
 }
 
 func (c *call) abortTransaction() error {
-	at, err := c.place()
+	at, err := c.partitionOption()
 	if err != nil {
 		return err
 	}
-	p, err := c.toAbort(at)
+	p, err := c.producerToAbort(at)
 	if err != nil {
 		return err
 	}
@@ -352,16 +356,16 @@ func (c *call) abortTransaction() error {
 	return nil
 }
 
-// abortPause is the retry backoff while the coordinator is aborting a transaction.
-const abortPause = 20 * time.Millisecond
+// abortRetryBackoff is the retry backoff while the coordinator is aborting a transaction.
+const abortRetryBackoff = 20 * time.Millisecond
 
 // terminateTransaction aborts the transaction and fences its producer by sending InitProducerId for the transactional
 // ID.
 func (c *call) terminateTransaction() error {
 	request := kmsg.NewPtrInitProducerIDRequest()
 	request.TransactionalID = new(c.text("transactionalId"))
-	request.TransactionTimeoutMillis = int32(adminTime.Milliseconds())
-	for deadline := time.Now().Add(adminTime); ; wake.Sleep(c.ctx, abortPause) {
+	request.TransactionTimeoutMillis = int32(adminTimeout.Milliseconds())
+	for deadline := time.Now().Add(adminTimeout); ; wake.Sleep(c.ctx, abortRetryBackoff) {
 		response, err := request.RequestWith(c.ctx, c.client)
 		if err == nil && response.ErrorCode == kerr.ConcurrentTransactions.Code && time.Now().Before(deadline) {
 			continue

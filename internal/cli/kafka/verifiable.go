@@ -65,9 +65,9 @@ func verifiableProducerTool() tool {
 		}), (*call).produceVerifiably}
 }
 
-// deliveryTime is how long a record may remain unacknowledged before it is reported as failed. It equals the Java
+// deliveryTimeout is how long a record may remain unacknowledged before it is reported as failed. It equals the Java
 // producer's delivery.timeout.ms.
-const deliveryTime = 2 * time.Minute
+const deliveryTimeout = 2 * time.Minute
 
 func (c *call) produceVerifiably() error {
 	numbers := map[string]int64{}
@@ -128,7 +128,7 @@ func (c *call) produceVerifiably() error {
 		}
 		open.Add(1)
 		// The client measures its own delivery timeout from the record's timestamp, which may be far in the past.
-		delivery, delivered := context.WithTimeout(ctx, deliveryTime)
+		delivery, delivered := context.WithTimeout(ctx, deliveryTimeout)
 		c.client.Produce(delivery, r, func(r *kgo.Record, err error) { delivered(); done(r, err) })
 		if rate == 0 {
 			<-c.ctx.Done()
@@ -175,7 +175,7 @@ func (c *call) verifiableMember(given map[string]string, e *events) ([]kgo.Opt, 
 	begin, known := map[string]kgo.Offset{"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(),
 		"none": kgo.NewOffset().AtCommitted()}[cmp.Or(c.text("reset-policy"), "earliest")]
 	if !known {
-		return nil, wrong("Invalid value %s for reset-policy: must be earliest, latest or none", c.text("reset-policy"))
+		return nil, usageErrorf("Invalid value %s for reset-policy: must be earliest, latest or none", c.text("reset-policy"))
 	}
 	tell := func(name string) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(ctx context.Context, client *kgo.Client, changed map[string][]int32) {
@@ -237,7 +237,7 @@ func (c *call) consumeVerifiably() error {
 		fetches := c.client.PollRecords(c.ctx, pollRecords)
 		err = c.fetchError(fetches)
 		if fetches.NumRecords() > 0 {
-			left -= c.account(e, fetches, left)
+			left -= c.reportAndCommit(e, fetches, left)
 		}
 		if c.text("reset-policy") == "none" && c.ctx.Err() == nil {
 			err = cmp.Or(err, fetches.Err()) // a partition without an offset is never read
@@ -256,9 +256,9 @@ func (c *call) consumeVerifiably() error {
 	return err
 }
 
-// account prints and commits the records of a poll, up to most records unless most is negative. It returns their
-// number.
-func (c *call) account(e *events, fetches kgo.Fetches, most int64) (count int64) {
+// reportAndCommit prints and commits the records of a poll, up to most records unless most is negative. It returns
+// their number.
+func (c *call) reportAndCommit(e *events, fetches kgo.Fetches, most int64) (count int64) {
 	var summaries, offsets []any
 	var last []*kgo.Record
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
@@ -286,7 +286,7 @@ func (c *call) account(e *events, fetches kgo.Fetches, most int64) (count int64)
 		c.client.MarkCommitRecords(last...)
 		return count
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), adminTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), adminTimeout)
 	defer cancel()
 	if err := c.client.CommitRecords(ctx, last...); err != nil {
 		e.print("offsets_committed", "offsets", offsets, "error", err.Error(), "success", false)

@@ -31,47 +31,47 @@ const brokersVariable = "KBROKER_BROKER"
 // requestTimeout is how long a command waits for an unresponsive broker.
 const requestTimeout = 5 * time.Second
 
-// maxAccessFile is the maximum size of a user file or a CA file.
-const maxAccessFile = 1 << 20
+// maxCredentialFileBytes is the maximum size of a user file or a CA file.
+const maxCredentialFileBytes = 1 << 20
 
-// access holds the connection flags.
-type access struct {
+// connectionFlags holds the values of the flags for brokers, TLS and SASL.
+type connectionFlags struct {
 	brokers, clientConfig     string
 	user, userFile, mechanism string
 	encrypted                 bool
-	authority                 string // the CA file
+	caFile                    string // the CA file
 	registryURL               string
 }
 
 // addFlags adds the flags of the commands that connect to brokers.
-func (a *access) addFlags(f *pflag.FlagSet) {
+func (a *connectionFlags) addFlags(f *pflag.FlagSet) {
 	f.StringVarP(&a.brokers, "broker", "b", "", "Bootstrap servers, as `HOST:PORT`, separated by commas. The default is $"+
 		brokersVariable+" or "+defaultBroker+".")
 	f.StringVar(&a.mechanism, "mechanism", "", "SASL `MECHANISM` for --user: SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. The "+
 		"default is the first SCRAM mechanism that the broker supports.")
 	f.BoolVar(&a.encrypted, "tls", false, "Connect with TLS. Except on loopback, the broker's certificate must be signed "+
 		"by a CA that the system trusts.")
-	a.addLoginFlags(f)
+	a.addAuthFlags(f)
 }
 
-// addLoginFlags adds the flags that also apply to a schema registry.
-func (a *access) addLoginFlags(f *pflag.FlagSet) {
+// addAuthFlags adds the flags that also apply to a schema registry.
+func (a *connectionFlags) addAuthFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.clientConfig, "client-config", "",
 		"Read security.protocol, sasl.* and ssl.* from this `FILE` of Java client properties.")
 	f.StringVar(&a.user, "user", "", "Authenticate as `NAME:PASSWORD`.")
 	f.StringVar(&a.userFile, "user-file", "",
 		"Authenticate as the first user in this `FILE`, which has one NAME:PASSWORD per line.")
-	f.StringVar(&a.authority, "tls-ca", "", "Connect with TLS, and trust only the CAs in this PEM `FILE`.")
+	f.StringVar(&a.caFile, "tls-ca", "", "Connect with TLS, and trust only the CAs in this PEM `FILE`.")
 }
 
-// login returns the credentials from the flags, or nil if there are none. Errors never contain the password.
-func (a *access) login() (*sasl.Password, error) {
+// credentials returns the credentials from the flags, or nil if there are none. Errors never contain the password.
+func (a *connectionFlags) credentials() (*sasl.Password, error) {
 	flag, line := "user", a.user
 	switch {
 	case a.user != "" && a.userFile != "":
 		return nil, errors.New("--user and --user-file cannot be used together")
 	case a.userFile != "":
-		content, err := kafkaclient.ReadText(a.userFile, maxAccessFile)
+		content, err := kafkaclient.ReadText(a.userFile, maxCredentialFileBytes)
 		if err != nil {
 			return nil, fmt.Errorf("--user-file: %w", err)
 		}
@@ -100,26 +100,26 @@ func (a *access) login() (*sasl.Password, error) {
 	return p, nil
 }
 
-// trust returns the TLS configuration. Without --tls-ca, any certificate is accepted on loopback, as in the other
+// tlsConfig returns the TLS configuration. Without --tls-ca, any certificate is accepted on loopback, as in the other
 // kbroker commands, because the CA that a broker generates is in its data directory, which other users may be unable to
 // read.
-func (a *access) trust() (func(host string) *tls.Config, error) {
-	if a.authority == "" {
+func (a *connectionFlags) tlsConfig() (func(host string) *tls.Config, error) {
+	if a.caFile == "" {
 		return func(host string) *tls.Config { return &tls.Config{InsecureSkipVerify: config.IsLoopback(host)} }, nil
 	}
-	content, err := kafkaclient.ReadText(a.authority, maxAccessFile)
+	content, err := kafkaclient.ReadText(a.caFile, maxCredentialFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-ca: %w", err)
 	}
 	cfg := &tls.Config{RootCAs: x509.NewCertPool()}
 	if !cfg.RootCAs.AppendCertsFromPEM([]byte(content)) {
-		return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", a.authority)
+		return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", a.caFile)
 	}
 	return func(string) *tls.Config { return cfg }, nil
 }
 
 // settings returns the client settings from the flags.
-func (a *access) settings() (s kafkaclient.Settings, err error) {
+func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 	s.Patience = requestTimeout
 	if s.Brokers, err = kafkaclient.Addresses(cmp.Or(a.brokers, os.Getenv(brokersVariable), defaultBroker)); err != nil {
 		return s, fmt.Errorf("--broker: %w", err)
@@ -129,18 +129,18 @@ func (a *access) settings() (s kafkaclient.Settings, err error) {
 			return s, fmt.Errorf("--client-config: %w", err)
 		}
 	}
-	if s.Login, err = a.login(); err != nil {
+	if s.Login, err = a.credentials(); err != nil {
 		return s, err
 	}
 	// A file that enables TLS also specifies the trust store.
-	if a.authority != "" || a.encrypted && !strings.Contains(strings.ToUpper(s.Properties["security.protocol"]), "SSL") {
-		s.TLS, err = a.trust()
+	if a.caFile != "" || a.encrypted && !strings.Contains(strings.ToUpper(s.Properties["security.protocol"]), "SSL") {
+		s.TLS, err = a.tlsConfig()
 	}
 	return s, err
 }
 
 // dial creates a client, which the caller must close.
-func (a *access) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+func (a *connectionFlags) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	settings, err := a.settings()
 	if err != nil {
 		return nil, err

@@ -57,7 +57,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 			case r.maxRecords < 0 || r.timeout < 0:
 				return errors.New("--count and --timeout must not be negative. For the last N records, use --from -N")
 			}
-			r.schemas = s.decoding()
+			r.schemas = s.newDecoder()
 			if asBytes {
 				r.schemas.codec = nil
 			}
@@ -94,7 +94,7 @@ type consumeRun struct {
 	committed  bool    // only records of committed transactions
 	timeout    time.Duration
 
-	schemas  *decoding
+	schemas  *recordDecoder
 	consumer *kgo.Client
 	count    int64 // number of printed records
 	lastErr  error // the last retriable error

@@ -23,7 +23,7 @@ func (r *consumeRun) membership() []kgo.Opt {
 		}
 	}
 	remarkOnce := sync.OnceFunc(func() {
-		r.remark("Group %s resumes from its committed offsets; --from applies only to partitions without one. To change "+
+		r.notice("Group %s resumes from its committed offsets; --from applies only to partitions without one. To change "+
 			"them, use kbroker group reset-offsets.", r.group)
 	})
 	return []kgo.Opt{kgo.ConsumeTopics(r.topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(),
@@ -92,7 +92,7 @@ func (r *consumeRun) restAssignedToOthers(ctx context.Context) bool {
 		}
 	}
 	if others == len(open) && others > 0 {
-		r.remark("Skipped %s assigned to other members of group %s.", text.Counted(others, "partition"), r.group)
+		r.notice("Skipped %s assigned to other members of group %s.", text.Counted(others, "partition"), r.group)
 	}
 	return others == len(open)
 }

@@ -92,12 +92,12 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 const positionUsage = "start, end, an offset, -N (the last N offsets of each partition), a date or time, or a " +
 	"duration before now, such as 10m or 7d."
 
-// kinds lists the group types whose offsets this command can show.
-var kinds = []string{"classic", "consumer"}
+// groupTypes lists the group types whose offsets this command can show.
+var groupTypes = []string{"classic", "consumer"}
 
 func (s *Session) listGroups(ctx context.Context, _ []string) error {
 	all, rows := []group{}, [][]string{{"GROUP", "KIND", "STATE", "MEMBERS", "LAG"}}
-	for _, kind := range kinds {
+	for _, kind := range groupTypes {
 		found, err := s.admin.ListGroupsByType(ctx, []string{kind})
 		if err != nil {
 			return err
@@ -144,7 +144,7 @@ func (s *Session) describe(ctx context.Context, name string) (group, error) {
 type noGroup struct{ error }
 
 func (s *Session) missingGroup(ctx context.Context, name string) error {
-	existing, _ := s.admin.ListGroupsByType(ctx, kinds) // only used for suggestions
+	existing, _ := s.admin.ListGroupsByType(ctx, groupTypes) // only used for suggestions
 	return noGroup{missing("group", name, existing.Groups(), "group")}
 }
 

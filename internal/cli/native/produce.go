@@ -73,7 +73,7 @@ func asBytes(s *string, b []byte) []byte {
 func (s *Session) produceCommand() *cobra.Command {
 	var key, separator string
 	var headers []string
-	var e encoding
+	var e recordEncoder
 	cmd := &cobra.Command{Use: "produce TOPIC [VALUE]...", Short: "Produce records from arguments or standard input",
 		Long: "Produce one record for each VALUE or, if none is given, for each line of standard input.\n\n" +
 			`With --json, each line is a whole record such as {"key":"k","value":"v"}, in the format of kbroker consume ` +
@@ -123,7 +123,7 @@ func (s *Session) produceCommand() *cobra.Command {
 const progressInterval = 500 * time.Millisecond
 
 func (s *Session) produce(ctx context.Context, template kgo.Record, values []string, separator string,
-	e *encoding) error {
+	e *recordEncoder) error {
 	limit := &kafkaclient.BatchLimit{}
 	if err := s.connect(ctx, kgo.AllowAutoTopicCreation(), limit.Option()); err != nil {
 		return err
@@ -229,7 +229,7 @@ func (s *Session) progress(written *atomic.Int64) (stop func()) {
 	return func() { close(done); <-ended }
 }
 
-func (s *Session) recordOf(line string, template kgo.Record, separator string, e *encoding) (*kgo.Record, error) {
+func (s *Session) recordOf(line string, template kgo.Record, separator string, e *recordEncoder) (*kgo.Record, error) {
 	r := template
 	if !s.asJSON {
 		r.Value = []byte(line)

@@ -20,7 +20,7 @@ import (
 // registryVariable is the environment variable for --registry-url.
 const registryVariable = "KBROKER_REGISTRY_URL"
 
-func (a *access) addRegistryFlag(f *pflag.FlagSet) {
+func (a *connectionFlags) addRegistryFlag(f *pflag.FlagSet) {
 	f.StringVar(&a.registryURL, "registry-url", "", "Schema registry `URL`: http[s]://[USER:PASSWORD@]HOST:PORT[/PATH] "+
 		"(default: $"+registryVariable+", or the registry of the local broker).")
 }
@@ -28,7 +28,7 @@ func (a *access) addRegistryFlag(f *pflag.FlagSet) {
 // registry returns a registry client, which must be closed. Without a URL, it uses the local broker's registry. If the
 // session is connected to brokers, that registry must belong to the same cluster.
 func (s *Session) registry(ctx context.Context) (*client.Client, error) {
-	settings, err := s.access.settings()
+	settings, err := s.connectionFlags.settings()
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	if login, err := settings.Password(); err == nil && o.User == "" && (url == "" || s.admin == nil) {
 		o.User, o.Password = login.User, login.Password
 	}
-	if s.authority != "" {
+	if s.caFile != "" {
 		o.TLS = settings.TLS("")
 	}
 	if url != "" {
@@ -59,8 +59,8 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	return client.New(url, o)
 }
 
-// decoding decodes records by their schema IDs. It connects to the registry when it sees the first schema ID.
-type decoding struct {
+// recordDecoder decodes records by their schema IDs. It connects to the registry when it sees the first schema ID.
+type recordDecoder struct {
 	session *Session
 	codec   *serde.Codec   // nil if records are not decoded
 	found   *client.Client // nil until it is needed
@@ -69,17 +69,17 @@ type decoding struct {
 // errNoRegistry means that no registry was found.
 var errNoRegistry = errors.New("there is no registry")
 
-func (s *Session) decoding() *decoding {
-	d := &decoding{session: s}
+func (s *Session) newDecoder() *recordDecoder {
+	d := &recordDecoder{session: s}
 	d.codec = serde.New(d, schema.Readable)
 	return d
 }
 
 // source returns the registry. If there is none, it reports that once, and records are shown undecoded from then on.
-func (d *decoding) source(ctx context.Context) (_ *client.Client, err error) {
+func (d *recordDecoder) source(ctx context.Context) (_ *client.Client, err error) {
 	if d.found == nil {
 		if d.found, err = d.session.registry(ctx); err != nil {
-			d.session.remark("Showing records without decoding their schemas: %v", err)
+			d.session.notice("Showing records without decoding their schemas: %v", err)
 			d.codec = nil
 			return nil, errNoRegistry
 		}
@@ -87,7 +87,7 @@ func (d *decoding) source(ctx context.Context) (_ *client.Client, err error) {
 	return d.found, nil
 }
 
-func (d *decoding) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
+func (d *recordDecoder) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
 	source, err := d.source(ctx)
 	if err != nil {
 		return serde.Registered{}, err
@@ -95,7 +95,7 @@ func (d *decoding) SchemaByID(ctx context.Context, id int, subject string) (serd
 	return source.SchemaByID(ctx, id, subject)
 }
 
-func (d *decoding) SchemaByGUID(ctx context.Context, guid string) (serde.Registered, error) {
+func (d *recordDecoder) SchemaByGUID(ctx context.Context, guid string) (serde.Registered, error) {
 	source, err := d.source(ctx)
 	if err != nil {
 		return serde.Registered{}, err
@@ -103,18 +103,18 @@ func (d *decoding) SchemaByGUID(ctx context.Context, guid string) (serde.Registe
 	return source.SchemaByGUID(ctx, guid)
 }
 
-func (d *decoding) Newest(context.Context, string) (serde.Registered, error) {
+func (d *recordDecoder) Newest(context.Context, string) (serde.Registered, error) {
 	return serde.Registered{}, errors.ErrUnsupported // only needed for encoding
 }
 
-func (d *decoding) close() {
+func (d *recordDecoder) close() {
 	if d.found != nil {
 		d.found.Close()
 	}
 }
 
 // decode decodes a key or value. It returns nil if there is no schema ID.
-func (d *decoding) decode(ctx context.Context, r *kgo.Record, part serde.Part, data []byte) *decoded {
+func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record, part serde.Part, data []byte) *decoded {
 	if d.codec == nil {
 		return nil
 	}
@@ -133,14 +133,14 @@ func (d *decoding) decode(ctx context.Context, r *kgo.Record, part serde.Part, d
 	return shown
 }
 
-// encoding holds the subjects whose latest schemas encode records.
-type encoding struct {
+// recordEncoder holds the subjects whose latest schemas encode records.
+type recordEncoder struct {
 	valueSubject, keySubject, message string
 	value, key                        *serde.Encoder // nil without a subject
 }
 
 // prepare fetches the schemas.
-func (e *encoding) prepare(ctx context.Context, s *Session) error {
+func (e *recordEncoder) prepare(ctx context.Context, s *Session) error {
 	if e.valueSubject == "" && e.keySubject == "" {
 		return nil
 	}
@@ -164,7 +164,7 @@ func (e *encoding) prepare(ctx context.Context, s *Session) error {
 }
 
 // encode replaces the JSON of a record's key and value by their encodings. Null stays null.
-func (e *encoding) encode(r *kgo.Record) (err error) {
+func (e *recordEncoder) encode(r *kgo.Record) (err error) {
 	for _, p := range []struct {
 		part    serde.Part
 		subject string

@@ -47,7 +47,8 @@ func (s *Session) schemaCommand() *cobra.Command {
 		})}
 	add.Flags().BoolVar(&file.normalize, "normalize", false, "Normalize the schema before registering it.")
 	check := &cobra.Command{Use: "check SUBJECT FILE", Args: cobra.ExactArgs(2),
-		Short: "Check whether a schema is compatible with a subject (exit code 1 if not)", Example: "  kbroker schema check orders-value order.avsc",
+		Short:   "Check whether a schema is compatible with a subject (exit code 1 if not)",
+		Example: "  kbroker schema check orders-value order.avsc",
 		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
 			return s.checkSchema(ctx, registry, args[0], args[1], file)
 		})}
@@ -58,8 +59,8 @@ func (s *Session) schemaCommand() *cobra.Command {
 			"A schema reference, as `NAME=SUBJECT[:VERSION]`. Repeatable.")
 	}
 	cmd.AddCommand(list, show, add, check)
-	s.access.addLoginFlags(cmd.PersistentFlags())
-	s.access.addRegistryFlag(cmd.PersistentFlags())
+	s.connectionFlags.addAuthFlags(cmd.PersistentFlags())
+	s.connectionFlags.addRegistryFlag(cmd.PersistentFlags())
 	return cmd
 }
 
@@ -76,8 +77,8 @@ func (s *Session) withRegistry(do func(context.Context, *client.Client, []string
 	}
 }
 
-// subjectsAtOnce is the maximum number of concurrent subject requests.
-const subjectsAtOnce = 2
+// maxConcurrentSubjects is the maximum number of concurrent subject requests.
+const maxConcurrentSubjects = 2
 
 func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ []string) error {
 	names, err := registry.Subjects(ctx)
@@ -93,7 +94,7 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 	slices.Sort(names)
 	all := make([]subject, len(names))
 	asking, ctx := errgroup.WithContext(ctx)
-	asking.SetLimit(subjectsAtOnce)
+	asking.SetLimit(maxConcurrentSubjects)
 	for i, name := range names {
 		asking.Go(func() error {
 			v, err := registry.Version(ctx, name, client.Latest)
@@ -142,10 +143,10 @@ func (s *Session) showSchema(ctx context.Context, registry *client.Client, args 
 		return s.printJSON(v)
 	}
 	if len(args) > 0 {
-		s.remark("%s version %d (%s, ID %d)", args[0], v.Version, typeName(v.Type), v.ID)
+		s.notice("%s version %d (%s, ID %d)", args[0], v.Version, typeName(v.Type), v.ID)
 	}
 	for _, r := range v.References {
-		s.remark("Reference: %s=%s:%d", r.Name, r.Subject, r.Version)
+		s.notice("Reference: %s=%s:%d", r.Name, r.Subject, r.Version)
 	}
 	if indented := new(bytes.Buffer); json.Indent(indented, []byte(v.Text), "", "  ") == nil {
 		_, err = fmt.Fprintf(s.Out, "%s\n", text.PrintableJSON(indented.Bytes()))
@@ -308,7 +309,7 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 	}
 	// Any schema is compatible with a subject that doesn't exist, so point out a possible typo.
 	if _, err := registry.Versions(ctx, subject); errors.Is(err, serde.ErrNotFound) {
-		s.remark("This would be the first version: %v", explainSubject(ctx, registry, subject, err))
+		s.notice("This would be the first version: %v", explainSubject(ctx, registry, subject, err))
 	}
 	s.say("The schema is compatible with %s.", subject)
 	if s.asJSON {

@@ -28,7 +28,7 @@ type Session struct {
 	// Err receives notices that aren't part of the output.
 	Err io.Writer
 	// access and asJSON hold the flags that all commands share.
-	access
+	connectionFlags
 	asJSON bool
 	client *kgo.Client
 	admin  *kadm.Client
@@ -40,11 +40,15 @@ func Commands(in io.Reader, out io.Writer) (commands []*cobra.Command, ofConfig 
 	commands = []*cobra.Command{s.topicCommand(), s.produceCommand(), s.consumeCommand(), s.groupCommand(), s.aclCommand()}
 	ofConfig = s.configCommands()
 	for _, c := range slices.Concat(commands, ofConfig) {
-		s.access.addFlags(c.PersistentFlags())
+		s.connectionFlags.addFlags(c.PersistentFlags())
 	}
 	commands = append(commands, s.schemaCommand())
 	for _, c := range slices.Concat(commands, ofConfig) {
-		c.PersistentFlags().BoolVar(&s.asJSON, "json", false, "Print JSON.")
+		usage := "Print JSON."
+		if c.Name() == "produce" {
+			usage = "Read each input line as a whole record in JSON."
+		}
+		c.PersistentFlags().BoolVar(&s.asJSON, "json", false, usage)
 		c.PersistentPreRun = func(cmd *cobra.Command, _ []string) { s.Err = cmd.ErrOrStderr() }
 		acceptKafkaFlags(c)
 		s.complete(c)
@@ -112,8 +116,8 @@ func (s *Session) say(format string, args ...any) {
 	}
 }
 
-// remark prints a notice to standard error.
-func (s *Session) remark(format string, args ...any) {
+// notice prints a notice to standard error.
+func (s *Session) notice(format string, args ...any) {
 	fmt.Fprintln(s.Err, text.Printable(fmt.Sprintf(format, args...)))
 }
 

@@ -18,8 +18,8 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// consuming is one run of rpk topic consume.
-type consuming struct {
+// consumeRun is one run of rpk topic consume.
+type consumeRun struct {
 	*call
 	offset, format, group                    string
 	only                                     []int32
@@ -33,7 +33,7 @@ type consuming struct {
 }
 
 func (c *call) consumeCommand() *cobra.Command {
-	r := &consuming{call: c}
+	r := &consumeRun{call: c}
 	cmd := &cobra.Command{Use: "consume TOPIC...", Short: "Consume records", Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, topics []string) error { return r.run(topics) }}
 	f := cmd.Flags()
@@ -50,7 +50,7 @@ func (c *call) consumeCommand() *cobra.Command {
 }
 
 // options returns the consumer's options.
-func (r *consuming) options(topics []string) ([]kgo.Opt, error) {
+func (r *consumeRun) options(topics []string) ([]kgo.Opt, error) {
 	from, to, err := parseRange(r.offset, time.Now())
 	if err != nil {
 		return nil, err
@@ -96,11 +96,11 @@ func (r *consuming) options(topics []string) ([]kgo.Opt, error) {
 // idleTime is how long the command waits for a record before it checks whether any records remain below the end offset.
 const idleTime = 500 * time.Millisecond
 
-func (r *consuming) done() bool {
+func (r *consumeRun) done() bool {
 	return r.maxRecords > 0 && r.count == r.maxRecords || r.left != nil && len(r.left) == 0
 }
 
-func (r *consuming) run(topics []string) (err error) {
+func (r *consumeRun) run(topics []string) (err error) {
 	if r.format != "json" {
 		if r.formatter, err = kgo.NewRecordFormatter(r.format); err != nil {
 			return fmt.Errorf("invalid --format: %w", err)
@@ -135,7 +135,7 @@ func (r *consuming) run(topics []string) (err error) {
 }
 
 // check returns a poll's first error that isn't retriable, and prints the others.
-func (r *consuming) check(fetches kgo.Fetches) error {
+func (r *consumeRun) check(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
 		if kafkaErr, ok := errors.AsType[*kerr.Error](e.Err); ok && !kafkaErr.Retriable {
 			return fmt.Errorf("%s: %w", cmp.Or(e.Topic, r.group), e.Err)
@@ -148,7 +148,7 @@ func (r *consuming) check(fetches kgo.Fetches) error {
 }
 
 // reach records that a partition has no more records before an offset.
-func (r *consuming) reach(at topicPartition, offset int64) {
+func (r *consumeRun) reach(at topicPartition, offset int64) {
 	if s := r.left[at]; s != nil {
 		s.at = offset
 		if s.at >= s.end {
@@ -159,7 +159,7 @@ func (r *consuming) reach(at topicPartition, offset int64) {
 }
 
 // skipGaps advances partitions whose next offsets have no records. Failures are retried on the next call.
-func (r *consuming) skipGaps(topics []string) {
+func (r *consumeRun) skipGaps(topics []string) {
 	if len(r.left) == 0 {
 		return
 	}
@@ -173,7 +173,7 @@ func (r *consuming) skipGaps(topics []string) {
 }
 
 // write prints the records of a poll. They count as consumed once they are printed.
-func (r *consuming) write(fetches kgo.Fetches) error {
+func (r *consumeRun) write(fetches kgo.Fetches) error {
 	var out []byte
 	var read []*kgo.Record
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
@@ -215,7 +215,7 @@ type jsonHeader struct {
 	Value string `json:"value"`
 }
 
-func (r *consuming) appendRecord(out []byte, p *kgo.FetchPartition, record *kgo.Record) []byte {
+func (r *consumeRun) appendRecord(out []byte, p *kgo.FetchPartition, record *kgo.Record) []byte {
 	if r.formatter != nil {
 		return r.formatter.AppendPartitionRecord(out, p, record)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// producing has the flags of rpk topic produce.
-type producing struct {
+// produceRun has the flags of rpk topic produce.
+type produceRun struct {
 	key, format, report, compression string
 	headers                          []string
 	partition                        int32
@@ -27,7 +27,7 @@ type producing struct {
 }
 
 func (c *call) produceCommand() *cobra.Command {
-	var p producing
+	var p produceRun
 	cmd := &cobra.Command{Use: "produce [TOPIC]", Short: "Produce records from standard input",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error { return c.produce(append(args, "")[0], p) }}
@@ -45,7 +45,7 @@ func (c *call) produceCommand() *cobra.Command {
 	return cmd
 }
 
-func (p producing) options() ([]kgo.Opt, error) {
+func (p produceRun) options() ([]kgo.Opt, error) {
 	opts, err := kafkaclient.ProducerOptions(p.compression, fmt.Sprint(p.acks))
 	if p.partition >= 0 {
 		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -57,7 +57,7 @@ func (p producing) options() ([]kgo.Opt, error) {
 }
 
 // template returns the initial value of each record.
-func (p producing) template(topic string) (kgo.Record, error) {
+func (p produceRun) template(topic string) (kgo.Record, error) {
 	r := kgo.Record{Topic: topic, Partition: p.partition}
 	if p.key != "" {
 		r.Key = []byte(p.key)
@@ -69,7 +69,7 @@ func (p producing) template(topic string) (kgo.Record, error) {
 	return r, err
 }
 
-func (c *call) produce(topic string, p producing) error {
+func (c *call) produce(topic string, p produceRun) error {
 	opts, err := p.options()
 	template, err2 := p.template(topic)
 	in := kafkaclient.Input(c.ctx, c.in)

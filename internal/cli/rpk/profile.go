@@ -100,7 +100,7 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 		}
 		s.Login = &sasl.Password{User: v["user"], Password: v["pass"], Mechanisms: []string{mechanism}}
 	}
-	cfg, err := encryption(v)
+	cfg, err := tlsConfig(v)
 	if cfg != nil {
 		s.TLS = func(string) *tls.Config { return cfg }
 	}
@@ -110,8 +110,8 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 // maxCAFile is the maximum size of a CA file.
 const maxCAFile = 1 << 20
 
-// encryption returns the TLS configuration, or nil if TLS is disabled.
-func encryption(v map[string]string) (*tls.Config, error) {
+// tlsConfig returns the TLS configuration, or nil if TLS is disabled.
+func tlsConfig(v map[string]string) (*tls.Config, error) {
 	on, err := strconv.ParseBool(cmp.Or(v["tls.enabled"], "false"))
 	unchecked, err2 := strconv.ParseBool(cmp.Or(v["tls.insecure_skip_verify"], "false"))
 	if err != nil || err2 != nil {

@@ -58,9 +58,9 @@ func (c *call) createCommand() *cobra.Command {
 	return cmd
 }
 
-// named returns the topics specified by the arguments, which are names or regular expressions. The entry of a topic
-// that doesn't exist has an error.
-func (c *call) named(args []string, expressions bool) ([]kadm.TopicDetail, error) {
+// matchingTopics returns the topics specified by the arguments, which are names or regular expressions. The entry of a
+// topic that doesn't exist has an error.
+func (c *call) matchingTopics(args []string, expressions bool) ([]kadm.TopicDetail, error) {
 	if !expressions {
 		found, err := c.admin.ListTopicsWithInternal(c.ctx, args...)
 		return found.Sorted(), err
@@ -88,7 +88,7 @@ func (c *call) listCommand() *cobra.Command {
 	var internal, expressions bool
 	cmd := &cobra.Command{Use: "list [TOPIC]...", Aliases: []string{"ls"}, Short: "List topics",
 		RunE: c.connected(func(args []string) error {
-			topics, err := c.named(args, expressions)
+			topics, err := c.matchingTopics(args, expressions)
 			if err == nil {
 				c.print(topicRows(topics, internal || len(args) > 0))
 			}
@@ -104,7 +104,7 @@ func (c *call) deleteCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete TOPIC...", Short: "Delete topics", Args: cobra.MinimumNArgs(1),
 		RunE: c.connected(func(names []string) error {
 			if expressions {
-				topics, err := c.named(names, true)
+				topics, err := c.matchingTopics(names, true)
 				if err != nil {
 					return err
 				}
@@ -137,7 +137,7 @@ func (c *call) describeCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "describe TOPIC...", Aliases: []string{"info", "show"}, Short: "Describe topics",
 		Args: cobra.MinimumNArgs(1), RunE: c.connected(func(names []string) error {
 			usual := all || !summary && !settings && !partitions
-			topics, err := c.named(names, false)
+			topics, err := c.matchingTopics(names, false)
 			if err != nil {
 				return err
 			}
@@ -150,7 +150,7 @@ func (c *call) describeCommand() *cobra.Command {
 					wanted bool
 					title  string
 					rows   func(kadm.TopicDetail) (table, error)
-				}{{summary || usual, "SUMMARY", summaryRows}, {settings || usual, "CONFIGS", c.settingRows},
+				}{{summary || usual, "SUMMARY", summaryRows}, {settings || usual, "CONFIGS", c.configRows},
 					{partitions || all, "PARTITIONS", c.partitionRows}} {
 					if !part.wanted {
 						continue
@@ -176,7 +176,7 @@ func summaryRows(t kadm.TopicDetail) (table, error) {
 	return table{{"NAME", t.Topic}, {"PARTITIONS", len(t.Partitions)}, {"REPLICAS", t.Partitions.NumReplicas()}}, nil
 }
 
-func (c *call) settingRows(t kadm.TopicDetail) (table, error) {
+func (c *call) configRows(t kadm.TopicDetail) (table, error) {
 	found, err := c.admin.DescribeTopicConfigs(c.ctx, t.Topic)
 	if err != nil {
 		return nil, err

@@ -74,14 +74,14 @@ func Loads(partitions []Partition, moves []Move) map[int32]Load {
 // node is the planner's working state for a broker.
 type node struct {
 	Broker
-	hosted  []*placed // in no particular order
+	hosted  []*plannedPartition // in no particular order
 	bytes   int64
 	byTopic map[string]int
 	cursor  int // where the next search in hosted starts
 }
 
-// placed is the planner's working state for a partition.
-type placed struct {
+// plannedPartition is the planner's working state for a partition.
+type plannedPartition struct {
 	*Partition
 	now []int32
 }
@@ -90,7 +90,7 @@ type placed struct {
 type layout struct {
 	nodes      map[int32]*node
 	available  []*node // by ID
-	partitions []*placed
+	partitions []*plannedPartition
 }
 
 func newLayout(brokers []Broker, partitions []Partition) *layout {
@@ -104,7 +104,7 @@ func newLayout(brokers []Broker, partitions []Partition) *layout {
 	}
 	slices.SortFunc(l.available, func(a, b *node) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range partitions {
-		p := &placed{&partitions[i], slices.Clone(partitions[i].Replicas)}
+		p := &plannedPartition{&partitions[i], slices.Clone(partitions[i].Replicas)}
 		l.partitions = append(l.partitions, p)
 		for _, id := range p.now {
 			if n := l.nodes[id]; n != nil { // nil if the broker is no longer registered
@@ -115,13 +115,13 @@ func newLayout(brokers []Broker, partitions []Partition) *layout {
 	return l
 }
 
-func (n *node) add(p *placed) {
+func (n *node) add(p *plannedPartition) {
 	n.hosted = append(n.hosted, p)
 	n.bytes += p.Bytes
 	n.byTopic[p.Topic]++
 }
 
-func (n *node) remove(p *placed) {
+func (n *node) remove(p *plannedPartition) {
 	last := len(n.hosted) - 1
 	n.hosted[slices.Index(n.hosted, p)] = n.hosted[last]
 	n.hosted = n.hosted[:last]
@@ -130,7 +130,7 @@ func (n *node) remove(p *placed) {
 }
 
 // move replaces a replica of p. The new one takes its position in the list.
-func (l *layout) move(p *placed, from int32, to *node) {
+func (l *layout) move(p *plannedPartition, from int32, to *node) {
 	p.now[slices.Index(p.now, from)] = to.ID
 	if n := l.nodes[from]; n != nil {
 		n.remove(p)
@@ -139,7 +139,7 @@ func (l *layout) move(p *placed, from int32, to *node) {
 }
 
 // inRack counts the replicas of p in a rack.
-func (l *layout) inRack(p *placed, rack string) (count int) {
+func (l *layout) inRack(p *plannedPartition, rack string) (count int) {
 	for _, id := range p.now {
 		if n := l.nodes[id]; n != nil && n.Rack == rack {
 			count++
@@ -150,7 +150,7 @@ func (l *layout) inRack(p *placed, rack string) (count int) {
 
 // mayMove reports whether a replica of p can move without lowering its fault tolerance: within its rack, or to a rack
 // that has fewer replicas of p.
-func (l *layout) mayMove(p *placed, from int32, to *node) bool {
+func (l *layout) mayMove(p *plannedPartition, from int32, to *node) bool {
 	if slices.Contains(p.now, to.ID) {
 		return false
 	}
@@ -167,8 +167,8 @@ func (l *layout) moves() (moves []Move) {
 	return moves
 }
 
-// lighter orders brokers by their number of replicas, then by their bytes.
-func lighter(a, b *node) int {
+// compareLoad orders brokers by their number of replicas, then by their bytes.
+func compareLoad(a, b *node) int {
 	return cmp.Or(cmp.Compare(len(a.hosted), len(b.hosted)), cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.ID, b.ID))
 }
 

@@ -32,11 +32,11 @@ func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move
 	}
 	l := newLayout(brokers, partitions)
 	isLeaving := func(id int32) bool { return slices.Contains(leaving, id) }
-	affected := slices.DeleteFunc(slices.Clone(l.partitions), func(p *placed) bool {
+	affected := slices.DeleteFunc(slices.Clone(l.partitions), func(p *plannedPartition) bool {
 		return !slices.ContainsFunc(p.now, isLeaving)
 	})
 	// Move the largest partitions first, so that the small ones can correct the remaining imbalance.
-	slices.SortStableFunc(affected, func(a, b *placed) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	slices.SortStableFunc(affected, func(a, b *plannedPartition) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	for _, p := range affected {
 		for _, id := range p.Replicas {
 			if !isLeaving(id) {
@@ -49,13 +49,13 @@ func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move
 			l.move(p, id, to)
 		}
 	}
-	l.evenLeaders(affected)
+	l.balanceLeaders(affected)
 	return l.moves(), nil
 }
 
 // targetFor chooses the target broker for a replica. It prefers a rack that has no replica of the partition, then the
 // least loaded broker.
-func (l *layout) targetFor(p *placed, from int32) (*node, error) {
+func (l *layout) targetFor(p *plannedPartition, from int32) (*node, error) {
 	free := slices.DeleteFunc(slices.Clone(l.available), func(n *node) bool { return slices.Contains(p.now, n.ID) })
 	allowed := slices.DeleteFunc(slices.Clone(free), func(n *node) bool { return !l.mayMove(p, from, n) })
 	if len(allowed) == 0 {
@@ -69,6 +69,6 @@ func (l *layout) targetFor(p *placed, from int32) (*node, error) {
 		return others > 0
 	}
 	return slices.MinFunc(allowed, func(a, b *node) int {
-		return cmp.Or(compareBools(sharesRack(a), sharesRack(b)), lighter(a, b))
+		return cmp.Or(compareBools(sharesRack(a), sharesRack(b)), compareLoad(a, b))
 	}), nil
 }

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// evenLeaders reorders the replicas of the given partitions, to distribute preferred leadership as evenly as possible
-// across the available brokers.
-func (l *layout) evenLeaders(reorderable []*placed) {
-	count, led := map[int32]int{}, map[int32][]*placed{}
+// balanceLeaders reorders the replicas of the given partitions, to distribute preferred leadership as evenly as
+// possible across the available brokers.
+func (l *layout) balanceLeaders(reorderable []*plannedPartition) {
+	count, led := map[int32]int{}, map[int32][]*plannedPartition{}
 	for _, p := range l.partitions {
 		if len(p.now) > 0 {
 			count[p.now[0]]++
@@ -31,7 +31,7 @@ func (l *layout) evenLeaders(reorderable []*placed) {
 			chain := l.leaderChain(from.ID, count, led)
 			for _, h := range chain {
 				old := h.partition.now[0]
-				led[old] = slices.DeleteFunc(led[old], func(p *placed) bool { return p == h.partition })
+				led[old] = slices.DeleteFunc(led[old], func(p *plannedPartition) bool { return p == h.partition })
 				led[h.to] = append(led[h.to], h.partition)
 				count[old]--
 				count[h.to]++
@@ -50,15 +50,15 @@ func (l *layout) evenLeaders(reorderable []*placed) {
 
 // handover makes another replica the preferred leader of a partition.
 type handover struct {
-	partition *placed
+	partition *plannedPartition
 	to        int32
 }
 
 // leaderChain returns the shortest chain of handovers that moves one leadership from start to a broker that leads at
 // least two fewer partitions, or nil if there is none. The leader counts of the intermediate brokers don't change.
 // Among equally short chains, it picks the one that ends at the broker with the fewest leaders.
-func (l *layout) leaderChain(start int32, count map[int32]int, led map[int32][]*placed) (chain []handover) {
-	via := map[int32]*placed{start: nil}
+func (l *layout) leaderChain(start int32, count map[int32]int, led map[int32][]*plannedPartition) (chain []handover) {
+	via := map[int32]*plannedPartition{start: nil}
 	for level := []int32{start}; len(level) > 0; {
 		var next []int32
 		for _, from := range level {

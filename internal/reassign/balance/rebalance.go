@@ -29,10 +29,10 @@ func Rebalance(brokers []Broker, partitions []Partition) []Move {
 	// Each pass lowers the sum of the squared replica counts, or leaves it unchanged and lowers the sum of the squared
 	// sizes, so the loop terminates.
 	for changed := true; changed; {
-		changed = l.evenOut(lighter, l.moveForCount)
-		changed = l.evenOut(fewerBytes, l.moveForBytes) || changed
+		changed = l.balancePairs(compareLoad, l.moveForCount)
+		changed = l.balancePairs(fewerBytes, l.moveForBytes) || changed
 	}
-	l.evenLeaders(l.partitions)
+	l.balanceLeaders(l.partitions)
 	return l.moves()
 }
 
@@ -43,12 +43,12 @@ func (l *layout) spreadOverRacks() {
 			var from, to *node
 			for _, id := range p.now {
 				n := l.nodes[id]
-				if n != nil && !n.Unavailable && l.inRack(p, n.Rack) > 1 && (from == nil || lighter(n, from) > 0) {
+				if n != nil && !n.Unavailable && l.inRack(p, n.Rack) > 1 && (from == nil || compareLoad(n, from) > 0) {
 					from = n
 				}
 			}
 			for _, n := range l.available {
-				if from != nil && l.inRack(p, n.Rack) == 0 && (to == nil || lighter(n, to) < 0) {
+				if from != nil && l.inRack(p, n.Rack) == 0 && (to == nil || compareLoad(n, to) < 0) {
 					to = n
 				}
 			}
@@ -60,11 +60,11 @@ func (l *layout) spreadOverRacks() {
 	}
 }
 
-func fewerBytes(a, b *node) int { return cmp.Or(cmp.Compare(a.bytes, b.bytes), lighter(a, b)) }
+func fewerBytes(a, b *node) int { return cmp.Or(cmp.Compare(a.bytes, b.bytes), compareLoad(a, b)) }
 
-// evenOut calls step for pairs of brokers, starting with the largest imbalance, until it has failed for every pair. It
-// reports whether any step succeeded.
-func (l *layout) evenOut(order func(a, b *node) int, step func(from, to *node) bool) (changed bool) {
+// balancePairs calls step for pairs of brokers, starting with the largest imbalance, until it has failed for every
+// pair. It reports whether any step succeeded.
+func (l *layout) balancePairs(order func(a, b *node) int, step func(from, to *node) bool) (changed bool) {
 	nodes, failed := slices.Clone(l.available), map[[2]*node]bool{}
 	stepOnce := func() bool {
 		slices.SortFunc(nodes, order)
@@ -88,7 +88,7 @@ func (l *layout) evenOut(order func(a, b *node) int, step func(from, to *node) b
 
 // movable returns up to maxCandidates partitions whose replica may move between two brokers. Each call continues where
 // the last one for that broker stopped.
-func (l *layout) movable(from, to *node) (found []*placed) {
+func (l *layout) movable(from, to *node) (found []*plannedPartition) {
 	for range from.hosted {
 		from.cursor = (from.cursor + 1) % len(from.hosted)
 		if p := from.hosted[from.cursor]; l.mayMove(p, from.ID, to) {
@@ -115,11 +115,11 @@ func (l *layout) moveForCount(from, to *node) bool {
 	ideal := max(from.bytes-to.bytes, 0) / int64(surplus)
 	similar := max(ideal/4, 1<<20)
 	// Redirecting a replica that the plan already moves costs no further copy.
-	original := func(p *placed) bool {
+	original := func(p *plannedPartition) bool {
 		return slices.Contains(p.Replicas, from.ID) && !slices.Contains(p.Replicas, to.ID)
 	}
-	skew := func(p *placed) int { return from.byTopic[p.Topic] - to.byTopic[p.Topic] }
-	l.move(slices.MinFunc(candidates, func(a, b *placed) int {
+	skew := func(p *plannedPartition) int { return from.byTopic[p.Topic] - to.byTopic[p.Topic] }
+	l.move(slices.MinFunc(candidates, func(a, b *plannedPartition) int {
 		return cmp.Or(compareBools(original(a), original(b)),
 			cmp.Compare(abs(a.Bytes-ideal)/similar, abs(b.Bytes-ideal)/similar), cmp.Compare(skew(b), skew(a)),
 			compareBools(a.now[0] == from.ID, b.now[0] == from.ID), cmp.Compare(a.Bytes, b.Bytes))
@@ -136,16 +136,16 @@ func (l *layout) moveForBytes(from, to *node) bool {
 	}
 	// The best candidates are the largest replicas that fit into the gap and the smallest ones to swap back, so both lists
 	// are sorted by size.
-	bySize := func(a, b *node) []*placed {
-		list := slices.DeleteFunc(slices.Clone(a.hosted), func(p *placed) bool { return !l.mayMove(p, a.ID, b) })
-		slices.SortStableFunc(list, func(p, q *placed) int { return cmp.Compare(p.Bytes, q.Bytes) })
+	bySize := func(a, b *node) []*plannedPartition {
+		list := slices.DeleteFunc(slices.Clone(a.hosted), func(p *plannedPartition) bool { return !l.mayMove(p, a.ID, b) })
+		slices.SortStableFunc(list, func(p, q *plannedPartition) int { return cmp.Compare(p.Bytes, q.Bytes) })
 		return list
 	}
 	back := bySize(to, from)
 	if len(from.hosted) > len(to.hosted) {
 		back = slices.Insert(back, 0, nil) // a plain move, without a swap
 	}
-	var bestOut, bestBack *placed
+	var bestOut, bestBack *plannedPartition
 	var bestGain int64
 	out := bySize(from, to)
 	for _, small := range back[:min(len(back), maxCandidates)] {
@@ -153,7 +153,7 @@ func (l *layout) moveForBytes(from, to *node) bool {
 		if small != nil {
 			smallBytes = small.Bytes
 		}
-		at, _ := slices.BinarySearchFunc(out, smallBytes+gap/2, func(p *placed, n int64) int {
+		at, _ := slices.BinarySearchFunc(out, smallBytes+gap/2, func(p *plannedPartition, n int64) int {
 			return cmp.Compare(p.Bytes, n)
 		})
 		for _, large := range out[max(at-1, 0):min(at+1, len(out))] {

@@ -14,24 +14,24 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// place identifies a topic partition.
-type place struct {
+// topicPartition identifies a topic partition.
+type topicPartition struct {
 	topic     string
 	partition int32
 }
 
-func (p place) String() string { return p.topic + "-" + strconv.Itoa(int(p.partition)) }
+func (p topicPartition) String() string { return p.topic + "-" + strconv.Itoa(int(p.partition)) }
 
-func (p place) compare(other place) int {
+func (p topicPartition) compare(other topicPartition) int {
 	return cmp.Or(strings.Compare(p.topic, other.topic), cmp.Compare(p.partition, other.partition))
 }
 
-func sortedPlaces[V any](m map[place]V) []place {
-	return slices.SortedFunc(maps.Keys(m), place.compare)
+func sortedPartitions[V any](m map[topicPartition]V) []topicPartition {
+	return slices.SortedFunc(maps.Keys(m), topicPartition.compare)
 }
 
 // byTopic groups partitions by topic.
-func byTopic(places []place) map[string][]int32 {
+func byTopic(places []topicPartition) map[string][]int32 {
 	all := map[string][]int32{}
 	for _, p := range places {
 		all[p.topic] = append(all[p.topic], p.partition)
@@ -59,8 +59,8 @@ func plural(n int) string {
 	return "s"
 }
 
-// repeated returns the values that occur more than once, in order.
-func repeated[T comparable](things []T) (twice []T) {
+// duplicates returns the values that occur more than once, in order.
+func duplicates[T comparable](things []T) (twice []T) {
 	seen := map[T]int{}
 	for _, t := range things {
 		seen[t]++
@@ -153,18 +153,18 @@ type namedPartition struct {
 	Partition *int32  `json:"partition"`
 }
 
-func (p namedPartition) place() (place, error) {
+func (p namedPartition) topicPartition() (topicPartition, error) {
 	if p.Topic == nil || p.Partition == nil {
-		return place{}, errors.New("each partition in the file needs topic and partition")
+		return topicPartition{}, errors.New("each partition in the file needs topic and partition")
 	}
-	return place{*p.Topic, *p.Partition}, nil
+	return topicPartition{*p.Topic, *p.Partition}, nil
 }
 
-// place parses --topic and --partition.
-func (c *call) place() (place, error) {
+// partitionOption parses --topic and --partition.
+func (c *call) partitionOption() (topicPartition, error) {
 	if err := c.need("topic", "partition"); err != nil {
-		return place{}, err
+		return topicPartition{}, err
 	}
 	n, err := c.int32("partition", 0)
-	return place{c.text("topic"), n}, err
+	return topicPartition{c.text("topic"), n}, err
 }
