@@ -378,6 +378,9 @@ func (a *alteration) check(next map[string]string) *Refusal {
 		if r := checkReleaseTopicConfigs(a.release(), a.current, next); r != nil {
 			return r
 		}
+		if r := checkTopicTiering(a.img, a.env, a.current, next); r != nil {
+			return r
+		}
 		if a.img.Topic(name) == nil {
 			return Refuse(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", name)
 		}

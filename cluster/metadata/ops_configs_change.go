@@ -157,35 +157,3 @@ func (c brokerChange) checkCordoned() *Refusal {
 	}
 	return nil
 }
-
-// checkTiering rejects a local retention that exceeds the total retention, and a copy lag that exceeds the local
-// retention.
-func (c brokerChange) checkTiering() *Refusal {
-	after := config.Layers{Static: c.after}
-	for _, k := range []struct{ local, lag, whole, topic string }{
-		{"log.local.retention.ms", "log.remote.copy.lag.ms", "log.retention.ms", "retention.ms"},
-		{"log.local.retention.bytes", "log.remote.copy.lag.bytes", "log.retention.bytes", "retention.bytes"},
-	} {
-		whole, local, lag := after.Long(config.Topic, k.topic), after.Long(config.Broker, k.local), after.Long(config.Broker,
-			k.lag)
-		if whole > -1 && local == -1 {
-			return Refuse(kerr.InvalidRequest,
-				"Invalid value -1 for configuration %s: Value must not be -1 as %s value is set as %d.", k.local, k.whole, whole)
-		}
-		if whole > -1 && local > whole {
-			return Refuse(kerr.InvalidRequest,
-				"Invalid value %d for configuration %s: Value must not be more than %s property value: %d", local, k.local,
-				k.whole, whole)
-		}
-		effective := local
-		if local == -2 {
-			effective = whole
-		}
-		if effective > -1 && lag > effective {
-			return Refuse(kerr.InvalidRequest,
-				"Invalid value %d for configuration %s: Value must not exceed %s (effective value: %d)", lag, k.lag, k.local,
-				effective)
-		}
-	}
-	return nil
-}

@@ -13,6 +13,10 @@ import (
 
 // checkTopicConfigs checks the settings of a topic that comes from another cluster.
 func checkTopicConfigs(set map[string]string) *Refusal {
+	if enablesTiering(set) {
+		return Refuse(kerr.InvalidConfig, "%s can't be taken over from another cluster, whose remote segments this one "+
+			"can't read. Set it after the topic has been imported.", RemoteStorageEnable)
+	}
 	return checkReleaseTopicConfigs(config.LatestKafka, nil, set)
 }
 
@@ -33,10 +37,6 @@ func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[stri
 		if err := key.Check(set[name]); err != nil {
 			return Refuse(kerr.InvalidConfig, "%s", err.Error())
 		}
-	}
-	if strings.EqualFold(strings.TrimSpace(set["remote.storage.enable"]), "true") {
-		return Refuse(kerr.InvalidConfig,
-			"Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
 	}
 	least, most := longOf(config.Topic, set, "min.compaction.lag.ms"), longOf(config.Topic, set, "max.compaction.lag.ms")
 	if least > most {

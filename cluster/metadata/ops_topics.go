@@ -133,6 +133,10 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *Refusal {
 	if r != nil {
 		return r
 	}
+	if r := checkTopicTiering(c.img, c.env, nil, configs); r != nil {
+		return r
+	}
+	tierByDefault(c.img, c.env, t.Name, configs)
 	former := c.env.Former.topic(t.Name)
 	id := former.ID
 	for id == (TopicID{}) || c.img.TopicByID(id) != nil {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -115,6 +116,9 @@ func (b *builder) build() (*Config, error) {
 		return nil, err
 	}
 	if err := b.dataDir(c); err != nil {
+		return nil, err
+	}
+	if err := b.tieredStorage(c); err != nil {
 		return nil, err
 	}
 	if b.users, err = usersOf(b.own); err != nil {
@@ -412,7 +416,7 @@ func (b *builder) static(c *Config) error {
 	if c.Static, err = NewStaticOf(b.release, settings...); err != nil {
 		return err
 	}
-	return c.Static.checkTogether()
+	return cmp.Or(c.Static.checkTogether(), c.Static.checkLocalRetention())
 }
 
 // withoutDefault omits the name of the default listener from a list of NAME://HOST:PORT.

@@ -19,8 +19,8 @@ func (b *builder) metadataDir() (string, error) {
 // checkDataLocation rejects a URL in place of a directory, and warns of settings for the location of data that have no
 // effect. It must run before dataDir, which overwrites log.dirs.
 func (b *builder) checkDataLocation() error {
-	const notLocal = "%q is a URL, but data is stored only in local directories. Give a path; kbroker backup copies " +
-		"data to S3"
+	const notLocal = "%q is a URL, but logs are stored only in local directories. Give a path; --tiered-storage " +
+		"and kbroker backup copy records to S3"
 	dataDir := b.own[ownDataDir]
 	dirs := SplitList(dataDir.joined())
 	if i := slices.IndexFunc(dirs, isURL); i >= 0 {
@@ -39,10 +39,6 @@ func (b *builder) checkDataLocation() error {
 			b.warn(s.Origin, "%s is ignored: data is stored in %s, as set by %s", name, dataDir.joined(),
 				dataDir.origin.place())
 		}
-	}
-	if s, set := b.get("remote.log.storage.system.enable"); set && truth(s.Value) == "true" {
-		b.warn(s.Origin, "tiered storage is not supported: all data stays in the local directories, and topics with "+
-			"remote.storage.enable are rejected")
 	}
 	return nil
 }

@@ -16,9 +16,7 @@ import (
 var namedWithoutEffect = []string{
 	// A change is validated as in Kafka.
 	"background.threads", "num.io.threads", "num.network.threads", "num.replica.fetchers", "metric.reporters",
-	"log.local.retention.bytes", "log.local.retention.ms", "log.remote.copy.lag.bytes", "log.remote.copy.lag.ms",
-	"remote.log.manager.copier.thread.pool.size", "remote.log.manager.expiration.thread.pool.size",
-	"remote.log.manager.follower.thread.pool.size", "remote.log.reader.threads", "remote.storage.enable",
+	"remote.log.manager.expiration.thread.pool.size", "remote.log.manager.follower.thread.pool.size",
 	"streams.assignor.name", "streams.num.warmup.replicas", "interval.ms",
 	// Java classes other than Kafka's default are rejected.
 	"principal.builder.class", "ssl.engine.factory.class",

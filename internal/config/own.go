@@ -58,7 +58,7 @@ var settingGroups = []struct {
 }{
 	{"Configuration", configurationSettings},
 	{"Listeners", listenerSettings},
-	{"Storage", storageSettings},
+	{"Storage", slices.Concat(storageSettings, tieredStorageSettings)},
 	{"Security", slices.Concat(userSettings, tlsSettings)},
 	{"Cluster", slices.Concat(nodeSettings, clusterSettings)},
 	{"HTTP and console", slices.Concat(httpListenerSettings, httpSettings, consoleSettings)},

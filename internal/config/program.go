@@ -55,6 +55,8 @@ type Config struct {
 	DataDirs []string
 	// MetadataDir is the directory for the metadata log; empty means the first of DataDirs.
 	MetadataDir string
+	// TieredStorage is where tiered topics keep their older records.
+	TieredStorage TieredStorage
 	// Adopt allows importing a stopped Kafka broker's data directories.
 	Adopt bool
 	// Listeners are the listeners for clients, at least one. Listeners for controllers aren't included.

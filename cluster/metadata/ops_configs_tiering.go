@@ -1,0 +1,139 @@
+package metadata
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// The special values of local.retention.ms and local.retention.bytes.
+const (
+	unlimitedRetention = -1
+	sameAsTotal        = -2
+)
+
+var refusedDisabling = Refuse(kerr.InvalidConfig, "It is invalid to disable remote storage without deleting remote "+
+	"data. If you want to keep the remote data and turn to read only, please set "+
+	"`remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable remote storage and delete all "+
+	"remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
+
+func enablesTiering(set map[string]string) bool {
+	return strings.EqualFold(strings.TrimSpace(set[RemoteStorageEnable]), "true")
+}
+
+// checkTopicTiering checks a topic's valid settings against the rules of tiered storage, with Kafka's messages. current
+// has its settings before the change; nil for a new topic.
+func checkTopicTiering(img *Image, env Env, current, set map[string]string) *Refusal {
+	l := img.Layers(env.Static, env.NodeID, "")
+	l.Topic = set
+	if !enablesTiering(set) {
+		if enablesTiering(current) && !l.Bool(config.Topic, "remote.log.delete.on.disable") {
+			return refusedDisabling
+		}
+		return nil
+	}
+	if !enablesTiering(current) { // a tiered topic stays configurable while a broker is being replaced
+		if r := img.CheckTieringAvailable(env); r != nil {
+			return r
+		}
+	}
+	if slices.Contains(l.List(config.Topic, "cleanup.policy"), "compact") {
+		return Refuse(kerr.InvalidConfig,
+			"Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.")
+	}
+	bytes, millis := topicRetention(l, "bytes"), topicRetention(l, "ms")
+	for _, r := range []*Refusal{bytes.checkLocal(), millis.checkLocal(), bytes.checkCopyLag(), millis.checkCopyLag()} {
+		if r != nil {
+			return r
+		}
+	}
+	if !l.Bool(config.Topic, "remote.log.copy.disable") {
+		return nil
+	}
+	for _, r := range []tieredRetention{bytes, millis} {
+		if r.local != sameAsTotal && r.local != r.total {
+			return Refuse(kerr.InvalidConfig, "When `remote.log.copy.disable` is set to true, the `%s` and `%s` must be set "+
+				"to the identical value because there will be no more logs copied to the remote storage.", r.localName,
+				r.totalName)
+		}
+	}
+	return nil
+}
+
+// tierByDefault enables tiered storage in a new topic's settings if config.TieredByDefault asks for it, the topic
+// doesn't decide for itself, and its other settings allow it.
+func tierByDefault(img *Image, env Env, topic string, set map[string]string) {
+	if _, decided := set[RemoteStorageEnable]; decided || IsInternalTopic(topic) ||
+		!img.Layers(env.Static, env.NodeID, "").Bool(config.Broker, config.TieredByDefault) {
+		return
+	}
+	set[RemoteStorageEnable] = "true"
+	if checkTopicTiering(img, env, nil, set) != nil {
+		delete(set, RemoteStorageEnable)
+	}
+}
+
+// tieredRetention has the total retention, the local retention and the copy lag in one unit, with their names.
+type tieredRetention struct {
+	total, local, copyLag             int64
+	totalName, localName, copyLagName string
+	refusal                           *kerr.Error
+}
+
+func topicRetention(l config.Layers, unit string) tieredRetention {
+	r := tieredRetention{totalName: "retention." + unit, localName: "local.retention." + unit,
+		copyLagName: "remote.copy.lag." + unit, refusal: kerr.InvalidConfig}
+	r.total, r.local = l.Long(config.Topic, r.totalName), l.Long(config.Topic, r.localName)
+	r.copyLag = l.Long(config.Topic, r.copyLagName)
+	return r
+}
+
+// brokerRetention returns the broker's defaults for topics.
+func brokerRetention(static *config.Static, unit string) tieredRetention {
+	r := topicRetention(config.Layers{Static: static}, unit)
+	r.totalName, r.localName, r.copyLagName = "log."+r.totalName, "log."+r.localName, "log."+r.copyLagName
+	r.refusal = kerr.InvalidRequest
+	return r
+}
+
+// checkLocal rejects a local retention that exceeds the total retention.
+func (r tieredRetention) checkLocal() *Refusal {
+	switch {
+	case r.total < 0:
+	case r.local == unlimitedRetention:
+		return Refuse(r.refusal, "Invalid value -1 for configuration %s: Value must not be -1 as %s value is set as %d.",
+			r.localName, r.totalName, r.total)
+	case r.local > r.total:
+		return Refuse(r.refusal, "Invalid value %d for configuration %s: Value must not be more than %s property value: %d",
+			r.local, r.localName, r.totalName, r.total)
+	}
+	return nil
+}
+
+// checkCopyLag rejects a copy lag that exceeds the local retention.
+func (r tieredRetention) checkCopyLag() *Refusal {
+	effective := r.local
+	if r.local == sameAsTotal {
+		effective = r.total
+	}
+	if effective >= 0 && r.copyLag > effective {
+		return Refuse(r.refusal, "Invalid value %d for configuration %s: Value must not exceed %s (effective value: %d)",
+			r.copyLag, r.copyLagName, r.localName, effective)
+	}
+	return nil
+}
+
+// checkTiering applies the rules for retention to a broker's defaults.
+func (c brokerChange) checkTiering() *Refusal {
+	for _, unit := range []string{"ms", "bytes"} {
+		r := brokerRetention(c.after, unit)
+		if refusal := cmp.Or(r.checkLocal(), r.checkCopyLag()); refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
