@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -55,6 +56,8 @@ type Config struct {
 	// DiskBudget is how many bytes all logs together may take on disk; 0: no bound. Beyond DiskSoftBytes the oldest
 	// records are deleted early.
 	DiskBudget, DiskSoftBytes int64
+	// TieredStore is the object store of tiered topics; nil if there is none.
+	TieredStore objectstore.Store
 	// KeepStrays leaves directories that the metadata do not know in place, since they are about to be adopted.
 	KeepStrays bool
 	// Transport connects the node with the others of its cluster; nil for a standalone node.
@@ -214,6 +217,7 @@ func New(cfg Config) *Node {
 		n.host.UnreachableMillis = quorum.SessionMillis(cfg.Static) + int64(cfg.Static.Int("replica.fetch.wait.max.ms"))
 	}
 	n.host.Superseded = n.superseded
+	n.host.Remote = n.newRemoteReader()
 	n.isr = replica.NewISRChanges(n.host.LagMillis, n.nowMillis, n.alterPartitions)
 	n.isr.Log = n.log
 	n.host.OnISRChange, n.host.OnRoleChange, n.host.OnOpen = n.isr.Add, n.isr.Note, n.opened
@@ -315,6 +319,9 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	defer func() {
 		cancel()
 		n.stopPartitions()
+		if n.host.Remote != nil {
+			n.host.Remote.Close()
+		}
 		n.background.Wait()
 	}()
 	var m *quorum.Member

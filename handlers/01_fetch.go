@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"errors"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -17,6 +18,9 @@ import (
 // one batch, whatever its size. If there are fewer than min_bytes and no errors, the fetch is parked for up to max_wait
 // (fetch_parked.go). It then costs only memory until one of its partitions wakes it. Records are sent as they are
 // stored (fetch_response.go).
+//
+// A partition whose records are being downloaded from tiered storage has none yet. Unless the others have enough, the
+// fetch waits for it, for remote.fetch.max.wait.ms instead of max_wait (FETCH-36).
 //
 //	v7   sessions (KIP-227, fetch_session.go)   v11  the consumer's rack
 //	v12  flexible; diverging epochs             v13  topic ids
@@ -61,6 +65,7 @@ type fetchCall struct {
 	minBytes, maxBytes int64
 	maxWait            time.Duration
 	last               bool // the next read is the response, however small
+	downloading        bool // a partition of the last read waits for tiered storage
 	isolation          replica.Isolation
 	replicaID          int32
 	rack               string // of the consumer
@@ -104,6 +109,9 @@ func (h *Handlers) fetch(r *wire.Request) {
 	}
 	f.last = f.maxWait <= 0
 	f.read()
+	if f.downloading {
+		f.maxWait, f.minBytes = time.Duration(h.settings.remoteFetchMaxWait.Load()), max(f.minBytes, 1)
+	}
 	if len(f.rows) == 0 || f.maxWait <= 0 || f.satisfied() {
 		f.answer()
 		return
@@ -170,6 +178,7 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 // read reads every partition within the limits of the request (FETCH-01, FETCH-02).
 func (f *fetchCall) read() {
 	left, atLeastOne := f.maxBytes, true
+	f.downloading = false
 	var image *metadata.Image
 	if f.selects() {
 		image = f.h.Metadata.Image()
@@ -204,6 +213,10 @@ func (f *fetchCall) read() {
 			row.read, err = f.readLegacy(row, ask)
 		default:
 			row.read, err = row.part.Read(ask)
+		}
+		if err != nil && errors.Is(err, replica.ErrRemotePending) {
+			f.downloading = f.downloading || !errors.Is(err, replica.ErrRemoteThrottled)
+			err = nil
 		}
 		row.code = f.h.code(err)
 		if err == nil && !row.looked {

@@ -9,8 +9,8 @@ import (
 )
 
 // ListOffsets, v1 to v11, and v0 under --kafka-version before 4.0. v2 added the isolation level, v4 leader epochs, and
-// v6 is flexible. Each special timestamp came with its own version. v10 added a timeout, which Kafka applies only to
-// lookups in remote storage. All logs are local here, so lookups never wait (LOFF-12).
+// v6 is flexible. Each special timestamp came with its own version. v10 added a timeout, which applies only to
+// lookups in tiered storage (list_offsets_parked.go).
 
 // The special timestamps.
 const (
@@ -24,6 +24,9 @@ const (
 
 // offsetNotAvailableSince is the first version whose clients know OFFSET_NOT_AVAILABLE (KIP-207).
 const offsetNotAvailableSince = 5
+
+// listOffsetsTimeoutSince is the first version that has a timeout (KIP-1075).
+const listOffsetsTimeoutSince = 10
 
 // consumerReplica is the replica id of a consumer. Clients with other ids see the log up to its end.
 const consumerReplica = -1
@@ -53,6 +56,7 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 		return
 	}
 	resp := kmsg.NewPtrListOffsetsResponse()
+	lookups := &offsetLookups{h: h, r: r, resp: resp}
 	type name struct {
 		topic     string
 		partition int32
@@ -86,8 +90,6 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 			case r.Version >= 2 && req.IsolationLevel != int8(replica.ReadUncommitted) &&
 				req.IsolationLevel != int8(replica.ReadCommitted):
 				rp.ErrorCode = kerr.InvalidRequest.Code
-			default:
-				h.listOffset(r, t.Topic, p, replica.Isolation(req.IsolationLevel), req.ReplicaID, &rp)
 			}
 			if rp.ErrorCode != 0 {
 				r.SetResult(rp.ErrorCode)
@@ -100,11 +102,21 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 				rt.Topic = t.Topic
 				resp.Topics = append(resp.Topics, rt)
 			}
+			n := len(resp.Topics[at].Partitions)
 			resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, rp)
+			if rp.ErrorCode == 0 {
+				lookups.start(offsetLookup{topic: t.Topic, partition: p.Partition, row: [2]int{at, n},
+					find: func(row *kmsg.ListOffsetsResponseTopicPartition) error {
+						return h.listOffset(r.Version, t.Topic, p, replica.Isolation(req.IsolationLevel), req.ReplicaID, row)
+					}})
+			}
 		}
 	}
 	resp.Topics = append(resp.Topics, rejected...)
-	r.Reply(resp)
+	if r.Version < listOffsetsTimeoutSince {
+		req.TimeoutMillis = 0 // kmsg has filled in a default
+	}
+	lookups.respond(req.TimeoutMillis)
 }
 
 // unauthorizedListOffsets returns the entry of a topic that the client isn't authorized to describe. As in Kafka, it
@@ -122,11 +134,10 @@ func unauthorizedListOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsRe
 }
 
 // listOffset fills in one entry.
-func (h *Handlers) listOffset(r *wire.Request, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
-	iso replica.Isolation, replicaID int32, rp *kmsg.ListOffsetsResponseTopicPartition) {
-	if r.Version < minVersionOfTimestamp(p.Timestamp) {
-		rp.ErrorCode = kerr.UnsupportedVersion.Code
-		return
+func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
+	iso replica.Isolation, replicaID int32, rp *kmsg.ListOffsetsResponseTopicPartition) error {
+	if version < minVersionOfTimestamp(p.Timestamp) {
+		return kerr.UnsupportedVersion
 	}
 	part, err := h.Partitions.Partition(topic, p.Partition)
 	if err == nil {
@@ -136,8 +147,7 @@ func (h *Handlers) listOffset(r *wire.Request, topic string, p *kmsg.ListOffsets
 		err = part.Serving()
 	}
 	if err != nil {
-		rp.ErrorCode = h.code(err)
-		return
+		return err
 	}
 	start, highWatermark, lastStable := part.Offsets()
 	found := storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
@@ -156,9 +166,12 @@ func (h *Handlers) listOffset(r *wire.Request, topic string, p *kmsg.ListOffsets
 			found.Offset = part.LogEndOffset()
 		}
 		found.LeaderEpoch = part.LeaderEpoch()
-	case timestampEarliest, timestampEarliestLocal:
+	case timestampEarliest:
 		found.Offset, found.LeaderEpoch = start, part.EpochOf(start)
-	case timestampLatestTiered, timestampEarliestPending: // nothing is tiered
+	case timestampEarliestLocal, timestampLatestTiered, timestampEarliestPending:
+		if found.Offset = tierBoundary(part, p.Timestamp, start); found.Offset >= 0 {
+			found.LeaderEpoch = part.EpochOf(found.Offset)
+		}
 	case timestampMax:
 		if found, err = part.MaxTimestamp(); err == nil && iso == replica.ReadCommitted && found.Offset >= lastStable {
 			found = storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
@@ -171,13 +184,27 @@ func (h *Handlers) listOffset(r *wire.Request, topic string, p *kmsg.ListOffsets
 			err = unknown
 		}
 	}
-	if err != nil {
-		if rp.ErrorCode = h.code(err); rp.ErrorCode == kerr.OffsetNotAvailable.Code && r.Version < offsetNotAvailableSince {
-			rp.ErrorCode = kerr.LeaderNotAvailable.Code
-		}
-		return
+	if err == nil {
+		rp.Offset, rp.Timestamp, rp.LeaderEpoch = found.Offset, found.TimestampMillis, found.LeaderEpoch
 	}
-	rp.Offset, rp.Timestamp, rp.LeaderEpoch = found.Offset, found.TimestampMillis, found.LeaderEpoch
+	return err
+}
+
+// tierBoundary returns the offset for one of the special timestamps of tiered storage, or -1 if there is none
+// (LOFF-06).
+func tierBoundary(part Partition, timestamp, logStart int64) int64 {
+	switch remote := part.RemoteLog(); {
+	case timestamp == timestampEarliestLocal:
+		return part.LocalLogStartOffset()
+	case remote == nil:
+		return -1
+	case timestamp == timestampLatestTiered:
+		return remote.End - 1
+	case part.LocalLogStartOffset() >= part.LogEndOffset():
+		return -1
+	default:
+		return max(remote.End, logStart)
+	}
 }
 
 // checkEpoch checks the client's leader epoch. Only -1 means none here, whereas in a fetch any negative value does.

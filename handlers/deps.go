@@ -40,6 +40,8 @@ type Partition interface {
 	// record is already committed, AwaitCommitted returns true and doesn't call done. withdraw cancels the wait.
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())
 	Committed(offset int64, leaderEpoch int32) bool
+	// Read, OffsetForTimestamp and MaxTimestamp never wait for tiered storage. They return ErrRemotePending, and the
+	// partition wakes its watchers when they should be repeated.
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
 	// SyncFollowers lists the followers from which a consumer may read, starting at offset.
 	SyncFollowers(offset int64) []replica.SyncFollower
@@ -61,6 +63,10 @@ type Partition interface {
 	// watermark, or are still being replicated.
 	Offsets() (logStart, highWatermark, lastStable int64)
 	LogEndOffset() int64
+	// LocalLogStartOffset is the first offset on this broker's disk.
+	LocalLogStartOffset() int64
+	// RemoteLog is nil unless the partition is tiered.
+	RemoteLog() *metadata.RemoteLog
 	// OffsetsKnown returns ErrOffsetNotAvailable until a new leader knows how much of the log is committed.
 	OffsetsKnown() error
 	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if this isn't the current leader epoch. Negative
@@ -88,7 +94,7 @@ type Partition interface {
 	// TxnPoint reports whether a producer has an open transaction with that epoch in the partition, and returns the
 	// producer's state. Appending a transactional record requires point.
 	TxnPoint(producerID int64, epoch int16, sequence int32) (point storage.TxnPoint, ongoing bool)
-	// Size is the log's size in bytes.
+	// Size is the local log's size in bytes.
 	Size() int64
 	Dir() string
 }

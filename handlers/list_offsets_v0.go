@@ -12,26 +12,27 @@ import (
 func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) {
 	resp := kmsg.NewPtrListOffsetsResponse()
 	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
-	for _, t := range req.Topics {
+	lookups := &offsetLookups{h: h, r: r, resp: resp}
+	for i, t := range req.Topics {
 		topic := kmsg.NewListOffsetsResponseTopic()
 		topic.Topic = t.Topic
-		for _, p := range t.Partitions {
-			row := kmsg.NewListOffsetsResponseTopicPartition()
-			row.Partition = p.Partition
-			var err error = kerr.TopicAuthorizationFailed
-			if rights.may(t.Topic) {
-				row.OldStyleOffsets, err = h.offsetsBefore(t.Topic, p.Partition, p.Timestamp, req.ReplicaID)
-			}
-			row.OldStyleOffsets = row.OldStyleOffsets[:min(len(row.OldStyleOffsets), int(max(p.MaxNumOffsets, 0)))]
-			row.ErrorCode = h.code(err)
-			if row.ErrorCode != 0 {
-				r.SetResult(row.ErrorCode)
-			}
-			topic.Partitions = append(topic.Partitions, row)
-		}
 		resp.Topics = append(resp.Topics, topic)
+		for j, p := range t.Partitions {
+			entry := kmsg.NewListOffsetsResponseTopicPartition()
+			entry.Partition = p.Partition
+			resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, entry)
+			lookups.start(offsetLookup{topic: t.Topic, partition: p.Partition, row: [2]int{i, j},
+				find: func(row *kmsg.ListOffsetsResponseTopicPartition) error {
+					if !rights.may(t.Topic) {
+						return kerr.TopicAuthorizationFailed
+					}
+					offsets, err := h.offsetsBefore(t.Topic, p.Partition, p.Timestamp, req.ReplicaID)
+					row.OldStyleOffsets = offsets[:min(len(offsets), int(max(p.MaxNumOffsets, 0)))]
+					return err
+				}})
+		}
 	}
-	r.Reply(resp)
+	lookups.respond(0)
 }
 
 func (h *Handlers) offsetsBefore(topic string, partition int32, timestamp int64, replicaID int32) ([]int64, error) {

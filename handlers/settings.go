@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,8 @@ type settings struct {
 
 	fetchMaxBytes    int64
 	maxFetchSessions int
+	// remoteFetchMaxWait and remoteListOffsetsTimeout are how long requests wait for tiered storage, as time.Duration.
+	remoteFetchMaxWait, remoteListOffsetsTimeout atomic.Int64
 	// rackAware directs consumers to replicas in their rack.
 	rackAware     bool
 	replicaLagMax time.Duration
@@ -52,5 +55,10 @@ func (h *Handlers) startSettings() {
 // readBrokerSettings reads the broker's settings that can change at run time.
 func (h *Handlers) readBrokerSettings(l config.Layers) {
 	h.settings.verifyTransactions.Store(l.Bool(config.Broker, "transaction.partition.verification.enable"))
+	wait := func(name string) int64 {
+		return min(l.Long(config.Broker, name), math.MaxInt32) * int64(time.Millisecond)
+	}
+	h.settings.remoteFetchMaxWait.Store(wait("remote.fetch.max.wait.ms"))
+	h.settings.remoteListOffsetsTimeout.Store(wait("remote.list.offsets.request.timeout.ms"))
 	h.replicas.quota.SetRate(l.Long(config.Broker, "leader.replication.throttled.rate"))
 }

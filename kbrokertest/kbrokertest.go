@@ -75,6 +75,10 @@ func MemoryBudget(bytes int64) Option { return Flag("memory-budget", strconv.For
 // In a cluster, each broker uses a subdirectory.
 func Dir(path string) Option { return Flag("data-dir", path) }
 
+// TieredStorage lets topics set remote.storage.enable=true. The object store is in memory, and all brokers of a cluster
+// share it. With Dir, use Flag("tiered-storage", directory) instead.
+func TieredStorage() Option { return Flag("tiered-storage", config.MemoryDataDir) }
+
 // Port makes the broker listen on this port of 127.0.0.1, so that it can come back at the same address.
 func Port(port int) Option { return Flag("listen", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))) }
 

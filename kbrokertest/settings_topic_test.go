@@ -421,6 +421,9 @@ func TestTopicSettings_all_that_have_an_effect_are_tried(t *testing.T) {
 	elsewhere := []string{
 		// Tested with compaction.
 		"delete.retention.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "max.compaction.lag.ms",
+		// Tested in tiered_settings_test.go.
+		"remote.storage.enable", "local.retention.ms", "local.retention.bytes", "remote.copy.lag.ms",
+		"remote.copy.lag.bytes", "remote.log.copy.disable", "remote.log.delete.on.disable",
 		// Tested with replication, in handlers and cluster.
 		"leader.replication.throttled.replicas", "follower.replication.throttled.replicas",
 		"unclean.leader.election.enable",      // tested with elections, in cluster

@@ -65,6 +65,10 @@ type ReadRequest struct {
 	// Acknowledged says that the reader won't wait for records: sync first whatever was acknowledged before it was
 	// synced, so that the read finds it.
 	Acknowledged bool
+	// Enough, if positive, is the last offset that the reader needs. A read from tiered storage ends with its batch.
+	Enough int64
+	// Unmetered exempts a read from the fetch quota of tiered storage.
+	Unmetered bool
 }
 
 // ReadResult is what a read of a partition found. The offsets are one consistent view: records never reach beyond them.

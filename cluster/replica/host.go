@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -21,6 +22,8 @@ type Host struct {
 	Background func(f func())
 	// FlushLater has Partition.Flush called after a delay.
 	FlushLater func(p *Partition, afterMillis int64)
+	// Remote reads tiered storage; nil if the node has none.
+	Remote *object.Reader
 	// Disk reports whether there is space for appends; nil if there always is.
 	Disk DiskRoom
 	// OnOpen is called, without locks, for each log that was opened after a crash; may be nil.

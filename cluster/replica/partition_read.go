@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -69,7 +70,8 @@ func noRecords(next int64) storage.Records { return storage.Records{Next: next, 
 
 // Read finds records for a fetch. It doesn't wait for records. Errors: storage.ErrOffsetOutOfRange (below the log start
 // or beyond the log end; FETCH-13), ErrNotLeader, ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch,
-// ErrUnknownTopicOrPartition, or the log's failure.
+// ErrUnknownTopicOrPartition, or the log's failure. Below the local log, there are also ErrRemoteUnavailable and
+// ErrRemotePending, which comes with the offsets in the result.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	open := p.logInTime
 	if r.ToLogEnd { // a coordinator that loads its state can wait
@@ -92,8 +94,23 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	if r.Acknowledged {
 		p.syncAcknowledged(l)
 	}
-	v := p.view(l)
-	result := ReadResult{Records: noRecords(r.Offset), HighWatermark: v.highWatermark, LastStableOffset: v.lastStable,
+	for {
+		v := p.view(l)
+		result, err := p.read(l, v, &r)
+		if err == nil || !errors.Is(err, storage.ErrOffsetOutOfRange) || !p.localStartMoved(l, v) {
+			return result, err
+		}
+	}
+}
+
+// localStartMoved reports whether a tiered partition's local log has lost segments since v. What they had is in the
+// tier, so a read or lookup that relied on v has to be repeated.
+func (p *Partition) localStartMoved(l *storage.Log, v view) bool {
+	return p.RemoteLog() != nil && l.LogStartOffset() != v.localStart
+}
+
+func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadResult, err error) {
+	result = ReadResult{Records: noRecords(r.Offset), HighWatermark: v.highWatermark, LastStableOffset: v.lastStable,
 		LogStartOffset: v.start}
 	if r.Isolation == ReadCommitted {
 		result.Aborted = []storage.AbortedTxn{}
@@ -112,16 +129,23 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	if r.Offset >= upTo {
 		return result, nil
 	}
-	result.OlderSegment = l.SegmentBaseOf(r.Offset) < result.EndSegment
+	offset := r.Offset
+	if offset < v.localStart {
+		if done, err := p.readRemote(v, r, upTo, &result); done {
+			return result, err
+		}
+		offset = v.localStart
+	}
+	result.OlderSegment = l.SegmentBaseOf(offset) < result.EndSegment
 	p.reads.Begin(p.host.NowMillis)
-	records, err := l.Read(r.Offset, upTo, r.MaxBytes, r.AtLeastOne)
+	records, err := l.Read(offset, upTo, r.MaxBytes, r.AtLeastOne)
 	p.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}
 	result.Records = records
 	if r.Isolation == ReadCommitted && records.Bytes > 0 {
-		aborted, err := l.AbortedTxns(r.Offset, records.Next)
+		aborted, err := l.AbortedTxns(offset, records.Next)
 		if err != nil {
 			records.Release()
 			return ReadResult{}, p.Reason(l, err)
@@ -187,19 +211,18 @@ func (p *Partition) OffsetsKnown() error {
 }
 
 // OffsetForTimestamp returns the first record at or after the time that the isolation level may see; Offset is -1 if
-// there is none (LOFF-03, LOFF-04). It also works on a follower; the caller checks who may ask there.
+// there is none (LOFF-03, LOFF-04). It also works on a follower; the caller checks who may ask there. Like Read, it
+// may return ErrRemotePending.
 func (p *Partition) OffsetForTimestamp(timestampMillis int64, iso Isolation) (storage.TimestampOffset, error) {
 	return p.lookUp(func(l *storage.Log, v view) (storage.TimestampOffset, error) {
-		return l.OffsetForTimestamp(timestampMillis, v.readable(iso))
+		return p.offsetForTimestamp(l, v, timestampMillis, v.readable(iso))
 	})
 }
 
 // MaxTimestamp returns the record with the largest timestamp below the high watermark; Offset is -1 if there is none
-// (KIP-734).
+// (KIP-734). Like Read, it may return ErrRemotePending.
 func (p *Partition) MaxTimestamp() (storage.TimestampOffset, error) {
-	return p.lookUp(func(l *storage.Log, v view) (storage.TimestampOffset, error) {
-		return l.MaxTimestamp(v.highWatermark)
-	})
+	return p.lookUp(p.maxTimestamp)
 }
 
 func (p *Partition) lookUp(find func(*storage.Log, view) (storage.TimestampOffset, error)) (storage.TimestampOffset,
@@ -212,11 +235,16 @@ func (p *Partition) lookUp(find func(*storage.Log, view) (storage.TimestampOffse
 		return noTimestampOffset, err
 	}
 	p.syncAcknowledged(l)
-	found, err := find(l, p.view(l))
-	if err != nil {
-		return noTimestampOffset, p.Reason(l, err)
+	for {
+		v := p.view(l)
+		found, err := find(l, v)
+		if err != nil {
+			return noTimestampOffset, p.Reason(l, err)
+		}
+		if !p.localStartMoved(l, v) {
+			return found, nil
+		}
 	}
-	return found, nil
 }
 
 // EpochOf returns the leader epoch of the record at offset, or the latest epoch if offset is the log's end; -1 if

@@ -173,6 +173,9 @@ func (b *Broker) start(ctx context.Context) (err error) {
 	if err := checkSASL(b.cfg); err != nil {
 		return err
 	}
+	if err := b.openTieredStore(); err != nil {
+		return err
+	}
 	if b.reserved, err = b.options.reserve(ctx, listenerSpecs(b.cfg)); err != nil {
 		return err
 	}

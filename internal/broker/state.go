@@ -153,7 +153,7 @@ func (b *state) startNode(ctx context.Context) (err error) {
 		NodeID: b.cfg.NodeID, ClusterID: b.clusterID(), Manager: b.manager, FS: b.metadataFS, MetadataDir: b.metadataDir,
 		Static: b.cfg.Static, Logger: b.loggers.Logger("cluster"), Rack: rack, Durability: durability,
 		DiskBudget: b.diskBudget(), DiskSoftBytes: b.diskBudget() / 100 * int64(b.cfg.DiskSoftPercent),
-		BootID: bootID(), Clock: b.options.Clock,
+		BootID: bootID(), Clock: b.options.Clock, TieredStore: b.options.TieredStore,
 	}
 	b.membership.configure(b, &nodeConfig)
 	nodeConfig.Succession = b.nodeSuccession()

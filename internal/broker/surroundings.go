@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -25,6 +26,8 @@ type Surroundings struct {
 	Cluster *Cluster
 	// Control is the control API of the whole cluster; Steered returns this broker's part. If nil, the broker has its own.
 	Control *control.Control
+	// TieredStore is the store of config.TieredStorage. If nil, the broker calls OpenTieredStore.
+	TieredStore objectstore.Store
 	// Clusters runs additional clusters in this process. It may be nil.
 	Clusters control.Clusters
 }

@@ -127,7 +127,7 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 			return false, nil
 		}
 		for i, id := range ids {
-			now.Groups[i] = viewGroup(brokers, id)
+			now.Groups[i] = viewGroup(ctx, brokers, id)
 		}
 		return positions == nil || positioned(now.Groups, changing, newestOf(brokers).Node().Image(), positions), nil
 	})

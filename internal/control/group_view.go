@@ -209,8 +209,8 @@ const countedLag = 1000
 
 // addPartitions adds all partitions of the topics that a group reads. Lags up to enough are exact. w, unless nil, is
 // woken when a partition gets new records. topic, unless empty, is counted even if the group hasn't read it yet.
-func (g *Group) addPartitions(brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset, topic string,
-	enough int64, w *waiter) {
+func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset,
+	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {
 		g.Lag = -1
 		return
@@ -259,7 +259,7 @@ func (g *Group) addPartitions(brokers []Broker, b Broker, offsets []groupcoord.C
 				}
 				_, row.EndOffset, _ = led.Offsets()
 				if g.Type != modern.Share {
-					if n, err := unread(led, row.Committed, enough); err == nil {
+					if n, err := unread(ctx, led, row.Committed, enough); err == nil {
 						row.Lag = n
 					}
 				}

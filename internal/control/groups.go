@@ -31,7 +31,7 @@ func (c *Control) groupRoutes() []rest.Route {
 }
 
 // ListGroups lists all groups, ordered by ID.
-func (c *Control) ListGroups(context.Context, rest.Nothing) ([]Group, error) {
+func (c *Control) ListGroups(ctx context.Context, _ rest.Nothing) ([]Group, error) {
 	brokers, all := c.cfg.Brokers(), []Group{}
 	for _, b := range brokers {
 		runtime := b.Groups().Runtime()
@@ -43,7 +43,7 @@ func (c *Control) ListGroups(context.Context, rest.Nothing) ([]Group, error) {
 				}
 			})
 			for _, id := range ids {
-				if g := viewGroup(brokers, id); g.State != dead {
+				if g := viewGroup(ctx, brokers, id); g.State != dead {
 					all = append(all, g)
 				}
 			}
@@ -53,9 +53,9 @@ func (c *Control) ListGroups(context.Context, rest.Nothing) ([]Group, error) {
 	return all, nil
 }
 
-func viewGroup(brokers []Broker, id string) Group {
+func viewGroup(ctx context.Context, brokers []Broker, id string) Group {
 	g, offsets, b := describeGroup(brokers, id)
-	g.addPartitions(brokers, b, offsets, "", countedLag, nil)
+	g.addPartitions(ctx, brokers, b, offsets, "", countedLag, nil)
 	return g
 }
 
@@ -69,7 +69,7 @@ func (c *Control) ShowGroup(ctx context.Context, n GroupName) (Group, error) {
 	if _, _, err := c.coordinatorOf(ctx, n.Group); err != nil {
 		return Group{}, err
 	}
-	return viewGroup(c.cfg.Brokers(), n.Group), nil
+	return viewGroup(ctx, c.cfg.Brokers(), n.Group), nil
 }
 
 func (c *Control) noGroup(ctx context.Context, id string) error {
@@ -178,7 +178,7 @@ func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 	if !evicted && e.Member != "" {
 		return Group{}, rest.Missing("member "+e.Member+" in group "+e.Group, known)
 	}
-	return viewGroup(c.cfg.Brokers(), e.Group), nil
+	return viewGroup(ctx, c.cfg.Brokers(), e.Group), nil
 }
 
 // leaveEpoch is the member epoch that leaves a consumer, share or streams group permanently.
@@ -280,7 +280,7 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 			}
 			var offset int64
 			if err := c.onLeader(ctx, t.Name, p, func(led *replica.Partition) (err error) {
-				offset, err = at.offset(led)
+				offset, err = at.offset(ctx, led)
 				return err
 			}); err != nil {
 				return Group{}, err

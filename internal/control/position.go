@@ -2,11 +2,13 @@ package control
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/storage"
 )
 
 // position is a position in any partition.
@@ -25,10 +27,12 @@ func parsePosition(s string) (position, error) {
 }
 
 // offset returns the position's offset in a partition.
-func (at position) offset(p *replica.Partition) (int64, error) {
+func (at position) offset(ctx context.Context, p *replica.Partition) (int64, error) {
 	timestampOffset := int64(-1)
 	if millis, ok := at.Timestamp(); ok {
-		found, err := p.OffsetForTimestamp(millis, replica.ReadCommitted)
+		found, err := replica.AwaitRemote(ctx, p, func() (storage.TimestampOffset, error) {
+			return p.OffsetForTimestamp(millis, replica.ReadCommitted)
+		})
 		if err != nil {
 			return 0, err
 		}

@@ -175,7 +175,7 @@ func (s *search) look(ctx context.Context, brokers []Broker, w *waiter) error {
 }
 
 // placeIn returns where to continue in a partition. After a leader change or a reset, the partition is read again.
-func (s *search) placeIn(p *replica.Partition) (at *place, err error) {
+func (s *search) placeIn(ctx context.Context, p *replica.Partition) (at *place, err error) {
 	partition := p.Name().Partition
 	before := s.places[partition]
 	if before != nil && before.leader == p {
@@ -185,7 +185,7 @@ func (s *search) placeIn(p *replica.Partition) (at *place, err error) {
 	if _, end, _ := p.Offsets(); before != nil && before.first <= end {
 		at.first = before.first
 	} else if before == nil && partition < s.partitions {
-		if at.first, err = s.from.offset(p); err != nil {
+		if at.first, err = s.from.offset(ctx, p); err != nil {
 			return nil, err
 		}
 	}
@@ -195,14 +195,14 @@ func (s *search) placeIn(p *replica.Partition) (at *place, err error) {
 }
 
 func (s *search) read(ctx context.Context, p *replica.Partition, codec *serde.Codec) error {
-	at, err := s.placeIn(p)
+	at, err := s.placeIn(ctx, p)
 	if err != nil {
 		return err
 	}
 	start, _, _ := p.Offsets()
 	from := max(at.next, start)
 	partition, full := p.Name().Partition, false
-	at.next, err = visible(p, from, func(h batch.Header, b []byte) (bool, error) {
+	at.next, err = visible(ctx, p, from, func(h batch.Header, b []byte) (bool, error) {
 		err := batch.EachRecord(b, maxDecompressedBytes, func(_ int, r batch.Record) error {
 			offset := h.BaseOffset + int64(r.OffsetDelta)
 			full = len(s.lists[partition]) >= s.filter.Limit

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -20,10 +21,10 @@ const (
 
 // visible calls fn for each batch that a consumer with read_committed gets records of, from an offset on, until fn
 // returns false. Its records may begin before that offset. visible returns the offset at which to go on.
-func visible(p *replica.Partition, from int64,
+func visible(ctx context.Context, p *replica.Partition, from int64,
 	fn func(h batch.Header, b []byte) (more bool, err error)) (next int64, err error) {
 	for {
-		r, err := p.Read(replica.ReadRequest{Offset: from, MaxBytes: readBytes, AtLeastOne: true,
+		r, err := p.ReadWait(ctx, replica.ReadRequest{Offset: from, MaxBytes: readBytes, AtLeastOne: true,
 			Isolation: replica.ReadCommitted, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Acknowledged: true})
 		if err != nil || r.Records.Bytes == 0 {
 			if err == nil {
@@ -103,7 +104,7 @@ type recordCount struct {
 }
 
 // count returns how many records can be read in a partition, or at least enough if there are more.
-func (w *waiter) count(p *replica.Partition, enough int64) (int64, error) {
+func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) (int64, error) {
 	start, _, _ := p.Offsets()
 	c := w.counts[p]
 	if c == nil || c.start != start {
@@ -114,7 +115,7 @@ func (w *waiter) count(p *replica.Partition, enough int64) (int64, error) {
 		return c.records, nil
 	}
 	from := c.next
-	next, err := visible(p, c.next, func(h batch.Header, b []byte) (bool, error) {
+	next, err := visible(ctx, p, c.next, func(h batch.Header, b []byte) (bool, error) {
 		n, err := recordsFrom(&h, b, from)
 		c.records += n
 		return c.records < enough, err
@@ -126,7 +127,7 @@ func (w *waiter) count(p *replica.Partition, enough int64) (int64, error) {
 // unread returns how many records a group with a committed offset still has to read in a partition. Markers of
 // transactions and aborted records don't count, those of open transactions do. If there are more than enough, it
 // returns the difference of the offsets, which may be larger.
-func unread(p *replica.Partition, committed, enough int64) (int64, error) {
+func unread(ctx context.Context, p *replica.Partition, committed, enough int64) (int64, error) {
 	start, end, stable := p.Offsets()
 	lag := offsets.Range{Start: start, End: end}.Lag(committed)
 	from := end - lag
@@ -134,11 +135,12 @@ func unread(p *replica.Partition, committed, enough int64) (int64, error) {
 		return 0, nil
 	}
 	open := end - max(stable, from)
-	if open > enough || from >= stable {
+	farInTier := lag-enough > countedLag && from < p.LocalLogStartOffset() // not worth a download
+	if open > enough || from >= stable || farInTier {
 		return lag, nil
 	}
 	var n int64
-	_, err := visible(p, from, func(h batch.Header, b []byte) (bool, error) {
+	_, err := visible(ctx, p, from, func(h batch.Header, b []byte) (bool, error) {
 		if h.BaseOffset >= stable { // it came meanwhile
 			return false, nil
 		}

@@ -145,7 +145,7 @@ func negative[N int | int64](n *N) bool { return n != nil && *n < 0 }
 // look evaluates a condition, and adds the result to now.
 func (c *Control) look(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) error {
 	if m.Topic != "" && m.Group == "" || m.Records != nil || m.EndOffset != nil {
-		if err := m.lookAtTopic(brokers, w, now); err != nil {
+		if err := m.lookAtTopic(ctx, brokers, w, now); err != nil {
 			return err
 		}
 	}
@@ -165,7 +165,7 @@ func (r *Reached) miss(format string, args ...any) {
 	r.Missing = append(r.Missing, fmt.Sprintf(format, args...))
 }
 
-func (m *Condition) lookAtTopic(brokers []Broker, w *waiter, now *Reached) error {
+func (m *Condition) lookAtTopic(ctx context.Context, brokers []Broker, w *waiter, now *Reached) error {
 	what := "topic " + m.Topic
 	if m.Partition != nil {
 		what = fmt.Sprintf("partition %d of topic %s", *m.Partition, m.Topic)
@@ -189,7 +189,7 @@ func (m *Condition) lookAtTopic(brokers []Broker, w *waiter, now *Reached) error
 		_, end, _ := p.Offsets()
 		state.EndOffset += end
 		if m.Records != nil {
-			n, err := w.count(p, *m.Records-state.Records)
+			n, err := w.count(ctx, p, *m.Records-state.Records)
 			if err != nil && !passing(err) {
 				return err
 			}
@@ -224,7 +224,7 @@ func (m *Condition) lookAtGroup(ctx context.Context, brokers []Broker, w *waiter
 		enough = *m.Lag
 	}
 	if g.State != dead {
-		g.addPartitions(brokers, b, offsets, m.Topic, enough, w)
+		g.addPartitions(ctx, brokers, b, offsets, m.Topic, enough, w)
 	}
 	missing := len(now.Missing)
 	if m.State != "" && !strings.EqualFold(m.State, g.State) {

@@ -228,7 +228,11 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 			return Fetched{}, nil
 		}
 		r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: f.MaxBytes, AtLeastOne: f.AtLeastOne,
-			Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Acknowledged: f.Acknowledged})
+			Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Acknowledged: f.Acknowledged,
+			Enough: upTo})
+		if errors.Is(err, replica.ErrRemotePending) { // the log wakes the partition when it has them
+			return Fetched{}, nil
+		}
 		if errors.Is(err, storage.ErrOffsetOutOfRange) {
 			if logStart, _, _ := p.log.Offsets(); logStart > offset {
 				p.logStartsAt(logStart)
@@ -372,7 +376,10 @@ func (p *GroupPartition) Available(enough, most int64) int64 {
 		return 0
 	}
 	r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: most, AtLeastOne: true, Isolation: g.Isolation,
-		CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1})
+		CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Unmetered: true})
+	if errors.Is(err, replica.ErrRemotePending) {
+		return 0
+	}
 	if err != nil {
 		return enough
 	}

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -10,7 +11,8 @@ import (
 )
 
 const (
-	// loadTries is how often a partition is loaded while its leader doesn't know yet how far the log is committed.
+	// loadTries is how often a partition is loaded while its leader doesn't know yet how far the log is committed,
+	// or looks up the group's first offset in tiered storage.
 	loadTries = 8
 	// loadBackoff is the time before the second try. It doubles with each.
 	loadBackoff = 50 * time.Millisecond
@@ -48,7 +50,11 @@ func (p *GroupPartition) loaded(row *kmsg.ReadShareGroupStateResponseTopicPartit
 	start := row.StartOffset
 	if start < 0 {
 		var err error
-		if start, err = p.firstOffset(); err != nil {
+		start, err = p.firstOffset()
+		if errors.Is(err, replica.ErrRemoteUnavailable) {
+			return kerr.KafkaStorageError
+		}
+		if err != nil {
 			return kerr.OffsetNotAvailable
 		}
 	}

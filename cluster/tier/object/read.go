@@ -13,6 +13,8 @@ import (
 type Request struct {
 	Offset, UpTo, MaxBytes int64
 	AtLeastOne             bool
+	// Enough, if positive, is the last offset that the reader needs. The read ends with its batch.
+	Enough int64
 	// Aborted asks for the aborted transactions that overlap the batches.
 	Aborted bool
 	// Unmetered exempts the read from the fetch quota.
@@ -94,7 +96,7 @@ func (r *Reader) takeBlocks(l *Log, segments []metadata.RemoteSegment, x *index,
 	}
 	window := min(e.window, r.maxWindow())
 	consumed := take(e.block, q, records)
-	for consumed && e.key.part+1 < len(x.blocks) {
+	for consumed && e.key.part+1 < len(x.blocks) && (q.Enough <= 0 || records.Next <= q.Enough) {
 		next := r.blocks.entries[entryKey{e.key.segmentKey, e.key.part + 1}]
 		if next == nil || next.state != ready {
 			break
@@ -117,6 +119,9 @@ func take(b *block, q Request, records *storage.Records) bool {
 		end = max(end, first+1)
 	}
 	end = min(end, b.find(q.UpTo))
+	if q.Enough > 0 {
+		end = min(end, b.find(max(q.Enough, q.Offset))+1)
+	}
 	if end <= first {
 		return false
 	}

@@ -1,6 +1,8 @@
 package deadletter
 
 import (
+	"context"
+
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -8,6 +10,7 @@ import (
 
 // originals reads records again, for letters that carry them. It keeps the records of one batch.
 type originals struct {
+	ctx context.Context // ends waits for tiered storage
 	log share.Log
 	// maxBytes limits a batch, as it is stored and unpacked: larger records don't fit into a letter.
 	maxBytes    int
@@ -26,8 +29,10 @@ func (o *originals) record(offset int64) (key, value []byte) {
 }
 
 func (o *originals) read(offset int64) {
-	r, err := o.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: 1, AtLeastOne: true, CurrentLeaderEpoch: -1,
-		LastFetchedEpoch: -1})
+	r, err := replica.AwaitRemote(o.ctx, o.log, func() (replica.ReadResult, error) {
+		return o.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: 1, AtLeastOne: true, CurrentLeaderEpoch: -1,
+			LastFetchedEpoch: -1, Unmetered: true})
+	})
 	if err != nil {
 		return
 	}

@@ -143,7 +143,7 @@ type post struct {
 const recordOverhead = 64
 
 func (p *post) add(l letters) {
-	read := originals{log: l.Log, maxBytes: p.topic.MaxBatchBytes}
+	read := originals{ctx: p.w.ctx, log: l.Log, maxBytes: p.topic.MaxBatchBytes}
 	about := p.headers(&l)
 	for offset := l.First; offset <= l.Last; offset++ {
 		about[offsetHeader].Value = strconv.AppendInt(nil, offset, 10)

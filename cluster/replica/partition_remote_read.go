@@ -1,0 +1,159 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// Errors of reads from tiered storage.
+var (
+	// ErrRemotePending means that the data is being downloaded. The partition then wakes its watchers, and the call has
+	// to be repeated. Callers that may block use AwaitRemote.
+	ErrRemotePending = object.ErrPending
+	// ErrRemoteThrottled is ErrRemotePending because the broker's fetch quota is exceeded.
+	ErrRemoteThrottled = object.ErrThrottled
+	// ErrRemoteUnavailable means that the store has failed, or that an object is missing or corrupt.
+	ErrRemoteUnavailable = object.ErrUnavailable
+
+	errNoRemoteReader = fmt.Errorf("%w: this broker was started without --tiered-storage", ErrRemoteUnavailable)
+)
+
+// remoteWaiter is a Partition as an object.Waiter.
+type remoteWaiter struct{ p *Partition }
+
+// RemoteReady wakes the partition's readers. Followers never read the tier, so they aren't woken.
+func (r remoteWaiter) RemoteReady() {
+	var w wakeups
+	r.p.mu.Lock()
+	r.p.watchers.collect(&w)
+	r.p.mu.Unlock()
+	r.p.wake(&w)
+}
+
+// remoteOnly returns the remote segments that have offsets below the local log.
+func (v view) remoteOnly() []metadata.RemoteSegment {
+	if v.remote == nil || v.start >= v.localStart {
+		return nil
+	}
+	alsoLocal := v.remote.From(v.localStart)
+	if len(alsoLocal) > 0 && alsoLocal[0].Base < v.localStart {
+		alsoLocal = alsoLocal[1:]
+	}
+	return v.remote.Segments[:len(v.remote.Segments)-len(alsoLocal)]
+}
+
+func (p *Partition) objectLog(segments []metadata.RemoteSegment) *object.Log {
+	return &object.Log{Name: p.Name(), TopicID: p.TopicID(), Segments: segments, Waiter: remoteWaiter{p}}
+}
+
+// readRemote fills in the records of a read below the local log. It returns false if there are none between the offset
+// and the local log, which happens after compaction.
+func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadResult) (bool, error) {
+	if p.host.Remote == nil {
+		return true, errNoRemoteReader
+	}
+	found, err := p.host.Remote.Read(p.objectLog(v.remoteOnly()), object.Request{Offset: r.Offset, UpTo: upTo,
+		MaxBytes: r.MaxBytes, AtLeastOne: r.AtLeastOne, Enough: r.Enough, Aborted: r.Isolation == ReadCommitted,
+		Unmetered: r.Unmetered})
+	if err != nil || found.Exhausted {
+		return err != nil, err
+	}
+	result.Records, result.Aborted = found.Records, append(result.Aborted, found.Aborted...)
+	result.OlderSegment = true
+	return true, nil
+}
+
+// remoteOffsetForTimestamp is storage.Log.OffsetForTimestamp for the records below the local log, from an offset on.
+func (p *Partition) remoteOffsetForTimestamp(v view, timestampMillis, from int64) (storage.TimestampOffset, error) {
+	segments := v.remoteOnly()
+	switch {
+	case len(segments) == 0:
+		return noTimestampOffset, nil
+	case p.host.Remote == nil:
+		return noTimestampOffset, errNoRemoteReader
+	}
+	return p.host.Remote.OffsetForTimestamp(p.objectLog(segments), timestampMillis, from)
+}
+
+func (p *Partition) offsetForTimestamp(l *storage.Log, v view, timestampMillis, upTo int64) (storage.TimestampOffset,
+	error) {
+	found, err := p.remoteOffsetForTimestamp(v, timestampMillis, v.start)
+	if err == nil && found.Offset < 0 {
+		found, err = l.OffsetForTimestamp(timestampMillis, upTo)
+	}
+	if found.Offset >= upTo {
+		found = noTimestampOffset
+	}
+	return found, err
+}
+
+// maxTimestamp is storage.Log.MaxTimestamp over both tiers. It uses the store only if the record is there.
+func (p *Partition) maxTimestamp(l *storage.Log, v view) (storage.TimestampOffset, error) {
+	largest := int64(-1)
+	for _, s := range v.remoteOnly() {
+		largest = max(largest, s.MaxTimestamp)
+	}
+	if largest < 0 {
+		return l.MaxTimestamp(v.highWatermark)
+	}
+	found, err := l.MaxTimestamp(v.end)
+	if err == nil && found.TimestampMillis <= largest {
+		found, err = p.remoteOffsetForTimestamp(v, largest, 0)
+	}
+	if found.Offset >= v.highWatermark {
+		found = noTimestampOffset
+	}
+	return found, err
+}
+
+// Watchable is a partition that wakes watchers (*Partition).
+type Watchable interface {
+	Watch(w Watcher)
+	Unwatch(w Watcher)
+}
+
+// signal is a Watcher that a goroutine can wait for.
+type signal chan struct{}
+
+func (s signal) Wake(more int64, _ bool) {
+	if more > 0 {
+		return
+	}
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// AwaitRemote repeats a read or a lookup of p until it no longer returns ErrRemotePending, or ctx ends. It blocks, so
+// request handlers must not use it.
+func AwaitRemote[T any](ctx context.Context, p Watchable, read func() (T, error)) (T, error) {
+	result, err := read()
+	if !errors.Is(err, ErrRemotePending) {
+		return result, err
+	}
+	woken := make(signal, 1)
+	p.Watch(woken)
+	defer p.Unwatch(woken)
+	for {
+		if result, err = read(); !errors.Is(err, ErrRemotePending) {
+			return result, err
+		}
+		select {
+		case <-woken:
+		case <-ctx.Done():
+			return result, fmt.Errorf("waiting for tiered storage: %w", ctx.Err())
+		}
+	}
+}
+
+// ReadWait is Read for the broker's own readers: it waits for tiered storage, and the fetch quota doesn't apply.
+func (p *Partition) ReadWait(ctx context.Context, r ReadRequest) (ReadResult, error) {
+	r.Unmetered = true
+	return AwaitRemote(ctx, p, func() (ReadResult, error) { return p.Read(r) })
+}

@@ -1,0 +1,120 @@
+package handlers
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/wire"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// offsetLookup is one partition of a ListOffsets request.
+type offsetLookup struct {
+	topic     string
+	partition int32
+	// row has the indexes of the topic and the partition in the response, and find fills in that entry.
+	row  [2]int
+	find func(*kmsg.ListOffsetsResponseTopicPartition) error
+}
+
+// offsetLookups is a ListOffsets request. If some lookups need tiered storage, it is parked until they are done.
+type offsetLookups struct {
+	h    *Handlers
+	r    *wire.Request
+	resp *kmsg.ListOffsetsResponse
+
+	parking
+	pending []offsetLookup
+	watched []Partition
+	woken   atomic.Bool // a poll is scheduled
+}
+
+func (c *offsetLookups) entry(l offsetLookup) *kmsg.ListOffsetsResponseTopicPartition {
+	return &c.resp.Topics[l.row[0]].Partitions[l.row[1]]
+}
+
+// finish runs a lookup. It returns false if the lookup waits for tiered storage.
+func (c *offsetLookups) finish(l offsetLookup) bool {
+	err := l.find(c.entry(l))
+	if errors.Is(err, replica.ErrRemotePending) {
+		return false
+	}
+	if err != nil {
+		c.fail(l, c.h.code(err))
+	}
+	return true
+}
+
+func (c *offsetLookups) fail(l offsetLookup, code int16) {
+	if code == kerr.OffsetNotAvailable.Code && c.r.Version < offsetNotAvailableSince {
+		code = kerr.LeaderNotAvailable.Code
+	}
+	c.r.SetResult(code)
+	c.entry(l).ErrorCode = code
+}
+
+func (c *offsetLookups) start(l offsetLookup) {
+	if !c.finish(l) {
+		c.pending = append(c.pending, l)
+	}
+}
+
+// respond sends the response when all lookups are done. timeoutMillis is the request's; 0 if it has none (LOFF-12).
+func (c *offsetLookups) respond(timeoutMillis int32) {
+	if len(c.pending) == 0 {
+		c.r.Reply(c.resp)
+		return
+	}
+	timeout := time.Duration(timeoutMillis) * time.Millisecond
+	if timeout <= 0 {
+		timeout = time.Duration(c.h.settings.remoteListOffsetsTimeout.Load())
+	}
+	c.mu.Lock()
+	for _, l := range c.pending {
+		if part, err := c.h.Partitions.Partition(l.topic, l.partition); err == nil { // or else the next poll fails, too
+			part.Watch(c)
+			c.watched = append(c.watched, part)
+		}
+	}
+	c.enter(c.h, timeout, func() { c.poll(true) })
+	c.mu.Unlock()
+	c.r.OnGone(func() { c.drop(c.unwatch) }) // without the mutex: OnGone calls this immediately for a closed connection
+	c.poll(false)
+}
+
+// Wake is called when a partition has changed (replica.Watcher).
+func (c *offsetLookups) Wake(more int64, _ bool) {
+	if more == 0 && c.woken.CompareAndSwap(false, true) {
+		c.h.Host.Go(func() { c.poll(false) })
+	}
+}
+
+// poll repeats the pending lookups. It responds if none is left, or if last is set.
+func (c *offsetLookups) poll(last bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.left {
+		return
+	}
+	c.woken.Store(false)
+	c.pending = slices.DeleteFunc(c.pending, c.finish)
+	if len(c.pending) > 0 && !last {
+		return
+	}
+	for _, l := range c.pending {
+		c.fail(l, kerr.RequestTimedOut.Code)
+	}
+	c.leave()
+	c.unwatch()
+	c.r.Reply(c.resp)
+}
+
+func (c *offsetLookups) unwatch() {
+	for _, part := range c.watched {
+		part.Unwatch(c)
+	}
+}
