@@ -106,7 +106,9 @@ func (s sharedFlags) describe(f pflag.Flag) *pflag.Flag {
 	if s.usage != nil {
 		usage, matters := s.usage[f.Name]
 		f.Usage, f.Hidden = usage, f.Hidden || !matters
-		setFlagGroup(&f, s.title)
+		if matters {
+			setFlagGroup(&f, s.title)
+		}
 	}
 	return &f
 }

@@ -55,7 +55,19 @@ const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbro
   kbroker produce orders hello
   kbroker consume orders`
 
-func (p program) root() *cobra.Command {
+// commandFor returns the command tree that args need. Building the subcommands allocates enough to cause a garbage
+// collection during startup, so a command line that only runs the broker gets none.
+func (p program) commandFor(args []string) *cobra.Command {
+	flags := brokerFlags()
+	flags.SetOutput(io.Discard)
+	if flags.Parse(args) == nil && flags.NArg() == 0 {
+		return p.brokerCommand(brokerFlags())
+	}
+	return p.root()
+}
+
+// brokerCommand returns the root command without subcommands.
+func (p program) brokerCommand(ofBroker *pflag.FlagSet) *cobra.Command {
 	root := &cobra.Command{
 		Use: "kbroker", Short: "A small, fast broker that implements the Kafka protocol", Long: rootDescription,
 		Example: rootExample, Args: noArguments, SilenceErrors: true, SilenceUsage: true,
@@ -72,8 +84,14 @@ func (p program) root() *cobra.Command {
 	root.SetErr(p.errOut)
 	root.SetHelpFunc(printHelp)
 	root.SetFlagErrorFunc(flagError)
-	ofBroker := brokerFlags()
 	root.Flags().AddFlagSet(ofBroker)
+	return root
+}
+
+// root returns the whole command tree.
+func (p program) root() *cobra.Command {
+	ofBroker := brokerFlags()
+	root := p.brokerCommand(ofBroker)
 	clients, ofConfig := native.Commands(os.Stdin, p.out)
 	groupConnectionFlags(slices.Concat(clients, ofConfig))
 	settings := p.configCommand()

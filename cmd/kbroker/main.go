@@ -91,7 +91,7 @@ const ballastBytes = 4 << 20
 
 // main runs the command line and returns the exit code.
 func (p program) main(ctx context.Context, args []string) int {
-	root := p.root()
+	root := p.commandFor(args)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
