@@ -80,7 +80,12 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		}
 		clusters := &localcluster.Host{Address: hostOf(cfg),
 			Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)}
-		b, err := broker.StartWith(ctx, cfg, log, broker.Options{Surroundings: broker.Surroundings{Clusters: clusters}})
+		bucket, err := openTieredBucket(ctx, cfg)
+		if err != nil {
+			return reject(err)
+		}
+		b, err := broker.StartWith(ctx, cfg, log,
+			broker.Options{Surroundings: broker.Surroundings{Clusters: clusters, TieredStore: bucket}})
 		if err != nil {
 			return reject(err)
 		}

@@ -54,11 +54,15 @@ func main() {
 				defer runtime.KeepAlive(ballast)
 				go whenIdle(ctx, debug.FreeOSMemory) // heartbeats create garbage even without clients
 			}
+			bucket, err := openTieredBucket(ctx, cfg)
+			if err != nil {
+				return err
+			}
 			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log}
 			defer func() { _ = clusters.CloseAll() }() // the process is about to exit
 			ready := func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) }
 			return broker.Run(ctx, cfg, log, broker.Options{Ready: ready,
-				Surroundings: broker.Surroundings{Clusters: clusters}})
+				Surroundings: broker.Surroundings{Clusters: clusters, TieredStore: bucket}})
 		}}
 	os.Exit(p.main(ctx, os.Args[1:]))
 }

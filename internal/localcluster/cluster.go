@@ -18,6 +18,7 @@ import (
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -34,6 +35,7 @@ type Cluster struct {
 	control  *control.Control
 	clock    *clock.Clock // all brokers share it
 	history  reset.History
+	tier     objectstore.Store // all brokers share it; nil without tiered storage
 	filled   []control.NewTopic
 	schemas  []Schema
 	registry registryPort
@@ -88,6 +90,9 @@ func Start(ctx context.Context, spec Spec) (*Cluster, error) {
 		c.members = append(c.members, m)
 		c.founders = append(c.founders, formation.Founder{NodeID: int32(id), Internal: internalAddress(id),
 			Directory: formation.DirectoryText(dirs.NewDirectoryID())})
+	}
+	if c.tier, err = broker.OpenTieredStore(c.members[0].cfg); err != nil {
+		return nil, errors.Join(err, c.security.Close())
 	}
 	if err := c.startAll(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -297,7 +302,8 @@ func (m *member) listen() error {
 
 func (m *member) start(ctx context.Context) error {
 	options := broker.Options{Clock: m.cluster.clock, Surroundings: broker.Surroundings{
-		Listen: m.listeners.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control}}
+		Listen: m.listeners.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control,
+		TieredStore: m.cluster.tier}}
 	if len(m.cluster.members) > 1 {
 		options.Cluster = &m.links
 	}
