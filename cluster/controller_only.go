@@ -52,6 +52,7 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 			if !registered {
 				registered = true
 				close(n.ready)
+				n.background.Go(func() { n.announceTiering(ctx) })
 			}
 			continue
 		case !errors.As(err, &refusal):

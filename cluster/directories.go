@@ -95,6 +95,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again
 		ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
 		Incarnation: incarnation,
 	}}
+	op.Tiering = n.tier != nil
 	found, err := n.compareDirs(n.Image())
 	if err != nil {
 		return 0, err

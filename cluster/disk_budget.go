@@ -45,10 +45,12 @@ type diskBudget struct {
 	// hard is the budget, soft is where early deletion begins, and reserve is the part of hard that only coordinators may
 	// use. All are in bytes. hard is 0 if there is no budget.
 	hard, soft, reserve int64
-	usage               *dirs.Usage
-	wanted              chan struct{} // makes keepDisk check immediately; holds one signal
-	full                atomic.Bool   // the file system has rejected a write since keepDisk's last check
-	spent               atomic.Bool   // producers are rejected for lack of space; set by keepDisk
+	// evict is where the local deletion of tiered segments begins. Without an object store it equals soft.
+	evict  int64
+	usage  *dirs.Usage
+	wanted chan struct{} // makes keepDisk check immediately; holds one signal
+	full   atomic.Bool   // the file system has rejected a write since keepDisk's last check
+	spent  atomic.Bool   // producers are rejected for lack of space; set by keepDisk
 	// refused counts rejected writes.
 	refused atomic.Int64
 	// early counts the bytes that were deleted early.
@@ -59,6 +61,10 @@ func newDiskBudget(cfg Config) *diskBudget {
 	d := &diskBudget{hard: cfg.DiskBudget, soft: cfg.DiskSoftBytes, wanted: make(chan struct{}, 1)}
 	if d.soft <= 0 || d.soft > d.hard {
 		d.soft = d.hard
+	}
+	d.evict = d.soft
+	if cfg.TieredStore != nil {
+		d.evict = min(d.soft, d.hard/100*evictionPercent)
 	}
 	d.reserve = min(d.hard/diskReserveShare, maxDiskReserve)
 	if cfg.Manager != nil {
@@ -81,7 +87,7 @@ func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 		return nil
 	}
 	used := d.usage.Bytes() + int64(bytes)
-	if used > d.soft {
+	if used > d.evict {
 		d.look()
 	}
 	if used <= d.line(origin) {
@@ -180,8 +186,15 @@ func (n *Node) keepDisk(ctx context.Context) {
 		quiet := refused == before
 		over := d.hard > 0 && used > d.soft || !quiet
 		wait, freed := diskPause, false
+		var evicted, soon int64
+		if noRoom {
+			evicted = n.EvictTiered(ctx)
+		} else if d.hard > 0 && used > d.evict {
+			evicted, soon = n.evictTiered(ctx, used-d.evict, d.evict)
+		}
 		if over || noRoom || full {
-			if freed = n.relieveDisk(ctx, used); !freed {
+			freed = n.relieveDisk(ctx, used, soon) || evicted > 0
+			if !freed && soon == 0 {
 				wait = diskInterval
 			}
 			used = n.cfg.Manager.DiskBytes()
@@ -222,14 +235,15 @@ func (n *Node) littleFree() bool {
 
 // relieveDisk frees space. It applies retention and removes all deleted files immediately. If there is a budget, it
 // then deletes records of topics without their own retention down to the soft limit. It reports whether anything was
-// deleted: the size of all logs does not show that, since more may have been written meanwhile.
-func (n *Node) relieveDisk(ctx context.Context, used int64) (freed bool) {
+// deleted: the size of all logs does not show that, since more may have been written meanwhile. soon is how many bytes
+// tiered storage is about to free; no records are given up for those.
+func (n *Node) relieveDisk(ctx context.Context, used, soon int64) (freed bool) {
 	early := n.disk.early.Load()
 	freed = n.retain(ctx) > 0
 	n.removeDeletedNow()
 	after := n.cfg.Manager.DiskBytes()
-	if n.disk.hard > 0 && after > n.disk.soft {
-		n.dropEarly(ctx, after-n.disk.soft, n.disk.soft)
+	if n.disk.hard > 0 && after-soon > n.disk.soft {
+		n.dropEarly(ctx, after-soon-n.disk.soft, n.disk.soft)
 		after = n.cfg.Manager.DiskBytes()
 	}
 	return freed || after < used || n.disk.early.Load() > early
@@ -259,6 +273,8 @@ func unclaimed(img *metadata.Image, topic string) bool {
 type earlyCandidate struct {
 	p *replica.Partition
 	l *storage.Log
+	// below is the offset at or below which the segments must end.
+	below int64
 	// newest is the largest timestamp up to and including the next segment.
 	newest int64
 	// bytes is the size of the next segment.
@@ -270,7 +286,7 @@ type earlyCandidate struct {
 // next moves on to the segment after the chosen ones. A log's segments are deleted in the order of their offsets, so a
 // segment after one with a later timestamp waits for that one.
 func (c *earlyCandidate) next(n *Node) bool {
-	newest, bytes, ok, err := c.l.ClosedSegment(c.taken, c.p.HighWatermark())
+	newest, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
 	if err != nil {
 		n.log.Warn("cannot read the age of a segment; keeping it", "partition", c.p.Name().String(), "error", err)
 	}
@@ -308,16 +324,42 @@ type earlyDrops struct {
 func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64) {
 	now := n.cfg.Clock.NowMillis()
 	img := n.newest.Load()
-	var candidates earlyHeap
-	n.eachOpen(ctx, func(p *replica.Partition) {
-		l := p.OpenedLog()
-		if !l.Config().Delete || l.Err() != nil || !unclaimed(img, p.Name().Topic) {
-			return
+	topics := n.dropOldest(ctx, bytes, func(p *replica.Partition, l *storage.Log) (int64, bool) {
+		if !l.Config().Delete || !unclaimed(img, p.Name().Topic) || p.RemoteLog() != nil {
+			return 0, false
 		}
 		if _, err := l.RollActive(now, max(limit/earlyRollShare, minEarlyRoll)); err != nil {
 			_ = p.Reason(l, err)
 		}
-		if c := (&earlyCandidate{p: p, l: l, newest: math.MinInt64}); c.next(n) {
+		return p.HighWatermark(), true
+	})
+	for _, t := range topics {
+		dropped += t.bytes
+	}
+	n.disk.early.Add(dropped)
+	for _, name := range slices.SortedFunc(maps.Keys(topics), cmp.Compare[string]) {
+		n.log.Warn(
+			"records were dropped before their time to stay within the budget; retention.ms or retention.bytes of the topic "+
+				"would keep them",
+			"topic", name, "bytes", topics[name].bytes, "segments", topics[name].segments)
+	}
+	return dropped
+}
+
+// dropOldest deletes about so many bytes of closed segments and their files, across all logs beginning with the segment
+// whose largest timestamp is the oldest. eligible returns whether a log takes part, and up to which offset. The result
+// has what was deleted of each topic.
+func (n *Node) dropOldest(ctx context.Context, bytes int64,
+	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) map[string]*earlyDrops {
+	now := n.cfg.Clock.NowMillis()
+	var candidates earlyHeap
+	n.eachOpen(ctx, func(p *replica.Partition) {
+		c := &earlyCandidate{p: p, l: p.OpenedLog(), newest: math.MinInt64}
+		if c.l.Err() != nil {
+			return
+		}
+		var ok bool
+		if c.below, ok = eligible(p, c.l); ok && c.next(n) {
 			candidates = append(candidates, c)
 		}
 	})
@@ -338,7 +380,7 @@ func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64
 	}
 	topics := map[string]*earlyDrops{}
 	for _, c := range chosen {
-		segments, bytes, err := c.l.DropOldest(now, c.p.HighWatermark(), c.taken)
+		segments, bytes, err := c.l.DropOldest(now, min(c.below, c.p.HighWatermark()), c.taken)
 		if segments > 0 {
 			t := topics[c.p.Name().Topic]
 			if t == nil {
@@ -346,20 +388,12 @@ func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64
 				topics[c.p.Name().Topic] = t
 			}
 			t.segments, t.bytes = t.segments+segments, t.bytes+bytes
-			dropped += bytes
 			c.p.WakeAll()
 		}
 		if err != nil && !errors.Is(err, storage.ErrClosed) {
 			_ = c.p.Reason(c.l, err)
 		}
 	}
-	n.disk.early.Add(dropped)
-	for _, name := range slices.SortedFunc(maps.Keys(topics), cmp.Compare[string]) {
-		n.log.Warn(
-			"records were dropped before their time to stay within the budget; retention.ms or retention.bytes of the topic "+
-				"would keep them",
-			"topic", name, "bytes", topics[name].bytes, "segments", topics[name].segments)
-	}
 	n.removeDeletedNow()
-	return dropped
+	return topics
 }

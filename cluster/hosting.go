@@ -213,7 +213,7 @@ func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
 func logConfig(img *metadata.Image, topic string, layers config.Layers) storage.LogConfig {
 	c := metadata.LogConfig(layers)
 	if state, _ := img.FollowState(topic); state.Copy() {
-		c.RetentionMillis, c.RetentionBytes = -1, -1
+		c.RetentionMillis, c.RetentionBytes, c.Tiering = -1, -1, storage.TieringConfig{}
 	}
 	return c
 }

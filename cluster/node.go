@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/replication"
+	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
@@ -159,6 +160,7 @@ type Node struct {
 	// unclean is set if acknowledged records may have been lost before this start. It is only set in a cluster.
 	unclean     bool
 	replication *replication.Replicator // nil on a standalone node or dedicated controller
+	tier        *tier.Manager           // nil without an object store
 	counts      controllerCounts
 	background  sync.WaitGroup
 	dirFailures chan dirFailure
@@ -227,6 +229,7 @@ func New(cfg Config) *Node {
 		}
 		n.host.CheckpointedHighWatermark = cfg.Manager.CheckpointedHighWatermark
 	}
+	n.setUpTiering()
 	n.counts.nodeID = cfg.NodeID
 	n.Subscribe(n.counts.note)
 	if n.life = n.newLifecycle(); n.life != nil {
@@ -343,6 +346,9 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		if err := m.StartAlone(ctx, n.registration); err != nil {
 			return err
 		}
+		if err := n.checkTieredStore(); err != nil {
+			return err
+		}
 		close(n.ready)
 		n.startParts(ctx, fatal)
 	} else {
@@ -358,6 +364,10 @@ func (n *Node) Run(ctx context.Context) (err error) {
 			}
 			if n.controllerOnly {
 				n.keepRegistered(ctx, fatal)
+				return
+			}
+			if err := n.checkTieredStore(); err != nil {
+				fail(fatal, err)
 				return
 			}
 			close(n.ready)
@@ -382,6 +392,7 @@ func (n *Node) startParts(ctx context.Context, fatal chan<- error) {
 		n.host.EndRecoveryWait()
 	})
 	maintaining, cleaning := n.cfg.Clock.Hold(), n.cfg.Clock.Hold()
+	n.startTiering(ctx)
 	close(n.working)
 	n.background.Go(func() { n.maintain(ctx, maintaining.Release) })
 	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })

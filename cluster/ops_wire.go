@@ -62,6 +62,7 @@ func operations() []operationKind {
 		{"MarkRebalanced", metadata.MarkRebalanced{}, nil},
 		{"AnnounceTiering", metadata.AnnounceTiering{}, nil},
 		{"SetRemoteStoreID", metadata.SetRemoteStoreID{}, nil},
+		{"ClaimRemoteStore", metadata.ClaimRemoteStore{}, nil},
 		{"AppendRemoteSegments", metadata.AppendRemoteSegments{}, nil},
 		{"AdvanceRemoteLogStart", metadata.AdvanceRemoteLogStart{}, nil},
 	}

@@ -252,7 +252,8 @@ func (c releasedCall) check(t *testing.T, body any) (json.RawMessage, controller
 func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *testing.T) {
 	sent := map[reflect.Type][]any{}
 	results := map[reflect.Type][]any{}
-	for _, c := range slices.Concat(releasedOperations(), releasedRackOperations(), releasedLinkOperations()) {
+	for _, c := range slices.Concat(releasedOperations(), releasedRackOperations(), releasedLinkOperations(),
+		releasedTieringOperations()) {
 		op := c.request.(metadata.Operation)
 		call, err := encodeOperation(context.Background(), op)
 		testkit.Check(t, err)

@@ -26,14 +26,19 @@ func (n *Node) RollTopic(topic string) error {
 	})
 }
 
-// RetainTopic applies retention to the topic's logs on this node.
+// RetainTopic applies retention to the topic's logs on this node. If the topic is tiered, it first copies what is due.
 func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 	now := n.WallMillis()
 	err = n.eachLog(topic, func(p *replica.Partition, l *storage.Log) error {
-		before := l.LogStartOffset()
+		before, _, _ := p.Marks()
+		if n.tier != nil && p.RemoteLog() != nil {
+			if err := n.tier.Settle(p); err != nil {
+				return err
+			}
+		}
 		segments := p.Retain(now)
-		if p.Serving() == nil {
-			removed.Records += l.LogStartOffset() - before
+		if after, _, _ := p.Marks(); p.Serving() == nil {
+			removed.Records += after - before
 			removed.Segments += segments
 		}
 		return l.Err()

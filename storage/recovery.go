@@ -261,7 +261,7 @@ func (l *Log) begin(f folder, o *OpenOptions) error {
 			return err
 		}
 		l.epochs.truncateEnd(base)
-		l.epochs.truncateStart(base)
+		l.trimEpochs(base)
 		return l.epochs.save(l.fs)
 	}
 	return nil
@@ -429,7 +429,7 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 		from = v.segments[0].base
 	}
 	l.epochs.truncateLoaded(v.leo)
-	l.epochs.truncateStart(v.start)
+	l.trimEpochs(v.start)
 	if from >= 0 && l.epochs.stored != nil && !l.epochs.unsaved {
 		l.epochs.unsynced, l.epochs.idle = true, len(l.epochs.load()) == 0 // the file may be in the system's cache only
 	}

@@ -56,7 +56,17 @@ func (l *Log) Outlived(now, highWatermark int64) bool {
 
 // deletableSegments returns how many of the oldest segments Retain may delete. It may be all of them.
 func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
-	v, cfg := l.view.Load(), l.cfg.Load()
+	cfg := l.cfg.Load()
+	if !cfg.Delete {
+		return l.segmentsBeyond(now, highWatermark, -1, -1)
+	}
+	return l.segmentsBeyond(now, highWatermark, cfg.RetentionMillis, cfg.RetentionBytes)
+}
+
+// segmentsBeyond returns how many of the oldest segments exceed a limit of age or size, or lie below the log start. A
+// negative limit is none.
+func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int, error) {
+	v := l.view.Load()
 	n := 0
 	next := func(due func(i int) (bool, error)) error {
 		for ; n < len(v.segments); n++ {
@@ -73,18 +83,18 @@ func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 		}
 		return nil
 	}
-	if cfg.Delete && cfg.RetentionMillis >= 0 {
+	if maxMillis >= 0 {
 		if err := next(func(i int) (bool, error) {
 			newest, err := l.maxTimestampMillis(v, i)
 			// Kafka waits a millisecond more. A test that advances the clock by the retention time expects the records to be
 			// gone.
-			return now-newest >= cfg.RetentionMillis, err
+			return now-newest >= maxMillis, err
 		}); err != nil {
 			return 0, err
 		}
 	}
-	if cfg.Delete && cfg.RetentionBytes >= 0 {
-		excess := v.closed + v.size - cfg.RetentionBytes
+	if maxBytes >= 0 {
+		excess := v.closed + v.size - maxBytes
 		for i := range n {
 			excess -= v.sizeOf(i)
 		}
@@ -201,7 +211,7 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 	}
 	start = max(v.start, start)
 	l.view.Store(&view{segments: v.segments[n:], start: start, leo: v.leo, size: v.size, closed: closed})
-	l.epochs.truncateStart(start)
+	l.trimEpochs(start)
 	l.producers.replicatedTo(start)
 	for _, s := range v.segments[:n] {
 		b, err := l.scheduleDeletion(s, dueMillis)

@@ -97,6 +97,7 @@ type position struct {
 	leaderEpoch      int32
 	offset, logStart int64
 	lastFetchedEpoch int32 // -1: the log is empty
+	skipsRemote      bool  // the log should start at the end of the remote log
 }
 
 // followedState is the step that a partition is at: it is listed in a request, gets a response, and its records are
@@ -160,6 +161,8 @@ type Work struct {
 	highWatermark, logStart int64
 	diverging               storage.EpochEnd
 	startAt                 int64
+	// remoteEnd is set by Prepare if the log restarts at the end of the remote log.
+	remoteEnd *replica.RemoteEnd
 }
 
 // workKind is the kind of work.
@@ -172,6 +175,8 @@ const (
 	fetchedDiverging
 	// fetchedStartAt: drop the log and start again at the leader's log start, or at its end.
 	fetchedStartAt
+	// fetchedSkipRemote: the log is empty, and starts at the end of the remote log if the object store can be read.
+	fetchedSkipRemote
 )
 
 // New returns a fetcher that follows nothing and isn't connected.
@@ -525,6 +530,8 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 	case row.DivergingEpoch.EndOffset >= 0:
 		w.kind = fetchedDiverging
 		w.diverging = storage.EpochEnd{Epoch: row.DivergingEpoch.Epoch, EndOffset: row.DivergingEpoch.EndOffset}
+	case p.at.skipsRemote:
+		w.kind, w.startAt = fetchedSkipRemote, p.at.offset
 	default:
 		w.records = row.RecordBatches
 		if p.throttled {

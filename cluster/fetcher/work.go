@@ -1,6 +1,7 @@
 package fetcher
 
 import (
+	"context"
 	"errors"
 
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -39,9 +40,35 @@ func (w *Work) Done() Work {
 	return done
 }
 
+// Prepare loads what a restarted log of a tiered partition begins with. It waits for the object store, and must precede
+// Apply if the work Truncates. If it fails, the work is reported with that error instead of being applied.
+func (w *Work) Prepare(ctx context.Context, p *replica.Partition) (err error) {
+	if w.kind == fetchedStartAt || w.kind == fetchedSkipRemote {
+		w.remoteEnd, err = p.LoadRemoteEnd(ctx, w.startAt)
+	}
+	if w.kind == fetchedSkipRemote {
+		return nil // the leader still has the records
+	}
+	return err
+}
+
+// RemoteEnd returns the end of the remote log; ok is false unless the follower's log restarts there.
+func (w *Work) RemoteEnd() (offset int64, ok bool) {
+	if w.remoteEnd == nil {
+		return 0, false
+	}
+	return w.remoteEnd.Offset, true
+}
+
 // Apply does the work on its partition, without syncing.
 func (w *Work) Apply(p *replica.Partition) error {
+	if w.remoteEnd != nil {
+		return p.StartAtRemoteEnd(w.leaderEpoch, w.remoteEnd)
+	}
 	switch w.kind {
+	case fetchedSkipRemote:
+		p.FetchRemoteRecords(w.leaderEpoch)
+		return nil
 	case fetchedDiverging:
 		return p.Diverged(w.leaderEpoch, w.diverging)
 	case fetchedStartAt:
@@ -79,5 +106,5 @@ func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, follow
 
 func positionOf(at replica.FollowerPosition) position {
 	return position{leaderEpoch: at.LeaderEpoch, offset: at.Offset, logStart: at.LogStart,
-		lastFetchedEpoch: at.LastFetchedEpoch}
+		lastFetchedEpoch: at.LastFetchedEpoch, skipsRemote: at.SkipsRemote}
 }

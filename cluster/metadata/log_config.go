@@ -64,6 +64,8 @@ func LogConfig(l config.Layers) storage.LogConfig {
 	}
 	policies := l.List(config.Topic, "cleanup.policy")
 	c.Delete, c.Compact = slices.Contains(policies, "delete"), slices.Contains(policies, "compact")
+	// The brokers' default policy may change after a topic was tiered. Objects can't be compacted.
+	c.Compact = c.Compact && !c.Tiering.Enabled
 	if l.Effective(config.Topic, "message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = batch.LogAppendTime
 	}

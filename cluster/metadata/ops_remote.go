@@ -2,7 +2,9 @@ package metadata
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -12,6 +14,7 @@ import (
 const (
 	resourceTiering int8 = -19
 	remoteStoreKey       = "id"
+	remoteClaimsKey      = "claims"
 )
 
 var (
@@ -29,7 +32,7 @@ const MaxRemoteSegments = 2_000_000
 func (i *Image) RemoteStoreID() string { return i.Configs(remoteStoreResource)[remoteStoreKey] }
 
 // SetRemoteStoreID sets Image.RemoteStoreID if it is still Old and no segment is remote; otherwise it changes nothing.
-// It has no result.
+// Setting the current ID again syncs the metadata log of a standalone node. The operation has no result.
 type SetRemoteStoreID struct {
 	Old string `json:"Old"`
 	New string `json:"New"`
@@ -40,10 +43,50 @@ func (SetRemoteStoreID) Lasting() bool { return true }
 
 // Decide returns the record of the ID.
 func (op SetRemoteStoreID) Decide(img *Image, _ Env) (Decision, error) {
-	if img.RemoteStoreID() != op.Old || img.NumRemoteSegments() > 0 || op.New == "" {
+	if img.RemoteStoreID() != op.Old || img.NumRemoteSegments() > 0 && op.New != op.Old || op.New == "" {
 		return Decision{}, nil
 	}
-	return Decision{Records: []Record{ConfigRecord{remoteStoreResource, remoteStoreKey, &op.New}}}, nil
+	return Decision{Records: []Record{RemoteStoreIDRecord(op.New)}}, nil
+}
+
+// RemoteStoreIDRecord returns the record that sets Image.RemoteStoreID, or removes it if id is empty.
+func RemoteStoreIDRecord(id string) Record {
+	r := ConfigRecord{Resource: remoteStoreResource, Key: remoteStoreKey}
+	if id != "" {
+		r.Value = &id
+	}
+	return r
+}
+
+// RemoteStoreClaims returns the tokens with which this cluster has recently claimed its objects, oldest first.
+func (i *Image) RemoteStoreClaims() []string {
+	return strings.Fields(i.Configs(remoteStoreResource)[remoteClaimsKey])
+}
+
+// recentClaims is how many tokens are remembered although their objects weren't seen: those may still be on their way.
+const recentClaims = 16
+
+// ClaimRemoteStore adds a token to Image.RemoteStoreClaims. It has no result.
+type ClaimRemoteStore struct {
+	Token string `json:"Token"`
+	// Keep are the earlier tokens whose objects still exist.
+	Keep []string `json:"Keep"`
+}
+
+// Lasting is true: a forgotten token would look like another cluster's.
+func (ClaimRemoteStore) Lasting() bool { return true }
+
+// Decide returns the record of the tokens.
+func (op ClaimRemoteStore) Decide(img *Image, _ Env) (Decision, error) {
+	var tokens []string
+	old := img.RemoteStoreClaims()
+	for n, token := range old {
+		if token != op.Token && (n >= len(old)-recentClaims || slices.Contains(op.Keep, token)) {
+			tokens = append(tokens, token)
+		}
+	}
+	value := strings.Join(append(tokens, op.Token), " ")
+	return Decision{Records: []Record{ConfigRecord{remoteStoreResource, remoteClaimsKey, &value}}}, nil
 }
 
 // SupportsTiering reports whether that process of a node has announced its support for tiered storage.

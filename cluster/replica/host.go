@@ -24,6 +24,8 @@ type Host struct {
 	FlushLater func(p *Partition, afterMillis int64)
 	// Remote reads tiered storage; nil if the node has none.
 	Remote *object.Reader
+	// Tier serves tiered partitions; nil if the node has no object store.
+	Tier Tier
 	// Disk reports whether there is space for appends; nil if there always is.
 	Disk DiskRoom
 	// OnOpen is called, without locks, for each log that was opened after a crash; may be nil.

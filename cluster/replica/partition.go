@@ -72,6 +72,8 @@ type Partition struct {
 
 	flushMillis atomic.Int64 // flush.ms; maxFlushMillis: never
 	flushQueued atomic.Bool
+	// noSkipBefore is the first leader epoch in which an empty follower tries to start at the end of the remote log.
+	noSkipBefore atomic.Int32
 }
 
 // partitionState is replaced, never changed.
@@ -83,6 +85,8 @@ type partitionState struct {
 	// follow and link are set if the partition is mirrored from another cluster.
 	follow metadata.FollowState
 	link   string
+	// behindTier is set, and since is -1, while this node is the elected leader but its log contradicts the remote log.
+	behindTier bool
 	// err is set once the partition has been stopped permanently; all calls return it.
 	err error
 }
@@ -133,6 +137,8 @@ func (p *Partition) leading(allowed bool) (*partitionState, error) {
 			return nil, *off
 		}
 		return nil, ErrNotLeader
+	case s.behindTier:
+		return nil, errBehindTier
 	}
 	return s, nil
 }

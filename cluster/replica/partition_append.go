@@ -81,6 +81,9 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	l.AppendTogether(batches, done)
 	p.writes.End(p.host.NowMillis)
 	info, told := sum(done)
+	if remote := s.remote(); remote != nil {
+		reportLogStart(remote, done)
+	}
 	if told < 0 {
 		return
 	}

@@ -23,7 +23,10 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 		return DeletedRecords{}, err
 	}
 	p.syncAcknowledged(l)
-	d, moved, err := p.advanceLogStart(l, before)
+	d, tiered, moved, err := p.advanceLogStart(l, before)
+	if tiered != nil {
+		d, err = p.deleteRemoteRecords(l, tiered.info.LeaderEpoch, d.Before)
+	}
 	if err != nil {
 		return DeletedRecords{}, p.Reason(l, err)
 	}
@@ -33,7 +36,10 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 	return d, nil
 }
 
-func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedRecords, moved bool, err error) {
+// advanceLogStart checks the offset and moves the log start there. If the controller has to do that, it returns the
+// state in which it has checked as tiered.
+func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedRecords, tiered *partitionState, moved bool,
+	err error) {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
 	s, err := p.usable()
@@ -41,22 +47,25 @@ func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedReco
 		err = s.refusal(p.tp.Topic, storage.OriginClient)
 	}
 	if err != nil {
-		return DeletedRecords{}, false, err
+		return DeletedRecords{}, nil, false, err
 	}
 	v := p.view(l)
 	if before == -1 {
 		before = v.highWatermark
 	}
 	if before < 0 || before > v.highWatermark {
-		return DeletedRecords{}, false, storage.ErrOffsetOutOfRange
+		return DeletedRecords{}, nil, false, storage.ErrOffsetOutOfRange
+	}
+	if before > v.start && v.remote != nil {
+		return DeletedRecords{Before: before}, s, true, nil
 	}
 	if before > v.start {
 		if err := l.AdvanceLogStart(before); err != nil {
-			return DeletedRecords{}, false, err
+			return DeletedRecords{}, nil, false, err
 		}
 		moved = true
 	}
-	return DeletedRecords{Before: before, LowWatermark: p.lowWatermark(l)}, moved, nil
+	return DeletedRecords{Before: before, LowWatermark: p.lowWatermark(l)}, nil, moved, nil
 }
 
 // LowWatermark returns the smallest log start of the live replicas, as this leader knows it. Errors are those of
@@ -81,7 +90,7 @@ func (p *Partition) LowWatermark() (int64, error) {
 func (p *Partition) lowWatermark(l *storage.Log) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.leader.lowStart(l.LogStartOffset(), p.host.alive)
+	return p.leader.lowStart(p.logStart(l), p.host.alive)
 }
 
 // WatchStarts wakes w, until UnwatchStarts, when the low watermark may have moved or this node stopped leading the

@@ -29,18 +29,27 @@ func (p *Partition) TakeOffline(err error) {
 
 // Outlived reports whether Retain would delete something.
 func (p *Partition) Outlived(now int64) bool {
-	return p.OpenedLog().Outlived(now, p.highWatermark.Load())
+	l, highWatermark := p.OpenedLog(), p.highWatermark.Load()
+	if remote := p.RemoteLog(); remote != nil {
+		return l.LogStartOffset() < min(remote.Start, highWatermark) || l.OutlivedLocal(now, highWatermark, p.CopiedEnd())
+	}
+	return l.Outlived(now, highWatermark)
 }
 
 // Retain deletes segments that are too old or exceed the log's size limit, never above the high watermark. It returns
-// how many.
-func (p *Partition) Retain(now int64) int {
+// how many. For a tiered partition the limits are those of local retention.
+func (p *Partition) Retain(now int64) (segments int) {
 	l := p.OpenedLog()
 	if l.Err() != nil {
 		return 0
 	}
 	before := l.LogStartOffset()
-	segments, err := l.Retain(now, p.highWatermark.Load())
+	var err error
+	if remote := p.RemoteLog(); remote != nil {
+		segments, err = p.retainTiered(l, remote, now)
+	} else {
+		segments, err = l.Retain(now, p.highWatermark.Load())
+	}
 	if l.LogStartOffset() != before {
 		p.WakeAll()
 	}

@@ -51,6 +51,9 @@ func (p *Partition) Log() (*storage.Log, error) {
 	var w wakeups
 	l, err := p.open(&w)
 	p.wake(&w)
+	if p.BehindTier() {
+		p.host.note(p)
+	}
 	if p.recovers() {
 		p.host.recovery.opened.Broadcast()
 		if err == nil && p.host.OnOpen != nil {
@@ -205,6 +208,14 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	if p.late != nil {
 		p.setUp(l, p.late)
 		p.late = nil
+	}
+	checked := *s
+	checked.checkTier(l)
+	if checked.behindTier {
+		if !p.state.CompareAndSwap(s, &checked) {
+			return p.state.Load().err // only Stop changes the state without upMu
+		}
+		s = &checked
 	}
 	if s.since >= 0 && !s.follow.Copy() {
 		if err := l.AssignEpoch(s.info.LeaderEpoch); err != nil {

@@ -73,6 +73,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 		}
 	}
 	v := p.view(l)
+	v.start = max(v.start, v.localStart) // replicas never fetch from the object store
 	result := ReadResult{Records: noRecords(r.Offset)}
 	compare := divergence
 	if s.follow.Copy() {
@@ -152,6 +153,8 @@ type FollowerPosition struct {
 	InSync bool
 	// Unsynced is set if SyncFollower must precede the next fetch, which acknowledges the log to the leader.
 	Unsynced bool
+	// SkipsRemote is set if the log is empty and should start at the end of the remote log instead of at Offset.
+	SkipsRemote bool
 }
 
 // Following returns the leader and offset to fetch from. ok is false if this node leads the partition, if it has no
@@ -164,11 +167,12 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
 	s := p.state.Load()
-	if s.err != nil || s.since >= 0 || s.info.Leader < 0 {
+	if s.err != nil || s.info.Leader == p.host.NodeID || s.info.Leader < 0 {
 		return FollowerPosition{}, false
 	}
 	f = FollowerPosition{Leader: s.info.Leader, LeaderEpoch: s.info.LeaderEpoch, LogStart: l.LogStartOffset(),
 		Offset: l.LogEndOffset(), InSync: slices.Contains(s.info.ISR, p.host.NodeID), Unsynced: p.unsynced()}
+	f.SkipsRemote = lacksRemoteEnd(l, s.remote()) && f.LeaderEpoch >= p.noSkipBefore.Load()
 	f.LastFetchedEpoch = l.LatestEpoch()
 	if f.Offset > f.LogStart {
 		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)
@@ -188,7 +192,7 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 	switch {
 	case s.err != nil:
 		err = s.err
-	case s.since >= 0 || s.info.Leader < 0 || s.info.LeaderEpoch != leaderEpoch:
+	case s.info.Leader == p.host.NodeID || s.info.Leader < 0 || s.info.LeaderEpoch != leaderEpoch:
 		err = ErrFencedLeaderEpoch
 	default:
 		p.writes.Begin(p.host.NowMillis)

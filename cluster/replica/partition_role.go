@@ -50,6 +50,9 @@ func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w 
 		p.state.Store(s)
 		return
 	}
+	if old.since < 0 || info.LeaderEpoch > old.info.LeaderEpoch {
+		s.checkTier(l)
+	}
 	p.writes.Begin(p.host.NowMillis)
 	switch {
 	case s.follow.Copy():

@@ -338,7 +338,7 @@ func (f *leaderFetcher) connect(ctx context.Context) error {
 	f.conn = c
 	f.core.Connect()
 	f.mu.Unlock()
-	err = f.serve(c, polls)
+	err = f.serve(ctx, c, polls)
 	c.Close()
 	f.mu.Lock()
 	f.conn = nil
@@ -355,7 +355,7 @@ func (f *leaderFetcher) responseTimeout() time.Duration {
 }
 
 // serve sends requests and processes responses until the connection closes.
-func (f *leaderFetcher) serve(c *interbroker.Conn, polls *pollConn) error {
+func (f *leaderFetcher) serve(ctx context.Context, c *interbroker.Conn, polls *pollConn) error {
 	for {
 		f.send()
 		polls.poll = time.Duration(f.r.cfg.Fetcher.MaxWaitMillis) * time.Millisecond
@@ -374,7 +374,7 @@ func (f *leaderFetcher) serve(c *interbroker.Conn, polls *pollConn) error {
 			f.r.cfg.Log.Info("fetching from leader again", "leader", f.leader)
 		}
 		for i := range f.work {
-			f.do(&f.work[i])
+			f.do(ctx, &f.work[i])
 		}
 		clear(f.work)
 	}
@@ -395,7 +395,7 @@ func (f *leaderFetcher) responsesDue() bool {
 }
 
 // do applies one Work. Truncations, and with fsync durability syncs, run in the background.
-func (f *leaderFetcher) do(w *fetcher.Work) {
+func (f *leaderFetcher) do(ctx context.Context, w *fetcher.Work) {
 	f.mu.Lock()
 	p := f.partitions[w.Key()]
 	f.mu.Unlock()
@@ -403,7 +403,7 @@ func (f *leaderFetcher) do(w *fetcher.Work) {
 		return
 	}
 	if w.Truncates() {
-		f.truncateInBackground(*w, p)
+		f.truncateInBackground(ctx, *w, p)
 		return
 	}
 	err := w.Apply(p)

@@ -1,36 +1,47 @@
 package replication
 
 import (
+	"context"
+
 	"github.com/kbroker/kbroker/cluster/fetcher"
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
 // truncateInBackground truncates a follower's log while the leader's other partitions continue. The partition is not
 // fetched until the result is reported.
-func (f *leaderFetcher) truncateInBackground(w fetcher.Work, p *replica.Partition) {
+func (f *leaderFetcher) truncateInBackground(ctx context.Context, w fetcher.Work, p *replica.Partition) {
 	r := f.r
-	if end, ok := w.Diverging(); ok {
-		r.cfg.Log.Info("truncating follower log to match the leader", "partition", p.Name().String(), "leader", f.leader,
-			"epoch", end.Epoch, "end", end.EndOffset)
-	}
-	if offset, ok := w.StartAt(); ok {
-		r.cfg.Log.Info("follower offset is out of the leader's range; resetting the log", "partition", p.Name().String(),
-			"leader", f.leader, "offset", offset)
-	}
 	r.mu.Lock()
 	r.truncating[w.Key()] = nil
 	r.mu.Unlock()
 	r.running.Go(func() {
-		r.syncs <- struct{}{}
-		err := w.Apply(p)
-		if err == nil && r.cfg.Fsync {
-			err = p.SyncFollower()
+		err := w.Prepare(ctx, p)
+		if err == nil {
+			err = f.truncate(&w, p)
 		}
-		<-r.syncs
 		r.truncated(w.Key())
 		f.done(&w, p, err)
 		f.send()
 	})
+}
+
+func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
+	r := f.r
+	log := r.cfg.Log.With("partition", p.Name().String(), "leader", f.leader)
+	if end, ok := w.Diverging(); ok {
+		log.Info("truncating follower log to match the leader", "epoch", end.Epoch, "end", end.EndOffset)
+	}
+	if offset, ok := w.RemoteEnd(); ok {
+		log.Info("follower starts after the records in tiered storage", "offset", offset)
+	} else if offset, ok := w.StartAt(); ok {
+		log.Info("follower offset is out of the leader's range; resetting the log", "offset", offset)
+	}
+	r.syncs <- struct{}{}
+	defer func() { <-r.syncs }()
+	if err := w.Apply(p); err != nil || !r.cfg.Fsync {
+		return err
+	}
+	return p.SyncFollower()
 }
 
 // awaitsTruncation reports whether a partition's log is being truncated, and if so has it queued again afterwards. It

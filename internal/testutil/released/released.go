@@ -88,7 +88,7 @@ func visit(fields map[string]bool, name string, v reflect.Value) {
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if f := v.Type().Field(i); f.IsExported() || f.Anonymous {
+			if f := v.Type().Field(i); (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" {
 				visit(fields, name+"."+f.Name, v.Field(i))
 			}
 		}

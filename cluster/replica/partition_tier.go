@@ -1,0 +1,276 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// Tier is what tiered partitions need of the controller and the object store. Its methods are called without locks.
+type Tier interface {
+	// Verified reports whether this broker's store is known to be the cluster's. Until then nothing counts as copied.
+	Verified() bool
+	// AdvanceLogStart has the controller move a partition's log start offset, and waits until this node has applied that.
+	AdvanceLogStart(p *Partition, leaderEpoch int32, offset int64) error
+	// LoadRemoteEnd returns the end of the partition's remote log according to the latest metadata, with the state there.
+	// It returns nil if the remote log is empty or ends below atLeast.
+	LoadRemoteEnd(ctx context.Context, p *Partition, atLeast int64) (*RemoteEnd, error)
+}
+
+// RemoteEnd is where a replica can begin its log without the records before it.
+type RemoteEnd struct {
+	Offset int64
+	State  storage.ResumeState
+}
+
+// errBehindTier is returned by a leader that has to continue its log at the end of the remote log first.
+var errBehindTier = fmt.Errorf("%w: it is loading its state from the object store", ErrNotLeader)
+
+// remote returns the remote log, or nil unless the partition is tiered. A mirror isn't tiered until it is promoted,
+// because it truncates committed records when its source does.
+func (s *partitionState) remote() *metadata.RemoteLog {
+	if r := s.info.Remote; r.Active() && !s.follow.Copy() {
+		return r
+	}
+	return nil
+}
+
+// RemoteLog returns what the object store has of this partition, or nil unless the partition is tiered.
+func (p *Partition) RemoteLog() *metadata.RemoteLog { return p.state.Load().remote() }
+
+// starts returns the log start offset, the local log start offset and the remote log. The local start is loaded first:
+// a remote log that is loaded later has everything that was deleted locally.
+func (p *Partition) starts(l *storage.Log) (start, localStart int64, remote *metadata.RemoteLog) {
+	localStart = l.LogStartOffset()
+	remote = p.RemoteLog()
+	return remote.LogStart(localStart), localStart, remote
+}
+
+// logStart returns the log start offset over both tiers.
+func (p *Partition) logStart(l *storage.Log) int64 {
+	start, _, _ := p.starts(l)
+	return start
+}
+
+// LocalLogStartOffset is the first offset that can be read from this replica's disk, or 0 if the log can't be opened.
+func (p *Partition) LocalLogStartOffset() int64 {
+	l, err := p.Log()
+	if err != nil {
+		return 0
+	}
+	start, localStart, _ := p.starts(l)
+	return max(start, localStart)
+}
+
+// reportLogStart replaces the local log start in the results of appends with the one over both tiers.
+func reportLogStart(remote *metadata.RemoteLog, done []storage.Appended) {
+	for i := range done {
+		var rejected *storage.AppendError
+		switch d := &done[i]; {
+		case d.Err == nil:
+			d.Info.LogStartOffset = remote.LogStart(d.Info.LogStartOffset)
+		case errors.As(d.Err, &rejected) && rejected.LogStartOffset >= 0:
+			rejected.LogStartOffset = remote.LogStart(rejected.LogStartOffset)
+		}
+	}
+}
+
+// CopiedEnd returns the offset below which the local log may be deleted, because the object store has the same records.
+// After an unclean election a follower may have other records at those offsets; it keeps them until it has truncated.
+func (p *Partition) CopiedEnd() int64 {
+	l, remote := p.opened.Load(), p.RemoteLog()
+	if l == nil || remote == nil || p.host.Tier == nil || !p.host.Tier.Verified() {
+		return 0
+	}
+	committed := len(remote.Segments) - len(remote.From(p.highWatermark.Load()))
+	if committed == 0 {
+		return 0
+	}
+	if last := remote.Segments[committed-1]; l.EpochOf(last.End-1) == last.LastEpoch {
+		return last.End
+	}
+	return 0
+}
+
+// followRemoteStart moves the local log start up to the one in the metadata, as far as the log is committed.
+func (p *Partition) followRemoteStart(l *storage.Log, remote *metadata.RemoteLog) error {
+	err := l.AdvanceLogStart(min(remote.Start, p.highWatermark.Load()))
+	if errors.Is(err, storage.ErrOffsetOutOfRange) {
+		return nil // a follower has truncated its log meanwhile
+	}
+	l.ForgetEpochsBefore(remote.Start)
+	return err
+}
+
+// retainTiered applies local retention. The leader applies retention.ms and retention.bytes through the controller.
+func (p *Partition) retainTiered(l *storage.Log, remote *metadata.RemoteLog, now int64) (segments int, err error) {
+	if err := p.followRemoteStart(l, remote); err != nil {
+		return 0, err
+	}
+	return l.RetainLocal(now, p.highWatermark.Load(), p.CopiedEnd())
+}
+
+// deleteRemoteRecords is DeleteRecords for a tiered partition, once the offset has been checked. No lock is held.
+func (p *Partition) deleteRemoteRecords(l *storage.Log, leaderEpoch int32, before int64) (DeletedRecords, error) {
+	if p.host.Tier == nil {
+		return DeletedRecords{}, ErrNotLeader
+	}
+	if err := p.host.Tier.AdvanceLogStart(p, leaderEpoch, before); err != nil {
+		return DeletedRecords{}, err
+	}
+	remote := p.RemoteLog()
+	if remote == nil {
+		return DeletedRecords{}, ErrNotLeader // tiering was disabled meanwhile; the client retries
+	}
+	if err := p.followRemoteStart(l, remote); err != nil {
+		return DeletedRecords{}, err
+	}
+	low, err := p.LowWatermark()
+	return DeletedRecords{Before: before, LowWatermark: low}, err
+}
+
+// LeaderView is what the leader of a tiered partition decides on.
+type LeaderView struct {
+	Log                       *storage.Log
+	Remote                    *metadata.RemoteLog
+	LeaderEpoch               int32
+	HighWatermark, LastStable int64
+}
+
+// TieredLeader returns false unless this node leads the partition, the partition is tiered, and its log is usable. What
+// is read from the log afterwards is valid as long as the leader epoch is still current at the controller.
+func (p *Partition) TieredLeader() (LeaderView, bool) {
+	l := p.opened.Load()
+	if l == nil || l.Err() != nil || p.offline.Load() != nil {
+		return LeaderView{}, false
+	}
+	p.leadership.RLock()
+	defer p.leadership.RUnlock()
+	s, err := p.usable()
+	if err != nil || s.remote() == nil {
+		return LeaderView{}, false
+	}
+	v := p.view(l)
+	return LeaderView{Log: l, Remote: s.remote(), LeaderEpoch: s.info.LeaderEpoch, HighWatermark: v.highWatermark,
+		LastStable: v.lastStable}, true
+}
+
+// lacksRemoteEnd reports whether an empty log can start at the end of the remote log: it ends earlier, or a crash
+// interrupted an earlier attempt.
+func lacksRemoteEnd(l *storage.Log, remote *metadata.RemoteLog) bool {
+	if remote.Empty() || l.LogStartOffset() < l.LogEndOffset() {
+		return false
+	}
+	end, last := l.LogEndOffset(), remote.Segments[len(remote.Segments)-1]
+	return end < last.End || end == last.End && last.LastEpoch >= 0 && l.EpochOf(end-1) < 0
+}
+
+// contradicts reports whether a log can't continue the remote log: it is shorter, or has other records at its end. That
+// happens after an unclean election or a power failure. The remote log has only committed records, so it wins.
+func contradicts(l *storage.Log, remote *metadata.RemoteLog) bool {
+	switch {
+	case remote == nil:
+		return false
+	case l.LogEndOffset() < max(remote.Start, remote.End), lacksRemoteEnd(l, remote):
+		return true
+	case remote.Empty() || l.LogStartOffset() >= remote.End:
+		return false
+	}
+	own, theirs := l.EpochOf(remote.End-1), remote.Segments[len(remote.Segments)-1].LastEpoch
+	return own >= 0 && theirs >= 0 && own != theirs
+}
+
+// checkTier keeps a new leader from leading if its log contradicts the remote log. s is not published yet.
+func (s *partitionState) checkTier(l *storage.Log) {
+	if s.since >= 0 && contradicts(l, s.remote()) {
+		s.since, s.behindTier = -1, true
+	}
+}
+
+// BehindTier reports whether this node was elected, but leads only after LeadFromRemoteEnd.
+func (p *Partition) BehindTier() bool { return p.state.Load().behindTier }
+
+// LeadFromRemoteEnd replaces the log of a partition that is BehindTier by an empty one at the end of the remote log,
+// and begins to lead. It waits for the object store. If the metadata change meanwhile, it does nothing.
+func (p *Partition) LeadFromRemoteEnd(ctx context.Context) error {
+	before := p.state.Load()
+	l := p.opened.Load()
+	if !before.behindTier || l == nil || p.host.Tier == nil {
+		return nil
+	}
+	end, err := p.host.Tier.LoadRemoteEnd(ctx, p, 0)
+	if err != nil {
+		return err
+	}
+	var w wakeups
+	err = p.leadFrom(l, before, end, &w)
+	p.wake(&w)
+	p.host.note(p)
+	return p.Reason(l, err)
+}
+
+func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *RemoteEnd, w *wakeups) error {
+	p.leadership.Lock()
+	defer p.leadership.Unlock()
+	p.upMu.Lock()
+	defer p.upMu.Unlock()
+	s := *p.state.Load()
+	// Only this node changes the remote log in its leader epoch, except that tiering may be disabled.
+	if !s.behindTier || s.info.LeaderEpoch != before.info.LeaderEpoch || s.remote() != before.remote() {
+		return nil
+	}
+	if end == nil {
+		end = &RemoteEnd{Offset: max(s.remote().Start, s.remote().End)}
+	}
+	if end.Offset != max(s.remote().Start, s.remote().End) {
+		return nil // newer metadata are about to be applied
+	}
+	if err := p.resetTo(l, end, w); err != nil {
+		return err
+	}
+	if err := l.AssignEpoch(s.info.LeaderEpoch); err != nil {
+		return err
+	}
+	s.since, s.behindTier = s.info.LeaderEpoch, false
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.Store(&s)
+	p.assume(l, &s, w)
+	p.watching(w)
+	return nil
+}
+
+// resetTo drops the whole log and continues it at end. leadership is held, and this node doesn't lead.
+func (p *Partition) resetTo(l *storage.Log, end *RemoteEnd, w *wakeups) error {
+	p.loweredTo(l, min(end.Offset, l.LogStartOffset()), w)
+	if err := l.ResetTo(end.Offset, end.State); err != nil {
+		return err
+	}
+	p.setFollowed(l, end.Offset, w)
+	return nil
+}
+
+// LoadRemoteEnd returns where a follower continues that has to skip the records below offset, or nil if the remote log
+// doesn't reach that far. It waits for the object store.
+func (p *Partition) LoadRemoteEnd(ctx context.Context, offset int64) (*RemoteEnd, error) {
+	if p.host.Tier == nil {
+		return nil, nil //nolint:nilnil // without a store there is no remote log
+	}
+	return p.host.Tier.LoadRemoteEnd(ctx, p, offset)
+}
+
+// FetchRemoteRecords makes an empty follower fetch from its leader what it could have skipped, in this leader epoch. It
+// is for when the object store fails.
+func (p *Partition) FetchRemoteRecords(leaderEpoch int32) { p.noSkipBefore.Store(leaderEpoch + 1) }
+
+// StartAtRemoteEnd drops a follower's log and continues it at the end of the remote log. Errors are those of
+// Replicated.
+func (p *Partition) StartAtRemoteEnd(leaderEpoch int32, end *RemoteEnd) error {
+	var w wakeups
+	err := p.asFollower(leaderEpoch, func(l *storage.Log) error { return p.resetTo(l, end, &w) })
+	p.wake(&w)
+	return err
+}

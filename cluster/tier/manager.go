@@ -1,0 +1,255 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+const (
+	// maxUploads limits remote.log.manager.copier.thread.pool.size, because each upload holds its object in memory.
+	maxUploads = 4
+	// requestTimeout is the deadline of a small request to the store, and controllerTimeout that of an operation.
+	requestTimeout    = 30 * time.Second
+	controllerTimeout = 15 * time.Second
+	// retryInterval is the pause before work is repeated that others wait for.
+	retryInterval = time.Second
+)
+
+// Node is what a Manager needs of its broker. cluster.Node documents the methods.
+type Node interface {
+	NodeID() int32
+	Image() *metadata.Image
+	Do(ctx context.Context, op metadata.Operation) (any, error)
+	CatchUp(ctx context.Context) error
+	Partitions(fn func(*replica.Partition) bool)
+}
+
+// Config is what a Manager needs.
+type Config struct {
+	Node   Node
+	Store  objectstore.Store
+	Static *config.Static
+	Clock  *clock.Clock
+	Log    *slog.Logger
+	// Standalone is set if the broker has no cluster. Its metadata may then not be synced yet.
+	Standalone bool
+}
+
+// Manager does a broker's work for tiered storage, except reading records. Its methods are safe for concurrent use.
+type Manager struct {
+	cfg      Config
+	node     Node
+	log      *slog.Logger
+	interval time.Duration // remote.log.manager.task.interval.ms
+	started  time.Time
+	// stopped ends when Run's context does. It is for work in the goroutines of callers.
+	stopped context.Context //nolint:containedctx // the Manager's lifetime
+	stop    context.CancelFunc
+
+	marker  marker
+	claim   claim
+	sweeper sweeper
+	quota   replica.ReplicationQuota
+	counts  counters
+	// uploads and stateLoads have a value for each one that is running.
+	uploads, stateLoads chan struct{}
+	// urgentUntil is the time, as a duration since started, until which the disk is short of space.
+	urgentUntil atomic.Int64
+	// elected signals that a partition may be waiting for LeadFromRemoteEnd.
+	elected chan struct{}
+	running sync.WaitGroup
+
+	mu sync.Mutex
+	// copiers has an entry for each partition that is being copied, or whose last copy failed.
+	copiers map[*replica.Partition]*copier
+	closed  bool
+}
+
+// New returns a Manager that does nothing until Run.
+func New(cfg Config) *Manager {
+	m := &Manager{
+		cfg: cfg, node: cfg.Node, log: cfg.Log, started: time.Now(),
+		interval:   replica.SaturatedMillis(cfg.Static.Long("remote.log.manager.task.interval.ms")),
+		uploads:    make(chan struct{}, min(max(cfg.Static.Int("remote.log.manager.copier.thread.pool.size"), 1), maxUploads)),
+		stateLoads: make(chan struct{}, maxStateLoads),
+		elected:    make(chan struct{}, 1), copiers: map[*replica.Partition]*copier{},
+	}
+	m.stopped, m.stop = context.WithCancel(context.Background())
+	m.marker.busy, m.marker.wanted = make(chan struct{}, 1), make(chan struct{}, 1)
+	m.claim.busy, m.sweeper.wanted = make(chan struct{}, 1), make(chan struct{}, 1)
+	return m
+}
+
+// SetCopyRate sets remote.log.manager.copy.max.bytes.per.second.
+func (m *Manager) SetCopyRate(bytesPerSecond int64) { m.quota.SetRate(bytesPerSecond) }
+
+// Run works until ctx ends, and returns when all its goroutines have. It calls begun once the clock knows its tasks.
+func (m *Manager) Run(ctx context.Context, begun func()) {
+	defer m.close()
+	defer context.AfterFunc(ctx, m.stop)()
+	rounds := m.cfg.Clock.Rounds(m.interval, m.interval, m.due)
+	defer rounds.Stop()
+	deletions := m.cfg.Clock.Rounds(m.interval, m.interval, m.sweeper.due)
+	defer deletions.Stop()
+	begun()
+	m.running.Go(func() { m.keepVerified(ctx) })
+	m.running.Go(func() { m.takeOverLeaderships(ctx) })
+	m.running.Go(func() { m.keepClaim(ctx) })
+	m.running.Go(func() { m.keepSweeping(ctx) })
+	m.running.Go(func() { eachRound(ctx, deletions, m.deleteDue) })
+	eachRound(ctx, rounds, m.round)
+}
+
+func eachRound(ctx context.Context, rounds *clock.Rounds, work func(context.Context) (worked bool)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-rounds.C:
+			rounds.Over(work(ctx))
+		}
+	}
+}
+
+func (m *Manager) close() {
+	m.stop()
+	m.mu.Lock()
+	m.closed = true
+	m.mu.Unlock()
+	m.running.Wait()
+}
+
+// Changed takes each change of the metadata, after the node has applied it.
+func (m *Manager) Changed(d metadata.Delta, img *metadata.Image) {
+	if m.marker.needed(img) {
+		wake.Signal(m.marker.wanted)
+	}
+	m.noteRemovals(d, img)
+}
+
+// eachTiered calls fn for each hosted tiered partition whose log is open, until it returns false.
+func (m *Manager) eachTiered(fn func(*replica.Partition) bool) {
+	if m.node.Image().NumTieredPartitions() == 0 {
+		return
+	}
+	m.node.Partitions(func(p *replica.Partition) bool {
+		return p.RemoteLog() == nil || p.OpenedLog() == nil || p.Gone() || fn(p)
+	})
+}
+
+// leaderSnapshot returns false unless this broker leads the partition and can read its log.
+func leaderSnapshot(p *replica.Partition) (replica.LeaderView, *snapshot, bool) {
+	v, ok := p.TieredLeader()
+	if !ok {
+		return v, nil, false
+	}
+	local, err := v.Log.SegmentsFrom(uncopiedFrom(v.Remote))
+	s := &snapshot{config: v.Log.Config(), remote: v.Remote, local: local, highWatermark: v.HighWatermark,
+		lastStable: v.LastStable}
+	return v, s, err == nil && s.config.Tiering.Enabled
+}
+
+// due reports whether a round would have work at that time.
+func (m *Manager) due(now int64) (due bool) {
+	m.eachTiered(func(p *replica.Partition) bool {
+		due = p.Outlived(now)
+		if _, s, ok := leaderSnapshot(p); ok && !due {
+			start, _ := s.retainedStart(now)
+			_, copies := s.nextCopy(now, false)
+			due = copies || start > s.remote.Start
+		}
+		return !due
+	})
+	return due
+}
+
+// round applies retention to all tiered partitions and starts their uploads. It doesn't wait for the store, so
+// retention goes on while the store hangs.
+func (m *Manager) round(ctx context.Context) (worked bool) {
+	m.forgetIdleCopiers()
+	controllerDown := false
+	m.eachTiered(func(p *replica.Partition) bool {
+		if !controllerDown {
+			moved, err := m.expire(ctx, p)
+			var refusal *metadata.Refusal
+			controllerDown = err != nil && !errors.As(err, &refusal)
+			worked = worked || moved
+		}
+		worked = m.retainLocal(p) || worked
+		// While uploads fail, an advance of the clock must not repeat them in every round that it passes.
+		worked = m.startCopier(p) && m.counts.copyFailure.get() == nil || worked
+		return ctx.Err() == nil
+	})
+	return worked
+}
+
+// expire applies retention.ms and retention.bytes to a partition that this broker leads.
+func (m *Manager) expire(ctx context.Context, p *replica.Partition) (moved bool, err error) {
+	v, s, ok := leaderSnapshot(p)
+	if !ok {
+		return false, nil
+	}
+	start, segments := s.retainedStart(m.cfg.Clock.NowMillis())
+	if start == s.remote.Start {
+		return false, nil
+	}
+	if err := m.advanceLogStart(ctx, p, v.LeaderEpoch, start); err != nil {
+		return false, err
+	}
+	m.cfg.Clock.Note(clock.Due{SegmentsDeleted: segments})
+	return true, nil
+}
+
+// retainLocal applies local retention, and reports whether that deleted a segment.
+func (m *Manager) retainLocal(p *replica.Partition) bool {
+	segments := p.Retain(m.cfg.Clock.NowMillis())
+	m.cfg.Clock.Note(clock.Due{SegmentsDeleted: segments})
+	return segments > 0
+}
+
+func changeOf(p *replica.Partition, leaderEpoch int32) metadata.RemoteLogChange {
+	return metadata.RemoteLogChange{TopicID: p.TopicID(), Partition: p.Name().Partition, LeaderEpoch: leaderEpoch}
+}
+
+func (m *Manager) do(ctx context.Context, op metadata.Operation) error {
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	_, err := m.node.Do(ctx, op)
+	return err
+}
+
+func (m *Manager) advanceLogStart(ctx context.Context, p *replica.Partition, leaderEpoch int32, start int64) error {
+	return m.do(ctx, metadata.AdvanceRemoteLogStart{RemoteLogChange: changeOf(p, leaderEpoch), Start: start})
+}
+
+// AdvanceLogStart implements replica.Tier.
+func (m *Manager) AdvanceLogStart(p *replica.Partition, leaderEpoch int32, offset int64) error {
+	err := m.advanceLogStart(m.stopped, p, leaderEpoch, offset)
+	if superseded(err) {
+		return replica.ErrNotLeader
+	}
+	return err
+}
+
+// Settle does now what the next round would do for a partition, and waits for its uploads.
+func (m *Manager) Settle(p *replica.Partition) error {
+	if _, err := m.expire(m.stopped, p); err != nil && !superseded(err) {
+		return err
+	}
+	m.retainLocal(p)
+	m.startCopier(p)
+	err := m.awaitCopier(p)
+	m.retainLocal(p)
+	return err
+}

@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// announceRetry is the pause after the controller has rejected AnnounceTiering, as an older one does.
+const announceRetry = time.Second
+
+// setUpTiering creates the manager of tiered storage if this node is a broker with an object store.
+func (n *Node) setUpTiering() {
+	if n.cfg.TieredStore == nil || n.controllerOnly {
+		return
+	}
+	n.tier = tier.New(tier.Config{Node: n, Store: n.cfg.TieredStore, Static: n.cfg.Static, Clock: n.cfg.Clock, Log: n.log,
+		Standalone: n.cfg.Transport == nil})
+	n.host.Tier = n.tier
+	n.host.OnRoleChange = func(p *replica.Partition) {
+		n.isr.Note(p)
+		n.tier.RoleChanged(p)
+	}
+	n.Subscribe(n.tier.Changed)
+	n.Settings().OnChange(func(l config.Layers) {
+		n.tier.SetCopyRate(l.Long(config.Broker, "remote.log.manager.copy.max.bytes.per.second"))
+	})
+}
+
+// startTiering starts the work on tiered storage.
+func (n *Node) startTiering(ctx context.Context) {
+	if n.tier == nil {
+		return
+	}
+	starting := n.cfg.Clock.Hold()
+	n.background.Go(func() { n.tier.Run(ctx, starting.Release) })
+	if n.cfg.Transport != nil {
+		n.background.Go(func() { n.announceTiering(ctx) })
+	}
+}
+
+// announceTiering keeps this process listed as supporting tiered storage, until ctx ends.
+func (n *Node) announceTiering(ctx context.Context) {
+	for {
+		op := metadata.AnnounceTiering{NodeID: n.cfg.NodeID}
+		err := n.AwaitImage(ctx, func(img *metadata.Image) (registered bool) {
+			op.Incarnation, registered = img.Incarnation(op.NodeID)
+			return registered && !img.SupportsTiering(op.NodeID, op.Incarnation)
+		})
+		if err != nil {
+			return
+		}
+		if _, err := n.Do(ctx, op); err != nil && !wake.Sleep(ctx, announceRetry) {
+			return
+		}
+	}
+}
+
+// checkTieredStore returns an error if there are tiered topics and this broker has no object store. A node that
+// only adopts directories serves nothing, and needs none.
+func (n *Node) checkTieredStore() error {
+	img := n.Image()
+	if n.tier != nil || n.controllerOnly || n.cfg.KeepStrays || img.NumTieredPartitions() == 0 {
+		return nil
+	}
+	for _, name := range img.TopicNames() {
+		if img.Topic(name).Partitions[0].Remote.Active() {
+			return fmt.Errorf("topic %s has remote.storage.enable=true, but this broker has no tiered storage; start it "+
+				"with the --tiered-storage location that the cluster has used so far", name)
+		}
+	}
+	return nil
+}
+
+// TierStatus returns the state of tiered storage, or false if this node has no object store.
+func (n *Node) TierStatus() (tier.Status, bool) {
+	if n.tier == nil {
+		return tier.Status{}, false
+	}
+	return n.tier.Status(), true
+}

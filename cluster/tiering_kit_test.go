@@ -1,0 +1,183 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// tierRound is remote.log.manager.task.interval.ms in these tests.
+const tierRound = time.Second
+
+// testStore is an object store in memory whose faults a test can change.
+type testStore struct {
+	objectstore.Memory
+	fault atomic.Pointer[func(storetest.Call) storetest.Fault]
+}
+
+// failSegments makes every call of a method on a segment have a fault.
+func (s *testStore) failSegments(method string, fault storetest.Fault) {
+	s.fault.Store(new(func(c storetest.Call) storetest.Fault {
+		if c.Method == method && strings.HasSuffix(c.Name, ".segment") {
+			return fault
+		}
+		return storetest.None
+	}))
+}
+
+func (s *testStore) faulty() objectstore.Store {
+	return storetest.Faulty{Store: &s.Memory, Before: func(c storetest.Call) storetest.Fault {
+		if f := s.fault.Load(); f != nil {
+			return (*f)(c)
+		}
+		return storetest.None
+	}}
+}
+
+// segments returns the names of all segments in the store.
+func (s *testStore) segments(img *metadata.Image) (keys []string) {
+	if img.RemoteStoreID() == "" {
+		return nil
+	}
+	for _, o := range testkit.Must(s.List(context.Background(), img.RemoteStoreID())) {
+		if strings.HasSuffix(o.Name, ".segment") {
+			keys = append(keys, img.RemoteStoreID()+"/"+o.Name)
+		}
+	}
+	return keys
+}
+
+// tieredNode is a standalone node with the tiered topic "t" of one partition.
+type tieredNode struct {
+	*testNode
+	store *testStore
+	// written has the value of each offset.
+	written []string
+}
+
+func withStore(t testing.TB, store objectstore.Store, settings ...string) func(*Config) {
+	return func(c *Config) {
+		c.TieredStore = store
+		c.Static = metadatatest.Static(t, append(settings, "remote.log.storage.system.enable", "true",
+			"remote.log.manager.task.interval.ms", fmt.Sprint(tierRound.Milliseconds()))...)
+	}
+}
+
+// withTieredNode runs a test in virtual time. settings are the topic's, as names and values in turn.
+func withTieredNode(t *testing.T, settings []string, test func(n *tieredNode), change ...func(*Config)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		n := &tieredNode{store: &testStore{}}
+		n.testNode = runNode(t, vfs.NewMem(vfs.MemOptions{TrackSync: true}),
+			append([]func(*Config){withStore(t, n.store.faulty())}, change...)...)
+		n.create("t", 1)
+		n.set(append([]string{"file.delete.delay.ms", "0", metadata.RemoteStorageEnable, "true"}, settings...)...)
+		test(n)
+	})
+}
+
+// evictAtOnce are the settings of a topic that keeps only its active segment on disk.
+var evictAtOnce = []string{"local.retention.bytes", "1", "retention.ms", "-1"}
+
+func (n *tieredNode) set(settings ...string) {
+	for pair := range slices.Chunk(settings, 2) {
+		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"}, pair[0], pair[1])
+	}
+}
+
+func (n *tieredNode) restart(fs vfs.FS, store objectstore.Store) {
+	n.testNode = runNode(n.t, fs, withStore(n.t, store))
+	n.p().Offsets() // opens the log
+}
+
+func (n *tieredNode) p() *replica.Partition { return n.partition("t", 0) }
+
+func (n *tieredNode) remote() *metadata.RemoteLog { return n.Image().Partition("t", 0).Remote }
+
+func (n *tieredNode) status() tier.Status {
+	s, _ := n.TierStatus()
+	return s
+}
+
+// write closes the active segment and appends two records of 100 bytes to the new one, so many times.
+func (n *tieredNode) write(segments int) {
+	n.t.Helper()
+	for range segments {
+		testkit.Check(n.t, n.RollTopic("t"))
+		for range 2 {
+			n.written = append(n.written, fmt.Sprintf("%0100d", len(n.written)))
+			mustAppend(n.t, n.p(), n.written[len(n.written)-1])
+		}
+	}
+}
+
+func rounds(n int) {
+	time.Sleep(time.Duration(n) * tierRound)
+	synctest.Wait()
+}
+
+// want checks the log start offset, the local one and the end of the remote log, and that all records can be read.
+func (n *tieredNode) want(start, localStart, remoteEnd int64) {
+	n.t.Helper()
+	got, _, _ := n.p().Offsets()
+	if got != start || n.p().LocalLogStartOffset() != localStart || n.remote().End != remoteEnd {
+		n.t.Fatalf("the log starts at %d, locally at %d, and is copied up to %d; want %d, %d, %d", got,
+			n.p().LocalLogStartOffset(), n.remote().End, start, localStart, remoteEnd)
+	}
+	if values := readBothTiers(n.t, n.p(), start); !slices.Equal(values, n.written[start:]) {
+		n.t.Fatalf("read %d records from %d on, want %d", len(values), start, len(n.written[start:]))
+	}
+}
+
+// wantNoGarbage checks that the store has exactly the segments that the metadata list.
+func (n *tieredNode) wantNoGarbage() {
+	n.t.Helper()
+	img := n.Image()
+	var listed []string
+	for t := range img.Topics() {
+		for _, s := range t.Partitions[0].Remote.From(0) {
+			listed = append(listed, s.Key(img.RemoteStoreID(), t.ID, 0))
+		}
+	}
+	if stored := n.store.segments(img); !slices.Equal(stored, listed) {
+		n.t.Fatalf("the store has\n%s\nand the metadata list\n%s", strings.Join(stored, "\n"), strings.Join(listed, "\n"))
+	}
+}
+
+func readBothTiers(t testing.TB, p *replica.Partition, from int64) (values []string) {
+	t.Helper()
+	for offset := from; ; {
+		r, err := p.ReadWait(t.Context(), replica.ReadRequest{Offset: offset, MaxBytes: 1 << 20, AtLeastOne: true,
+			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+		testkit.Check(t, err)
+		b := testkit.Must(metadata.AppendRecords(nil, r.Records))
+		if len(b) == 0 {
+			return values
+		}
+		for offset = r.Records.Next; len(b) > 0; {
+			h := testkit.Must(batch.ParseHeader(b))
+			testkit.Check(t, batch.EachRecord(b[:h.Size()], 8<<20, func(_ int, r batch.Record) error {
+				if !h.IsControl() {
+					values = append(values, string(r.Value))
+				}
+				return nil
+			}))
+			b = b[h.Size():]
+		}
+	}
+}

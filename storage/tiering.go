@@ -1,0 +1,292 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// This file has what tiered storage needs of the local log. The log doesn't know what has been copied: callers pass
+// that offset in.
+
+// SegmentInfo describes a segment, or its part from some offset on.
+type SegmentInfo struct {
+	// Base is the first offset and End the one after the last.
+	Base, End int64
+	Bytes     int64
+	// NewestMillis is the largest timestamp of the whole segment, or its creation time if it has none.
+	NewestMillis int64
+	Active       bool
+}
+
+// SegmentsFrom describes the segments with records at or after offset, oldest first.
+func (l *Log) SegmentsFrom(offset int64) (segments []SegmentInfo, err error) {
+	err = l.withView(func(v *view) error {
+		segments = nil
+		from := max(offset, v.start)
+		for i := v.floor(from); i < len(v.segments); i++ {
+			info, err := l.segmentInfo(v, i, from)
+			if err != nil {
+				return l.readError(v.segments[i], err)
+			}
+			if info.Bytes > 0 {
+				segments = append(segments, info)
+			}
+		}
+		return nil
+	})
+	return segments, err
+}
+
+func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err error) {
+	s := v.segments[i]
+	info = SegmentInfo{Base: max(s.base, from), End: v.endOf(i), Bytes: v.sizeOf(i), Active: i == len(v.segments)-1}
+	if info.Bytes == 0 || info.Base >= info.End {
+		return SegmentInfo{}, nil
+	}
+	if from > s.base {
+		h, err := s.acquire()
+		if err != nil {
+			return info, err
+		}
+		defer h.unref()
+		pos, err := s.position(h, info.Bytes, from)
+		if err != nil {
+			return info, err
+		}
+		info.Bytes -= pos
+	}
+	info.NewestMillis, err = l.maxTimestampMillis(v, i)
+	return info, err
+}
+
+// RetainLocal is Retain for a tiered log. It applies local.retention.ms and .bytes, and deletes only segments that end
+// at or below copied, or below the log start. If all other segments can go and the active one is due too, it is closed
+// so that it can be copied.
+func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int, err error) {
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.writable(); err != nil {
+		return 0, err
+	}
+	if err := l.removeScheduled(now); err != nil {
+		return 0, err
+	}
+	n, roll, err := l.localExcess(now, highWatermark, copied)
+	if err != nil {
+		return 0, err
+	}
+	if roll {
+		// If the disk has no space for a new segment, deleting the closed ones frees some.
+		if err := l.roll(now, l.view.Load().leo); err != nil && l.Err() != nil {
+			return 0, err
+		}
+	}
+	n = min(n, len(l.view.Load().segments)-1)
+	if n == 0 {
+		return 0, nil
+	}
+	deletedSegments, _, err = l.dropOldest(n, now+l.cfg.Load().FileDeleteDelayMillis)
+	return deletedSegments, err
+}
+
+// OutlivedLocal reports whether RetainLocal would delete or close a segment.
+func (l *Log) OutlivedLocal(now, highWatermark, copied int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.writable() != nil {
+		return false
+	}
+	n, roll, err := l.localExcess(now, highWatermark, copied)
+	return err == nil && (n > 0 || roll)
+}
+
+// localExcess returns how many of the oldest segments RetainLocal deletes, and whether it closes the active one.
+func (l *Log) localExcess(now, highWatermark, copied int64) (n int, roll bool, err error) {
+	v, cfg := l.view.Load(), l.cfg.Load().Tiering
+	if !cfg.Enabled { // the settings haven't arrived yet
+		return 0, false, nil
+	}
+	due, err := l.segmentsBeyond(now, highWatermark, cfg.LocalRetentionMillis, cfg.LocalRetentionBytes)
+	for n < due && v.endOf(n) <= max(copied, v.start) {
+		n++
+	}
+	return n, due == len(v.segments) && n >= due-1, err
+}
+
+// trimEpochs removes the leader epochs below a new log start, unless their records are still in the object store.
+func (l *Log) trimEpochs(start int64) {
+	if !l.cfg.Load().Tiering.Enabled {
+		l.epochs.truncateStart(start)
+	}
+}
+
+// ForgetEpochsBefore removes the leader epochs of a tiered log below start, the log start offset over both tiers.
+func (l *Log) ForgetEpochsBefore(start int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.writable() == nil {
+		l.epochs.truncateStart(min(start, l.view.Load().start))
+	}
+}
+
+// ResumeState is what a replica needs to begin its log at an offset without reading the records before it.
+type ResumeState struct {
+	// Epochs are the leader epochs of the records before the offset.
+	Epochs []EpochStart
+	// Producers is the producer snapshot at the offset, or nil if it is unknown.
+	Producers []byte
+}
+
+// resumeStateVersion is the first byte of an encoded ResumeState. The number of epochs follows as uint32, then each as
+// int32 and int64, then the snapshot.
+const resumeStateVersion = 1
+
+const resumeEpochSize = 4 + 8
+
+// ErrBadResumeState means that the bytes are no ResumeState.
+var ErrBadResumeState = errors.New("malformed producer and leader epoch state")
+
+// Encode returns the state as bytes.
+func (s ResumeState) Encode() []byte {
+	b := binary.BigEndian.AppendUint32([]byte{resumeStateVersion}, uint32(len(s.Epochs)))
+	for _, e := range s.Epochs {
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(b, uint32(e.Epoch)), uint64(e.StartOffset))
+	}
+	return append(b, s.Producers...)
+}
+
+// DecodeResumeState is the inverse of Encode. The result refers to b.
+func DecodeResumeState(b []byte) (ResumeState, error) {
+	var s ResumeState
+	if len(b) < 5 || b[0] != resumeStateVersion || int64(binary.BigEndian.Uint32(b[1:]))*resumeEpochSize > int64(len(b)-5) {
+		return s, ErrBadResumeState
+	}
+	n := binary.BigEndian.Uint32(b[1:])
+	previous := EpochStart{Epoch: -1, StartOffset: -1}
+	for b = b[5:]; n > 0; n, b = n-1, b[resumeEpochSize:] {
+		e := EpochStart{Epoch: int32(binary.BigEndian.Uint32(b)), StartOffset: int64(binary.BigEndian.Uint64(b[4:]))}
+		if e.Epoch <= previous.Epoch || e.StartOffset <= previous.StartOffset {
+			return ResumeState{}, fmt.Errorf("%w: leader epochs out of order", ErrBadResumeState)
+		}
+		s.Epochs, previous = append(s.Epochs, e), e
+	}
+	if len(b) == 0 {
+		return s, nil
+	}
+	if err := new(producerState).decode(b, 0, 0); err != nil {
+		return ResumeState{}, fmt.Errorf("%w: %w", ErrBadResumeState, err)
+	}
+	s.Producers = b
+	return s, nil
+}
+
+// StateAt returns the state at offset, which must be the end of a closed segment. If the producer snapshot there is
+// missing or corrupt, StateAt rebuilds it from the batches.
+func (l *Log) StateAt(offset int64) (state ResumeState, err error) {
+	for _, e := range l.epochs.load() {
+		if e.start < offset && e.epoch >= 0 {
+			state.Epochs = append(state.Epochs, EpochStart{Epoch: e.epoch, StartOffset: e.start})
+		}
+	}
+	err = l.withView(func(v *view) (err error) {
+		state.Producers, err = l.producersAt(v, offset)
+		return err
+	})
+	return state, err
+}
+
+func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
+	last := v.floor(offset) - 1
+	if last < 0 || v.endOf(last) != offset {
+		return nil, fmt.Errorf("%w: no closed segment of %s ends at %d", ErrOffsetOutOfRange, l.name, offset)
+	}
+	l.mu.Lock()
+	rewound, dir, now := l.rewound.Load(), l.dir, l.nowMillis
+	snapshots := slices.Clone(l.producers.snapshots)
+	p := &producerState{tp: l.tp, maxProducers: l.producers.maxProducers, expiryMillis: l.producers.expiryMillis}
+	l.mu.Unlock()
+	p.reset(v.segments[0].base)
+	for _, at := range slices.Backward(snapshots) {
+		if at > offset {
+			continue
+		}
+		b, err := readSnapshotFile(l.fs, dir+"/"+offsetFile(at, suffixSnapshot))
+		if err != nil || p.decode(b, at, now) != nil {
+			continue // an older one serves as well
+		}
+		if at == offset {
+			return b, nil
+		}
+		break
+	}
+	closed := &view{segments: v.segments[:last+1], start: v.start, leo: offset, size: v.sizeOf(last)}
+	if err := replayInto(l, p, closed, now, func(*segment, AbortedTxn) {}); err != nil {
+		return nil, l.readError(v.segments[last], err)
+	}
+	b := p.encode()
+	l.keepSnapshot(offset, b, rewound)
+	return b, nil
+}
+
+// keepSnapshot stores a rebuilt producer snapshot, so that the next one needs only one segment's batches. It does
+// nothing if the log was truncated since rewound was loaded.
+func (l *Log) keepSnapshot(offset int64, snapshot []byte, rewound int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.writable() != nil || l.rewound.Load() != rewound || offset < l.view.Load().segments[0].base {
+		return
+	}
+	err := vfs.WriteFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot), snapshot, false)
+	if i, listed := slices.BinarySearch(l.producers.snapshots, offset); err == nil && !listed {
+		l.producers.snapshots = slices.Insert(l.producers.snapshots, i, offset)
+	}
+}
+
+// ResetTo is Reset for a log that continues records which are elsewhere. The state is durable when it returns. The
+// epochs are written last: if a crash leaves the log without them, it may lack the producers too.
+func (l *Log) ResetTo(offset int64, state ResumeState) error {
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.writable(); err != nil {
+		return err
+	}
+	if err := l.restartLogged(offset); err != nil {
+		return err
+	}
+	if err := l.resume(offset, state); err != nil {
+		return l.failStop("restoring the producer state", err)
+	}
+	return nil
+}
+
+func (l *Log) resume(offset int64, state ResumeState) error {
+	if state.Producers != nil {
+		if err := l.producers.decode(state.Producers, offset, l.nowMillis); err != nil {
+			return err
+		}
+		if err := vfs.WriteFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot), state.Producers, true); err != nil {
+			return err
+		}
+		l.producers.snapshots = []int64{offset}
+	}
+	if err := l.fs.SyncDir(l.dir); err != nil {
+		return err
+	}
+	for _, e := range state.Epochs {
+		l.epochs.assign(e.Epoch, e.StartOffset)
+	}
+	if err := l.epochs.sync(l.fs); err != nil {
+		return err
+	}
+	return l.fs.SyncDir(l.dir)
+}
