@@ -1,23 +1,25 @@
-# Three brokers that are one cluster: `docker compose up`, then connect to localhost:9092, localhost:9192 and localhost:9292.
-# `docker compose run --rm kcat -L` asks from inside; `docker compose exec broker-1 /kbroker cluster status` shows how the cluster is.
+# A cluster of three brokers. Run `docker compose up`, then connect to localhost:9092, localhost:9192 and localhost:9292.
+# `docker compose run --rm kcat -L` connects from inside the Docker network.
+# `docker compose exec broker-1 /kbroker cluster status` shows the state of the cluster.
 # Each broker serves the same schema registry: http://localhost:8081, :8181 and :8281, or http://broker-1:8081 for containers.
 #
-# Each broker has two listeners: CLIENTS for the machine that runs docker, which is told localhost and the published port, and NETWORK for other containers.
-# Between themselves brokers use 9093 (replication, metadata) and 7946 (gossip), which aren't published.
+# Each broker has two listeners: CLIENTS advertises localhost and the published port to clients on the host, and
+# NETWORK is for other containers.
+# The inter-broker ports, 9093 (replication, metadata) and 7946 (gossip), aren't published.
 x-broker: &broker
   build: .
   restart: unless-stopped
-  stop_grace_period: 30s # time to hand leaders over
+  stop_grace_period: 30s # time for a controlled shutdown
   healthcheck:
     test: ["CMD", "/kbroker", "healthcheck"]
     interval: 2s
     timeout: 3s
     retries: 5
-    start_period: 60s # the first start waits for the others
+    start_period: 60s # at its first startup, a broker waits for the other two
 x-settings: &settings
   KBROKER_JOIN: broker-1:7946,broker-2:7946,broker-3:7946
   KBROKER_BOOTSTRAP_EXPECT: "3"
-  # Whoever knows it is one of the cluster: put another one into the environment or .env.
+  # Anyone who knows this key can join the cluster. Set your own in the environment or in .env.
   KBROKER_CLUSTER_KEY: ${KBROKER_CLUSTER_KEY:-only for trying it out}
   KBROKER_DATA_DIR: /data
   KBROKER_HTTP: 0.0.0.0:9644
@@ -52,7 +54,7 @@ services:
     ports: ["9292:9292", "127.0.0.1:9844:9644", "127.0.0.1:8281:8081"]
     volumes: ["data-3:/data"]
 
-  # A client: `docker compose run --rm kcat -L`, or with -P and -C.
+  # A client. Run `docker compose run --rm kcat -L` to list metadata, or use -P to produce and -C to consume.
   kcat:
     image: edenhill/kcat:1.7.1
     profiles: [client]

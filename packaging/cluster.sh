@@ -1,18 +1,20 @@
 #!/usr/bin/env bash
-# Three brokers as processes on this machine's loopback: `packaging/cluster.sh up` starts those that don't run and says where clients connect, `down` stops
-# them. Data, logs and process ids are in ./kbroker-cluster (KBROKER_CLUSTER_DIR); what is there goes on where it was. `make cluster` and `make cluster-down` call this.
+# Runs three brokers as local processes on loopback. `make cluster` and `make cluster-down` call this script.
+#   packaging/cluster.sh up     starts the brokers that aren't running, and prints the bootstrap servers
+#   packaging/cluster.sh down   stops them
+# Data, logs and PID files are in ./kbroker-cluster (KBROKER_CLUSTER_DIR). Existing data is reused.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 bin=${KBROKER_BIN:-$PWD/bin/kbroker}
 dir=${KBROKER_CLUSTER_DIR:-./kbroker-cluster}
 nodes=(1 2 3)
-limit=60 # seconds that a start or a stop may take
+limit=60 # timeout for startup and shutdown, in seconds
 
-# Broker n has kafka 9092, 9192, 9292; internal 9093, 9193, 9293; gossip 7946, 8046, 8146; HTTP 9644, 9744, 9844.
+# Ports of brokers 1 to 3: Kafka 9092, 9192, 9292; internal 9093, 9193, 9293; gossip 7946, 8046, 8146; HTTP 9644, 9744, 9844.
 port() { echo $(($1 + ($2 - 1) * 100)); }
 http() { echo "127.0.0.1:$(port 9644 "$1")"; }
 
-each() { # each FORMAT-FUNCTION: its words for all nodes, with commas
+each() { # each FUNCTION: prints the function's output for every node, separated by commas
 	local all=() n
 	for n in "${nodes[@]}"; do all+=("$("$1" "$n")"); done
 	local IFS=,
@@ -21,7 +23,7 @@ each() { # each FORMAT-FUNCTION: its words for all nodes, with commas
 kafka_address() { echo "localhost:$(port 9092 "$1")"; }
 gossip_address() { echo "127.0.0.1:$(port 7946 "$1")"; }
 
-# running N: its process id, if its process is there and is ours.
+# running N: prints the PID of broker N if it is running and was started by this script.
 running() {
 	local pid
 	pid=$(cat "$dir/$1.pid" 2>/dev/null) || return 1
@@ -29,25 +31,26 @@ running() {
 	echo "$pid"
 }
 
-# all_run ends the script if one of them has ended. It comes before each look at their health: at a port that one couldn't have another broker may answer.
+# all_run exits the script if a broker has exited. It runs before each health check, because a broker may have failed to
+# bind its port, and an unrelated broker on that port would pass the check.
 all_run() {
 	local n
-	for n in "${nodes[@]}"; do kill -0 "$(cat "$dir/$n.pid")" 2>/dev/null || give_up "$n" "has ended"; done
+	for n in "${nodes[@]}"; do kill -0 "$(cat "$dir/$n.pid")" 2>/dev/null || give_up "$n" "has exited"; done
 }
 give_up() { # N WHY
-	echo "broker $1 $2; the end of $dir/$1.log:" >&2
+	echo "broker $1 $2; last lines of $dir/$1.log:" >&2
 	tail -n 5 "$dir/$1.log" >&2
-	echo "make cluster-down stops the others" >&2
+	echo "Run make cluster-down to stop the other brokers" >&2
 	exit 1
 }
 
 up() {
-	[[ -x $bin ]] || { echo "there is no $bin: make build makes it" >&2; exit 1; }
+	[[ -x $bin ]] || { echo "$bin does not exist. Run make build first" >&2; exit 1; }
 	mkdir -p "$dir"
 	local n pid
 	for n in "${nodes[@]}"; do
 		if pid=$(running "$n"); then
-			echo "broker $n runs already, as process $pid"
+			echo "broker $n is already running (PID $pid)"
 			continue
 		fi
 		nohup "$bin" --node-id "$n" --data-dir "$dir/$n" --listen "$(kafka_address "$n")" --http "$(http "$n")" \
@@ -64,10 +67,10 @@ up() {
 	done
 	all_run
 	echo "bootstrap.servers=$(each kafka_address)"
-	echo "see how it is: $bin cluster status --http $(http 1); logs: $dir/N.log; stop it: make cluster-down"
+	echo "status: $bin cluster status --http $(http 1); logs: $dir/N.log; to stop: make cluster-down"
 }
 
-# down stops all at once: a cluster that ends as a whole hands nothing over.
+# down stops all brokers at the same time, so that none waits to transfer leadership.
 down() {
 	local n pid end
 	for n in "${nodes[@]}"; do
@@ -77,7 +80,7 @@ down() {
 	for n in "${nodes[@]}"; do
 		[[ -e $dir/$n.pid ]] || continue
 		while running "$n" >/dev/null; do
-			((SECONDS <= end)) || { echo "broker $n (process $(cat "$dir/$n.pid")) doesn't stop; see $dir/$n.log" >&2; exit 1; }
+			((SECONDS <= end)) || { echo "broker $n (PID $(cat "$dir/$n.pid")) did not stop; see $dir/$n.log" >&2; exit 1; }
 			sleep 0.05
 		done
 		rm -f "$dir/$n.pid"

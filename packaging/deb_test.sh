@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tries a .deb as a person does: installs it, starts it by its unit, uses it, kills it, upgrades, removes and purges it.
-# deb_test.sh NEW.deb [OLD.deb]   It changes the machine that it runs on, so use one that is thrown away.
+# Tests a .deb end to end: installs it, starts the service, uses and kills the broker, then upgrades, removes and purges it.
+# deb_test.sh NEW.deb [OLD.deb]   It modifies the system, so run it on a disposable machine.
 set -euo pipefail
 new=$1 old=${2:-$1}
 export DEBIAN_FRONTEND=noninteractive

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Builds what a release consists of into dist/: an archive and a list of components (SBOM) for each system, packages for
-# Linux, and checksums. The names have no version, so that links to the newest release stay the same.
+# Builds the release artifacts into dist/: an archive and a software bill of materials (SBOM) for each system, packages for
+# Linux, and checksums. File names contain no version, so that links to the latest release are stable.
 #
-# The version is that of the commit, as Go sees it: the tag, or a pseudo-version. The same commit makes the same files.
-# DIST_SYSTEMS="linux/amd64 ..." builds for some systems only.
+# The version is the commit's tag, or else its Go pseudo-version. Building the same commit produces identical files.
+# DIST_SYSTEMS="linux/amd64 ..." builds only for the listed systems.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 umask 022
@@ -20,7 +20,7 @@ kafka_tools="kafka-acls kafka-avro-console-consumer kafka-avro-console-producer 
 for tool in go git gzip; do
   command -v $tool >/dev/null || { echo "make dist needs $tool" >&2; exit 1; }
 done
-git rev-parse --verify --quiet HEAD >/dev/null || { echo "make dist needs a git clone: the version is the commit's" >&2; exit 1; }
+git rev-parse --verify --quiet HEAD >/dev/null || { echo "make dist needs a git clone, because the version is derived from the commit" >&2; exit 1; }
 
 export CGO_ENABLED=0 GOFLAGS=-trimpath SOURCE_DATE_EPOCH
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
@@ -29,12 +29,12 @@ trap 'rm -rf "$work"' EXIT
 rm -rf dist
 mkdir -p dist "$work/bin" "$work/completions" "$work/man" "$work/links"
 
-# Programs for this machine. The other systems' variables would be theirs, too.
+# Build the tools that run on this machine first, before GOOS and GOARCH are set for cross-compilation.
 go build -o "$work/bin/" ./packaging/archive
 GOBIN=$work/bin go install $nfpm
 GOBIN=$work/bin go install $cyclonedx
 
-# licenses prints those of the modules that the program consists of: most ask for it.
+# licenses prints the licenses of the modules in the binary. Most of them require this.
 licenses() {
   printf '== Go\n\n'
   cat "$(go env GOROOT)/LICENSE"
@@ -63,7 +63,7 @@ done
 
 for system in $systems; do
   export GOOS=${system%/*} GOARCH=${system#*/}
-  # The names that uname prints, so that one command finds the right archive.
+  # Use the names that uname prints, so that one download command works on every system.
   case $system in
   linux/amd64) name=Linux_x86_64 ;;
   linux/arm64) name=Linux_aarch64 ;;
@@ -71,7 +71,7 @@ for system in $systems; do
   darwin/arm64) name=Darwin_arm64 ;;
   windows/amd64) name=Windows_x86_64 ;;
   windows/arm64) name=Windows_arm64 ;;
-  *) echo "DIST_SYSTEMS: $system is no system that kbroker is released for" >&2; exit 1 ;;
+  *) echo "DIST_SYSTEMS: $system is not a supported release target" >&2; exit 1 ;;
   esac
   files=$work/$name
   mkdir "$files"
@@ -90,7 +90,7 @@ for system in $systems; do
   if [ "$GOOS" = linux ]; then
     gzip -9n "$files"/man/*
     cp -R "$work/links" "$files"
-    # A pre-release is older than its release: 1.2.0~rc.1.
+    # The tilde sorts a pre-release before its release: 1.2.0~rc.1.
     PACKAGE_VERSION=$(sed 's/^v//; s/-/~/; s/-/./g' <<<"$version")
     export PACKAGE_VERSION ARCH=$GOARCH FILES=$files
     "$work/bin/nfpm" package --config packaging/nfpm.yaml --packager deb --target "dist/kbroker_$GOARCH.deb"

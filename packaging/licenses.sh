@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the licences of the modules that the program consists of, for GOOS and GOARCH: most ask for it.
+# Prints the licenses of the modules in the binary for GOOS and GOARCH. Most of them require this.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 printf '== Go\n\n'

@@ -1,4 +1,4 @@
-# The .deb and the .rpm, made by dist.sh, which sets the variables.
+# The nfpm configuration for the .deb and .rpm packages. dist.sh sets the variables.
 name: kbroker
 arch: ${ARCH}
 version: ${PACKAGE_VERSION}
@@ -8,9 +8,9 @@ maintainer: The kbroker project <https://github.com/kbroker/kbroker>
 homepage: https://github.com/kbroker/kbroker
 license: Apache-2.0
 description: |-
-  A small, fast broker that speaks Kafka's protocol
+  A small, fast Kafka-compatible broker
   Kafka's clients and tools work with it unchanged. It needs no JVM and no other
-  service, and runs alone or as a cluster of three or more.
+  service, and runs as a single broker or as a cluster of three or more.
 contents:
   - {src: "${FILES}/kbroker", dst: /usr/bin/kbroker, expand: true, file_info: {mode: 0755}}
   - {src: packaging/kbroker.service, dst: /usr/lib/systemd/system/kbroker.service, file_info: {mode: 0644}}
@@ -40,7 +40,7 @@ scripts:
 deb:
   predepends: [passwd]
 rpm:
-  summary: A small, fast broker that speaks Kafka's protocol
+  summary: A small, fast Kafka-compatible broker
   buildhost: localhost
 overrides:
   rpm:

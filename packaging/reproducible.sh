@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the release of the last commit twice, in two folders, and compares the files. The second time, everything is
+# Builds the release of the last commit twice, in two directories, and compares the files. The second time, everything is
 # compiled again. DIST_SYSTEMS="linux/amd64" makes it quicker.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -10,4 +10,4 @@ git clone --quiet . "$work/another/folder/kbroker"
 "$work/one/kbroker/packaging/dist.sh"
 GOCACHE=$work/cache "$work/another/folder/kbroker/packaging/dist.sh"
 diff "$work/one/kbroker/dist/SHA256SUMS" "$work/another/folder/kbroker/dist/SHA256SUMS"
-echo "both builds are the same, byte for byte"
+echo "both builds are identical"

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -113,8 +115,11 @@ func send(cfg *config.Config, request *http.Request, limit int64) (status int, b
 		TLSClientConfig: askingTLS(cfg, request.URL.Host)}}
 	response, err := client.Do(request)
 	if errors.Is(err, io.EOF) {
-		return 0, nil, fmt.Errorf(
-			"%s does not speak HTTP. Use the broker's HTTP port, 9644 by default, not its Kafka port", request.URL.Host)
+		return 0, nil, fmt.Errorf("%s closed the connection without a response. Either the broker has exited, or this "+
+			"is its Kafka port. Use the broker's HTTP port, 9644 by default", request.URL.Host)
+	}
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		return 0, nil, fmt.Errorf("%w. To trust the broker's CA, set SSL_CERT_FILE to its certificate file", err)
 	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("no response from the broker: %w", err)
@@ -122,6 +127,10 @@ func send(cfg *config.Config, request *http.Request, limit int64) (status int, b
 	defer response.Body.Close()
 	if body, err = io.ReadAll(io.LimitReader(response.Body, limit)); err != nil {
 		return 0, nil, fmt.Errorf("no response from the broker: %w", err)
+	}
+	// This is how Go's HTTPS server responds to a plaintext request.
+	if response.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS server")) {
+		return 0, nil, fmt.Errorf("%s requires TLS. Pass --http-tls", request.URL.Host)
 	}
 	return response.StatusCode, body, nil
 }

@@ -130,11 +130,14 @@ func TestClusterStatus_refusals(t *testing.T) {
 	// This server closes the connection, as a Kafka port does.
 	kafka := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer kafka.Close()
+	secure := httptest.NewTLSServer(http.NotFoundHandler())
+	defer secure.Close()
 	for _, c := range []struct {
 		name, address, errOut string
 		code                  int
 	}{
 		{"the port of Kafka's clients", kafka.Listener.Addr().String(), "9644 by default", 1},
+		{"a TLS port without --http-tls", secure.Listener.Addr().String(), "requires TLS. Pass --http-tls", 1},
 		{"not up yet", serveCluster(t, http.StatusServiceUnavailable, httpapi.ClusterStatus{}), "responded with 503", 1},
 		{"nobody there", gone, "no response", 1},
 		{"something else", "--http=" + other.Listener.Addr().String(), "is not a kbroker", 1},

@@ -1,5 +1,5 @@
-// Command archive packs a folder: archive OUT.tar.gz FOLDER, or OUT.zip. The same files make the same archive, whatever
-// the folder is called and whenever they were written: their time is SOURCE_DATE_EPOCH.
+// Command archive packs a directory into a tar.gz or zip file: archive OUT.tar.gz DIR. The result is reproducible: it
+// doesn't depend on the directory's name, and all modification times are set to SOURCE_DATE_EPOCH.
 package main
 
 import (
@@ -42,7 +42,7 @@ func run(args []string) error {
 	return errors.Join(write(out, os.DirFS(args[1]), time.Unix(seconds, 0).UTC()), out.Close())
 }
 
-// mode returns the permissions in the archive. They don't depend on the umask of whoever builds.
+// mode returns a file's permissions in the archive, which don't depend on the umask of the build machine.
 func mode(d fs.DirEntry) (fs.FileMode, error) {
 	info, err := d.Info()
 	if err != nil {
@@ -54,9 +54,9 @@ func mode(d fs.DirEntry) (fs.FileMode, error) {
 	return 0o644, nil
 }
 
-// files calls add for each file in the folder, in the order of their names.
-func files(folder fs.FS, add func(name string, mode fs.FileMode, content []byte) error) error {
-	return fs.WalkDir(folder, ".", func(name string, d fs.DirEntry, err error) error {
+// files calls add for each file in the directory, sorted by name.
+func files(dir fs.FS, add func(name string, mode fs.FileMode, content []byte) error) error {
+	return fs.WalkDir(dir, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -64,7 +64,7 @@ func files(folder fs.FS, add func(name string, mode fs.FileMode, content []byte)
 		if err != nil {
 			return err
 		}
-		content, err := fs.ReadFile(folder, name)
+		content, err := fs.ReadFile(dir, name)
 		if err != nil {
 			return err
 		}
@@ -72,13 +72,13 @@ func files(folder fs.FS, add func(name string, mode fs.FileMode, content []byte)
 	})
 }
 
-func writeTar(out io.Writer, folder fs.FS, modified time.Time) error {
+func writeTar(out io.Writer, dir fs.FS, modified time.Time) error {
 	compressed, err := gzip.NewWriterLevel(out, gzip.BestCompression)
 	if err != nil {
 		return err
 	}
 	w := tar.NewWriter(compressed)
-	err = files(folder, func(name string, mode fs.FileMode, content []byte) error {
+	err = files(dir, func(name string, mode fs.FileMode, content []byte) error {
 		header := &tar.Header{Name: name, Mode: int64(mode), Size: int64(len(content)), ModTime: modified}
 		if err := w.WriteHeader(header); err != nil {
 			return err
@@ -89,9 +89,9 @@ func writeTar(out io.Writer, folder fs.FS, modified time.Time) error {
 	return errors.Join(err, w.Close(), compressed.Close())
 }
 
-func writeZip(out io.Writer, folder fs.FS, modified time.Time) error {
+func writeZip(out io.Writer, dir fs.FS, modified time.Time) error {
 	w := zip.NewWriter(out)
-	err := files(folder, func(name string, mode fs.FileMode, content []byte) error {
+	err := files(dir, func(name string, mode fs.FileMode, content []byte) error {
 		header := &zip.FileHeader{Name: name, Method: zip.Deflate, Modified: modified}
 		header.SetMode(mode)
 		entry, err := w.CreateHeader(header)

@@ -14,18 +14,18 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// pack archives a folder that has a program and a text.
+// pack archives a directory that has a program and a text.
 func pack(t *testing.T, name string, written time.Time) []byte {
 	t.Helper()
-	folder, out := t.TempDir(), filepath.Join(t.TempDir(), name)
+	dir, out := t.TempDir(), filepath.Join(t.TempDir(), name)
 	for file, mode := range map[string]os.FileMode{"program": 0o700, "docs/text": 0o600} {
-		path := filepath.Join(folder, file)
+		path := filepath.Join(dir, file)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(file), mode),
 			os.Chtimes(path, written, written)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	testkit.Check(t, run([]string{out, folder}))
+	testkit.Check(t, run([]string{out, dir}))
 	archive, err := os.ReadFile(out)
 	testkit.Check(t, err)
 	return archive

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs Helm for the tests: the machine's, or conda-forge's, which micromamba puts into .cache/helm. Exits with 3 if
-# there is neither.
+# Runs Helm for the tests. Without an installed helm, micromamba installs conda-forge's into .cache/helm. The exit code is
+# 3 if neither helm nor micromamba is available.
 set -euo pipefail
 own=$(cd "$(dirname "$0")/../.." && pwd)/.cache/helm
 if command -v helm >/dev/null; then exec helm "$@"; fi

@@ -1,4 +1,4 @@
-# A whole configuration of Alertmanager. Put in your own receiver: a webhook, mail, a chat or a pager.
+# A complete Alertmanager configuration. Replace the receiver with your own: a webhook, email, chat or pager.
 route:
   receiver: operators
   group_by: [job, alertname]

@@ -1,4 +1,4 @@
-# A whole configuration of Prometheus for one cluster. Put in the brokers' addresses.
+# A complete Prometheus configuration for one cluster. Replace the targets with your brokers' addresses.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

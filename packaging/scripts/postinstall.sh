@@ -1,6 +1,6 @@
 #!/bin/sh
-# Has a running broker continue with the new version. A new installation doesn't start by itself: its settings may have
-# to say first that it is one of a cluster.
+# Restarts a running broker with the new version. After a fresh installation the service isn't started, because a broker
+# that will join a cluster must be configured first.
 set -e
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload

@@ -1,5 +1,5 @@
-// Generate writes Grafana's dashboard: go -C packaging/monitoring/generate run . It is a module of its own, so that
-// kbroker doesn't depend on Grafana's types.
+// Generate writes the Grafana dashboard: go -C packaging/monitoring/generate run . It is a separate module, so that
+// kbroker doesn't depend on Grafana's SDK.
 package main
 
 import (
@@ -34,7 +34,7 @@ func source() common.DataSourceRef {
 	return common.DataSourceRef{Type: new("prometheus"), Uid: new("${datasource}")}
 }
 
-// build returns the dashboard's file.
+// build returns the content of dashboard.json.
 func build() ([]byte, error) {
 	board := dashboard.NewDashboardBuilder("kbroker") //nolint:staticcheck // older Grafanas can't read its successor
 	board.Uid("kbroker").Tags([]string{"kbroker", "kafka"}).Refresh("30s").Time("now-3h", "now").
