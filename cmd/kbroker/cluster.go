@@ -48,7 +48,7 @@ func (p program) clusterStatusCommand() *cobra.Command {
 		Short: "Show the brokers, the controller and unhealthy partitions",
 		Args:  oneAddress,
 		Long: "Show the brokers, the controller, the metadata quorum, and the partitions that are under-replicated, under " +
-			"min.insync.replicas or offline, as seen by the broker at the HTTP address HOST:PORT or --http.\\n\\nThe exit code " +
+			"min.insync.replicas or offline, as seen by the broker at the HTTP address HOST:PORT or --http.\n\nThe exit code " +
 			"is 0 if the cluster is healthy. Otherwise it is 1, and the problems are printed to standard error.",
 		Example: "  kbroker cluster status\n  kbroker cluster status broker-2:9644 --json",
 		RunE: func(cmd *cobra.Command, args []string) error {

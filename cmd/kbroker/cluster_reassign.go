@@ -27,9 +27,9 @@ const (
 )
 
 // reassignHelp is appended to the help of all commands that reassign partitions.
-const reassignHelp = "\\n\\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
+const reassignHelp = "\n\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
 	"continue. It finds the cluster through the HTTP address HOST:PORT or --http. If clients must authenticate, it " +
-	"uses SCRAM with the credentials from --user or --user-file, or the client properties in --command-config.\\n\\nThe " +
+	"uses SCRAM with the credentials from --user or --user-file, or the client properties in --command-config.\n\nThe " +
 	"exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
 
 func (p program) clusterSpreadCommand() *cobra.Command {

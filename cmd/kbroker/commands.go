@@ -38,7 +38,7 @@ func oneLine(err error) string {
 }
 
 const rootDescription = "kbroker is a small, fast broker that implements the Kafka protocol. Without a command, it " +
-	"runs the broker.\\n\\nEvery flag and every Kafka broker property can also be set as an environment variable, such " +
+	"runs the broker.\n\nEvery flag and every Kafka broker property can also be set as an environment variable, such " +
 	"as KBROKER_DATA_DIR for --data-dir or KAFKA_LOG_RETENTION_MS for log.retention.ms. Flags override environment " +
 	"variables, which override --config."
 
@@ -179,7 +179,7 @@ func (p program) configCommand() *cobra.Command {
 		Use: "config", Short: "Print the effective configuration, or manage dynamic configs", Args: noArguments,
 		Long: "Print the configuration that a broker would have with the same flags and environment, and the source of " +
 			"each value. If kbroker was installed from a deb or rpm package and no flags or environment variables are set, " +
-			"print the configuration of its systemd service.\\n\\nThe subcommands describe and change the dynamic " +
+			"print the configuration of its systemd service.\n\nThe subcommands describe and change the dynamic " +
 			"configuration of a running cluster.",
 		Example: "  kbroker config --config server.properties\n  kbroker config --running --all\n" +
 			"  kbroker config set topic orders retention.ms=3600000",

@@ -109,7 +109,7 @@ func (r *run) printPlan(st *state, moves []balance.Move) error {
 	}
 	fmt.Fprintf(w, "\n%s\n", r.summary(moves))
 	if len(st.moving) > 0 {
-		fmt.Fprintf(w, "The plan assumes that the %s in progress will complete.\\n",
+		fmt.Fprintf(w, "The plan assumes that the %s in progress will complete.\n",
 			text.Counted(len(st.moving), "reassignment"))
 	}
 	return w.Flush()

@@ -108,10 +108,10 @@ func (s *spreader) printTopics(st *state, moves []balance.Move, raised []string)
 		byTopic[m.Topic] = append(byTopic[m.Topic], m)
 	}
 	names := slices.Sorted(maps.Keys(byTopic))
-	s.printf("New topics get %s and min.insync.replicas %d.\\n", text.Counted(s.replicas, "replica"), s.minISR)
+	s.printf("New topics get %s and min.insync.replicas %d.\n", text.Counted(s.replicas, "replica"), s.minISR)
 	if len(names) == 0 {
 		if len(st.moving) == 0 {
-			s.printf("Existing topics need no change.\\n")
+			s.printf("Existing topics need no change.\n")
 		}
 		return nil
 	}

@@ -115,7 +115,7 @@ func run(ctx context.Context, name string, args []string, io IO) int {
 	t, here := tools()[name]
 	if !here {
 		fmt.Fprintf(io.Err, "%s: kbroker doesn't have this tool; use the one from the Kafka distribution, which works with "+
-			"kbroker\\n", name)
+			"kbroker\n", name)
 		return 1
 	}
 	c := &call{IO: io, name: name, ctx: ctx}
@@ -162,7 +162,7 @@ func (t tool) start(c *call, args []string) (err error) {
 		if i := indexOf(known, word); i >= 0 && !known[i].takes() && slices.Contains(lastValueWins, c.name) {
 			c.arguments[word] = []string{""} // these tools take their subcommand after the connection options
 		} else if word != "" { // "" comes from an empty shell variable
-			fmt.Fprintf(c.Err, "%q is ignored: it is not the argument of an option\\n", word)
+			fmt.Fprintf(c.Err, "%q is ignored: it is not the argument of an option\n", word)
 		}
 	}
 	if c.has("version") {

@@ -40,7 +40,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "consume TOPIC", Short: "Print the records of a topic", Args: cobra.ExactArgs(1),
 		Long: "Print a topic's records up to the end offsets that it had when the command started, then exit. If the " +
 			"command cannot reach these offsets, the exit code is 1. With --follow, it keeps waiting for new " +
-			"records.\\n\\nKeys and values that have a schema ID are decoded and printed as JSON.",
+			"records.\n\nKeys and values that have a schema ID are decoded and printed as JSON.",
 		Example: "  kbroker consume orders\n  kbroker consume orders --from 10m --json\n" +
 			"  kbroker consume orders --group billing --follow",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
