@@ -1,4 +1,5 @@
-// Package packaging has what releases are made with (dist.sh). Its tests check that the packages' files fit together.
+// Package packaging contains the files from which dist.sh builds a release. Its tests check that these files are
+// consistent.
 package packaging
 
 import (
@@ -17,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// content is a file of the packages.
+// content describes a file in the .deb and .rpm packages.
 type content struct {
 	Src  string `yaml:"src"`
 	Dst  string `yaml:"dst"`

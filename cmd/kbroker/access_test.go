@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-func TestClusterSpread_logs_in(t *testing.T) {
+func TestClusterSpread_authenticates(t *testing.T) {
 	dir := t.TempDir()
 	b := kbrokertest.Start(t, kbrokertest.Dir(dir), kbrokertest.Flag("tls", "true"),
 		kbrokertest.Flag("user", "admin:xyzzy", "bob:bob"), kbrokertest.Set("connection.failed.authentication.delay.ms", "0"))
@@ -56,7 +56,7 @@ func TestClusterSpread_logs_in(t *testing.T) {
 	}
 }
 
-func TestAccess_goes_to_listeners_that_it_can_use(t *testing.T) {
+func TestAccess_selects_listeners_that_match_its_security_settings(t *testing.T) {
 	status := httpapi.ClusterStatus{Node: 2, Nodes: []httpapi.NodeStatus{
 		{ID: 1, Endpoints: []string{"PLAINTEXT://a:1", "SASL_PLAINTEXT://a:2", "CLIENTS://a:3"}},
 		{ID: 2, Endpoints: []string{"PLAINTEXT://b:1", "SASL_PLAINTEXT://b:2", "CLIENTS://b:3"}}}}

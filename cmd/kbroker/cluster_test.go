@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// serveCluster starts a server that answers /cluster, and returns the flag that names it.
+// serveCluster starts a server that serves /cluster, and returns the --http flag for it.
 func serveCluster(t *testing.T, code int, status httpapi.ClusterStatus) string {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -54,7 +54,7 @@ func wantLines(t *testing.T, out string, want ...string) {
 	}
 }
 
-func TestClusterStatus_shows_a_cluster_that_is_well(t *testing.T) {
+func TestClusterStatus_shows_a_healthy_cluster(t *testing.T) {
 	r := execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, wellCluster()))
 	if r.code != 0 || r.errOut != "" {
 		t.Errorf("exit code %d, %s", r.code, r.errOut)
@@ -72,7 +72,7 @@ func TestClusterStatus_shows_a_cluster_that_is_well(t *testing.T) {
 	}
 }
 
-func TestClusterStatus_shows_controllers_that_are_no_brokers(t *testing.T) {
+func TestClusterStatus_shows_dedicated_controllers(t *testing.T) {
 	s := wellCluster()
 	s.Controller, s.Node, s.Quorum.Observers = 5, 5, nil
 	s.Nodes = append(s.Nodes, httpapi.NodeStatus{ID: 5, ControllerOnly: true, State: "active", Role: "controller",
@@ -93,7 +93,7 @@ func TestClusterStatus_shows_warnings_and_the_backup_without_failing(t *testing.
 	}
 }
 
-func TestClusterStatus_says_what_is_wrong_and_fails(t *testing.T) {
+func TestClusterStatus_reports_problems_and_fails(t *testing.T) {
 	s := wellCluster()
 	s.Healthy, s.Problems, s.Controller = false, []string{"broker 2 is fenced", "there is no controller"}, -1
 	for i := range int32(partitionsShown + 1) {
@@ -119,7 +119,7 @@ func TestClusterStatus_says_what_is_wrong_and_fails(t *testing.T) {
 	}
 }
 
-func TestClusterStatus_refusals(t *testing.T) {
+func TestClusterStatus_errors(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	gone := "--http=" + server.Listener.Addr().String()
 	server.Close()
@@ -155,7 +155,7 @@ func TestClusterStatus_refusals(t *testing.T) {
 	}
 }
 
-func TestClusterStatus_shows_what_other_machines_say_as_text(t *testing.T) {
+func TestClusterStatus_escapes_text_from_other_nodes(t *testing.T) {
 	status := wellCluster()
 	status.Nodes[1].Rack = "a\x1b[2J\nb"
 	if r := execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, status)); !strings.Contains(r.out,

@@ -53,7 +53,7 @@ func execute(t *testing.T, err error, args ...string) result {
 			log.Info("running")
 			return err
 		}}
-	r.code = p.main(t.Context(), append([]string{}, args...)) // for nil, cobra would take those of the test
+	r.code = p.main(t.Context(), append([]string{}, args...)) // with nil, cobra would use the test's arguments
 	r.out, r.errOut = out.String(), errOut.String()
 	return r
 }
@@ -64,7 +64,7 @@ func TestMain_exit_codes(t *testing.T) {
 		err    error
 		args   []string
 		code   int
-		errOut string // part of what is on standard error
+		errOut string // a substring of standard error
 	}{
 		{"a clean stop", nil, []string{"--data-dir=memory:"}, 0, ""},
 		{"a broker that fails", errors.New("listen: the address is in use"), []string{"--data-dir=memory:"}, 1,
@@ -91,7 +91,7 @@ func TestMain_exit_codes(t *testing.T) {
 	}
 }
 
-func TestRun_hands_its_settings_to_the_broker(t *testing.T) {
+func TestRun_passes_its_settings_to_the_broker(t *testing.T) {
 	r := execute(t, nil, "--data-dir=memory:", "--topic=a:3", "--log-format=json")
 	if r.ran == nil || !r.ran.InMemory() || len(r.ran.Topics) != 1 {
 		t.Fatalf("the broker ran with %+v", r.ran)
@@ -106,7 +106,7 @@ func TestRun_hands_its_settings_to_the_broker(t *testing.T) {
 	}
 }
 
-func TestRun_keeps_the_heap_below_what_the_machine_has(t *testing.T) {
+func TestRun_limits_the_heap_to_the_available_memory(t *testing.T) {
 	limit, _ := config.MachineMemory()
 	if limit == 0 {
 		t.Skip("this machine doesn't say how much memory it has")

@@ -12,7 +12,7 @@ func TestWhenIdle(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		calls := 0
 		go whenIdle(ctx, func() { calls++ })
-		time.Sleep(3 * idleInterval) // by the test's clock: the process uses next to no CPU time meanwhile
+		time.Sleep(3 * idleInterval) // simulated time, which uses almost no CPU
 		synctest.Wait()
 		if calls != 3 {
 			t.Errorf("%d calls in three idle intervals", calls)
@@ -31,7 +31,7 @@ func TestIdle(t *testing.T) {
 		want bool
 	}{
 		{idleInterval / 100, true}, // heartbeats
-		{idleInterval / 20, false}, // some hundred records a second
+		{idleInterval / 20, false}, // a few hundred records per second
 	} {
 		if got := idle(c.used); got != c.want {
 			t.Errorf("%v of CPU time in %v: idle is %v", c.used, idleInterval, got)

@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// systemd returns the socket at which a service manager hears from its services.
+// systemd returns a socket that plays the role of systemd's NOTIFY_SOCKET.
 func systemd(t *testing.T) *net.UnixConn {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "notify")
@@ -25,14 +25,14 @@ func systemd(t *testing.T) *net.UnixConn {
 	return manager
 }
 
-// heard returns the next message.
+// heard returns the next notification.
 func heard(manager *net.UnixConn) string {
 	state := make([]byte, 100)
 	n, _ := manager.Read(state)
 	return string(state[:n])
 }
 
-// TestAnnounce: who waits for a broker is told once, in the words that it waits for.
+// TestAnnounce checks that readiness is announced once, with the text of --ready-text and through systemd.
 func TestAnnounce(t *testing.T) {
 	manager := systemd(t)
 	cfg, err := config.New(config.Given{Own: map[string][]string{"ready-text": {"Kafka Server started, at last"}}})

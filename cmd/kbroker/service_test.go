@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// Whatever this machine has installed, tests see no service but their own.
+// Hide any kbroker service that is installed on this machine from the tests.
 func init() { serviceDir = filepath.Join(os.TempDir(), "kbroker-has-no-service") }
 
 // installService writes the files of a service.
@@ -47,7 +47,7 @@ func TestService_has_the_settings_of_the_packaged_unit(t *testing.T) {
 	}
 }
 
-func TestConfig_shows_the_files_of_a_service_that_does_not_answer(t *testing.T) {
+func TestConfig_shows_the_files_of_an_unresponsive_service(t *testing.T) {
 	installService(t, "num.partitions=7\nnum.partitons=8\n", "KBROKER_HTTP=off\n")
 	r := execute(t, nil, "config")
 	wantLines(t, r.out, "profile production environment KBROKER_PROFILE", "http off environment KBROKER_HTTP")
@@ -63,7 +63,7 @@ func TestConfig_shows_the_files_of_a_service_that_does_not_answer(t *testing.T) 
 	}
 }
 
-func TestConfig_asks_the_service_as_its_first_user(t *testing.T) {
+func TestConfig_queries_the_service_as_its_first_user(t *testing.T) {
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "alice" || password != "p@ss/word" {
 			w.WriteHeader(http.StatusUnauthorized)

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-func TestSignals_of_one_second_are_one_wish(t *testing.T) {
+func TestSignals_within_one_second_count_as_one(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signals, insisted := make(chan os.Signal, 2), make(chan os.Signal, 1)
 		go func() { insisted <- awaitSecondSignal(signals) }()
 		for _, after := range []time.Duration{0, 100 * time.Millisecond, 600 * time.Millisecond, 300 * time.Millisecond} {
-			// The delays of the timeout command, of Ctrl-C under make, and of a slow machine.
+			// Typical delays of a duplicate signal: from timeout(1), from Ctrl-C under make, and on a slow machine.
 			time.Sleep(after)
 			signals <- syscall.SIGTERM
 			synctest.Wait()

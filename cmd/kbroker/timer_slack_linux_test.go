@@ -12,7 +12,7 @@ import (
 
 // After reexecWithTimerSlack, the program runs again once, in the same process, with the same arguments and
 // environment.
-func TestSlacken(t *testing.T) {
+func TestReexecWithTimerSlack(t *testing.T) {
 	const variable = "KBROKER_TEST_SLACKEN"
 	if os.Getenv(variable) != "" {
 		reexecWithTimerSlack()
@@ -20,7 +20,7 @@ func TestSlacken(t *testing.T) {
 		fmt.Println(slack, err, os.Getpid(), len(os.Args))
 		os.Exit(0)
 	}
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSlacken$", "-test.count=1")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestReexecWithTimerSlack$", "-test.count=1")
 	cmd.Env = append(os.Environ(), variable+"=1")
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out

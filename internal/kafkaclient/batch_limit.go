@@ -25,9 +25,9 @@ func (l *BatchLimit) Option() kgo.Opt {
 	return kgo.ProducerBatchMaxBytesFn(func(string) int32 { return cmp.Or(l.bytes.Load(), UsualBatch) })
 }
 
-// Follow sets the limit to a topic's max.message.bytes, but not above most. It must be called before producing. If the
-// config cannot be read, the limit is unchanged.
-func (l *BatchLimit) Follow(ctx context.Context, admin *kadm.Client, topic string, most int64) {
+// Follow sets the limit to a topic's max.message.bytes, but not above the given maximum. It must be called before
+// producing. If the config cannot be read, the limit is unchanged.
+func (l *BatchLimit) Follow(ctx context.Context, admin *kadm.Client, topic string, limit int64) {
 	found, err := admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {
 		return
@@ -38,7 +38,7 @@ func (l *BatchLimit) Follow(ctx context.Context, admin *kadm.Client, topic strin
 	}
 	for _, s := range settings.Configs {
 		if allowed, err := strconv.ParseInt(s.MaybeValue(), 10, 64); err == nil && s.Key == "max.message.bytes" {
-			l.bytes.Store(int32(max(min(allowed, most, largestBatch), smallestBatch)))
+			l.bytes.Store(int32(max(min(allowed, limit, largestBatch), smallestBatch)))
 		}
 	}
 }

@@ -178,7 +178,7 @@ func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) erro
 	timeout := cmp.Or(s.Patience, DefaultPatience)
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, s.HandshakeTimeout))
 	defer cancel()
-	began, notified := time.Now(), s.Waiting == nil
+	start, notified := time.Now(), s.Waiting == nil
 	for {
 		request := kmsg.NewPtrMetadataRequest()
 		request.Topics = []kmsg.MetadataRequestTopic{}
@@ -190,11 +190,11 @@ func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) erro
 		if failed := (*net.OpError)(nil); !errors.As(err, &failed) || failed.Op != "dial" {
 			return fmt.Errorf("%s: %w", strings.Join(d.bootstrap, ","), err)
 		}
-		if !notified && time.Since(began) >= noticeDelay {
+		if !notified && time.Since(start) >= noticeDelay {
 			s.Waiting(err)
 			notified = true
 		}
-		if time.Since(began) >= timeout || !wake.Sleep(ctx, dialBackoff) {
+		if time.Since(start) >= timeout || !wake.Sleep(ctx, dialBackoff) {
 			return fmt.Errorf("cannot connect to %s: %w", strings.Join(d.bootstrap, ","), err)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestIsTerminal_no_input_is_none(t *testing.T) {
+func TestIsTerminal_is_false_without_input(t *testing.T) {
 	null, err := os.Open(os.DevNull)
 	testkit.Check(t, err)
 	defer null.Close()
@@ -24,7 +24,7 @@ func TestIsTerminal_no_input_is_none(t *testing.T) {
 	}
 }
 
-func TestInput_ends_with_its_context_though_nobody_types(t *testing.T) {
+func TestInput_is_canceled_while_a_read_is_blocked(t *testing.T) {
 	typed, keyboard := io.Pipe()
 	defer keyboard.Close()
 	ctx, interrupt := context.WithCancel(t.Context())
@@ -39,14 +39,14 @@ func TestInput_ends_with_its_context_though_nobody_types(t *testing.T) {
 	}
 }
 
-func TestInput_ends_with_what_it_reads(t *testing.T) {
+func TestInput_passes_on_EOF(t *testing.T) {
 	all, err := io.ReadAll(kafkaclient.Input(t.Context(), strings.NewReader("one\ntwo")))
 	if string(all) != "one\ntwo" || err != nil {
 		t.Errorf("%q, %v", all, err)
 	}
 }
 
-func TestFinishing_ends_some_time_later(t *testing.T) {
+func TestFinishing_is_canceled_after_the_grace_period(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		longer, cancel := kafkaclient.Finishing(ctx)

@@ -13,7 +13,7 @@ import (
 const maxProperties = 1 << 20
 
 // ReadText reads a file of limited size in any common text encoding. It may be a pipe, such as a shell's <(...).
-func ReadText(file string, most int64) (string, error) {
+func ReadText(file string, limit int64) (string, error) {
 	path, err := config.Path(file)
 	if err != nil {
 		return "", err
@@ -23,12 +23,12 @@ func ReadText(file string, most int64) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	content, err := io.ReadAll(io.LimitReader(f, most+1))
+	content, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err != nil {
 		return "", err
 	}
-	if int64(len(content)) > most {
-		return "", fmt.Errorf("%s is larger than %d MiB", path, most>>20)
+	if int64(len(content)) > limit {
+		return "", fmt.Errorf("%s is larger than %d MiB", path, limit>>20)
 	}
 	decoded, err := text.Decode(content)
 	if err != nil {

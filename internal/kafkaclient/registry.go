@@ -90,11 +90,11 @@ func fetchClusterID(ctx context.Context, url string, o client.Options) (string, 
 	if response.StatusCode != http.StatusOK {
 		return "", errors.New(response.Status)
 	}
-	var answer struct {
+	var result struct {
 		Scope struct{ Clusters map[string]string }
 	}
-	err = json.NewDecoder(io.LimitReader(response.Body, maxClusterIDResponseBytes)).Decode(&answer)
-	return answer.Scope.Clusters["kafka-cluster"], err
+	err = json.NewDecoder(io.LimitReader(response.Body, maxClusterIDResponseBytes)).Decode(&result)
+	return result.Scope.Clusters["kafka-cluster"], err
 }
 
 // RegistryOptions reads the credentials and TLS settings for a schema registry from Confluent serializer properties.

@@ -38,7 +38,7 @@ func start(t testing.TB, spec localcluster.Spec) *localcluster.Cluster {
 	return c
 }
 
-// client returns a client that knows only the given brokers at first.
+// client returns a client that bootstraps from the given brokers.
 func client(t testing.TB, c *localcluster.Cluster, ids ...int) *kgo.Client {
 	t.Helper()
 	addrs := c.Addrs()
@@ -65,7 +65,7 @@ func leaderOf(t testing.TB, cl *kgo.Client) int {
 	return int(topics["orders"].Partitions[0].Leader)
 }
 
-func TestStart_refuses_what_cant_be(t *testing.T) {
+func TestStart_rejects_invalid_specs(t *testing.T) {
 	for _, spec := range []localcluster.Spec{{Brokers: -1}, {Brokers: localcluster.MaxBrokers + 1},
 		{Settings: map[string]string{
 			"num.partitions": "none"}}, {Brokers: 3, Flags: map[string][]string{"listen": {"127.0.0.1:99999"}}}} {
@@ -75,7 +75,7 @@ func TestStart_refuses_what_cant_be(t *testing.T) {
 	}
 }
 
-// All that a start waits for are answers: no timer has to run out, however many brokers there are.
+// Startup waits only for responses and never for a timer, regardless of the number of brokers.
 func TestStart_waits_for_no_timer(t *testing.T) {
 	for n := range localcluster.MaxBrokers {
 		synctest.Test(t, func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestStart_waits_for_no_timer(t *testing.T) {
 	}
 }
 
-// Clusters side by side have the same addresses and topics, and share nothing.
+// Concurrent clusters can use the same addresses and topic names without sharing any state.
 func TestStart_clusters_are_isolated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var clusters []*localcluster.Cluster
@@ -104,8 +104,8 @@ func TestStart_clusters_are_isolated(t *testing.T) {
 	})
 }
 
-// Clients outside the process use the port, those inside may use Dial, also after a restart.
-func TestCluster_has_ports_for_others(t *testing.T) {
+// External clients connect to the TCP port, and in-process clients can use Dial. Both work after a restart.
+func TestCluster_has_ports_for_external_clients(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		c := start(t, localcluster.Spec{Brokers: n})
 		testkit.Produce(t, client(t, c), kgo.StringRecord("a"))
@@ -122,7 +122,7 @@ func TestCluster_has_ports_for_others(t *testing.T) {
 	}
 }
 
-// What was acknowledged is there after every kind of end, even if all brokers end at the same time.
+// Acknowledged records survive both Stop and Kill, even if all brokers go down at the same time.
 func TestCluster_data_outlive_brokers(t *testing.T) {
 	for _, dir := range []string{config.MemoryDataDir, t.TempDir()} {
 		for _, n := range []int{1, 3} {
@@ -157,9 +157,9 @@ func TestCluster_data_outlive_brokers(t *testing.T) {
 	}
 }
 
-// Brokers that stop one after the other, or all together, don't wait for a majority that has gone.
-func TestCluster_Stop_waits_for_nobody_who_is_gone(t *testing.T) {
-	for _, together := range []bool{false, true, true, true, true, true, true, true} { // who is gone first changes
+// Brokers that stop one after the other, or all together, don't wait for a quorum that no longer exists.
+func TestCluster_Stop_does_not_wait_for_stopped_brokers(t *testing.T) {
+	for _, together := range []bool{false, true, true, true, true, true, true, true} { // the order of exits varies
 		synctest.Test(t, func(t *testing.T) {
 			c := start(t, localcluster.Spec{Brokers: 5, InProcess: true})
 			testkit.Produce(t, client(t, c), kgo.StringRecord("a"))
@@ -183,7 +183,7 @@ func TestCluster_Stop_waits_for_nobody_who_is_gone(t *testing.T) {
 	}
 }
 
-// A paused broker answers nobody, keeps its connections, and answers everything afterwards.
+// A paused broker sends no responses but keeps its connections, and responds to all pending requests after it resumes.
 func TestCluster_Pause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, localcluster.Spec{InProcess: true})
@@ -211,7 +211,7 @@ func TestCluster_CutOff(t *testing.T) {
 		c := start(t, localcluster.Spec{InProcess: true})
 		nc, err := c.Dial(t.Context(), "tcp", c.Addr(1))
 		testkit.Check(t, err)
-		synctest.Wait() // it is accepted
+		synctest.Wait() // the connection is accepted
 		testkit.Check(t, c.CutOff(1, control.FromClients))
 		if _, err := nc.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("an open connection: %v", err)
@@ -227,7 +227,7 @@ func TestCluster_CutOff(t *testing.T) {
 	})
 }
 
-// A leader that is cut off from the others acknowledges nothing, while another one takes over from it.
+// A leader that is cut off from the others acknowledges no writes, and another broker becomes the leader.
 func TestCluster_CutOff_from_brokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, localcluster.Spec{Brokers: 3, InProcess: true})
@@ -241,7 +241,7 @@ func TestCluster_CutOff_from_brokers(t *testing.T) {
 	})
 }
 
-func TestCluster_names_the_brokers_that_there_are(t *testing.T) {
+func TestCluster_errors_list_the_valid_broker_IDs(t *testing.T) {
 	c := start(t, localcluster.Spec{InProcess: true})
 	for _, do := range []func(int) error{c.Stop, c.Kill, c.Pause, c.Resume, c.Connect,
 		func(id int) error { return c.CutOff(id, control.FromAll) }, func(id int) error { return c.Start(t.Context(), id) }} {
@@ -254,7 +254,7 @@ func TestCluster_names_the_brokers_that_there_are(t *testing.T) {
 	}
 }
 
-// BenchmarkStart measures the start and the end of clusters.
+// BenchmarkStart measures cluster startup and shutdown.
 func BenchmarkStart(b *testing.B) {
 	for _, n := range []int{1, 3, 5, 9} {
 		b.Run(fmt.Sprintf("brokers=%d", n), func(b *testing.B) {

@@ -31,7 +31,7 @@ func newAPI(t *testing.T) api {
 	return api{t, control.New(control.Config{Clusters: &host, Brokers: func() []control.Broker { return nil }}).Handler()}
 }
 
-// call returns the status, and the answer as one line.
+// call returns the status code, and the response body as one line.
 func (a api) call(method, path, body string) (int, string) {
 	a.t.Helper()
 	r := httptest.NewRequestWithContext(a.t.Context(), method, path, strings.NewReader(body))
@@ -67,7 +67,7 @@ func TestHost_clusters_over_HTTP(t *testing.T) {
 			t.Errorf("%s: %d %s", c.path, status, text)
 		}
 	}
-	for range 2 { // a reset brings the topics of the request back, with their records
+	for range 2 { // a reset restores the topics of the creation request, with their records
 		cl := testkit.ClientOf(t, made.Bootstrap, kgo.ConsumeTopics("orders"))
 		if got := consume(t, cl, 1); got != "a book" {
 			t.Errorf("read %q", got)
@@ -88,7 +88,7 @@ func TestHost_clusters_over_HTTP(t *testing.T) {
 	}
 }
 
-func TestHost_refuses_what_cant_be(t *testing.T) {
+func TestHost_rejects_invalid_requests(t *testing.T) {
 	a := newAPI(t)
 	for _, c := range []struct{ path, body, says string }{
 		{"/clusters", `{"brokers":10}`, "must be between 1 and 9"},

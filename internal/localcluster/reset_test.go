@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// After a reset there are the topics of the start and nothing else, and all brokers can be reached, whatever had
-// happened to them. Clients that live on find them by themselves.
+// After a reset, only the initial topics exist and all brokers are reachable, whatever their previous state. Clients
+// that are still running reconnect automatically.
 func TestCluster_Reset(t *testing.T) {
 	for name, before := range map[string]func(*localcluster.Cluster) error{
 		"all run":       func(*localcluster.Cluster) error { return nil },
@@ -68,7 +68,7 @@ func TestCluster_Reset(t *testing.T) {
 	}
 }
 
-// A broker that is started after a reset remembers for clients as the others do.
+// A broker that is started after a reset has the same state about former clients as the other brokers.
 func TestCluster_Reset_is_remembered_by_brokers_that_start_later(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, localcluster.Spec{Brokers: 3, InProcess: true})
@@ -92,7 +92,7 @@ func TestCluster_Reset_is_remembered_by_brokers_that_start_later(t *testing.T) {
 	})
 }
 
-// BenchmarkReset measures resets of clusters that hold something.
+// BenchmarkReset measures resets of clusters that contain data.
 func BenchmarkReset(b *testing.B) {
 	for _, n := range []int{1, 3, 5} {
 		b.Run(fmt.Sprintf("brokers=%d", n), func(b *testing.B) {

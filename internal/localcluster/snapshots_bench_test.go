@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// BenchmarkSnapshot measures how long it takes to take and to put back snapshots of 10 MB.
+// BenchmarkSnapshot measures the time to take and restore snapshots of 10 MB.
 func BenchmarkSnapshot(b *testing.B) {
 	for _, n := range []int{1, 3} {
 		for _, what := range []string{"take", "restore"} {

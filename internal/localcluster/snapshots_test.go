@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// If what is to be restored can't begin, all brokers go on with what they have, and so do their clients.
-func TestCluster_Restore_goes_back(t *testing.T) {
+// If the restored state fails to start, all brokers roll back to their previous state, and clients keep working.
+func TestCluster_Restore_rolls_back(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			c := start(t, localcluster.Spec{Brokers: n, InProcess: true})
@@ -52,7 +52,7 @@ func TestCluster_Restore_goes_back(t *testing.T) {
 	}
 }
 
-// A snapshot would lack what a broker has that can't be reached.
+// A snapshot would be missing the data of an unreachable broker.
 func TestCluster_Snapshot_needs_all_brokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, localcluster.Spec{Brokers: 3, InProcess: true})
@@ -66,8 +66,8 @@ func TestCluster_Snapshot_needs_all_brokers(t *testing.T) {
 	})
 }
 
-// A broker that can neither begin anew nor go back ends, and says why.
-func TestReset_ends_a_broker_without_a_state(t *testing.T) {
+// A broker that can neither start its new state nor roll back shuts down and reports the reason.
+func TestReset_stops_a_broker_that_cannot_roll_back(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := localcluster.Start(t.Context(), localcluster.Spec{InProcess: true})
 		testkit.Check(t, err)

@@ -114,7 +114,7 @@ func TestRebalance_fails_if_a_target_stays_down(t *testing.T) {
 	if err := f.run().rebalance(t.Context()); err == nil || !strings.Contains(err.Error(), "brokers [4] are down") {
 		t.Fatalf("got %v", err)
 	}
-	// Giving the broker up moves the replicas that it was to get to others.
+	// Decommissioning the broker redirects its pending replicas to other brokers.
 	testkit.Check(t, f.run().decommission(t.Context(), []int32{4}))
 	if loads := f.loads(); strings.Contains(loads, "4:") || strings.Count(loads, ":8/") != 3 || len(f.configs) > 0 {
 		t.Errorf("loads %s, settings %v", loads, f.configs)

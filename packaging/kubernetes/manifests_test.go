@@ -1,5 +1,5 @@
 // Package kubernetes checks the manifests of docs/running/kubernetes.md and the Helm chart against Kubernetes' own
-// types. It is a module of its own, so that kbroker doesn't depend on these.
+// types. It is a separate module, so that kbroker doesn't depend on those types.
 package kubernetes
 
 import (
@@ -28,7 +28,7 @@ func manifests(t *testing.T) (blocks [][]string) {
 	return blocks
 }
 
-// decode refuses fields that Kubernetes doesn't have.
+// decode rejects fields that Kubernetes doesn't have.
 func decode(t *testing.T, document string, into any) {
 	t.Helper()
 	if err := yaml.UnmarshalStrict([]byte(document), into); err != nil {
@@ -36,7 +36,7 @@ func decode(t *testing.T, document string, into any) {
 	}
 }
 
-func TestManifests_are_what_Kubernetes_takes(t *testing.T) {
+func TestManifests_are_valid_for_Kubernetes(t *testing.T) {
 	blocks := manifests(t)
 	if len(blocks) != 2 {
 		t.Fatalf("the page has %d manifests, want one for one broker and one for three", len(blocks))

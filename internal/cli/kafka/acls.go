@@ -39,7 +39,7 @@ func aclsTool() tool {
 		if err != nil {
 			return err
 		}
-		rules, err := c.aclsFromOptions(action)
+		acls, err := c.aclsFromOptions(action)
 		if err != nil {
 			return err
 		}
@@ -48,11 +48,11 @@ func aclsTool() tool {
 		}
 		switch action {
 		case "add":
-			err = c.addACLs(rules)
+			err = c.addACLs(acls)
 		case "remove":
-			err = c.removeACLs(rules)
+			err = c.removeACLs(acls)
 		default:
-			err = c.listACLs(rules)
+			err = c.listACLs(acls)
 		}
 		if err != nil {
 			c.printf("Error while executing ACL command: %v\n", err)
@@ -200,14 +200,14 @@ func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, err
 	return slices.Sorted(maps.Keys(all)), nil
 }
 
-func (c *call) addACLs(rules map[resource][]aclEntry) error {
-	if _, err := c.currentACLs(rules); err != nil { // fails early if there is no authorizer
+func (c *call) addACLs(acls map[resource][]aclEntry) error {
+	if _, err := c.currentACLs(acls); err != nil { // fails early if there is no authorizer
 		return err
 	}
 	request := kmsg.NewPtrCreateACLsRequest()
-	for _, r := range sortedResources(rules) {
-		c.printf("Adding ACLs for resource `%s`: \n %s\n\n", r, formatACLs(rules[r]))
-		for _, one := range rules[r] {
+	for _, r := range sortedResources(acls) {
+		c.printf("Adding ACLs for resource `%s`: \n %s\n\n", r, formatACLs(acls[r]))
+		for _, one := range acls[r] {
 			n := kmsg.NewCreateACLsRequestCreation()
 			n.ResourceType, n.ResourceName, n.ResourcePatternType = r.kind, r.name, r.pattern
 			n.Principal, n.Host, n.Operation, n.PermissionType = one.principal, one.host, one.operation, one.permission
@@ -225,9 +225,9 @@ func (c *call) addACLs(rules map[resource][]aclEntry) error {
 }
 
 // formatACLs formats ACL entries one per line, like Kafka's tool.
-func formatACLs(rules []aclEntry) string {
+func formatACLs(acls []aclEntry) string {
 	var all []string
-	for _, r := range rules {
+	for _, r := range acls {
 		all = append(all, "\t"+r.String())
 	}
 	return strings.Join(all, "\n")
@@ -239,12 +239,12 @@ func sortedResources[V any](m map[resource]V) []resource {
 	})
 }
 
-func (c *call) removeACLs(rules map[resource][]aclEntry) error {
+func (c *call) removeACLs(acls map[resource][]aclEntry) error {
 	request := kmsg.NewPtrDeleteACLsRequest()
-	answers := bufio.NewReader(kafkaclient.Input(c.ctx, c.In))
-	for _, r := range sortedResources(rules) {
-		one := rules[r]
-		if kafkaclient.IsTerminal(c.In) && !c.has("force") && !c.confirmRemoval(answers, r, one) {
+	input := bufio.NewReader(kafkaclient.Input(c.ctx, c.In))
+	for _, r := range sortedResources(acls) {
+		one := acls[r]
+		if kafkaclient.IsTerminal(c.In) && !c.has("force") && !c.confirmRemoval(input, r, one) {
 			continue
 		}
 		if len(one) == 0 {
@@ -275,14 +275,14 @@ func (c *call) removeACLs(rules map[resource][]aclEntry) error {
 
 // confirmRemoval prompts for confirmation before removing the given ACLs of a resource. An empty list means all of its
 // ACLs.
-func (c *call) confirmRemoval(answers *bufio.Reader, r resource, rules []aclEntry) bool {
-	if len(rules) > 0 {
-		c.printf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)\n", formatACLs(rules), r)
+func (c *call) confirmRemoval(input *bufio.Reader, r resource, acls []aclEntry) bool {
+	if len(acls) > 0 {
+		c.printf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)\n", formatACLs(acls), r)
 	} else {
 		c.printf("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)\n", r)
 	}
-	answer, _ := answers.ReadString('\n')
-	return strings.EqualFold(strings.TrimSpace(answer), "y")
+	reply, _ := input.ReadString('\n')
+	return strings.EqualFold(strings.TrimSpace(reply), "y")
 }
 
 // listACLs prints the ACLs of the given resources, or of all resources if none is given.

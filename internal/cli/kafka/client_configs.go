@@ -66,11 +66,11 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 		}
 		entry.Entity = append(entry.Entity, part)
 	}
-	answers, err := c.admin.AlterClientQuotas(c.ctx, []kadm.AlterClientQuotaEntry{entry})
+	results, err := c.admin.AlterClientQuotas(c.ctx, []kadm.AlterClientQuotaEntry{entry})
 	if err != nil {
 		return err
 	}
-	for _, a := range answers {
+	for _, a := range results {
 		if a.Err != nil {
 			return errors.New(reason(a.Err, a.ErrMessage))
 		}
@@ -81,11 +81,11 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 // alterCredentials sends one request per credential, because a request can alter only one mechanism per user.
 func (c *call) alterCredentials(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
 	one := func(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
-		answers, err := c.admin.AlterUserSCRAMs(c.ctx, gone, set)
+		results, err := c.admin.AlterUserSCRAMs(c.ctx, gone, set)
 		if err != nil {
 			return err
 		}
-		for _, a := range answers {
+		for _, a := range results {
 			if a.Err != nil {
 				return errors.New(reason(a.Err, a.ErrMessage))
 			}

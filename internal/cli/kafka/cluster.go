@@ -92,11 +92,11 @@ func clusterTool() tool {
 			if err != nil {
 				return err
 			}
-			given, err := c.clientProperties([]string{"config", "command-config"}, nil)
+			props, err := c.clientProperties([]string{"config", "command-config"}, nil)
 			if err != nil {
 				return err
 			}
-			if err := c.connect(given); err != nil {
+			if err := c.connect(props); err != nil {
 				return err
 			}
 			switch action {

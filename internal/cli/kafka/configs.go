@@ -331,8 +331,8 @@ func (c *call) describeResource(e entity, kind kmsg.ConfigResourceType, name str
 	if err != nil {
 		return err
 	}
-	answer := response.Resources[0]
-	if err := kafkaclient.Refused(answer.ErrorCode, answer.ErrorMessage); err != nil {
+	result := response.Resources[0]
+	if err := kafkaclient.Refused(result.ErrorCode, result.ErrorMessage); err != nil {
 		return err
 	}
 	extent := "Dynamic"
@@ -344,10 +344,10 @@ func (c *call) describeResource(e entity, kind kmsg.ConfigResourceType, name str
 	} else {
 		c.printf("%s configs for %s %s are:\n", extent, strings.TrimSuffix(e.kind, "s"), name)
 	}
-	slices.SortFunc(answer.Configs, func(a, b kmsg.DescribeConfigsResponseResourceConfig) int {
+	slices.SortFunc(result.Configs, func(a, b kmsg.DescribeConfigsResponseResourceConfig) int {
 		return strings.Compare(a.Name, b.Name)
 	})
-	for _, s := range answer.Configs {
+	for _, s := range result.Configs {
 		if !c.has("all") && s.Source != dynamicSource(e, name) {
 			continue
 		}

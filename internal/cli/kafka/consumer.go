@@ -58,7 +58,7 @@ func (c *call) consume() error {
 	if err := c.needOne("topic"); err != nil {
 		return err
 	}
-	most, err := c.number("max-messages", -1)
+	limit, err := c.number("max-messages", -1)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (c *call) consume() error {
 	if err != nil {
 		return err
 	}
-	given, err := c.clientProperties([]string{"consumer.config", "command-config"},
+	props, err := c.clientProperties([]string{"consumer.config", "command-config"},
 		[]string{"consumer-property", "command-property"})
 	if err != nil {
 		return err
@@ -84,18 +84,18 @@ func (c *call) consume() error {
 	if err := c.checkGroupIDs(); err != nil {
 		return err
 	}
-	opts, group, err := c.consumerOptions(given)
+	opts, group, err := c.consumerOptions(props)
 	if err != nil {
 		return err
 	}
 	if idle > 0 {
-		c.patience = min(time.Duration(idle)*time.Millisecond, kafkaclient.DefaultPatience)
+		c.connectTimeout = min(time.Duration(idle)*time.Millisecond, kafkaclient.DefaultPatience)
 	}
-	if err := c.connect(given, opts...); err != nil {
+	if err := c.connect(props, opts...); err != nil {
 		return err
 	}
 	count, unwritten := int64(0), error(nil)
-	for count != most && unwritten == nil {
+	for count != limit && unwritten == nil {
 		ctx, cancel := c.ctx, func() {}
 		if idle >= 0 {
 			ctx, cancel = context.WithTimeout(c.ctx, time.Duration(idle)*time.Millisecond)
@@ -110,7 +110,7 @@ func (c *call) consume() error {
 			break
 		}
 		var n int64
-		n, unwritten = c.writeRecords(format, fetches, most-count)
+		n, unwritten = c.writeRecords(format, fetches, limit-count)
 		count += n
 	}
 	if group {
@@ -167,9 +167,9 @@ func (c *call) commit() error {
 // the output is closed.
 const writeSize = 4 << 10
 
-// writeRecords prints up to most records, or all if most is negative, and marks the printed ones for commit. It returns
-// their number.
-func (c *call) writeRecords(write formatter, fetches kgo.Fetches, most int64) (count int64, err error) {
+// writeRecords prints up to limit records, or all if limit is negative, and marks the printed ones for commit. It
+// returns their number.
+func (c *call) writeRecords(write formatter, fetches kgo.Fetches, limit int64) (count int64, err error) {
 	var out bytes.Buffer
 	var waiting []*kgo.Record
 	flush := func() error {
@@ -183,7 +183,7 @@ func (c *call) writeRecords(write formatter, fetches kgo.Fetches, most int64) (c
 		return nil
 	}
 	for r := range fetches.RecordsAll() {
-		if count+int64(len(waiting)) == most {
+		if count+int64(len(waiting)) == limit {
 			break
 		}
 		if err := write(&out, r); err != nil {
@@ -207,13 +207,13 @@ func (c *call) writeRecords(write formatter, fetches kgo.Fetches, most int64) (c
 
 // consumerOptions converts command-line options and Java consumer properties to client options. group reports whether
 // offsets are committed for a consumer group.
-func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group bool, err error) {
-	if id := given["client.id"]; id != "" {
+func (c *call) consumerOptions(props map[string]string) (opts []kgo.Opt, group bool, err error) {
+	if id := props["client.id"]; id != "" {
 		opts = append(opts, kgo.ClientID(id))
 	} else {
 		opts = append(opts, kgo.ClientID("console-consumer"))
 	}
-	if reset := given["auto.offset.reset"]; c.has("from-beginning") && reset != "" && reset != "earliest" {
+	if reset := props["auto.offset.reset"]; c.has("from-beginning") && reset != "" && reset != "earliest" {
 		return nil, false, fmt.Errorf("Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please "+
 			"remove one option", reset)
 	}
@@ -221,10 +221,10 @@ func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group b
 		return nil, false, usageErrorf("Options from-beginning and offset cannot be specified together.")
 	}
 	begin := kgo.NewOffset().AtEnd()
-	if c.has("from-beginning") || given["auto.offset.reset"] == "earliest" {
+	if c.has("from-beginning") || props["auto.offset.reset"] == "earliest" {
 		begin = kgo.NewOffset().AtStart()
 	}
-	if cmp.Or(c.text("isolation-level"), given["isolation.level"]) == "read_committed" {
+	if cmp.Or(c.text("isolation-level"), props["isolation.level"]) == "read_committed" {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	if c.has("partition") {
@@ -253,12 +253,12 @@ func (c *call) consumerOptions(given map[string]string) (opts []kgo.Opt, group b
 	} else {
 		opts = append(opts, kgo.ConsumeTopics(c.text("topic")), kgo.AllowAutoTopicCreation())
 	}
-	name := given["group.id"]
+	name := props["group.id"]
 	if c.has("group") {
 		name = c.text("group")
 	}
 	if name != "" {
-		opts = append(opts, c.membership(name, given, begin == kgo.NewOffset().AtStart())...)
+		opts = append(opts, c.membership(name, props, begin == kgo.NewOffset().AtStart())...)
 	}
 	return append(opts, kgo.ConsumeResetOffset(begin)), name != "", nil
 }

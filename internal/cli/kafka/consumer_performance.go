@@ -36,7 +36,7 @@ const pollSize = 500
 
 // consumerStats holds the statistics of a measurement interval.
 type consumerStats struct {
-	began          time.Time
+	start          time.Time
 	joining        time.Duration // time spent waiting for the assignment
 	records, bytes int64
 }
@@ -48,7 +48,7 @@ func (c *call) measureConsumer() error {
 	if !c.has("num-records") {
 		return usageErrorf("Exactly one of the following arguments is required: [messages], [num-records]")
 	}
-	most, err := c.number("num-records", 0)
+	limit, err := c.number("num-records", 0)
 	if err != nil {
 		return err
 	}
@@ -62,19 +62,19 @@ func (c *call) measureConsumer() error {
 	if err != nil {
 		return err
 	}
-	given, err := c.clientProperties([]string{"consumer.config", "command-config"}, []string{"command-property"})
+	props, err := c.clientProperties([]string{"consumer.config", "command-config"}, []string{"command-property"})
 	if err != nil {
 		return err
 	}
-	given["auto.offset.reset"] = "earliest"
+	props["auto.offset.reset"] = "earliest"
 	if c.has("from-latest") {
-		given["auto.offset.reset"] = "latest"
+		props["auto.offset.reset"] = "latest"
 	}
-	opts, group, err := c.consumerOptions(given)
+	opts, group, err := c.consumerOptions(props)
 	if err != nil {
 		return err
 	}
-	if err := c.connect(given, opts...); err != nil {
+	if err := c.connect(props, opts...); err != nil {
 		return err
 	}
 	detailed := c.has("show-detailed-stats")
@@ -86,11 +86,11 @@ func (c *call) measureConsumer() error {
 		c.printf("%s, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, "+
 			"fetch.MB.sec, fetch.nMsg.sec\n", times)
 	}
-	all := consumerStats{began: time.Now()}
+	all := consumerStats{start: time.Now()}
 	window := all
-	for all.records < most && c.ctx.Err() == nil {
+	for all.records < limit && c.ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(c.ctx, time.Duration(idle)*time.Millisecond)
-		fetches := c.client.PollRecords(ctx, int(min(most-all.records, pollSize)))
+		fetches := c.client.PollRecords(ctx, int(min(limit-all.records, pollSize)))
 		ended := ctx.Err() != nil
 		cancel()
 		if err := c.fetchError(fetches); err != nil {
@@ -104,20 +104,20 @@ func (c *call) measureConsumer() error {
 			break
 		}
 		if group && all.records == 0 {
-			all.joining = time.Since(all.began)
+			all.joining = time.Since(all.start)
 			window.joining = all.joining
 		}
 		for r := range fetches.RecordsAll() {
 			all.records, all.bytes = all.records+1, all.bytes+int64(len(r.Key)+len(r.Value))
 			c.client.MarkCommitRecords(r)
 		}
-		if now := time.Now(); detailed && now.Sub(window.began) >= time.Duration(interval)*time.Millisecond {
+		if now := time.Now(); detailed && now.Sub(window.start) >= time.Duration(interval)*time.Millisecond {
 			c.printf("%s, 0, %s\n", dateTime(now), all.since(window, now))
-			window = consumerStats{began: now, records: all.records, bytes: all.bytes}
+			window = consumerStats{start: now, records: all.records, bytes: all.bytes}
 		}
 	}
 	if now := time.Now(); !detailed {
-		c.printf("%s, %s, %s\n", dateTime(all.began), dateTime(now), all.since(consumerStats{began: all.began,
+		c.printf("%s, %s, %s\n", dateTime(all.start), dateTime(now), all.since(consumerStats{start: all.start,
 			joining: all.joining}, now))
 	}
 	if group {
@@ -128,7 +128,7 @@ func (c *call) measureConsumer() error {
 
 // since formats the totals, and the rates since the earlier sample before.
 func (a consumerStats) since(before consumerStats, now time.Time) string {
-	took := max(now.Sub(before.began), time.Millisecond)
+	took := max(now.Sub(before.start), time.Millisecond)
 	fetching := max(took-before.joining, time.Millisecond)
 	bytes, records := float64(a.bytes-before.bytes)/megabyte, float64(a.records-before.records)
 	return fmt.Sprintf("%.4f, %.4f, %d, %.4f, %d, %d, %.4f, %.4f", float64(a.bytes)/megabyte, bytes/took.Seconds(),

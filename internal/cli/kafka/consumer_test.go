@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// shortReader takes so many writes, and then is gone.
+// shortReader accepts a given number of writes, and then fails like a closed pipe.
 type shortReader struct{ writes int }
 
 func (s *shortReader) Write(b []byte) (int, error) {
@@ -23,7 +23,7 @@ func TestWriteRecords_counts_what_was_written(t *testing.T) {
 	client := testkit.Client(t)
 	records := make([]*kgo.Record, 10)
 	for i := range records {
-		records[i] = &kgo.Record{Value: make([]byte, writeSize/2)} // two at once
+		records[i] = &kgo.Record{Value: make([]byte, writeSize/2)} // two records per write
 	}
 	f, err := (&call{}).formatter()
 	testkit.Check(t, err)

@@ -38,7 +38,7 @@ func (c *call) deleteRecords() error {
 		if p.Topic == nil || p.Partition == nil || p.Offset == nil {
 			return fmt.Errorf("%s: each partition needs topic, partition and offset", name)
 		}
-		if _, twice := offsets.Lookup(*p.Topic, *p.Partition); twice {
+		if _, repeated := offsets.Lookup(*p.Topic, *p.Partition); repeated {
 			return fmt.Errorf("Offset json file contains duplicate topic partitions: %s-%d", *p.Topic, *p.Partition)
 		}
 		offsets.AddOffset(*p.Topic, *p.Partition, *p.Offset, -1)
@@ -47,12 +47,12 @@ func (c *call) deleteRecords() error {
 		return err
 	}
 	c.printf("Executing records delete operation\n")
-	answers, err := c.admin.DeleteRecords(c.ctx, offsets)
+	results, err := c.admin.DeleteRecords(c.ctx, offsets)
 	if err != nil {
 		return err
 	}
 	c.printf("Records delete operation completed:\n")
-	for _, a := range answers.Sorted() {
+	for _, a := range results.Sorted() {
 		if a.Err != nil {
 			c.printf("partition: %s-%d\terror: %s\n", a.Topic, a.Partition, formatException(a.Err))
 		} else {

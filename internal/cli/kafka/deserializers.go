@@ -16,13 +16,13 @@ type deserializer func(r *kgo.Record, b []byte) (string, error)
 
 // deserializerOf returns the deserializer whose class is set in a property. The deserializer's own configs have that
 // property's name as their prefix.
-func deserializerOf(property string, given map[string]string) (deserializer, error) {
-	class := given[property]
+func deserializerOf(property string, props map[string]string) (deserializer, error) {
+	class := props[property]
 	name := strings.TrimSuffix(className(class), "Deserializer")
 	if name != "TimeWindowed" && name != "SessionWindowed" {
 		return plainDeserializer(class)
 	}
-	own := func(name string) string { return given[property+"."+name] }
+	own := func(name string) string { return props[property+"."+name] }
 	innerClass := cmp.Or(own("windowed.inner.deserializer.class"), own("windowed.inner.class.serde"),
 		own("default.windowed.key.serde.inner"), own("default.windowed.value.serde.inner"))
 	if innerClass == "" {

@@ -108,13 +108,13 @@ func (c *call) describeFeatures() error {
 	if err := c.connectAdmin(); err != nil {
 		return err
 	}
-	asked := kmsg.Requestor(c.client)
+	target := kmsg.Requestor(c.client)
 	if c.has("node-id") {
-		asked = c.client.Broker(int(id))
+		target = c.client.Broker(int(id))
 	}
 	request := kmsg.NewPtrApiVersionsRequest()
 	request.ClientSoftwareName, request.ClientSoftwareVersion = "kbroker", "tools"
-	response, err := request.RequestWith(c.ctx, asked)
+	response, err := request.RequestWith(c.ctx, target)
 	if err == nil {
 		err = exception(response.ErrorCode, nil)
 	}
@@ -221,7 +221,7 @@ func (c *call) targetLevels(action string) (levels map[string]int16, err error) 
 				return nil, err
 			}
 		}
-		if _, twice := levels[name]; twice {
+		if _, repeated := levels[name]; repeated {
 			return nil, fmt.Errorf("Feature %s was specified more than once.", name)
 		}
 		if level < 0 || level == 0 && action == "upgrade" {
@@ -262,10 +262,10 @@ func (c *call) updateFeatures(action string) error {
 	if err != nil {
 		return err
 	}
-	refusals := map[string]string{}
+	failures := map[string]string{}
 	for _, r := range response.Results { // only older brokers return per-feature results
 		if r.ErrorCode != 0 {
-			refusals[r.Feature] = errorMessage(r.ErrorCode, r.ErrorMessage)
+			failures[r.Feature] = errorMessage(r.ErrorCode, r.ErrorMessage)
 		}
 	}
 	is, not := "was", "Could not"
@@ -278,16 +278,16 @@ func (c *call) updateFeatures(action string) error {
 			to = ""
 		}
 		if response.ErrorCode != 0 {
-			refusals[name] = errorMessage(response.ErrorCode, response.ErrorMessage)
+			failures[name] = errorMessage(response.ErrorCode, response.ErrorMessage)
 		}
-		if why, refused := refusals[name]; refused {
+		if why, rejected := failures[name]; rejected {
 			c.printf("%s %s %s%s. %s\n", not, action, name, to, why)
 		} else {
 			c.printf("%s %s %sd%s.\n", name, is, action, to)
 		}
 	}
-	if len(refusals) > 0 {
-		return fmt.Errorf("%d out of %d operation(s) failed.", len(refusals), len(levels))
+	if len(failures) > 0 {
+		return fmt.Errorf("%d out of %d operation(s) failed.", len(failures), len(levels))
 	}
 	return nil
 }

@@ -17,23 +17,23 @@ func className(class string) string { return class[strings.LastIndexAny(class, "
 
 // formatter returns the formatter selected on the command line.
 func (c *call) formatter() (formatter, error) {
-	given, err := c.componentProperties("formatter-config", "property", "formatter-property")
+	props, err := c.componentProperties("formatter-config", "property", "formatter-property")
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range []string{"key", "value"} {
-		given[name+".deserializer"] = cmp.Or(c.text(name+"-deserializer"), given[name+".deserializer"])
+		props[name+".deserializer"] = cmp.Or(c.text(name+"-deserializer"), props[name+".deserializer"])
 	}
 	name := className(c.text("formatter"))
 	if kinds := internalRecords(name); kinds != nil {
 		return kinds.write, nil
 	}
 	if _, known := languages[strings.TrimSuffix(name, "MessageFormatter")]; known {
-		return c.schemaFormatter(given)
+		return c.schemaFormatter(props)
 	}
 	switch name {
 	case "", "DefaultMessageFormatter", "LoggingMessageFormatter":
-		f, err := newFormat(given)
+		f, err := newFormat(props)
 		return f.write, err
 	case "NoOpMessageFormatter":
 		return func(*bytes.Buffer, *kgo.Record) error { return nil }, nil
@@ -50,14 +50,14 @@ type format struct {
 }
 
 // newFormat parses the properties of the default formatter.
-func newFormat(given map[string]string) (f format, err error) {
+func newFormat(props map[string]string) (f format, err error) {
 	f = format{value: true, separator: "\t", end: "\n", headerSeparator: ",", null: "null"}
 	shown := map[string]*bool{"print.timestamp": &f.timestamp, "print.partition": &f.partition, "print.offset": &f.offset,
 		"print.headers": &f.headers, "print.key": &f.key, "print.value": &f.value, "print.epoch": &f.epoch,
 		"print.delivery": &f.delivery}
 	texts := map[string]*string{"key.separator": &f.separator, "line.separator": &f.end,
 		"headers.separator": &f.headerSeparator, "null.literal": &f.null}
-	for name, value := range given {
+	for name, value := range props {
 		if p, ok := shown[name]; ok {
 			*p = isTrue(value)
 		} else if p, ok := texts[name]; ok {
@@ -65,7 +65,7 @@ func newFormat(given map[string]string) (f format, err error) {
 		}
 	}
 	for name, d := range map[string]*deserializer{"key": &f.keyText, "value": &f.valueText, "headers": &f.headerText} {
-		if *d, err = deserializerOf(name+".deserializer", given); err != nil {
+		if *d, err = deserializerOf(name+".deserializer", props); err != nil {
 			return f, err
 		}
 	}

@@ -215,15 +215,15 @@ func (c *call) deleteGroups() error {
 	if err != nil {
 		return err
 	}
-	answers := kadm.DeleteGroupResponses{}
+	results := kadm.DeleteGroupResponses{}
 	if len(names) > 0 {
-		if answers, err = c.admin.DeleteGroups(c.ctx, names...); err != nil {
+		if results, err = c.admin.DeleteGroups(c.ctx, names...); err != nil {
 			return err
 		}
 	}
 	var gone, kept []string
 	for _, name := range names {
-		if err := answers[name].Err; err != nil {
+		if err := results[name].Err; err != nil {
 			kept = append(kept, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", name, formatException(err)))
 		} else {
 			gone = append(gone, "'"+name+"'")
@@ -249,22 +249,22 @@ func (c *call) deleteOffsets() error {
 	if err != nil {
 		return err
 	}
-	answers, refusal := c.admin.DeleteOffsets(c.ctx, group, wanted)
+	results, rejection := c.admin.DeleteOffsets(c.ctx, group, wanted)
 	status, failed := map[topicPartition]string{}, false
 	for _, t := range wanted.Sorted() {
 		for _, p := range t.Partitions {
 			status[topicPartition{t.Topic, p}] = "Successful"
-			if err, ok := answers.Lookup(t.Topic, p); ok && err != nil {
+			if err, ok := results.Lookup(t.Topic, p); ok && err != nil {
 				status[topicPartition{t.Topic, p}], failed = "Error: "+formatException(err), true
-			} else if refusal != nil {
-				status[topicPartition{t.Topic, p}] = "Error: " + formatException(refusal)
+			} else if rejection != nil {
+				status[topicPartition{t.Topic, p}] = "Error: " + formatException(rejection)
 			}
 		}
 	}
-	if known := (*kerr.Error)(nil); errors.As(refusal, &known) {
+	if known := (*kerr.Error)(nil); errors.As(rejection, &known) {
 		c.printf("Error: %s\n", known.Description)
-	} else if refusal != nil {
-		return refusal
+	} else if rejection != nil {
+		return rejection
 	} else if failed {
 		c.printf("\nError: Encountered some partition-level error, see the follow-up details.\n")
 	} else {

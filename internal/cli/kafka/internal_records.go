@@ -110,7 +110,7 @@ func structOf(fields ...field) reader {
 // recordKind is the key and value schema of one record type.
 type recordKind struct {
 	key, value reader
-	// flexible is the first flexible version of the value, and newest is its latest version.
+	// flexible is the first flexible version of the value, and latest is its highest version.
 	flexible, latest int16
 }
 

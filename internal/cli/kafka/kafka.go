@@ -45,11 +45,11 @@ type tool struct {
 type call struct {
 	IO
 	arguments
-	name     string // the tool's name
-	ctx      context.Context
-	patience time.Duration // how long to wait for a broker; 0 for the default
-	client   *kgo.Client
-	admin    *kadm.Client // uses client
+	name           string // the tool's name
+	ctx            context.Context
+	connectTimeout time.Duration // how long to wait for a broker; 0 for the default
+	client         *kgo.Client
+	admin          *kadm.Client // uses client
 }
 
 // tools lists the tools by the names of their scripts.
@@ -147,7 +147,7 @@ var lastValueWins = []string{"kafka-cluster", "kafka-storage", "kafka-metadata-q
 func HasOption(tool, name string) bool { return indexOf(tools()[tool].options, name) >= 0 }
 
 // errReported is a failure that the tool has already printed.
-var errReported = errors.New("said")
+var errReported = errors.New("already reported")
 
 func (t tool) start(c *call, args []string) (err error) {
 	known := slices.Concat(t.options, []option{{"help", "", "Print usage information."},
@@ -225,11 +225,11 @@ func (c *call) clientProperties(files, lines []string) (map[string]string, error
 }
 
 // connect creates the client from its properties.
-func (c *call) connect(given map[string]string, opts ...kgo.Opt) (err error) {
+func (c *call) connect(props map[string]string, opts ...kgo.Opt) (err error) {
 	if err := c.need("bootstrap-server"); err != nil {
 		return err
 	}
-	s := kafkaclient.Settings{Properties: given, Patience: c.patience, Waiting: func(err error) {
+	s := kafkaclient.Settings{Properties: props, Patience: c.connectTimeout, Waiting: func(err error) {
 		fmt.Fprintf(c.Err, "waiting for %s: %v\n", text.Printable(c.text("bootstrap-server")), err)
 	}}
 	if s.Brokers, err = kafkaclient.Addresses(c.text("bootstrap-server")); err != nil {
@@ -243,11 +243,11 @@ func (c *call) connect(given map[string]string, opts ...kgo.Opt) (err error) {
 
 // connectAdmin creates the admin client. former lists the tool's deprecated aliases of --command-config.
 func (c *call) connectAdmin(former ...string) error {
-	given, err := c.clientProperties(append(former, "command-config"), nil)
+	props, err := c.clientProperties(append(former, "command-config"), nil)
 	if err != nil {
 		return err
 	}
-	return c.connect(given)
+	return c.connect(props)
 }
 
 func (c *call) printf(format string, args ...any) { fmt.Fprintf(c.Out, format, args...) }

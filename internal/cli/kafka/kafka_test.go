@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// run calls a tool with words between spaces, and returns its output, errors and exit code.
+// run calls a tool with space-separated arguments, and returns its output, errors and exit code.
 func run(t *testing.T, broker, line string) (string, string, int) {
 	t.Helper()
 	words := strings.Fields(line)
@@ -50,7 +50,7 @@ func TestPerformance_records_are_written_and_read_back(t *testing.T) {
 	}
 }
 
-func TestTopic_several_names_are_refused_where_one_counts(t *testing.T) {
+func TestTopic_rejects_several_names_where_one_is_expected(t *testing.T) {
 	broker := kbrokertest.Start(t).Addr()
 	for _, tool := range []string{"kafka-topics --create", "kafka-topics --delete", "kafka-console-producer",
 		"kafka-console-consumer --timeout-ms 1", "kafka-get-offsets"} {
@@ -61,7 +61,7 @@ func TestTopic_several_names_are_refused_where_one_counts(t *testing.T) {
 	}
 }
 
-func TestConfigs_a_password_is_all_behind_its_name(t *testing.T) {
+func TestConfigs_a_password_extends_to_the_end_of_the_value(t *testing.T) {
 	broker := kbrokertest.Start(t, kbrokertest.Flag("user", "admin:secret")).Addr()
 	login := func(user, password string) string {
 		return " --command-config " + testkit.TempFile(t, "client.properties",
@@ -81,7 +81,7 @@ func TestConfigs_a_password_is_all_behind_its_name(t *testing.T) {
 	}
 }
 
-func TestVerifiableConsumer_ends_where_it_may_not_choose_an_offset(t *testing.T) {
+func TestVerifiableConsumer_fails_without_an_offset_reset_policy(t *testing.T) {
 	broker := kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()
 	out, errs, code := run(t, broker, "kafka-verifiable-consumer --topic orders --group-id g --reset-policy none")
 	if code != 1 || !strings.Contains(out, "shutdown_complete") || !strings.Contains(errs, "no prior committed offset") {
@@ -91,7 +91,7 @@ func TestVerifiableConsumer_ends_where_it_may_not_choose_an_offset(t *testing.T)
 
 func TestStreamsReset_leaves_the_topics_of_a_running_application(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("in", 1), kbrokertest.Topic("app-store-changelog", 1))
-	// A share group stands for one of the streams protocol, which only Java has: neither is a consumer group.
+	// Only the Java client supports streams groups, so the test uses a share group instead. Neither is a consumer group.
 	testkit.ClientOf(t, b.Addr(), kgo.ShareGroup("app"), kgo.ConsumeTopics("in"))
 	b.Wait(t, kbrokertest.Group("app").Members(1))
 	_, errs, code := run(t, b.Addr(), "kafka-streams-application-reset --application-id app")

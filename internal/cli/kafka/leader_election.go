@@ -41,12 +41,12 @@ func (c *call) elect() error {
 		return usageErrorf("--topic and --partition must be used together")
 	}
 	if scope != "all-topic-partitions" {
-		places, err := c.electionPartitions()
+		selected, err := c.electionPartitions()
 		if err != nil {
 			return err
 		}
 		request.Topics = []kmsg.ElectLeadersRequestTopic{} // nil would mean all partitions
-		for topic, partitions := range byTopic(places) {
+		for topic, partitions := range byTopic(selected) {
 			request.Topics = append(request.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: partitions})
 		}
 	}
@@ -69,7 +69,7 @@ func (c *call) elect() error {
 }
 
 // electionPartitions returns the partitions specified on the command line or in the JSON file.
-func (c *call) electionPartitions() (places []topicPartition, err error) {
+func (c *call) electionPartitions() (partitions []topicPartition, err error) {
 	if c.has("topic") {
 		p, err := c.partitionOption()
 		return []topicPartition{p}, err
@@ -88,12 +88,12 @@ func (c *call) electionPartitions() (places []topicPartition, err error) {
 		if err != nil {
 			return nil, err
 		}
-		places = append(places, at)
+		partitions = append(partitions, at)
 	}
-	if twice := duplicates(places); len(twice) > 0 {
-		return nil, fmt.Errorf("Replica election data contains duplicate partitions: %s", javaList(twice))
+	if repeated := duplicates(partitions); len(repeated) > 0 {
+		return nil, fmt.Errorf("Replica election data contains duplicate partitions: %s", javaList(repeated))
 	}
-	return places, nil
+	return partitions, nil
 }
 
 func (c *call) printElections(kind string, response *kmsg.ElectLeadersResponse) error {

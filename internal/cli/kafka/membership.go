@@ -11,23 +11,23 @@ import (
 )
 
 // membership returns the client options for joining a consumer group.
-func (c *call) membership(group string, given map[string]string, fromStart bool) []kgo.Opt {
-	return append(memberSettings(given), kgo.ConsumerGroup(group), kgo.AutoCommitMarks(),
+func (c *call) membership(group string, props map[string]string, fromStart bool) []kgo.Opt {
+	return append(memberSettings(props), kgo.ConsumerGroup(group), kgo.AutoCommitMarks(),
 		kgo.OnPartitionsAssigned(func(ctx context.Context, client *kgo.Client, added map[string][]int32) {
 			c.initPositions(ctx, client, group, added, fromStart)
 		}))
 }
 
 // memberSettings returns the client options for those Java consumer properties that affect the rest of the group.
-func memberSettings(given map[string]string) []kgo.Opt {
+func memberSettings(props map[string]string) []kgo.Opt {
 	opts := []kgo.Opt{kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer())} // Java's defaults
-	if given["group.protocol"] == "consumer" {
+	if props["group.protocol"] == "consumer" {
 		opts = append(opts, kgo.ServerSideBalancer())
-		if given["group.remote.assignor"] != "range" {
+		if props["group.remote.assignor"] != "range" {
 			opts = append(opts, kgo.Balancers(kgo.StickyBalancer()))
 		}
 	}
-	if id := given["group.instance.id"]; id != "" {
+	if id := props["group.instance.id"]; id != "" {
 		opts = append(opts, kgo.InstanceID(id))
 	}
 	for _, setting := range []struct {
@@ -35,7 +35,7 @@ func memberSettings(given map[string]string) []kgo.Opt {
 		opt  func(time.Duration) kgo.GroupOpt
 	}{{"auto.commit.interval.ms", kgo.AutoCommitInterval}, {"session.timeout.ms", kgo.SessionTimeout},
 		{"heartbeat.interval.ms", kgo.HeartbeatInterval}} {
-		if ms, err := strconv.Atoi(given[setting.name]); err == nil && ms > 0 {
+		if ms, err := strconv.Atoi(props[setting.name]); err == nil && ms > 0 {
 			opts = append(opts, setting.opt(time.Duration(ms)*time.Millisecond))
 		}
 	}
@@ -64,7 +64,7 @@ func (c *call) initPositions(ctx context.Context, client *kgo.Client, group stri
 	case client.OptValue(kgo.FetchIsolationLevel) == int8(1): // read_committed starts at the last stable offset
 		list = admin.ListCommittedOffsets
 	}
-	places, err := list(ctx, topics...)
+	selected, err := list(ctx, topics...)
 	if err != nil {
 		fmt.Fprintf(c.Err, "cannot list the start offsets: %v\n", err)
 		return
@@ -75,7 +75,7 @@ func (c *call) initPositions(ctx context.Context, client *kgo.Client, group stri
 			if o, ok := committed.Lookup(topic, p); ok && o.At >= 0 {
 				continue
 			}
-			if at, ok := places.Lookup(topic, p); ok && at.Err == nil {
+			if at, ok := selected.Lookup(topic, p); ok && at.Err == nil {
 				if positions[topic] == nil {
 					positions[topic] = map[int32]kgo.EpochOffset{}
 				}

@@ -52,7 +52,7 @@ func TestParse_reads_options_as_Java_s_tools_do(t *testing.T) {
 	}
 }
 
-func TestParse_knows_the_names_that_options_had(t *testing.T) {
+func TestParse_accepts_former_option_names(t *testing.T) {
 	got, err := parse(consumerTool().options, strings.Fields("--broker-list a:9092 --whitelist orders --new-consumer"))
 	if err != nil || got.text("bootstrap-server") != "a:9092" || got.text("include") != "orders" {
 		t.Errorf("%v, %v", got, err)
@@ -75,7 +75,7 @@ func TestNamed_finds_the_tool_by_the_program_s_path(t *testing.T) {
 	}
 }
 
-func TestCall_a_wrong_command_line_ends_with_1_and_the_options(t *testing.T) {
+func TestCall_an_invalid_command_line_prints_usage_and_exits_with_1(t *testing.T) {
 	var out, errs bytes.Buffer
 	code := Call(context.Background(), "kafka-topics", []string{"--list", "--create"}, IO{Out: &out, Err: &errs})
 	if code != 1 || out.Len() > 0 || !strings.Contains(errs.String(), "exactly one action") ||
@@ -142,11 +142,11 @@ func TestFormat_shows_what_was_asked_for(t *testing.T) {
 }
 
 func TestLatencies_give_percentiles_and_rates(t *testing.T) {
-	l := &latencies{began: time.Now().Add(-time.Second)}
+	l := &latencies{start: time.Now().Add(-time.Second)}
 	for ms := range 1000 {
 		l.add(time.Duration(ms)*time.Millisecond, 10)
 	}
-	l.add(time.Hour, 10) // beyond what is told apart
+	l.add(time.Hour, 10) // above the histogram's range
 	if l.percentile(50) != 500 || l.percentile(99) != 990 || l.percentile(100) != maxLatency {
 		t.Errorf("%d, %d and %d ms", l.percentile(50), l.percentile(99), l.percentile(100))
 	}
@@ -156,17 +156,17 @@ func TestLatencies_give_percentiles_and_rates(t *testing.T) {
 	}
 }
 
-func TestConsumption_rates_leave_out_what_was_before(t *testing.T) {
+func TestConsumerStats_rates_exclude_earlier_intervals(t *testing.T) {
 	began := time.UnixMilli(0)
 	all := consumerStats{records: 300, bytes: 3 << 20}
-	before := consumerStats{began: began, joining: time.Second, records: 100, bytes: 1 << 20}
+	before := consumerStats{start: began, joining: time.Second, records: 100, bytes: 1 << 20}
 	if got := all.since(before, began.Add(2*time.Second)); got !=
 		"3.0000, 1.0000, 300, 100.0000, 1000, 1000, 2.0000, 200.0000" {
 		t.Error(got)
 	}
 }
 
-func TestRanges_end_before_their_end(t *testing.T) {
+func TestRanges_have_an_exclusive_upper_bound(t *testing.T) {
 	in, err := ranges("orders:0-2,users:1,logs.*:5-")
 	testkit.Check(t, err)
 	for _, c := range []struct {

@@ -55,25 +55,25 @@ func (c *call) produce() error {
 	if err != nil {
 		return err
 	}
-	given, err := c.clientProperties([]string{"producer.config", "command-config"},
+	props, err := c.clientProperties([]string{"producer.config", "command-config"},
 		[]string{"producer-property", "command-property"})
 	if err != nil {
 		return err
 	}
-	opts, err := c.producerOptions(given)
+	opts, err := c.producerOptions(props)
 	if err != nil {
 		return err
 	}
 	limit := &kafkaclient.BatchLimit{}
-	if err := c.connect(given, append(opts, limit.Option())...); err != nil {
+	if err := c.connect(props, append(opts, limit.Option())...); err != nil {
 		return err
 	}
-	most, err := strconv.ParseInt(given["max.request.size"], 10, 64)
+	maximum, err := strconv.ParseInt(props["max.request.size"], 10, 64)
 	if err != nil {
-		most = kafkaclient.UsualBatch
+		maximum = kafkaclient.UsualBatch
 	}
-	limit.Follow(c.ctx, c.admin, c.text("topic"), most)
-	encode, err := c.schemaReader(reader.given)
+	limit.Follow(c.ctx, c.admin, c.text("topic"), maximum)
+	encode, err := c.schemaReader(reader.props)
 	if err != nil {
 		return err
 	}
@@ -130,8 +130,8 @@ func (c *call) produce() error {
 const lineBuffer = 64 << 10
 
 // producerOptions converts command-line options and Java producer properties to client options.
-func (c *call) producerOptions(given map[string]string) ([]kgo.Opt, error) {
-	codec, acks := given["compression.type"], cmp.Or(c.text("request-required-acks"), given["acks"])
+func (c *call) producerOptions(props map[string]string) ([]kgo.Opt, error) {
+	codec, acks := props["compression.type"], cmp.Or(c.text("request-required-acks"), props["acks"])
 	if c.has("compression-codec") {
 		codec = cmp.Or(c.text("compression-codec"), "gzip")
 	}
@@ -147,17 +147,17 @@ type lineReader struct {
 	keys, headers, lenient                             bool
 	keySeparator, headersEnd, headerSeparator, nameEnd string
 	null                                               *string
-	given                                              map[string]string // all properties
+	props                                              map[string]string // all properties
 }
 
 func (c *call) lineReader() (lineReader, error) {
 	r := lineReader{keySeparator: "\t", headersEnd: "\t", headerSeparator: ",", nameEnd: ":"}
-	given, err := c.componentProperties("reader-config", "property", "reader-property")
+	props, err := c.componentProperties("reader-config", "property", "reader-property")
 	if err != nil {
 		return r, err
 	}
-	r.given = given
-	for name, value := range given {
+	r.props = props
+	for name, value := range props {
 		switch name {
 		case "parse.key":
 			r.keys = isTrue(value)

@@ -35,12 +35,12 @@ func producerPerformanceTool() tool {
 }
 
 func (c *call) measureProducer() error {
-	given, err := c.clientProperties([]string{"producer.config", "command-config"},
+	props, err := c.clientProperties([]string{"producer.config", "command-config"},
 		[]string{"producer-props", "command-property"})
 	if err != nil {
 		return err
 	}
-	if servers := given["bootstrap.servers"]; servers != "" && !c.has("bootstrap-server") {
+	if servers := props["bootstrap.servers"]; servers != "" && !c.has("bootstrap-server") {
 		c.arguments["bootstrap-server"] = []string{servers}
 	}
 	if err := c.need("topic", "num-records", "bootstrap-server"); err != nil {
@@ -62,19 +62,19 @@ func (c *call) measureProducer() error {
 	if err != nil {
 		return err
 	}
-	opts, err := c.producerOptions(given)
+	opts, err := c.producerOptions(props)
 	if err != nil {
 		return err
 	}
 	limit := &kafkaclient.BatchLimit{}
-	if err := c.connect(given, append(opts, limit.Option())...); err != nil {
+	if err := c.connect(props, append(opts, limit.Option())...); err != nil {
 		return err
 	}
 	limit.Follow(c.ctx, c.admin, c.text("topic"), kafkaclient.UsualBatch)
 	ctx, cancel := kafkaclient.Finishing(c.ctx)
 	defer cancel()
 	began := time.Now()
-	all, window := &latencies{began: began}, &latencies{began: began}
+	all, window := &latencies{start: began}, &latencies{start: began}
 	var failed int64
 	var mutex sync.Mutex // guards the variables above
 	for n := int64(0); n < count && c.ctx.Err() == nil; n++ {
@@ -95,9 +95,9 @@ func (c *call) measureProducer() error {
 			took := time.Since(sent)
 			all.add(took, len(r.Value))
 			window.add(took, len(r.Value))
-			if time.Since(window.began) >= time.Duration(interval)*time.Millisecond {
+			if time.Since(window.start) >= time.Duration(interval)*time.Millisecond {
 				c.printf("%s.\n", window.summary(1, 1))
-				*window = latencies{began: time.Now()}
+				*window = latencies{start: time.Now()}
 			}
 		})
 	}
@@ -157,7 +157,7 @@ const (
 
 // latencies is a histogram of record latencies.
 type latencies struct {
-	began          time.Time
+	start          time.Time
 	count, bytes   int64
 	total, slowest time.Duration
 	byMillis       []int64 // record count by latency in milliseconds
@@ -175,7 +175,7 @@ func (l *latencies) add(took time.Duration, size int) {
 // summary formats the statistics like Kafka's tool, with the given number of decimals for the record rate and for the
 // latencies.
 func (l *latencies) summary(rateDigits, latencyDigits int) string {
-	seconds, count := max(time.Since(l.began).Seconds(), 0.001), float64(max(l.count, 1))
+	seconds, count := max(time.Since(l.start).Seconds(), 0.001), float64(max(l.count, 1))
 	return fmt.Sprintf("%d records sent, %.*f records/sec (%.2f MB/sec), %.*f ms avg latency, %.*f ms max latency",
 		l.count, rateDigits, float64(l.count)/seconds, float64(l.bytes)/seconds/(1<<20),
 		latencyDigits, float64(l.total.Microseconds())/1000/count, latencyDigits, float64(l.slowest.Microseconds())/1000)

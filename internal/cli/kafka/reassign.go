@@ -195,10 +195,10 @@ func (c *call) executeMoves() error {
 	if err := c.throttle(limits, p, current, moves); err != nil {
 		return err
 	}
-	if refused, err := c.reassign(p.replicas); err != nil {
+	if rejected, err := c.reassign(p.replicas); err != nil {
 		return err
-	} else if len(refused) > 0 {
-		c.printf("Error reassigning partition(s):\n%s\n", strings.Join(refused, "\n"))
+	} else if len(rejected) > 0 {
+		c.printf("Error reassigning partition(s):\n%s\n", strings.Join(rejected, "\n"))
 		return errReported
 	}
 	c.printf("Successfully started partition reassignment%s for %s\n", plural(len(p.replicas)),
@@ -208,7 +208,7 @@ func (c *call) executeMoves() error {
 
 // reassign sends an AlterPartitionReassignments request. A nil replica list cancels the partition's reassignment. It
 // returns one message for each partition that was rejected.
-func (c *call) reassign(wanted assignments) (refused []string, err error) {
+func (c *call) reassign(wanted assignments) (rejected []string, err error) {
 	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	request.AllowReplicationFactorChange = !c.has("disallow-replication-factor-change")
 	for topic, partitions := range byTopic(sortedPartitions(wanted)) {
@@ -236,10 +236,10 @@ func (c *call) reassign(wanted assignments) (refused []string, err error) {
 			reasons[at] = errorMessage(response.ErrorCode, response.ErrorMessage)
 		}
 		if reasons[at] != "" {
-			refused = append(refused, at.String()+": "+reasons[at])
+			rejected = append(rejected, at.String()+": "+reasons[at])
 		}
 	}
-	return refused, nil
+	return rejected, nil
 }
 
 func (c *call) verifyMoves() error {
@@ -291,10 +291,10 @@ func (c *call) cancelMoves() error {
 	}
 	if len(active) == 0 {
 		c.printf("None of the specified partition reassignments are active.\n")
-	} else if refused, err := c.reassign(active); err != nil {
+	} else if rejected, err := c.reassign(active); err != nil {
 		return err
-	} else if len(refused) > 0 {
-		c.printf("Error cancelling partition reassignment%s for:\n%s\n", plural(len(refused)), strings.Join(refused, "\n"))
+	} else if len(rejected) > 0 {
+		c.printf("Error cancelling partition reassignment%s for:\n%s\n", plural(len(rejected)), strings.Join(rejected, "\n"))
 		return errReported
 	} else {
 		c.printf("Successfully cancelled partition reassignment%s for: %s\n", plural(len(active)),

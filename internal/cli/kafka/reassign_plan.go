@@ -99,16 +99,16 @@ func (p plan) check() error {
 	if len(p.named) == 0 {
 		return errors.New("Partition reassignment list cannot be empty")
 	}
-	if twice := duplicates(p.named); len(twice) > 0 {
-		return fmt.Errorf("Partition reassignment contains duplicate topic partitions: %s", joined(twice, ","))
+	if repeated := duplicates(p.named); len(repeated) > 0 {
+		return fmt.Errorf("Partition reassignment contains duplicate topic partitions: %s", joined(repeated, ","))
 	}
 	var faults []string
 	for _, at := range p.named {
 		if len(p.replicas[at]) == 0 {
 			return errors.New("Partition replica list cannot be empty")
 		}
-		if twice := duplicates(p.replicas[at]); len(twice) > 0 {
-			faults = append(faults, fmt.Sprintf("%s contains multiple entries for %s", at, joined(twice, ",")))
+		if repeated := duplicates(p.replicas[at]); len(repeated) > 0 {
+			faults = append(faults, fmt.Sprintf("%s contains multiple entries for %s", at, joined(repeated, ",")))
 		}
 	}
 	if len(faults) > 0 {
@@ -135,8 +135,8 @@ func (c *call) topicsToMove() (topics []string, err error) {
 		}
 		topics = append(topics, *t.Topic)
 	}
-	if twice := duplicates(topics); len(twice) > 0 {
-		return nil, fmt.Errorf("List of topics to reassign contains duplicate entries: %s", javaList(twice))
+	if repeated := duplicates(topics); len(repeated) > 0 {
+		return nil, fmt.Errorf("List of topics to reassign contains duplicate entries: %s", javaList(repeated))
 	}
 	return topics, nil
 }
@@ -146,8 +146,8 @@ func (c *call) proposeMoves() error {
 	if err != nil {
 		return err
 	}
-	if twice := duplicates(ids); len(twice) > 0 {
-		return fmt.Errorf("Broker list contains duplicate entries: %s", javaList(twice))
+	if repeated := duplicates(ids); len(repeated) > 0 {
+		return fmt.Errorf("Broker list contains duplicate entries: %s", javaList(repeated))
 	}
 	topics, err := c.topicsToMove()
 	if err != nil {
@@ -205,9 +205,9 @@ func (c *call) racksOf(brokers kadm.BrokerDetails) (map[int32]string, error) {
 // fewest replicas.
 func propose(current assignments, racks map[int32]string) (assignments, error) {
 	brokers := slices.Sorted(maps.Keys(racks))
-	places := sortedPartitions(current)
+	partitions := sortedPartitions(current)
 	proposed, load := assignments{}, map[int32]int{}
-	for i, at := range places {
+	for i, at := range partitions {
 		if n := len(current[at]); n > len(brokers) {
 			return nil, fmt.Errorf("The target replication factor of %d cannot be reached because only %d broker(s) are "+
 				"registered or some brokers have all their log directories cordoned.", n, len(brokers))
@@ -215,7 +215,7 @@ func propose(current assignments, racks map[int32]string) (assignments, error) {
 		proposed[at] = []int32{brokers[i%len(brokers)]}
 		load[proposed[at][0]]++
 	}
-	for i, at := range places {
+	for i, at := range partitions {
 		inRack := map[string]int{racks[proposed[at][0]]: 1}
 		for len(proposed[at]) < len(current[at]) {
 			best := int32(-1)

@@ -38,12 +38,12 @@ const defaultRegistryURL = "http://localhost:8081"
 
 // registry returns a client for the schema registry in the properties of a formatter or reader. The default is the
 // local broker's registry, if it belongs to the same cluster. The client must have connected.
-func (c *call) registry(given map[string]string) (*client.Client, error) {
-	o, err := kafkaclient.RegistryOptions(given)
+func (c *call) registry(props map[string]string) (*client.Client, error) {
+	o, err := kafkaclient.RegistryOptions(props)
 	if err != nil {
 		return nil, err
 	}
-	url := given["schema.registry.url"]
+	url := props["schema.registry.url"]
 	if url == "" {
 		if local, err := kafkaclient.LocalRegistry(c.ctx, c.admin, o); err == nil {
 			return local, nil
@@ -54,21 +54,21 @@ func (c *call) registry(given map[string]string) (*client.Client, error) {
 
 // schemaFormatter returns a formatter that prints keys and values as JSON, using the schemas that their IDs refer to.
 // Each of the three formatters decodes Avro, Protobuf and JSON Schema.
-func (c *call) schemaFormatter(given map[string]string) (formatter, error) {
-	plainKeys := given["key.deserializer"] != "" && !strings.HasPrefix(given["key.deserializer"], "io.confluent.")
-	delete(given, "value.deserializer")
+func (c *call) schemaFormatter(props map[string]string) (formatter, error) {
+	plainKeys := props["key.deserializer"] != "" && !strings.HasPrefix(props["key.deserializer"], "io.confluent.")
+	delete(props, "value.deserializer")
 	if !plainKeys {
-		delete(given, "key.deserializer")
+		delete(props, "key.deserializer")
 	}
-	f, err := newFormat(given)
+	f, err := newFormat(props)
 	if err != nil {
 		return nil, err
 	}
 	codec := sync.OnceValues(func() (*serde.Codec, error) {
-		registry, err := c.registry(given)
+		registry, err := c.registry(props)
 		return serde.New(registry, schema.Confluent), err
 	})
-	separator, set := given["schema.id.separator"]
+	separator, set := props["schema.id.separator"]
 	if !set {
 		separator = "\t"
 	}
@@ -91,7 +91,7 @@ func (c *call) schemaFormatter(given map[string]string) (formatter, error) {
 				return "", errors.New("Unknown magic byte! The value has no schema ID")
 			case err != nil:
 				return "", fmt.Errorf("its %s: %w", part, err)
-			case isTrue(given["print.schema.ids"]):
+			case isTrue(props["print.schema.ids"]):
 				return fmt.Sprint(string(d.JSON), separator, d.ID), nil
 			}
 			return string(d.JSON), nil
@@ -109,26 +109,26 @@ type serializer func(text []byte) ([]byte, error)
 
 // schemaReader returns a function that encodes a record's key and value according to --line-reader and its properties.
 // With LineMessageReader, the function does nothing. The client must have connected.
-func (c *call) schemaReader(given map[string]string) (func(*kgo.Record) error, error) {
+func (c *call) schemaReader(props map[string]string) (func(*kgo.Record) error, error) {
 	language, known := languages[strings.TrimSuffix(className(c.text("line-reader")), "MessageReader")]
 	if !known {
 		return func(*kgo.Record) error { return nil }, nil
 	}
-	registry, err := c.registry(given)
+	registry, err := c.registry(props)
 	if err != nil {
 		return nil, err
 	}
 	defer registry.Close()
 	var key serializer
-	if class := given["key.serializer"]; class != "" && !strings.HasPrefix(class, "io.confluent.") {
+	if class := props["key.serializer"]; class != "" && !strings.HasPrefix(class, "io.confluent.") {
 		key, err = plainSerializer(class)
-	} else if isTrue(given["parse.key"]) {
-		key, err = c.schemaSerializer(registry, language, serde.Key, given)
+	} else if isTrue(props["parse.key"]) {
+		key, err = c.schemaSerializer(registry, language, serde.Key, props)
 	}
 	if err != nil {
 		return nil, err
 	}
-	value, err := c.schemaSerializer(registry, language, serde.Value, given)
+	value, err := c.schemaSerializer(registry, language, serde.Value, props)
 	return func(r *kgo.Record) (err error) {
 		if r.Key != nil {
 			if r.Key, err = key(r.Key); err != nil {
@@ -161,9 +161,9 @@ func plainSerializer(class string) (serializer, error) {
 
 // schemaSerializer finds or registers the schema for keys or values, as Confluent's serializers do.
 func (c *call) schemaSerializer(registry *client.Client, language schema.Type, part serde.Part,
-	given map[string]string) (serializer, error) {
+	props map[string]string) (serializer, error) {
 	property := part.String() + ".schema"
-	d, err := c.definition(registry, language, part, given)
+	d, err := c.definition(registry, language, part, props)
 	if err != nil {
 		return nil, err
 	}
@@ -172,12 +172,12 @@ func (c *call) schemaSerializer(registry *client.Client, language schema.Type, p
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", property, err)
 	}
-	message := given[property+".full.name"]
+	message := props[property+".full.name"]
 	indexes, err := parsed.Indexes(message)
 	if err != nil {
 		return nil, fmt.Errorf("%s.full.name: %w", property, err)
 	}
-	switch strategy := className(given[part.String()+".subject.name.strategy"]); strategy {
+	switch strategy := className(props[part.String()+".subject.name.strategy"]); strategy {
 	case "", "TopicNameStrategy":
 	case "RecordNameStrategy":
 		subject = parsed.Name(indexes)
@@ -187,12 +187,12 @@ func (c *call) schemaSerializer(registry *client.Client, language schema.Type, p
 		return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of Confluent's own strategies", strategy)
 	}
 	var v client.Version
-	switch register := isTrue(cmp.Or(given["auto.register.schemas"], given["auto.register"], "true")); {
-	case register && isTrue(given["normalize.schemas"]):
+	switch register := isTrue(cmp.Or(props["auto.register.schemas"], props["auto.register"], "true")); {
+	case register && isTrue(props["normalize.schemas"]):
 		v, err = registry.RegisterNormalized(c.ctx, subject, d)
 	case register:
 		v, err = registry.Register(c.ctx, subject, d)
-	case isTrue(given["use.latest.version"]):
+	case isTrue(props["use.latest.version"]):
 		v, err = registry.Version(c.ctx, subject, client.Latest)
 	default:
 		v, err = registry.Lookup(c.ctx, subject, d)
@@ -210,26 +210,26 @@ func (c *call) schemaSerializer(registry *client.Client, language schema.Type, p
 
 // definition reads the schema for keys or values from the properties of a reader.
 func (c *call) definition(registry *client.Client, language schema.Type, part serde.Part,
-	given map[string]string) (d client.Definition, err error) {
+	props map[string]string) (d client.Definition, err error) {
 	property := part.String() + ".schema"
 	switch d.Type = language; {
-	case given[property+".id"] != "":
-		id, err := strconv.Atoi(given[property+".id"])
+	case props[property+".id"] != "":
+		id, err := strconv.Atoi(props[property+".id"])
 		if err != nil {
 			return d, fmt.Errorf("%s.id isn't a number", property)
 		}
 		v, err := registry.ByID(c.ctx, id, part.Subject(c.text("topic")))
 		return v.Definition, err
-	case given[property] != "":
-		d.Text = given[property]
-	case given[property+".file"] != "":
-		if d.Text, err = kafkaclient.ReadText(given[property+".file"], schema.MaxBytes); err != nil {
+	case props[property] != "":
+		d.Text = props[property]
+	case props[property+".file"] != "":
+		if d.Text, err = kafkaclient.ReadText(props[property+".file"], schema.MaxBytes); err != nil {
 			return d, err
 		}
 	default:
 		return d, fmt.Errorf("Must provide the %s schema in either %[2]s, %[2]s.id, or %[2]s.file", part, property)
 	}
-	if references := given[part.String()+".refs"]; references != "" {
+	if references := props[part.String()+".refs"]; references != "" {
 		if err := json.Unmarshal([]byte(references), &d.References); err != nil {
 			return d, fmt.Errorf("%s.refs: %w", part, err)
 		}

@@ -19,7 +19,8 @@ func startConsole(t *testing.T) console {
 	return console{t, kbrokertest.Start(t, kbrokertest.Flag("http", "127.0.0.1:0"))}
 }
 
-// call returns a tool's output, its errors behind it, and its exit code. Words with a = are properties.
+// call returns a tool's standard output followed by its standard error, and its exit code. Arguments that contain = are
+// passed as properties.
 func (c console) call(input, tool string, words ...string) (string, int) {
 	args := []string{"--bootstrap-server", c.b.Addr(), "--property",
 		"schema.registry.url=http://" + c.b.HTTPAddr() + "/registry"}

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestWatchSignals_Ctrl_C_ends_with_130(t *testing.T) {
+func TestWatchSignals_Ctrl_C_exits_with_130(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("a process can't send itself Ctrl-C")
 	}

@@ -320,8 +320,8 @@ func (c *call) deleteInternal(topics []string) error {
 	}
 	c.printf("Deleting %s internal topics %s\n", how, javaList(topics))
 	if len(topics) > 0 && !c.has("dry-run") {
-		answers, err := c.admin.DeleteTopics(c.ctx, topics...)
-		if err = cmp.Or(err, answers.Error()); err != nil {
+		results, err := c.admin.DeleteTopics(c.ctx, topics...)
+		if err = cmp.Or(err, results.Error()); err != nil {
 			return fmt.Errorf("Encountered an error deleting one or more topics: %w", err)
 		}
 	}

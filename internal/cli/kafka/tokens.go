@@ -65,11 +65,11 @@ func (c *call) principals(option string) (all []principal, err error) {
 
 // token is a delegation token in the output table. Its timestamps are in milliseconds since the epoch.
 type token struct {
-	id                    string
-	hmac                  []byte
-	owner, requester      principal
-	renewers              []principal
-	issued, expires, most int64
+	id                            string
+	hmac                          []byte
+	owner, requester              principal
+	renewers                      []principal
+	issued, expires, maxTimestamp int64
 }
 
 func tokenTime(millis int64) string { return time.UnixMilli(millis).Format("2006-01-02T15:04") }
@@ -79,7 +79,7 @@ func (c *call) printTokens(tokens ...token) {
 	c.printf(row, "TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")
 	for _, t := range tokens {
 		c.printf(row, t.id, base64.StdEncoding.EncodeToString(t.hmac), t.owner, t.requester, javaList(t.renewers),
-			tokenTime(t.issued), tokenTime(t.expires), tokenTime(t.most))
+			tokenTime(t.issued), tokenTime(t.expires), tokenTime(t.maxTimestamp))
 	}
 }
 
@@ -140,7 +140,7 @@ func (c *call) expireToken() error {
 }
 
 // changeExpiry renews or expires a token, with the time period from the given option.
-func (c *call) changeExpiry(action, option string, ask func(hmac []byte, millis int64) (int64, error)) error {
+func (c *call) changeExpiry(action, option string, send func(hmac []byte, millis int64) (int64, error)) error {
 	millis, err := c.number(option, -1)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (c *call) changeExpiry(action, option string, ask func(hmac []byte, millis 
 	if err != nil {
 		return errors.New("the hmac isn't base64")
 	}
-	expires, err := ask(hmac, millis)
+	expires, err := send(hmac, millis)
 	if err == nil {
 		c.printf("Completed %s operation. New expiry date : %s", action, tokenTime(expires))
 	}

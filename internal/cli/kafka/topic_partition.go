@@ -31,9 +31,9 @@ func sortedPartitions[V any](m map[topicPartition]V) []topicPartition {
 }
 
 // byTopic groups partitions by topic.
-func byTopic(places []topicPartition) map[string][]int32 {
+func byTopic(partitions []topicPartition) map[string][]int32 {
 	all := map[string][]int32{}
-	for _, p := range places {
+	for _, p := range partitions {
 		all[p.topic] = append(all[p.topic], p.partition)
 	}
 	return all
@@ -60,15 +60,15 @@ func plural(n int) string {
 }
 
 // duplicates returns the values that occur more than once, in order.
-func duplicates[T comparable](things []T) (twice []T) {
+func duplicates[T comparable](things []T) (repeated []T) {
 	seen := map[T]int{}
 	for _, t := range things {
 		seen[t]++
 		if seen[t] == 2 {
-			twice = append(twice, t)
+			repeated = append(repeated, t)
 		}
 	}
-	return twice
+	return repeated
 }
 
 // maxPlan is the maximum size of a JSON input file.

@@ -153,12 +153,12 @@ func (c *call) createTopic() error {
 	if err != nil {
 		return err
 	}
-	answer := response.Topics[0]
-	switch err := kerr.ErrorForCode(answer.ErrorCode); {
+	result := response.Topics[0]
+	switch err := kerr.ErrorForCode(result.ErrorCode); {
 	case errors.Is(err, kerr.TopicAlreadyExists) && c.has("if-not-exists"):
 		return nil
-	case err != nil && answer.ErrorMessage != nil:
-		return errors.New(*answer.ErrorMessage)
+	case err != nil && result.ErrorMessage != nil:
+		return errors.New(*result.ErrorMessage)
 	case err != nil:
 		return err
 	}

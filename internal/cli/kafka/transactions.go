@@ -119,12 +119,12 @@ func (c *call) describeTransaction() error {
 	if t.StartTimestamp >= 0 {
 		start, duration = t.StartTimestamp, time.Now().UnixMilli()-t.StartTimestamp
 	}
-	places := map[topicPartition]bool{}
-	t.Topics.Each(func(topic string, p int32) { places[topicPartition{topic, p}] = true })
+	partitions := map[topicPartition]bool{}
+	t.Topics.Each(func(topic string, p int32) { partitions[topicPartition{topic, p}] = true })
 	c.printTable([][]string{{"CoordinatorId", "TransactionalId", "ProducerId", "ProducerEpoch", "TransactionState",
 		"TransactionTimeoutMs", "CurrentTransactionStartTimeMs", "TransactionDurationMs", "TopicPartitions"},
 		cells(t.Coordinator, id, t.ProducerID, t.ProducerEpoch, t.State, t.TimeoutMillis, start, duration,
-			joined(sortedPartitions(places), ","))})
+			joined(sortedPartitions(partitions), ","))})
 	return nil
 }
 
@@ -132,22 +132,22 @@ func (c *call) describeTransaction() error {
 type producer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 
 // producers sends DescribeProducers requests to the partition leaders, or to the broker given by --broker-id.
-func (c *call) producers(places []topicPartition) (map[topicPartition][]producer, error) {
+func (c *call) producers(selected []topicPartition) (map[topicPartition][]producer, error) {
 	all := map[topicPartition][]producer{}
-	if len(places) == 0 {
+	if len(selected) == 0 {
 		return all, nil
 	}
-	asked := kmsg.Requestor(c.client)
+	target := kmsg.Requestor(c.client)
 	if id, err := c.int32("broker-id", -1); err != nil {
 		return nil, err
 	} else if c.has("broker-id") {
-		asked = c.client.Broker(int(id))
+		target = c.client.Broker(int(id))
 	}
 	request := kmsg.NewPtrDescribeProducersRequest()
-	for topic, partitions := range byTopic(places) {
+	for topic, partitions := range byTopic(selected) {
 		request.Topics = append(request.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: partitions})
 	}
-	response, err := request.RequestWith(c.ctx, asked)
+	response, err := request.RequestWith(c.ctx, target)
 	if err != nil {
 		return nil, fmt.Errorf("Failed to describe producers: %w", err)
 	}
@@ -226,11 +226,11 @@ func (c *call) findHanging() error {
 	if err != nil {
 		return err
 	}
-	places, err := c.partitionsToSearch()
+	partitions, err := c.partitionsToSearch()
 	if err != nil {
 		return err
 	}
-	open, err := c.producers(places)
+	open, err := c.producers(partitions)
 	if err != nil {
 		return err
 	}

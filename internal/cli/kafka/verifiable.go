@@ -79,36 +79,36 @@ func (c *call) produceVerifiably() error {
 		}
 		numbers[name] = n
 	}
-	given, err := c.clientProperties([]string{"producer.config", "command-config"}, nil)
+	props, err := c.clientProperties([]string{"producer.config", "command-config"}, nil)
 	if err != nil {
 		return err
 	}
-	given["acks"] = cmp.Or(given["acks"], fmt.Sprint(numbers["acks"]))
-	opts, err := c.producerOptions(given)
+	props["acks"] = cmp.Or(props["acks"], fmt.Sprint(numbers["acks"]))
+	opts, err := c.producerOptions(props)
 	if err != nil {
 		return err
 	}
-	if err := c.connect(given, opts...); err != nil {
+	if err := c.connect(props, opts...); err != nil {
 		return err
 	}
 	ctx, cancel := kafkaclient.Finishing(c.ctx)
 	defer cancel()
-	e, began, rate := &events{c: c}, time.Now(), numbers["throughput"]
+	e, start, rate := &events{c: c}, time.Now(), numbers["throughput"]
 	var sent, acked int64
 	var open sync.WaitGroup
 	done := func(r *kgo.Record, err error) { // never called concurrently
 		defer open.Done()
 		if err != nil {
 			class := "org.apache.kafka.common.errors.TimeoutException"
-			if refusal, ok := errors.AsType[*kerr.Error](err); ok {
-				class = exceptionClass(refusal)
+			if rejection, ok := errors.AsType[*kerr.Error](err); ok {
+				class = exceptionClass(rejection)
 			}
 			e.print("producer_send_error", "topic", r.Topic, "key", textOrNull(r.Key), "value", textOrNull(r.Value),
 				"exception", "class "+class, "message", err.Error())
 			return
 		}
 		acked++
-		if given["acks"] == "0" {
+		if props["acks"] == "0" {
 			r.Offset = -1
 		}
 		e.print("producer_send_success", "key", textOrNull(r.Key), "value", textOrNull(r.Value), "offset", r.Offset,
@@ -124,7 +124,7 @@ func (c *call) produceVerifiably() error {
 			r.Key = strconv.AppendInt(nil, sent%keys, 10)
 		}
 		if first := numbers["message-create-time"]; first >= 0 {
-			r.Timestamp = time.UnixMilli(first + sent).Add(time.Since(began)) // strictly increasing
+			r.Timestamp = time.UnixMilli(first + sent).Add(time.Since(start)) // strictly increasing
 		}
 		open.Add(1)
 		// The client measures its own delivery timeout from the record's timestamp, which may be far in the past.
@@ -133,7 +133,7 @@ func (c *call) produceVerifiably() error {
 		if rate == 0 {
 			<-c.ctx.Done()
 		} else if rate > 0 {
-			wake.Sleep(c.ctx, time.Until(began.Add(time.Duration(float64(sent+1)/float64(rate)*float64(time.Second)))))
+			wake.Sleep(c.ctx, time.Until(start.Add(time.Duration(float64(sent+1)/float64(rate)*float64(time.Second)))))
 		}
 	}
 	if kafkaclient.Flush(ctx, c.client, c.Err) != nil {
@@ -142,7 +142,7 @@ func (c *call) produceVerifiably() error {
 	open.Wait()
 	e.print("shutdown_complete")
 	e.print("tool_data", "sent", sent, "acked", acked, "target_throughput", rate, "avg_throughput",
-		json.Number(javaDouble(float64(acked)/max(time.Since(began), time.Millisecond).Seconds())))
+		json.Number(javaDouble(float64(acked)/max(time.Since(start), time.Millisecond).Seconds())))
 	return nil
 }
 
@@ -165,13 +165,13 @@ func verifiableConsumerTool() tool {
 }
 
 // verifiableMember returns the options of the verifiable consumer's client.
-func (c *call) verifiableMember(given map[string]string, e *events) ([]kgo.Opt, error) {
+func (c *call) verifiableMember(props map[string]string, e *events) ([]kgo.Opt, error) {
 	for option, property := range map[string]string{"group-instance-id": "group.instance.id",
 		"group-protocol": "group.protocol", "group-remote-assignor": "group.remote.assignor",
 		"session-timeout": "session.timeout.ms"} {
-		given[property] = cmp.Or(c.text(option), given[property])
+		props[property] = cmp.Or(c.text(option), props[property])
 	}
-	given["group.protocol"] = strings.ToLower(given["group.protocol"])
+	props["group.protocol"] = strings.ToLower(props["group.protocol"])
 	begin, known := map[string]kgo.Offset{"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(),
 		"none": kgo.NewOffset().AtCommitted()}[cmp.Or(c.text("reset-policy"), "earliest")]
 	if !known {
@@ -192,11 +192,11 @@ func (c *call) verifiableMember(given map[string]string, e *events) ([]kgo.Opt, 
 			e.print(name, "partitions", partitions)
 		}
 	}
-	opts := append(memberSettings(given), kgo.ConsumerGroup(c.text("group-id")), kgo.ConsumeTopics(c.text("topic")),
+	opts := append(memberSettings(props), kgo.ConsumerGroup(c.text("group-id")), kgo.ConsumeTopics(c.text("topic")),
 		kgo.AllowAutoTopicCreation(), kgo.ConsumeResetOffset(begin), kgo.BlockRebalanceOnPoll(),
 		kgo.OnPartitionsAssigned(tell("partitions_assigned")), kgo.OnPartitionsRevoked(tell("partitions_revoked")),
 		kgo.OnPartitionsLost(tell("partitions_revoked")))
-	if given["group.protocol"] != "consumer" {
+	if props["group.protocol"] != "consumer" {
 		balancer := map[string]kgo.GroupBalancer{"": kgo.RangeBalancer(), "RangeAssignor": kgo.RangeBalancer(),
 			"RoundRobinAssignor": kgo.RoundRobinBalancer(), "StickyAssignor": kgo.StickyBalancer(),
 			"CooperativeStickyAssignor": kgo.CooperativeStickyBalancer()}[className(c.text("assignment-strategy"))]
@@ -220,17 +220,17 @@ func (c *call) consumeVerifiably() error {
 	if err = cmp.Or(c.need("topic", "group-id"), err); err != nil {
 		return err
 	}
-	given, err := c.clientProperties([]string{"consumer.config", "command-config"}, nil)
+	props, err := c.clientProperties([]string{"consumer.config", "command-config"}, nil)
 	if err != nil {
 		return err
 	}
 	e := &events{c: c}
-	opts, err := c.verifiableMember(given, e)
+	opts, err := c.verifiableMember(props, e)
 	if err != nil {
 		return err
 	}
 	e.print("startup_complete") // the client joins as soon as it has connected
-	if err := c.connect(given, opts...); err != nil {
+	if err := c.connect(props, opts...); err != nil {
 		return err
 	}
 	for left != 0 && err == nil && c.ctx.Err() == nil {
@@ -256,15 +256,15 @@ func (c *call) consumeVerifiably() error {
 	return err
 }
 
-// reportAndCommit prints and commits the records of a poll, up to most records unless most is negative. It returns
+// reportAndCommit prints and commits the records of a poll, up to limit records unless limit is negative. It returns
 // their number.
-func (c *call) reportAndCommit(e *events, fetches kgo.Fetches, most int64) (count int64) {
+func (c *call) reportAndCommit(e *events, fetches kgo.Fetches, limit int64) (count int64) {
 	var summaries, offsets []any
 	var last []*kgo.Record
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		records := p.Records
-		if most >= 0 {
-			records = records[:min(int64(len(records)), most-count)]
+		if limit >= 0 {
+			records = records[:min(int64(len(records)), limit-count)]
 		}
 		if len(records) == 0 {
 			return

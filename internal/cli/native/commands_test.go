@@ -41,7 +41,7 @@ func (s shell) execute(input string, args ...string) (string, error) {
 	return out.String(), err
 }
 
-// want runs a command, whose output must have each of the parts.
+// want runs a command, whose output must contain all the given substrings.
 func (s shell) want(input, line string, parts ...string) {
 	s.t.Helper()
 	out, err := s.run(input, strings.Fields(line)...)
@@ -55,7 +55,7 @@ func (s shell) want(input, line string, parts ...string) {
 	}
 }
 
-// refused runs a command, whose error must have each of the parts.
+// refused runs a command, whose error must contain all the given substrings.
 func (s shell) refused(line string, parts ...string) {
 	s.t.Helper()
 	_, err := s.run("", strings.Fields(line)...)
@@ -66,7 +66,7 @@ func (s shell) refused(line string, parts ...string) {
 	}
 }
 
-func TestCommands_from_a_first_topic_to_its_end(t *testing.T) {
+func TestCommands_cover_the_lifecycle_of_a_topic(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t).Addr()}
 	s.want("", "topic", "No topics.")
 	s.want("", "topic create orders -p 2 -s retention.ms=-1", "Created topic orders with 2 partitions.")
@@ -91,7 +91,7 @@ func TestCommands_from_a_first_topic_to_its_end(t *testing.T) {
 	s.want("", "topic delete orders", "Deleted topic orders.")
 }
 
-func TestGroup_lag_has_partitions_that_it_has_not_begun(t *testing.T) {
+func TestGroup_lag_includes_partitions_without_a_committed_offset(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	s := shell{t, b.Addr()}
 	s.want("", "group move billing orders --create")
@@ -100,7 +100,7 @@ func TestGroup_lag_has_partitions_that_it_has_not_begun(t *testing.T) {
 	s.want("", "group show billing", "lag 1.")
 }
 
-func TestProduce_says_where_it_ended(t *testing.T) {
+func TestProduce_reports_where_it_failed(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t).Addr()}
 	_, err := s.run("a=1\n\nb=2\nc\n", "produce", "orders", "--key-separator", "=")
 	if err == nil || err.Error() != `line 4: the key separator "=" is missing in "c" (produced 2 records before it)` {
@@ -122,7 +122,7 @@ func TestProduce_sends_what_the_topic_allows(t *testing.T) {
 	s.want("", "topic", "large  1           1         1", "small  1           1         5000")
 }
 
-func TestCommands_errors_say_what_would_be_right(t *testing.T) {
+func TestCommands_errors_suggest_a_fix(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()}
 	s.refused("topic show Orders", "did you mean orders?")
 	s.refused("topic delete nothing", "Run 'kbroker topic' to list the topics")

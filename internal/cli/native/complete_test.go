@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// completions returns what a shell offers behind a line, which ends with what is typed of the next word.
+// completions returns the shell completions for a command line that ends with a partial word.
 func (s shell) completions(line string) []string {
 	s.t.Helper()
 	s.t.Setenv("KBROKER_BROKER", s.broker)

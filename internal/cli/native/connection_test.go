@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-func TestCommands_log_in_as_the_file_of_java_s_clients_says(t *testing.T) {
+func TestCommands_authenticate_with_Java_client_properties(t *testing.T) {
 	dir := t.TempDir()
 	s := shell{t, kbrokertest.Start(t, kbrokertest.Dir(dir), kbrokertest.Flag("tls", "true"),
 		kbrokertest.Flag("user", "alice:secret")).Addr()}

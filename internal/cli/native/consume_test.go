@@ -30,7 +30,7 @@ func TestConsume_waits_for_slow_responses(t *testing.T) {
 	s.prints("consume orders -g billing", "one\ntwo\n")
 }
 
-func TestConsume_says_that_it_did_not_get_to_the_end(t *testing.T) {
+func TestConsume_reports_that_it_did_not_reach_the_end_offsets(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
 	s := shell{t, b.Addr()}
@@ -75,7 +75,7 @@ func TestConsume_ends_where_the_last_offsets_have_no_records(t *testing.T) {
 	begin("c", "open")
 	end(aborted, kgo.TryAbort, 5)
 	s.prints("consume orders", "committed\naborted\nopen\n")
-	// The last stable offset is behind the aborted record, and before its marker.
+	// The last stable offset is after the aborted record and before its marker.
 	s.prints("consume orders --isolation-level read_committed -g billing", "committed\n")
 	s.want("", "group show billing --json", `"committed":3`)
 }

@@ -54,7 +54,7 @@ func TestGroupMove_does_not_create_a_mistyped_group(t *testing.T) {
 	}
 }
 
-func TestCommands_log_in_and_encrypt_with_the_broker_s_own_flags(t *testing.T) {
+func TestCommands_use_SASL_and_TLS_with_the_same_flags_as_the_broker(t *testing.T) {
 	dir, otherDir := t.TempDir(), t.TempDir()
 	s := shell{t, kbrokertest.Start(t, kbrokertest.Dir(dir), kbrokertest.Flag("tls", "true"),
 		kbrokertest.Flag("user", "alice:se:cret")).Addr()}

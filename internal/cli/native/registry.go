@@ -38,8 +38,8 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	}
 	url := cmp.Or(s.registryURL, os.Getenv(registryVariable), settings.Properties["schema.registry.url"])
 	// The brokers' password must not be sent to another registry.
-	if login, err := settings.Password(); err == nil && o.User == "" && (url == "" || s.admin == nil) {
-		o.User, o.Password = login.User, login.Password
+	if credentials, err := settings.Password(); err == nil && o.User == "" && (url == "" || s.admin == nil) {
+		o.User, o.Password = credentials.User, credentials.Password
 	}
 	if s.caFile != "" {
 		o.TLS = settings.TLS("")
@@ -187,7 +187,7 @@ func (e *recordEncoder) encode(r *kgo.Record) (err error) {
 
 // explainSubject adds a suggestion to the error for an unknown subject.
 func explainSubject(ctx context.Context, registry *client.Client, subject string, err error) error {
-	if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Code != client.CodeSubjectNotFound {
+	if rejection, ok := errors.AsType[*client.Error](err); !ok || rejection.Code != client.CodeSubjectNotFound {
 		return err
 	}
 	there, _ := registry.Subjects(ctx) // only used for suggestions

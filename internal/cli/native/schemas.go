@@ -93,10 +93,10 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 	}
 	slices.Sort(names)
 	all := make([]subject, len(names))
-	asking, ctx := errgroup.WithContext(ctx)
-	asking.SetLimit(maxConcurrentSubjects)
+	requests, ctx := errgroup.WithContext(ctx)
+	requests.SetLimit(maxConcurrentSubjects)
 	for i, name := range names {
-		asking.Go(func() error {
+		requests.Go(func() error {
 			v, err := registry.Version(ctx, name, client.Latest)
 			all[i] = (subject{name, v.Version, v.ID, v.Type})
 			if errors.Is(err, serde.ErrNotFound) {
@@ -105,7 +105,7 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 			return err
 		})
 	}
-	if err := asking.Wait(); err != nil {
+	if err := requests.Wait(); err != nil {
 		return err
 	}
 	all = slices.DeleteFunc(all, func(one subject) bool { return one.Version == 0 })
@@ -261,8 +261,8 @@ func reference(ctx context.Context, registry *client.Client, given string) (r cl
 			return r, nil
 		}
 	}
-	newest, err := registry.Version(ctx, r.Subject, client.Latest)
-	r.Version = newest.Version
+	latest, err := registry.Version(ctx, r.Subject, client.Latest)
+	r.Version = latest.Version
 	return r, explainSubject(ctx, registry, r.Subject, err)
 }
 
@@ -276,7 +276,7 @@ func (s *Session) addSchema(ctx context.Context, registry *client.Client, subjec
 		register = registry.RegisterNormalized
 	}
 	v, err := register(ctx, subject, d)
-	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Incompatible() {
+	if rejection, ok := errors.AsType[*client.Error](err); ok && rejection.Incompatible() {
 		if verdict, unchecked := registry.Check(ctx, subject, d); unchecked == nil && !verdict.Compatible {
 			return s.incompatible(ctx, registry, subject, verdict)
 		}

@@ -10,8 +10,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// step is a command line with words between spaces, its input, and what it prints and ends with. In want, ~ stands for
-// any text.
+// step is a space-separated command line with its input, expected output and exit code. In want, ~ stands for any text.
 type step struct {
 	line, input, want string
 	code              int
@@ -30,7 +29,7 @@ func play(t *testing.T, broker string, steps ...step) {
 	}
 }
 
-func TestTopics_as_scripts_make_and_change_them(t *testing.T) {
+func TestTopics_are_created_and_altered_as_in_scripts(t *testing.T) {
 	play(t, kbrokertest.Start(t).Addr(),
 		step{line: "topic create orders a -p2 -r 1 -c retention.ms=-1 --topic-config cleanup.policy:compact,delete",
 			want: "TOPIC   STATUS\na       OK\norders  OK\n"},
@@ -82,7 +81,7 @@ func TestRecords_are_written_and_read_between_offsets(t *testing.T) {
 		step{line: "group delete billing", want: "GROUP    STATUS\nbilling  OK\n"})
 }
 
-func TestLogins_are_given_as_any_version_takes_them(t *testing.T) {
+func TestCredentials_are_accepted_in_the_syntax_of_every_rpk_version(t *testing.T) {
 	dir := t.TempDir()
 	b := kbrokertest.Start(t, kbrokertest.Dir(dir), kbrokertest.Flag("tls", "true"), kbrokertest.Flag("user", "alice:a=b"))
 	const none = "NAME  PARTITIONS  REPLICAS\n"

@@ -136,7 +136,7 @@ func (c *call) describeCommand() *cobra.Command {
 	var summary, settings, partitions, all bool
 	cmd := &cobra.Command{Use: "describe TOPIC...", Aliases: []string{"info", "show"}, Short: "Describe topics",
 		Args: cobra.MinimumNArgs(1), RunE: c.connected(func(names []string) error {
-			usual := all || !summary && !settings && !partitions
+			byDefault := all || !summary && !settings && !partitions
 			topics, err := c.matchingTopics(names, false)
 			if err != nil {
 				return err
@@ -150,7 +150,7 @@ func (c *call) describeCommand() *cobra.Command {
 					wanted bool
 					title  string
 					rows   func(kadm.TopicDetail) (table, error)
-				}{{summary || usual, "SUMMARY", summaryRows}, {settings || usual, "CONFIGS", c.configRows},
+				}{{summary || byDefault, "SUMMARY", summaryRows}, {settings || byDefault, "CONFIGS", c.configRows},
 					{partitions || all, "PARTITIONS", c.partitionRows}} {
 					if !part.wanted {
 						continue

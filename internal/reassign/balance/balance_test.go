@@ -39,7 +39,7 @@ func drawCluster(t *rapid.T, variety bool) (c cluster) {
 	return c
 }
 
-// racks returns how many racks the replicas span, and the most that one rack has.
+// racks returns how many racks the replicas span, and the maximum number of replicas in one rack.
 func (c cluster) racks(replicas []int32) (spanned, most int) {
 	counts := map[string]int{}
 	for _, id := range replicas {
@@ -48,7 +48,7 @@ func (c cluster) racks(replicas []int32) (spanned, most int) {
 	return len(counts), slices.Max(slices.Collect(maps.Values(counts)))
 }
 
-// apply checks what must hold for every plan, and returns the cluster after it.
+// apply checks the invariants of every plan, and returns the cluster after it.
 func (c cluster) apply(t interface{ Fatalf(string, ...any) }, moves []Move) cluster {
 	after := cluster{c.brokers, slices.Clone(c.partitions)}
 	for _, m := range moves {
