@@ -75,7 +75,11 @@ func (l *life) runDiskJob(job func()) {
 		l.onDisk(func() {
 			before := l.fsyncs
 			job()
-			l.Later(int64(l.fsyncs-before)*l.n.disk.fsyncDelay(w.Now), "metadata I/O done", func() {
+			took := int64(l.fsyncs-before) * l.n.disk.fsyncDelay(w.Now)
+			if w.cfg.Faulty.BlockingMetadataIO && took > 0 {
+				l.Pause(w.Now + took)
+			}
+			l.Later(took, "metadata I/O done", func() {
 				l.member.q.DiskJobDone()
 				l.turn()
 			})

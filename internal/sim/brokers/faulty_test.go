@@ -62,6 +62,8 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 			Faulty{IgnoreStalls: true}, 1, "Available"},
 		{"heartbeats wait for the metadata log", Config{Topology: three, Incident: BriefStall},
 			Faulty{BlockingMetadataIO: true}, 1, "Stable"},
+		{"elections wait for a slow metadata log", Config{Topology: three, Incident: SlowElection},
+			Faulty{BlockingMetadataIO: true}, 7, "Available"},
 		{"a follower that is busy receiving counts as unreachable", Config{Topology: three, Incident: NarrowLinks},
 			Faulty{NoProbes: true}, 1, "Stable"},
 		{"the session does not back off", Config{Topology: seven, Incident: Starvation},
