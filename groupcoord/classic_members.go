@@ -14,8 +14,8 @@ func (s *Shard) consumerGroup(id string) *consumer.Group {
 	return g
 }
 
-// joinModern handles a JoinGroup for the ID of a modern group. It returns false if the client may create a classic
-// group with that ID, which an empty modern group allows (MIGR-01).
+// joinModern handles a JoinGroup request whose group ID belongs to a modern group. It returns false if the client may
+// create a classic group with that ID instead, which is the case if the modern group is empty (MIGR-01).
 func (s *Shard) joinModern(out *coord.Output, id string, j *joinContext) bool {
 	g := s.modernGroup(id)
 	switch {

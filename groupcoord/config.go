@@ -10,7 +10,7 @@ type Caller = modern.Caller
 
 // Config holds the coordinator's settings. Each comment names the Kafka property.
 type Config struct {
-	// NumPartitions is offsets.topic.num.partitions. It matters only until the topic exists.
+	// NumPartitions is offsets.topic.num.partitions. It is used only until the topic exists.
 	NumPartitions int32
 	// InitialRebalanceDelayMillis is group.initial.rebalance.delay.ms.
 	InitialRebalanceDelayMillis int32
@@ -22,7 +22,7 @@ type Config struct {
 	OffsetsRetentionMillis int64
 	// OffsetsRetentionCheckMillis is offsets.retention.check.interval.ms.
 	OffsetsRetentionCheckMillis int64
-	// OffsetMetadataMaxChars is offset.metadata.max.bytes. It counts UTF-16 units.
+	// OffsetMetadataMaxChars is offset.metadata.max.bytes. As in Kafka, it is measured in UTF-16 code units.
 	OffsetMetadataMaxChars int32
 	// CommitTimeoutMillis is offsets.commit.timeout.ms.
 	CommitTimeoutMillis int32
@@ -31,20 +31,21 @@ type Config struct {
 	Limits Limits
 }
 
-// Limits caps the state that clients can create in a coordinator. Kafka has no such limits. They are far above what
-// well-behaved clients need.
+// Limits caps the state that clients can create in a coordinator. Kafka has no such limits. The defaults are far above
+// what well-behaved clients need.
 type Limits struct {
-	// GroupsPerShard is how many groups a shard may hold.
+	// GroupsPerShard is the maximum number of groups per __consumer_offsets partition.
 	GroupsPerShard int
-	// MembersPerGroup is how many members a group may have, even if group.max.size allows more.
+	// MembersPerGroup is the maximum number of members in a group, even if group.max.size allows more.
 	MembersPerGroup int
-	// PendingMembersPerGroup is how many member IDs a group may have issued to clients that haven't joined yet.
+	// PendingMembersPerGroup is the maximum number of member IDs that a group has issued to clients that haven't joined
+	// yet.
 	PendingMembersPerGroup int
-	// ProtocolsPerMember is how many protocols a member may offer.
+	// ProtocolsPerMember is the maximum number of protocols in a JoinGroup request.
 	ProtocolsPerMember int
-	// MemberBytes is how much memory a member's protocols and assignment may take.
+	// MemberBytes limits the memory used by a member's protocols and assignment.
 	MemberBytes int
-	// GroupBytes is how much memory all members of a group may take together.
+	// GroupBytes limits the total memory used by the members of a group.
 	GroupBytes int
 }
 
@@ -76,11 +77,11 @@ const (
 	// heartbeats in that time, so the coordinator can't notice that its client is gone.
 	newMemberJoinTimeoutMillis = 5 * 60 * 1000
 
-	// initialSettleMillis is how long a new group waits after the last member arrived before its first join completes. It
-	// applies if group.initial.rebalance.delay.ms is shorter. Members that start at the same time then share the first
-	// generation. Otherwise the first one would get a generation to itself, and learn of the others only from its next
-	// heartbeat, seconds later.
+	// initialSettleMillis is the minimum initial rebalance delay, measured from the arrival of the latest member. It
+	// applies if group.initial.rebalance.delay.ms is shorter, so that members that start at the same time share the first
+	// generation. Otherwise the first member would form a generation alone, and would learn of the others only from its
+	// next heartbeat, seconds later.
 	initialSettleMillis = 20
-	// initialSettleMaxMillis bounds that wait in total.
+	// initialSettleMaxMillis limits the total duration of that delay.
 	initialSettleMaxMillis = 60
 )

@@ -48,12 +48,12 @@ func (s *Service) validateConsumerHeartbeat(r *kmsg.ConsumerGroupHeartbeatReques
 	message = modern.ValidateHeartbeat(r.Group, r.InstanceID, r.RackID, r.MemberEpoch, r.RebalanceTimeoutMillis)
 	switch {
 	case modern.Blank(r.MemberID) && (r.Version >= 1 || r.MemberEpoch > 0 || r.MemberEpoch == modern.LeaveEpoch):
-		message = "The member id is empty."
+		message = "MemberId can't be empty."
 	case message != "", r.MemberEpoch != modern.JoinEpoch:
 	case r.Topics == nil || len(r.Topics) > 0:
-		message = "A member that joins can't have partitions."
+		message = "TopicPartitions must be empty when (re-)joining."
 	case r.SubscribedTopicNames == nil && r.SubscribedTopicRegex == nil:
-		message = "A member that joins must name topics or a regular expression."
+		message = "SubscribedTopicNames or SubscribedTopicRegex must be set when (re-)joining."
 	}
 	if message != "" {
 		return kerr.InvalidRequest, message
@@ -61,21 +61,21 @@ func (s *Service) validateConsumerHeartbeat(r *kmsg.ConsumerGroupHeartbeatReques
 	if r.MemberEpoch == 0 || r.ServerAssignor != nil {
 		settings := s.topics.GroupSettings(r.Group)
 		if !slices.Contains(settings.List(config.Broker, "group.coordinator.rebalance.protocols"), modern.Consumer) {
-			return kerr.UnsupportedVersion, "The consumer protocol is turned off."
+			return kerr.UnsupportedVersion, "The consumer group protocol is disabled on this broker."
 		}
 		if served := consumer.Assignors(settings); r.ServerAssignor != nil && !slices.Contains(served, *r.ServerAssignor) {
-			return kerr.UnsupportedAssignor, "There is no assignor " + *r.ServerAssignor + ", only " +
+			return kerr.UnsupportedAssignor, "ServerAssignor " + *r.ServerAssignor + " is not supported. Supported assignors: " +
 				strings.Join(served, ", ") + "."
 		}
 	}
 	return nil, ""
 }
 
-// consumerHeartbeat is consumer.Group.Heartbeat of the group that the request is for.
+// consumerHeartbeat looks up the request's group and passes the request to consumer.Group.Heartbeat.
 func (s *Shard) consumerHeartbeat(out *coord.Output, c Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	matched map[string]*consumer.Matches, done func(*kmsg.ConsumerGroupHeartbeatResponse)) (unmatched []string) {
 	if r.MemberID == "" {
-		r.MemberID = s.newID() // version 0
+		r.MemberID = s.newID() // in version 0, the coordinator generates the member ID
 	}
 	fail := func(out *coord.Output, code int16, message string) {
 		out.Reply(func() { done(consumer.ErrorResponse(r.Version, code, message)) })
@@ -112,7 +112,7 @@ func consumerDescribeError(group string, code int16) kmsg.ConsumerGroupDescribeR
 }
 
 // DescribeConsumerGroup describes a group. Other types of groups are reported as not found, so that clients fall back
-// to another request (NGRP-27).
+// to DescribeGroups (NGRP-27).
 func (s *Shard) DescribeConsumerGroup(id string) kmsg.ConsumerGroupDescribeResponseGroup {
 	if id == "" {
 		return consumerDescribeError(id, kerr.InvalidGroupID.Code)

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Rebalance makes all members of a classic group rejoin. Errors: GROUP_ID_NOT_FOUND if there is no such group,
-// INVALID_REQUEST for groups of other types, and those of coord.Runtime.Do.
+// Rebalance forces all members of a classic group to rejoin. It fails with GROUP_ID_NOT_FOUND if the group does not
+// exist, with INVALID_REQUEST for other group types, or with an error of coord.Runtime.Do.
 func (s *Service) Rebalance(group, reason string) error {
 	var kafkaErr error
 	err := s.runtime.Do(s.PartitionFor(group), func(m *Shard, out *coord.Output) {
@@ -26,7 +26,7 @@ func (s *Service) Rebalance(group, reason string) error {
 	return kafkaErr
 }
 
-// Settled writes nothing, and returns when all that a group's shard has written so far is committed.
+// AwaitCommitted calls done once all earlier writes to the group's shard are committed. It writes nothing itself.
 func (s *Service) Settled(group string, done func(error)) {
 	err := s.runtime.Do(s.PartitionFor(group), func(_ *Shard, out *coord.Output) {
 		out.Write(coord.Write{Done: func(out *coord.Output, err error) { out.Reply(func() { done(err) }) }})

@@ -11,8 +11,8 @@ import (
 // typeClassic is the group's type in ListGroups.
 const typeClassic = "classic"
 
-// Describe describes a group. Only a stable group shows its protocol and its members' metadata (CGRP-43). The
-// assignments are the last ones that the group had.
+// Describe describes a classic group. The protocol and the member metadata is returned only for a stable group
+// (CGRP-43). The assignments are the group's most recent ones.
 func (s *Shard) Describe(id string, version int16) kmsg.DescribeGroupsResponseGroup {
 	d := kmsg.NewDescribeGroupsResponseGroup()
 	d.Group = id
@@ -57,7 +57,8 @@ func (s *Shard) notFoundMessage(id, groupType string) *string {
 	return new("Group " + id + " not found.")
 }
 
-// List lists the groups that pass both filters. An empty filter passes all groups. Case doesn't matter (CGRP-42).
+// List returns the groups that match both filters. An empty filter matches all groups, and matching is case-insensitive
+// (CGRP-42).
 func (s *Shard) List(states, types []string) []kmsg.ListGroupsResponseGroup {
 	var listed []kmsg.ListGroupsResponseGroup
 	for _, id := range s.allIDs() {
@@ -132,7 +133,7 @@ func (s *Shard) tombstones(id string) []coord.Record {
 	return append(records, groupTombstone(id))
 }
 
-// GroupSnapshot is what metrics show about a group.
+// GroupSnapshot is the state of a group that is exported as metrics.
 type GroupSnapshot struct {
 	ID      string
 	State   string

@@ -1,33 +1,35 @@
-// Package groupcoord is the group coordinator: classic consumer groups (JoinGroup and SyncGroup), committed offsets,
-// and the groups with server-side assignment, which have their own packages (go doc ./groupcoord/modern).
+// Package groupcoord is the group coordinator. It implements classic groups (JoinGroup and SyncGroup) and committed
+// offsets, and hosts the group types with server-side assignment, which have their own packages (go doc
+// ./groupcoord/modern).
 //
-// A group belongs to one shard, the partition of __consumer_offsets that its ID hashes to. Shard is the core: a
-// coord.Machine without goroutines, clock or I/O. It receives requests and the time, and records the writes and
-// responses in a coord.Output. Service is the shell: it finds the shard for a request, looks up topics, and runs the
-// shards on a coord.Runtime, which has the clock and the timers.
+// Each group belongs to one shard, which corresponds to the __consumer_offsets partition that the group ID hashes to.
+// Shard is the deterministic state machine (a coord.Machine): it has no goroutines, clock or I/O. It receives requests
+// and the current time, and adds writes and responses to a coord.Output. Service routes each request to its shard,
+// looks up topics, and runs the shards on a coord.Runtime, which owns the clock and the timers.
 //
-// # What is in the log
+// # Persistent state
 //
-// The records use Kafka's schemas. Offsets have the key OffsetCommitKey v1 and the value OffsetCommitValue v4 with the
-// topic ID (v1 if the client requested its own retention time). Groups have GroupMetadataKey v2 and GroupMetadataValue
-// v3, written when the leader's assignment arrives, when the last member has left, and when a client replaces a static
-// member. Tombstones delete. Loading skips unknown record types, as Kafka does.
+// The records use Kafka's schemas. Offsets are stored as OffsetCommitKey v1 and OffsetCommitValue v4, which has the
+// topic ID (or v1 if the client requested its own retention time). Groups are stored as GroupMetadataKey v2 and
+// GroupMetadataValue v3. A group's record is written when the leader's assignment arrives, when the last member leaves,
+// and when a static member is replaced. Deletions are written as tombstones. Unknown record types are skipped on load,
+// as in Kafka.
 //
-// # What is not in the log
+// # State that is not persisted
 //
-// Members that have joined but have no assignment yet, member IDs that were issued but not used yet, and groups that
-// never completed a join. A new coordinator knows the last generation that had an assignment. Its members continue
-// without rejoining, and their session timeouts restart.
+// The log does not contain members that have joined but have no assignment yet, member IDs that were issued but not
+// used yet, or groups that never completed a join. A new coordinator loads the last generation that had an assignment.
+// Its members continue without rejoining, and their session timeouts restart.
 //
 // # Invariants
 //
-//   - A group's generation never falls behind one whose assignment was sent to a member, even after a restart: the
-//     assignment is committed before any SyncGroup response.
-//   - Offsets are returned only once they, and everything written before them, are committed, and only if no other
-//     broker can have accepted newer ones before the request arrived (Service.ReadNewest). Other responses that need no
-//     write may be stale for the duration of a lease.
-//   - A parked JoinGroup or SyncGroup gets exactly one response: when it completes, when a newer request replaces it,
-//     or when the shard is unloaded. The member's session timeout is suspended until then. A new member has
-//     newMemberJoinTimeoutMillis instead.
-//   - Members are kept in the order in which they joined. Nothing depends on the order of a map.
+//   - A group's generation is never lower than a generation whose assignment was sent to a member, even after a
+//     restart, because the assignment is committed before any SyncGroup response is sent.
+//   - Offsets are returned only once they and all earlier writes are committed, and only if no other broker can have
+//     accepted newer offsets before the request arrived (Service.SetReadBarrier). Other read-only responses may be
+//     stale for up to the duration of the broker's lease.
+//   - A delayed JoinGroup or SyncGroup request gets exactly one response: when it completes, when a newer request
+//     replaces it, or when the shard is unloaded. The member's session timeout is suspended until then. For a new
+//     member, newMemberJoinTimeoutMillis applies instead.
+//   - Members are kept in join order. No behavior depends on map iteration order.
 package groupcoord

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// responseCode is coord.ResponseCode, extended by the errors of transactional writes.
+// responseCode is like coord.ResponseCode, and also maps the errors of transactional writes.
 func responseCode(err error) int16 {
 	switch {
 	case errors.Is(err, storage.ErrInvalidProducerEpoch):
@@ -22,7 +22,7 @@ func responseCode(err error) int16 {
 	return coord.ResponseCode(err)
 }
 
-// offsetFetchErrorCode is responseCode for OffsetFetch. Older consumers don't retry on COORDINATOR_NOT_AVAILABLE.
+// offsetFetchErrorCode is like responseCode, for OffsetFetch. Older consumers don't retry on COORDINATOR_NOT_AVAILABLE.
 func offsetFetchErrorCode(err error) int16 {
 	if code := responseCode(err); code != kerr.CoordinatorNotAvailable.Code {
 		return code

@@ -77,7 +77,7 @@ func (s *Shard) expiredOffsets(g *group, wall int64) (records []coord.Record, al
 	return s.expiredOffsetsOf(g.id, wall, g.subscribesTo, since)
 }
 
-// expiredOffsetsOf is expiredOffsets for a group of any kind. since returns when an offset's retention time started.
+// expiredOffsetsOf is like expiredOffsets, for any group type. since returns the start of an offset's retention period.
 func (s *Shard) expiredOffsetsOf(group string, wall int64, subscribed func(topic string) bool,
 	since func(*offset) int64) (records []coord.Record, all bool) {
 	offsets := s.offsets.committed[group]
@@ -109,13 +109,13 @@ func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
 	s.deleteShareTopics(out)
 }
 
-// deleteMissedTopics deletes the offsets of deleted topics that deleteTopics missed, because the shard wasn't loaded
-// when the topic was deleted, or the coordinator stopped or failed first. It keeps the offsets of topics that are
-// expected to be created (metadata.ExpectedTopic).
+// deleteMissedTopics deletes the offsets of deleted topics that deleteTopics missed, because the shard wasn't loaded at
+// the time or the coordinator stopped or failed first. It keeps the offsets of topics that are about to be created
+// (metadata.ExpectedTopic).
 func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	type topicStatus struct {
 		id       [16]byte
-		is, will bool // the topic exists, or is expected to be created
+		is, will bool // the topic exists; the topic is about to be created
 	}
 	known := map[string]topicStatus{}
 	s.tombstoneDeletedTopics(out, func(topic string, o *offset) bool {

@@ -34,14 +34,14 @@ func (s state) String() string {
 	}
 }
 
-// protocolTypeConsumer is the only protocol type whose metadata the coordinator reads.
+// protocolTypeConsumer is the only protocol type whose metadata the coordinator parses.
 const protocolTypeConsumer = "consumer"
 
 // group is a classic group.
 type group struct {
 	id              string
 	state, previous state
-	// stateSinceWall is when the group entered its state, in ms since 1970; -1 if unknown (old records).
+	// stateSinceWall is when the group entered its state, in Unix milliseconds; -1 if unknown (old records).
 	stateSinceWall int64
 	// protocolType is "" until the first member joins.
 	protocolType string
@@ -53,11 +53,12 @@ type group struct {
 	members []*member // in the order in which they joined
 	byID    map[string]*member
 	static  map[string]*member // by instance ID
-	// pending holds the member IDs that were issued but haven't joined yet (KIP-394), with the timers that expire them.
+	// pending holds the member IDs issued to clients that haven't joined with them yet (KIP-394), with the timers that
+	// expire them.
 	pending map[string]*coord.Timer
-	// supported counts, for each protocol, the members that offer it.
+	// supported counts, for each protocol, the members that support it.
 	supported      map[string]int
-	numJoining     int // members whose join is parked
+	numJoining     int // members with a delayed JoinGroup request
 	numSyncPending int // members that haven't sent SyncGroup in this generation
 	bytes          int // memory used by the members
 
@@ -66,12 +67,12 @@ type group struct {
 
 	// newMemberAdded is set if a member joined during a new group's initial rebalance delay.
 	newMemberAdded bool
-	// initialDelayLimit is the latest Output.Real at which a first wait of initialSettleMillis ends.
+	// initialDelayLimit is the time (Output.Real) beyond which the initialSettleMillis delay is not extended.
 	initialDelayLimit int64
 
 	joinTimer, syncTimer *coord.Timer
 
-	// inLog is set if the log has records of the group.
+	// inLog is set if the group has been persisted in __consumer_offsets.
 	inLog bool
 }
 
@@ -102,7 +103,7 @@ func (g *group) protocolTypeOrNil() *string {
 	return &g.protocolType
 }
 
-// add adds a member. The first member decides the group's protocol type.
+// add adds a member. The first member determines the group's protocol type.
 func (g *group) add(m *member, protocolType string) {
 	if len(g.members) == 0 {
 		g.protocolType = protocolType
@@ -131,7 +132,7 @@ func (g *group) countProtocols(m *member, by int) {
 	g.bytes += by * m.size()
 }
 
-// remove removes a member. The caller handles its timer and its parked requests.
+// remove removes a member. The caller handles its timer and its delayed requests.
 func (g *group) remove(m *member) {
 	i := slices.Index(g.members, m)
 	if i < 0 {
@@ -167,7 +168,8 @@ func (g *group) setSyncPending(m *member, pending bool) {
 	}
 }
 
-// delayJoin parks a join. It fails the member's earlier parked join, which its client has abandoned.
+// delayJoin holds a JoinGroup request until the join phase completes. It fails the member's previous delayed request,
+// which the client has abandoned.
 func (g *group) delayJoin(out *coord.Output, m *member, j *delayedJoin) {
 	if m.join != nil {
 		m.join.fail(out, m.id, kerr.RebalanceInProgress)
@@ -179,7 +181,8 @@ func (g *group) delayJoin(out *coord.Output, m *member, j *delayedJoin) {
 	}
 }
 
-// takeDelayedJoin removes a member's parked join and returns it for a response, or nil if there is none.
+// takeDelayedJoin removes and returns a member's delayed JoinGroup request, or nil if there is none. The caller must
+// respond to it.
 func (g *group) takeDelayedJoin(m *member) *delayedJoin {
 	j := m.join
 	if j != nil {
@@ -189,7 +192,7 @@ func (g *group) takeDelayedJoin(m *member) *delayedJoin {
 	return j
 }
 
-// failDelayed fails a member's parked requests. memberID is the ID to put into the JoinGroup response.
+// failDelayed fails a member's delayed requests. memberID is the ID to put into the JoinGroup response.
 func (g *group) failDelayed(out *coord.Output, m *member, memberID string, reason *kerr.Error) {
 	if j := g.takeDelayedJoin(m); j != nil {
 		j.fail(out, memberID, reason)
@@ -234,7 +237,7 @@ func (g *group) supports(protocolType string, protocols []protocol) bool {
 	return slices.ContainsFunc(protocols, func(p protocol) bool { return g.supported[p.name] == len(g.members) })
 }
 
-// validate returns the member that a request names, or the error if it isn't valid (CGRP-32).
+// validate returns the member identified by a request, or an error if the IDs are invalid (CGRP-32).
 func (g *group) validate(memberID string, instanceID *string) (*member, *kerr.Error) {
 	if instanceID != nil {
 		switch holder := g.static[*instanceID]; {
@@ -251,8 +254,8 @@ func (g *group) validate(memberID string, instanceID *string) (*member, *kerr.Er
 	return m, nil
 }
 
-// electLeader elects a member that has joined as the leader, unless the current leader has joined. It returns false if
-// none has.
+// electLeader keeps the current leader if it has rejoined, and otherwise elects a member that has. It returns false if
+// no member has rejoined.
 func (g *group) electLeader() bool {
 	if l := g.byID[g.leader]; l != nil && l.join != nil {
 		return true
@@ -295,7 +298,7 @@ func selectProtocol(members []*member) (string, bool) {
 	if len(order) == 0 {
 		return "", false
 	}
-	// Kafka counts the votes in a HashMap. Among protocols with equally many votes, the first in that map's order wins.
+	// Kafka counts the votes in a HashMap, so a tie is broken by that map's iteration order.
 	slices.SortStableFunc(order, func(a, b string) int { return javaBucket(a) - javaBucket(b) })
 	best := order[0]
 	for _, name := range order[1:] {
@@ -306,8 +309,8 @@ func selectProtocol(members []*member) (string, bool) {
 	return best, true
 }
 
-// subscribesTo reports whether the group uses offsets of a topic. If the subscriptions of a group of consumers can't be
-// read, it counts as using all topics.
+// subscribesTo reports whether the group is subscribed to a topic. A consumer group whose subscriptions cannot be
+// parsed is treated as subscribed to all topics.
 func (g *group) subscribesTo(topic string) bool {
 	if g.subscribed != nil {
 		_, ok := g.subscribed[topic]
@@ -316,8 +319,8 @@ func (g *group) subscribesTo(topic string) bool {
 	return g.usesConsumerProtocol()
 }
 
-// computeSubscribedTopics finds the topics that the members subscribe to, from their metadata for the chosen protocol
-// (OFFS-13).
+// computeSubscribedTopics computes the topics that the members subscribe to, from their metadata for the chosen
+// protocol (OFFS-13).
 func (g *group) computeSubscribedTopics() {
 	g.subscribed = nil
 	switch {

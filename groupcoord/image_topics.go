@@ -5,8 +5,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// ImageTopics returns a Topics that looks up topics and settings in the latest metadata image, for a node with these
-// static settings.
+// ImageTopics returns a Topics that is backed by the latest metadata image and by the node's static config.
 func ImageTopics(image func() *metadata.Image, static *config.Static, nodeID int32) Topics {
 	return imageTopics{image, static, nodeID}
 }

@@ -67,7 +67,7 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 // and a UUID are appended.
 const maxIDPrefix = math.MaxInt16 - 37
 
-// joinContext is a JoinGroup that is being handled.
+// joinContext holds the state of a JoinGroup request while it is being processed.
 type joinContext struct {
 	caller                                       Caller
 	response                                     *delayedJoin
@@ -125,8 +125,8 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joinContext) {
 		s.addMember(out, g, id, j) // CGRP-04
 		return
 	}
-	// The client must send the ID back before it becomes a member (KIP-394). So a client that never got the response
-	// leaves no member behind.
+	// The client must rejoin with this ID to become a member (KIP-394), so a client that never receives the response does
+	// not leave a stale member behind.
 	if len(g.pending) >= s.cfg.Limits.PendingMembersPerGroup {
 		j.response.fail(out, "", kerr.GroupMaxSizeReached)
 		return
@@ -149,7 +149,7 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 		return
 	}
 	if _, pending := g.pending[j.memberID]; pending {
-		if j.instanceID != nil { // ids that need a second join never belong to static members
+		if j.instanceID != nil { // pending member IDs are never issued to static members
 			j.response.fail(out, j.memberID, kerr.InvalidRequest)
 			return
 		}
@@ -173,8 +173,7 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 	case stable:
 		switch {
 		case g.leader == m.id:
-			// The leader also assigns by other data, such as the number of partitions, which may have changed
-			// (CGRP-16).
+			// The assignment also depends on other metadata, such as partition counts, which may have changed (CGRP-16).
 			s.rejoin(out, g, m, j, "group leader rejoined")
 		case !m.matches(j.protocols):
 			s.rejoin(out, g, m, j, "member metadata changed")
@@ -186,7 +185,8 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 	}
 }
 
-// generationResponse describes the current generation to a member. Only the leader gets the list of members (CGRP-14).
+// generationResponse returns the JoinGroup response for the current generation. Only the leader receives the member
+// list (CGRP-14).
 func (s *Shard) generationResponse(g *group, m *member) *kmsg.JoinGroupResponse {
 	resp := joinResponse(m.id)
 	resp.Generation, resp.LeaderID = g.generation, g.leader
@@ -237,7 +237,7 @@ func (s *Shard) addMember(out *coord.Output, g *group, id string, j *joinContext
 	s.extendInitialDelay(out, g)
 }
 
-// replaceStatic gives a static member's place to a new member ID (CGRP-28), and fences the old ID.
+// replaceStatic replaces a static member's member ID with a new one (CGRP-28), and fences the old ID.
 func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id string, j *joinContext) {
 	m := &member{
 		id: id, instanceID: old.instanceID, clientID: old.clientID, clientHost: old.clientHost, protocols: j.protocols,
@@ -268,15 +268,14 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			s.rebalance(out, g, "static member changed its protocols", "member", id, "client_reason", j.reason)
 			return
 		}
-		// The other members needn't know (CGRP-29). But the new ID must survive a change of coordinator, so it is
-		// written.
+		// No rebalance is needed (CGRP-29), but the new member ID is persisted so that it survives a coordinator failover.
 		record := groupRecord(g.id, groupImage{
 			protocolType: g.protocolType, protocol: g.protocol, generation: g.generation, leader: leader,
 			stateSinceWall: g.stateSinceWall, members: members, assignment: func(m *member) []byte { return m.assignment },
 		})
 		s.writeGroup(out, g, record, takeOver, func(out *coord.Output, err error) {
 			if j.response.responded {
-				return // a rebalance has already responded
+				return // a rebalance has already completed the request
 			}
 			if m.join == j.response {
 				g.takeDelayedJoin(m)

@@ -27,9 +27,9 @@ type member struct {
 
 	// isNew is true until the member's first join completes.
 	isNew bool
-	// join is the member's parked JoinGroup; nil if there is none.
+	// join is the member's delayed JoinGroup request; nil if there is none.
 	join *delayedJoin
-	// sync is the member's parked SyncGroup; nil if there is none.
+	// sync is the member's delayed SyncGroup request; nil if there is none.
 	sync *delayedSync
 	// syncPending is set if the member is in the current generation but hasn't sent SyncGroup yet.
 	syncPending bool
@@ -38,7 +38,7 @@ type member struct {
 
 func (m *member) static() bool { return m.instanceID != nil }
 
-// metadata returns the member's metadata for a protocol; nil if it doesn't offer the protocol.
+// metadata returns the member's metadata for a protocol; nil if it doesn't support the protocol.
 func (m *member) metadata(name string) []byte {
 	for i := range m.protocols {
 		if m.protocols[i].name == name {
@@ -76,7 +76,7 @@ func protocolsOf(r *kmsg.JoinGroupRequest) []protocol {
 	return protocols
 }
 
-// delayedJoin is a JoinGroup that is waiting for its response.
+// delayedJoin is a JoinGroup request that is waiting for its response.
 type delayedJoin struct {
 	version   int16
 	done      func(*kmsg.JoinGroupResponse)
@@ -115,7 +115,7 @@ func joinResponse(memberID string) *kmsg.JoinGroupResponse {
 	return resp
 }
 
-// delayedSync is a SyncGroup that is waiting for its response.
+// delayedSync is a SyncGroup request that is waiting for its response.
 type delayedSync struct {
 	version int16
 	done    func(*kmsg.SyncGroupResponse)

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// startSession removes the member after timeoutMillis, unless it is called again before then.
+// startSession (re)starts the member's session timer. The member is removed if it expires after timeoutMillis.
 func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMillis int64) {
 	if m.session == nil {
 		m.session = coord.NewTimer(func(out *coord.Output) {
@@ -28,14 +28,14 @@ func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMill
 	s.timers.Set(m.session, out.Now+timeoutMillis)
 }
 
-// detachMember removes a member and fails its parked requests.
+// detachMember removes a member and fails its delayed requests.
 func (s *Shard) detachMember(out *coord.Output, g *group, m *member) {
 	s.timers.Cancel(m.session)
 	g.failDelayed(out, m, "", kerr.UnknownMemberID)
 	g.remove(m)
 }
 
-// removeMember removes a member and makes the others rebalance.
+// removeMember removes a member and triggers a rebalance.
 func (s *Shard) removeMember(out *coord.Output, g *group, m *member) {
 	s.detachMember(out, g, m)
 	switch g.state {
@@ -47,7 +47,7 @@ func (s *Shard) removeMember(out *coord.Output, g *group, m *member) {
 	}
 }
 
-// removePending withdraws a pending member ID. It returns false if there was no such ID.
+// removePending removes a pending member ID. It returns false if there was no such ID.
 func (s *Shard) removePending(g *group, memberID string) bool {
 	t, ok := g.pending[memberID]
 	if ok {
@@ -85,8 +85,8 @@ func (s *Shard) renewSession(out *coord.Output, g *group, m *member) {
 	s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
 }
 
-// Leave handles a LeaveGroup. The response names each member by the same ID as the request, because admin clients look
-// for that ID (CGRP-26, CGRP-27).
+// Leave handles a LeaveGroup request. The response identifies each member by the same ID as the request, because admin
+// clients match results by that ID (CGRP-26, CGRP-27).
 func (s *Shard) Leave(out *coord.Output, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = r.Version

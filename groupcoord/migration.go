@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Groups migrate online between JoinGroup and ConsumerGroupHeartbeat (MIGR-01 to MIGR-07). A single write deletes the
-// group of one type and creates one of the other, with the same members and assignments. Committed offsets belong to
-// the shard and are unaffected.
+// Groups migrate online between the classic and the consumer protocol (MIGR-01 to MIGR-07). A single write deletes the
+// group of one type and creates a group of the other type, with the same members and assignments. Committed offsets are
+// stored separately and are unaffected.
 
 // checkUpgrade returns why a classic group can't be upgraded to a consumer group, or nil if it can (MIGR-02).
 func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (kafkaErr *kerr.Error, message string) {
@@ -20,11 +20,11 @@ func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (k
 	case policy != "bidirectional" && policy != "upgrade":
 		message = "group.consumer.migration.policy doesn't allow upgrading a classic group to a consumer group."
 	case !g.usesConsumerProtocol():
-		message = "The group's members aren't consumers."
+		message = "The classic group cannot be upgraded because it does not use the consumer embedded protocol."
 	case len(g.members) > size:
-		message = "The group has more members than a consumer group may have."
+		message = "The classic group cannot be upgraded because it exceeds the maximum size of a consumer group."
 	case len(g.members) == size && (r.InstanceID == nil || g.static[*r.InstanceID] == nil):
-		return kerr.GroupMaxSizeReached, "The group is full."
+		return kerr.GroupMaxSizeReached, "The consumer group has reached its maximum size."
 	}
 	if message != "" {
 		return kerr.GroupIDNotFound, message
@@ -68,7 +68,7 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 		Appended: func(out *coord.Output) {
 			appended = true
 			s.log.Info("upgraded a classic group to a consumer group", "group", g.id, "members", len(g.members))
-			for _, m := range g.members { // they rejoin
+			for _, m := range g.members { // force them to rejoin
 				g.failDelayed(out, m, m.id, kerr.RebalanceInProgress)
 			}
 			upgraded := s.modern[g.id].(*consumer.Group)
@@ -83,8 +83,9 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 	})
 }
 
-// downgrade converts a consumer group whose members all use JoinGroup to a classic group (MIGR-06). They rejoin unless
-// all have their target. It returns false if the group is too large.
+// downgrade converts a consumer group whose members all use the classic protocol to a classic group (MIGR-06). It
+// triggers a rebalance unless every member has reached its target assignment. It returns false if the group is too
+// large.
 func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c consumer.ClassicGroup,
 	done func(*coord.Output, error)) bool {
 	members := make([]*member, len(c.Members))

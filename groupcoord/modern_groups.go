@@ -35,8 +35,8 @@ func (s *Shard) modernGroup(id string) modern.Group {
 	return nil
 }
 
-// modernFor returns the group that a request for this group type refers to. With create, it creates the group if the ID
-// is unused or belongs to an empty classic group (MIGR-01). The new group exists once its first record is written.
+// modernFor returns the group with this ID and type. If create is set, it creates the group if the ID is unused or
+// belongs to an empty classic group (MIGR-01). A new group is persisted by its first record.
 func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) (modern.Group, *kerr.Error) {
 	if g := s.modernGroup(id); g != nil {
 		if g.Type() != groupType {
@@ -49,7 +49,7 @@ func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) 
 		return nil, kerr.GroupIDNotFound
 	}
 	if c != nil && c.inLog {
-		out.Prepend(groupTombstone(id)) // Kafka reads no other group's records before that
+		out.Prepend(groupTombstone(id)) // Kafka requires this tombstone before the new group's records
 	}
 	if g := s.modern[id]; g != nil && g.Type() == groupType {
 		return g, nil
@@ -107,7 +107,7 @@ func (s *Shard) replayModern(key, value []byte) error {
 		return err
 	}
 	if !g.IsDeleted() {
-		// Tombstones may have been written by a classic group that replaced this one.
+		// The tombstones may have been written because a classic group replaced this group.
 		if c := s.groups[id]; c != nil && c.hasNoMembers() && value != nil {
 			s.drop(c)
 		}
@@ -116,7 +116,7 @@ func (s *Shard) replayModern(key, value []byte) error {
 	g.Close()
 	delete(s.modern, id)
 	if s.groups[id] == nil && s.offsets.has(id) {
-		s.put(newGroup(id, -1)) // its offsets stay, until they expire
+		s.put(newGroup(id, -1)) // an empty classic group keeps the offsets until they expire
 		s.groups[id].inLog = true
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// partitionCommit is one partition of an OffsetCommit whose topic and partition exist.
+// partitionCommit is one partition of an OffsetCommit request. The partition is known to exist.
 type partitionCommit struct {
 	topic     string
 	topicID   [16]byte
@@ -20,7 +20,7 @@ func (s *Shard) validateCommit(r *kmsg.OffsetCommitRequest) (*group, *kerr.Error
 	g := s.groups[r.Group]
 	switch {
 	case g == nil && r.Generation < 0:
-		return nil, nil // a commit without membership; its record creates the group
+		return nil, nil // a commit from a non-member; its record creates the group
 	case g == nil && r.Version >= 9:
 		return nil, kerr.GroupIDNotFound
 	case g == nil:
@@ -44,13 +44,13 @@ func (s *Shard) validateCommit(r *kmsg.OffsetCommitRequest) (*group, *kerr.Error
 	return g, nil
 }
 
-// commitCodes collects the error codes of a commit's rows for the response.
+// commitCodes collects the per-partition error codes of an offset commit.
 type commitCodes struct {
 	codes []int16
 	done  func(codes []int16)
 }
 
-// reject responds with the same error for all rows.
+// reject responds with the same error for all partitions.
 func (a commitCodes) reject(out *coord.Output, code int16) {
 	for i := range a.codes {
 		a.codes[i] = code
@@ -58,7 +58,7 @@ func (a commitCodes) reject(out *coord.Output, code int16) {
 	out.Reply(func() { a.done(a.codes) })
 }
 
-// written responds when the write has succeeded or failed.
+// written sends the response once the write has been committed or has failed.
 func (a commitCodes) written(out *coord.Output, err error) {
 	if err != nil {
 		a.reject(out, responseCode(err))
@@ -67,7 +67,7 @@ func (a commitCodes) written(out *coord.Output, err error) {
 	out.Reply(func() { a.done(a.codes) })
 }
 
-// commitOffsets writes offsets. done gets an error code for each row, in the order of rows.
+// commitOffsets writes offsets. done receives one error code per element of rows, in the same order.
 func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, rows []partitionCommit,
 	done func(codes []int16)) {
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}
@@ -104,8 +104,8 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	})
 }
 
-// checkModern validates a commit against a modern group. As in Kafka, if the client may not commit one partition, all
-// are rejected, unless that partition fails anyway.
+// checkModern validates a commit against a modern group. As in Kafka, the whole request is rejected if the member may
+// not commit one of the partitions, unless that partition already has another error.
 func (s *Shard) checkModern(g modern.Group, rows []partitionCommit, c modern.Commit) *kerr.Error {
 	check, kafkaErr := g.CheckCommit(c)
 	for i := 0; kafkaErr == nil && check != nil && i < len(rows); i++ {
@@ -124,7 +124,8 @@ func (s *Shard) metadataTooLarge(row partitionCommit) bool {
 	return len(metadata) > limit && utf16Len(metadata) > limit
 }
 
-// offsetRecords returns the records of the rows that have no error code. It sets the codes of rows that it rejects.
+// offsetRecords returns the records for the partitions that have no error code yet, and sets the error codes of those
+// that it rejects.
 func (s *Shard) offsetRecords(out *coord.Output, group string, rows []partitionCommit, codes []int16, expireWall int64,
 	hasEpoch bool) []coord.Record {
 	records := make([]coord.Record, 0, len(rows))
@@ -148,8 +149,8 @@ func (s *Shard) offsetRecords(out *coord.Output, group string, rows []partitionC
 	return records
 }
 
-// validateTxnCommit checks whether the client may commit in a transaction (TXN-28). Without generation and member ID
-// nothing is checked, because producers older than KIP-447 don't send them.
+// validateTxnCommit checks whether the client may commit in a transaction (TXN-28). A request without a generation and
+// member ID is not validated, because producers older than KIP-447 don't send them.
 func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr.Error) {
 	g := s.groups[r.Group]
 	switch {
@@ -172,8 +173,8 @@ func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr
 }
 
 // commitTxnOffsets writes offsets that take effect once their transaction commits (OFFS-12). verified is the producer's
-// position in the shard's log when the transaction coordinator was queried, or nil if that wasn't needed. done gets an
-// error code for each row, in the order of rows.
+// state in the shard's log at the time of the verification with the transaction coordinator, or nil if none was
+// required. done receives one error code per element of rows, in the same order.
 func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, rows []partitionCommit,
 	verified *storage.TxnPoint, done func(codes []int16)) {
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}
@@ -218,8 +219,8 @@ func (s *Shard) endTxnOffsets(out *coord.Output, m coord.Marker, done func(error
 	out.Write(coord.Write{Marker: &m, Done: func(out *coord.Output, err error) { out.Reply(func() { done(err) }) }})
 }
 
-// replayOffset applies the record of an offset. If there is no group yet, it creates one without members: a simple
-// group (CGRP-45).
+// replayOffset applies an offset commit record. If the group does not exist, it creates a simple group, which has no
+// members (CGRP-45).
 func (s *Shard) replayOffset(at coord.Position, r *replayedOffset) {
 	if r.value == nil {
 		s.offsets.remove(r.group, r.topic, r.partition)
@@ -237,8 +238,8 @@ func (s *Shard) replayOffset(at coord.Position, r *replayedOffset) {
 	s.offsets.put(at.ProducerID, r.group, r.topic, r.partition, r.value)
 }
 
-// deleteOffsets deletes offsets of topics that the group doesn't subscribe to (OFFS-17). done gets the result for each
-// topic, or an error code for the whole request.
+// deleteOffsets deletes offsets of topics that the group doesn't subscribe to (OFFS-17). done receives the result for
+// each topic, or an error code for the whole request.
 func (s *Shard) deleteOffsets(out *coord.Output, groupID string, topics []kmsg.OffsetDeleteRequestTopic,
 	done func([]kmsg.OffsetDeleteResponseTopic, int16)) {
 	g := s.groups[groupID]

@@ -29,7 +29,7 @@ type topicOffsets struct {
 	partitions []partitionOffset
 }
 
-// fetchingMember is the member that fetches offsets. Only modern members identify themselves.
+// fetchingMember identifies the sender of an OffsetFetch request. Only members of modern groups set these fields.
 type fetchingMember struct {
 	memberID *string
 	epoch    int32 // negative if unknown
@@ -39,9 +39,9 @@ func noOffset(partition int32, code int16) partitionOffset {
 	return partitionOffset{partition: partition, offset: -1, leaderEpoch: -1, code: code}
 }
 
-// fetchOffsets handles an OffsetFetch for one group, for some topics or, if topics is nil, for all (OFFS-07 to
-// OFFS-09). It responds once all offsets in the result are committed, so that no client sees an offset that could still
-// be lost.
+// fetchOffsets handles one group of an OffsetFetch request. If topics is nil, it returns the offsets of all topics
+// (OFFS-07 to OFFS-09). It responds only once all offsets in the result are committed, so that no client sees an offset
+// that could still be lost.
 func (s *Shard) fetchOffsets(out *coord.Output, group string, topics []fetchTopic, requireStable bool,
 	by fetchingMember, done func([]topicOffsets, int16)) {
 	if m := s.modernGroup(group); m != nil && (by.memberID != nil || by.epoch >= 0) {

@@ -8,10 +8,10 @@ import (
 // offset is a committed offset.
 type offset struct {
 	offset      int64
-	leaderEpoch int32 // -1: unknown
+	leaderEpoch int32 // -1 if unknown
 	metadata    string
-	commitWall  int64 // ms since 1970
-	expireWall  int64 // ms since 1970; -1: the group's retention time applies
+	commitWall  int64 // Unix milliseconds
+	expireWall  int64 // Unix milliseconds; -1 if the group's retention time applies
 	topicID     [16]byte
 	logOffset   int64 // offset of this record in __consumer_offsets
 }
@@ -110,7 +110,7 @@ func (s *offsetStore) isPending(group, topic string, partition int32) bool {
 	return false
 }
 
-// eachPending calls fn for the offsets of a group in open transactions, in a fixed order.
+// eachPending calls fn for the offsets of a group in open transactions, in a deterministic order.
 func (s *offsetStore) eachPending(group string, fn func(topic string, partition int32, x *offset)) {
 	for _, producerID := range slices.Sorted(maps.Keys(s.open[group])) {
 		offsets := s.pending[producerID][group]

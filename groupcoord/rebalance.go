@@ -14,7 +14,7 @@ func (s *Shard) rebalance(out *coord.Output, g *group, reason string, attrs ...a
 	}
 }
 
-// prepareRebalance makes all members rejoin.
+// prepareRebalance moves the group to PreparingRebalance, which requires all members to rejoin.
 func (s *Shard) prepareRebalance(out *coord.Output, g *group, reason string, attrs ...any) {
 	if g.state == completingRebalance {
 		s.resetAssignments(out, g, kerr.RebalanceInProgress.Code)
@@ -40,9 +40,9 @@ func (s *Shard) completeJoinAt(g *group, at int64) {
 	s.timers.Set(g.joinTimer, at)
 }
 
-// awaitFirstJoins gives the members of a new group time to join (CGRP-08). It waits for
-// group.initial.rebalance.delay.ms, and again as long if a member joined meanwhile, up to the rebalance timeout. It
-// uses real time, because otherwise no member could join while a test has stopped the clock.
+// awaitFirstJoins applies the initial rebalance delay of a new group (CGRP-08). It waits for
+// group.initial.rebalance.delay.ms, and repeats the wait if a member joined in the meantime, up to the rebalance
+// timeout. It uses real time, because otherwise no member could join while a test has stopped the clock.
 func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	g.newMemberAdded = false
 	s.timers.Cancel(g.joinTimer)
@@ -50,7 +50,7 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	if delay < initialSettleMillis {
 		limit := out.Real + initialSettleMaxMillis
 		g.joinTimer = coord.NewTimer(func(out *coord.Output) {
-			if len(g.pending) > 0 && out.Real < limit { // clients that have an ID are about to join
+			if len(g.pending) > 0 && out.Real < limit { // pending members are about to join
 				s.timers.SetReal(g.joinTimer, min(out.Real+initialSettleMillis, limit))
 				return
 			}
@@ -84,15 +84,16 @@ func (s *Shard) extendInitialDelay(out *coord.Output, g *group) {
 	}
 }
 
-// maybeCompleteJoin ends the join phase if all members have joined. A new group's first join phase ends by its timer
-// instead.
+// maybeCompleteJoin ends the join phase if all members have joined. The first join phase of a new group is ended by its
+// timer instead.
 func (s *Shard) maybeCompleteJoin(out *coord.Output, g *group) {
 	if g.state == preparingRebalance && g.previous != empty && g.allJoined() {
 		s.completeJoin(out, g)
 	}
 }
 
-// maybeCompleteAfterLeave is maybeCompleteJoin for when a member has left. It also ends a new group's first join phase.
+// maybeCompleteAfterLeave is like maybeCompleteJoin, but is called after a member has left. It can also end the first
+// join phase of a new group.
 func (s *Shard) maybeCompleteAfterLeave(out *coord.Output, g *group) {
 	if g.state == preparingRebalance && g.allJoined() {
 		s.completeJoin(out, g)
@@ -115,7 +116,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 		}
 	}
 	if !g.electLeader() && len(g.members) > 0 {
-		// Only static members are left, and none has joined. Wait again; their session timeouts remove them.
+		// Only static members are left, and none has rejoined. Keep waiting until they rejoin or their sessions expire.
 		s.completeJoinAt(g, out.Now+max(g.rebalanceTimeoutMillis(), 1))
 		return
 	}
@@ -129,7 +130,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 			stateSinceWall: g.stateSinceWall})
 		s.writeGroup(out, g, record, nil, func(_ *coord.Output, err error) {
 			if err != nil {
-				// The last generation in the log has no live members, so nothing is lost.
+				// The members of the last persisted generation are all gone, so the failed write loses nothing.
 				s.log.Warn("failed to write the metadata of an empty group", "group", g.id, "error", err)
 			}
 		})

@@ -7,7 +7,7 @@ import (
 )
 
 // Membership is the generation, members and assignment of a stable classic group. A test reset carries it over to a new
-// coordinator, so that the members needn't rejoin.
+// coordinator, so that the members need not rejoin.
 type Membership struct {
 	group  string
 	record coord.Record
@@ -24,7 +24,7 @@ func (s *Shard) Membership(id string) *Membership {
 		assignment: func(m *member) []byte { return m.assignment }})}
 }
 
-// RestoreMembership gives a group its members back, and returns when that is committed. The group must be empty or not
+// RestoreMembership restores a group's members and returns once the change is committed. The group must be empty or not
 // exist.
 func (s *Service) RestoreMembership(m *Membership) error {
 	done := make(chan error, 1)

@@ -28,9 +28,9 @@ type Topics interface {
 	GroupSettings(group string) config.Layers
 }
 
-// Service is the group coordinator of a broker. It passes each request to the shard that is responsible for it. All
-// methods are safe for concurrent use. A done function is called exactly once, possibly before the method returns, and
-// never with locks held.
+// Service is a broker's group coordinator. It routes each request to the shard that owns the group. All methods are
+// safe for concurrent use. A done callback is called exactly once, possibly before the method returns, and never with
+// locks held.
 type Service struct {
 	cfg         Config
 	topics      Topics
@@ -44,7 +44,7 @@ func New(host coord.Host, cfg Config, log *slog.Logger, topics Topics) *Service 
 	return NewHosted(host, newUUID, cfg, log, topics)
 }
 
-// NewHosted is New with its own source of IDs. newID returns a random UUID.
+// NewHosted is like New, with a custom ID generator. newID must return a random UUID.
 func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logger, topics Topics) *Service {
 	s := &Service{cfg: cfg, topics: topics}
 	s.runtime = coord.New(coord.Config{
@@ -58,11 +58,11 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 	return s
 }
 
-// ReadNewest makes OffsetFetch call newest before it reads offsets. newest calls back once this broker knows every
-// leadership change up to the moment of the call. So offsets never come from a coordinator that was already replaced
-// when the request arrived.
+// SetReadBarrier installs a metadata read barrier that OffsetFetch waits for before it reads offsets. The barrier calls
+// done once this broker has applied every leadership change made before the call. This guarantees that offsets are
+// never served by a coordinator that had already been replaced when the request arrived.
 //
-// Call ReadNewest before the first request. A standalone broker doesn't need it.
+// It must be called before the first request. A standalone broker does not need a barrier.
 func (s *Service) ReadNewest(newest func(done func(error))) { s.readBarrier = newest }
 
 func (s *Service) topicID(name string) (id [16]byte, ok bool) {
@@ -74,15 +74,15 @@ func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 // the leadership of their partitions.
 func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 
-// LeaseEnded fails all parked requests with NOT_COORDINATOR. This broker may have lost its leaderships, and may be the
-// last to learn of the new leaders.
+// LeaseEnded fails all delayed JoinGroup and SyncGroup requests with NOT_COORDINATOR. It is called when the broker's
+// lease expires: the broker may have lost partition leadership without having been notified yet.
 func (s *Service) LeaseEnded() {
 	for _, p := range s.runtime.Partitions() {
 		_ = s.runtime.DoLoaded(p, func(m *Shard, out *coord.Output) { m.failDelayedRequests(out) })
 	}
 }
 
-// Close fails the parked requests. Later requests get NOT_COORDINATOR.
+// Close fails all delayed requests. Later requests fail with NOT_COORDINATOR.
 func (s *Service) Close() { s.runtime.Close() }
 
 // newUUID returns a random UUID as text.
@@ -103,7 +103,7 @@ func (s *Service) PartitionFor(group string) int32 {
 	return coord.PartitionFor(group, n)
 }
 
-// JoinGroup responds when the group's next generation starts.
+// JoinGroup handles a JoinGroup request. The response is delayed until the group's next generation starts.
 func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
 	fail := func(memberID string, code int16) {
 		resp := joinResponse(memberID)
@@ -124,7 +124,7 @@ func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.
 	}
 }
 
-// SyncGroup responds when the generation's assignment is known.
+// SyncGroup handles a SyncGroup request. The response is delayed until the generation's assignment is available.
 func (s *Service) SyncGroup(_ Caller, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
 	fail := func(code int16) {
 		resp := kmsg.NewPtrSyncGroupResponse()
@@ -168,7 +168,7 @@ func (s *Service) Heartbeat(_ Caller, r *kmsg.HeartbeatRequest, done func(*kmsg.
 	}
 }
 
-// LeaveGroup removes members.
+// LeaveGroup handles a LeaveGroup request.
 func (s *Service) LeaveGroup(_ Caller, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = r.Version
@@ -211,8 +211,8 @@ func (g *resultCollector) add(f func()) {
 	}
 }
 
-// byPartition groups the indexes of groups by the partition that is responsible for them. partitions lists those
-// partitions in the order in which they first occur.
+// byPartition maps each __consumer_offsets partition to the indexes of the groups that it owns. partitions lists those
+// partitions in order of first occurrence.
 func (s *Service) byPartition(groups []string) (partitions []int32, indexes map[int32][]int) {
 	indexes = map[int32][]int{}
 	for i, g := range groups {
@@ -332,9 +332,9 @@ func (s *Service) DeletedTopics(names []string) {
 	}
 }
 
-// deleteMissedTopics deletes the offsets of topics that were deleted while the shard wasn't loaded. This broker's
-// metadata is newer than the leadership under which the shard was loaded, so it knows every topic that the log's
-// commits can refer to.
+// deleteMissedTopics deletes the offsets of topics that were deleted while the shard wasn't loaded. The metadata image
+// is at least as recent as the leader epoch in which the shard was loaded, so it covers every topic in the replayed
+// offset commits.
 func (s *Service) deleteMissedTopics(partition int32) {
 	_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.deleteMissedTopics(out) })
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// First versions of requests that name topics by ID.
+// The first request versions that identify topics by ID.
 const (
 	offsetCommitByID = 10
 	offsetFetchByID  = 10
@@ -18,11 +18,11 @@ const (
 	offsetFetchGroups = 8
 )
 
-// commitResponse builds the response to an OffsetCommit. As in Kafka, rows that are rejected before they reach the
-// group come first, and the rows of a topic stay together.
+// commitResponse builds an OffsetCommit response. As in Kafka, partitions that are rejected before they reach the group
+// come first, and the partitions of a topic are grouped together.
 type commitResponse struct {
 	resp         *kmsg.OffsetCommitResponse
-	topicIndexes map[string]int // index in resp.Topics, by the topic's name, or by its ID as a string
+	topicIndexes map[string]int // index in resp.Topics, by topic name or ID
 }
 
 func (a *commitResponse) add(topic string, id [16]byte, partition int32, code int16) {
@@ -43,7 +43,7 @@ func (a *commitResponse) add(topic string, id [16]byte, partition int32, code in
 	a.resp.Topics[i].Partitions = append(a.resp.Topics[i].Partitions, p)
 }
 
-// OffsetCommit commits offsets, and responds once they are committed (OFFS-01).
+// OffsetCommit handles an OffsetCommit request, and responds once the records are committed (OFFS-01).
 func (s *Service) OffsetCommit(_ Caller, r *kmsg.OffsetCommitRequest, done func(*kmsg.OffsetCommitResponse)) {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = r.Version
@@ -72,8 +72,8 @@ func sameCodes(rows []partitionCommit, code int16) []int16 {
 	return codes
 }
 
-// partitionCommits returns the rows of an OffsetCommit whose topic and partition exist. It sets an error for the others
-// (OFFS-06).
+// partitionCommits returns the partitions of an OffsetCommit request that exist. It adds an error to the response for
+// each of the others (OFFS-06).
 func (s *Service) partitionCommits(result *commitResponse, topics []kmsg.OffsetCommitRequestTopic) []partitionCommit {
 	var rows []partitionCommit
 	byID := result.resp.Version >= offsetCommitByID
@@ -83,7 +83,7 @@ func (s *Service) partitionCommits(result *commitResponse, topics []kmsg.OffsetC
 			name, _ = s.topics.TopicByID(t.TopicID)
 		}
 		id, partitions, ok := s.topics.TopicByName(name)
-		if byID && (!ok || id != t.TopicID) { // the topic is deleted, or a new one has its name
+		if byID && (!ok || id != t.TopicID) { // the topic was deleted, and possibly re-created
 			id, ok, unknown = t.TopicID, false, kerr.UnknownTopicID.Code
 		}
 		for _, p := range t.Partitions {
@@ -166,11 +166,11 @@ func (s *Service) EndTransaction(partition int32, marker coord.Marker, done func
 type fetchGroup struct {
 	group   string
 	member  fetchingMember
-	topics  []fetchTopic // nil: all topics
-	unknown []fetchTopic // topics named by an ID that doesn't exist
+	topics  []fetchTopic // nil means all topics
+	unknown []fetchTopic // topics requested by an unknown ID
 }
 
-// groupsOf converts an OffsetFetch of any version into the same form.
+// groupsOf converts an OffsetFetch request of any version to a version-independent form.
 func (s *Service) groupsOf(r *kmsg.OffsetFetchRequest) []fetchGroup {
 	if r.Version < offsetFetchGroups {
 		g := fetchGroup{group: r.Group, member: fetchingMember{epoch: -1}}
@@ -250,7 +250,7 @@ func fetchGroupResponse(version int16, g fetchGroup, topics []topicOffsets, code
 	if code != 0 {
 		return a
 	}
-	if version >= offsetFetchByID { // a deleted topic has no ID that the client could know
+	if version >= offsetFetchByID { // omit deleted topics, which have no ID to report
 		topics = slices.DeleteFunc(topics, func(t topicOffsets) bool { return t.id == [16]byte{} })
 	}
 	for _, t := range g.unknown { // OFFS-07
@@ -275,7 +275,7 @@ func fetchGroupResponse(version int16, g fetchGroup, topics []topicOffsets, code
 	return a
 }
 
-// fetchResponse builds the response in the form that the request's version needs.
+// fetchResponse builds the response in the format of the request's version.
 func fetchResponse(r *kmsg.OffsetFetchRequest, groups []fetchGroup,
 	results []kmsg.OffsetFetchResponseGroup) *kmsg.OffsetFetchResponse {
 	resp := kmsg.NewPtrOffsetFetchResponse()

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Shard holds the groups of one partition of __consumer_offsets. It is the coordinator's core: what it does depends
+// Shard holds the groups of one __consumer_offsets partition. It is a deterministic state machine: its behavior depends
 // only on its state and its arguments. It is not safe for concurrent use.
 type Shard struct {
 	cfg Config
@@ -26,14 +26,15 @@ type Shard struct {
 
 	// groups are the classic groups. A group without members may hold committed offsets only.
 	groups map[string]*group
-	// modern are the other groups. An ID is in only one of the two maps.
+	// modern holds the consumer, share and streams groups. A group ID is in at most one of the two maps.
 	modern map[string]modern.Group
-	// lastCreated is the modern group that a request created last. It is the only one that may have no records.
+	// lastCreated is the ID of the most recently created modern group. It is the only modern group that may not be
+	// persisted in __consumer_offsets yet.
 	lastCreated string
 	host        modern.Host
 	offsets     offsetStore
 	timers      coord.Timers
-	// cleanup removes expired offsets and empty groups.
+	// cleanup is the timer that periodically removes expired offsets and empty groups.
 	cleanup *coord.Timer
 }
 
@@ -49,13 +50,13 @@ func newShard(cfg Config, log *slog.Logger, newID func() string,
 	return s
 }
 
-// Deadline is part of coord.Machine.
+// Deadline implements coord.Machine.
 func (s *Shard) Deadline() (int64, bool) { return s.timers.Earliest() }
 
-// RealDeadline is part of coord.Machine.
+// RealDeadline implements coord.Machine.
 func (s *Shard) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
 
-// Tick is part of coord.Machine.
+// Tick implements coord.Machine.
 func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
 
 // groupOrNew returns a group, and creates it if necessary. It returns nil if the shard is full.
@@ -96,7 +97,7 @@ func (s *Shard) dropUnused() {
 	s.dropIfUnwritten(s.lastCreated)
 }
 
-// drop removes a group and its timers. Its members and parked requests must already be gone.
+// drop removes a group and its timers. Its members and delayed requests must already be gone.
 func (s *Shard) drop(g *group) {
 	s.timers.Cancel(g.joinTimer)
 	s.timers.Cancel(g.syncTimer)
@@ -130,7 +131,7 @@ func (s *Shard) allIDs() []string {
 	return ids
 }
 
-// Replay is part of coord.Machine. An unreadable record is logged and skipped, so that the shard's other groups remain
+// Replay implements coord.Machine. An unreadable record is logged and skipped, so that the shard's other groups remain
 // available.
 func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	if kind, err := schema.KindOf(key); err == nil && modern.TypeOf(kind) != "" {
@@ -151,8 +152,8 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	return nil
 }
 
-// replayGroup sets a group to the state that its record describes. An active shard has already applied its changes when
-// it writes them; then only tombstones are replayed.
+// replayGroup restores a group from its metadata record. An active shard applies changes before it writes them, so it
+// replays only tombstones.
 func (s *Shard) replayGroup(r *replayedGroup) {
 	if r.value == nil {
 		if g := s.groups[r.group]; g != nil {
@@ -161,7 +162,7 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 		return
 	}
 	v := r.value
-	if m := s.modern[r.group]; m != nil { // an older version without modern groups has coordinated the shard since
+	if m := s.modern[r.group]; m != nil { // rewritten as classic by an older version without modern groups
 		m.Close()
 		delete(s.modern, r.group)
 	}
@@ -196,12 +197,12 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 	s.put(g)
 }
 
-// EndTransaction is part of coord.Machine.
+// EndTransaction implements coord.Machine.
 func (s *Shard) EndTransaction(producerID int64, committed bool) {
 	s.offsets.endTransaction(producerID, committed)
 }
 
-// Loaded is part of coord.Machine. It restarts the session timeouts of all loaded members (CGRP-40).
+// Loaded implements coord.Machine. It restarts the session timeouts of all loaded members (CGRP-40).
 func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.groups)+len(s.modern) == 0 {
 		return
@@ -221,14 +222,14 @@ func (s *Shard) Loaded(out *coord.Output) {
 	}
 }
 
-// Unloaded is part of coord.Machine. Parked requests get NOT_COORDINATOR, so that their clients look for the new one
-// (CGRP-41).
+// Unloaded implements coord.Machine. Delayed requests fail with NOT_COORDINATOR, so that their clients find the new
+// coordinator (CGRP-41).
 func (s *Shard) Unloaded(out *coord.Output) {
 	s.failDelayedRequests(out)
 	s.groups, s.modern = nil, nil
 }
 
-// failDelayedRequests fails all parked requests with NOT_COORDINATOR. The clients then look up the coordinator, which
+// failDelayedRequests fails all delayed requests with NOT_COORDINATOR. The clients then look up the coordinator, which
 // may still be this one, so the groups are kept. A member that doesn't come back is removed when its session expires.
 func (s *Shard) failDelayedRequests(out *coord.Output) {
 	for _, id := range s.groupIDs() {
@@ -245,7 +246,8 @@ func (s *Shard) failDelayedRequests(out *coord.Output) {
 
 func (s *Shard) maxSize() int { return min(int(s.cfg.MaxSize), s.cfg.Limits.MembersPerGroup) }
 
-// writeGroup writes a record that describes the group as it is, or as it will be after the write.
+// writeGroup writes a group metadata record, which describes either the group's current state or its state after the
+// write.
 func (s *Shard) writeGroup(out *coord.Output, g *group, record coord.Record, appended func(*coord.Output),
 	done func(*coord.Output, error)) {
 	out.Write(coord.Write{

@@ -14,8 +14,8 @@ import (
 // shareMemberIDMaxChars is the length of a UUID as text.
 const shareMemberIDMaxChars = 36
 
-// firstAssignmentTimeout is how long the response to a joining member waits for its first partitions. Without them it
-// would have to wait seconds for its next heartbeat.
+// firstAssignmentTimeout is how long the response to a joining member is delayed until its first partitions are
+// initialized. Otherwise the member would only receive them with its next heartbeat, seconds later.
 const firstAssignmentTimeout = time.Second
 
 // ShareStates is the share coordinator, which stores the progress of share groups. done is called exactly once, from
@@ -26,16 +26,16 @@ type ShareStates interface {
 	Summary(r *kmsg.ReadShareGroupStateSummaryRequest, done func(*kmsg.ReadShareGroupStateSummaryResponse))
 }
 
-// ShareDeps is what share groups need of the rest of the broker.
+// ShareDeps holds the dependencies that share groups have on the rest of the broker.
 type ShareDeps struct {
 	States ShareStates
-	// Ends looks up the end offsets of partitions, as consumers see them. Unavailable ones are missing from the result. It
-	// may query other brokers, and calls done exactly once.
+	// EndOffsets looks up the end offsets of partitions, as visible to consumers. Unavailable partitions are omitted from
+	// the result. It may query other brokers, and calls done exactly once.
 	Ends func(partitions []storage.TopicPartition, done func(map[storage.TopicPartition]int64))
 	Host coord.Host
 }
 
-// ServeShareGroups lets the coordinator serve share groups. Call it before the first request.
+// ServeShareGroups enables share groups. It must be called before the first request.
 func (s *Service) ServeShareGroups(deps ShareDeps) {
 	deps.Host = deps.Host.OrProcess()
 	s.share = deps
@@ -53,7 +53,7 @@ func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatReque
 			done(resp)
 			return
 		}
-		// The caller that stops the timer responds.
+		// Either the timer or the callback that stops it sends the response, never both.
 		timer := s.share.Host.AfterReal(firstAssignmentTimeout, func() { done(resp) })
 		again := func() {
 			if !timer.Stop() {
@@ -77,15 +77,15 @@ func validateShareHeartbeat(r *kmsg.ShareGroupHeartbeatRequest) (message string,
 	case r.MemberID == "", utf16Len(r.MemberID) > shareMemberIDMaxChars:
 		return "", true
 	case modern.Blank(r.MemberID):
-		return "The member id is empty.", true
+		return "MemberId can't be empty.", true
 	case modern.Blank(r.GroupID):
-		return "The group id is empty.", true
+		return "GroupId can't be empty.", true
 	case r.RackID != nil && modern.Blank(*r.RackID):
-		return "The rack id is empty.", true
+		return "RackId can't be empty.", true
 	case r.MemberEpoch == 0 && len(r.SubscribedTopicNames) == 0:
-		return "A member that joins must name topics.", true
+		return "SubscribedTopicNames must be set when (re-)joining.", true
 	case r.MemberEpoch < -1:
-		return "The member epoch is below -1.", true
+		return "MemberEpoch must be at least -1.", true
 	}
 	return "", false
 }
@@ -113,8 +113,8 @@ func (s *Service) shareHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	}
 }
 
-// shareGroup returns the share group that a request is for. With create, it creates one if the ID is unused. Unlike a
-// consumer group, it doesn't replace an empty classic group (SHARE-03).
+// shareGroup returns the share group that a request is for. If create is set, it creates the group if the ID is unused.
+// Unlike a consumer group, a share group doesn't replace an empty classic group (SHARE-03).
 func (s *Shard) shareGroup(out *coord.Output, id string, create bool) (*share.Group, *kerr.Error) {
 	if c := s.groups[id]; c != nil && (c.inLog || c.state != empty || len(c.pending) > 0) {
 		return nil, kerr.GroupIDNotFound
@@ -126,12 +126,12 @@ func (s *Shard) shareGroup(out *coord.Output, id string, create bool) (*share.Gr
 	return g.(*share.Group), nil
 }
 
-// groupErrorMessage explains to a client why the group is unavailable.
+// groupErrorMessage returns the error message for a group that cannot be found or created.
 func groupErrorMessage(kafkaErr *kerr.Error, groupType, id string) string {
 	if kafkaErr != kerr.GroupIDNotFound {
 		return kafkaErr.Description
 	}
-	return "There is no " + groupType + " group " + id + "."
+	return "Group " + id + " does not exist or is not a " + groupType + " group."
 }
 
 // onShareGroup runs an operation on a group, unless the shard was unloaded or the group deleted meanwhile.
@@ -179,7 +179,7 @@ func shareDescribeError(group string, code int16) kmsg.ShareGroupDescribeRespons
 	return d
 }
 
-// DescribeShareGroup describes a group. Groups of other types aren't found.
+// DescribeShareGroup describes a group. Groups of other types are reported as not found.
 func (s *Shard) DescribeShareGroup(id string) kmsg.ShareGroupDescribeResponseGroup {
 	if id == "" {
 		return shareDescribeError(id, kerr.InvalidGroupID.Code)

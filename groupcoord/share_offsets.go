@@ -26,7 +26,7 @@ func (s *Service) DescribeShareGroupOffsets(r *kmsg.DescribeShareGroupOffsetsReq
 	}
 }
 
-// describeShareOffsets describes the topics that the request names, or else all that the group reads.
+// describeShareOffsets describes the requested topics, or all of the group's topics if the request lists none.
 func (s *Service) describeShareOffsets(r *kmsg.DescribeShareGroupOffsetsRequestGroup,
 	done func(kmsg.DescribeShareGroupOffsetsResponseGroup)) {
 	d := kmsg.NewDescribeShareGroupOffsetsResponseGroup()
@@ -207,7 +207,7 @@ func addFailures(rows []kmsg.AlterShareGroupOffsetsResponseTopic, result *kmsg.I
 	}
 }
 
-// errorMessage is the text that belongs to responseCode(err).
+// errorMessage returns the description of the error code responseCode(err).
 func errorMessage(err error) *string { return &kerr.TypedErrorForCode(responseCode(err)).Description }
 
 // DeleteShareGroupOffsets deletes an empty share group's state for topics.
@@ -283,8 +283,8 @@ func firstError(t *kmsg.DeleteShareGroupStateResponseTopic) int16 {
 	return 0
 }
 
-// deleteShareState has the share coordinator delete a group's state for topics, and passes the result to the group.
-// done is called after that.
+// deleteShareState asks the share coordinator to delete a group's state for the given topics, passes the result to the
+// group, and then calls done.
 func (s *Service) deleteShareState(g *share.Group, r *kmsg.DeleteShareGroupStateRequest,
 	done func(*kmsg.DeleteShareGroupStateResponse, error)) {
 	s.share.States.Delete(r, func(result *kmsg.DeleteShareGroupStateResponse) {
@@ -303,8 +303,8 @@ func (s *Service) deleteShareState(g *share.Group, r *kmsg.DeleteShareGroupState
 	})
 }
 
-// deleteGroups is Shard.delete, after the share coordinator has deleted the state of the share groups among them. A
-// group whose state can't be deleted is kept.
+// deleteGroups deletes the share coordinator's state for any share groups in ids, and then calls Shard.delete. A group
+// whose state can't be deleted is kept.
 func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.DeleteGroupsResponseGroup)) error {
 	return s.runtime.Do(partition, func(m *Shard, out *coord.Output) {
 		groups := map[string]*share.Group{}

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// StreamsGroupHeartbeat handles a heartbeat of a streams group member. The caller should create the topics that done
-// gets.
+// StreamsGroupHeartbeat handles a heartbeat of a streams group member. The caller is responsible for creating the
+// missing internal topics that are passed to done.
 func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.Answer) {
 	if kafkaErr := streams.Check(r); kafkaErr != nil {
 		done(streams.Refusal(r, kafkaErr), nil)
@@ -22,7 +22,7 @@ func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatR
 	}
 }
 
-// streamsHeartbeat is streams.Group.Heartbeat of the group that the request is for.
+// streamsHeartbeat looks up the request's group and passes the request to streams.Group.Heartbeat.
 func (s *Shard) streamsHeartbeat(out *coord.Output, c Caller, r *kmsg.StreamsGroupHeartbeatRequest,
 	done streams.Answer) {
 	g, kafkaErr := s.modernFor(out, modern.Streams, r.Group, r.MemberEpoch == 0)
@@ -49,7 +49,7 @@ func streamsDescribeError(group string, code int16) kmsg.StreamsGroupDescribeRes
 	return d
 }
 
-// DescribeStreamsGroup describes a group. Groups of other types aren't found.
+// DescribeStreamsGroup describes a group. Groups of other types are reported as not found.
 func (s *Shard) DescribeStreamsGroup(id string) kmsg.StreamsGroupDescribeResponseGroup {
 	if id == "" {
 		return streamsDescribeError(id, kerr.InvalidGroupID.Code)

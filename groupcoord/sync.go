@@ -73,7 +73,7 @@ func (s *Shard) assign(out *coord.Output, g *group, r *kmsg.SyncGroupRequest) {
 	})
 	s.writeGroup(out, g, record, nil, func(out *coord.Output, err error) {
 		if g.state != completingRebalance || g.generation != generation || s.groups[g.id] != g {
-			return // the group has moved on
+			return // the group has changed state or generation
 		}
 		if err != nil {
 			s.log.Warn("failed to write the group assignment", "group", g.id, "generation", generation, "error", err)

@@ -1,5 +1,5 @@
-// Command growth draws the results of bench/growth.sh: for each thing that there can be more of, how the cost of one
-// piece of work changes. It also prints a table of the medians to standard error.
+// Command growth plots the results of bench/growth.sh: how the cost of one operation changes with the number of
+// connections, partitions, groups and so on. It also prints a table of the medians to standard error.
 package main
 
 import (
@@ -21,7 +21,7 @@ type point struct {
 	Cost                float64
 }
 
-// curve is one broker's cost of a piece of work by the number of things.
+// curve is one broker's cost per operation as a function of the scale n.
 type curve struct {
 	name, unit, broker string
 	n                  []int
@@ -85,12 +85,12 @@ func read(path string) (curves []*curve, err error) {
 	return curves, lines.Err()
 }
 
-// The drawing, in pixels: small diagrams in rows.
+// The layout in pixels: a grid of small charts.
 const (
 	columns                 = 3
-	width, height           = 300, 190 // of a diagram with its texts
+	width, height           = 300, 190 // size of one chart, including its labels
 	left, right, top, below = 40, 16, 42, 34
-	// flattest is the smallest ratio that a diagram shows.
+	// flattest is the smallest ratio on a chart's y axis.
 	flattest = 0.1
 )
 
@@ -99,8 +99,8 @@ var (
 	names   = map[string]string{"kbroker": "kbroker", "kafka": "Kafka"}
 )
 
-// draw writes an SVG. Each diagram has the number of things from left to right, and the cost, as a multiple of the
-// first broker's for the smallest number, upwards. Both are logarithmic.
+// draw writes an SVG. In each chart, the x axis is the scale n, and the y axis is the cost relative to the first
+// broker's cost at the smallest n. Both axes are logarithmic.
 func draw(out io.Writer, curves []*curve) error {
 	var names []string
 	for _, c := range curves {
@@ -128,7 +128,7 @@ func drawOne(w io.Writer, name string, curves []*curve) {
 	one, steepest := curves[0].cost[0], 10.0
 	for _, c := range curves {
 		least, most = min(least, c.n[0]), max(most, c.n[len(c.n)-1])
-		for steepest < 1.3*slices.Max(c.cost)/one { // with room for the texts
+		for steepest < 1.3*slices.Max(c.cost)/one { // leave space for the labels
 			steepest *= 10
 		}
 	}
@@ -178,7 +178,7 @@ func drawOne(w io.Writer, name string, curves []*curve) {
 	}
 }
 
-// short writes a number with two digits that count, and thousands as k.
+// short formats a number with two significant digits, and with the suffix k for thousands.
 func short(v float64) string {
 	switch {
 	case v >= 10_000:

@@ -12,17 +12,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// cleanLoad measures what compaction costs. It writes a topic that isn't compacted, turns compaction on, and waits
-// until the broker has finished and is idle. The broker should look for work often (log.cleaner.backoff.ms).
+// cleanLoad measures the cost of log compaction. It fills a topic that isn't compacted, enables compaction, and waits
+// until the broker has finished and is idle. The broker should have a low log.cleaner.backoff.ms.
 func cleanLoad(args []string) (any, error) {
 	fs, brokers, pid := measurementFlags("clean")
 	name := fs.String("topic", "kperf-clean", "topic, which must not exist")
-	total := fs.Int("records", 10_000_000, "records in all")
-	size := fs.Int("size", 80, "bytes of a record's value; with its key and the rest a record has 20 more")
-	live := fs.Int("live", 10, "percent of the records that are the last of their key")
+	total := fs.Int("records", 10_000_000, "total number of records")
+	size := fs.Int("size", 80, "record value size in bytes; the key and overhead add 20")
+	live := fs.Int("live", 10, "percentage of records that survive compaction")
 	segment := fs.Int("segment", 100<<20, "segment.bytes")
 	codec := fs.String("codec", "none", "none, gzip, snappy, lz4 or zstd")
-	rest := fs.Duration("rest", 4*time.Second, "how long the broker has to be still to be done")
+	rest := fs.Duration("rest", 4*time.Second, "how long the broker must be idle before compaction counts as done")
 	fs.Parse(args)
 
 	codecs := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
@@ -30,7 +30,7 @@ func cleanLoad(args []string) (any, error) {
 		"lz4":    kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 	compression, ok := codecs[*codec]
 	if !ok {
-		return nil, fmt.Errorf("no codec %q", *codec)
+		return nil, fmt.Errorf("unknown codec %q", *codec)
 	}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(*brokers, ",")...), kgo.ProducerBatchCompression(compression),
 		kgo.RequiredAcks(kgo.LeaderAck()),
@@ -62,10 +62,10 @@ func cleanLoad(args []string) (any, error) {
 	if before < 2*int64(*segment) {
 		return nil,
 			fmt.Errorf(
-				"%d bytes were written: nothing is compacted in the segment that is written to, so write more, or make -segment "+
+				"%d bytes were written: the active segment is never compacted, so write more, or make -segment "+
 					"smaller", before)
 	}
-	began, usage := time.Now(), pid.usage()
+	startedAt, usage := time.Now(), pid.usage()
 	responses, err := adm.AlterTopicConfigs(ctx,
 		[]kadm.AlterConfig{{Op: kadm.SetConfig, Name: "cleanup.policy", Value: set("compact")}}, *name)
 	if err != nil {
@@ -76,10 +76,10 @@ func cleanLoad(args []string) (any, error) {
 			return nil, r.Err
 		}
 	}
-	// Compaction is done when the log is smaller, and keeps its size while the broker is idle.
+	// Compaction is done when the log has shrunk, and its size is stable while the broker is idle.
 	after, peak := before, usage.rssMB
-	done, used := began, usage.cpuSeconds
-	for at := began; time.Since(done) < *rest || after > before*8/10; {
+	done, used := startedAt, usage.cpuSeconds
+	for at := startedAt; time.Since(done) < *rest || after > before*8/10; {
 		time.Sleep(100 * time.Millisecond)
 		u := pid.usage()
 		peak = max(peak, u.rssMB)
@@ -99,12 +99,12 @@ func cleanLoad(args []string) (any, error) {
 	return map[string]any{
 		"cmd": "clean", "codec": *codec, "records": *total, "mb_before": float64(before) / (1 << 20),
 		"mb_after": float64(after) / (1 << 20),
-		"seconds":  done.Sub(began).Seconds(), "broker_cpu_s": cpu, "broker_rss_before_mb": usage.rssMB,
+		"seconds":  done.Sub(startedAt).Seconds(), "broker_cpu_s": cpu, "broker_rss_before_mb": usage.rssMB,
 		"broker_rss_peak_mb": peak,
 	}, nil
 }
 
-// writeKeyed writes records with a fixed number of different keys, in a random order that is the same each time.
+// writeKeyed writes records with a fixed number of distinct keys, in a deterministic pseudo-random order.
 func writeKeyed(ctx context.Context, cl *kgo.Client, total, keys, size int) error {
 	rng := rand.New(rand.NewPCG(1, 2))
 	value := make([]byte, size)

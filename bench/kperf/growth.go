@@ -11,17 +11,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// growth measures what one piece of work costs the broker's CPU when there are n of something: connections, partitions,
-// consumers and so on. If the cost grows with n, the broker does more than its job.
+// growth measures the broker's CPU cost per operation with n connections, partitions, consumers and so on. A cost that
+// grows with n indicates a scalability problem.
 func growth(args []string) (any, error) {
 	fs, brokers, pid := measurementFlags("growth")
-	what := fs.String("of", "", "what there is more and more of: "+strings.Join(slices.Sorted(maps.Keys(growths)), ", "))
-	n := fs.Int("n", 10, "how many there are")
-	fs.BoolVar(&overTLS, "tls", false, "connect with TLS, whatever the certificate")
+	what := fs.String("of", "", "dimension to scale: "+strings.Join(slices.Sorted(maps.Keys(growths)), ", "))
+	n := fs.Int("n", 10, "size of that dimension")
+	fs.BoolVar(&overTLS, "tls", false, "connect with TLS, without verifying the certificate")
 	fs.Parse(args)
 	g, ok := growths[*what]
 	if !ok || len(*pid) != 1 || *n < 1 {
-		return nil, errors.New("-of, -n and one -pid are needed")
+		return nil, errors.New("-of, -n and exactly one -pid are required")
 	}
 	load, err := g.prepare(strings.Split(*brokers, ",")[0], *n)
 	if err != nil {
@@ -30,23 +30,23 @@ func growth(args []string) (any, error) {
 	if load.end != nil {
 		defer load.end()
 	}
-	time.Sleep(growthRest) // what the preparation has left to do
-	before, began := cpuTime((*pid)[0]), time.Now()
+	time.Sleep(growthRest) // let background work from the setup finish
+	before, startedAt := cpuTime((*pid)[0]), time.Now()
 	if err := load.run(); err != nil {
 		return nil, err
 	}
 	used := cpuTime((*pid)[0]) - before
 	return map[string]any{"cmd": "growth", "of": *what, "n": *n, "unit": "us of CPU per " + g.unit,
-		"cost":    float64(used.Nanoseconds()) / 1000 / float64(load.pieces),
-		"seconds": time.Since(began).Seconds(), "rss_mb": pid.usage().rssMB}, nil
+		"cost":    float64(used.Nanoseconds()) / 1000 / float64(load.operations),
+		"seconds": time.Since(startedAt).Seconds(), "rss_mb": pid.usage().rssMB}, nil
 }
 
-// growthRest is how long a broker rests before it is measured.
+// growthRest is how long the broker is left idle before the measurement.
 const growthRest = time.Second
 
-// growths are what there can be more and more of.
+// growths lists the dimensions that can be scaled.
 var growths = map[string]struct {
-	unit    string // a piece of work
+	unit    string // the unit of work
 	prepare func(addr string, n int) (growthLoad, error)
 }{
 	"connections":  {"1 KB batch", manyConnections},
@@ -59,15 +59,15 @@ var growths = map[string]struct {
 	"records-zstd": {"KB", recompressed("zstd")},
 }
 
-// growthLoad is work that is ready to begin.
+// growthLoad is a prepared workload.
 type growthLoad struct {
-	pieces int // of work
-	run    func() error
-	end    func() // nil if there is nothing to end
+	operations int // number of operations
+	run        func() error
+	end        func() // nil if there is nothing to clean up
 }
 
-// share runs f for workers at the same time, with the numbers below n divided among them.
-func share(workers, n int, f func(worker int, numbers []int) error) error {
+// parallel runs f on several workers concurrently, dividing the numbers below n among them.
+func parallel(workers, n int, f func(worker int, numbers []int) error) error {
 	var all errgroup.Group
 	for w := range min(workers, n) {
 		var numbers []int
@@ -79,7 +79,7 @@ func share(workers, n int, f func(worker int, numbers []int) error) error {
 	return all.Wait()
 }
 
-// dialMany opens n connections that have asked for the API versions. Their buffers are small.
+// dialMany opens n connections with small buffers, and sends an ApiVersions request on each.
 func dialMany(addr string, n int) (conns []*conn, end func(), err error) {
 	conns = make([]*conn, n)
 	end = func() {
@@ -89,14 +89,14 @@ func dialMany(addr string, n int) (conns []*conn, end func(), err error) {
 			}
 		}
 	}
-	err = share(8, n, func(_ int, numbers []int) error {
+	err = parallel(8, n, func(_ int, numbers []int) error {
 		for _, i := range numbers {
 			c, err := dialWith(addr, 4<<10)
 			if err != nil {
 				return fmt.Errorf("connection %d: %w", i, err)
 			}
 			conns[i] = c
-			if err := askVersions(c); err != nil {
+			if err := requestVersions(c); err != nil {
 				return fmt.Errorf("connection %d: %w", i, err)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// growthBatches is how many batches are written for a point of a curve.
+// growthBatches is the number of batches written per measurement.
 const growthBatches = 40_000
 
 // manyConnections opens n connections, of which a tenth write batches, one at a time.
@@ -27,9 +27,9 @@ func manyConnections(addr string, n int) (growthLoad, error) {
 	}
 	busy := conns[:max(1, n/10)]
 	batch := recordBatch(10, 100)
-	return growthLoad{pieces: growthBatches, end: end, run: func() error {
+	return growthLoad{operations: growthBatches, end: end, run: func() error {
 		workers := min(partitions, len(busy))
-		return share(workers, growthBatches, func(w int, numbers []int) error {
+		return parallel(workers, growthBatches, func(w int, numbers []int) error {
 			mine := (len(busy) - w + workers - 1) / workers // connections of this worker
 			raw := busy[w].encode(produceRequest(t.name, int32(w), batch))
 			for i := range numbers {
@@ -43,9 +43,9 @@ func manyConnections(addr string, n int) (growthLoad, error) {
 }
 
 const (
-	// mostBusyPartitions is how many of many partitions are written to.
+	// mostBusyPartitions is the maximum number of partitions that receive writes.
 	mostBusyPartitions = 10_000
-	// growthTopicPartitions is how many partitions a topic of manyPartitions has.
+	// growthTopicPartitions is the number of partitions per topic in manyPartitions.
 	growthTopicPartitions = 1000
 )
 
@@ -67,7 +67,7 @@ func manyPartitions(addr string, n int) (growthLoad, error) {
 	}
 	busy, batch := min(n, mostBusyPartitions), recordBatch(10, 100)
 	write := func(batches int) error {
-		return share(workers, batches, func(w int, numbers []int) error {
+		return parallel(workers, batches, func(w int, numbers []int) error {
 			for _, i := range numbers {
 				p := i % busy
 				raw := conns[w].encode(produceRequest(names[p/growthTopicPartitions], int32(p%growthTopicPartitions), batch))
@@ -78,11 +78,11 @@ func manyPartitions(addr string, n int) (growthLoad, error) {
 			return nil
 		})
 	}
-	if err := write(busy); err != nil { // a partition's first batch makes its files
+	if err := write(busy); err != nil { // a partition's first batch creates its files
 		end()
 		return growthLoad{}, err
 	}
-	return growthLoad{pieces: growthBatches, end: end, run: func() error { return write(growthBatches) }}, nil
+	return growthLoad{operations: growthBatches, end: end, run: func() error { return write(growthBatches) }}, nil
 }
 
 // manyConsumers has n consumers read the same partition, a megabyte at a time.
@@ -100,8 +100,8 @@ func manyConsumers(addr string, n int) (growthLoad, error) {
 	if err != nil {
 		return growthLoad{}, err
 	}
-	return growthLoad{pieces: megabytes, end: end, run: func() error {
-		return share(n, max(n, megabytes), func(w int, numbers []int) error {
+	return growthLoad{operations: megabytes, end: end, run: func() error {
+		return parallel(n, max(n, megabytes), func(w int, numbers []int) error {
 			for i := range numbers {
 				if err := fetchOne(conns[w], t.name, int64(i%stored*100)); err != nil {
 					return err
@@ -124,7 +124,7 @@ func manyGroups(addr string, n int) (growthLoad, error) {
 		return growthLoad{}, err
 	}
 	commit := func(count int) error {
-		return share(workers, count, func(w int, numbers []int) error {
+		return parallel(workers, count, func(w int, numbers []int) error {
 			for _, i := range numbers {
 				if err := commitOne(conns[w], fmt.Sprintf("kperf-group-%d", i%n), t.name, int64(i)); err != nil {
 					return err
@@ -136,10 +136,10 @@ func manyGroups(addr string, n int) (growthLoad, error) {
 	err = errors.New("no coordinator")
 	for limit := time.Now().Add(30 * time.Second); err != nil &&
 		time.Now().Before(limit); time.Sleep(50 * time.Millisecond) {
-		find := kmsg.NewPtrFindCoordinatorRequest() // the first one makes __consumer_offsets
+		find := kmsg.NewPtrFindCoordinatorRequest() // the first request creates __consumer_offsets
 		find.SetVersion(4)
 		find.CoordinatorKeys = []string{"kperf-group-0"}
-		if err = ask(conns[0], find, kmsg.NewPtrFindCoordinatorResponse()); err == nil {
+		if err = roundTrip(conns[0], find, kmsg.NewPtrFindCoordinatorResponse()); err == nil {
 			err = commit(n)
 		}
 	}
@@ -147,17 +147,17 @@ func manyGroups(addr string, n int) (growthLoad, error) {
 		end()
 		return growthLoad{}, err
 	}
-	return growthLoad{pieces: commits, end: end, run: func() error { return commit(commits) }}, nil
+	return growthLoad{operations: commits, end: end, run: func() error { return commit(commits) }}, nil
 }
 
-// growingGroup forms a group of n members that the coordinator assigns, with two partitions for each.
+// growingGroup forms a KIP-848 consumer group of n members, with two partitions per member.
 func growingGroup(addr string, n int) (growthLoad, error) {
 	name := fmt.Sprintf("kperf-growing-%d-%d", n, time.Now().UnixNano())
 	t, err := ensureTopic([]string{addr}, name, 2*n, 1)
 	if err != nil {
 		return growthLoad{}, err
 	}
-	first, err := newOtherGroup(addr, t) // makes the coordinator ready
+	first, err := newOtherGroup(addr, t) // ensures that the coordinator is loaded
 	if err != nil {
 		return growthLoad{}, err
 	}
@@ -165,10 +165,10 @@ func growingGroup(addr string, n int) (growthLoad, error) {
 	for i := range n {
 		g.members = append(g.members, &groupMember{id: fmt.Sprintf("%s-%d", name, i)})
 	}
-	return growthLoad{pieces: n, end: func() { first.c.Close() }, run: func() error { return g.settle(addr, 20) }}, nil
+	return growthLoad{operations: n, end: func() { first.c.Close() }, run: func() error { return g.settle(addr, 20) }}, nil
 }
 
-// manyTopics makes topics one after the other where there are n already.
+// manyTopics creates topics sequentially on a broker that already has n topics.
 func manyTopics(addr string, n int) (growthLoad, error) {
 	const made = 200
 	cl, err := clientOf([]string{addr})
@@ -183,9 +183,9 @@ func manyTopics(addr string, n int) (growthLoad, error) {
 		return growthLoad{}, err
 	}
 	create := func(names ...string) error {
-		answers, err := adm.CreateTopics(ctx, 1, 1, nil, names...)
+		responses, err := adm.CreateTopics(ctx, 1, 1, nil, names...)
 		if err == nil {
-			err = answers.Error()
+			err = responses.Error()
 		}
 		return err
 	}
@@ -199,7 +199,7 @@ func manyTopics(addr string, n int) (growthLoad, error) {
 			names = nil
 		}
 	}
-	return growthLoad{pieces: made, end: cl.Close, run: func() error {
+	return growthLoad{operations: made, end: cl.Close, run: func() error {
 		for i := range made {
 			if err := create(fmt.Sprintf("kperf-topic-%d-%d", max(n, len(there)), i)); err != nil {
 				return err
@@ -209,7 +209,7 @@ func manyTopics(addr string, n int) (growthLoad, error) {
 	}}, nil
 }
 
-// recompressed writes batches of n records to a topic whose codec the broker has to apply itself.
+// recompressed writes batches of n records to a topic whose compression.type makes the broker compress them.
 func recompressed(codec string) func(addr string, n int) (growthLoad, error) {
 	return func(addr string, n int) (growthLoad, error) {
 		const kilobytes = 100_000
@@ -229,7 +229,7 @@ func recompressed(codec string) func(addr string, n int) (growthLoad, error) {
 			return growthLoad{}, err
 		}
 		batch := recordBatch(n, 100)
-		return growthLoad{pieces: kilobytes, run: func() error {
+		return growthLoad{operations: kilobytes, run: func() error {
 			return produceOn(t, t.partitions[0], batch, kilobytes<<10/len(batch), 2, -1)
 		}}, nil
 	}
@@ -249,7 +249,7 @@ func produceRequest(topic string, partition int32, batch []byte) *kmsg.ProduceRe
 	return req
 }
 
-// produceOne sends an encoded request and reads its answer.
+// produceOne sends an encoded request and reads the response.
 func produceOne(c *conn, raw []byte) error {
 	if _, err := c.Write(raw); err != nil {
 		return err
@@ -278,12 +278,12 @@ func fetchOne(c *conn, topic string, offset int64) error {
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	resp := kmsg.NewPtrFetchResponse()
-	if err := ask(c, req, resp); err != nil {
+	if err := roundTrip(c, req, resp); err != nil {
 		return err
 	}
 	p := resp.Topics[0].Partitions[0]
 	if len(p.RecordBatches) == 0 && p.ErrorCode == 0 {
-		return errors.New("nothing was read")
+		return errors.New("the fetch returned no records")
 	}
 	return kerr.ErrorForCode(p.ErrorCode)
 }
@@ -300,7 +300,7 @@ func commitOne(c *conn, group, topic string, offset int64) error {
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	resp := kmsg.NewPtrOffsetCommitResponse()
-	if err := ask(c, req, resp); err != nil {
+	if err := roundTrip(c, req, resp); err != nil {
 		return err
 	}
 	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)

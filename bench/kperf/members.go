@@ -14,16 +14,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// manyMembers has many members join a group of KIP-848, on few connections, and one of them leave. It reports how long
-// all took to get what is theirs, and how long heartbeats of another group with the same coordinator took meanwhile.
+// manyMembers joins many members to a KIP-848 consumer group over a few connections, and then removes one. It reports
+// how long it took until all members had their assignment, and the heartbeat latency of another group on the same
+// coordinator during that time.
 func manyMembers(args []string) (any, error) {
 	fs, brokers, pid := measurementFlags("members")
-	n := fs.Int("members", 1000, "members of the group")
-	partitions := fs.Int("partitions", 10_000, "partitions of its topic")
+	n := fs.Int("members", 1000, "number of group members")
+	partitions := fs.Int("partitions", 10_000, "number of partitions")
 	conns := fs.Int("conns", 20, "connections that the members share")
 	fs.Parse(args)
 	if *n < 2 || *conns < 1 {
-		return nil, errors.New("one member leaves: there must be 2 members or more, and a connection")
+		return nil, errors.New("-members must be at least 2, and -conns at least 1")
 	}
 
 	seeds := strings.Split(*brokers, ",")
@@ -48,11 +49,11 @@ func manyMembers(args []string) (any, error) {
 		return err
 	})
 
-	before, began := pid.usage(), time.Now()
+	before, startedAt := pid.usage(), time.Now()
 	if err := g.settle(seeds[0], *conns); err != nil {
 		return nil, err
 	}
-	formed := time.Since(began)
+	formed := time.Since(startedAt)
 	c, err := dial(seeds[0])
 	if err != nil {
 		return nil, err
@@ -62,19 +63,19 @@ func manyMembers(args []string) (any, error) {
 	if _, err := g.members[0].heartbeat(c, g); err != nil {
 		return nil, err
 	}
-	g.owned.Add(int64(-len(g.members[0].has)))
+	g.owned.Add(int64(-len(g.members[0].owned)))
 	g.members = g.members[1:]
-	began = time.Now()
+	startedAt = time.Now()
 	if err := g.settle(seeds[0], *conns); err != nil {
 		return nil, err
 	}
-	mended, after := time.Since(began), pid.usage()
+	recovered, after := time.Since(startedAt), pid.usage()
 	close(stop)
 	if err := beating.Wait(); err != nil {
 		return nil, fmt.Errorf("the other group: %w", err)
 	}
 	result := map[string]any{"cmd": "members", "members": *n, "partitions": *partitions, "form_s": formed.Seconds(),
-		"mend_s": mended.Seconds(), "cpu_s": after.cpuSeconds - before.cpuSeconds, "rss_mb": after.rssMB}
+		"mend_s": recovered.Seconds(), "cpu_s": after.cpuSeconds - before.cpuSeconds, "rss_mb": after.rssMB}
 	quantiles(result, "other_group", beats)
 	return result, nil
 }
@@ -84,17 +85,17 @@ type manyGroup struct {
 	topic      topic
 	partitions int
 	members    []*groupMember
-	// owned is how many partitions members have.
+	// owned is the total number of partitions that the members own.
 	owned atomic.Int64
 }
 
-// groupMember is a member as its client sees it.
+// groupMember is the client-side state of a member.
 type groupMember struct {
-	id    string
-	epoch int32
-	has   []int32
-	next  time.Time // of the next heartbeat
-	tells bool      // what it has is to be told
+	id          string
+	epoch       int32
+	owned       []int32
+	next        time.Time // time of the next heartbeat
+	reportOwned bool      // the next heartbeat reports the owned partitions
 }
 
 // settle sends the members' heartbeats until all partitions have an owner and no member has more than its share.
@@ -123,7 +124,7 @@ func (g *manyGroup) settle(addr string, conns int) error {
 				}
 				for failed.Load() == nil && !done() {
 					if time.Now().After(limit) {
-						return fmt.Errorf("the group doesn't settle: %d of %d partitions have an owner", g.owned.Load(), g.partitions)
+						return fmt.Errorf("the group did not stabilize: %d of %d partitions have an owner", g.owned.Load(), g.partitions)
 					}
 					first := slices.MinFunc(mine, func(a, b *groupMember) int { return a.next.Compare(b.next) })
 					time.Sleep(min(time.Until(first.next), 50*time.Millisecond))
@@ -135,7 +136,7 @@ func (g *manyGroup) settle(addr string, conns int) error {
 					}
 					now := 0
 					for _, m := range mine {
-						if len(m.has) > 0 && len(m.has) <= share {
+						if len(m.owned) > 0 && len(m.owned) <= share {
 							now++
 						}
 					}
@@ -163,34 +164,34 @@ func (m *groupMember) heartbeat(c *conn, g *manyGroup) (time.Duration, error) {
 	if m.epoch == 0 {
 		r.RebalanceTimeoutMillis, r.SubscribedTopicNames = 60000, []string{g.topic.name}
 		r.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	} else if m.tells {
+	} else if m.reportOwned {
 		r.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-		if len(m.has) > 0 {
-			r.Topics = append(r.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: g.topic.id, Partitions: m.has})
+		if len(m.owned) > 0 {
+			r.Topics = append(r.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: g.topic.id, Partitions: m.owned})
 		}
-		m.tells = false
+		m.reportOwned = false
 	}
-	began, resp := time.Now(), kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	if err := ask(c, r, resp); err != nil {
+	startedAt, resp := time.Now(), kmsg.NewPtrConsumerGroupHeartbeatResponse()
+	if err := roundTrip(c, r, resp); err != nil {
 		return 0, err
 	}
-	took := time.Since(began)
+	took := time.Since(startedAt)
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return 0, err
 	}
 	m.epoch, m.next = resp.MemberEpoch, time.Now().Add(time.Duration(resp.HeartbeatIntervalMillis)*time.Millisecond)
 	if resp.Assignment != nil {
-		g.owned.Add(int64(-len(m.has)))
-		m.has, m.tells, m.next = nil, true, time.Now() // clients acknowledge at once
+		g.owned.Add(int64(-len(m.owned)))
+		m.owned, m.reportOwned, m.next = nil, true, time.Now() // clients acknowledge immediately
 		for _, t := range resp.Assignment.Topics {
-			m.has = append(m.has, t.Partitions...)
+			m.owned = append(m.owned, t.Partitions...)
 		}
-		g.owned.Add(int64(len(m.has)))
+		g.owned.Add(int64(len(m.owned)))
 	}
 	return took, nil
 }
 
-// otherGroup is a group with one member, in the same partition of __consumer_offsets as others.
+// otherGroup is a single-member group in the same __consumer_offsets partition as the group under test.
 type otherGroup struct {
 	c *conn
 	g *manyGroup
@@ -218,8 +219,8 @@ func newOtherGroup(addr string, t topic) (*otherGroup, error) {
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.SetVersion(6)
 	find.CoordinatorKeys = []string{name}
-	for range 300 { // the first request makes __consumer_offsets
-		if err = ask(c, find, kmsg.NewPtrFindCoordinatorResponse()); err != nil {
+	for range 300 { // the first request creates __consumer_offsets
+		if err = roundTrip(c, find, kmsg.NewPtrFindCoordinatorResponse()); err != nil {
 			return nil, err
 		}
 		if _, err = o.m.heartbeat(c, o.g); err == nil {
@@ -230,7 +231,7 @@ func newOtherGroup(addr string, t topic) (*otherGroup, error) {
 	return nil, err
 }
 
-// beat sends heartbeats, 100 a second, and returns how long they took.
+// beat sends 100 heartbeats per second, and returns their latencies.
 func (o *otherGroup) beat(stop chan struct{}) (took []time.Duration, err error) {
 	defer o.c.Close()
 	for {

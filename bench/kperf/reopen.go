@@ -11,13 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// reopen starts a broker that has a log already, and asks for the offset of a time. The command must
-// keep its data.
+// reopen starts a broker with an existing log, and looks up an offset by timestamp. The command must preserve its data.
 func reopen(args []string) (any, error) {
 	fs := flag.NewFlagSet("reopen", flag.ExitOnError)
-	brokers := fs.String("brokers", "127.0.0.1:9092", "where the command's broker will listen")
-	name := fs.String("topic", "kperf", "the topic of the log, partition 0")
-	at := fs.Int64("at", 0, "the time to look for, in ms")
+	brokers := fs.String("brokers", "127.0.0.1:9092", "address on which the started broker listens")
+	name := fs.String("topic", "kperf", "topic whose partition 0 is queried")
+	at := fs.Int64("at", 0, "timestamp to look up, in Unix milliseconds")
 	fs.Parse(args)
 	if fs.NArg() == 0 {
 		return nil, fmt.Errorf("no command given after --")
@@ -38,13 +37,13 @@ func reopen(args []string) (any, error) {
 	}
 	took, used := time.Since(b.started), cpuTime(b.cmd.Process.Pid)
 	if offset < 0 {
-		return nil, fmt.Errorf("topic %s has no record that is so new", *name)
+		return nil, fmt.Errorf("topic %s has no record at or after that timestamp", *name)
 	}
 	return map[string]any{"cmd": "reopen", "found_ms": milliseconds(took), "unit": "us of CPU per start",
 		"cost": float64(used.Nanoseconds()) / 1000}, nil
 }
 
-// offsetFor asks for the first record of partition 0 that is at least as new as a time.
+// offsetFor returns the offset of the first record in partition 0 at or after a timestamp.
 func offsetFor(c *conn, topic string, millis int64) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(6)
@@ -56,7 +55,7 @@ func offsetFor(c *conn, topic string, millis int64) (int64, error) {
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	resp := kmsg.NewPtrListOffsetsResponse()
-	if err := ask(c, req, resp); err != nil {
+	if err := roundTrip(c, req, resp); err != nil {
 		return 0, err
 	}
 	p := resp.Topics[0].Partitions[0]

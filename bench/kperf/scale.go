@@ -15,18 +15,17 @@ import (
 )
 
 const (
-	scaleTopicPartitions = 1000 // partitions of each topic that scale makes
+	scaleTopicPartitions = 1000 // partitions per topic
 	scaleLimit           = 10 * time.Minute
 )
 
-// scale measures a broker with many partitions: what each partition costs, and how long the broker takes to start after
-// a clean stop, and after a kill -9 with megabytes written since the last start. It starts the command three times; the
-// command must keep its data.
+// scale measures a broker with many partitions: the cost per partition, and the startup time after a clean shutdown and
+// after a kill -9 with recently written data. It starts the command three times; the command must preserve its data.
 func scale(args []string) (any, error) {
 	fs := flag.NewFlagSet("scale", flag.ExitOnError)
-	brokers := fs.String("brokers", "127.0.0.1:9092", "where the command's broker will listen")
+	brokers := fs.String("brokers", "127.0.0.1:9092", "address on which the started broker listens")
 	partitions := fs.Int("partitions", 5000, "partitions, each with one record")
-	unclean := fs.Int("kill-mb", 1024, "megabytes written to one topic before the kill -9; 0 leaves it out")
+	unclean := fs.Int("kill-mb", 1024, "megabytes written to one topic before the kill -9; 0 skips this step")
 	settle := fs.Duration("settle", 2*time.Second, "idle time before memory is read")
 	fs.Parse(args)
 	if fs.NArg() == 0 {
@@ -87,7 +86,7 @@ func scale(args []string) (any, error) {
 	return result, nil
 }
 
-// child is a broker process that scale starts and ends.
+// child is a broker process that scale starts and stops.
 type child struct {
 	args    []string
 	addr    string
@@ -95,7 +94,7 @@ type child struct {
 	started time.Time
 }
 
-// start returns the time until the broker answers.
+// start starts the broker and returns the time until it responds.
 func (b *child) start() (time.Duration, error) {
 	b.cmd = exec.Command(b.args[0], b.args[1:]...)
 	b.cmd.Stdout, b.cmd.Stderr = os.Stderr, os.Stderr
@@ -106,14 +105,14 @@ func (b *child) start() (time.Duration, error) {
 	}
 	for limit := b.started.Add(90 * time.Second); time.Now().Before(limit); time.Sleep(time.Millisecond) {
 		if k, err := dial(b.addr); err == nil {
-			err = askVersions(k)
+			err = requestVersions(k)
 			k.Close()
 			if err == nil {
 				return time.Since(b.started), nil
 			}
 		}
 	}
-	return 0, fmt.Errorf("%s did not answer in 90 s", b.addr)
+	return 0, fmt.Errorf("%s did not respond within 90s", b.addr)
 }
 
 func (b *child) end(sig syscall.Signal) {
@@ -171,7 +170,7 @@ func (b *child) fill(ctx context.Context, partitions int) error {
 	return cl.ProduceSync(ctx, records...).FirstErr()
 }
 
-// listAll asks for the end offset of each partition, which makes the broker open all logs.
+// listAll requests the end offset of each partition, which makes the broker open all logs.
 func (b *child) listAll(ctx context.Context) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.addr))
 	if err != nil {

@@ -14,17 +14,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// shareLoad has the members of a share group read one partition together and accept every record. Each member sends one
-// request after the other: it fetches, and acknowledges what the last fetch brought. The group has no coordinator's
-// members: what is measured is how records are handed out.
+// shareLoad has the members of a share group read one partition and accept every record. Each member sends requests
+// sequentially; each fetch acknowledges the records of the previous one. The members don't join through the group
+// coordinator, so only record acquisition is measured.
 func shareLoad(args []string) (any, error) {
 	fs, brokers, pid := measurementFlags("share")
 	name := fs.String("topic", "kperf-share", "topic; each run writes the records again")
-	members := fs.Int("members", 10, "members of the group")
-	perBatch := fs.Int("batch", 100, "records in a batch")
-	size := fs.Int("size", 100, "bytes of a record's value")
-	total := fs.Int("records", 100_000, "records in all")
-	maxRecords := fs.Int("max-records", 500, "records that a member wants at once")
+	members := fs.Int("members", 10, "number of group members")
+	perBatch := fs.Int("batch", 100, "records per batch")
+	size := fs.Int("size", 100, "record value size in bytes")
+	total := fs.Int("records", 100_000, "total number of records")
+	maxRecords := fs.Int("max-records", 500, "maximum records per fetch")
 	each := fs.Bool("each", false, "acknowledge each record in a request of its own")
 	fs.Parse(args)
 	if *perBatch < 1 || *total%*perBatch != 0 {
@@ -61,7 +61,7 @@ func shareLoad(args []string) (any, error) {
 	}, nil
 }
 
-// beginShareGroup makes the group begin at the first record, as its coordinator would.
+// beginShareGroup initializes the group's start offset to the first record, as the group coordinator would.
 func beginShareGroup(t topic, group string) error {
 	c, err := dial(t.partitions[0].leader)
 	if err != nil {
@@ -78,12 +78,12 @@ func beginShareGroup(t topic, group string) error {
 		Partitions: []kmsg.InitializeShareGroupStateRequestTopicPartition{{}}}}
 	code := int16(0)
 	for range 100 {
-		// The first one makes the topic for the state.
-		if err := ask(c, find, kmsg.NewPtrFindCoordinatorResponse()); err != nil {
+		// The first request creates __share_group_state.
+		if err := roundTrip(c, find, kmsg.NewPtrFindCoordinatorResponse()); err != nil {
 			return err
 		}
 		resp := kmsg.NewPtrInitializeShareGroupStateResponse()
-		if err := ask(c, begin, resp); err != nil {
+		if err := roundTrip(c, begin, resp); err != nil {
 			return err
 		}
 		code = resp.Topics[0].Partitions[0].ErrorCode
@@ -92,11 +92,11 @@ func beginShareGroup(t topic, group string) error {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	return fmt.Errorf("the group's state can't be made: %w", kerr.ErrorForCode(code))
+	return fmt.Errorf("failed to initialize the share group's state: %w", kerr.ErrorForCode(code))
 }
 
-// ask sends a request of a flexible version and reads its answer.
-func ask(c *conn, req kmsg.Request, resp kmsg.Response) error {
+// roundTrip sends a request of a flexible version and reads the response.
+func roundTrip(c *conn, req kmsg.Request, resp kmsg.Response) error {
 	if _, err := c.Write(c.encode(req)); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (s *shareReaders) member() error {
 	resp := kmsg.NewPtrShareFetchResponse()
 	for s.left.Load() > 0 {
 		s.requests.Add(1)
-		if err := ask(c, req, resp); err != nil {
+		if err := roundTrip(c, req, resp); err != nil {
 			return err
 		}
 		if resp.ErrorCode != 0 {
@@ -165,7 +165,7 @@ func (s *shareReaders) member() error {
 	return nil
 }
 
-// acknowledgeEach accepts one record after the other.
+// acknowledgeEach accepts each record in a separate request.
 func (s *shareReaders) acknowledgeEach(c *conn, member string, epoch *int32,
 	acks []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch) error {
 	req := kmsg.NewPtrShareAcknowledgeRequest()
@@ -179,7 +179,7 @@ func (s *shareReaders) acknowledgeEach(c *conn, member string, epoch *int32,
 		for o := a.FirstOffset; o <= a.LastOffset; o++ {
 			one[0].FirstOffset, one[0].LastOffset, req.ShareSessionEpoch = o, o, *epoch
 			s.requests.Add(1)
-			if err := ask(c, req, resp); err != nil {
+			if err := roundTrip(c, req, resp); err != nil {
 				return err
 			}
 			if code := max(resp.ErrorCode, resp.Topics[0].Partitions[0].ErrorCode); code != 0 {

@@ -13,11 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// startUp starts a broker with a command. It measures the time until the broker accepts connections, until it answers,
-// and until it has acknowledged a record to a client that does what a producer does, but without a library's pauses.
+// startUp starts a broker with a command. It measures the time until the broker accepts connections, until it responds,
+// and until it acknowledges a record. The client sends the same requests as a producer, but without a client library's
+// backoffs.
 func startUp(args []string) (any, error) {
 	fs := flag.NewFlagSet("start", flag.ExitOnError)
-	brokers := fs.String("brokers", "127.0.0.1:9092", "where the command's broker will listen")
+	brokers := fs.String("brokers", "127.0.0.1:9092", "address on which the started broker listens")
 	settle := fs.Duration("settle", time.Second, "idle time before memory is read")
 	fs.Parse(args)
 	if fs.NArg() == 0 {
@@ -39,17 +40,17 @@ func startUp(args []string) (any, error) {
 	c, err := dial(addr)
 	for ; err != nil; c, err = dial(addr) {
 		if time.Now().After(limit) {
-			return nil, fmt.Errorf("%s did not answer in 90 s", addr)
+			return nil, fmt.Errorf("%s did not respond within 90s", addr)
 		}
 		time.Sleep(200 * time.Microsecond)
 	}
 	defer c.Close()
 	_ = c.SetDeadline(limit)
 	accepted := time.Since(start)
-	if err := askVersions(c); err != nil {
+	if err := requestVersions(c); err != nil {
 		return nil, err
 	}
-	answered := time.Since(start)
+	responded := time.Since(start)
 	if err := firstRecord(c, fmt.Sprintf("kperf-start-%d", start.UnixNano())); err != nil {
 		return nil, err
 	}
@@ -57,7 +58,7 @@ func startUp(args []string) (any, error) {
 	time.Sleep(*settle)
 	u := pids{cmd.Process.Pid}.usage()
 	return map[string]any{
-		"cmd": "start", "accept_ms": milliseconds(accepted), "answer_ms": milliseconds(answered),
+		"cmd": "start", "accept_ms": milliseconds(accepted), "answer_ms": milliseconds(responded),
 		"first_record_ms": milliseconds(acknowledged), "first_record_cpu_ms": milliseconds(cpu),
 		"idle_cpu_ms": milliseconds(cpuTime(cmd.Process.Pid) - cpu), "rss_mb": u.rssMB,
 	}, nil
@@ -68,22 +69,22 @@ func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 
 // cpuTime returns how much CPU time a process has used, more exactly than /proc does.
 func cpuTime(pid int) time.Duration {
 	var t unix.Timespec
-	_ = unix.ClockGettime(int32(^pid<<3|2), &t) // the id of the process's clock, as clock_getcpuclockid makes it
+	_ = unix.ClockGettime(int32(^pid<<3|2), &t) // the process's CPU clock ID, as clock_getcpuclockid computes it
 	return time.Duration(t.Nano())
 }
 
-// firstRecord asks for a topic that doesn't exist, so that the broker creates it, and writes a record to it.
+// firstRecord requests metadata for a new topic, so that the broker auto-creates it, and writes a record to it.
 func firstRecord(c *conn, name string) error {
 	for {
-		ask := kmsg.NewPtrMetadataRequest()
-		ask.SetVersion(9)
-		ask.AllowAutoTopicCreation = true
-		ask.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(name)}}
-		answer := kmsg.NewPtrMetadataResponse()
-		if err := exchange(c, ask, answer); err != nil {
+		request := kmsg.NewPtrMetadataRequest()
+		request.SetVersion(9)
+		request.AllowAutoTopicCreation = true
+		request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(name)}}
+		response := kmsg.NewPtrMetadataResponse()
+		if err := exchange(c, request, response); err != nil {
 			return err
 		}
-		if t := answer.Topics[0]; t.ErrorCode == 0 && len(t.Partitions) > 0 && t.Partitions[0].Leader >= 0 {
+		if t := response.Topics[0]; t.ErrorCode == 0 && len(t.Partitions) > 0 && t.Partitions[0].Leader >= 0 {
 			break
 		}
 		time.Sleep(200 * time.Microsecond)
@@ -94,19 +95,19 @@ func firstRecord(c *conn, name string) error {
 	write.Topics = []kmsg.ProduceRequestTopic{{Topic: name,
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Records: recordBatch(1, 1)}}}}
 	for {
-		answer := kmsg.NewPtrProduceResponse()
-		if err := exchange(c, write, answer); err != nil {
+		response := kmsg.NewPtrProduceResponse()
+		if err := exchange(c, write, response); err != nil {
 			return err
 		}
-		if answer.Topics[0].Partitions[0].ErrorCode == 0 {
+		if response.Topics[0].Partitions[0].ErrorCode == 0 {
 			return nil
 		}
 		time.Sleep(200 * time.Microsecond)
 	}
 }
 
-// exchange sends a request of a flexible version and reads its answer.
-func exchange(c *conn, request kmsg.Request, answer kmsg.Response) error {
+// exchange sends a request of a flexible version and reads the response.
+func exchange(c *conn, request kmsg.Request, response kmsg.Response) error {
 	if _, err := c.Write(c.encode(request)); err != nil {
 		return err
 	}
@@ -114,6 +115,6 @@ func exchange(c *conn, request kmsg.Request, answer kmsg.Response) error {
 	if err != nil {
 		return err
 	}
-	answer.SetVersion(request.GetVersion())
-	return answer.ReadFrom(body)
+	response.SetVersion(request.GetVersion())
+	return response.ReadFrom(body)
 }

@@ -17,10 +17,10 @@ import (
 // overTLS is the flag -tls of the commands that measure brokers.
 var overTLS bool
 
-// anyServer accepts any certificate: kperf measures, and has no secrets.
+// anyServer skips certificate verification, which is acceptable because kperf sends no secrets.
 var anyServer = &tls.Config{InsecureSkipVerify: true}
 
-// connect opens a connection, encrypted if -tls says so.
+// connect opens a connection, with TLS if -tls is set.
 func connect(addr string) (net.Conn, error) {
 	d := &net.Dialer{Timeout: 5 * time.Second}
 	if overTLS {
@@ -29,7 +29,7 @@ func connect(addr string) (net.Conn, error) {
 	return d.Dial("tcp", addr)
 }
 
-// clientOf returns a real client of the brokers.
+// clientOf returns a franz-go client for the brokers.
 func clientOf(seeds []string) (*kgo.Client, error) {
 	options := []kgo.Opt{kgo.SeedBrokers(seeds...)}
 	if overTLS {
@@ -38,7 +38,7 @@ func clientOf(seeds []string) (*kgo.Client, error) {
 	return kgo.NewClient(options...)
 }
 
-// encryptedFloor returns a listener for TLS with a certificate of its own.
+// encryptedFloor wraps a listener with TLS, using a self-signed certificate.
 func encryptedFloor(l net.Listener) (net.Listener, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -50,6 +50,6 @@ func encryptedFloor(l net.Listener) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tls.NewListener(l, &tls.Config{DynamicRecordSizingDisabled: true, // full records, as a broker sends them
+	return tls.NewListener(l, &tls.Config{DynamicRecordSizingDisabled: true, // full-size TLS records, like a broker
 		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}), nil
 }

@@ -1,4 +1,4 @@
-// Command table prints the results of bench/run.sh as a table: for each measurement the median of its rounds, broker by
+// Command table prints the results of bench/run.sh as a table: the median over all rounds for each measurement and
 // broker.
 package main
 
@@ -36,8 +36,8 @@ func main() {
 	}
 }
 
-// run prints the table. With over, it has the ratio to that broker's figure too: the median of the ratios of each
-// round, since the machine may be slower in one round than in another.
+// run prints the table. If over is set, it adds the ratio to that broker's result. This is the median of the per-round
+// ratios, since the machine's speed may vary between rounds.
 func run(path, over string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -1,10 +1,10 @@
-// Package assign assigns partitions to the members of a group. Its functions are pure: the same members, topics and
-// previous assignments give the same result, in time that is linear in members and partitions.
+// Package assign implements the server-side partition assignors. Its functions are pure: the same members, topics and
+// previous assignments give the same result. They run in time linear in the number of members and partitions.
 //
-// The results match those of Apache Kafka 4.4.0 exactly. Where Kafka iterates over members or partitions in the order
-// of its hash tables, so do these functions (java_order.go). There is one exception: among members whose IDs share a
-// bucket, Kafka's order depends on when they joined, so such members may be swapped here. Racks are ignored, as in all
-// assignors of 4.4.0.
+// The results match those of Apache Kafka 4.4.0 exactly. Where Kafka iterates over members or partitions in hash table
+// order, these functions emulate that order (java_order.go). There is one exception: among members whose IDs share a
+// hash bucket, Kafka's order depends on when they joined, so such members may be swapped here. Racks are ignored, as in
+// all assignors of 4.4.0.
 package assign
 
 import (
@@ -29,7 +29,7 @@ func SortedIDs[V any](m map[[16]byte]V) [][16]byte {
 	return ids
 }
 
-// Member is a member as an assignor sees it.
+// Member is the assignor's view of a group member.
 type Member struct {
 	ID         string
 	InstanceID *string
@@ -49,10 +49,11 @@ func (m *Member) subscribesTo(topic [16]byte) bool {
 type Group struct {
 	// Members are sorted by ID.
 	Members []Member
-	// NumPartitions is the number of partitions of every topic that a member reads.
+	// NumPartitions holds the partition count of every subscribed topic.
 	NumPartitions map[[16]byte]int32
-	// Heterogeneous is set if the members' subscriptions differ in ways that Topics doesn't show: in names of topics that
-	// don't exist, or because some subscribe by name and others by pattern. It isn't needed if their Topics differ.
+	// Heterogeneous is set if the members' subscriptions differ in ways that Member.Topics doesn't show: in names of
+	// topics that don't exist, or because some subscribe by name and others by pattern. It need not be set if their Topics
+	// differ.
 	Heterogeneous bool
 	// Ready are the partitions that may be assigned, or nil for all. Only Simple uses it: a share group can read a
 	// partition once the share coordinator has initialized its state.

@@ -21,7 +21,7 @@ func (o *ownership) balance() {
 			}
 		}
 	}
-	// Topics with many partitions per subscriber come first, because they leave the least choice.
+	// Topics with the most partitions per subscriber come first, because they are the most constrained.
 	each := func(id [16]byte) float64 { return float64(len(o.owners[id])) / float64(len(subscribers[id])) }
 	topics := slices.SortedFunc(maps.Keys(subscribers), func(a, b [16]byte) int {
 		return cmp.Or(cmp.Compare(each(b), each(a)), cmp.Compare(len(subscribers[a]), len(subscribers[b])), compareIDs(a, b))
@@ -50,17 +50,17 @@ func (o *ownership) balance() {
 	}
 }
 
-// balancer orders a topic's subscribers by load. Two ranges of them grow towards each other: the lightest, with low
-// partitions each, and the heaviest, with high. A member of a range that has had its turn counts as having one more, or
-// one less.
+// balancer orders a topic's subscribers by load. It tracks two ranges that grow towards each other: the least loaded
+// members, which have low partitions each, and the most loaded members, which have high partitions each. A member that
+// has already been picked from its range counts as having one partition more, or one fewer.
 type balancer struct {
 	*ownership
 	// subscribers are sorted by load.
 	subscribers []int32
-	// low is the load of the lightest, readers[:lowEnd]. lowNext is the next to receive a partition.
+	// low is the load of the least loaded members, subscribers[:lowEnd]. lowNext is the next one to receive a partition.
 	low, lowEnd, lowNext int
-	// high is the load of the heaviest, readers[highStart:highEnd]. highNext is the next to give one up. Members after
-	// highEnd have no partitions of the topic left.
+	// high is the load of the most loaded members, subscribers[highStart:highEnd]. highNext is the next one to give up a
+	// partition. Members after highEnd have no partitions of the topic left.
 	high, highStart, highEnd, highNext int
 
 	// partitions are the topic's partitions, sorted by owner. Those of member i that haven't moved yet are
@@ -69,7 +69,8 @@ type balancer struct {
 	first, end []int32
 }
 
-// reset starts on a topic's subscribers, and returns the difference between the highest and the lowest load.
+// reset initializes the balancer with a topic's subscribers, and returns the difference between the highest and the
+// lowest load.
 func (s *balancer) reset(subscribers []int32) int {
 	s.subscribers = append(s.subscribers[:0], subscribers...)
 	slices.SortFunc(s.subscribers, func(a, b int32) int {
@@ -82,7 +83,7 @@ func (s *balancer) reset(subscribers []int32) int {
 	return heaviest - lightest
 }
 
-// nextLeastLoaded returns the next member that gets a partition.
+// nextLeastLoaded returns the next member to receive a partition.
 func (s *balancer) nextLeastLoaded() int32 {
 	if s.lowNext >= s.lowEnd {
 		s.low++
@@ -123,7 +124,8 @@ func (s *balancer) nextMostLoaded() int32 {
 	}
 }
 
-// balanceTopic moves a topic's partitions from its heaviest subscribers to the lightest, and reports whether any moved.
+// balanceTopic moves a topic's partitions from its most loaded subscribers to the least loaded, and reports whether any
+// moved.
 func (s *balancer) balanceTopic(topic [16]byte, subscribers []int32) (moved bool) {
 	if s.reset(subscribers) <= 1 {
 		return false

@@ -18,7 +18,8 @@ func grownTableSize(n int) int { return powerOfTwo((max(n, 12)*4 + 2) / 3) }
 // copiedTableSize returns the number of buckets of a java.util.HashSet that was copied from n keys, in Java 17.
 func copiedTableSize(n int) int { return powerOfTwo(max(int(float32(n)/0.75)+1, 16)) }
 
-// presizedTableSize returns the number of buckets of a table that Kafka sized for n keys and that has grown since.
+// presizedTableSize returns the number of buckets of a table that Kafka presized for n keys and that may have grown
+// since.
 func presizedTableSize(n, took int) int {
 	buckets := powerOfTwo(int(float32(n+1)/0.75 + 1))
 	for took*4 > buckets*3 {
@@ -29,7 +30,7 @@ func presizedTableSize(n, took int) int {
 
 func powerOfTwo(n int) int { return 1 << bits.Len(uint(max(n, 1)-1)) }
 
-// tableOrder returns keys in the order in which a table with that many buckets lists them.
+// tableOrder returns keys in the iteration order of a hash table with the given number of buckets.
 func tableOrder[T any](keys []T, buckets int, hash func(T) uint32) []T {
 	bucket := func(k T) uint32 {
 		h := hash(k)
@@ -65,9 +66,9 @@ func compareIDs(a, b [16]byte) int {
 		cmp.Compare(int64(binary.BigEndian.Uint64(a[8:])), int64(binary.BigEndian.Uint64(b[8:]))))
 }
 
-// memberOrder returns the members in the order in which Kafka's assignors see them. They are copied into a
-// java.util.HashMap from the coordinator's own table, whose slots are the leading bits of a product. It assumes that
-// they joined in the order of their IDs.
+// memberOrder returns the members in the order in which Kafka's assignors iterate over them. Kafka copies them into a
+// java.util.HashMap from the coordinator's timeline hash table, which uses multiplicative hashing. The members are
+// assumed to have joined in the order of their IDs.
 func memberOrder(members []Member) []*Member {
 	type entry struct {
 		member *Member
@@ -81,7 +82,7 @@ func memberOrder(members []Member) []*Member {
 		slot := uint64(int64(h)) * 0x9e3779b97f4a7c15 >> (65 - bits.Len(uint(slots)))
 		entries[i] = entry{&members[i], slot, uint32(h)}
 	}
-	slices.Reverse(entries) // that table lists the latest entry of a slot first
+	slices.Reverse(entries) // the timeline table returns a slot's newest entry first
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.slot, b.slot) })
 	entries = tableOrder(entries, grownTableSize(len(entries)), func(e entry) uint32 { return e.hash })
 	out := make([]*Member, len(entries))
@@ -91,7 +92,7 @@ func memberOrder(members []Member) []*Member {
 	return out
 }
 
-// topicOrder returns the topics of an assignment in the order in which assignors see them.
+// topicOrder returns the topics of an assignment in the order in which Kafka's assignors iterate over them.
 func (p Partitions) topicOrder() [][16]byte {
 	topics := make([][16]byte, 0, len(p))
 	for id := range p {
@@ -104,7 +105,7 @@ func (p Partitions) topicOrder() [][16]byte {
 	return tableOrder(topics, grownTableSize(len(topics)), hashID)
 }
 
-// partitionOrder returns a member's partitions of a topic in the order in which assignors see them.
+// partitionOrder returns a member's partitions of a topic in the order in which Kafka's assignors iterate over them.
 func (m *Member) partitionOrder(topic [16]byte) []int32 {
 	partitions := m.Assigned[topic]
 	buckets := copiedTableSize(len(partitions))

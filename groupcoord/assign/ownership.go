@@ -2,13 +2,13 @@ package assign
 
 import "slices"
 
-// ownership tracks the owner of each partition while an exclusive assignor runs.
+// ownership tracks the owner of each partition for assignors that give each partition to exactly one member.
 type ownership struct {
-	// members are in the order of memberOrder. A member's number is its index.
+	// members are ordered by memberOrder. Members are identified by their index in this slice.
 	members []*Member
-	// owners holds member numbers, or noOwner, by topic and partition.
+	// owners holds member indexes, or noOwner, by topic and partition.
 	owners map[[16]byte][]int32
-	// load is how many partitions each member has.
+	// load is the number of partitions that each member owns.
 	load []int
 	// changed marks the members whose partitions have changed.
 	changed []bool

@@ -30,7 +30,7 @@ func Range(g Group) map[string]Partitions {
 		return compareStrings(a.ID, b.ID)
 	})
 
-	served := make(map[[16]byte]int32, len(subscribers)) // how many members have their range
+	served := make(map[[16]byte]int32, len(subscribers)) // number of members that already have their range
 	out := make(map[string]Partitions, len(members))
 	for _, m := range members {
 		has := make(Partitions, len(m.Topics))
@@ -53,7 +53,7 @@ func Range(g Group) map[string]Partitions {
 	return out
 }
 
-// compareStrings is Java's order of strings.
+// compareStrings compares strings like Java's String.compareTo.
 func compareStrings(a, b string) int {
 	for i := range min(len(a), len(b)) {
 		if a[i] >= 0x80 || b[i] >= 0x80 {

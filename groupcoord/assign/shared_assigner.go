@@ -5,20 +5,21 @@ import (
 	"slices"
 )
 
-// sharedAssigner assigns partitions (places) to members, with the same number of members for each partition.
+// sharedAssigner assigns partitions to share group members, with the same number of members for each partition.
 type sharedAssigner struct {
 	members []*Member
-	// subscribers are the numbers of the participating members, ascending. The others lose their assignment.
+	// subscribers are the indexes of the participating members, in ascending order. All other members lose their
+	// assignment.
 	subscribers []int32
-	// assignable are the available places. number is the index of each in places, or -1.
+	// assignable lists the partitions to assign. indexOf maps each to its index in partitions, or to -1.
 	assignable []topicPartition
 	indexOf    map[topicPartition]int32
-	// partitions are in order of first appearance. came counts the members that had each of them.
+	// partitions are in order of first appearance. previousHolders counts the members that had each of them.
 	partitions      []topicPartition
 	previousHolders []int
-	// held are the places of each member.
+	// held lists the partitions of each member, as indexes into partitions.
 	held [][]int32
-	// holders are the members of each place, once the retained assignments are known.
+	// holders lists the members of each partition. It is set once the retained assignments are known.
 	holders [][]int32
 }
 
@@ -51,7 +52,7 @@ func (s *sharedAssigner) intern(p topicPartition) int32 {
 	return n
 }
 
-// assign computes the assignment. hash is the hash function of Kafka's tables of partitions.
+// assign computes the assignment. hash is the hash function that Kafka's assignor uses for partitions.
 func (s *sharedAssigner) assign(hash func(topicPartition) uint32) {
 	for _, p := range s.assignable {
 		if s.indexOf[p] < 0 {
@@ -105,7 +106,7 @@ func (s *sharedAssigner) assign(hash func(topicPartition) uint32) {
 	}
 }
 
-// memberQuotas divides a number of places evenly among the participating members.
+// memberQuotas divides a number of partitions evenly among the participating members.
 func (s *sharedAssigner) memberQuotas(total int) []int {
 	quotas := make([]int, len(s.members))
 	each := float64(total) / float64(len(s.subscribers))
@@ -115,7 +116,7 @@ func (s *sharedAssigner) memberQuotas(total int) []int {
 	return quotas
 }
 
-// appendTo adds the places to the members' partitions.
+// appendTo adds the assigned partitions to the members' assignments.
 func (s *sharedAssigner) appendTo(members []Partitions) {
 	for n, holders := range s.holders {
 		p := s.partitions[n]
@@ -125,21 +126,21 @@ func (s *sharedAssigner) appendTo(members []Partitions) {
 	}
 }
 
-// roundRobin gives places in turn to members that have too few.
+// roundRobin assigns partitions in turn to the members that are below their quota.
 type roundRobin struct {
 	load, quota []int
-	// members are those that had too few when the round started. next is the one whose turn it is.
+	// members were below their quota when the round started. next is the index of the member whose turn it is.
 	members []int32
 	next    int
-	// assignedAny is set if the round has assigned a place.
+	// assignedAny is set if this round has assigned a partition.
 	assignedAny bool
-	// belowQuota is how many members still have too few.
+	// belowQuota is the number of members that are still below their quota.
 	belowQuota int
-	// seen holds, for each member, the last place that it held, plus one.
+	// seen holds, for each member, the index of the last partition that it held, plus one.
 	seen []int32
 }
 
-// fill returns a place's holders, with new ones added up to the required number.
+// fill adds members to a partition's holders until there are want of them, and returns the result.
 func (t *roundRobin) fill(n int32, holders []int32, want int) []int32 {
 	for _, i := range holders {
 		t.seen[i] = n + 1

@@ -3,19 +3,19 @@ package assign
 import "slices"
 
 // Simple is the assignor of share groups, in which a partition may have many members. If there are more members than
-// partitions, all partitions get the same number of members, or one less. Otherwise each member gets an equal part of
-// the partitions. Members keep their partitions where possible.
+// partitions, all partitions get the same number of members, give or take one. Otherwise each member gets an equal
+// share of the partitions. Members keep their partitions where possible.
 func Simple(g Group) map[string]Partitions {
 	if len(g.Members) == 0 {
 		return nil
 	}
 	members := memberOrder(g.Members)
-	out := make([]Partitions, len(members)) // by number
+	out := make([]Partitions, len(members)) // by member index
 	for i, m := range members {
 		out[i] = make(Partitions, len(m.Topics))
 	}
 	if !g.isHeterogeneous() {
-		// All topics are distributed as one.
+		// Homogeneous subscriptions: distribute the partitions of all topics together.
 		subscribers := make([]int32, len(members))
 		var assignable []topicPartition
 		for i := range members {
@@ -33,7 +33,7 @@ func Simple(g Group) map[string]Partitions {
 		s.assign(func(p topicPartition) uint32 { return 31*hashID(p.topic) + uint32(p.partition) })
 		s.appendTo(out)
 	} else {
-		// Each topic is distributed separately.
+		// Heterogeneous subscriptions: distribute each topic separately.
 		subscribers := map[[16]byte][]int32{}
 		for i, m := range members {
 			for _, id := range m.Topics {
@@ -60,7 +60,7 @@ func Simple(g Group) map[string]Partitions {
 	return result
 }
 
-// topicPartition is a partition.
+// topicPartition identifies a partition by topic ID.
 type topicPartition struct {
 	topic     [16]byte
 	partition int32

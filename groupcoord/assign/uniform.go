@@ -1,6 +1,6 @@
 package assign
 
-// uniform gives all members the same number of partitions, or one more, and moves as few as possible.
+// uniform balances partitions so that the members' counts differ by at most one, and moves as few as possible.
 func uniform(g Group) map[string]Partitions {
 	if len(g.Members) == 0 {
 		return nil
@@ -27,7 +27,7 @@ func (o *ownership) assignHomogeneous(topics [][16]byte) {
 		total += len(o.owners[id])
 	}
 
-	// Each member gets a quota, and the first ones that can use an extra partition get one.
+	// Each member gets a base quota. The remainder goes to the first members that can use an extra partition.
 	quota, extras := total/len(o.members), total%len(o.members)
 	capacity := make([]int, len(o.members))
 	for i, m := range o.members {
@@ -54,7 +54,7 @@ func (o *ownership) assignHomogeneous(topics [][16]byte) {
 		switch {
 		case extras == 0:
 		case capacity[i] > 0 && len(o.members)-i > extras:
-			capacity[i]-- // the others can use the extra ones, and may have them already
+			capacity[i]-- // leave the extra partitions to members that may already own them
 		default:
 			extras--
 		}

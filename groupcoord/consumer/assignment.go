@@ -41,8 +41,7 @@ func (g *Group) assignor(before, after *string) string {
 	return best
 }
 
-// assign computes an assignment for the group's new epoch. It collects the records, and returns the member's own
-// target.
+// assign computes the target assignment for the new group epoch. It adds the records, and returns this member's target.
 func (h *heartbeat) assign(epoch int32) assign.Partitions {
 	g := h.g
 	in := assign.Group{Members: make([]assign.Member, 0, len(g.Members)+1), NumPartitions: map[[16]byte]int32{}}

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// protocolType is what classic members call a group of consumers.
+// protocolType is the protocol type that consumers send in JoinGroup.
 const protocolType = "consumer"
 
-// ClassicJoin is the JoinGroup of a client that joins or rejoins a consumer group.
+// ClassicJoin is the JoinGroup request of a classic protocol client that joins or rejoins a consumer group.
 type ClassicJoin struct {
 	// MemberID is "" for a client that has none yet.
 	MemberID               string
@@ -30,9 +30,9 @@ type ClassicJoin struct {
 // ClassicJoinResult is the result of a ClassicJoin.
 type ClassicJoinResult struct {
 	MemberID string
-	// Epoch is the member's epoch, which it knows as the group's generation.
+	// Epoch is the member epoch, which the client sees as the generation ID.
 	Epoch int32
-	// Protocol is the protocol of the member's assignments: the first one that it offers.
+	// Protocol is the selected protocol: the first one in the member's request.
 	Protocol string
 }
 
@@ -74,8 +74,8 @@ func (m *ClassicMember) equal(n *ClassicMember) bool {
 		})
 }
 
-// JoinClassic adds a client that uses JoinGroup to the group. It is assigned like the other members, and gets a
-// follower's response: no leader, and its epoch as the generation (MIGR-04).
+// JoinClassic adds a classic protocol member to the group. The coordinator computes its assignment like that of any
+// other member, so the response has no group leader, and has the member epoch as the generation (MIGR-04).
 func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 	done func(out *coord.Output, place ClassicJoinResult, code int16)) {
 	requested := j.MemberID
@@ -126,7 +126,7 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 }
 
 // findClassic finds a classic member or creates one. Any member ID is accepted, except that of a static member. A
-// client that reports owned partitions was a member before and must learn that it was removed, because others may own
+// client that reports owned partitions was a member before and must be told that it was removed, because others may own
 // them now.
 func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	g, r := h.g, h.r
@@ -154,7 +154,7 @@ func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, Classi
 	g, place := h.g, ClassicJoinResult{h.after.ID, h.after.Epoch, j.Protocols[0].Name}
 	g.WriteHeartbeat(h.out, place.MemberID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
 		g.topicsVersion = h.topicsVersion
-		g.awaitClassic(out, m, "it did not send SyncGroup in time")
+		g.awaitClassic(out, m, "SyncGroup was not received within the rebalance timeout")
 		if h.replaced != nil && h.replaced.classic == nil {
 			g.downgrade(out, nil, nil)
 		}
@@ -167,20 +167,21 @@ func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, Classi
 	})
 }
 
-// awaitClassic gives a classic member its rebalance timeout to rejoin or to request its assignment.
+// awaitClassic removes a classic member unless it sends its JoinGroup or SyncGroup request within its rebalance
+// timeout.
 func (g *Group) awaitClassic(out *coord.Output, m *member, reason string) {
 	g.SetDeadline(out, m, m.rebalanceTimeoutMillis, reason)
 }
 
-// requireRejoin ensures that a classic member rejoins in time.
+// requireRejoin starts the deadline for a classic member to rejoin, and returns the error that tells it to.
 func (g *Group) requireRejoin(out *coord.Output, m *member) *kerr.Error {
 	if !m.HasDeadline() {
-		g.awaitClassic(out, m, "it did not rejoin in time")
+		g.awaitClassic(out, m, "JoinGroup was not received within the rebalance timeout")
 	}
 	return kerr.RebalanceInProgress
 }
 
-// classicMember finds the classic member that a request names.
+// classicMember finds the classic member that a request identifies.
 func (g *Group) classicMember(id string, instanceID *string, generation int32) (*member, *kerr.Error) {
 	m, kafkaErr := g.ValidateMember(id, instanceID)
 	switch {
@@ -210,8 +211,8 @@ func (g *Group) HeartbeatClassic(out *coord.Output, r *kmsg.HeartbeatRequest) *k
 	return nil
 }
 
-// needsClassicRejoin reports whether a new assignment is due and all members are classic, so that none triggers it
-// until it rejoins. That happens if the group may not be downgraded, or is too large for it.
+// needsClassicRejoin reports whether a new assignment is due but all members are classic, in which case only a rejoin
+// can trigger it. This happens if the migration policy forbids a downgrade, or the group is too large for one.
 func (g *Group) needsClassicRejoin(out *coord.Output) bool {
 	return g.classic.members == len(g.Members) && g.MayAssign(out) &&
 		(g.epoch > g.Target.Epoch || g.topicsVersion != g.Host.Topics.TopicsVersion()+1)
@@ -261,8 +262,8 @@ func (g *Group) SyncClassic(out *coord.Output, r *kmsg.SyncGroupRequest,
 	}})
 }
 
-// LeaveClassic removes the members that a LeaveGroup names, whichever protocol they use, and responds once that is
-// committed.
+// LeaveClassic removes the members listed in a LeaveGroup request, whichever protocol they use, and responds once the
+// removal is committed.
 func (g *Group) LeaveClassic(out *coord.Output, leaving []kmsg.LeaveGroupRequestMember,
 	done func(out *coord.Output, results []kmsg.LeaveGroupResponseMember, code int16)) {
 	var members []*member

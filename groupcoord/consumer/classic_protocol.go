@@ -9,26 +9,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Classic members embed their own data in JoinGroup and SyncGroup: ConsumerProtocolSubscription and
+// Classic members embed the consumer protocol in JoinGroup and SyncGroup: ConsumerProtocolSubscription and
 // ConsumerProtocolAssignment. New versions only append fields.
 
 var errMalformed = errors.New("malformed metadata of a classic member")
 
-// protocolReader reads such data. Time and memory are linear in their length.
+// protocolReader decodes the embedded consumer protocol. Time and memory are linear in the length of the input.
 type protocolReader struct{ kbin.Reader }
 
 // array reads an array, stopping when the input is exhausted.
 func (r *protocolReader) array(element func()) {
 	n := r.Int32()
 	if n < 0 {
-		r.Span(-1) // fails: no array here may be null
+		r.Span(-1) // force an error: these arrays are not nullable
 	}
 	for ; n > 0 && r.Ok(); n-- {
 		element()
 	}
 }
 
-// topicPartitions are partitions of a topic that a classic member names.
+// topicPartitions is a topic with partitions, as listed in a classic member's subscription or assignment.
 type topicPartitions struct {
 	topic      string
 	partitions []int32
@@ -55,12 +55,12 @@ func readSubscription(b []byte) (s classicSubscription, err error) {
 	r := &protocolReader{kbin.Reader{Src: b}}
 	s.version = r.Int16()
 	r.array(func() { s.topics = append(s.topics, r.String()) })
-	r.NullableBytes() // the assignor's
+	r.NullableBytes() // the assignor's user data
 	if s.version >= 1 {
 		s.owned = r.partitions()
 	}
 	if s.version >= 2 {
-		r.Int32() // the generation in which the member owned them
+		r.Int32() // the generation of the owned partitions
 	}
 	if s.version >= 3 {
 		s.rack = r.NullableString()

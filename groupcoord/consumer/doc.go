@@ -5,19 +5,20 @@
 //
 // The group epoch is bumped by every change that may affect the assignment: members, subscriptions and topics. A target
 // assignment is computed for an epoch, at most once per consumer.assignment.interval.ms. Each member then converges on
-// its target through its own heartbeats: first it revokes what isn't in its target, then its epoch becomes the
-// target's, then it receives the remaining partitions as other members release them. So a partition never has two
-// owners (NGRP-10).
+// its target assignment through its own heartbeats: it first revokes the partitions that aren't in its target, then
+// moves to the target epoch, and then it receives the remaining partitions as other members release them. A partition
+// therefore never has two owners (NGRP-10).
 //
 // # Records
 //
 // A heartbeat writes its changes in Kafka's order: the member's metadata, resolved regular expressions, the group
 // epoch, the targets, the target epoch, and the member's current assignment. If the records need several batches and
-// only the first ones are written, the group epoch is ahead of the target epoch, and the next heartbeat assigns again.
+// only the first ones are written, the group epoch is ahead of the target epoch, and the next heartbeat computes the
+// assignment again.
 //
 // # Regular expressions
 //
 // Matching an expression against all topics is slow and must not block other requests, so a Group never does it.
-// Instead of responding, Heartbeat returns the expressions that it needs. Its caller resolves them (Match) without the
-// shard's lock, and calls again.
+// Instead of responding, Heartbeat returns the expressions that must be resolved. Its caller resolves them (Match)
+// without the shard's lock, and calls again.
 package consumer

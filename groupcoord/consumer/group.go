@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// Group is a consumer group. Its shard calls it, one call at a time.
+// Group is a consumer group (KIP-848). Its shard serializes all calls.
 type Group struct {
 	modern.BaseGroup[*member]
 	// Downgrade writes the records that convert the group to a classic one, and calls done like coord.Write.Done. It
@@ -22,23 +22,23 @@ type Group struct {
 	subs  subscriptions
 	// assignors counts the members that request each assignor.
 	assignors map[string]int
-	// classic counts the members that use JoinGroup.
+	// classic counts the members that use the classic protocol.
 	classic classicCounts
-	// owners is the member that owns a partition or still has to revoke it, by topic ID and partition.
+	// owners maps a topic ID and partition to the member that owns it or has yet to revoke it.
 	owners map[[16]byte]map[int32]string
 
-	// targets is the last assignment, by member ID.
+	// targets is the target assignment, by member ID.
 	targets map[string]assign.Partitions
 
-	// topicsHash is a hash of the topics that the group reads, with their partitions. If it changes, so does epoch.
+	// topicsHash is the metadata hash of the subscribed topics. A change of the hash bumps the group epoch.
 	topicsHash int64
 	// topicsVersion is the modern.Topics.TopicsVersion for which topicsHash is valid, plus 1.
 	topicsVersion uint64
-	// hasTopicsRecord is set if the log has a kind of record that Kafka wrote before 4.1.
+	// hasTopicsRecord is set if the log has a partition metadata record, which only Kafka before 4.1 wrote.
 	hasTopicsRecord bool
 
 	// matchedVersion and matchedUntil are the TopicsVersion and the time up to which all regular expressions are resolved.
-	// nextMatchAt is the earliest Output.Real at which to resolve them again.
+	// nextMatchAt is the earliest time (Output.Real) at which they may be resolved again.
 	matchedVersion, matchedUntil, nextMatchAt int64
 }
 
@@ -53,7 +53,7 @@ func New(id string, host modern.Host) *Group {
 
 var _ modern.Group = (*Group)(nil)
 
-// State is part of modern.Group.
+// State implements modern.Group.
 func (g *Group) State() string {
 	switch {
 	case len(g.Members) == 0:
@@ -69,10 +69,10 @@ func (g *Group) State() string {
 	return "Stable"
 }
 
-// Subscribes is part of modern.Group.
+// Subscribes implements modern.Group.
 func (g *Group) Subscribes(topic string) bool { return g.subs.topics[topic] > 0 }
 
-// Tombstones is part of modern.Group.
+// Tombstones implements modern.Group.
 func (g *Group) Tombstones() []coord.Record {
 	records := g.MemberTombstones()
 	for _, pattern := range slices.Sorted(maps.Keys(g.subs.matches)) {

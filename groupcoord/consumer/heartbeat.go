@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// heartbeat is the state of processing one heartbeat. It collects records; the group itself changes only when they are
-// replayed.
+// heartbeat holds the state of one heartbeat request while it is being processed. It collects records; the group itself
+// changes only when they are replayed.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
@@ -26,14 +26,15 @@ type heartbeat struct {
 	isNew bool
 	// replaced is the static member that this one replaces, or nil.
 	replaced *member
-	// topicsVersion is a new Group.topicsVersion.
+	// topicsVersion is the new value of Group.topicsVersion.
 	topicsVersion uint64
-	// hasNewAssignment is set if the records contain a new assignment. Only then can there be many of them.
+	// hasNewAssignment is set if the records contain a new target assignment, the only case in which they may need several
+	// batches.
 	hasNewAssignment bool
 }
 
-// Heartbeat handles a member that joins, stays or leaves. If it returns regular expressions, it has done nothing yet:
-// the caller resolves them (Match) and calls again with the result.
+// Heartbeat handles a ConsumerGroupHeartbeat request. If it returns regular expressions, it has not processed the
+// request: the caller must resolve them (Match) and call it again with the result.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	matched map[string]*Matches, done func(*kmsg.ConsumerGroupHeartbeatResponse)) (unmatched []string) {
 	if r.MemberEpoch == modern.LeaveEpoch || r.MemberEpoch == modern.StaticLeaveEpoch {
@@ -83,7 +84,7 @@ func (h *heartbeat) findMember() *kerr.Error {
 	m, replaces, kafkaErr := g.Find(r.MemberID, r.InstanceID, r.MemberEpoch)
 	switch {
 	case kafkaErr == kerr.UnknownMemberID && g.Members[r.MemberID] == nil && g.IsFull():
-		return kerr.GroupMaxSizeReached // as in Kafka, whatever its epoch (NGRP-25)
+		return kerr.GroupMaxSizeReached // as in Kafka, regardless of the epoch (NGRP-25)
 	case kafkaErr != nil:
 		return kafkaErr
 	case replaces:
@@ -105,7 +106,7 @@ func (m *member) checkEpoch(epoch int32, has reportedPartitions) *kerr.Error {
 	return kerr.FencedMemberEpoch
 }
 
-// replace gives the member the place and the partitions of a static member (NGRP-14).
+// replace makes the member take over a static member's instance ID and partitions (NGRP-14).
 func (h *heartbeat) replace(static *member) {
 	g := h.g
 	m := *static
@@ -185,7 +186,7 @@ func (h *heartbeat) bumpEpoch() (epoch int32) {
 	return epoch
 }
 
-// topicsHash returns the hash of the topics that the group reads after a change.
+// topicsHash returns the hash of the group's subscribed topics after a change.
 func (h *heartbeat) topicsHash(c subscriptionChange) int64 {
 	hash, version := h.g.topicsHashAfter(c)
 	h.topicsVersion = version
@@ -205,7 +206,8 @@ func (g *Group) topicsHashAfter(c subscriptionChange) (hash int64, version uint6
 	return modern.MetadataHash(g.Host.Topics, topics), version
 }
 
-// target returns the member's target and its epoch. It computes a new assignment if one is due (NGRP-28).
+// target returns the member's target assignment and the target epoch. It computes a new assignment if one is due
+// (NGRP-28).
 func (h *heartbeat) target(epoch int32) (assign.Partitions, int32) {
 	g := h.g
 	if g.Target.Epoch >= epoch || !g.MayAssign(h.out) {
@@ -238,7 +240,7 @@ func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	}, func(out *coord.Output, err error) { respond(out, resp, err, done) })
 }
 
-// ErrorResponse is the response to a heartbeat that fails. The message may be empty.
+// ErrorResponse returns a heartbeat response with an error code. The message may be empty.
 func ErrorResponse(version, code int16, message string) *kmsg.ConsumerGroupHeartbeatResponse {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version, resp.ErrorCode = version, code

@@ -5,15 +5,15 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// memberState is a member's reconciliation state. The numbers are Kafka's.
+// memberState is a member's reconciliation state. The values match Kafka's.
 type memberState int8
 
 const (
-	// stable: the member has its whole target.
+	// stable means that the member owns its entire target assignment.
 	stable memberState = 0
-	// revoking: the member must first acknowledge that it has revoked partitions.
+	// unrevokedPartitions means that the member must first acknowledge that it has revoked partitions.
 	unrevokedPartitions memberState = 1
-	// waiting: other members still own partitions of this member's target.
+	// unreleasedPartitions means that other members still own partitions of this member's target assignment.
 	unreleasedPartitions memberState = 2
 )
 
@@ -23,10 +23,10 @@ type member struct {
 	instanceID, rackID     *string // nil for none
 	clientID, clientHost   string
 	rebalanceTimeoutMillis int32
-	// assignor is the one that the member requests, or nil for any.
+	// assignor is the server assignor that the member requested, or nil if it has no preference.
 	assignor     *string
 	subscription *subscription
-	// classic is set if the member uses JoinGroup.
+	// classic is set if the member uses the classic protocol.
 	classic *ClassicMember
 
 	state    memberState
@@ -35,12 +35,12 @@ type member struct {
 	revoking owned
 }
 
-// isReconciled reports whether the member has reached the target of an epoch.
+// isReconciled reports whether the member has reached the target assignment of an epoch.
 func (m *member) isReconciled(targetEpoch int32) bool {
 	return m.state == stable && m.Epoch == targetEpoch
 }
 
-// sameMetadata reports whether two states of a member differ only in their assignment.
+// sameMetadata reports whether two states of a member are equal apart from their assignment.
 func (m *member) sameMetadata(n *member) bool {
 	return m.subscription == n.subscription && modern.EqualNullable(m.instanceID, n.instanceID) &&
 		modern.EqualNullable(m.rackID, n.rackID) &&
@@ -54,7 +54,7 @@ func (m *member) sameAssignment(n *member) bool {
 		m.assigned.equal(n.assigned) && m.revoking.equal(n.revoking)
 }
 
-// ClassicSession is part of modern.Member.
+// ClassicSession implements modern.Member.
 func (m *member) ClassicSession() (millis int32, isClassic bool) {
 	if m.classic == nil {
 		return 0, false
@@ -62,7 +62,7 @@ func (m *member) ClassicSession() (millis int32, isClassic bool) {
 	return m.classic.SessionTimeoutMillis, true
 }
 
-// assignmentEpoch is modern.Kind.Since.
+// assignmentEpoch implements modern.Hooks.AssignmentEpoch.
 func (m *member) assignmentEpoch(topic [16]byte, partition int32) (epoch int32, has bool) {
 	if epoch, has = m.assigned.epoch(topic, partition); has {
 		return epoch, true
@@ -70,10 +70,10 @@ func (m *member) assignmentEpoch(topic [16]byte, partition int32) (epoch int32, 
 	return m.revoking.epoch(topic, partition)
 }
 
-// watchRevocation gives a member that must revoke partitions its rebalance timeout to do so (NGRP-08).
+// watchRevocation removes a member unless it revokes its partitions within its rebalance timeout (NGRP-08).
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	g.CancelDeadline(m)
 	if m.state == unrevokedPartitions && m.classic == nil {
-		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its partitions within the rebalance timeout")
+		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "partitions were not revoked within the rebalance timeout")
 	}
 }

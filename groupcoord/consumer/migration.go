@@ -10,13 +10,14 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// ClassicGroup is a group whose members all use JoinGroup: the source of an upgrade, or the result of a downgrade.
+// ClassicGroup is a group whose members all use the classic protocol: the source of an upgrade, or the result of a
+// downgrade.
 type ClassicGroup struct {
 	Generation int32
 	// Protocol is the selected protocol, or "" if the receiving group selects it.
 	Protocol string
 	Members  []ClassicGroupMember
-	// Reconciled is set if all members have their target, so that they need not rejoin.
+	// Reconciled is set if all members have reached their target assignment, so that no rebalance is needed.
 	Reconciled bool
 }
 
@@ -133,8 +134,8 @@ func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Ou
 	}
 }
 
-// downgrade converts the group to a classic one without some of its members, if the others are all classic (MIGR-06).
-// It reports whether it did.
+// downgrade converts the group to a classic group without the leaving members, provided that all remaining members are
+// classic (MIGR-06). It reports whether it did.
 func (g *Group) downgrade(out *coord.Output, leaving []*member, done func(*coord.Output, error)) bool {
 	if g.Downgrade == nil || len(g.Members) == len(leaving) {
 		return false
@@ -161,7 +162,8 @@ func (g *Group) downgrade(out *coord.Output, leaving []*member, done func(*coord
 		c.Members = append(c.Members, ClassicGroupMember{
 			ID: m.ID, InstanceID: m.instanceID, ClientID: m.clientID, ClientHost: m.clientHost,
 			RebalanceTimeoutMillis: m.rebalanceTimeoutMillis, ClassicMember: *m.classic,
-			// Not its target: another member could be given that while this one still owns more (MIGR-02).
+			// Use the owned partitions, not the target. Otherwise a partition that this member still owns could be assigned to
+			// another member (MIGR-02).
 			Assignment: g.classicAssignment(m.classic, m.assigned.with(m.revoking).byTopic()),
 		})
 	}

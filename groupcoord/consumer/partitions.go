@@ -100,10 +100,11 @@ func (o owned) toResponse() *kmsg.ConsumerGroupHeartbeatResponseAssignment {
 	return &a
 }
 
-// reportedPartitions is the owned partitions in a heartbeat, or nil if it omits them.
+// reportedPartitions holds the owned partitions that a heartbeat reports, or is nil if the heartbeat omits them.
 type reportedPartitions []kmsg.ConsumerGroupHeartbeatRequestTopic
 
-// ownsAnyOf reports whether the member owns one of the partitions. If the heartbeat omits them, it may (NGRP-09).
+// ownsAnyOf reports whether the member owns any partition in o. It returns true if the heartbeat omits the owned
+// partitions (NGRP-09).
 func (r reportedPartitions) ownsAnyOf(o owned) bool {
 	if r == nil {
 		return true
@@ -119,7 +120,8 @@ func (r reportedPartitions) ownsAnyOf(o owned) bool {
 	return false
 }
 
-// isSubsetOf reports whether the member owns only these partitions. If the heartbeat omits them, it may own others.
+// isSubsetOf reports whether the member owns only partitions in o. It returns false if the heartbeat omits the owned
+// partitions.
 func (r reportedPartitions) isSubsetOf(o owned) bool {
 	if r == nil {
 		return false

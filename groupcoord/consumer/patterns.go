@@ -15,7 +15,8 @@ const (
 	// maxPatternInstructions limits the size of a regular expression, in instructions of its compiled program. An
 	// expression that lists 300 topics has 10,000.
 	maxPatternInstructions = 10_000
-	// matchIntervalMillis is the minimum time before created or deleted topics make a group resolve its expressions again.
+	// matchIntervalMillis is the minimum interval between two resolutions of a group's regular expressions that are
+	// triggered by topic creation or deletion.
 	matchIntervalMillis = 1000
 )
 
@@ -24,17 +25,18 @@ type Matches struct {
 	Topics []string // sorted
 	// Version is the modern.Topics.TopicsVersion of the topics that were searched.
 	Version int64
-	// Wall is the time of the search, in ms since 1970.
+	// Wall is the time of the search, in Unix milliseconds.
 	Wall int64
 }
 
-// Match finds the topics whose whole name matches regular expressions in RE2 syntax (NGRP-19). As in Kafka, all members
-// with the same expression get the topics that are visible to the client that triggered the match (nil means all
-// topics). The error concerns only asked, the expression in the client's request, which may be nil. Other expressions
-// may come from a broker with different syntax or limits; if they are invalid, they match nothing.
+// Match resolves RE2 regular expressions to the topics whose entire name matches (NGRP-19). As in Kafka, the result is
+// limited to the topics that the triggering client may describe (all topics if canDescribe is nil), and is shared by
+// all members with the same expression. An error is returned only for requested, the expression in the client's
+// request, which may be nil. Other expressions may have been accepted by a broker with different syntax or limits; if
+// they are invalid, they match nothing.
 func Match(patterns []string, requested *string, topics modern.Topics, canDescribe func(topic string) bool,
 	wall int64) (map[string]*Matches, error) {
-	version := int64(topics.TopicsVersion()) // read first, so that newer names are searched again
+	version := int64(topics.TopicsVersion()) // read first, so that a concurrent change triggers a new match
 	names := topics.TopicNames()
 	matches := make(map[string]*Matches, len(patterns))
 	for _, p := range patterns {
@@ -67,13 +69,14 @@ func compile(pattern string) (*regexp.Regexp, error) {
 		return nil, err
 	}
 	if len(program.Inst) > maxPatternInstructions {
-		return nil, fmt.Errorf("it compiles to %d instructions; the limit is %d", len(program.Inst), maxPatternInstructions)
+		return nil, fmt.Errorf("the expression is too complex: it compiles to %d instructions; the limit is %d",
+			len(program.Inst), maxPatternInstructions)
 	}
 	re, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, err
 	}
-	re.Longest() // so that a match of the whole name is found if there is one
+	re.Longest() // prefer a match of the entire name
 	return re, nil
 }
 

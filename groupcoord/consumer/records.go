@@ -23,12 +23,12 @@ type (
 		assignor               *string
 		classic                *ClassicMember
 	}
-	// ClassicMember is the additional metadata of a member that uses JoinGroup.
+	// ClassicMember is the additional metadata of a member that uses the classic protocol.
 	ClassicMember struct {
 		SessionTimeoutMillis int32
 		Protocols            []ClassicProtocol
 	}
-	// ClassicProtocol is a protocol that a classic member offers.
+	// ClassicProtocol is a protocol that a classic member supports.
 	ClassicProtocol struct {
 		Name     string
 		Metadata []byte
@@ -36,7 +36,7 @@ type (
 	// groupValue is ConsumerGroupMetadataValue.
 	groupValue struct {
 		epoch int32
-		// topicsHash is a hash of the topics that the group reads.
+		// topicsHash is the metadata hash of the subscribed topics.
 		topicsHash int64
 	}
 	// matchesValue is ConsumerGroupRegularExpressionValue.
@@ -133,8 +133,8 @@ func (g *Group) targetRecord(memberID string, target assign.Partitions) coord.Re
 	return g.Record(modern.ConsumerMemberTarget, memberID, v)
 }
 
-// sortOwned sorts partitions that were read from a record. Kafka writes them in any order, and omits the epochs if they
-// all equal the member's, or in older versions.
+// sortOwned sorts partitions that were read from a record. Kafka writes them in any order, and omits the assignment
+// epochs if they all equal the member epoch. Older versions never write them.
 func sortOwned(topics []ownedTopic, memberEpoch int32) owned {
 	for i := range topics {
 		t := &topics[i]

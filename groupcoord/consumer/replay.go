@@ -4,7 +4,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 )
 
-// Replay is part of modern.Group. After compaction the records of a member may come in any order.
+// Replay implements modern.Group. After compaction the records of a member may come in any order.
 func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if value == nil {
 		g.replayTombstone(kind, subkey)
@@ -60,7 +60,7 @@ func (g *Group) replayTombstone(kind int16, subkey string) {
 	}
 }
 
-// addMember is modern.Kind.Enroll.
+// addMember implements modern.Hooks.AddMember.
 func (g *Group) addMember(id string) *member {
 	m := g.newMember(id)
 	g.subs.add(m.subscription)

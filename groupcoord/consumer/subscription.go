@@ -11,7 +11,7 @@ import (
 // subscription is a set of subscribed topics. Members with equal subscriptions share one.
 type subscription struct {
 	topics []string // sorted, without duplicates
-	// pattern is a regular expression for more topics; "" for none.
+	// pattern is the subscribed regular expression, or "".
 	pattern string
 	// members is the number of members with this subscription. At zero, the group drops it.
 	members int
@@ -65,7 +65,7 @@ func (s *subscriptions) add(sub *subscription) {
 	}
 }
 
-// remove uncounts a member.
+// remove undoes add.
 func (s *subscriptions) remove(sub *subscription) {
 	sub.members--
 	if sub.members > 0 {
@@ -91,7 +91,7 @@ func (s *subscriptions) setMatches(pattern string, m *Matches) {
 	}
 }
 
-// includes reports whether a subscription has a topic.
+// includes reports whether a subscription includes a topic, by name or by regular expression.
 func (s *subscriptions) includes(sub *subscription, topic string) bool {
 	if _, ok := slices.BinarySearch(sub.topics, topic); ok {
 		return true
@@ -104,13 +104,13 @@ func (s *subscriptions) includes(sub *subscription, topic string) bool {
 	return ok
 }
 
-// subscriptionChange is what a request changes in a group's subscriptions.
+// subscriptionChange describes how a request changes a group's subscriptions.
 type subscriptionChange struct {
 	// leaving counts the members that drop each subscription.
 	leaving map[*subscription]int
 	// joining is a subscription that gains a member, or nil.
 	joining *subscription
-	// matched are regular expressions that were matched again.
+	// matched holds the regular expressions that were resolved again.
 	matched map[string]*Matches
 }
 
@@ -119,7 +119,7 @@ func (c subscriptionChange) removes(sub *subscription) bool {
 	return c.leaving[sub] == sub.members && sub != c.joining
 }
 
-// unused lists the regular expressions that no member has any more after a change, sorted.
+// unused lists the regular expressions that are no longer used after a change, sorted.
 func (s *subscriptions) unused(c subscriptionChange) []string {
 	ending := map[string]int{}
 	for sub := range c.leaving {
@@ -136,8 +136,8 @@ func (s *subscriptions) unused(c subscriptionChange) []string {
 	return unused
 }
 
-// topicsAfter lists the topics that the group reads after a change, sorted. changed is false if they are the same as
-// before it, and then the list is nil.
+// topicsAfter returns the group's subscribed topics after a change, sorted. If the change doesn't affect them, it
+// returns nil and false.
 func (s *subscriptions) topicsAfter(c subscriptionChange) (topics []string, changed bool) {
 	counts := map[string]int{}
 	for sub := range c.leaving {

@@ -26,11 +26,12 @@ type BaseMember struct {
 	// Epoch is the target epoch that the member has reached. PreviousEpoch is the one before, which the member may still
 	// use if it missed the response with the new one.
 	Epoch, PreviousEpoch int32
-	// session removes the member if its heartbeats stop, and deadline if it doesn't complete a required action in time.
+	// session fires if the member stops sending heartbeats. deadline fires if it doesn't complete a required action, such
+	// as a revocation, in time. Both remove the member.
 	session, deadline *coord.Timer
 }
 
-// NewBaseMember returns the Seat of a new member.
+// NewBaseMember returns the initial state of a new member.
 func NewBaseMember(id string) BaseMember { return BaseMember{ID: id, PreviousEpoch: -1} }
 
 func (s *BaseMember) base() *BaseMember { return s }
@@ -38,11 +39,11 @@ func (s *BaseMember) base() *BaseMember { return s }
 // HasDeadline reports whether the member has a pending deadline.
 func (s *BaseMember) HasDeadline() bool { return s.deadline.Pending() }
 
-// ClassicSession returns the session timeout of a member that uses JoinGroup. Only consumer groups have such members,
-// and they override this method.
+// ClassicSession returns the session timeout of a member that uses the classic protocol. Only consumer groups have such
+// members, and they override this method.
 func (s *BaseMember) ClassicSession() (millis int32, isClassic bool) { return 0, false }
 
-// Member is a pointer to a struct that embeds Seat.
+// Member is a pointer to a struct that embeds BaseMember.
 type Member interface {
 	comparable
 	base() *BaseMember
@@ -54,7 +55,7 @@ func isClassic[M Member](m M) bool {
 	return is
 }
 
-// Hooks is what a Roster needs from its group.
+// Hooks holds the behavior that a BaseGroup delegates to the concrete group type.
 type Hooks[M Member] struct {
 	Type string
 	// AddMember creates an empty member and adds it to the group's counts.
@@ -63,8 +64,8 @@ type Hooks[M Member] struct {
 	Remove func(out *coord.Output, members []M, done func(*coord.Output, error))
 	// WatchRevocation sets the deadline of a member that must revoke partitions or tasks. It is nil for share groups.
 	WatchRevocation func(*coord.Output, M)
-	// AssignmentEpoch returns the epoch at which a member was assigned a partition that it may commit for. It is nil for
-	// share groups.
+	// AssignmentEpoch returns the epoch at which a partition was assigned to a member; has is false if the member may not
+	// commit offsets for it. It is nil for share groups.
 	AssignmentEpoch func(m M, topic [16]byte, partition int32) (epoch int32, has bool)
 }
 
@@ -72,41 +73,41 @@ type Hooks[M Member] struct {
 type BaseGroup[M Member] struct {
 	ID   string
 	Host Host
-	// InLog is set if the log has records of the group.
+	// InLog is set if the group has been persisted in __consumer_offsets.
 	InLog   bool
 	Members map[string]M
-	// Instances has the member ID of each static member, by its instance ID.
+	// Instances maps the instance ID of each static member to its member ID.
 	Instances map[string]string
 	// Target is the epoch and time of the last assignment.
 	Target Target
 
 	hooks Hooks[M]
 	names *names
-	// lastAssignedAt is the Output.Real of this coordinator's last assignment, plus 1.
+	// lastAssignedAt is the time (Output.Real) of this coordinator's last assignment plus 1, or 0 if there was none.
 	lastAssignedAt int64
 	// expired are the IDs of members that are about to be removed.
 	expired []string
 }
 
-// NewBaseGroup returns the roster of an empty group.
+// NewBaseGroup returns the state of an empty group.
 func NewBaseGroup[M Member](id string, host Host, hooks Hooks[M]) BaseGroup[M] {
 	return BaseGroup[M]{ID: id, Host: host, Members: map[string]M{}, Instances: map[string]string{},
 		Target: Target{Epoch: 1}, hooks: hooks, names: namesOf[hooks.Type]}
 }
 
-// Type is part of Group.
+// Type implements Group.
 func (r *BaseGroup[M]) Type() string { return r.hooks.Type }
 
-// IsDeleted is part of Group.
+// IsDeleted implements Group.
 func (r *BaseGroup[M]) IsDeleted() bool { return !r.InLog }
 
-// NumMembers is part of Group.
+// NumMembers implements Group.
 func (r *BaseGroup[M]) NumMembers() int { return len(r.Members) }
 
 // MemberIDs lists the members, sorted.
 func (r *BaseGroup[M]) MemberIDs() []string { return slices.Sorted(maps.Keys(r.Members)) }
 
-// Record is NewRecord for this group.
+// Record calls NewRecord with this group's ID.
 func (r *BaseGroup[M]) Record(kind int16, subkey string, value schema.Record) coord.Record {
 	return NewRecord(kind, r.ID, subkey, value)
 }
@@ -129,7 +130,8 @@ func (r *BaseGroup[M]) RemovalRecords(members []M, epoch int32, changes ...coord
 	return records
 }
 
-// MemberTombstones returns the records that delete all members and their targets, in the order that Kafka needs.
+// MemberTombstones returns the records that delete all members and their target assignments, in the order that Kafka
+// requires.
 func (r *BaseGroup[M]) MemberTombstones() (records []coord.Record) {
 	ids := r.MemberIDs()
 	for _, kind := range []int16{r.names.assignment, r.names.memberTarget, r.names.member} {
@@ -143,8 +145,8 @@ func (r *BaseGroup[M]) MemberTombstones() (records []coord.Record) {
 	return records
 }
 
-// ValidateMember returns the member that a request names by its ID and, if it is static, its instance ID. With
-// FENCED_INSTANCE_ID it returns the member that has the instance ID now.
+// ValidateMember returns the member identified by a member ID and, for a static member, an instance ID. If the error is
+// FENCED_INSTANCE_ID, it also returns the member that now owns the instance ID.
 func (r *BaseGroup[M]) ValidateMember(memberID string, instanceID *string) (M, *kerr.Error) {
 	id := memberID
 	if instanceID != nil {
@@ -160,7 +162,7 @@ func (r *BaseGroup[M]) ValidateMember(memberID string, instanceID *string) (M, *
 	}
 }
 
-// StaticMember returns the member that has an instance ID; nil if none has, or if the ID is nil.
+// StaticMember returns the member that owns an instance ID, or nil if there is none or the ID is nil.
 func (r *BaseGroup[M]) StaticMember(instanceID *string) (m M) {
 	if instanceID == nil {
 		return m
@@ -168,8 +170,8 @@ func (r *BaseGroup[M]) StaticMember(instanceID *string) (m M) {
 	return r.Members[r.Instances[*instanceID]]
 }
 
-// GetOrCreateMember returns the member that a record belongs to, creating it if needed: after compaction, any of its
-// records may be the first.
+// GetOrCreateMember returns the member that a record belongs to, creating it if needed: after compaction, any of a
+// member's records may be replayed first.
 func (r *BaseGroup[M]) GetOrCreateMember(id string) M {
 	m, known := r.Members[id]
 	if !known {
@@ -199,7 +201,7 @@ func (r *BaseGroup[M]) Drop(m M) {
 	delete(r.Members, m.base().ID)
 }
 
-// Loaded is part of Group. All members get a full session timeout to find their new coordinator.
+// Loaded implements Group. All members get a full session timeout to find their new coordinator.
 func (r *BaseGroup[M]) Loaded(out *coord.Output) {
 	for _, id := range r.MemberIDs() {
 		r.StartSession(out, r.Members[id])
@@ -209,14 +211,14 @@ func (r *BaseGroup[M]) Loaded(out *coord.Output) {
 	}
 }
 
-// Renew is part of Group. It applies only to classic members; others renew their sessions only with heartbeats.
+// Renew implements Group. It applies only to classic members; others renew their sessions only with heartbeats.
 func (r *BaseGroup[M]) Renew(out *coord.Output, memberID string) {
 	if m, known := r.Members[memberID]; known && isClassic(m) {
 		r.StartSession(out, m)
 	}
 }
 
-// Close is part of Group.
+// Close implements Group.
 func (r *BaseGroup[M]) Close() {
 	for _, m := range r.Members {
 		r.cancelTimers(m)
@@ -232,7 +234,7 @@ func (r *BaseGroup[M]) cancelTimers(m M) {
 func (r *BaseGroup[M]) StartSession(out *coord.Output, m M) {
 	s := m.base()
 	if s.session == nil {
-		s.session = coord.NewTimer(func(out *coord.Output) { r.expire(out, s.ID, "its session expired") })
+		s.session = coord.NewTimer(func(out *coord.Output) { r.expire(out, s.ID, "session timeout expired") })
 	}
 	if millis, isClassic := m.ClassicSession(); isClassic {
 		r.Host.Timers.Set(s.session, out.Now+int64(millis))
@@ -246,7 +248,7 @@ func (r *BaseGroup[M]) SetDeadline(out *coord.Output, m M, millis int32, reason 
 	r.setDeadline(out, m, millis, func(out *coord.Output) { r.expire(out, m.base().ID, reason) })
 }
 
-// AwaitNextEpoch is SetDeadline for a member that stays if it has reached another epoch by then.
+// AwaitNextEpoch is like SetDeadline, but keeps the member if its epoch has changed by the deadline.
 func (r *BaseGroup[M]) AwaitNextEpoch(out *coord.Output, m M, millis int32, reason string) {
 	id, epoch := m.base().ID, m.base().Epoch
 	r.setDeadline(out, m, millis, func(out *coord.Output) {

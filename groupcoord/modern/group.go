@@ -8,31 +8,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Types of groups, as ListGroups names them.
+// Group types, as returned by ListGroups.
 const (
 	Consumer = "consumer"
 	Share    = "share"
 	Streams  = "streams"
 )
 
-// Group is a modern group as its shard sees it. Client requests go to the methods of its own package.
+// Group is the shard's view of a modern group. Client requests are handled by methods of the concrete group types.
 type Group interface {
 	// Type is Consumer, Share or Streams.
 	Type() string
-	// State is the group's state, as ListGroups names it. A group without members is "Empty".
+	// State returns the group's state, as returned by ListGroups. A group without members is "Empty".
 	State() string
 	NumMembers() int
-	// Subscribes reports whether a member reads the topic. Committed offsets of such topics don't expire, and can't be
-	// deleted.
+	// Subscribes reports whether any member subscribes to the topic. Committed offsets of such topics don't expire, and
+	// can't be deleted.
 	Subscribes(topic string) bool
-	// CheckCommit validates an offset commit. It returns an error, or else a check for each partition, which is nil if all
-	// pass. If one partition fails, the whole request is rejected.
+	// CheckCommit validates an offset commit. If the request is valid, it returns a per-partition validator, or nil if all
+	// partitions are allowed. If any partition fails validation, the whole request is rejected.
 	CheckCommit(c Commit) (partition func(topic [16]byte, partition int32) *kerr.Error, kafkaErr *kerr.Error)
 	// CheckFetch validates an offset fetch by a client that identifies itself as a member.
 	CheckFetch(memberID string, epoch int32) *kerr.Error
 	// Renew restarts a member's session timeout, as a heartbeat does. It does nothing if there is no such member.
 	Renew(out *coord.Output, memberID string)
-	// Replay applies one record. about is as in ReadKey; value is nil for a tombstone.
+	// Replay applies one record. subkey is as in ReadKey; value is nil for a tombstone.
 	Replay(kind int16, subkey string, value []byte) error
 	// IsDeleted reports whether all of the group's records are deleted. The shard then drops it.
 	IsDeleted() bool
@@ -40,7 +40,7 @@ type Group interface {
 	Loaded(out *coord.Output)
 	// Close cancels the group's timers.
 	Close()
-	// Tombstones returns the records that delete the group. Its committed offsets are the shard's.
+	// Tombstones returns the records that delete the group. The shard deletes its committed offsets separately.
 	Tombstones() []coord.Record
 }
 
@@ -59,10 +59,10 @@ type Commit struct {
 // Caller is the client that sends a request.
 type Caller struct {
 	ClientID string
-	// ClientHost is the client's address as Kafka writes it: "/127.0.0.1".
+	// ClientHost is the client's address in Kafka's format: "/127.0.0.1".
 	ClientHost string
-	// Sees reports whether the client may describe a topic. Its regular expressions match only such topics. If it is nil,
-	// all topics are visible.
+	// CanDescribe reports whether the client is authorized to describe a topic. Its regular expressions match only such
+	// topics. If it is nil, all topics are authorized.
 	Sees func(topic string) bool
 }
 
@@ -71,7 +71,7 @@ type Topics interface {
 	// TopicByName returns a topic's ID and its number of partitions.
 	TopicByName(name string) (id [16]byte, partitions int32, ok bool)
 	TopicByID(id [16]byte) (name string, ok bool)
-	// Racks returns the racks of a partition's replicas, as many as are known, in any order. The caller may change it.
+	// Racks returns the known racks of a partition's replicas, in any order. The caller may modify the result.
 	Racks(id [16]byte, partition int32) []string
 	// TopicNames lists all topics, sorted. The slice must not be changed.
 	TopicNames() []string

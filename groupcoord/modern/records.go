@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// The kinds of records that modern groups have in __consumer_offsets. The numbers are Kafka's.
+// The record types of modern groups in __consumer_offsets. The values match Kafka's.
 const (
 	ConsumerMetadata     int16 = 3
 	ConsumerTopics       int16 = 4 // written by Kafka before 4.1
@@ -32,7 +32,7 @@ const (
 	StreamsTopology      int16 = 23
 )
 
-// TypeOf returns the type of the group that a kind of record belongs to; "" if it isn't one of a modern group.
+// TypeOf returns the group type that a record type belongs to, or "" if it does not belong to a modern group.
 func TypeOf(kind int16) string {
 	switch {
 	case kind >= ConsumerMetadata && kind <= ConsumerAssignment, kind == ConsumerRegex:
@@ -45,12 +45,12 @@ func TypeOf(kind int16) string {
 	return ""
 }
 
-// key is the key of all these records: the group's ID and, in some kinds, what the record is about.
+// key is the record key of all modern group records: the group ID and, for some record types, a subkey.
 type key struct {
 	group string
-	// subkey is a member's ID, or a regular expression.
+	// subkey is a member ID or a regular expression.
 	subkey string
-	// groupLevel is set if the record is about the whole group, so that about isn't part of the key.
+	// groupLevel is set for records that describe the whole group. Their key has no subkey.
 	groupLevel bool
 }
 
@@ -70,8 +70,8 @@ func isGroupLevel(kind int16) bool {
 	return true
 }
 
-// NewRecord creates a record. about is a member's ID or a regular expression where the kind has one, else "". A nil
-// value makes a tombstone.
+// NewRecord creates a record. subkey is the member ID or regular expression for record types that have one, and
+// otherwise "". A nil value creates a tombstone.
 func NewRecord(kind int16, group, subkey string, value schema.Record) coord.Record {
 	r := coord.Record{Key: schema.Key(kind, &key{group: group, subkey: subkey, groupLevel: isGroupLevel(kind)})}
 	if value != nil {
@@ -80,7 +80,7 @@ func NewRecord(kind int16, group, subkey string, value schema.Record) coord.Reco
 	return r
 }
 
-// ReadKey decodes a record's key. about is a member ID, a regular expression, or "".
+// ReadKey decodes a record's key. subkey is a member ID, a regular expression, or "".
 func ReadKey(b []byte) (kind int16, group, subkey string, err error) {
 	if kind, err = schema.KindOf(b); err != nil {
 		return 0, "", "", err

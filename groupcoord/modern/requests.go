@@ -7,31 +7,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ValidateHeartbeat validates the fields that heartbeats of consumer and streams groups share. It returns the problem,
-// or "".
+// ValidateHeartbeat validates the fields that heartbeats of consumer and streams groups share. It returns an error
+// message, or "" if the fields are valid.
 func ValidateHeartbeat(group string, instanceID, rackID *string, epoch, rebalanceTimeoutMillis int32) string {
 	switch {
 	case Blank(group):
-		return "The group ID is empty."
+		return "GroupId can't be empty."
 	case instanceID != nil && Blank(*instanceID):
-		return "The instance ID is empty."
+		return "InstanceId can't be empty."
 	case rackID != nil && Blank(*rackID):
-		return "The rack ID is empty."
+		return "RackId can't be empty."
 	case epoch < StaticLeaveEpoch:
-		return "The member epoch is below -2."
+		return "MemberEpoch must be at least -2."
 	case epoch == StaticLeaveEpoch && instanceID == nil:
-		return "Only a static member can leave temporarily."
+		return "InstanceId must be set when MemberEpoch is -2."
 	case epoch == JoinEpoch && rebalanceTimeoutMillis == -1:
-		return "A joining member must set its rebalance timeout."
+		return "RebalanceTimeoutMs must be set when (re-)joining."
 	}
 	return ""
 }
 
-// Blank reports whether an ID has nothing but white space.
+// Blank reports whether an ID is empty or consists only of white space.
 func Blank(id string) bool { return strings.TrimSpace(id) == "" }
 
 // Find returns the member that sent a heartbeat, or nil if it is new. replaces is set if m is a static member that the
-// sender replaces (NGRP-14). With an error about the instance ID, m is the member that has that ID.
+// sender replaces (NGRP-14). If the error concerns the instance ID, m is the member that currently owns that ID.
 func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 	epoch int32) (m M, replaces bool, kafkaErr *kerr.Error) {
 	if epoch != JoinEpoch {
@@ -51,8 +51,8 @@ func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 	}
 }
 
-// WriteHeartbeat writes what a member's heartbeat changes, and renews its session. splits and done are as in
-// coord.Write. appended gets the member once the records are replayed.
+// WriteHeartbeat writes the records of a heartbeat and renews the member's session. splits and done are as in
+// coord.Write. appended is called with the member once the records are replayed.
 func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, records []coord.Record, splits bool,
 	appended func(*coord.Output, M), done func(*coord.Output, error)) {
 	inLog := false
@@ -66,7 +66,7 @@ func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, record
 		},
 		Done: func(out *coord.Output, err error) {
 			if m, known := r.Members[memberID]; known && !inLog {
-				r.StartSession(out, m) // it is alive, and may even be new if some of the records were written
+				r.StartSession(out, m) // the member is alive, and a partial write may have created it
 			}
 			done(out, err)
 		},
@@ -76,8 +76,8 @@ func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, record
 // commitByEpoch is the first version of OffsetCommit that has member epochs.
 const commitByEpoch = 9
 
-// CheckCommit is part of Group. A member that has advanced to a newer epoch may still commit, with the older epoch,
-// partitions that it already owned then (NGRP-23, NGRP-24).
+// CheckCommit implements Group. A member that has advanced to a newer epoch may still use an older epoch to commit
+// partitions that it already owned in that epoch (NGRP-23, NGRP-24).
 func (r *BaseGroup[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *kerr.Error, kafkaErr *kerr.Error) {
 	if c.Epoch < 0 && len(r.Members) == 0 || c.Transactional && c.Epoch == -1 && c.MemberID == "" && c.InstanceID == nil {
 		return nil, nil
@@ -101,7 +101,7 @@ func (r *BaseGroup[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *k
 	}, nil
 }
 
-// CheckFetch is part of Group.
+// CheckFetch implements Group.
 func (r *BaseGroup[M]) CheckFetch(memberID string, epoch int32) *kerr.Error {
 	switch m, known := r.Members[memberID]; {
 	case !known:

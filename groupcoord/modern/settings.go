@@ -4,21 +4,21 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// setting is a numeric group config with limits that are set on the broker.
+// setting is a numeric group config whose minimum and maximum are broker configs.
 type setting struct{ name, minName, maxName string }
 
-// newSetting returns the setting of a type of groups, such as "session.timeout.ms".
+// newSetting returns a setting of a group type. name is the part after the type, such as "session.timeout.ms".
 func newSetting(groupType, name string) setting {
 	return setting{groupType + "." + name, "group." + groupType + ".min." + name, "group." + groupType + ".max." + name}
 }
 
-// valueIn returns the value for a group. Limits apply even if they were set after the group's value.
+// valueIn returns the value for a group, clamped to the broker's limits even if they were set after the group's value.
 func (s setting) valueIn(group config.Layers) int64 {
 	value := group.Long(config.Group, s.name)
 	return min(max(value, group.Long(config.Broker, s.minName)), group.Long(config.Broker, s.maxName))
 }
 
-// names holds one group type's record kinds and setting names for what all types have in common (NGRP-29, CFGG-02).
+// names holds a group type's record types and config names for the features that all types share (NGRP-29, CFGG-02).
 type names struct {
 	member, assignment, memberTarget, target              int16
 	sessionTimeout, heartbeatInterval, assignmentInterval setting
@@ -38,7 +38,7 @@ func newNames(groupType string, member, assignment, memberTarget, target int16) 
 // Settings returns the layers of the group's settings.
 func (r *BaseGroup[M]) Settings() config.Layers { return r.Host.Settings(r.ID) }
 
-// HeartbeatIntervalMillis returns how often members are to send heartbeats, by the group's Settings.
+// HeartbeatIntervalMillis returns the heartbeat interval that is configured in the group's Settings.
 func (r *BaseGroup[M]) HeartbeatIntervalMillis(settings config.Layers) int32 {
 	return int32(r.names.heartbeatInterval.valueIn(settings))
 }
@@ -51,8 +51,8 @@ func (h *Host) MaxSize(groupType, groupID string) int {
 // IsFull reports whether the group has reached its maximum size.
 func (r *BaseGroup[M]) IsFull() bool { return len(r.Members) >= r.Host.MaxSize(r.hooks.Type, r.ID) }
 
-// IsFullFor reports whether the group is too full for a member to join. A current member, or one that replaces a static
-// member, always fits.
+// IsFullFor reports whether a member cannot join because the group is full. An existing member, or one that replaces a
+// static member, can always join.
 func (r *BaseGroup[M]) IsFullFor(memberID string, instanceID *string) bool {
 	var none M
 	return r.Members[memberID] == none && r.StaticMember(instanceID) == none && r.IsFull()

@@ -5,15 +5,15 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Target is the group epoch for which an assignment was computed, and the time. It is Kafka's
+// Target is the group epoch for which an assignment was computed, and when it was computed. It corresponds to Kafka's
 // ConsumerGroupTargetAssignmentMetadataValue, and the equivalents for share and streams groups.
 type Target struct {
 	Epoch int32
-	// Wall is in ms since 1970; 0 if there was nothing to assign.
+	// Wall is in Unix milliseconds; 0 if there was nothing to assign.
 	Wall int64
 }
 
-// Fields is part of schema.Record.
+// Fields implements schema.Record.
 func (t *Target) Fields(c *schema.Codec) {
 	c.Int32(&t.Epoch)
 	c.Tags(schema.Tag{Number: 0, Present: t.Wall != 0, Field: func(c *schema.Codec) { c.Int64(&t.Wall) }})
@@ -24,23 +24,23 @@ func (r *BaseGroup[M]) TargetRecord(epoch int32, wall int64) coord.Record {
 	return r.Record(r.names.target, "", &Target{epoch, wall})
 }
 
-// NewAssignmentRecord is TargetRecord for an assignment that was just computed. It starts the interval until the next
-// one.
+// NewAssignmentRecord is like TargetRecord, for an assignment that was just computed. It also restarts the assignment
+// interval.
 func (r *BaseGroup[M]) NewAssignmentRecord(out *coord.Output, epoch int32, wall int64) coord.Record {
 	r.lastAssignedAt = out.Real + 1
 	return r.TargetRecord(epoch, wall)
 }
 
-// MayAssign reports whether the last assignment is old enough for a new one (NGRP-28). It also checks real time,
-// because a test may have stopped the wall clock.
+// MayAssign reports whether the assignment interval has elapsed since the last assignment (NGRP-28). It also checks
+// real time, because a test may have stopped the wall clock.
 func (r *BaseGroup[M]) MayAssign(out *coord.Output) bool {
 	interval := r.names.assignmentInterval.valueIn(r.Settings())
 	return assignmentDue(r.Target.Wall, out.Wall, interval) ||
 		r.lastAssignedAt > 0 && out.Real+1-r.lastAssignedAt >= interval
 }
 
-// assignmentDue is MayAssign by the wall clock. lastWall is 0 if there was no assignment. A clock that was set back
-// doesn't block the group.
+// assignmentDue reports whether the assignment interval has elapsed on the wall clock. lastWall is 0 if there was no
+// assignment. It also returns true if the clock has gone backwards, so that the group is not blocked.
 func assignmentDue(lastWall, wall, intervalMillis int64) bool {
 	return lastWall == 0 || wall < lastWall || wall-lastWall >= intervalMillis
 }

@@ -20,7 +20,7 @@ func (g *Group) Describe() kmsg.ShareGroupDescribeResponseGroup {
 		w.SubscribedTopicNames = m.topics
 		w.Assignment.TopicPartitions = []kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{}
 		for _, id := range assign.SortedIDs(m.assigned) {
-			if name, ok := g.Host.Topics.TopicByID(id); ok { // otherwise it was deleted
+			if name, ok := g.Host.Topics.TopicByID(id); ok { // skip deleted topics
 				t := kmsg.NewShareGroupDescribeResponseGroupMemberAssignmentTopicPartition()
 				t.TopicID, t.Topic, t.Partitions = id, name, slices.Clone(m.assigned[id])
 				w.Assignment.TopicPartitions = append(w.Assignment.TopicPartitions, t)

@@ -5,13 +5,13 @@
 //
 // The group epoch is bumped by every change that may affect the assignment: members, subscriptions, topics, and
 // partitions that become ready. A target assignment is computed for an epoch, at most once per
-// share.assignment.interval.ms. A member receives its target with its next heartbeat.
+// share.assignment.interval.ms. A member receives its target assignment with its next heartbeat.
 //
 // # Ready partitions
 //
 // The share coordinator stores a group's progress in each partition, and must initialize that state before a member may
 // read the partition. A Group does no I/O: its methods return a request, which the caller sends to the share
-// coordinator before it passes the result back (Initialized, Deleted). The record modern.ShareInitialized lists which
+// coordinator and then passes the result back (Initialized, Deleted). The record modern.ShareInitialized lists which
 // partitions are initializing, ready or being deleted. After a crash at any point, a new coordinator repeats the
 // request for the partitions that are still initializing.
 package share

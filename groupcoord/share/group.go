@@ -10,26 +10,26 @@ import (
 // assignor is the name of the only assignor.
 const assignor = "simple"
 
-// Group is a share group. Its shard calls it, one call at a time.
+// Group is a share group (KIP-932). Its shard serializes all calls.
 type Group struct {
 	modern.BaseGroup[*member]
 
 	// epoch is bumped by each change that needs a new assignment. It is 1 in a new group, and 2 after the first member
 	// joins.
 	epoch int32
-	// subscribers counts the members that read a topic, by the topic's name.
+	// subscribers counts the members that subscribe to each topic, by topic name.
 	subscribers map[string]int
 	// bytes is the total size of the members' data.
 	bytes  int
 	states states
 
-	// targets is the last assignment, by member ID.
+	// targets is the target assignment, by member ID.
 	targets map[string]assign.Partitions
 
-	// topicsHash is a hash of the topics that the group reads, with their partitions. If it changes, so does epoch.
+	// topicsHash is the metadata hash of the subscribed topics. A change of the hash bumps the group epoch.
 	topicsHash int64
-	// upToDateVersion is the modern.Topics.TopicsVersion, plus 1, for which nothing is left to do: all partitions that the
-	// group reads are ready and assigned. Any change of the group sets it to 0.
+	// upToDateVersion is the modern.Topics.TopicsVersion, plus 1, at which all subscribed partitions were initialized and
+	// assigned. Any change to the group resets it to 0.
 	upToDateVersion uint64
 	// pending are the partitions for which a response from the share coordinator is outstanding.
 	pending assign.Partitions
@@ -48,7 +48,7 @@ func New(id string, host modern.Host) *Group {
 
 var _ modern.Group = (*Group)(nil)
 
-// State is part of modern.Group.
+// State implements modern.Group.
 func (g *Group) State() string {
 	if len(g.Members) == 0 {
 		return "Empty"
@@ -56,18 +56,18 @@ func (g *Group) State() string {
 	return "Stable"
 }
 
-// Subscribes is part of modern.Group.
+// Subscribes implements modern.Group.
 func (g *Group) Subscribes(topic string) bool { return g.subscribers[topic] > 0 }
 
-// CheckCommit is part of modern.Group. A share group has no committed offsets (SHARE-03).
+// CheckCommit implements modern.Group. A share group has no committed offsets (SHARE-03).
 func (g *Group) CheckCommit(modern.Commit) (func([16]byte, int32) *kerr.Error, *kerr.Error) {
 	return nil, kerr.GroupIDNotFound
 }
 
-// CheckFetch is part of modern.Group. As in Kafka, fetching a share group's offsets is not an error; there are none.
+// CheckFetch implements modern.Group. As in Kafka, fetching a share group's offsets is not an error; there are none.
 func (g *Group) CheckFetch(string, int32) *kerr.Error { return nil }
 
-// Tombstones is part of modern.Group.
+// Tombstones implements modern.Group.
 func (g *Group) Tombstones() []coord.Record {
 	records := g.MemberTombstones()
 	return append(records, g.Record(modern.ShareInitialized, "", nil), g.Record(modern.ShareMetadata, "", nil))

@@ -12,14 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HeartbeatCallback receives a heartbeat's response. initialize, if not nil, must be sent to the share coordinator, and
-// its response passed to Initialized. early is set if the member has no assignment yet, but will have one once the
-// share coordinator has responded (Await).
+// HeartbeatCallback receives a heartbeat response. If initialize is not nil, the callback must send it to the share
+// coordinator and pass the response to Initialized. early is set if the member has no assignment yet, but will have one
+// once the share coordinator has responded (see Await).
 type HeartbeatCallback func(resp *kmsg.ShareGroupHeartbeatResponse, initialize *kmsg.InitializeShareGroupStateRequest,
 	early bool)
 
-// heartbeat is the state of processing one heartbeat. It collects records; the group itself changes only when they are
-// replayed.
+// heartbeat holds the state of one heartbeat request while it is being processed. It collects records; the group itself
+// changes only when they are replayed.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
@@ -30,16 +30,17 @@ type heartbeat struct {
 	before, after *member
 	// isNew is set if the group doesn't have the member yet.
 	isNew bool
-	// subscribers is Group.readers after the heartbeat.
+	// subscribers is the value of Group.subscribers after the heartbeat.
 	subscribers map[string]int
-	// epoch is the group epoch after the heartbeat. raised is set if it was bumped.
+	// epoch is the group epoch after the heartbeat. bumped is set if the heartbeat changed it.
 	epoch  int32
 	bumped bool
-	// hasNewAssignment is set if the records contain a new assignment. Only then can there be many of them.
+	// hasNewAssignment is set if the records contain a new target assignment, the only case in which they may need several
+	// batches.
 	hasNewAssignment bool
 }
 
-// Heartbeat handles a member that joins, stays or leaves.
+// Heartbeat handles a ShareGroupHeartbeat request.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	done HeartbeatCallback) {
 	m := g.Members[r.MemberID]
@@ -117,7 +118,7 @@ func (h *heartbeat) update(c modern.Caller) {
 	}
 }
 
-// bumpEpoch raises the group's epoch if partitions may have to move.
+// bumpEpoch bumps the group epoch if partitions may have to move.
 func (h *heartbeat) bumpEpoch() {
 	g := h.g
 	if g.Target.Epoch >= g.epoch && g.hasUnassigned() {
@@ -155,7 +156,7 @@ func (g *Group) hasUnassigned() bool {
 	return false
 }
 
-// target returns the member's target and its epoch. It computes a new assignment if one is due.
+// target returns the member's target assignment and the target epoch. It computes a new assignment if one is due.
 func (h *heartbeat) target() (assign.Partitions, int32) {
 	g := h.g
 	if g.Target.Epoch >= h.epoch || !g.MayAssign(h.out) {
@@ -165,8 +166,7 @@ func (h *heartbeat) target() (assign.Partitions, int32) {
 	return h.assign(), h.epoch
 }
 
-// assign computes an assignment for the group's new epoch. It collects the records, and returns the member's own
-// target.
+// assign computes the target assignment for the new group epoch. It adds the records, and returns this member's target.
 func (h *heartbeat) assign() assign.Partitions {
 	g := h.g
 	in := assign.Group{
@@ -312,7 +312,7 @@ func toResponse(p assign.Partitions) *kmsg.ShareGroupHeartbeatResponseAssignment
 	return &a
 }
 
-// ErrorResponse is the response to a heartbeat that fails. The message may be empty.
+// ErrorResponse returns a heartbeat response with an error code. The message may be empty.
 func ErrorResponse(version, code int16, message string) *kmsg.ShareGroupHeartbeatResponse {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.ErrorCode = version, code

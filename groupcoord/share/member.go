@@ -18,7 +18,7 @@ type member struct {
 	modern.BaseMember
 	rackID               *string // nil for none
 	clientID, clientHost string
-	// topics are the names of the topics that the member reads, sorted.
+	// topics are the names of the topics that the member subscribes to, sorted.
 	topics []string
 
 	assigned assign.Partitions
@@ -39,7 +39,7 @@ func (m *member) size() int {
 	return n
 }
 
-// sameMetadata reports whether two states of a member differ only in their assignment.
+// sameMetadata reports whether two states of a member are equal apart from their assignment.
 func (m *member) sameMetadata(n *member) bool {
 	return m.clientID == n.clientID && m.clientHost == n.clientHost && slices.Equal(m.topics, n.topics) &&
 		modern.EqualNullable(m.rackID, n.rackID)
@@ -64,7 +64,7 @@ func (g *Group) removalRecords(members ...*member) []coord.Record {
 	return g.RemovalRecords(members, now.epoch, g.Record(modern.ShareMetadata, "", &now))
 }
 
-// remove is modern.Kind.Remove.
+// remove implements modern.Hooks.Remove.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
 	out.Write(coord.Write{Records: g.removalRecords(members...), Splits: true, Done: done})
 }

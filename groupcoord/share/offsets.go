@@ -8,15 +8,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// EachReady calls f with the partitions that the share coordinator knows for the group, topic by topic.
+// EachReady calls f for each topic, with the group's initialized partitions.
 func (g *Group) EachReady(f func(id [16]byte, partitions []int32)) {
 	for id, t := range g.states.ready.sorted() {
 		f(id, t.partitions)
 	}
 }
 
-// Alter sets the start offsets of an empty group (SHARE-22). done gets a row for each partition. initialize, if not
-// nil, must be sent to the share coordinator, and its response passed to Initialized.
+// Alter sets the start offsets of an empty group (SHARE-22). done receives a result for each partition. If initialize
+// is not nil, the caller must send it to the share coordinator and pass the response to Initialized.
 func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsRequestTopic,
 	done func(rows []kmsg.AlterShareGroupOffsetsResponseTopic, initialize *kmsg.InitializeShareGroupStateRequest,
 		err error)) {
@@ -75,9 +75,9 @@ func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsReq
 // noOffsetsMessage is Kafka's message for a topic that a group has never read.
 var noOffsetsMessage = "There is no offset information to delete."
 
-// DeleteOffsets deletes an empty group's state for topics (SHARE-22). done gets a row for each topic whose state can't
-// be deleted. forget, if not nil, must be sent to the share coordinator, and the topics that it has deleted passed to
-// Forgotten.
+// DeleteOffsets deletes an empty group's state for the given topics (SHARE-22). done receives an error for each topic
+// whose state can't be deleted. If deleteReq is not nil, the caller must send it to the share coordinator and pass the
+// deleted topics to Deleted.
 func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 	done func(failed []kmsg.DeleteShareGroupOffsetsResponseTopic, deleteReq *kmsg.DeleteShareGroupStateRequest,
 		err error)) {
@@ -97,7 +97,7 @@ func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 			next.deleting[id] = name
 			delete(next.ready, id)
 			delete(next.initializing, id) // otherwise the response to an earlier request would make them ready
-		case ok && deleting: // the share coordinator didn't respond, or this coordinator has failed since
+		case ok && deleting: // retry: an earlier request got no response, or the coordinator failed over
 			deleteReq.add(id, name, partitionsUpTo(n))
 		default:
 			row := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
@@ -112,8 +112,8 @@ func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 	g.markDeleting(out, next, deleteReq, func(r *kmsg.DeleteShareGroupStateRequest, err error) { done(failed, r, err) })
 }
 
-// PrepareDeletion prepares the deletion of the group, for which the share coordinator must delete all of its state.
-// forget is nil if there is none.
+// PrepareDeletion starts the deletion of the group, which requires the share coordinator to delete all of the group's
+// state. deleteReq is nil if there is no state.
 func (g *Group) PrepareDeletion(out *coord.Output, done func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error)) {
 	next, deleteReq := g.states.clone(), topics{}
 	for _, m := range []topics{next.ready, next.initializing} {
@@ -131,7 +131,8 @@ func (g *Group) PrepareDeletion(out *coord.Output, done func(deleteReq *kmsg.Del
 	g.markDeleting(out, next, deleteReq, done)
 }
 
-// markDeleting writes that the state of topics is being deleted, and then returns the request for that.
+// markDeleting persists that the state of the topics is being deleted, and then passes the DeleteShareGroupState
+// request to done.
 func (g *Group) markDeleting(out *coord.Output, next states, topics topics,
 	done func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error)) {
 	if len(topics) == 0 {

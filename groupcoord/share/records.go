@@ -20,7 +20,7 @@ type (
 	// groupValue is ShareGroupMetadataValue.
 	groupValue struct {
 		epoch int32
-		// topicsHash is a hash of the topics that the group reads.
+		// topicsHash is the metadata hash of the subscribed topics.
 		topicsHash int64
 	}
 	// targetValue is ShareGroupTargetAssignmentMemberValue.

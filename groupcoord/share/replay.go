@@ -4,7 +4,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 )
 
-// Replay is part of modern.Group. After compaction the records of a member may come in any order.
+// Replay implements modern.Group. After compaction the records of a member may come in any order.
 func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if kind != modern.ShareAssignment {
 		g.upToDateVersion = 0
@@ -63,14 +63,14 @@ func (g *Group) replayTombstone(kind int16, subkey string) {
 	}
 }
 
-// addMember is modern.Kind.Enroll.
+// addMember implements modern.Hooks.AddMember.
 func (g *Group) addMember(id string) *member {
 	m := newMember(id)
 	g.count(m, 1)
 	return m
 }
 
-// count adds a member's topics and size to the group's, or subtracts them with -1.
+// count adds a member's topics and size to the group's totals if by is 1, or subtracts them if by is -1.
 func (g *Group) count(m *member, by int) {
 	modern.AddCounts(g.subscribers, by, m.topics...)
 	g.bytes += by * m.size()

@@ -22,7 +22,7 @@ type states struct {
 	deleting map[[16]byte]string
 }
 
-// topics are partitions of topics, by topic ID.
+// topics maps topic IDs to sets of partitions.
 type topics map[[16]byte]topicPartitions
 
 type topicPartitions struct {
@@ -58,7 +58,7 @@ func (t topics) sorted() iter.Seq2[[16]byte, topicPartitions] {
 	}
 }
 
-// without returns the numbers that aren't in gone. Both are in ascending order.
+// without returns the partitions that aren't in gone. Both slices must be in ascending order.
 func without(partitions, gone []int32) []int32 {
 	var left []int32
 	for _, p := range partitions {

@@ -8,16 +8,16 @@ import (
 
 // assigner assigns tasks as Kafka's sticky assignor does: a task stays where it is active, or else goes to a member
 // with a copy of its state, or else to the least loaded process. Standby tasks go to processes other than that of the
-// active task, preferably those that already have the state. Time is proportional to the tasks times the logarithm of
-// the processes.
+// active task, preferably those that already have the state. It runs in O(tasks * log(processes)) time.
 type assigner struct {
 	workers   []*worker // sorted by member ID
 	processes []*process
 	tasks     []taskState // sorted by subtopology, then by partition
-	// byPartition has the same tasks sorted by partition, then by subtopology. So tasks of one partition, which often have
-	// the same keys, are adjacent.
+	// byPartition has the same tasks sorted by partition, then by subtopology. This keeps the tasks of one partition,
+	// which often have the same keys, adjacent.
 	byPartition []*taskState
-	// A member that has reached its quota of all tasks, or of active ones, gets more only if all others have too.
+	// A member that has reached its quota of active tasks, or of all tasks, gets more only if all other members have
+	// reached theirs.
 	activeQuota, totalQuota taskQuota
 }
 
@@ -25,11 +25,11 @@ type assigner struct {
 type taskState struct {
 	task
 	stateful bool
-	// previousActive is the member on which the task is currently active. copies are the members with its state, the best
-	// one first.
+	// previousActive is the member on which the task is currently active. copies lists the members that have the task's
+	// state, standbys first and then by offset.
 	previousActive *worker
 	copies         []stateCopy
-	// assignees are the members that it is assigned to: first the active one, then the standbys.
+	// assignees are the members that the task is assigned to: first the active one, then the standbys.
 	assignees []*worker
 	// missing is the number of standby replicas that aren't assigned yet.
 	missing int
@@ -44,11 +44,11 @@ func (t *taskState) isAssignedTo(p *process) bool {
 	return false
 }
 
-// worker is a member as the assigner sees it.
+// worker is the assigner's view of a member.
 type worker struct {
 	id      string
 	process *process
-	// tasks are its assigned tasks. The first runs of them are active, and the others are standbys.
+	// tasks are the member's assigned tasks. The first numActive are active, and the rest are standbys.
 	tasks     []*taskState
 	numActive int
 }
@@ -61,7 +61,7 @@ type process struct {
 	count         int
 }
 
-// load is the number of tasks for each member.
+// load returns the average number of tasks per member.
 func (p *process) load() float64 { return float64(p.count) / float64(len(p.workers)) }
 
 // stateCopy is a member that has the state of a task.
@@ -82,7 +82,7 @@ func (c stateCopy) compare(d stateCopy) int {
 	return 1
 }
 
-// share is a member's quota of tasks: the remaining tasks divided by the members that are below their quota.
+// taskQuota is a member's quota of tasks: the remaining tasks divided by the members that are below their quota.
 type taskQuota struct{ tasks, members, perMember int }
 
 func newTaskQuota(tasks, members int) taskQuota {
@@ -122,7 +122,7 @@ type span struct {
 	n     int32
 }
 
-// list lists the tasks, and returns where those of each subtopology are.
+// list builds the list of tasks, and returns the range that each subtopology occupies in it.
 func (a *assigner) list(t *topology, numTasks map[string]int32, numStandbys int) map[string]span {
 	subtopologies := slices.Clone(t.subtopologies)
 	slices.SortFunc(subtopologies, func(s, u subtopology) int { return strings.Compare(s.SubtopologyID, u.SubtopologyID) })
@@ -218,7 +218,7 @@ func (w *worker) tasksByRole() tasksByRole {
 	return d
 }
 
-// role returns the role of the task at an index of gets.
+// role returns the role of the task at an index of tasks.
 func (w *worker) role(i int) role {
 	if i < w.numActive {
 		return active
@@ -308,8 +308,8 @@ func (a *assigner) assignStandby(numStandbys int) {
 	}
 }
 
-// leastLoaded returns the first member that has a copy, unless a later one has fewer tasks, and its process has less
-// load. Members of processes that get the task already don't count.
+// leastLoaded returns the best member that has a copy of the task's state. A later member is preferred only if it has
+// fewer tasks and its process has a lower load. Processes that are already assigned the task are skipped.
 func (t *taskState) leastLoaded() *worker {
 	var best *worker
 	for _, c := range t.copies {
@@ -321,7 +321,7 @@ func (t *taskState) leastLoaded() *worker {
 	return best
 }
 
-// idle returns the processes ordered by load, and also orders the members of each.
+// processesByLoad returns the processes ordered by load, and also orders the members within each process.
 func (a *assigner) processesByLoad() queue {
 	idle := make(queue, 0, len(a.processes))
 	for i, p := range a.processes {
@@ -347,12 +347,12 @@ func (a *assigner) assignToLeastLoaded(t *taskState, idle queue) {
 	idle.siftDown(0)
 }
 
-// queue is a heap of processes, or of a process's members, with the least load first.
+// queue is a min-heap of processes, or of a process's members, ordered by load.
 type queue []queueEntry
 
 type queueEntry struct {
 	load  float64
-	index int // in a list that is sorted by ID
+	index int // index in a list that is sorted by ID
 }
 
 func (q queue) less(i, j int) bool {
@@ -365,7 +365,7 @@ func (q queue) heapify() {
 	}
 }
 
-// siftDown moves an element down to its place.
+// siftDown restores the heap order by moving an element down.
 func (q queue) siftDown(i int) {
 	for {
 		least := i

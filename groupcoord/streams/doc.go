@@ -4,21 +4,21 @@
 // # Topology and tasks
 //
 // The first member provides the application's topology: subtopologies with their source topics and the internal topics
-// that they need. arrange derives from the existing topics how many tasks each subtopology has, and which internal
-// topics are missing. The group doesn't create them: Heartbeat returns them, and its caller has the controller create
-// them. While topics are missing, members have no tasks, and the status in their responses gives the reason.
+// that they need. resolveTopology derives from the existing topics how many tasks each subtopology has, and which
+// internal topics are missing. The group doesn't create them: Heartbeat returns them, and its caller has the controller
+// create them. While topics are missing, members have no tasks, and the status in their responses gives the reason.
 //
 // # Epochs
 //
 // The group epoch is bumped by every change that may affect the assignment: members, topics and settings. A target
 // assignment is computed for an epoch, at most once per streams.assignment.interval.ms. Each member then converges on
-// its target through its own heartbeats: first it revokes what isn't in its target, then its epoch becomes the
-// target's, then it receives the remaining tasks as other members release them. So a task is never active on two
-// members (STRM-05).
+// its target assignment through its own heartbeats: it first revokes the tasks that aren't in its target, then moves to
+// the target epoch, and then it receives the remaining tasks as other members release them. A task is therefore never
+// active on two members (STRM-05).
 //
-// # What isn't in the log
+// # State that is not persisted
 //
-// The log has everything that a new coordinator needs to resume. It omits what members soon report again (their task
-// offsets), and what matters only to the current members (the endpoint epoch, and a request to shut the application
-// down).
+// The log has everything that a new coordinator needs to resume. It omits task offsets, which members soon report
+// again, and state that matters only to the current members: the endpoint information epoch and a request to shut down
+// the application.
 package streams

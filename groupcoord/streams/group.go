@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// Group is a streams group. Its shard calls it, one call at a time.
+// Group is a streams group (KIP-1071). Its shard serializes all calls.
 type Group struct {
 	modern.BaseGroup[*member]
 
@@ -19,26 +19,26 @@ type Group struct {
 	// and 2 after the first member joins.
 	groupValue
 	topology *topology // nil until the first member joins
-	// withEndpoint has the members with an endpoint, by ID.
+	// withEndpoint holds the members that have a user endpoint, by member ID.
 	withEndpoint map[string]*member
-	// targets is the last assignment, by member ID.
+	// targets is the target assignment, by member ID.
 	targets map[string]tasksByRole
 
 	// Derived state:
 
-	// activeOwners counts the members that process a task or still have to revoke it.
+	// activeOwners counts, for each task, the members that run it as an active task or have yet to revoke it.
 	activeOwners map[task]int
-	// processOwners counts the members of a process that have a task in a role or still have to revoke it.
+	// processOwners counts, for each task, role and process, the members that own the task or have yet to revoke it.
 	processOwners map[processTask]int
 	// bytes estimates the memory of the members.
 	bytes int
 
-	// State that is lost with this coordinator:
+	// In-memory state, which is lost on coordinator failover:
 
-	// plan is the topology resolved against the topics at planned, which is modern.Topics.TopicsVersion plus 1.
+	// plan is the topology resolved against the existing topics. planVersion is their modern.Topics.TopicsVersion plus 1.
 	plan        *plan
 	planVersion uint64
-	// delayedUntil is the Output.Real at which the initial rebalance delay ends.
+	// delayedUntil is the time (Output.Real) at which the initial rebalance delay ends.
 	delayedUntil int64
 	// endpointsEpoch counts changes of the mapping from partitions to endpoints.
 	endpointsEpoch int32
@@ -46,7 +46,7 @@ type Group struct {
 	shutdownBy string
 }
 
-// processTask is a task that a process has.
+// processTask identifies a task that a process owns in a role.
 type processTask struct {
 	task
 	role    role
@@ -65,7 +65,7 @@ func New(id string, host modern.Host) *Group {
 
 var _ modern.Group = (*Group)(nil)
 
-// State is part of modern.Group.
+// State implements modern.Group.
 func (g *Group) State() string {
 	switch {
 	case len(g.Members) == 0:
@@ -83,18 +83,18 @@ func (g *Group) State() string {
 	return "Stable"
 }
 
-// Subscribes is part of modern.Group.
+// Subscribes implements modern.Group.
 func (g *Group) Subscribes(topic string) bool {
 	return len(g.Members) > 0 && g.topology != nil && g.topology.bySource[topic] != ""
 }
 
-// Tombstones is part of modern.Group.
+// Tombstones implements modern.Group.
 func (g *Group) Tombstones() []coord.Record {
 	records := g.MemberTombstones()
 	return append(records, g.Record(modern.StreamsMetadata, "", nil), g.Record(modern.StreamsTopology, "", nil))
 }
 
-// rackTags is the setting with the client tags for rack-aware standby assignment.
+// rackTags is the config that lists the client tags for rack-aware standby assignment.
 const rackTags = "streams.rack.aware.assignment.tags"
 
 // numStandbys returns the number of standby replicas for each stateful task.
@@ -104,7 +104,7 @@ func (g *Group) numStandbys() int {
 		s.Int(config.Broker, "group.streams.max.standby.replicas"))
 }
 
-// assignmentSettings returns the settings that assignments depend on, as the group's record has them.
+// assignmentSettings returns the configs that affect the assignment, in the form in which they are persisted.
 func (g *Group) assignmentSettings() []pair {
 	list := []pair{{"num.standby.replicas", strconv.Itoa(g.numStandbys())}}
 	if tags := g.Settings().List(config.Group, rackTags); len(tags) > 0 {

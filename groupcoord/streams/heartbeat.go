@@ -14,11 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Answer receives the response to a heartbeat, and the application's missing internal topics.
+// HeartbeatCallback receives a heartbeat response and the application's missing internal topics.
 type Answer func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic)
 
-// heartbeat is the state of processing one heartbeat. It collects records; the group itself changes only when they are
-// replayed.
+// heartbeat holds the state of one heartbeat request while it is being processed. It collects records; the group itself
+// changes only when they are replayed.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
@@ -31,19 +31,20 @@ type heartbeat struct {
 	isNew bool
 	// replaced is the static member that this one replaces, or nil.
 	replaced *member
-	// owned are the tasks that the member reports, if known.
+	// owned holds the tasks that the member reports. It is valid only if ownedKnown is set.
 	owned      tasksByRole
 	ownedKnown bool
 
 	topology    *topology
 	plan        *plan
-	planVersion uint64 // a new Group.planned
+	planVersion uint64 // the new value of Group.planVersion
 	statuses    []kmsg.StreamsGroupHeartbeatResponseStatus
-	// hasNewAssignment is set if the records contain a new assignment. Only then can there be many of them.
+	// hasNewAssignment is set if the records contain a new target assignment, the only case in which they may need several
+	// batches.
 	hasNewAssignment bool
 }
 
-// Heartbeat handles a member that joins, stays or leaves. The request must have passed Check.
+// Heartbeat handles a StreamsGroupHeartbeat request, which must have passed Check.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.StreamsGroupHeartbeatRequest, done Answer) {
 	if r.MemberEpoch == modern.LeaveEpoch || r.MemberEpoch == modern.StaticLeaveEpoch {
 		g.leave(out, r, done)
@@ -92,7 +93,7 @@ func (h *heartbeat) findMember() *metadata.Refusal {
 	return h.checkEpoch()
 }
 
-// checkEpoch validates the member's epoch. The member may not know yet that it has reached the latest one.
+// checkEpoch validates the member epoch. The previous epoch may be valid too, if the member missed the last response.
 func (h *heartbeat) checkEpoch() *metadata.Refusal {
 	m, epoch := h.before, h.r.MemberEpoch
 	if epoch == modern.JoinEpoch || epoch == m.Epoch {
@@ -113,24 +114,24 @@ func (h *heartbeat) checkEpoch() *metadata.Refusal {
 
 func (h *heartbeat) fenced() *metadata.Refusal {
 	return metadata.Refuse(kerr.FencedMemberEpoch,
-		"The member has epoch %d, not %d. It must give up its tasks and join again.",
+		"The member epoch is %d, but the request has %d. The member must abandon all its tasks and rejoin.",
 		h.before.Epoch, h.r.MemberEpoch)
 }
 
-// memberError adds a message to an error of modern.Roster.Find, which returned m with it.
+// memberError adds a message to an error of modern.BaseGroup.Find. m is the member that Find returned with the error.
 func (g *Group) memberError(kafkaErr *kerr.Error, r *kmsg.StreamsGroupHeartbeatRequest, m *member) *metadata.Refusal {
 	switch kafkaErr {
 	case kerr.GroupMaxSizeReached:
-		return metadata.Refuse(kafkaErr, "The group has %d members, and may not have more.", len(g.Members))
+		return metadata.Refuse(kafkaErr, "The streams group has reached its maximum size of %d members.", len(g.Members))
 	case kerr.UnreleasedInstanceID:
-		return metadata.Refuse(kafkaErr, "Member %s still has instance id %s.", m.ID, *r.InstanceID)
+		return metadata.Refuse(kafkaErr, "Static member %s still owns instance ID %s.", m.ID, *r.InstanceID)
 	case kerr.FencedInstanceID:
-		return metadata.Refuse(kafkaErr, "Member %s has taken instance id %s.", m.ID, *r.InstanceID)
+		return metadata.Refuse(kafkaErr, "The member was fenced by member %s, which now owns instance ID %s.", m.ID, *r.InstanceID)
 	}
-	return metadata.Refuse(kafkaErr, "Group %s has no member %s.", r.Group, r.MemberID)
+	return metadata.Refuse(kafkaErr, "Member %s is not a member of group %s.", r.MemberID, r.Group)
 }
 
-// replace gives the member the place and the tasks of a static member.
+// replace makes the member take over a static member's instance ID and tasks.
 func (h *heartbeat) replace(static *member) {
 	g := h.g
 	m := *static
@@ -172,7 +173,7 @@ func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 		slices.SortFunc(m.tags, func(a, b pair) int { return cmp.Compare(a.key, b.key) })
 	}
 	if !m.offsets.update(r) {
-		return metadata.Refuse(kerr.InvalidRequest, "The offset of a task is given twice.")
+		return metadata.Refuse(kerr.InvalidRequest, "The task offsets contain a duplicate task.")
 	}
 	added := m.size()
 	switch {
@@ -183,7 +184,7 @@ func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 	}
 	h.after = &m
 	if added > 0 && h.g.bytes+added > h.g.Host.MaxBytes {
-		return metadata.Refuse(kerr.GroupMaxSizeReached, "The group has no room for more data about its members.")
+		return metadata.Refuse(kerr.GroupMaxSizeReached, "The group has reached its size limit for member metadata.")
 	}
 	return nil
 }
@@ -197,7 +198,8 @@ func (h *heartbeat) resolveTopology() *metadata.Refusal {
 		if g.topology == nil {
 			h.topology = t
 		} else if !t.equal(g.topology) {
-			return metadata.Refuse(kerr.InvalidRequest, "The group has another topology, and it can't be changed yet.")
+			return metadata.Refuse(kerr.InvalidRequest,
+				"The topology differs from the group's topology. Topology updates are not supported yet.")
 		}
 	}
 	if h.topology == nil {
@@ -221,7 +223,8 @@ func (h *heartbeat) resolveTopology() *metadata.Refusal {
 	for _, has := range h.owned {
 		for t := range has {
 			if n, ok := h.plan.numTasks[t.subtopology]; !ok || t.partition < 0 || t.partition >= n {
-				return metadata.Refuse(kerr.InvalidRequest, "The topology has no task %s_%d.", t.subtopology, t.partition)
+				return metadata.Refuse(kerr.InvalidRequest, "Task %s_%d does not exist in the topology.", t.subtopology,
+					t.partition)
 			}
 		}
 	}
@@ -257,7 +260,7 @@ func (h *heartbeat) bumpEpoch() (epoch int32) {
 	return now.epoch
 }
 
-// target returns the member's target and its epoch. It computes a new assignment if one is due.
+// target returns the member's target assignment and the target epoch. It computes a new assignment if one is due.
 func (h *heartbeat) target(epoch int32) (tasksByRole, int32) {
 	g, now := h.g, h.out.Real
 	if len(g.Members) == 0 && now >= g.delayedUntil { // STRM-06
@@ -339,7 +342,7 @@ func (h *heartbeat) write(done Answer) {
 	if endpointsEpoch != r.EndpointInformationEpoch { // STRM-08
 		resp.PartitionsByUserEndpoint = h.endpoints()
 	}
-	// As in Kafka, a new group keeps only those parts of its first heartbeat that are in the records.
+	// As in Kafka, a new group retains only the persisted parts of its first heartbeat.
 	isFirst := !g.InLog
 	if !isFirst {
 		resp.EndpointInformationEpoch = endpointsEpoch
@@ -402,7 +405,7 @@ func respond(out *coord.Output, resp *kmsg.StreamsGroupHeartbeatResponse, missin
 	out.Reply(func() { done(resp, missing) })
 }
 
-// FailureResponse is the response to a heartbeat that the coordinator failed to process.
+// FailureResponse returns the response to a heartbeat that the coordinator failed to process.
 func FailureResponse(version int16, err error) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := response(&kmsg.StreamsGroupHeartbeatRequest{Version: version})
 	resp.ErrorCode = coord.ResponseCode(err)
@@ -413,7 +416,7 @@ func reject(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *m
 	out.Reply(func() { done(Refusal(r, kafkaErr), nil) })
 }
 
-// Refusal is the response to a heartbeat that is rejected.
+// ErrorResponse returns the response to a heartbeat that is rejected.
 func Refusal(r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.Refusal) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := response(r)
 	resp.ErrorCode, resp.ErrorMessage = kafkaErr.Kafka.Code, &kafkaErr.Message

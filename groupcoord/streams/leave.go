@@ -40,7 +40,7 @@ func (g *Group) removalRecords(members ...*member) []coord.Record {
 	return g.RemovalRecords(members, now.epoch, g.Record(modern.StreamsMetadata, "", &now))
 }
 
-// remove is modern.Kind.Remove.
+// remove implements modern.Hooks.Remove.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
 	out.Write(coord.Write{Records: g.removalRecords(members...), Splits: true, Done: done})
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// memberState is a member's reconciliation state. The numbers are Kafka's.
+// memberState is a member's reconciliation state. The values match Kafka's.
 type memberState int8
 
 const (
-	// stable: the member has its whole target.
+	// stable means that the member owns its entire target assignment.
 	stable memberState = 1
-	// revoking: the member must first acknowledge that it has revoked tasks.
+	// unrevokedTasks means that the member must first acknowledge that it has revoked tasks.
 	unrevokedTasks memberState = 2
-	// waiting: other members still own tasks of this member's target.
+	// unreleasedTasks means that other members still own tasks of this member's target assignment.
 	unreleasedTasks memberState = 3
 )
 
@@ -26,7 +26,7 @@ type member struct {
 	// endpointCache caches the partitions that can be queried at the member's endpoint. It is nil if it must be
 	// recomputed.
 	endpointCache *endpointCache
-	// offsets are the member's task offsets. They aren't in the log.
+	// offsets are the member's task offsets. They are not persisted.
 	offsets taskOffsets
 
 	state    memberState
@@ -40,7 +40,7 @@ func newMember(id string) *member {
 		memberValue: memberValue{rebalanceTimeoutMillis: -1, topologyEpoch: -1}}
 }
 
-// isReconciled reports whether the member has reached the target of an epoch.
+// isReconciled reports whether the member has reached the target assignment of an epoch.
 func (m *member) isReconciled(targetEpoch int32) bool {
 	return m.state == stable && m.Epoch == targetEpoch
 }
@@ -63,7 +63,7 @@ func (v *memberValue) sameAssignmentInputs(w *memberValue) bool {
 		slices.Equal(v.tags, w.tags)
 }
 
-// assignmentEpoch is modern.Kind.Since. A member commits for its active tasks.
+// assignmentEpoch implements modern.Hooks.AssignmentEpoch. A member may commit offsets only for its active tasks.
 func (g *Group) assignmentEpoch(m *member, topic [16]byte, partition int32) (epoch int32, has bool) {
 	if g.topology == nil {
 		return 0, false
@@ -76,10 +76,10 @@ func (g *Group) assignmentEpoch(m *member, topic [16]byte, partition int32) (epo
 	return epoch, has
 }
 
-// watchRevocation gives a member that must revoke tasks its rebalance timeout to do so.
+// watchRevocation removes a member unless it revokes its tasks within its rebalance timeout.
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	g.CancelDeadline(m)
 	if m.state == unrevokedTasks {
-		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "it did not revoke its tasks within the rebalance timeout")
+		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "tasks were not revoked within the rebalance timeout")
 	}
 }

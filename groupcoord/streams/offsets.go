@@ -8,7 +8,7 @@ import (
 // member also reports tasks that it no longer owns but whose state it still has.
 type taskOffsets struct{ current, end map[task]int64 }
 
-// update applies what a request reports. It returns false if that names a task twice.
+// update applies the offsets that a request reports. It returns false if the request lists a task twice.
 func (o *taskOffsets) update(r *kmsg.StreamsGroupHeartbeatRequest) bool {
 	unique := true
 	read := func(into *map[task]int64, list []kmsg.TaskOffset) {

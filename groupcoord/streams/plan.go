@@ -52,7 +52,7 @@ type topologyResolver struct {
 	decided map[string]int32
 }
 
-// resolveTopology computes a plan. It rejects topologies that no set of topics could satisfy.
+// resolveTopology computes the plan for a topology. It rejects topologies that no set of topics could satisfy.
 func resolveTopology(t *topology, topics modern.Topics) (*plan, *metadata.Refusal) {
 	a := topologyResolver{t, topics, map[string]int32{}}
 	problem := a.findSources()
@@ -91,9 +91,9 @@ func (a *topologyResolver) findSources() *kmsg.StreamsGroupHeartbeatResponseStat
 	return new(missingSources.withDetail("source topics are missing: " + summarize(slices.Sorted(maps.Keys(missing)))))
 }
 
-// decideRepartition determines the partition count of all repartition topics: the one that the application requests, or
-// else the largest among the source topics of the subtopology that writes it. A subtopology that reads only repartition
-// topics waits until one of them is decided.
+// decideRepartition determines the partition count of each repartition topic. It uses the count that the application
+// requests, or else the largest count among the source topics of the subtopology that writes to it. A subtopology that
+// reads only repartition topics is deferred until the count of one of them is known.
 func (a *topologyResolver) decideRepartition() *metadata.Refusal {
 	subs := a.t.subtopologies
 	for i := range subs {
@@ -136,18 +136,17 @@ func (a *topologyResolver) decideRepartition() *metadata.Refusal {
 	undecided := func(topic string) bool { return a.decided[topic] == 0 }
 	undecidedSource := func(r kmsg.TopicInfo) bool { return undecided(r.Topic) }
 	for i := range subs {
-		// No subtopology writes the topic, or only those that read it.
+		// No subtopology writes to the topic, except for those that also read it.
 		if slices.ContainsFunc(subs[i].RepartitionSinkTopics, undecided) ||
 			slices.ContainsFunc(subs[i].RepartitionSourceTopics, undecidedSource) {
 			return metadata.Refuse(kerr.StreamsInvalidTopology,
-				"Subtopology %s has repartition topics whose number of partitions follows from nothing.", subs[i].SubtopologyID)
+				"Cannot determine the partition count of the repartition topics of subtopology %s.", subs[i].SubtopologyID)
 		}
 	}
 	return nil
 }
 
-// largestInput returns the largest number of partitions of the topics that a subtopology reads, as far as it is
-// decided.
+// largestInput returns the largest known partition count among a subtopology's input topics.
 func (a *topologyResolver) largestInput(s *subtopology) int32 {
 	n := int32(0)
 	for _, r := range s.RepartitionSourceTopics {
@@ -159,9 +158,9 @@ func (a *topologyResolver) largestInput(s *subtopology) int32 {
 	return n
 }
 
-// copartition gives topics that are joined with each other the same partition count. Source topics take precedence.
-// Without them, the repartition topics with a fixed count do: all those of the topology, as in Kafka. Otherwise the
-// largest count applies.
+// copartition gives copartitioned topics the same partition count. The count of the source topics takes precedence. If
+// there are none, the repartition topics with a fixed count determine it; as in Kafka, those of the entire topology are
+// considered. Otherwise the largest count applies.
 func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	var fixed []string
 	for i := range a.t.subtopologies {
@@ -204,7 +203,7 @@ func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStat
 	return nil
 }
 
-// sameCount returns how many partitions topics have; false if they don't have the same number.
+// sameCount returns the partition count of the topics, or false if their counts differ.
 func (a *topologyResolver) sameCount(topics []string) (n int32, same bool) {
 	for i, topic := range topics {
 		if has := a.count(topic); i == 0 {
@@ -227,7 +226,7 @@ func (a *topologyResolver) plan() (*plan, *metadata.Refusal) {
 			n = max(n, a.count(topic))
 		}
 		if n == 0 {
-			return nil, metadata.Refuse(kerr.StreamsInvalidTopology, "Subtopology %s reads no topic.", s.SubtopologyID)
+			return nil, metadata.Refuse(kerr.StreamsInvalidTopology, "Subtopology %s has no source topics.", s.SubtopologyID)
 		}
 		p.numTasks[s.SubtopologyID] = n
 		for j := range s.RepartitionSourceTopics {

@@ -4,8 +4,8 @@ import (
 	"maps"
 )
 
-// reconcile returns the member's next step towards its target. has are the tasks that the member reports, if known. ok
-// is false if the member must rejoin.
+// reconcile returns the member's next state on the way to its target assignment. has holds the tasks that the member
+// reports, if known. ok is false if the member must rejoin.
 func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has tasksByRole,
 	known bool) (_ *member, ok bool) {
 	gaveUp := func(d tasksByRole) bool { return known && !has.intersects(d) }
@@ -21,7 +21,7 @@ func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has 
 		}
 		epoch++
 	case unreleasedTasks:
-	default: // a state of a newer version
+	default: // an unknown state, written by a newer version
 		if !known || !has.empty() {
 			return nil, false
 		}
@@ -49,7 +49,7 @@ func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has 
 // step is the difference between a member's assignment and its target.
 type step struct {
 	keep, revoke, add tasksByRole
-	// hasUnreleased is set if the member must wait for tasks that others still have.
+	// hasUnreleased is set if the member must wait for tasks that other members still own.
 	hasUnreleased bool
 }
 
@@ -77,7 +77,7 @@ func (g *Group) step(m *member, target tasksByRole, targetEpoch int32) (s step) 
 			}
 		}
 	}
-	// The member need not give up the state of a task whose role changes.
+	// A member keeps the state of a task whose role changes.
 	s.changeRole(m.assigned[active], active, standby)
 	s.changeRole(m.assigned[standby], standby, warmup)
 	s.changeRole(m.assigned[warmup], warmup, standby)
@@ -91,8 +91,8 @@ func (g *Group) step(m *member, target tasksByRole, targetEpoch int32) (s step) 
 	return s
 }
 
-// changeRole immediately assigns tasks that the member already has in another role. It still has to stop processing an
-// active task.
+// changeRole immediately assigns tasks that the member already has in another role. An active task must still be
+// revoked.
 func (s *step) changeRole(has tasks, from, to role) {
 	for t := range has {
 		if s.add[to].has(t) {
@@ -105,7 +105,7 @@ func (s *step) changeRole(has tasks, from, to role) {
 	}
 }
 
-// promote lets the member keep the state of tasks that are to become active, until they do.
+// promote lets the member keep its standby and warm-up tasks until they are promoted to active.
 func (s *step) promote(has tasksByRole, target tasks, mustRevoke bool) {
 	for _, r := range []role{standby, warmup} {
 		for t := range has[r] {
@@ -116,8 +116,8 @@ func (s *step) promote(has tasksByRole, target tasks, mustRevoke bool) {
 	}
 }
 
-// isUnreleased reports whether a task can't be assigned to a member in a role yet. No other member may have it as an
-// active task (STRM-05), and a process can hold a task's state only once.
+// isUnreleased reports whether a task cannot be assigned to a member in a role yet. An active task must first be
+// released by all other members (STRM-05), and a process can hold only one copy of a task's state.
 func (g *Group) isUnreleased(m *member, r role, t task) bool {
 	for other := range numRoles {
 		n := g.processOwners[processTask{t, other, m.processID}]

@@ -12,13 +12,13 @@ type (
 	// groupValue is StreamsGroupMetadataValue.
 	groupValue struct {
 		epoch int32
-		// topicsHash is a hash of the topics that the application needs.
+		// topicsHash is the metadata hash of the topics that the application requires.
 		topicsHash int64
-		// readyTopology is the epoch of the topology whose topics all exist; -1 if some don't.
+		// readyTopology is the topology epoch for which all topics were validated to exist, or -1.
 		readyTopology int32
-		// settings are those that the last assignment was computed with.
+		// settings are the configs with which the last assignment was computed.
 		settings []pair
-		// storedTopologyEpoch and failed are about Java plugins, which this program doesn't run. They are kept as they are.
+		// These epochs belong to Kafka's Java topology plug-ins, which kbroker doesn't run. They are preserved unchanged.
 		storedTopologyEpoch, failedTopologyEpoch int32
 	}
 	// topologyValue is StreamsGroupTopologyValue.

@@ -5,7 +5,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Replay is part of modern.Group. After compaction the records of a member may come in any order.
+// Replay implements modern.Group. After compaction the records of a member may come in any order.
 func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if value == nil {
 		g.replayTombstone(kind, subkey)
@@ -63,7 +63,7 @@ func (g *Group) replayTombstone(kind int16, subkey string) {
 	}
 }
 
-// addMember is modern.Kind.Enroll.
+// addMember implements modern.Hooks.AddMember.
 func (g *Group) addMember(id string) *member {
 	m := newMember(id)
 	g.bytes += m.size()
@@ -73,7 +73,7 @@ func (g *Group) addMember(id string) *member {
 func (g *Group) replayMember(id string, v memberValue) {
 	m := g.GetOrCreateMember(id)
 	assigned, revoking := m.assigned, m.revoking
-	g.setAssignment(m, tasksByRole{}, tasksByRole{}) // under its previous process ID
+	g.setAssignment(m, tasksByRole{}, tasksByRole{}) // release them under the old process ID
 	g.removeFromCounts(m)
 	m.memberValue = v
 	g.setAssignment(m, assigned, revoking)

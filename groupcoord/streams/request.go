@@ -24,12 +24,12 @@ func checkFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	if r.Topology != nil {
 		for i := range r.Topology.Subtopologies {
 			if len(r.Topology.Subtopologies[i].SourceTopicRegex) > 0 {
-				return "Patterns for source topics aren't supported yet." // not in Kafka either
+				return "Regular expressions for source topics are not supported yet." // nor in Kafka
 			}
 		}
 	}
 	if modern.Blank(r.MemberID) {
-		return "The member id is empty."
+		return "MemberId can't be empty."
 	}
 	if problem := modern.ValidateHeartbeat(r.Group, r.InstanceID, r.RackID, r.MemberEpoch,
 		r.RebalanceTimeoutMillis); problem != "" {
@@ -44,13 +44,13 @@ func checkFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	}
 	switch {
 	case r.MemberEpoch == modern.JoinEpoch && (has > 0 || reports != int(numRoles)):
-		return "A member that joins must report that it has no tasks."
+		return "ActiveTasks, StandbyTasks and WarmupTasks must be empty when (re-)joining."
 	case r.MemberEpoch == modern.JoinEpoch && r.Topology == nil:
-		return "A member that joins must name its topology."
+		return "Topology must be set when (re-)joining."
 	case r.MemberEpoch != modern.JoinEpoch && r.Topology != nil:
-		return "Only a member that joins can name a topology."
+		return "Topology can only be set when (re-)joining."
 	case reports != 0 && reports != int(numRoles):
-		return "A member that reports tasks must report those of all three kinds."
+		return "ActiveTasks, StandbyTasks and WarmupTasks must be all set or all null."
 	}
 	return ""
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// task is the processing of one partition of a subtopology's source topics.
+// task identifies a stream task, which processes one partition of a subtopology's source topics.
 type task struct {
 	subtopology string
 	partition   int32
@@ -86,7 +86,7 @@ func (d tasksByRole) withEpoch(epoch int32) tasksByRole {
 	return d
 }
 
-// taskIDs are the tasks of one subtopology, as records and messages have them.
+// taskIDs are the tasks of one subtopology, in the form used by records and requests.
 type taskIDs struct {
 	subtopology string
 	partitions  []int32
@@ -103,7 +103,7 @@ func (t tasks) bySubtopology() []taskIDs {
 	return groupBySubtopology(all, t)
 }
 
-// groupBySubtopology sorts tasks, and lists them by subtopology. Their epochs are those in since, or 0.
+// groupBySubtopology sorts tasks and groups them by subtopology. Their epochs are taken from since, and default to 0.
 func groupBySubtopology(all []task, since tasks) []taskIDs {
 	slices.SortFunc(all, compareTasks)
 	ids, numbers := []taskIDs{}, make([]int32, 2*len(all))
@@ -119,7 +119,7 @@ func groupBySubtopology(all []task, since tasks) []taskIDs {
 	return ids
 }
 
-// tasksOf returns the tasks that a record lists. Where epochs are missing, the tasks get the given one.
+// tasksOf returns the tasks that a record lists. Tasks without an epoch in the record get the given epoch.
 func tasksOf(ids []taskIDs, epoch int32) tasks {
 	t := tasks{}
 	for _, id := range ids {

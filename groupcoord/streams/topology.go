@@ -19,13 +19,13 @@ type (
 	copartition = kmsg.StreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup
 )
 
-// topology is what an application reads, writes and needs: StreamsGroupTopologyValue.
+// topology describes the topics that an application reads, writes and requires (StreamsGroupTopologyValue).
 type topology struct {
 	epoch          int32
 	subtopologies  []subtopology
 	byID           map[string]*subtopology
 	bySource       map[string]string // the subtopology that reads a topic
-	requiredTopics []string          // all but the repartition topics that it only writes; sorted
+	requiredTopics []string          // sorted; excludes repartition topics that are only written
 }
 
 func newTopology(epoch int32, subs []subtopology) *topology {
@@ -57,7 +57,7 @@ func sourcesOf(s *subtopology) []string {
 	return topics
 }
 
-// equal reports whether two topologies are the same. The order of subtopologies doesn't count.
+// equal reports whether two topologies are the same. The order of subtopologies is ignored.
 func (t *topology) equal(u *topology) bool {
 	sorted := func(t *topology) []byte {
 		subs := slices.Clone(t.subtopologies)
@@ -77,13 +77,13 @@ func checkTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *metadata.Refus
 		return invalid("The topology's epoch %d is negative.", t.Epoch)
 	}
 	if len(t.Subtopologies) > maxSubtopologies {
-		return invalid("The topology has %d subtopologies, at most %d are served.", len(t.Subtopologies), maxSubtopologies)
+		return invalid("The topology has %d subtopologies; the limit is %d.", len(t.Subtopologies), maxSubtopologies)
 	}
 	ids := make(map[string]bool, len(t.Subtopologies))
 	for i := range t.Subtopologies {
 		s := &t.Subtopologies[i]
 		if ids[s.SubtopologyID] {
-			return invalid("Two subtopologies have the id %s.", s.SubtopologyID)
+			return invalid("Duplicate subtopology ID %s.", s.SubtopologyID)
 		}
 		ids[s.SubtopologyID] = true
 		if problem := checkSubtopology(s); problem != "" {
@@ -93,7 +93,7 @@ func checkTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *metadata.Refus
 	return nil
 }
 
-// checkSubtopology returns what is wrong with a subtopology regardless of the existing topics, or "".
+// checkSubtopology returns why a subtopology is invalid regardless of the existing topics, or "" if it is valid.
 func checkSubtopology(s *subtopology) string {
 	topics := slices.Concat(sourcesOf(s), s.RepartitionSinkTopics)
 	for _, c := range s.StateChangelogTopics {

@@ -70,7 +70,7 @@ func TestLogins_a_JAAS_file_that_is_of_no_use(t *testing.T) {
 		args             []string
 	}{
 		{"isn't there", "", "jaas.conf: no such file", nil},
-		{"can't be read", users, "jaas.conf: section KafkaServer: its closing brace", nil},
+		{"can't be read", users, "jaas.conf: section KafkaServer: the closing brace", nil},
 		{"has no section for brokers", strings.Replace(users, "Server", "Client", 1) + ";",
 			"jaas.conf: no section KafkaServer or a.KafkaServer defines PLAIN users",
 			[]string{"--set=sasl.enabled.mechanisms=PLAIN"}},

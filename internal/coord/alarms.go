@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// Alarms are functions that are called later. The zero value is ready for use.
+// Alarms is a set of scheduled callbacks. The zero value is ready to use.
 type Alarms struct {
 	mu     sync.Mutex
 	closed bool
 	calls  map[*Alarm]func(closed bool)
 }
 
-// After calls f exactly once, with no lock held: after d in real time, or when Close is called. closed reports which.
+// After calls f exactly once, with no lock held: after d has elapsed in real time, or on Close if that comes first. The
+// closed argument is true in the latter case.
 func (a *Alarms) After(h Host, d time.Duration, f func(closed bool)) {
 	a.mu.Lock()
 	if a.closed {
@@ -37,7 +38,7 @@ func (a *Alarms) After(h Host, d time.Duration, f func(closed bool)) {
 	a.calls[alarm] = f
 }
 
-// Close calls the functions that are left.
+// Close runs all callbacks that have not fired yet.
 func (a *Alarms) Close() {
 	a.mu.Lock()
 	a.closed = true

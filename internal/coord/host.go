@@ -7,30 +7,30 @@ import (
 	"github.com/kbroker/kbroker/internal/base/clock"
 )
 
-// Host provides the time, timers and goroutines of a coordinator's shell. The zero value uses the process's own. A
-// simulation, which moves time by hand and has one goroutine, must set all functions.
+// Host provides a coordinator with clocks, timers and goroutines. The zero value uses the system clock and real
+// goroutines. A simulation, which controls time and runs on a single goroutine, must set all functions.
 type Host struct {
-	// NowMillis is a monotonic clock. WallMillis is the time of day. Both can be moved by Clock.
+	// NowMillis is a monotonic clock and WallMillis is the wall clock. Tests can advance both through Clock.
 	NowMillis, WallMillis func() int64
 	// AfterFunc calls f once after d, on the clock of NowMillis.
 	AfterFunc func(d time.Duration, f func()) Alarm
-	// RealMillis and AfterReal are a monotonic clock that tests cannot move. Waits for responses, commits and retries use
-	// it.
+	// RealMillis and AfterReal use a monotonic clock that tests cannot advance. It is used for response and commit
+	// timeouts and for retries.
 	RealMillis func() int64
 	AfterReal  func(d time.Duration, f func()) Alarm
 	// Go runs f in a goroutine that group waits for. A simulation runs f immediately.
 	Go func(group *sync.WaitGroup, f func())
-	// Clock waits for what became due, and counts it; nil if the time is never moved.
+	// Clock is the test clock, which waits for and counts time-triggered work. It is nil if time cannot be controlled.
 	Clock *clock.Clock
 }
 
-// Alarm is one call of Host.AfterFunc. *time.Timer implements it.
+// Alarm is a timer returned by Host.AfterFunc. *time.Timer implements it.
 type Alarm interface {
 	Stop() bool
 	Reset(d time.Duration) bool
 }
 
-// OrProcess returns h, or the process's own host if h is the zero value.
+// OrProcess returns h, or the default host if h is the zero value.
 func (h Host) OrProcess() Host {
 	if h.Go != nil {
 		return h
@@ -40,7 +40,7 @@ func (h Host) OrProcess() Host {
 	return h
 }
 
-// HostOf returns the process's own host with a clock that can be moved.
+// HostOf returns the default host, with c as its controllable clock.
 func HostOf(c *clock.Clock) Host {
 	h := defaultHost()
 	h.NowMillis, h.WallMillis, h.Clock = c.ElapsedMillis, c.NowMillis, c
@@ -48,8 +48,8 @@ func HostOf(c *clock.Clock) Host {
 	return h
 }
 
-// alarm rings when NowMillis gets to its time, not up to a millisecond later: who moves the clock by a session's
-// timeout expects it to end.
+// alarm fires exactly when NowMillis reaches its deadline, rather than up to a millisecond later. A test that advances
+// the clock by a session timeout expects the session to have expired.
 type alarm struct {
 	clock *clock.Clock
 	*clock.Timer
@@ -57,7 +57,7 @@ type alarm struct {
 
 func (a alarm) Reset(d time.Duration) bool { return a.Timer.Reset(d - subMillis(a.clock)) }
 
-// subMillis is the part of the clock's time that NowMillis omits.
+// subMillis returns the sub-millisecond part of the clock's time, which NowMillis truncates.
 func subMillis(c *clock.Clock) time.Duration { return c.Elapsed() % time.Millisecond }
 
 func defaultHost() Host {
@@ -68,7 +68,7 @@ func defaultHost() Host {
 		Go: func(group *sync.WaitGroup, f func()) { group.Go(f) }}
 }
 
-// Hold reports that work has started that may belong to something that became due.
+// Hold registers work that a timer may have triggered, so that advancing the test clock waits for it.
 func (h *Host) Hold() clock.Hold {
 	if h.Clock == nil {
 		return clock.Hold{}
@@ -76,7 +76,7 @@ func (h *Host) Hold() clock.Hold {
 	return h.Clock.Hold()
 }
 
-// Note counts what time has brought about.
+// RecordDue reports time-triggered events to the test clock.
 func (h *Host) Note(d clock.Due) {
 	if h.Clock != nil {
 		h.Clock.Note(d)

@@ -4,26 +4,27 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Topic is the internal topic that holds a coordinator's shards, as one broker sees it.
+// Topic is one broker's view of the internal topic that stores a coordinator's state.
 type Topic struct {
 	Name string
-	// NodeID is this broker.
+	// NodeID is the ID of this broker.
 	NodeID int32
 	// Partition returns a partition that this broker hosts.
 	Partition func(partition int32) (Partition, error)
 	// MaxBatchBytes returns the topic's current max.message.bytes.
 	MaxBatchBytes func() int
-	// Failed is called for a partition that this broker leads but can't load. Its requests get NOT_COORDINATOR.
+	// Failed is called for a partition that this broker leads but can't load. Requests for it fail with NOT_COORDINATOR.
 	Failed func(partition int32, err error)
 }
 
-// Follow applies a metadata change to a runtime's shards. It loads a partition that this broker leads now, under its
-// leader epoch. It immediately unloads a shard that this broker led under another epoch or no longer leads.
+// ApplyDelta applies a metadata delta to a runtime's shards. It loads each partition that this broker now leads, under
+// its leader epoch. It immediately unloads each shard that was loaded under a different epoch or that this broker no
+// longer leads.
 //
-// Follow compares the change with the shards that the runtime has, not with the previous state that the change names.
-// So merged changes have the same result as single ones. Calls must not overlap, and must be made in the order of the
-// changes. newInCluster reports that a partition that is new in this change is new in the cluster. When a broker
-// starts, the partition's log may already have records from an earlier run.
+// The delta is compared with the runtime's current shards, not with the previous metadata image, so applying merged
+// deltas has the same result as applying them one by one. Calls must be serialized and in metadata order. newInCluster
+// is true if a partition that is new in this delta was just created in the cluster. That does not hold at broker
+// startup, when the partition's log may have records from an earlier run.
 func Follow[M Machine](r *Runtime[M], t *Topic, d metadata.Delta, newInCluster bool) {
 	for _, topic := range d.DeletedTopics {
 		if topic.Name != t.Name {

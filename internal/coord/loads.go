@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	// parallelOpens is how many logs may be opened at the same time to be loaded. After a crash, that includes their
+	// parallelOpens limits how many logs are opened concurrently for loading. After a crash, opening includes log
 	// recovery.
 	parallelOpens = 8
-	// parallelLongLoads is how many shards with more than shortLogBytes may load at the same time, in addition to
-	// Config.ParallelLoads others.
+	// parallelLongLoads limits the concurrent loads of logs larger than shortLogBytes. These do not count towards
+	// Config.ParallelLoads.
 	parallelLongLoads = 2
-	// shortLogBytes is the size of a log that loads within a tenth of a second.
+	// shortLogBytes is the largest log that is expected to load within 100 ms.
 	shortLogBytes = 16 << 20
 )
 
-// loadQueues decide when shards load, so that most groups needn't wait for the few shards that take seconds: these have
-// their own queue, ordered by log length.
+// loadQueues schedules shard loads. Large logs have a separate queue, ordered by size, so that most groups do not have
+// to wait for the few shards that take seconds to load.
 type loadQueues struct {
 	openings, short chan struct{}
 	long            longLoadQueue
@@ -29,8 +29,8 @@ func newLoadQueues(parallel int) *loadQueues {
 		long: longLoadQueue{free: parallelLongLoads}}
 }
 
-// acquire opens a log and waits until it may be loaded. The caller then calls leave. If over is closed first, leave is
-// nil. isLong is called before the wait for a long load.
+// acquire opens a log and waits until it may be loaded. The caller must call release after the load. release is nil if
+// canceled is closed first. For a large log, isLong is called before waiting.
 func (l *loadQueues) acquire(log Log, canceled <-chan struct{}, isLong func()) (release func()) {
 	if !acquireSlot(l.openings, canceled) {
 		return nil
@@ -47,7 +47,8 @@ func (l *loadQueues) acquire(log Log, canceled <-chan struct{}, isLong func()) (
 	return func() { <-l.short }
 }
 
-// openedSize opens a log and returns its size in bytes. If the log can't be opened, that is 0; the load finds out why.
+// openedSize opens a log and returns its size in bytes. If the log can't be opened, it returns 0 and leaves it to the
+// load to report the error.
 func openedSize(log Log) int64 {
 	if l, ok := log.(interface{ Size() int64 }); ok {
 		return l.Size()
@@ -64,11 +65,11 @@ func acquireSlot(slots chan struct{}, canceled <-chan struct{}) bool {
 	}
 }
 
-// longLoadQueue lets a few loads of long logs run at a time, the shortest first.
+// longLoadQueue limits the concurrent loads of large logs, and runs the smallest first.
 type longLoadQueue struct {
 	mu      sync.Mutex
 	free    int
-	waiting []*longLoad // by size
+	waiting []*longLoad // sorted by size
 }
 
 type longLoad struct {
@@ -79,7 +80,7 @@ type longLoad struct {
 func (l *longLoadQueue) acquire(bytes int64, canceled <-chan struct{}) (release func()) {
 	load := &longLoad{bytes: bytes, ready: make(chan struct{})}
 	l.mu.Lock()
-	// Behind those of the same size.
+	// Insert after loads of the same size.
 	at, _ := slices.BinarySearchFunc(l.waiting, bytes+1, func(w *longLoad, n int64) int { return cmp.Compare(w.bytes, n) })
 	l.waiting = slices.Insert(l.waiting, at, load)
 	l.startWaiting()
@@ -93,7 +94,7 @@ func (l *longLoadQueue) acquire(bytes int64, canceled <-chan struct{}) (release 
 	defer l.mu.Unlock()
 	if i := slices.Index(l.waiting, load); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
-	} else { // it has reached the front of the queue meanwhile
+	} else { // it was granted a slot in the meantime
 		l.free++
 		l.startWaiting()
 	}
@@ -107,7 +108,7 @@ func (l *longLoadQueue) release() {
 	l.startWaiting()
 }
 
-// startWaiting starts the first waiting loads, up to the limit. l.mu is held.
+// startWaiting starts the first waiting loads, up to the limit. The caller holds l.mu.
 func (l *longLoadQueue) startWaiting() {
 	for l.free > 0 && len(l.waiting) > 0 {
 		close(l.waiting[0].ready)

@@ -45,14 +45,15 @@ func (l *partitionLog) LogEndOffset() (int64, error) {
 
 // Size opens the log and returns its size in bytes, or 0 if it can't be opened.
 func (l *partitionLog) Size() int64 {
-	if _, _, err := l.p.LogRange(); err != nil { // waits for a recovery, which p.Size doesn't always do
+	if _, _, err := l.p.LogRange(); err != nil { // waits for log recovery, unlike p.Size
 		return 0
 	}
 	return l.p.Size()
 }
 
-// HighWatermark returns 0 if this broker no longer leads under the epoch: the high watermark of a later epoch doesn't
-// show which of this epoch's records are committed. It never syncs: what waits for a commit calls AwaitCommitted.
+// HighWatermark returns 0 if this broker is no longer the leader in this epoch, because the high watermark of a later
+// epoch does not show which of this epoch's records are committed. It never triggers an fsync; callers that wait for a
+// commit use AwaitCommitted.
 func (l *partitionLog) HighWatermark() int64 {
 	_, highWatermark, _ := l.p.Marks()
 	if l.Leads() != nil { // checked after the read, so that the high watermark is from this epoch

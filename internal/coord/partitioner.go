@@ -20,7 +20,7 @@ func JavaHash(s string) int32 {
 func PartitionFor(key string, n int32) int32 {
 	h := JavaHash(key)
 	switch {
-	case h == -1<<31: // this number has no positive counterpart
+	case h == -1<<31: // math.MinInt32 has no absolute value
 		return 0
 	case h < 0:
 		h = -h

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ResponseCode returns the error code that tells clients why a coordinator's write failed. They then retry, with this
-// coordinator or with the one that has replaced it (Kafka's CoordinatorRuntime and TransactionStateManager).
+// ResponseCode maps the error of a coordinator write to the error code for the client, which then retries on this
+// coordinator or its successor (see Kafka's CoordinatorRuntime and TransactionStateManager).
 func ResponseCode(err error) int16 {
 	if err == nil {
 		return 0
@@ -30,7 +30,7 @@ func ResponseCode(err error) int16 {
 		return kerr.NotCoordinator.Code
 	case errors.Is(err, storage.ErrTooManyProducers):
 		return kerr.PolicyViolation.Code
-	default: // also ErrTooLarge, as in Kafka
+	default: // includes ErrTooLarge, as in Kafka
 		return kerr.UnknownServerError.Code
 	}
 }

@@ -15,7 +15,7 @@ import (
 // Config configures a Runtime.
 type Config struct {
 	Logger *slog.Logger
-	// Host defaults to the process's own.
+	// Host defaults to the system clock and real goroutines.
 	Host Host
 	// CommitTimeout is how long a write may wait for its commit.
 	CommitTimeout time.Duration
@@ -23,23 +23,23 @@ type Config struct {
 	Codec batch.Codec
 	// Loaded is called, with no lock held, after a partition's log is replayed and its shard is active. May be nil.
 	Loaded func(partition int32)
-	// ParallelLoads is how many shards with short logs may load at the same time; 0 means defaultParallelLoads.
+	// ParallelLoads limits the concurrent loads of small logs; 0 means defaultParallelLoads.
 	ParallelLoads int
 }
 
 const (
 	defaultParallelLoads = 4
-	// loadWaitTimeout is how long requests wait for a load, counted from when the partition was taken over. After that
-	// they get a retriable error. Most loads finish before a client would retry.
+	// loadWaitTimeout is how long requests wait for a load, measured from when this broker became the leader. After that
+	// they fail with a retriable error. Most loads finish sooner than a client would retry.
 	loadWaitTimeout = 200 * time.Millisecond
-	// noSpaceLoadRetry is the wait before a load is retried that had no memory or disk space to open the log. Such a
-	// retry costs nothing.
+	// noSpaceLoadRetry is the backoff after a load could not open the log for lack of memory or disk space. Such retries
+	// are cheap.
 	noSpaceLoadRetry = time.Second
-	// failedLoadRetry is the wait before a load is retried that failed for any other reason.
+	// failedLoadRetry is the backoff after a load failed for any other reason.
 	failedLoadRetry = time.Minute
 	// loadReadBytes is how much of a log a load reads at a time.
 	loadReadBytes = 1 << 20
-	// maxDecompressedBytes limits one compressed batch of an internal topic.
+	// maxDecompressedBytes limits the decompressed size of one batch of an internal topic.
 	maxDecompressedBytes = 64 << 20
 )
 
@@ -49,7 +49,7 @@ type Runtime[M Machine] struct {
 	newMachine func(partition, leaderEpoch int32) M
 	loadQueues *loadQueues
 	loads      sync.WaitGroup
-	shortLoads sync.WaitGroup // loads that aren't known to be long
+	shortLoads sync.WaitGroup // loads not known to have a large log
 	watchers   watchers
 	unloading  atomic.Pointer[func(partition, leaderEpoch int32, m M)]
 
@@ -75,17 +75,17 @@ func (r *Runtime[M]) output() *Output {
 	return &Output{Now: h.NowMillis(), Wall: h.WallMillis(), Real: h.RealMillis()}
 }
 
-// LoadEmpty takes over a partition that was just created. It reads nothing, and the shard is active when it returns. An
-// earlier shard of the partition is unloaded.
+// LoadEmpty creates the shard of a newly created partition without reading its log. The shard is active on return. Any
+// previous shard of the partition is unloaded.
 func (r *Runtime[M]) LoadEmpty(partition, leaderEpoch int32, log Log) {
 	if s := r.add(partition, leaderEpoch, log); s != nil {
 		s.activate(r.newMachine(partition, leaderEpoch), -1)
 	}
 }
 
-// Load takes over a partition under a leader epoch. It replays the log in the background, when it reaches the front of
-// the queue or a request arrives for the partition. An earlier shard of the partition is unloaded, even while it loads;
-// the new shard uses nothing of it.
+// Load creates the shard of a partition for a leader epoch. The log is replayed in the background, once the load
+// reaches the front of the queue or a request arrives for the partition. Any previous shard of the partition is
+// unloaded, even if it is still loading, and none of its state is reused.
 func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 	s := r.add(partition, leaderEpoch, log)
 	if s == nil {
@@ -97,7 +97,7 @@ func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 		defer counted()
 		release := r.loadQueues.acquire(log, s.loaded, counted)
 		if release == nil {
-			return // a request has loaded it already, or it was unloaded
+			return // already loaded by a request, or unloaded
 		}
 		defer release()
 		s.load()
@@ -105,7 +105,7 @@ func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 	})
 }
 
-// loadNow starts a load without waiting for its turn.
+// loadNow starts a load immediately, bypassing the queue.
 func (r *Runtime[M]) loadNow(s *shard[M]) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -132,7 +132,7 @@ func (r *Runtime[M]) add(partition, leaderEpoch int32, log Log) *shard[M] {
 	return s
 }
 
-// Unload gives a partition up. Parked requests and later operations fail with ErrNotCoordinator.
+// Unload unloads a partition's shard. Delayed requests and later operations fail with ErrNotCoordinator.
 func (r *Runtime[M]) Unload(partition int32) {
 	r.mu.Lock()
 	s := r.shards[partition]
@@ -143,7 +143,7 @@ func (r *Runtime[M]) Unload(partition int32) {
 	}
 }
 
-// Close unloads everything and waits for loads to end. Nothing can be loaded afterwards.
+// Close unloads all shards and waits for running loads to finish. Nothing can be loaded afterwards.
 func (r *Runtime[M]) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -156,7 +156,7 @@ func (r *Runtime[M]) Close() {
 	r.loads.Wait()
 }
 
-// AwaitLoads waits until no load is running, except for long ones: groups of other shards needn't wait for them.
+// AwaitLoads waits for all running loads except those of large logs, which must not delay groups on other shards.
 func (r *Runtime[M]) AwaitLoads() { r.shortLoads.Wait() }
 
 // Partitions lists the partitions that have a shard, including loading ones, in order.
@@ -177,8 +177,8 @@ func (r *Runtime[M]) LeaderEpoch(partition int32) (epoch int32, ok bool) {
 	return s.leaderEpoch, true
 }
 
-// DoLoaded runs an operation of the broker itself, not of a client. It doesn't wait for a load, and also runs while
-// this broker isn't sure that it still leads.
+// DoLoaded runs an internal operation, as opposed to a client request. It does not wait for a load, and it runs even if
+// this broker cannot confirm that it is still the leader.
 func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error {
 	r.mu.RLock()
 	s := r.shards[partition]
@@ -189,9 +189,9 @@ func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error 
 	return s.do(op, false)
 }
 
-// Do runs a client's request on a shard. If this broker may no longer lead the partition, Do returns ErrNotCoordinator
-// without running it: another broker may coordinate the shard by now, and know more. While the shard loads, Do waits
-// until loadWaitTimeout after the load was requested, then returns ErrLoading.
+// Do runs a client request on a shard. If this broker may have lost the partition's leadership, Do returns
+// ErrNotCoordinator without running op, because another coordinator may have newer state. If the shard is loading, Do
+// waits until loadWaitTimeout after the load was requested, then returns ErrLoading.
 func (r *Runtime[M]) Do(partition int32, op func(m M, out *Output)) error {
 	r.mu.RLock()
 	s := r.shards[partition]

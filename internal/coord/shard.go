@@ -23,7 +23,7 @@ const (
 	unloaded
 )
 
-// shard is one machine and its log. Its state goes from loading to active to unloaded, never back.
+// shard is a state machine together with its log. Its state only moves forward: loading, active, unloaded.
 type shard[M Machine] struct {
 	runtime     *Runtime[M]
 	partition   int32
@@ -31,16 +31,16 @@ type shard[M Machine] struct {
 	log         Log
 
 	loadRequestedAt int64 // when Load or LoadEmpty was called, in the host's real time
-	// claimed reports that a goroutine runs the load, or is about to.
+	// claimed is set once a goroutine has taken on the load.
 	claimed atomic.Bool
-	// loaded is closed when the first load has ended, successfully or not, or the shard is unloaded.
+	// loaded is closed when the first load has finished, successfully or not, or the shard is unloaded.
 	loaded      chan struct{}
 	closeLoaded sync.Once
-	hold        clock.Hold // until loaded is closed: timers restored from the log may be due
+	hold        clock.Hold // held until loaded is closed; restored timers may have expired
 
-	// unloading is set by unload before it takes mu, so that a running load ends soon.
+	// unloading is set by unload before it acquires mu, so that a running load stops early.
 	unloading atomic.Bool
-	// commitSignaled reports that a commit was reported while mu was held. The holder of mu then checks for committed
+	// commitSignaled is set if a commit notification arrived while mu was held. The holder of mu then checks for committed
 	// writes.
 	commitSignaled atomic.Bool
 
@@ -49,18 +49,18 @@ type shard[M Machine] struct {
 	machine M
 	// lastOffset is the log's last offset, known from the load and the shard's own appends; -1 if the log is empty.
 	lastOffset int64
-	pending    []*pendingWrite // in the order of their offsets
-	// deadline and patience fire for the machine's timers, and patience for the pending writes, too.
+	pending    []*pendingWrite // in offset order
+	// deadline and realDeadline fire for the state machine's timers. realDeadline also times out pending writes.
 	deadline, realDeadline shardTimer
 }
 
 // shardTimer is a timer of a shard.
 type shardTimer struct {
 	alarm Alarm
-	at    int64 // when it rings; MaxInt64: never
+	at    int64 // when it fires; MaxInt64 means never
 }
 
-// set schedules the timer. If it would ring earlier, it stays as it is and rings once for nothing.
+// set schedules the timer. If the timer is already set for an earlier time, it is left alone and fires once spuriously.
 func (b *shardTimer) set(after func(time.Duration, func()) Alarm, now, at int64, fire func()) {
 	if at >= b.at {
 		return
@@ -80,14 +80,14 @@ func (b *shardTimer) stop() {
 	}
 }
 
-// pendingWrite is a write that is in the log and waits for its commit.
+// pendingWrite is a write that has been appended but is not committed yet.
 type pendingWrite struct {
 	offset     int64
 	deadline   int64 // Output.Real
 	done       func(*Output, error)
 	cancelWait func()
 	failure    atomic.Pointer[error]
-	hold       clock.Hold // until done's replies are delivered
+	hold       clock.Hold // held until the responses from done are delivered
 }
 
 func (p *pendingWrite) complete(out *Output, err error) {
@@ -120,7 +120,7 @@ func (s *shard[M]) do(op func(M, *Output), fromClient bool) error {
 	out := s.runtime.output()
 	panics := true
 	defer func() {
-		if panics { // it costs the client its connection, and mustn't cost the others the shard
+		if panics { // a panic closes this client's connection; the shard must stay usable
 			s.mu.Unlock()
 		}
 	}()
@@ -147,7 +147,7 @@ func (s *shard[M]) awaitLoad() {
 	}
 }
 
-// finish executes an operation's output, releases the mutex and delivers the replies.
+// finish applies an operation's writes, releases the mutex and delivers the responses.
 func (s *shard[M]) finish(out *Output) {
 	wrote := false
 	func() {
@@ -191,7 +191,7 @@ func (s *shard[M]) write(w *Write, out *Output) {
 		return
 	}
 	highWatermark := s.log.HighWatermark()
-	if err := s.log.Leads(); err != nil { // another leader may have written meanwhile
+	if err := s.log.Leads(); err != nil { // another leader may have appended in the meantime
 		w.Done(out, err)
 		return
 	}
@@ -215,7 +215,7 @@ func (s *shard[M]) write(w *Write, out *Output) {
 	s.pending = append(s.pending, p)
 }
 
-// append writes the records of w, in as few batches as possible, and has the machine replay them.
+// append writes the records of w, in as few batches as possible, and replays them into the state machine.
 func (s *shard[M]) append(w *Write, out *Output) error {
 	if w.Marker != nil {
 		return s.appendMarker(w.Marker, out)
@@ -266,7 +266,7 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 	return nil
 }
 
-// appendMarker writes the marker that ends a transaction, and has the machine apply it.
+// appendMarker writes the marker that ends a transaction, and applies it to the state machine.
 func (s *shard[M]) appendMarker(m *Marker, out *Output) error {
 	kind := batch.ControlAbort
 	if m.Commit {
@@ -288,8 +288,8 @@ func recordSize(r Record) int {
 	return len(r.Key) + len(r.Value) + overhead
 }
 
-// onCommit completes the writes that are committed by now. An append can move the high watermark, so the caller may
-// itself hold the mutex. Then finish calls committed again after it has released the mutex.
+// onCommit completes the writes that have been committed. An append can advance the high watermark, so the calling
+// goroutine may already hold the mutex. In that case, finish calls onCommit again after releasing it.
 func (s *shard[M]) onCommit() {
 	s.commitSignaled.Store(true)
 	for s.commitSignaled.Load() && s.mu.TryLock() {
@@ -314,8 +314,8 @@ func (s *shard[M]) completePending(out *Output) {
 		return
 	}
 	highWatermark := s.log.HighWatermark()
-	// The high watermark counts only if it was reached under the shard's epoch: in a later epoch, other records may be at
-	// these offsets.
+	// The high watermark is valid only if it was reached in the shard's leader epoch. In a later epoch, these offsets may
+	// hold different records.
 	notLeader := s.log.Leads()
 	kept := s.pending[:0]
 	var ready []*pendingWrite
@@ -343,7 +343,7 @@ func (s *shard[M]) completePending(out *Output) {
 	}
 }
 
-// armTimers sets the bells for the earliest deadlines.
+// armTimers schedules the shard's timers for the earliest deadlines.
 func (s *shard[M]) armTimers(out *Output) {
 	if s.state != active {
 		return
@@ -396,7 +396,7 @@ func (s *shard[M]) unload() {
 		(*inspect)(s.partition, s.leaderEpoch, s.machine)
 	}
 	s.machine.Unloaded(out)
-	// Nothing is written any more. Fail the machine's remaining writes.
+	// Nothing can be written any more, so fail the state machine's remaining writes.
 	for writes := out.Writes(); len(writes) > 0; writes = out.Writes() {
 		for _, w := range writes {
 			if w.Done != nil {
@@ -456,13 +456,14 @@ func (s *shard[M]) load() {
 	}
 }
 
-// retryLoad retries a failed load after a while: no other broker coordinates the partition while this one leads it.
+// retryLoad retries a failed load after a backoff. No other broker can coordinate the partition while this one leads
+// it.
 func (s *shard[M]) retryLoad(err error) {
 	if s.unloading.Load() {
 		return
 	}
 	wait := failedLoadRetry
-	// The partition reports a shortage of disk space or memory itself.
+	// The partition already logs that it is out of disk space or memory.
 	if errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrMemoryBudget) {
 		wait = noSpaceLoadRetry
 	} else if s.log.Leads() == nil {
@@ -504,7 +505,7 @@ func (s *shard[M]) replayAll(m M) (records int, end int64, err error) {
 				return records, end, fmt.Errorf("batch at offset %d: %w", offset, err)
 			}
 			if h.Size() > len(b) {
-				return records, end, fmt.Errorf("batch at offset %d: %d bytes of %d", offset, len(b), h.Size())
+				return records, end, fmt.Errorf("batch at offset %d is truncated: got %d of %d bytes", offset, len(b), h.Size())
 			}
 			n, err := replayBatch(m, b[:h.Size()], h, offset)
 			records += n

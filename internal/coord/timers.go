@@ -2,13 +2,13 @@ package coord
 
 import "github.com/kbroker/kbroker/internal/base/timeheap"
 
-// Timer is one deadline of a machine. Every heartbeat moves one to a later time. That costs nothing: the timer keeps
-// its place in the heap, and is moved when it reaches the top.
+// Timer is one deadline of a state machine. Every heartbeat postpones a timer, so postponing is O(1): the timer keeps
+// its position in the heap, and is reinserted only when it reaches the top.
 type Timer struct {
 	at int64 // Output.Now or Output.Real at which it fires
-	// entry has its place in the heap, which is never later than at.
+	// entry is the timer's heap entry. Its time is never later than at.
 	entry timeheap.Entry[*Timer]
-	in    *timerHeap // the heap that it is in, or was in last
+	in    *timerHeap // the heap that contains, or last contained, the timer
 	fire  func(out *Output)
 }
 
@@ -21,20 +21,21 @@ func NewTimer(fire func(out *Output)) *Timer {
 	return t
 }
 
-// Pending reports that the timer is set and hasn't fired.
+// Pending reports whether the timer is set and hasn't fired.
 func (t *Timer) Pending() bool { return t != nil && t.entry.Queued() }
 
-// Timers are the deadlines of a machine. Timers that are due at the same time fire in the order in which they were set.
+// Timers holds the deadlines of a state machine. Timers with the same deadline fire in the order in which they were
+// set.
 type Timers struct {
 	deadlines timerHeap // by Output.Now
 	waits     timerHeap // by Output.Real
 	seq       uint64
 }
 
-// Set makes x fire when Output.Now reaches at, instead of at its earlier time.
+// Set schedules x to fire when Output.Now reaches at, replacing any previous deadline.
 func (t *Timers) Set(x *Timer, at int64) { t.set(&t.deadlines, x, at) }
 
-// SetReal makes x fire when Output.Real reaches at, instead of at its earlier time.
+// SetReal schedules x to fire when Output.Real reaches at, replacing any previous deadline.
 func (t *Timers) SetReal(x *Timer, at int64) { t.set(&t.waits, x, at) }
 
 func (t *Timers) set(h *timerHeap, x *Timer, at int64) {
@@ -61,7 +62,7 @@ func (t *Timers) Cancel(x *Timer) {
 	}
 }
 
-// Earliest returns an Output.Now before which no timer is due; false if none is set.
+// Earliest returns a lower bound, in terms of Output.Now, for the next deadline. It returns false if no timer is set.
 func (t *Timers) Earliest() (int64, bool) { return earliest(t.deadlines) }
 
 // EarliestReal is Earliest for Output.Real.
@@ -74,7 +75,7 @@ func earliest(h timerHeap) (int64, bool) {
 	return 0, false
 }
 
-// Tick fires the timers that are due.
+// Tick fires the timers that have expired.
 func (t *Timers) Tick(out *Output) {
 	fireDue(&t.deadlines, out, out.Now)
 	fireDue(&t.waits, out, out.Real)

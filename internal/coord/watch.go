@@ -7,8 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// watchers are notified when shards may have changed. While there are none, that costs one atomic load for each
-// operation.
+// watchers are notified when shards may have changed. Without watchers, the overhead is one atomic load per operation.
 type watchers struct {
 	mu  sync.Mutex // held to replace the list
 	all atomic.Pointer[[]*func(wrote bool)]
@@ -37,8 +36,9 @@ func (w *watchers) replace(next func(all []*func(bool)) []*func(bool)) {
 	w.all.Store(&all)
 }
 
-// Watch calls changed after every operation on a shard, when its replies are delivered, until stop is called. wrote
-// reports that the operation wrote records. No lock is held; changed must be quick, and there are needless calls.
+// Watch calls changed after every operation on a shard, once its responses are delivered, until stop is called. wrote
+// is true if the operation wrote records. changed is called with no lock held, must return quickly, and must tolerate
+// spurious calls.
 func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 	r.watchers.replace(func(all []*func(bool)) []*func(bool) { return append(all, &changed) })
 	return func() {
@@ -48,8 +48,8 @@ func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 	}
 }
 
-// Look lets a watcher see a shard's machine, which it must not change. Watchers aren't notified. Errors:
-// ErrNotCoordinator, ErrLoading.
+// Inspect gives the caller read-only access to a shard's state machine, without notifying watchers. It fails with
+// ErrNotCoordinator or ErrLoading.
 func (r *Runtime[M]) Look(partition int32, inspect func(m M)) error {
 	r.mu.RLock()
 	s := r.shards[partition]
@@ -60,7 +60,7 @@ func (r *Runtime[M]) Look(partition int32, inspect func(m M)) error {
 	s.mu.Lock()
 	defer func() {
 		s.mu.Unlock()
-		if s.commitSignaled.Load() { // a commit was reported meanwhile
+		if s.commitSignaled.Load() { // a commit notification arrived in the meantime
 			s.onCommit()
 		}
 	}()
@@ -74,8 +74,8 @@ func (r *Runtime[M]) Look(partition int32, inspect func(m M)) error {
 	return nil
 }
 
-// OnUnload calls look with the machine of each loaded shard that is unloaded, as it is after its last response. It
-// replaces an earlier function. The shard's lock is held, so look must not call the Runtime.
+// OnUnload registers a callback that receives the final state machine of each active shard that is unloaded. It
+// replaces any previous callback. The shard's lock is held during the call, so the callback must not call the Runtime.
 func (r *Runtime[M]) OnUnload(inspect func(partition, leaderEpoch int32, m M)) {
 	r.unloading.Store(&inspect)
 }

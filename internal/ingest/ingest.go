@@ -1,7 +1,8 @@
-// Package ingest is the one path by which a client's records enter a topic, whether they arrive in a Produce request,
-// through the control API or as a change to the schema registry. It applies the rules that depend on the topic:
-// internal topics are closed to clients, and topics can require registered schemas. The rules for the batch itself
-// (format, size, timestamps, sequence numbers) belong to the log, and those for leadership to the partition.
+// Package ingest is the single path by which a client's records enter a topic, whether they arrive in a Produce
+// request, through the control API or as a change to the schema registry. It applies the rules that depend on the
+// topic: clients cannot write to internal topics, and topics can require registered schemas. The rules for the batch
+// itself (format, size, timestamps, sequence numbers) are enforced by the log, and leadership is checked by the
+// partition.
 //
 // The package has no state. It reads a topic's settings from the metadata image that it is given.
 package ingest
@@ -84,8 +85,8 @@ type Record struct {
 // Upper bounds for the bytes that a record and a header take in a batch in addition to their keys and values.
 const recordOverhead, headerOverhead = 64, 10
 
-// NextBatch returns a batch with as many of the first records as fit into maxBytes, and their number. It takes at least
-// one record, even if that is too large.
+// NextBatch builds a batch from as many leading records as fit in maxBytes, and returns how many it used. It always
+// uses at least one record, even if that is too large.
 func NextBatch(records []Record, maxBytes int) (b batch.Batch, n int, err error) {
 	builder := batch.NewBuilder()
 	for _, r := range records {

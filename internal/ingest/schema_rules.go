@@ -17,7 +17,7 @@ const (
 	TopicRecordName                 // TOPIC-NAME
 )
 
-// SchemaRule is what a topic requires of its keys, or of its values. Null always passes.
+// SchemaRule is a topic's schema validation rule for its keys or its values. Null always passes.
 type SchemaRule struct {
 	// ID requires the ID of a schema that is registered under the subject. Payload, which implies ID, also requires that
 	// the data decodes with that schema.
@@ -25,13 +25,13 @@ type SchemaRule struct {
 	Strategy    Strategy
 }
 
-// SchemaRules is what a topic requires of its records.
+// SchemaRules holds a topic's schema validation rules.
 type SchemaRules struct{ Key, Value SchemaRule }
 
 // Enabled reports whether the topic validates anything.
 func (r SchemaRules) Enabled() bool { return r.Key.ID || r.Value.ID }
 
-// ruleSettings names the topic settings for keys, or for values.
+// ruleSettings holds the names of the topic configs for either keys or values.
 type ruleSettings struct{ confluent, redpanda, payload, confluentStrategy, redpandaStrategy string }
 
 var (

@@ -12,11 +12,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// TempPrefix starts the name of a file that a Directory is still writing. A process that is killed leaves such files
-// behind. List returns them, so that callers can delete old ones.
+// TempPrefix is the name prefix of files that a Directory is still writing. A killed process leaves such files behind.
+// List returns them, so that callers can delete old ones.
 const TempPrefix = "unfinished-"
 
-// Directory is a Store in a directory, which the first write creates. Only their owner can read the files.
+// Directory is a Store backed by a local directory, which is created on the first write. The files are readable only by
+// their owner.
 type Directory string
 
 func (d Directory) path(name string) string {
@@ -41,7 +42,7 @@ func (d Directory) Create(ctx context.Context, name string, data []byte) error {
 	})
 }
 
-// write writes a temporary file durably, and lets publish give it its final name.
+// write writes a temporary file durably, and calls publish to give it its final name.
 func (d Directory) write(ctx context.Context, name string, data []byte, publish func(temp, final string) error) error {
 	if err := errors.Join(ctx.Err(), CheckName(name)); err != nil {
 		return err
@@ -69,7 +70,7 @@ func (d Directory) write(ctx context.Context, name string, data []byte, publish 
 	return fileError(vfs.OS().SyncDir(dir))
 }
 
-// fileError marks a full disk with ErrNoSpace.
+// fileError wraps a disk-full error with ErrNoSpace.
 func fileError(err error) error {
 	if err != nil && vfs.NoSpace(err) {
 		return fmt.Errorf("%w: %w", ErrNoSpace, err)
@@ -174,7 +175,7 @@ func (d Directory) Delete(ctx context.Context, name string) error {
 	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	// Also if the file was missing: the process that removed it may not have synced yet.
+	// Sync even if the file was missing: the process that removed it may not have synced yet.
 	if err := vfs.OS().SyncDir(filepath.Dir(d.path(name))); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

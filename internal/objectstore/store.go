@@ -1,8 +1,8 @@
 // Package objectstore stores immutable objects in a directory, in memory or in an S3 bucket, behind one interface.
 //
-// All stores guarantee that an object appears whole or not at all, that it is durable when the write returns, and that
-// reads and listings see every write and deletion that has returned. A call that failed may still have taken effect.
-// Stores don't detect corruption at rest, so callers keep checksums of their own.
+// All stores guarantee that an object is written atomically, that it is durable when the write returns, and that reads
+// and listings see every write and deletion that has returned. A call that failed may still have taken effect. Stores
+// don't detect corruption at rest, so callers keep checksums of their own.
 //
 // Package s3store has the store for S3, and storetest a store that injects faults.
 package objectstore
@@ -22,8 +22,8 @@ import (
 type Store interface {
 	// Put stores an object, and replaces an existing one.
 	Put(ctx context.Context, name string, data []byte) error
-	// Create is like Put, but returns ErrExists if an object with other contents has that name. Some S3 servers and
-	// file systems can't guarantee that, so Create guards against accidents and must not be used as a lock.
+	// Create is like Put, but returns ErrExists if an object with that name and different contents exists. Some S3 servers
+	// and file systems can't guarantee that, so Create guards against accidents and must not be used as a lock.
 	Create(ctx context.Context, name string, data []byte) error
 	// Get returns an object. It returns ErrTooLarge if the object has more than maxBytes.
 	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
@@ -41,7 +41,7 @@ type Object struct {
 	// Name is relative to the listed directory.
 	Name  string
 	Bytes int64
-	// Modified is by the store's clock.
+	// Modified is the modification time according to the store's clock.
 	Modified time.Time
 }
 
@@ -55,13 +55,14 @@ var (
 	ErrNoSpace = errors.New("no space left")
 )
 
-// MaxListed limits a listing. With objects of 16 MiB, that is 300 TiB.
+// MaxListed is the maximum number of objects in a listing. With objects of 16 MiB, that is 300 TiB.
 const MaxListed = 20_000_000
 
-// ErrTooManyObjects rejects a listing beyond MaxListed.
+// ErrTooManyObjects is returned for a listing that exceeds MaxListed.
 var ErrTooManyObjects = fmt.Errorf("the directory has more than %d objects", MaxListed)
 
-// CheckName validates the name of an object or a directory. It and the following functions are for implementations.
+// CheckName validates the name of an object or a directory. It and the following functions are helpers for Store
+// implementations.
 func CheckName(name string) error {
 	if !fs.ValidPath(name) || name == "." || strings.Contains(name, `\`) {
 		return fmt.Errorf("invalid object name %q", name)
@@ -87,8 +88,8 @@ func TooLarge(name string, maxBytes int64) error {
 	return fmt.Errorf("%s has more than %d bytes: %w", name, maxBytes, ErrTooLarge)
 }
 
-// CompareExisting completes a Create that found its name taken. The object may be the caller's own, from an attempt
-// whose response was lost.
+// CompareExisting completes a Create whose object already exists, by comparing the contents. The object may be the
+// caller's own, from an attempt whose response was lost.
 func CompareExisting(ctx context.Context, s Store, name string, data []byte) error {
 	existing, err := s.Get(ctx, name, int64(len(data)))
 	if errors.Is(err, ErrTooLarge) || err == nil && !slices.Equal(existing, data) {

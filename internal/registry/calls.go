@@ -11,15 +11,15 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// callKind is the first byte of the registry's inter-broker requests and responses; JSON follows. The controller's
-// kinds are below 64 and those of cluster formation below 128. A release without a registry responds with an error in
-// JSON.
+// callKind is the first byte of the registry's inter-broker requests and responses, and is followed by JSON. Values
+// below 64 belong to the controller, and those from 64 to 127 to cluster formation. A release without a schema registry
+// responds with a JSON error.
 const callKind = 128
 
 // readTimeout bounds one read from the leader. After it, the read is retried with the current leader.
 const readTimeout = 2 * time.Second
 
-// call is a request to the topic's leader. It has either Read or Change.
+// call is a request to the topic's leader. Exactly one of Read and Change is set.
 type call struct {
 	Topic  string          `json:"topic"`
 	Read   *position       `json:"read,omitempty"`
@@ -28,26 +28,26 @@ type call struct {
 
 // response is the leader's response to a call.
 type response struct {
-	Piece   chunk           `json:"piece,omitzero"`
+	Chunk   chunk           `json:"piece,omitzero"`
 	Outcome catalog.Outcome `json:"outcome,omitzero"`
-	// Refusal is an error for the client. Failure is a retriable error. Uncertain means that records may have been
-	// written.
-	Refusal   *catalog.Error `json:"refusal,omitempty"`
+	// Rejection is an error to return to the client. Failure is a retriable error. Uncertain is set if records may have
+	// been written.
+	Rejection *catalog.Error `json:"refusal,omitempty"`
 	Failure   string         `json:"failure,omitempty"`
 	Uncertain bool           `json:"uncertain,omitempty"`
 }
 
-var errNoRegistry = errors.New("its leader is starting, or runs a version without a schema registry")
+var errNoRegistry = errors.New("the partition leader is starting, or runs a version without a schema registry")
 
 func encode(message any) ([]byte, error) {
 	b, err := json.Marshal(message)
 	return append([]byte{callKind}, b...), err
 }
 
-// IsCall reports whether another broker's request is for Registry.Answer.
+// IsCall reports whether an inter-broker request must be passed to Registry.HandleCall.
 func IsCall(request []byte) bool { return len(request) > 0 && request[0] == callKind }
 
-// Answer handles another broker's request.
+// HandleCall handles a request from another broker.
 func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
 	var c call
 	var a response
@@ -55,19 +55,19 @@ func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
 	switch {
 	case err != nil:
 	case b.Node == nil:
-		err = errNotUp
+		err = errNotReady
 	case c.Topic != b.Topic:
-		err = catalog.Errorf(catalog.ForwardingFailed, "The brokers disagree about --registry-topic: %s or %s", c.Topic,
+		err = catalog.Errorf(catalog.ForwardingFailed, "The brokers have different --registry-topic values: %s and %s", c.Topic,
 			b.Topic)
 	case c.Read != nil:
-		a.Piece, err = b.readAsLeader(*c.Read)
+		a.Chunk, err = b.readAsLeader(*c.Read)
 	case c.Change != nil:
 		a.Outcome, err = r.changeAsLeader(ctx, b, *c.Change, plan{})
 	default:
-		err = errors.New("its leader does not support the request")
+		err = errors.New("the partition leader does not support the request")
 	}
-	if refusal, ok := errors.AsType[*catalog.Error](err); ok {
-		a = response{Refusal: refusal}
+	if rejection, ok := errors.AsType[*catalog.Error](err); ok {
+		a = response{Rejection: rejection}
 	} else if err != nil {
 		a = response{Failure: err.Error(), Uncertain: errors.Is(err, errUncertain)}
 	}
@@ -78,7 +78,8 @@ func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
 	return encoded
 }
 
-// call sends a request to the topic's leader. It stops waiting for a change once that broker is fenced and replaced.
+// call sends a request to the topic's leader. For a change, it stops waiting once that broker has been fenced and a new
+// leader is elected.
 func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a response, err error) {
 	leader := t.Partitions[0].Leader
 	if leader < 0 || b.Call == nil {
@@ -98,7 +99,7 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a resp
 	if c.Change != nil {
 		go func() {
 			defer cancel()
-			_ = b.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // otherwise it returns when ctx is done
+			_ = b.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // also returns when ctx is done
 				p := img.Partition(b.Topic, 0)
 				return p == nil || p.Leader != leader && img.Broker(leader) != nil && img.Broker(leader).Fenced
 			})
@@ -117,10 +118,10 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a resp
 		return a, fmt.Errorf("%w: request to broker %d failed: %w", errUncertain, leader, err)
 	case err != nil:
 		return a, fmt.Errorf("request to broker %d failed: %w", leader, err)
-	case a.Refusal != nil:
-		return a, a.Refusal
+	case a.Rejection != nil:
+		return a, a.Rejection
 	case a.Uncertain:
-		return a, fmt.Errorf("%w: broker %d could not confirm it", errUncertain, leader)
+		return a, fmt.Errorf("%w: broker %d could not confirm the write", errUncertain, leader)
 	case a.Failure != "":
 		return a, fmt.Errorf("broker %d: %s", leader, a.Failure)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// IDHistory remembers, in memory, the schema IDs that resets have removed from the topic. The brokers of an in-process
-// cluster share one. The zero value is empty and ready to use.
+// IDHistory remembers, in memory, the schema IDs that test resets have removed from the topic. The brokers of an
+// in-process cluster share one. The zero value is empty and ready to use.
 type IDHistory struct {
 	mu      sync.Mutex
 	archive *catalog.Archive
@@ -26,15 +26,15 @@ func (h *IDHistory) add(c *catalog.Catalog) {
 	h.archive = h.archive.With(c)
 }
 
-// KeepIDs calls replace, which resets the brokers of these registries or restores a snapshot. Subjects and settings go
-// with the topic, but IDs keep their meaning, because clients cache them: an old ID still resolves, the same schema
-// gets it again, and no other schema does. IDs in a restored snapshot take precedence.
+// KeepIDs calls replace, which resets the brokers of these registries or restores a snapshot. Subjects and settings are
+// discarded with the topic, but schema IDs are preserved, because clients cache them: an old ID still resolves, is
+// reused for the same schema, and is never assigned to a different one. IDs in a restored snapshot take precedence.
 //
 // If the topic's leader is down, the IDs that the running brokers have read are kept.
 func KeepIDs(ctx context.Context, all []*Registry, replace func() error) error {
 	for _, r := range all {
-		r.kept.Add(1)
-		defer r.kept.Add(-1)
+		r.keepsInProgress.Add(1)
+		defer r.keepsInProgress.Add(-1)
 	}
 	if latest := mostAdvanced(ctx, all); latest != nil {
 		latest.mu.RLock()
@@ -50,8 +50,8 @@ func KeepIDs(ctx context.Context, all []*Registry, replace func() error) error {
 	return replace()
 }
 
-// mostAdvanced returns the registry that has read the topic furthest; nil if there is no topic. The leader first reads
-// to the end, which needs no other broker.
+// mostAdvanced returns the registry that has read the most of the topic, or nil if the topic does not exist. The leader
+// first catches up to the log end, which does not involve other brokers.
 func mostAdvanced(ctx context.Context, all []*Registry) (latest *Registry) {
 	furthest := int64(0)
 	for _, r := range all {
@@ -60,7 +60,7 @@ func mostAdvanced(ctx context.Context, all []*Registry) (latest *Registry) {
 			continue
 		}
 		if b.leads(b.Node.Image().Topic(b.Topic)) {
-			_ = r.retry(ctx, readTimeout, r.readAfterWrites) // on failure, what it has read so far must do
+			_ = r.retry(ctx, readTimeout, r.readAfterWrites) // on failure, use what has been read so far
 		}
 		r.mu.RLock()
 		if r.known.isOf(b.Node) && r.known.at.Next > furthest {

@@ -8,31 +8,31 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// maxKeptBytes bounds the records that Keep carries. They must fit into one inter-broker request.
+// maxKeptBytes limits the size of the records that Keep preserves. They must fit into one inter-broker request.
 const maxKeptBytes = 32 << 20
 
-var errHeld = errors.New("the broker is being reset")
+var errResetting = errors.New("the broker is being reset")
 
 type clientKey struct{}
 
-// ForClient marks the context of a client's request. Such requests wait during a reset, so that they cannot take the ID
-// of a schema that is being restored.
+// ForClient marks the context of a client's request. Such requests wait during a reset, so that they cannot be assigned
+// the ID of a schema that is being restored.
 func ForClient(ctx context.Context) context.Context { return context.WithValue(ctx, clientKey{}, true) }
 
-// mustWait reports whether a request must wait.
+// mustWait reports whether a request must wait for a reset to finish.
 func (r *Registry) mustWait(ctx context.Context, b Broker) bool {
-	return (b.Resetting || r.kept.Load() > 0) && ctx.Value(clientKey{}) != nil
+	return (b.Resetting || r.keepsInProgress.Load() > 0) && ctx.Value(clientKey{}) != nil
 }
 
-// Keep calls reset, which empties the brokers of these registries, and then rewrites the topic's records. Clients cache
-// IDs, so those that outlive a reset need the registry to survive it too.
+// Keep calls reset, which wipes the brokers of these registries, and then writes the topic's records back. Clients
+// cache schema IDs, so clients that keep running across a reset need the registry's contents to survive it.
 func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) {
 	if len(all) == 0 {
 		return reset()
 	}
 	for _, r := range all {
-		r.kept.Add(1)
-		defer r.kept.Add(-1)
+		r.keepsInProgress.Add(1)
+		defer r.keepsInProgress.Add(-1)
 	}
 	var records []catalog.Record
 	for _, r := range all { // some may be partitioned from the leader

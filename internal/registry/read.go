@@ -24,7 +24,7 @@ const (
 	maxWarnings = 10
 )
 
-// position is a reader's position in the topic. The zero value precedes any topic.
+// position is a reader's position in the topic. The zero value is the position before any topic has been read.
 type position struct {
 	Topic metadata.TopicID `json:"topic"`
 	// Start is the log start offset at the time when the reader started.
@@ -34,7 +34,7 @@ type position struct {
 	Epoch int32 `json:"epoch"`
 }
 
-// chunk is a part of the topic.
+// chunk is a range of record batches from the topic.
 type chunk struct {
 	// From is where the chunk starts. If it differs from the reader's position, the topic was replaced or truncated and
 	// the reader's state is invalid.
@@ -46,7 +46,7 @@ type chunk struct {
 
 // scan is one pass through the topic, with the catalog that it has built.
 type scan struct {
-	// node distinguishes this scan from one before a reset, without keeping that node's data in memory.
+	// node distinguishes this scan from one before a reset. The pointer is weak, so that the old node's data can be freed.
 	node    weak.Pointer[cluster.Node]
 	at      position
 	catalog *catalog.Catalog
@@ -59,12 +59,12 @@ func (g *scan) isOf(node *cluster.Node) bool {
 
 // catchUp reads the topic up to the current high watermark.
 func (r *Registry) catchUp(ctx context.Context, b Broker) error {
-	asked := r.readsStarted.Load()
+	startedBefore := r.readsStarted.Load()
 	if err := r.readLock.lock(ctx); err != nil {
 		return err
 	}
 	defer r.readLock.unlock()
-	if r.readDone > asked && r.known.isOf(b.Node) { // a read that started after this call has finished
+	if r.readDone > startedBefore && r.known.isOf(b.Node) { // a read that started after this call has finished
 		return nil
 	}
 	number := r.readsStarted.Add(1)
@@ -119,8 +119,8 @@ func (r *Registry) restartScan(b Broker, at position) *scan {
 	return g
 }
 
-// apply applies a chunk's records to a scan. whole is false if compaction has overtaken the scan and may have removed a
-// tombstone that it needs. That does not apply to the initial load, which is brief.
+// apply applies a chunk's records to a scan. whole is false if log compaction has overtaken the scan and may have
+// removed a tombstone that the scan needs. This is not checked during the initial load, which is brief.
 func (r *Registry) apply(g *scan, p chunk) (whole bool, err error) {
 	if len(p.Batches) == 0 && g.at.Next >= p.End {
 		return true, nil
@@ -185,7 +185,7 @@ func (r *Registry) readChunk(ctx context.Context, b Broker, t *metadata.TopicInf
 		return b.readAsLeader(from)
 	}
 	a, err := b.call(ctx, t, call{Read: &from})
-	return a.Piece, err
+	return a.Chunk, err
 }
 
 // readAsLeader reads committed records from the local replica.

@@ -1,6 +1,6 @@
-// Package registry is a broker's schema registry: the I/O shell around a catalog.Catalog.
+// Package registry is a broker's schema registry. It performs the I/O for a catalog.Catalog.
 //
-//	catalog   the core: the state that the records of _schemas produce, and the records that a change needs
+//	catalog   the state machine: applies the records of _schemas, and computes the records for a change
 //	rest      the HTTP routes
 //	schema    the schema languages
 //	serde     encoding and decoding of records
@@ -18,9 +18,9 @@
 // # Writing
 //
 // Only the partition's leader writes; other brokers forward changes to it (calls.go). It applies one change at a time:
-// it waits until its whole log is committed, decides on that state, appends under the leader epoch in which it read,
-// and responds once the records are committed. The next leader has every committed record, so no ID or version is
-// assigned twice. The first change that needs a record creates the topic.
+// it waits until its whole log is committed, computes the change from that state, appends in the same leader epoch, and
+// responds once the records are committed. The next leader has every committed record, so no ID or version is assigned
+// twice. The first change that needs a record creates the topic.
 //
 // # Locks
 //
@@ -62,7 +62,7 @@ type Broker struct {
 	Topic string
 	// Resetting is set while Node is being replaced or its initial data is being written.
 	Resetting bool
-	// BeforeChange, unless nil, is called before a change other than a replay is written. It can reject the change, or
+	// BeforeChange, if not nil, is called before a change other than a replay is written. It can reject the change, or
 	// return the lowest ID that a new schema may get.
 	BeforeChange func(ctx context.Context, subject string) (minID int32, err error)
 }
@@ -71,26 +71,26 @@ type Broker struct {
 type Config struct {
 	// Broker returns the broker's current state.
 	Broker func() Broker
-	// DefaultLevel applies where no level is set; empty means catalog.Backward.
+	// DefaultLevel is the compatibility level that applies if none is configured; empty means catalog.Backward.
 	DefaultLevel catalog.Level
 	Logger       *slog.Logger
-	// History has the IDs from before resets; see KeepIDs. If it is nil, the Registry has its own.
+	// History holds the schema IDs from before test resets; see KeepIDs. If it is nil, the Registry creates its own.
 	History *IDHistory
 }
 
 // Registry serves queries about schemas and applies changes. It is safe for concurrent use.
 type Registry struct {
 	cfg Config
-	// Changes are forwarded one at a time, so that they never crowd out the controller's requests.
+	// Changes are forwarded one at a time, so that they never starve requests to the controller.
 	readLock, writeLock, forwardLock ctxLock
 	// readsStarted counts the calls that started to read the topic. readDone is the number of the last one that reached
 	// the end.
 	readsStarted atomic.Uint64
 	readDone     uint64
-	// loading is the scan that replaces known once it reaches the end of the topic, or nil.
+	// loading is the scan in progress, or nil. It replaces known once it reaches the end of the topic.
 	loading *scan
-	// kept counts the calls of Keep in progress.
-	kept atomic.Int32
+	// keepsInProgress counts the calls of Keep in progress.
+	keepsInProgress atomic.Int32
 
 	mu    sync.RWMutex
 	known *scan // nil until the first query
@@ -127,8 +127,8 @@ func (t ctxLock) lock(ctx context.Context) error {
 
 func (t ctxLock) unlock() { <-t }
 
-// Ask calls query with a catalog that has everything committed before the call. query must not retain the catalog. The
-// error is query's or a *catalog.Error.
+// Query calls query with a catalog that reflects everything committed before the call. query must not retain the
+// catalog. The error is either the one that query returns or a *catalog.Error.
 func (r *Registry) Ask(ctx context.Context, query func(*catalog.Catalog) error) error {
 	if err := r.retry(ctx, requestTimeout, r.catchUp); err != nil {
 		return err
@@ -138,10 +138,11 @@ func (r *Registry) Ask(ctx context.Context, query func(*catalog.Catalog) error) 
 	return query(r.known.catalog)
 }
 
-// AskImmutable is Ask for a query whose result never changes. If the topic cannot be read, it uses the cached catalog.
-func (r *Registry) AskImmutable(ctx context.Context, query func(*catalog.Catalog) error) error {
+// QueryImmutable is like Query, for a query whose result never changes. If the topic cannot be read, it uses the cached
+// catalog.
+func (r *Registry) QueryImmutable(ctx context.Context, query func(*catalog.Catalog) error) error {
 	stale := r.retry(ctx, cachedQueryTimeout, r.catchUp)
-	answered, err := func() (bool, error) {
+	served, err := func() (bool, error) {
 		r.mu.RLock()
 		defer r.mu.RUnlock()
 		if stale != nil && !r.known.isOf(r.cfg.Broker().Node) {
@@ -150,13 +151,13 @@ func (r *Registry) AskImmutable(ctx context.Context, query func(*catalog.Catalog
 		err := query(r.known.catalog)
 		return err == nil || stale == nil, err
 	}()
-	if answered {
+	if served {
 		return err
 	}
 	return r.Ask(ctx, query)
 }
 
-var errNotUp = errors.New("the broker is not ready")
+var errNotReady = errors.New("the broker is not ready")
 
 // retry calls try until it succeeds, fails with a *catalog.Error, or times out.
 func (r *Registry) retry(ctx context.Context, limit time.Duration, try func(context.Context, Broker) error) error {
@@ -164,13 +165,13 @@ func (r *Registry) retry(ctx context.Context, limit time.Duration, try func(cont
 	defer cancel()
 	var reason error
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		err := errNotUp
+		err := errNotReady
 		if b := r.cfg.Broker(); r.mustWait(ctx, b) {
-			err = errHeld
+			err = errResetting
 		} else if b.Node != nil {
 			err = try(ctx, b)
 		}
-		if _, refused := errors.AsType[*catalog.Error](err); err == nil || refused {
+		if _, rejected := errors.AsType[*catalog.Error](err); err == nil || rejected {
 			return err
 		}
 		if reason == nil || ctx.Err() == nil { // the previous error is more informative than the timeout

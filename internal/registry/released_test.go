@@ -20,11 +20,11 @@ func TestReleased_calls_between_brokers(t *testing.T) {
 		Draft: catalog.Draft{Content: content, ID: 7, Version: 3}, Normalize: true, Version: 3, Permanent: true,
 		Settings: settings, Mode: catalog.Import, Force: true,
 		Records: []catalog.Record{{Key: []byte("{}"), OurForm: true}}}})
-	sameForm(t, "answer", response{Piece: chunk{From: at, Batches: []byte{1, 2}, End: 20},
+	sameForm(t, "answer", response{Chunk: chunk{From: at, Batches: []byte{1, 2}, End: 20},
 		Outcome: catalog.Outcome{Version: &catalog.Version{Subject: "a", Version: 3, ID: 7, GUID: catalog.GUID{9},
 			Content: content, Millis: 5}, Deleted: []int32{1}, Taken: settings, Settings: &catalog.Settings{Level: catalog.Full},
 			Mode: catalog.Import},
-		Refusal: &catalog.Error{Code: catalog.NotPermitted, Message: "no"}, Failure: "later", Uncertain: true})
+		Rejection: &catalog.Error{Code: catalog.NotPermitted, Message: "no"}, Failure: "later", Uncertain: true})
 }
 
 func sameForm[T any](t *testing.T, name string, want T) {

@@ -14,7 +14,7 @@ func (r *Registry) SchemaByID(ctx context.Context, id int, subject string) (serd
 	if id < 0 || id > math.MaxInt32 {
 		return serde.Registered{}, serde.ErrNotFound
 	}
-	return registered(ctx, r.AskImmutable, func(c *catalog.Catalog) (catalog.Version, error) {
+	return registered(ctx, r.QueryImmutable, func(c *catalog.Catalog) (catalog.Version, error) {
 		return c.ByID(int32(id), catalog.Qualify(catalog.DefaultContext, subject))
 	})
 }
@@ -25,7 +25,7 @@ func (r *Registry) SchemaByGUID(ctx context.Context, text string) (serde.Registe
 	if guid.UnmarshalText([]byte(text)) != nil {
 		return serde.Registered{}, serde.ErrNotFound
 	}
-	return registered(ctx, r.AskImmutable, func(c *catalog.Catalog) (catalog.Version, error) {
+	return registered(ctx, r.QueryImmutable, func(c *catalog.Catalog) (catalog.Version, error) {
 		found, err := c.ByGUID(guid)
 		if err != nil {
 			return catalog.Version{}, err
@@ -42,9 +42,9 @@ func (r *Registry) Newest(ctx context.Context, subject string) (serde.Registered
 }
 
 // registered finds a version and parses it.
-func registered(ctx context.Context, ask func(context.Context, func(*catalog.Catalog) error) error,
+func registered(ctx context.Context, query func(context.Context, func(*catalog.Catalog) error) error,
 	find func(*catalog.Catalog) (catalog.Version, error)) (found serde.Registered, err error) {
-	err = ask(ctx, func(c *catalog.Catalog) error {
+	err = query(ctx, func(c *catalog.Catalog) error {
 		v, err := find(c)
 		if err != nil {
 			return err
@@ -53,7 +53,7 @@ func registered(ctx context.Context, ask func(context.Context, func(*catalog.Cat
 		found.Schema, err = c.Parsed(v)
 		return err
 	})
-	if refusal, ok := errors.AsType[*catalog.Error](err); ok && refusal.Code.Status() == 404 {
+	if rejection, ok := errors.AsType[*catalog.Error](err); ok && rejection.Code.Status() == 404 {
 		err = serde.ErrNotFound
 	}
 	return found, err

@@ -17,11 +17,12 @@ const (
 	// replicas is the topic's replication factor, if there are enough brokers.
 	replicas      = 3
 	topicResource = int8(kmsg.ConfigResourceTypeTopic)
-	// A record with this header has catalog.Record.OurForm. If a canonical form ever changes, so must the header's name.
+	// ourFormHeader marks records that have catalog.Record.OurForm set. If the canonical form ever changes, the header's
+	// name must change too.
 	ourFormHeader = "kbroker.form.2"
 )
 
-var errNoLeader = errors.New("it has no leader")
+var errNoLeader = errors.New("the partition has no leader")
 
 // topic returns the topic, or nil if it does not exist.
 func (b Broker) topic(ctx context.Context) (*metadata.TopicInfo, error) {
@@ -38,8 +39,8 @@ func (b Broker) leads(t *metadata.TopicInfo) bool {
 	return t != nil && t.Partitions[0].Leader == b.Node.NodeID()
 }
 
-// writableTopic returns the topic, after creating it or making it compacted if needed. A registry may have been copied
-// into a topic with default settings, from which schemas would expire.
+// writableTopic returns the topic, after creating it or making it compacted if needed. The schemas may have been copied
+// into a topic with default configs, where retention would delete them.
 func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.TopicInfo, error) {
 	img, policy := b.Node.Image(), "compact"
 	if img.Topic(b.Topic) == nil {
@@ -49,17 +50,17 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 		if err != nil {
 			return nil, err
 		}
-		switch made := result.([]metadata.CreatedTopic)[0]; {
-		case made.Refusal == nil:
-			r.cfg.Logger.Info("topic created", "how", "for the first schema", "topic", b.Topic, "replicas", made.Replicas)
-		case made.Refusal.Kafka != kerr.TopicAlreadyExists:
-			return nil, catalog.Errorf(catalog.StoreFailed, "Failed to create topic %s: %v", b.Topic, made.Refusal)
+		switch created := result.([]metadata.CreatedTopic)[0]; {
+		case created.Refusal == nil:
+			r.cfg.Logger.Info("topic created", "how", "for the first schema", "topic", b.Topic, "replicas", created.Replicas)
+		case created.Refusal.Kafka != kerr.TopicAlreadyExists:
+			return nil, catalog.Errorf(catalog.StoreFailed, "Failed to create topic %s: %v", b.Topic, created.Refusal)
 		}
 		img = b.Node.Image()
 	}
 	t := img.Topic(b.Topic)
 	if t == nil {
-		return nil, errors.New("it was deleted")
+		return nil, errors.New("the topic was deleted")
 	}
 	was := img.Layers(b.Static, b.Node.NodeID(), b.Topic).Effective(config.Topic, "cleanup.policy")
 	if was == policy {
@@ -71,8 +72,8 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 	if err != nil {
 		return nil, err
 	}
-	if refusal := result.([]*metadata.Refusal)[0]; refusal != nil {
-		return nil, fmt.Errorf("setting cleanup.policy=compact failed: %w", refusal)
+	if rejection := result.([]*metadata.Refusal)[0]; rejection != nil {
+		return nil, fmt.Errorf("failed to set cleanup.policy=compact: %w", rejection)
 	}
 	r.cfg.Logger.Warn("changed the cleanup policy of the schemas topic to compact", "topic", b.Topic,
 		"was", was)

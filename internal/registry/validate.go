@@ -19,20 +19,21 @@ import (
 )
 
 const (
-	// validationTimeout is how long a produce request waits for the registry when it has an ID that is not known yet.
+	// validationTimeout is how long a produce request waits for the registry if a record has a schema ID that this broker
+	// doesn't know yet.
 	validationTimeout = 3 * time.Second
-	// validationBackoff is how long such requests fail immediately after one has timed out.
+	// validationBackoff is how long such requests fail immediately after a lookup has timed out.
 	validationBackoff = time.Second
-	// validationRefresh is how often validation reads the topic although it knows all IDs. It bounds how long a broker
-	// keeps accepting an ID that was permanently deleted through another broker.
+	// validationRefresh is how often the topic is read even if all schema IDs are known. It bounds how long a broker keeps
+	// accepting an ID that was permanently deleted through another broker.
 	validationRefresh = 5 * time.Second
-	// maxRecordErrors is how many invalid records of one batch are reported. Validation stops there.
+	// maxRecordErrors is the maximum number of invalid records reported per batch. Validation stops at this limit.
 	maxRecordErrors = 1000
 	// maxRejectionSeries bounds the metric's label sets. Further topics are counted under the empty topic name.
 	maxRejectionSeries = 10_000
 )
 
-// Rejection is a kind of record that schema validation rejects.
+// Rejection is the topic and reason by which rejected records are counted.
 type Rejection struct {
 	Topic string
 	// Reason is no_schema_id, unregistered_schema or invalid_payload.
@@ -41,7 +42,7 @@ type Rejection struct {
 
 const noSchemaID, unregisteredSchema, invalidPayload = "no_schema_id", "unregistered_schema", "invalid_payload"
 
-// validationState is what validations of different batches share.
+// validationState is the state shared by the validation of all batches.
 type validationState struct {
 	// refreshedAt and failedAt are in nanoseconds since the Registry was created.
 	refreshedAt, failedAt atomic.Int64
@@ -73,7 +74,7 @@ func (s *validationState) count(k Rejection) {
 	s.rejections[k]++
 }
 
-// invalidRecord is why one record is rejected.
+// invalidRecord is the reason why a record is rejected.
 type invalidRecord struct{ reason, message string }
 
 func (e *invalidRecord) Error() string { return e.message }
@@ -82,7 +83,7 @@ func reject(reason, format string, args ...any) error {
 	return &invalidRecord{reason, fmt.Sprintf(format, args...)}
 }
 
-var errEnoughErrors = errors.New("too many invalid records")
+var errTooManyErrors = errors.New("too many invalid records")
 
 // Validate implements ingest.SchemaValidator. IDs that this broker knows are accepted without I/O. Before it rejects
 // an ID, it reads the topic to its end, so a schema can be used as soon as any broker has acknowledged it.
@@ -113,7 +114,7 @@ func (r *Registry) Validate(ctx context.Context, topic string, rules ingest.Sche
 			r.validation.count(Rejection{topic, invalid.reason})
 			failures = append(failures, storage.RecordError{BatchIndex: int32(i), Message: invalid.message})
 			if len(failures) == maxRecordErrors || time.Since(start) > validationTimeout { // patterns can be slow
-				return errEnoughErrors
+				return errTooManyErrors
 			}
 			return nil
 		})
@@ -220,7 +221,7 @@ func (v *validator) check(p *partValidator, data []byte, headers batch.Headers) 
 }
 
 // resolve looks up p.ref, and sets p.schema if the rule needs it. With the topic name strategy it also checks the
-// subject. The other strategies need the record's name for that.
+// subject. The other strategies need the record name to determine the subject.
 func (v *validator) resolve(p *partValidator) error {
 	p.schema, p.subject = nil, ""
 	if p.rule.Strategy == ingest.TopicName {
@@ -286,7 +287,7 @@ func (v *validator) query(fn func(*catalog.Catalog) error) error {
 	r, state := v.registry, &v.registry.validation
 	now, last := int64(time.Since(r.created)), state.refreshedAt.Load()
 	if now-last > int64(validationRefresh) && state.refreshedAt.CompareAndSwap(last, now) {
-		v.fresh = r.retry(v.ctx, cachedQueryTimeout, r.catchUp) == nil // otherwise the cached catalog will do
+		v.fresh = r.retry(v.ctx, cachedQueryTimeout, r.catchUp) == nil // on failure, use the cached catalog
 	}
 	if cached, err := r.queryCached(fn); cached && (err == nil || v.fresh) {
 		return err

@@ -19,15 +19,15 @@ const recordOverhead = 64
 
 var (
 	// errUncertain is wrapped in the error of an attempt that may have written its records.
-	errUncertain = errors.New("the change may or may not have been applied")
-	errOvertaken = errors.New("another registry is writing to it concurrently")
+	errUncertain        = errors.New("the change may or may not have been applied")
+	errConcurrentWriter = errors.New("another registry is writing to the topic concurrently")
 )
 
-// Rights reports whether a caller may write to a topic. Write on _schemas allows every change. Write on another topic
-// allows registering schemas under its name, with or without the suffix -key or -value.
+// Permissions reports whether a caller has the Write permission on a topic. Write on _schemas allows every change.
+// Write on another topic allows registering schemas under its name, with or without the suffix -key or -value.
 type Rights func(topic string) bool
 
-// Unrestricted are the Rights of the broker itself.
+// Unrestricted grants all permissions. It is used for the broker's own changes.
 func Unrestricted(string) bool { return true }
 
 func (may Rights) check(change catalog.Change, subject, schemas string) error {
@@ -47,31 +47,33 @@ func (may Rights) check(change catalog.Change, subject, schemas string) error {
 	return nil
 }
 
-// plan is a decision with the scan that it is based on.
+// plan is a Decision together with the catalog and position from which it was computed.
 type plan struct {
 	catalog.Decision
-	on *catalog.Catalog
-	at position
+	catalog *catalog.Catalog
+	at      position
 }
 
-// decide decides a change on the cached catalog. It reuses an earlier plan if the catalog has not changed since.
+// decide computes the plan for a change from the cached catalog. It reuses an earlier plan if the catalog has not
+// changed since.
 func (r *Registry) decide(change catalog.Change, earlier plan) (p plan, err error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	p.on, p.at = r.known.catalog, r.known.at
-	if earlier.on == p.on && earlier.at == p.at {
+	p.catalog, p.at = r.known.catalog, r.known.at
+	if earlier.catalog == p.catalog && earlier.at == p.at {
 		return earlier, nil
 	}
-	p.Decision, err = p.on.Decide(change)
+	p.Decision, err = p.catalog.Decide(change)
 	return p, err
 }
 
 // Change applies a change and returns once it is committed. Registering an existing schema changes nothing, and needs
 // neither permission nor the leader's write lock. The error is a *catalog.Error.
-func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights) (o catalog.Outcome, err error) {
+func (r *Registry) Change(ctx context.Context, change catalog.Change,
+	permissions Rights) (o catalog.Outcome, err error) {
 	schemas := r.cfg.Broker().Topic
 	if change.Kind != catalog.Register {
-		if err := may.check(change, change.Subject, schemas); err != nil {
+		if err := permissions.check(change, change.Subject, schemas); err != nil {
 			return o, err
 		}
 	}
@@ -84,8 +86,8 @@ func (r *Registry) Change(ctx context.Context, change catalog.Change, may Rights
 	}
 	subject := change.Subject
 	if v := first.Outcome.Version; v != nil {
-		subject = v.Subject // the one behind an alias
-		if err := may.check(change, subject, schemas); err != nil {
+		subject = v.Subject // the subject that an alias resolves to
+		if err := permissions.check(change, subject, schemas); err != nil {
 			return o, err
 		}
 	}
@@ -146,12 +148,12 @@ func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.
 		return next.Outcome, err
 	}
 	if next.at.Topic != p.TopicID() || next.at.Next != p.LogEndOffset() {
-		return o, errOvertaken
+		return o, errConcurrentWriter
 	}
 	if err := r.write(ctx, b, p, epoch, next); err != nil {
 		return o, err
 	}
-	_ = r.catchUp(ctx, b) // learn the new ID even if the records are deleted soon; the next query retries on failure
+	_ = r.catchUp(ctx, b) // cache the new ID before it can be deleted; the next query retries on failure
 	return next.Outcome, nil
 }
 
@@ -168,9 +170,9 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 	var info storage.AppendInfo
 	for i, b := range batches {
 		info, err = ingest.Gate{Schemas: r}.Append(ctx, broker.Node.Image(), p, b, &epoch)
-		switch refusal, refused := errors.AsType[*metadata.Refusal](err); {
-		case refused: // for example, the topic is a copy of another cluster's
-			return catalog.Errorf(catalog.NotPermitted, "%v", refusal)
+		switch rejection, rejected := errors.AsType[*metadata.Refusal](err); {
+		case rejected: // for example, the topic is a read-only mirror topic
+			return catalog.Errorf(catalog.NotPermitted, "%v", rejection)
 		case err != nil && i > 0:
 			return fmt.Errorf("%w: %w", errUncertain, err)
 		case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrFencedLeaderEpoch),
@@ -183,7 +185,7 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 	}
 	err = awaitCommitted(ctx, p, info.LastOffset, epoch)
 	if err == nil && next.Outcome.Version != nil && info.LastOffset != next.at.Next+int64(len(next.Records))-1 {
-		err = errOvertaken // it may have taken the ID, which the next decision detects
+		err = errConcurrentWriter // the other writer may have taken the ID; the next attempt detects that
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUncertain, err)
@@ -217,7 +219,7 @@ func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches
 
 func awaitCommitted(ctx context.Context, p *replica.Partition, offset int64, epoch int32) error {
 	ended := make(chan error, 1)
-	already, withdraw := p.AwaitCommitted(offset, epoch, func(err error) { ended <- err })
+	already, cancelWait := p.AwaitCommitted(offset, epoch, func(err error) { ended <- err })
 	if already {
 		return nil
 	}
@@ -225,7 +227,7 @@ func awaitCommitted(ctx context.Context, p *replica.Partition, offset int64, epo
 	case err := <-ended:
 		return err
 	case <-ctx.Done():
-		withdraw()
+		cancelWait()
 		return fmt.Errorf("the in-sync replicas have not acknowledged the write: %w", ctx.Err())
 	}
 }

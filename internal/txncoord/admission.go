@@ -12,40 +12,39 @@ import (
 )
 
 const (
-	// admissionTimeoutMillis is how long an Admission looks for a coordinator that can respond. It is shorter than the
-	// time that a producer waits for its broker.
+	// admissionTimeoutMillis is how long an Admission retries while the coordinator is unavailable. It is shorter than the
+	// producer's request timeout.
 	admissionTimeoutMillis = 5_000
-	// concurrentTimeoutMillis is how long an Admission waits for the previous transaction's markers. A coordinator on
-	// this broker waits equally long (Limits.MaxDelayMillis).
+	// concurrentTimeoutMillis is how long an Admission waits for the previous transaction's markers. A local coordinator
+	// waits just as long (Limits.MaxDelayMillis).
 	concurrentTimeoutMillis = 1_000
-	// admissionRetryMin is the first wait before a coordinator is queried again; each further wait is twice as long.
-	// Kafka's add.partitions.to.txn.retry.backoff.ms has the same value.
+	// admissionRetryMin is the initial retry backoff, which doubles with each retry. It matches the default of Kafka's
+	// add.partitions.to.txn.retry.backoff.ms.
 	admissionRetryMin = 20 * time.Millisecond
-	// admissionRetryMax is the longest such wait.
+	// admissionRetryMax is the maximum retry backoff.
 	admissionRetryMax = 320 * time.Millisecond
-	// maxAdmissions is how many requests may wait for coordinators.
+	// maxAdmissions is the maximum number of requests waiting for a coordinator.
 	maxAdmissions = 10_000
-	// maxTransactionsPerRequest is how many transactions one request to a coordinator may name.
+	// maxTransactionsPerRequest is the maximum number of transactions in one AddPartitionsToTxn request.
 	maxTransactionsPerRequest = 500
-	// admissionVersion is the version of AddPartitionsToTxn that brokers send each other. Clients of the latest protocol
-	// use it, too.
+	// admissionVersion is the version of AddPartitionsToTxn that brokers send each other. It is the latest version.
 	admissionVersion = 5
 )
 
-// Coordinator has the methods of this broker's own coordinator (*Service) that an Admission calls.
+// Coordinator is the part of the local transaction coordinator (*Service) that an Admission uses.
 type Coordinator interface {
 	PartitionFor(id string) int32
 	AddPartitions(r *AddPartitions)
 	VerifyPartitions(r *VerifyPartitions)
 }
 
-// Admission queries a transaction's coordinator before this broker appends a record of the transaction to a partition
-// (KIP-890). It either adds the partition to the transaction, or verifies that the transaction has it already. The
-// coordinator may be on any broker.
+// Admission contacts the transaction coordinator before this broker appends a transactional record to a partition
+// (KIP-890), like Kafka's AddPartitionsToTxnManager. It either adds the partition to the transaction or verifies that
+// it has been added. The coordinator may be on any broker.
 //
-// Queries for the same other broker share a request (AddPartitionsToTxn). While the coordinator moves, or writes the
-// previous transaction's markers, Admission queries again. After some time it gives up and returns the coordinator's
-// last response.
+// Queries for the same remote broker are batched into one AddPartitionsToTxn request. Admission retries while the
+// coordinator is moving or is still writing the previous transaction's markers. After a timeout, it returns the
+// coordinator's last response.
 type Admission struct {
 	nodeID int32
 	local  Coordinator
@@ -62,7 +61,7 @@ type coordinatorQuery struct {
 	id         string
 	producer   Producer
 	partitions []TopicPartition
-	// add reports that the partitions are to be added to the transaction, not only looked up.
+	// add is set if the partitions are to be added to the transaction rather than only verified.
 	add       bool
 	reply     func(codes []int16)
 	startedAt int64         // when the query was first sent, in ms on the host's clock
@@ -74,7 +73,7 @@ func (x *coordinatorQuery) sameCodes(code int16) []int16 {
 }
 
 // NewAdmission returns an Admission. leader returns the broker that leads a partition of the state topic, or -1 if it
-// has no leader; ok is false if the topic doesn't exist. The zero Host uses the process's own.
+// has no leader; ok is false if the topic doesn't exist. A zero Host uses the system clock and real goroutines.
 func NewAdmission(nodeID int32, local Coordinator, leader func(partition int32) (node int32, ok bool),
 	peers interbroker.Requester, host coord.Host) *Admission {
 	a := &Admission{nodeID: nodeID, local: local, leader: leader, host: host.OrProcess()}
@@ -83,7 +82,8 @@ func NewAdmission(nodeID int32, local Coordinator, leader func(partition int32) 
 	return a
 }
 
-// AddPartitions adds partitions to a transaction. If any of them fail, the last one's error code is the response.
+// AddPartitions adds partitions to a transaction. If any of them fail, the reply has the error code of the last
+// failure.
 func (a *Admission) AddPartitions(r *AddPartitions) {
 	a.begin(&coordinatorQuery{id: r.ID, producer: r.Producer, partitions: r.Partitions, add: true,
 		reply: func(codes []int16) {
@@ -122,7 +122,7 @@ func (a *Admission) sendQuery(x *coordinatorQuery) {
 	onResult := a.handleResult
 	switch {
 	case !ok:
-		// No transaction has ever been started. This broker's coordinator gives the right error for that.
+		// No transaction has ever been started. The local coordinator returns the appropriate error.
 		onResult = a.finish
 	case node < 0:
 		onResult(x, x.sameCodes(kerr.CoordinatorNotAvailable.Code))
@@ -140,7 +140,7 @@ func (a *Admission) sendQuery(x *coordinatorQuery) {
 		Reply: func(codes []int16) { onResult(x, codes) }})
 }
 
-// handleResult completes a query, or retries it later if the coordinator may soon respond differently.
+// handleResult completes a query, or retries it later if the error is transient.
 func (a *Admission) handleResult(x *coordinatorQuery, codes []int16) {
 	timeoutMillis := int64(0)
 	for _, code := range codes {
@@ -161,12 +161,11 @@ func (a *Admission) handleResult(x *coordinatorQuery, codes []int16) {
 	})
 }
 
-// retryTimeoutFor returns how long a query is retried after the error code. It is 0 if a later response would be the
-// same.
+// retryTimeoutFor returns how long to keep retrying after an error code, or 0 if the error is not retriable.
 func retryTimeoutFor(code int16) (millis int64) {
 	switch code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code,
-		kerr.UnknownTopicOrPartition.Code: // this broker leads the partition, so the coordinator's metadata are behind
+		kerr.UnknownTopicOrPartition.Code: // we lead the partition, so the coordinator's metadata is stale
 		return admissionTimeoutMillis
 	case kerr.ConcurrentTransactions.Code:
 		return concurrentTimeoutMillis
@@ -174,7 +173,7 @@ func retryTimeoutFor(code int16) (millis int64) {
 	return 0
 }
 
-// handleRemoteResponse passes another broker's response on.
+// handleRemoteResponse completes the queries of a request to a remote coordinator.
 func (a *Admission) handleRemoteResponse(queries []*coordinatorQuery, resp kmsg.Response, err error) {
 	for i, x := range queries {
 		codes := x.sameCodes(kerr.CoordinatorNotAvailable.Code)
@@ -233,6 +232,6 @@ func admissionCodes(resp *kmsg.AddPartitionsToTxnResponse, i int, x *coordinator
 	return codes
 }
 
-// Close completes the queries that await a retry. Those in progress are completed by the coordinator, or when the
-// client for other brokers is closed.
+// Close completes the queries that are waiting for a retry. In-flight queries are completed by the coordinator, or when
+// the inter-broker client is closed.
 func (a *Admission) Close() { a.retries.Close() }

@@ -5,14 +5,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Owner is the producer that has a transactional ID.
+// Owner is the producer that owns a transactional ID.
 type Owner struct {
 	TransactionalID string
 	Producer
-	// LastEpoch is the epoch before the last raise, which the producer still has if the response was lost; -1: none.
+	// LastEpoch is the epoch before the last bump, which the producer still uses if the response was lost; -1 if none.
 	LastEpoch     int16
 	TimeoutMillis int32
-	// Open reports that its transaction is open.
+	// Open is set if the producer has an ongoing transaction.
 	Open bool
 }
 
@@ -26,15 +26,16 @@ func (s *Shard) Owners() []Owner {
 	return all
 }
 
-// Adopt gives a transactional ID the producer that it had with an earlier coordinator, since that producer lives on.
-// Its last transaction counts as aborted. done gets an error code.
+// Adopt registers a producer that was initialized by an earlier coordinator and is still running, for example after a
+// test reset. Its last transaction is treated as aborted. done receives an error code.
 func (s *Service) Adopt(o Owner, done func(code int16)) {
 	if err := s.do(o.TransactionalID, func(m *Shard, out *coord.Output) { m.adopt(out, o, done) }); err != nil {
 		done(coord.ResponseCode(err))
 	}
 }
 
-// adopt is Service.Adopt. If the ID exists, as it was at an earlier time, an open transaction is aborted first.
+// adopt implements Service.Adopt. If an older state of the ID exists and has an ongoing transaction, that transaction
+// is aborted first.
 func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	id, p := o.TransactionalID, o.Producer
 	t := s.transactions[id]
@@ -52,7 +53,7 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	case t.isPrepared():
 		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, respond)
 		return
-	case t.state == Ongoing: // markers with a higher epoch would fence the producer in their partitions
+	case t.state == Ongoing: // markers with a bumped epoch would fence the producer
 		aborted := t.image
 		aborted.state, aborted.version = PrepareAbort, 0
 		s.writeDecision(out, t, aborted, noProducerEpoch, func(out *coord.Output, err error) {

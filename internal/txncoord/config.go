@@ -2,7 +2,7 @@ package txncoord
 
 // Config holds the coordinator's settings. Each comment names the Kafka property.
 type Config struct {
-	// NumPartitions is transaction.state.log.num.partitions. It matters only until the topic exists.
+	// NumPartitions is transaction.state.log.num.partitions. It is used only until the topic exists.
 	NumPartitions int32
 	// IDExpirationMillis is transactional.id.expiration.ms. RemoveExpiredIntervalMillis is
 	// transaction.remove.expired.transaction.cleanup.interval.ms.
@@ -13,18 +13,18 @@ type Config struct {
 }
 
 // Limits caps the state that clients can create in a coordinator, and how long requests wait. Kafka has no such limits.
-// They are far above what well-behaved clients need.
+// The defaults are far above what well-behaved clients need.
 type Limits struct {
-	// IDsPerShard limits the transactional IDs per __transaction_state partition. When it is full, the IDs that were idle
-	// longest are removed early.
+	// IDsPerShard limits the transactional IDs per __transaction_state partition. At the limit, the longest-idle IDs are
+	// expired early.
 	IDsPerShard int
-	// PartitionsPerTransaction is how many partitions a transaction may have.
+	// PartitionsPerTransaction is the maximum number of partitions in a transaction.
 	PartitionsPerTransaction int
-	// DelayedPerTransaction is how many requests may wait for a transaction's markers.
+	// DelayedPerTransaction is the maximum number of requests waiting for a transaction's markers.
 	DelayedPerTransaction int
-	// MaxDelayMillis is how long such a request waits before it fails with CONCURRENT_TRANSACTIONS.
+	// MaxDelayMillis is how long a request waits for markers before it fails with CONCURRENT_TRANSACTIONS.
 	MaxDelayMillis int64
-	// EndTxnWaitMillis is how long the response to EndTxn waits for the markers.
+	// EndTxnWaitMillis is how long the EndTxn response is delayed while the markers are written.
 	EndTxnWaitMillis int64
 	// RetryMillis is how long the coordinator waits before it retries a failed write.
 	RetryMillis int64

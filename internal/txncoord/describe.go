@@ -6,9 +6,9 @@ type Description struct {
 	Producer      Producer
 	State         State
 	TimeoutMillis int32
-	// StartMillis is when its transaction began, in ms since 1970; -1 if it never had one.
+	// StartMillis is the start time of the transaction in Unix milliseconds, or -1 if the ID never had one.
 	StartMillis int64
-	Partitions  []TopicPartition // sorted; not to be changed
+	Partitions  []TopicPartition // sorted; must not be modified
 }
 
 // describe returns the current state of a transactional ID; false if the shard doesn't have it.
@@ -34,9 +34,9 @@ func (s *Shard) List() []Description {
 // Stats counts the transactional IDs of a shard.
 type Stats struct {
 	IDs map[State]int
-	// Open counts the IDs whose transaction is open or being ended.
+	// Open counts the IDs whose transaction is ongoing or being completed.
 	Open int
-	// OldestStartMillis is when the oldest of those transactions began, in ms since 1970.
+	// OldestStartMillis is the start time of the oldest of those transactions, in Unix milliseconds.
 	OldestStartMillis int64
 }
 

@@ -1,45 +1,46 @@
-// Package txncoord is the transaction coordinator (KIP-98, KIP-360, KIP-588, KIP-890). Shard is its core: a
-// coord.Machine that holds the transactional IDs of one partition of __transaction_state. Service is the shell around
-// it: it finds the shard for a request, gets producer IDs, and writes markers.
+// Package txncoord is the transaction coordinator (KIP-98, KIP-360, KIP-588, KIP-890). Shard is its deterministic state
+// machine: a coord.Machine that holds the transactional IDs of one __transaction_state partition. Service does the I/O:
+// it routes requests to shards, allocates producer IDs, and writes transaction markers.
 //
-// # A transaction's life
+// # Transaction lifecycle
 //
 //	Empty, CompleteCommit, CompleteAbort --add partitions--> Ongoing --end, timeout, fence--> PrepareCommit, PrepareAbort
 //	PrepareCommit --all markers committed--> CompleteCommit;  PrepareAbort --all markers committed--> CompleteAbort
 //
-// Every change is a record in __transaction_state, in Kafka's format. A request gets its response once its record is
-// committed. The markers of a decision (PrepareCommit or PrepareAbort) are written only after its record is committed.
-// The transaction becomes complete only after every marker is committed in its partition. So a new coordinator finds
-// every decision whose markers may be missing, and writes them again. Writing a marker twice does no harm.
+// Every state change is a record in __transaction_state, in Kafka's format, and a request gets its response once its
+// record is committed. In this package, a "decision" is the transition to PrepareCommit or PrepareAbort. Markers are
+// written only after the decision is committed, and the transaction is completed only after every marker is committed
+// in its partition. A new coordinator therefore finds every decision whose markers may be missing, and writes them
+// again. Duplicate markers are harmless.
 //
-// A standalone broker omits some of these records, and syncs fewer: see unwritten. So a small transaction of the second
-// protocol that follows another one takes one record here. It waits for two syncs: that of its own records, with the
-// marker of the transaction before, and that of its decision.
+// A standalone broker omits some of these records and performs fewer fsyncs; see the type unwritten. With transaction
+// version 2, each of a series of small transactions then needs only one __transaction_state record. It waits for two
+// fsyncs: one for its data records, together with the previous transaction's marker, and one for its decision.
 //
-// Clients use one of two protocols; the request's version determines which. In the first (EndTxn below version 5), many
-// transactions share an epoch. So a partition's leader asks the coordinator whether the first write belongs to the
-// current transaction (verification). In the second (KIP-890), each end raises the epoch, so that no late request can
-// touch a later transaction.
+// The request version determines the transaction protocol. In transaction version 1 (EndTxn below v5), many
+// transactions share a producer epoch, so the partition leader verifies with the coordinator that the first write
+// belongs to the current transaction. In transaction version 2 (KIP-890), every commit or abort bumps the epoch, so
+// that a late request cannot affect a later transaction.
 //
-// ProduceRules, OffsetRules and Verification are cores for the partition's leader: they decide which batches and
-// offsets need the coordinator, and what its response means for the append. Admission is the shell that queries the
-// coordinator, on whichever broker it is.
+// ProduceRules, OffsetRules and Verification hold the partition leader's logic, without I/O: they decide which batches
+// and offset commits must be verified, and what the coordinator's response means for the append. Admission sends the
+// verification requests to the coordinator, which may be on any broker.
 //
-// # What waits
+// # Delayed requests
 //
-// A request may find that the transaction's markers are still being written. Kafka returns CONCURRENT_TRANSACTIONS
-// immediately. This coordinator parks the request until they are written, for Limits.MaxDelayMillis at most; on a
-// single node that takes microseconds.
+// A request may arrive while the transaction's markers are still being written. Kafka returns CONCURRENT_TRANSACTIONS
+// immediately. This coordinator delays the request until the markers are written, for at most Limits.MaxDelayMillis. On
+// a single node, that takes microseconds.
 //
-// EndTxn responds when the markers are written, but at the latest Limits.EndTxnWaitMillis after the decision was
-// committed. So a consumer that reads committed records finds them as soon as the commit is acknowledged, unless that
-// wait ran out. Where markers must be synced and the broker is standalone, EndTxn doesn't wait for that sync, and
-// consumers find the records a little later. InitProducerId aborts an open transaction, waits for its markers in the
-// same way, and continues.
+// EndTxn responds once the markers are written, but no later than Limits.EndTxnWaitMillis after the decision was
+// committed. Unless that timeout expires, read_committed consumers see the records as soon as the commit is
+// acknowledged. On a standalone broker with fsync enabled, EndTxn doesn't wait for the markers to be flushed, and
+// consumers see the records slightly later. InitProducerId aborts an ongoing transaction, waits for its markers in the
+// same way, and then continues.
 //
-// # Bounds
+// # Limits
 //
-// Limits bounds the transactional IDs of a shard, the partitions of a transaction and its parked requests.
-// transaction.max.timeout.ms bounds how long a transaction may stay open, and transactional.id.expiration.ms how long
-// an ID may be idle.
+// Limits caps the transactional IDs per shard, and the partitions and delayed requests per transaction.
+// transaction.max.timeout.ms limits how long a transaction may stay open, and transactional.id.expiration.ms limits how
+// long an ID may be idle.
 package txncoord

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ProtocolV2 is the transaction.version of KIP-890. There each end raises the epoch, so a marker's epoch is higher than
-// the epoch of the transaction's records.
+// ProtocolV2 is the transaction.version of KIP-890, in which every commit or abort bumps the producer epoch. A marker's
+// epoch is then higher than the epoch of the transaction's records.
 const ProtocolV2 = 2
 
 // EndTxn is a request to commit or abort a transaction.
@@ -16,13 +16,13 @@ type EndTxn struct {
 	ID       string
 	Producer Producer
 	Commit   bool
-	// V2 reports that the client speaks the second protocol (TXN-14).
+	// V2 is set if the client uses transaction version 2 (TXN-14).
 	V2 bool
 	// NewProducerID is an unused producer ID, in case the client needs a new one; -1 for none.
 	NewProducerID int64
 	// Reply is called once, with the producer that the client must use from now on.
 	Reply func(p Producer, code int16)
-	// NeedsID is called instead of Reply if a new producer ID is needed and Fresh is -1.
+	// NeedsID is called instead of Reply if a new producer ID is needed and NewProducerID is -1.
 	NeedsID func()
 }
 
@@ -42,18 +42,18 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	if s.deferIfWriting(out, t, again, rejectWith) || s.waitForMarkerSync(out, t, again, rejectWith) {
 		return
 	}
-	// In the second protocol, the epoch distinguishes a repeated request from the end of the next transaction.
+	// In transaction version 2, the epoch distinguishes a retry from a request to end the next transaction.
 	repeated := r.V2 && t != nil && (t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch+1 ||
 		t.previousProducerID == r.Producer.ID && r.Producer.Epoch == epochLimit && t.producerEpoch == 0)
 	switch {
-	case t != nil && t.isSuccessor(r.Producer): // the end of the next transaction
+	case t != nil && t.isSuccessor(r.Producer): // this request ends the next transaction
 		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, rejectWith)
 	case t == nil, t.producerID != r.Producer.ID && !repeated:
 		r.respond(out, noProducer, kerr.InvalidProducerIDMapping.Code)
 	case r.V2 && !s.validEpoch(t, r, repeated), !r.V2 && t.producerEpoch != r.Producer.Epoch:
 		r.respond(out, noProducer, kerr.ProducerFenced.Code)
 	case repeated && t.producerEpoch > epochLimit && t.nextProducerID < 0:
-		r.respond(out, noProducer, kerr.ProducerFenced.Code) // fenced with the epoch that no client ever gets
+		r.respond(out, noProducer, kerr.ProducerFenced.Code) // fenced by the reserved maximum epoch
 	case t.state == Ongoing:
 		s.prepareEnd(out, t, r)
 	case t.isPrepared() && (t.state == PrepareCommit) == r.Commit:
@@ -61,15 +61,15 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	case !t.isPrepared() && t.state != Empty && (t.state == CompleteCommit) == r.Commit && (!r.V2 || repeated):
 		s.handleEndRetry(out, t, r)
 	case r.V2 && !r.Commit && !t.isPrepared() && !repeated:
-		s.prepareEnd(out, t, r) // nothing to abort, only the epoch is raised (TXN-13)
+		s.prepareEnd(out, t, r) // nothing to abort; only bump the epoch (TXN-13)
 	default:
 		r.respond(out, noProducer, kerr.InvalidTxnState.Code)
 	}
 }
 
-// handleEndRetry responds to an EndTxn whose result is already recorded: the request is a retry. In the first protocol
-// it may also be the end of a later transaction, known only to a newer coordinator on another broker. So the state is
-// written again. That succeeds only if this broker still leads, confirmed by all in-sync replicas.
+// handleEndRetry responds to a retried EndTxn request whose result is already recorded. In transaction version 1, the
+// request might instead end a later transaction that only a newer coordinator knows about. The state is therefore
+// rewritten, which succeeds only if all in-sync replicas confirm that this broker is still the leader.
 func (s *Shard) handleEndRetry(out *coord.Output, t *transaction, r *EndTxn) {
 	p := t.producer()
 	if r.V2 {
@@ -86,8 +86,8 @@ func (s *Shard) handleEndRetry(out *coord.Output, t *transaction, r *EndTxn) {
 	})
 }
 
-// validEpoch reports whether the epoch of an EndTxn of the second protocol is valid: the current one, or the previous
-// one if the request is a repeated one.
+// validEpoch reports whether the epoch of a version 2 EndTxn request is valid: it must be the current epoch, or the
+// previous one if the request is a retry.
 func (s *Shard) validEpoch(t *transaction, r *EndTxn, again bool) bool {
 	current := t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch
 	switch t.state {
@@ -100,7 +100,7 @@ func (s *Shard) validEpoch(t *transaction, r *EndTxn, again bool) bool {
 	}
 }
 
-// prepareEnd writes the producer's decision to commit or abort a transaction.
+// prepareEnd writes the PrepareCommit or PrepareAbort record that the producer requested.
 func (s *Shard) prepareEnd(out *coord.Output, t *transaction, r *EndTxn) {
 	next, last := t.image, t.lastProducerEpoch
 	next.state, next.version = PrepareAbort, 0
@@ -136,8 +136,7 @@ func (s *Shard) prepareEnd(out *coord.Output, t *transaction, r *EndTxn) {
 	})
 }
 
-// fence aborts an open transaction on behalf of someone other than its producer, and fences the producer by raising the
-// epoch.
+// fence aborts an ongoing transaction on the coordinator's initiative, and fences its producer by bumping the epoch.
 func (s *Shard) fence(out *coord.Output, t *transaction, done func(out *coord.Output, err error)) {
 	next := t.image
 	next.state, next.version = PrepareAbort, ProtocolV2
@@ -160,15 +159,15 @@ func (s *Shard) abortTimedOut(out *coord.Output, t *transaction) {
 			out.Due.TransactionsAborted++
 			s.log.Info("aborting transaction after its timeout", "transactional_id", id, "producer_id", producer.ID,
 				"producer_epoch", producer.Epoch)
-		case t.state == Ongoing: // the decision didn't even reach the log
+		case t.state == Ongoing: // the PrepareAbort record was not appended
 			s.log.Warn("failed to abort timed-out transaction; retrying", "transactional_id", id, "error", err)
 			later(out, 0)
 		}
 	})
 }
 
-// writeDecision writes a decision, and carries it out once it is committed. done is called when it is committed or has
-// failed.
+// writeDecision writes a PrepareCommit or PrepareAbort record, and sends the markers once it is committed. done is
+// called when the record is committed or the write has failed.
 func (s *Shard) writeDecision(out *coord.Output, t *transaction, next image, last int16,
 	done func(out *coord.Output, err error)) {
 	s.write(out, t, next, func(out *coord.Output) {
@@ -177,7 +176,7 @@ func (s *Shard) writeDecision(out *coord.Output, t *transaction, next image, las
 	}, done)
 }
 
-// onDecisionAppended starts to execute a decision that is in the log.
+// onDecisionAppended starts completing a transaction whose decision has been appended to the log.
 func (s *Shard) onDecisionAppended(out *coord.Output, t *transaction) {
 	t.decision++
 	t.lazy, t.nextTxnPartitions = false, nil
@@ -213,7 +212,7 @@ func (s *Shard) sendMarkers(out *coord.Output, t *transaction) {
 	})
 }
 
-// markers are the markers of a transaction's last decision for some of its partitions.
+// markers returns the markers of a transaction's last decision for the given partitions.
 func (s *Shard) markers(t *transaction, partitions []TopicPartition) Markers {
 	return Markers{
 		Shard: s.partition, CoordinatorEpoch: s.leaderEpoch, ID: t.id, Decision: t.decision, ProducerID: t.producerID,
@@ -221,8 +220,8 @@ func (s *Shard) markers(t *transaction, partitions []TopicPartition) Markers {
 	}
 }
 
-// onNextTxnStarted reports partitions that have rejected their marker because the next transaction has begun there. So
-// an earlier coordinator has written the marker already.
+// onNextTxnStarted handles partitions that rejected their marker because the producer's next transaction has already
+// started there. This means that an earlier coordinator has written the marker.
 func (s *Shard) onNextTxnStarted(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
 	if s.awaitsMarkers(id, decision) {
 		t := s.transactions[id]
@@ -231,7 +230,7 @@ func (s *Shard) onNextTxnStarted(out *coord.Output, id string, decision uint64, 
 	}
 }
 
-// onMarkersWritten reports partitions whose markers are committed, or that are gone permanently (TXN-23).
+// onMarkersWritten handles partitions whose markers are committed or that have been deleted (TXN-23).
 func (s *Shard) onMarkersWritten(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
 	if !s.awaitsMarkers(id, decision) {
 		return
@@ -251,8 +250,8 @@ func (s *Shard) awaitsMarkers(id string, decision uint64) bool {
 	return t != nil && t.decision == decision && t.isPrepared()
 }
 
-// complete records that all markers of a decision are written. If the next transaction has begun already, it is open
-// and its timeout restarts.
+// complete records that all markers of a decision are written. If the next transaction has already started, it becomes
+// Ongoing and its timeout restarts.
 func (s *Shard) complete(out *coord.Output, t *transaction) {
 	if s.deferIfWriting(out, t, func(out *coord.Output) { s.complete(out, t) }, func(*coord.Output, int16) {}) ||
 		!t.isPrepared() {
@@ -263,7 +262,7 @@ func (s *Shard) complete(out *coord.Output, t *transaction) {
 	if t.state == PrepareCommit {
 		next.state = CompleteCommit
 	}
-	if t.nextProducerID >= 0 { // the epochs of the producer ID are used up (TXN-06)
+	if t.nextProducerID >= 0 { // the producer epoch is exhausted (TXN-06)
 		next.previousProducerID, next.producerID, next.nextProducerID, next.producerEpoch = t.producerID, t.nextProducerID,
 			noProducerID, 0
 	}

@@ -32,8 +32,8 @@ const (
 	fullRecheckMillis = 1000
 )
 
-// ensureCapacity reports whether there is capacity for another ID. If every producer uses an ID of its own, a shard
-// fills up before the first ID expires. Then the IDs that were idle longest are removed early, some at a time.
+// ensureCapacity reports whether there is capacity for another ID. If every producer uses a unique transactional ID, a
+// shard can fill up before the first ID expires. In that case, the longest-idle IDs are expired early, in batches.
 func (s *Shard) ensureCapacity(out *coord.Output) bool {
 	most := s.cfg.Limits.IDsPerShard
 	if len(s.transactions) < most {

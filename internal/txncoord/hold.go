@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// maxHeld is how many requests a hold delays. Further ones pass.
+// maxHeld is the maximum number of EndTxn requests that are held back. Further requests are processed normally.
 const maxHeld = 100_000
 
-// endTxnHold delays the ends of transactions.
+// endTxnHold holds back EndTxn requests.
 type endTxnHold struct {
 	on      atomic.Bool
 	mu      sync.Mutex
@@ -17,8 +17,9 @@ type endTxnHold struct {
 	waiting []EndTxn
 }
 
-// HoldEnds delays EndTxn requests until ReleaseEnds, but for limit at most. The coordinator's logs then stop growing,
-// which a backup briefly needs. It promises nothing: timeouts and new producers still end transactions.
+// HoldEnds holds back EndTxn requests until ReleaseEnds is called or limit elapses. A backup uses it to briefly stop
+// the coordinator's logs from growing. This is best effort: timeouts and InitProducerId requests still end
+// transactions.
 func (s *Service) HoldEnds(limit time.Duration) {
 	h := &s.hold
 	h.mu.Lock()
@@ -43,7 +44,7 @@ func (s *Service) ReleaseEnds() {
 	}
 }
 
-// tryDelay reports whether it has taken the request.
+// tryDelay queues the request if the hold is active, and reports whether it did.
 func (h *endTxnHold) tryDelay(r *EndTxn) bool {
 	if !h.on.Load() {
 		return false

@@ -13,7 +13,7 @@ type Producer struct {
 
 var noProducer = Producer{noProducerID, noProducerEpoch}
 
-// InitProducerID is a request for the producer of a transactional ID.
+// InitProducerID is an InitProducerId request for a transactional ID.
 type InitProducerID struct {
 	ID            string
 	TimeoutMillis int32
@@ -23,7 +23,7 @@ type InitProducerID struct {
 	NewProducerID int64
 	// Reply is called once.
 	Reply func(p Producer, code int16)
-	// NeedsID is called instead of Reply if a new producer ID is needed and Fresh is -1.
+	// NeedsID is called instead of Reply if a new producer ID is needed and NewProducerID is -1.
 	NeedsID func()
 }
 
@@ -39,8 +39,8 @@ func replyWithProducer(out *coord.Output, reply func(p Producer, code int16), p 
 	out.Reply(func() { reply(p, code) })
 }
 
-// initProducerID gives a transactional ID a producer with an unused epoch, which fences the ID's earlier producer
-// (TXN-02). An open transaction is aborted first (TXN-03).
+// initProducerID assigns a producer ID and a new epoch to a transactional ID, which fences the previous producer
+// (TXN-02). An ongoing transaction is aborted first (TXN-03).
 func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
 	t := s.transactions[r.ID]
 	rejectWith := func(out *coord.Output, code int16) { r.respond(out, noProducer, code) }
@@ -104,13 +104,13 @@ func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
 	}, initDone(r, next))
 }
 
-// initIdle raises the epoch of an ID without an open transaction. If its epochs are used up, the ID gets a new producer
-// ID (TXN-06).
+// initIdle bumps the epoch of an ID that has no ongoing transaction. If the epoch is exhausted, it assigns a new
+// producer ID (TXN-06).
 func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 	next, last := t.image, noProducerEpoch
 	expected := r.Expected != noProducer
-	// again reports that the client repeats a request whose response was lost. No other client has sent a request since:
-	// that would have set lastProducerEpoch to -1.
+	// again is true if the client is retrying a request whose response was lost. No other client can have sent a request
+	// since, because that would have set lastProducerEpoch to -1.
 	again := expected && r.Expected.Epoch != t.producerEpoch && r.Expected.Epoch == t.lastProducerEpoch
 	switch {
 	case t.epochExhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), again && t.producerEpoch > epochLimit:

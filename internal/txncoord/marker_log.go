@@ -25,15 +25,15 @@ type LocalMarkers struct {
 	Partition func(tp TopicPartition) (MarkerPartition, error)
 	// OffsetsTopic is the name of __consumer_offsets.
 	OffsetsTopic string
-	// EndTransaction writes the markers of OffsetsTopic, so that the group coordinator learns what becomes of the
+	// EndTransaction writes the markers of OffsetsTopic, so that the group coordinator can commit or discard the
 	// transaction's offsets.
 	EndTransaction func(partition int32, m coord.Marker, done func(error))
-	// WallMillis is the time of day.
+	// WallMillis returns the Unix time in milliseconds.
 	WallMillis func() int64
 }
 
-// WriteMarker is part of MarkerWriter. It never returns ErrGone: a partition that this broker doesn't have may just
-// have moved to another one.
+// WriteMarker implements MarkerWriter. It never returns ErrMarkerNotNeeded, because a partition that this broker
+// doesn't host may have been reassigned rather than deleted.
 func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(error)) {
 	p, err := l.Partition(tp)
 	if err != nil {
@@ -71,8 +71,8 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 	}
 }
 
-// detectNextTxn returns done with ErrBegun in place of the log's error if that means that the producer's next
-// transaction has begun: its records have the marker's epoch.
+// detectNextTxn wraps done. It replaces the log's error with ErrNextTxnStarted if the producer's next transaction has
+// started, which is the case if its records have the marker's epoch.
 func detectNextTxn(done func(error), p MarkerPartition, m coord.Marker) func(error) {
 	return func(err error) {
 		if errors.Is(err, storage.ErrInvalidProducerEpoch) {
@@ -84,8 +84,8 @@ func detectNextTxn(done func(error), p MarkerPartition, m coord.Marker) func(err
 	}
 }
 
-// lastMarker returns the offset of a producer's last marker in a partition. If the log has expired the producer, that
-// is the log's last offset.
+// lastMarker returns the offset of a producer's last marker in a partition. If the producer's state has expired, it
+// returns the log's last offset.
 func lastMarker(p MarkerPartition, producerID int64) (int64, error) {
 	point, _ := p.TxnPoint(producerID, batch.NoProducerEpoch, batch.NoSequence)
 	if after := point.AfterMarker(); after > 0 {
@@ -95,7 +95,7 @@ func lastMarker(p MarkerPartition, producerID int64) (int64, error) {
 	return end - 1, err
 }
 
-// Committed is part of OwnMarkers.
+// Committed implements OwnMarkers.
 func (l *LocalMarkers) Committed(tp TopicPartition, producerID int64) bool {
 	p, err := l.Partition(tp)
 	if err != nil {
@@ -105,7 +105,7 @@ func (l *LocalMarkers) Committed(tp TopicPartition, producerID int64) bool {
 	return err == nil && p.Committed(offset, p.LeaderEpoch())
 }
 
-// LastMarker is part of OwnMarkers.
+// LastMarker implements OwnMarkers.
 func (l *LocalMarkers) LastMarker(tp TopicPartition, producerID int64) int64 {
 	if p, err := l.Partition(tp); err == nil {
 		if offset, err := lastMarker(p, producerID); err == nil {
@@ -115,7 +115,7 @@ func (l *LocalMarkers) LastMarker(tp TopicPartition, producerID int64) int64 {
 	return -1
 }
 
-// AwaitCommitted is part of OwnMarkers.
+// AwaitCommitted implements OwnMarkers.
 func (l *LocalMarkers) AwaitCommitted(tp TopicPartition, producerID int64, done func(error)) {
 	p, err := l.Partition(tp)
 	if err != nil {
@@ -132,7 +132,7 @@ func (l *LocalMarkers) AwaitCommitted(tp TopicPartition, producerID int64, done 
 	}
 }
 
-// HasReaders is part of OwnMarkers.
+// HasReaders implements OwnMarkers.
 func (l *LocalMarkers) HasReaders(tp TopicPartition) bool { return tp.Topic != l.OffsetsTopic }
 
 var _ OwnMarkers = (*LocalMarkers)(nil)

@@ -3,12 +3,12 @@ package txncoord
 import "sync"
 
 // MarkerOrder ensures that another broker's markers are written in the order in which it sent them. A coordinator that
-// gets no response repeats its request over a new connection. The old request may still arrive, after the new one was
-// acknowledged and the producer's next transaction has begun. In the first protocol, nothing distinguishes its marker
-// from the next transaction's.
+// gets no response retries on a new connection. The original request may still arrive after the retry was acknowledged
+// and the producer's next transaction has started. In transaction version 1, its marker would be indistinguishable from
+// that of the next transaction.
 //
-// So a request counts only if the same broker has sent none over a newer connection. The zero value is ready for use. A
-// MarkerOrder is safe for concurrent use.
+// A request is therefore accepted only if the same broker has not sent one on a newer connection. The zero value is
+// ready to use. A MarkerOrder is safe for concurrent use.
 type MarkerOrder struct {
 	mu      sync.Mutex
 	senders map[string]*markerSender
@@ -17,7 +17,7 @@ type MarkerOrder struct {
 // markerSender is another broker that sends markers.
 type markerSender struct {
 	mu               sync.Mutex
-	latestConnection uint64 // the latest connection that a request came over
+	latestConnection uint64 // the newest connection on which a request arrived
 }
 
 // maxMarkerSenders limits how many senders are remembered. No cluster has that many brokers.

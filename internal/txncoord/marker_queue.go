@@ -11,21 +11,22 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// ErrGone reports that a partition needs no marker: it was deleted, or its producer already has a later epoch there.
+// ErrMarkerNotNeeded means that the partition was deleted, or that the producer already has a later epoch there.
 var ErrGone = errors.New("the partition needs no marker")
 
-// ErrBegun reports that a partition has the marker already, and that the producer's next transaction has begun there.
+// ErrNextTxnStarted means that the partition already has the marker, and that the producer's next transaction has
+// started there.
 var ErrBegun = fmt.Errorf("%w: the producer's next transaction has begun in the partition",
 	storage.ErrInvalidProducerEpoch)
 
 const (
-	// markerRetryMin is the first wait before a failed marker is written again; each further wait is twice as long.
+	// markerRetryMin is the initial backoff for retrying a marker write. It doubles with each retry.
 	markerRetryMin = 20 * time.Millisecond
-	// markerRetryMax is the longest such wait.
+	// markerRetryMax is the maximum backoff.
 	markerRetryMax = 500 * time.Millisecond
-	// lazyMarkerSyncDelay is how long a lazy marker waits for another append that it can be synced with.
+	// lazyMarkerSyncDelay is how long the fsync of a lazy marker is delayed, so that it can be shared with a later append.
 	lazyMarkerSyncDelay = time.Millisecond
-	// unreadMarkerSyncDelay is the same where no client waits to read what the marker ends.
+	// unreadMarkerSyncDelay is the same delay for partitions in which no consumer waits for the transaction's records.
 	unreadMarkerSyncDelay = 10 * time.Millisecond
 )
 
@@ -39,7 +40,8 @@ type markerQueue struct {
 // write writes the markers of a decision. Partitions that succeed in the same attempt are reported together.
 func (q *markerQueue) write(m Markers) { q.attempt(m, markerRetryMin, q.s.deps.Host.Hold()) }
 
-// attempt writes markers. wait is how long to wait before the next attempt. Who moves the clock waits for hold.
+// attempt writes markers once. wait is the backoff before the next attempt. hold makes the test clock wait for the
+// result.
 func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 	marker := coord.Marker{
 		ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
@@ -76,7 +78,8 @@ func isMarkerNotNeeded(err error) bool {
 	return errors.Is(err, ErrGone) || errors.Is(err, storage.ErrInvalidProducerEpoch)
 }
 
-// report reports to the shard which markers are written, and where the next transaction has begun.
+// report notifies the shard of the partitions whose markers are written, and of those where the next transaction has
+// started.
 func (q *markerQueue) report(m Markers, done, started []TopicPartition) {
 	if len(done)+len(started) == 0 {
 		return
@@ -101,8 +104,9 @@ type writtenMarker struct {
 	offset int64
 }
 
-// syncLater has lazy markers synced, unless later appends are synced before. Where the producer has a later marker by
-// then, that one has its own time: a sync for it could delay the next transaction's records.
+// syncLater schedules an fsync of lazy markers, unless a later append flushes them first. It skips partitions in which
+// the producer has written a newer marker by then. That marker has its own deadline, and flushing it early could delay
+// the next transaction's records.
 func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
 	own := q.s.deps.Own
 	var read, unread []writtenMarker
@@ -130,7 +134,8 @@ func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
 	after(unreadMarkerSyncDelay, unread)
 }
 
-// await reports to the shard once all markers are committed. If some can't be, the shard retries shortly.
+// await notifies the shard once all markers are committed. If some can't be committed, the shard retries after a
+// backoff.
 func (q *markerQueue) await(m Markers) {
 	var mu sync.Mutex
 	left, failed := len(m.Partitions), false
@@ -154,9 +159,9 @@ func (q *markerQueue) await(m Markers) {
 	}
 }
 
-// retryFailed writes the markers again that have failed.
+// retryFailed retries the markers that could not be written.
 func (q *markerQueue) retryFailed(m Markers, failed []TopicPartition, wait time.Duration, hold clock.Hold) {
-	if len(failed) == 0 || wait == markerRetryMax { // a partition may have no leader for long
+	if len(failed) == 0 || wait == markerRetryMax { // a partition may be offline for a long time
 		hold.Release()
 		hold = clock.Hold{}
 	}

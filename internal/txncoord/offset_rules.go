@@ -2,24 +2,25 @@ package txncoord
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// OffsetRules decide about a TxnOffsetCommit, as ProduceRules do about a Produce (KIP-890). The offsets become records
-// in the group's partition of __consumer_offsets. The shells reject the request with NOT_COORDINATOR unless this broker
-// serves that partition as its leader. Then Verification decides when to query the transaction's coordinator.
+// OffsetRules is the equivalent of ProduceRules for a TxnOffsetCommit request (KIP-890), whose offsets are appended to
+// the group's __consumer_offsets partition. The caller rejects the request with NOT_COORDINATOR unless this broker is
+// the active leader of that partition. It then uses Verification to decide when to contact the transaction coordinator.
 type OffsetRules struct {
-	// Version is the request's.
+	// Version is the request version.
 	Version int16
-	// Verify is transaction.partition.verification.enable. It only matters for the first protocol.
+	// Verify is transaction.partition.verification.enable. It applies only to transaction version 1.
 	Verify bool
 }
 
-// Adds reports whether the transaction's coordinator is to add the partition to the transaction (TXN-15), rather than
-// verify that the client has added it (TXN-16).
+// Adds reports whether the coordinator must add the partition to the transaction (TXN-15), rather than verify that the
+// client has added it (TXN-16).
 func (r OffsetRules) Adds() bool { return r.Version >= 5 }
 
-// Verification returns the Verification of the request. Offsets have no sequence numbers, so none has to be the first.
+// Verification returns the Verification for the request. Offset commits have no sequence numbers, so there is no
+// first-sequence check.
 func (r OffsetRules) Verification() Verification { return Verification{needed: r.Adds() || r.Verify} }
 
-// Refusal translates the coordinator's response into the error code for the client. It is 0 if the offsets may be
+// ErrorCode maps the transaction coordinator's error code to the one for the client. It returns 0 if the offsets may be
 // appended.
 func (r OffsetRules) Refusal(code int16) int16 {
 	switch code {
@@ -30,7 +31,8 @@ func (r OffsetRules) Refusal(code int16) int16 {
 			return kerr.InvalidTxnState.Code
 		}
 	case kerr.CoordinatorNotAvailable.Code, kerr.NotCoordinator.Code, kerr.ConcurrentTransactions.Code:
-		// Only the transaction's coordinator may have moved. The group's is this broker: clients must not look for another.
+		// The error concerns the transaction coordinator. This broker is still the group coordinator, so the client must not
+		// look for a new one.
 		return kerr.CoordinatorLoadInProgress.Code
 	}
 	return code

@@ -13,11 +13,12 @@ type AddPartitions struct {
 	ID         string
 	Producer   Producer
 	Partitions []TopicPartition
-	// Implicit reports that the partition's leader sends the request, right before it appends a record of the transaction.
-	// If it doesn't, the transaction can do without the partition.
+	// Implicit is set if the partition leader sends the request just before it appends a transactional record. If that
+	// append never happens, the partition need not be part of the transaction.
 	Implicit bool
-	// NoWait returns CONCURRENT_TRANSACTIONS immediately while the previous transaction's markers are being written. It is
-	// for brokers that name several transactions in one request: none may delay the others.
+	// NoWait makes the request fail immediately with CONCURRENT_TRANSACTIONS while the previous transaction's markers are
+	// being written. It is set for inter-broker requests that batch several transactions, so that one cannot delay the
+	// others.
 	NoWait bool
 	// Reply is called once, when the partitions are committed as part of the transaction or can't be added.
 	Reply func(code int16)
@@ -38,7 +39,7 @@ func validateProducer(t *transaction, p Producer) int16 {
 	return 0
 }
 
-// addPartitions adds partitions to a transaction. If none is open, it opens one.
+// addPartitions adds partitions to a transaction. It starts a new transaction if none is ongoing.
 func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 	if r.ID == "" {
 		r.respond(out, kerr.InvalidRequest.Code)
@@ -68,7 +69,7 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 	}
 	newPartitions := next.missing(r.Partitions)
 	if len(newPartitions) == 0 && t.state == Ongoing {
-		s.awaitCommitted(out, done) // the request that added them may not be committed yet
+		s.awaitCommitted(out, done) // the record that added them may not be committed yet
 		return
 	}
 	if len(next.partitions)+len(newPartitions) > s.cfg.Limits.PartitionsPerTransaction {

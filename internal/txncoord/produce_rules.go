@@ -5,21 +5,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ProduceRules decide about the transactional batches of a Produce request (KIP-890). They are a core. The handler
-// rejects a transactional batch unless this broker serves the partition as its leader. Then its Verification decides
-// when to query the transaction's coordinator, and Refusal what the response means.
+// ProduceRules decides how the transactional batches of a Produce request are verified (KIP-890). It does no I/O. The
+// handler rejects a transactional batch unless this broker is the active leader of the partition. It then uses
+// Verification to decide when to contact the transaction coordinator, and BatchError to interpret the response.
 type ProduceRules struct {
-	// V2 reports that the client uses the second protocol: its first record adds the partition to the transaction
-	// (TXN-15). So the coordinator is asked to add it. In the first protocol, the client has added it before, and the
-	// coordinator verifies that (TXN-16).
+	// V2 is set if the client uses transaction version 2, in which the first record implicitly adds the partition to the
+	// transaction (TXN-15). In version 1, the client adds the partition beforehand, and the coordinator only verifies that
+	// it did (TXN-16).
 	V2 bool
-	// Verify is transaction.partition.verification.enable. It only matters for the first protocol.
+	// Verify is transaction.partition.verification.enable. It applies only to transaction version 1.
 	Verify bool
-	// KnowsAbortable reports that the client knows TRANSACTION_ABORTABLE.
+	// KnowsAbortable is set if the client supports the TRANSACTION_ABORTABLE error.
 	KnowsAbortable bool
 }
 
-// Apply reports whether there is anything to decide. If not, batches are appended without a point.
+// Apply reports whether batches need verification. If not, they are appended without a TxnPoint.
 func (r ProduceRules) Apply() bool { return r.V2 || r.Verify }
 
 // Verification returns the Verification of one batch.
@@ -27,9 +27,8 @@ func (r ProduceRules) Verification() Verification {
 	return Verification{needed: r.Apply(), point: storage.TxnPoint{FromZero: r.V2}}
 }
 
-// Refusal translates the coordinator's response into the error that Produce returns for the batch, and a message for
-// the client, which may be empty (TXN-17; ReplicaManager.handleProduceAppend). The error is nil if the batch may be
-// appended.
+// BatchError maps the coordinator's error code to the Produce error for the batch, with an optional message for the
+// client (TXN-17; ReplicaManager.handleProduceAppend). The error is nil if the batch may be appended.
 func (r ProduceRules) Refusal(code int16) (message string, err error) {
 	if code == 0 {
 		return "", nil
@@ -40,7 +39,7 @@ func (r ProduceRules) Refusal(code int16) (message string, err error) {
 		return "", kerr.InvalidProducerEpoch
 	case kerr.TransactionAbortable.Code:
 		if !r.KnowsAbortable {
-			return "The transaction doesn't have this partition", kerr.InvalidTxnState
+			return "Partition was not added to the transaction", kerr.InvalidTxnState
 		}
 	case kerr.ConcurrentTransactions.Code, kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code,
 		kerr.NotCoordinator.Code:

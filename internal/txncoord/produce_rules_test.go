@@ -39,7 +39,7 @@ func TestProduceRules_TXN_16_17_what_the_coordinators_answer_means(t *testing.T)
 	}{
 		{kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, ""},
 		{kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, ""},
-		{kerr.TransactionAbortable, kerr.InvalidTxnState, kerr.TransactionAbortable, "doesn't have this partition"},
+		{kerr.TransactionAbortable, kerr.InvalidTxnState, kerr.TransactionAbortable, "not added to the transaction"},
 		{kerr.ConcurrentTransactions, kerr.NotEnoughReplicas, kerr.NotEnoughReplicas, "Unable to verify"},
 		{kerr.CoordinatorLoadInProgress, kerr.NotEnoughReplicas, kerr.NotEnoughReplicas, "Unable to verify"},
 		{kerr.CoordinatorNotAvailable, kerr.NotEnoughReplicas, kerr.NotEnoughReplicas, "Unable to verify"},

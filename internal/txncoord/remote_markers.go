@@ -13,25 +13,25 @@ import (
 )
 
 const (
-	// maxQueuedMarkers is how many markers may wait for the next request to a broker.
+	// maxQueuedMarkers is the maximum number of markers queued for one broker.
 	maxQueuedMarkers = 50_000
-	// maxMarkersPerRequest is how many markers one request may carry, counting each partition.
+	// maxMarkersPerRequest is the maximum number of markers in one request, counting one per partition.
 	maxMarkersPerRequest = 2_000
-	// markersVersion is the version of WriteTxnMarkers that brokers send each other. It is the first one that names the
-	// transaction's protocol.
+	// markersVersion is the inter-broker version of WriteTxnMarkers. It is the first one that carries the transaction
+	// version.
 	markersVersion = 2
 )
 
 // MarkerWriter writes a transaction's marker into a partition that this broker leads.
 type MarkerWriter interface {
-	// WriteMarker calls done once: with nil when the marker is committed, otherwise with the reason why not.
+	// WriteMarker calls done once: with nil when the marker is committed, or with the error.
 	WriteMarker(tp TopicPartition, m coord.Marker, done func(error))
 }
 
-// ClusterMarkers is the MarkersWriter of a cluster. It sends WriteTxnMarkers to the leaders of other brokers'
-// partitions, and writes into those of this broker meanwhile.
+// ClusterMarkers is the MarkersWriter of a cluster. It sends WriteTxnMarkers requests to remote partition leaders, and
+// concurrently appends to the partitions that this broker leads.
 //
-// ClusterMarkers doesn't retry. When its caller does, the marker goes to the partition's current leader.
+// ClusterMarkers doesn't retry. When the caller retries, the marker goes to the partition's current leader.
 type ClusterMarkers struct {
 	nodeID int32
 	local  MarkerWriter
@@ -55,7 +55,7 @@ type queuedMarker struct {
 	done func(tp TopicPartition, err error)
 }
 
-// WriteMarkers is part of MarkersWriter.
+// WriteMarkers implements MarkersWriter.
 func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done func(tp TopicPartition, err error)) {
 	local := make([]TopicPartition, 0, len(tps))
 	remote := map[int32][]queuedMarker{}
@@ -83,7 +83,7 @@ func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done
 	}
 }
 
-// handleMarkersResponse passes another broker's response to the writers of the markers.
+// handleMarkersResponse completes the callbacks of the markers in a WriteTxnMarkers request.
 func handleMarkersResponse(markers []queuedMarker, resp kmsg.Response, err error) {
 	var codes map[markerKey]int16
 	if err == nil {
@@ -108,12 +108,12 @@ type markerKey struct {
 	tp         TopicPartition
 }
 
-// countForRequest returns how many of the waiting markers can go into one request. The response names only producer and
-// partition, so a request can't carry two different markers for the same pair.
+// countForRequest returns how many of the waiting markers can go into one request. The response identifies a marker
+// only by producer ID and partition, so a request can't carry two different markers for the same pair.
 //
-// That pair can occur twice: an earlier coordinator's marker may still wait when a later coordinator's marker for the
-// next transaction arrives. If both went into one request, the error for the fenced marker could be taken for the other
-// one's, which would then never be written.
+// That pair can occur twice: an earlier coordinator's marker may still be queued when a later coordinator's marker for
+// the next transaction arrives. If both went into one request, the error for the fenced marker could be attributed to
+// the other marker, which would then never be written.
 func countForRequest(waiting []queuedMarker) (n int) {
 	seen := map[markerKey]coord.Marker{}
 	for n < min(len(waiting), maxMarkersPerRequest) {
@@ -177,8 +177,9 @@ func markerCodes(resp *kmsg.WriteTxnMarkersResponse) map[markerKey]int16 {
 	return codes
 }
 
-// markerError converts a leader's error code. It never returns ErrGone: a partition that the leader doesn't know may be
-// newer than the leader's metadata. Only this broker's own metadata show that a partition is gone.
+// markerError converts a leader's error code. It never returns ErrMarkerNotNeeded, because a partition that the leader
+// doesn't know may be newer than the leader's metadata. Only this broker's own metadata can show that a partition was
+// deleted.
 func markerError(code int16) error {
 	switch code {
 	case 0:

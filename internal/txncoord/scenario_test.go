@@ -46,7 +46,7 @@ type driver struct {
 	lives  uint32
 	orders []Markers
 	shown  int
-	// alone is what Alone returns. owing are the producers whose last markers aren't committed.
+	// alone is what Standalone returns. owing are the producers whose last markers aren't committed.
 	alone bool
 	owing map[int64]bool
 }
@@ -62,7 +62,7 @@ func newDriver(t *testing.T) *driver {
 	return d
 }
 
-// WriteMarkers is part of effects.
+// WriteMarkers implements effects.
 func (d *driver) WriteMarkers(m Markers) {
 	d.orders = append(d.orders, m)
 	end := "abort"
@@ -73,18 +73,18 @@ func (d *driver) WriteMarkers(m Markers) {
 		partitionsText(m.Partitions), m.TransactionVersion)
 }
 
-// AwaitMarkers is part of effects.
+// AwaitMarkers implements effects.
 func (d *driver) AwaitMarkers(m Markers) {
 	d.orders = append(d.orders, m)
 	d.Event("order %d: await markers of %s in %s", len(d.orders), m.ID, partitionsText(m.Partitions))
 }
 
-// MarkersCommitted is part of effects.
+// MarkersCommitted implements effects.
 func (d *driver) MarkersCommitted(producerID int64, _ []TopicPartition) bool {
 	return !d.owing[producerID]
 }
 
-// Alone is part of effects.
+// Standalone implements effects.
 func (d *driver) Standalone() bool { return d.alone }
 
 func producerText(p Producer) string { return fmt.Sprintf("%d/%d", p.ID, p.Epoch) }

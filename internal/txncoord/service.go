@@ -15,27 +15,29 @@ import (
 // StateTopic is the internal topic that holds the transactional IDs.
 const StateTopic = "__transaction_state"
 
-// ProducerIDs hands out producer IDs. It never hands out the same one twice.
+// ProducerIDs allocates producer IDs. It never returns the same ID twice.
 type ProducerIDs interface {
 	NextProducerID(ctx context.Context) (int64, error)
 }
 
 // MarkersWriter writes a transaction's marker into its partitions, whichever brokers lead them.
 type MarkersWriter interface {
-	// WriteMarkers calls done once for each partition: with nil when the marker is committed, otherwise with the reason
-	// why not. ErrGone means that the partition was deleted or doesn't need the marker.
+	// WriteMarkers calls done once for each partition: with nil when the marker is committed, or with the error.
+	// ErrMarkerNotNeeded means that the partition was deleted or doesn't need the marker.
 	WriteMarkers(tps []TopicPartition, m coord.Marker, done func(tp TopicPartition, err error))
 }
 
 // OwnMarkers reports the state of markers in the partitions that this broker leads.
 type OwnMarkers interface {
-	// Committed reports whether a producer's last marker in a partition is committed. It is if the partition was deleted.
+	// Committed reports whether a producer's last marker in a partition is committed. It returns true if the partition was
+	// deleted.
 	Committed(tp TopicPartition, producerID int64) bool
-	// LastMarker returns the offset of that marker; -1 if the partition doesn't know it.
+	// LastMarker returns the offset of the producer's last marker, or -1 if it is unknown.
 	LastMarker(tp TopicPartition, producerID int64) int64
-	// AwaitCommitted calls done once the marker is committed, or with the reason why it can't be now.
+	// AwaitCommitted calls done once the marker is committed, or with an error if it currently cannot be.
 	AwaitCommitted(tp TopicPartition, producerID int64, done func(error))
-	// HasReaders reports whether clients may wait to read a partition. Offsets of groups are served from memory.
+	// HasReaders reports whether consumers may be waiting to read a partition. That is false for __consumer_offsets,
+	// because committed offsets are served from memory.
 	HasReaders(tp TopicPartition) bool
 }
 
@@ -45,27 +47,27 @@ type Deps struct {
 	Partitions  func() int32
 	ProducerIDs ProducerIDs
 	Markers     MarkersWriter
-	// Own are the partitions of this broker if it is standalone; nil if there may be others. Then the coordinator omits
-	// records and syncs that other brokers would need.
+	// Own gives access to the local partitions if the broker is standalone, and is nil in a cluster. If it is set, the
+	// coordinator omits the records and fsyncs that only other brokers would need.
 	Own OwnMarkers
-	// Host defaults to the process's own.
+	// Host defaults to the system clock and real goroutines.
 	Host coord.Host
 }
 
-// Service is the transaction coordinator of a broker. It passes each request to the shard that is responsible for it.
-// All methods are safe for concurrent use. A Reply is called exactly once, possibly before the method returns, and
-// never with locks held.
+// Service is the transaction coordinator of a broker. It routes each request to the shard that owns the transactional
+// ID. All methods are safe for concurrent use. A Reply callback is called exactly once, possibly before the method
+// returns, and never with locks held.
 type Service struct {
 	cfg     Config
 	log     *slog.Logger
 	deps    Deps
 	runtime *coord.Runtime[*Shard]
-	// incarnations numbers the shards, see Shard.life.
+	// incarnations is the counter for Shard.incarnation.
 	incarnations atomic.Uint32
 	// ctx is canceled when Close is called.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// background counts the goroutines that fetch producer IDs. None starts after closed is set.
+	// background tracks the goroutines that fetch producer IDs. None starts after closed is set.
 	background sync.WaitGroup
 	mu         sync.Mutex
 	closed     bool
@@ -87,14 +89,14 @@ func New(cfg Config, log *slog.Logger, deps Deps) *Service {
 	return s
 }
 
-// Runtime returns the runtime that holds the shards. Its user loads and unloads them when this broker starts and stops
-// leading their partitions.
+// Runtime returns the runtime that holds the shards. The caller loads and unloads them as this broker gains and loses
+// the leadership of their partitions.
 func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 
-// Close fails the parked requests and stops writing markers. Later requests get NOT_COORDINATOR.
+// Close fails all delayed requests and stops writing markers. Later requests fail with NOT_COORDINATOR.
 func (s *Service) Close() {
 	for _, partition := range s.runtime.Partitions() {
-		// What a shard omits that is loading, the next coordinator finds out.
+		// A shard that is still loading is skipped; the next coordinator recovers its unwritten state.
 		_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.Flush(out) })
 	}
 	s.cancel()
@@ -122,8 +124,8 @@ func (s *Service) do(id string, op func(m *Shard, out *coord.Output)) error {
 // producerIDTimeout is how long to wait for the controller when a new block of producer IDs is needed.
 const producerIDTimeout = 3 * time.Second
 
-// withNewProducerID gets a new producer ID and calls then with it. If there is none, it calls fail with the error code
-// for the client.
+// withNewProducerID allocates a producer ID and passes it to then. If that fails, it calls fail with the error code for
+// the client.
 func (s *Service) withNewProducerID(then func(id int64), fail func(code int16)) {
 	s.mu.Lock()
 	closed := s.closed
@@ -145,14 +147,15 @@ func (s *Service) withNewProducerID(then func(id int64), fail func(code int16)) 
 			then(id)
 		case s.ctx.Err() != nil:
 			fail(kerr.NotCoordinator.Code)
-		default: // the controller can't hand out IDs now; as in Kafka, clients retry
+		default: // the controller is unavailable; as in Kafka, clients retry
 			s.log.Warn("failed to allocate a producer ID for a transactional ID", "error", err)
 			fail(kerr.CoordinatorLoadInProgress.Code)
 		}
 	})
 }
 
-// InitProducerID gives a transactional ID its producer. The caller sets only ID, TimeoutMillis, Expected and Reply.
+// InitProducerID assigns a producer ID and epoch to a transactional ID. The caller sets only ID, TimeoutMillis,
+// Expected and Reply.
 func (s *Service) InitProducerID(r InitProducerID) {
 	r.NewProducerID = noProducerID
 	s.initProducerID(&r)
@@ -206,14 +209,14 @@ func (s *Service) endTxn(r *EndTxn) {
 	}
 }
 
-// Describe returns the state of a transactional ID. found is false if there is no such ID; err is why the state is
-// unknown.
+// Describe returns the state of a transactional ID. found is false if there is no such ID; err is set if the
+// coordinator is unavailable.
 func (s *Service) Describe(id string) (d Description, found bool, err error) {
 	err = s.do(id, func(m *Shard, _ *coord.Output) { d, found = m.describe(id) })
 	return d, found, err
 }
 
-// List returns the transactional IDs of all shards on this broker. loading reports that some shards are still loading.
+// List returns the transactional IDs of all shards on this broker. loading is true if some shards are still loading.
 func (s *Service) List() (list []Description, loading bool) {
 	for _, partition := range s.runtime.Partitions() {
 		if err := s.runtime.Do(partition, func(m *Shard, _ *coord.Output) { list = append(list, m.List()...) }); err != nil {
@@ -232,13 +235,13 @@ func (s *Service) Stats() (stats []Stats) {
 	return stats
 }
 
-// WriteMarkers is part of effects.
+// WriteMarkers implements effects.
 func (s *Service) WriteMarkers(m Markers) { s.markers.write(m) }
 
-// AwaitMarkers is part of effects.
+// AwaitMarkers implements effects.
 func (s *Service) AwaitMarkers(m Markers) { s.markers.await(m) }
 
-// MarkersCommitted is part of effects.
+// MarkersCommitted implements effects.
 func (s *Service) MarkersCommitted(producerID int64, partitions []TopicPartition) bool {
 	for _, tp := range partitions {
 		if !s.deps.Own.Committed(tp, producerID) {
@@ -248,7 +251,7 @@ func (s *Service) MarkersCommitted(producerID int64, partitions []TopicPartition
 	return true
 }
 
-// Standalone is part of effects.
+// Standalone implements effects.
 func (s *Service) Standalone() bool { return s.deps.Own != nil }
 
 var _ effects = (*Service)(nil)

@@ -10,64 +10,65 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Markers are the markers to write for one decision. Shard.marked reports the partitions where they are written.
+// Markers describes the markers to write for one decision. The results are passed to Shard.onMarkersWritten.
 type Markers struct {
 	// Shard is the partition of __transaction_state that holds the transactional ID.
 	Shard int32
-	// CoordinatorEpoch is the leader epoch under which the shard was loaded. By it, partitions reject a coordinator that
-	// was replaced.
+	// CoordinatorEpoch is the leader epoch under which the shard was loaded. Partitions use it to fence stale
+	// coordinators.
 	CoordinatorEpoch int32
 	ID               string
-	// Decision distinguishes this decision from the transaction's others.
+	// Decision distinguishes this decision from others for the same transactional ID.
 	Decision   uint64
 	ProducerID int64
 	Epoch      int16
 	Commit     bool
-	// TransactionVersion is the protocol with which the transaction was ended. From 2 on, Epoch is higher than the
+	// TransactionVersion is the version with which the transaction was ended. From version 2 on, Epoch is higher than the
 	// epoch of the transaction's records.
 	TransactionVersion int16
 	Partitions         []TopicPartition
-	// Lazy requires only that the markers are in the logs of their partitions.
+	// Lazy is set if the markers only have to be appended, not committed.
 	Lazy bool
 }
 
-// effects are a shard's side effects.
+// effects is the interface through which a shard performs I/O.
 type effects interface {
-	// WriteMarkers writes markers, and reports the written ones with Shard.marked until all partitions are reported. It is
-	// called with no lock held.
+	// WriteMarkers writes markers, and calls Shard.onMarkersWritten until it has reported every partition. It is called
+	// with no lock held.
 	WriteMarkers(m Markers)
 	// AwaitMarkers calls Shard.onMarkersCommitted once lazily written markers are committed. It is called with no lock
 	// held.
 	AwaitMarkers(m Markers)
 	// MarkersCommitted reports whether a producer's last markers in these partitions are committed.
 	MarkersCommitted(producerID int64, partitions []TopicPartition) bool
-	// Standalone reports whether no other broker may coordinate transactions, or lead a partition.
+	// Standalone reports whether this is the only broker, so that no other can coordinate transactions or lead a
+	// partition.
 	Standalone() bool
 }
 
-// Shard holds the transactional IDs of one partition of __transaction_state. It is the coordinator's core: what it does
-// depends only on its state and its arguments. It is not safe for concurrent use.
+// Shard holds the transactional IDs of one __transaction_state partition. It is a deterministic state machine: its
+// behavior depends only on its state and its arguments. It is not safe for concurrent use.
 type Shard struct {
 	cfg       Config
 	log       *slog.Logger
 	partition int32
 	// leaderEpoch is the partition's leader epoch under which this shard coordinates.
 	leaderEpoch int32
-	// incarnation distinguishes this shard from earlier ones of the same partition, so that it ignores reports about their
-	// markers.
+	// incarnation distinguishes this shard from earlier ones of the same partition, so that it ignores the results of
+	// their marker writes.
 	incarnation uint32
 	effects     effects
 
 	transactions map[string]*transaction
 	timers       coord.Timers
-	// cleanup removes expired IDs.
+	// cleanup is the timer that periodically removes expired IDs.
 	cleanup *coord.Timer
-	// fullUntil is the Output.Real until which a full shard rejects new IDs without looking for idle ones.
+	// fullUntil is the time (Output.Real) until which a full shard rejects new IDs without looking for idle ones.
 	fullUntil int64
 }
 
-// newShard returns an empty shard for a partition under a leader epoch. life must differ from that of every other shard
-// of the partition in this process.
+// newShard returns an empty shard for a partition under a leader epoch. incarnation must differ from that of every
+// other shard of the partition in this process.
 func newShard(cfg Config, log *slog.Logger, partition, leaderEpoch int32, incarnation uint32, effects effects) *Shard {
 	s := &Shard{cfg: cfg, log: log, partition: partition, leaderEpoch: leaderEpoch, incarnation: incarnation,
 		effects:      effects,
@@ -76,20 +77,20 @@ func newShard(cfg Config, log *slog.Logger, partition, leaderEpoch int32, incarn
 	return s
 }
 
-// Deadline is part of coord.Machine.
+// Deadline implements coord.Machine.
 func (s *Shard) Deadline() (int64, bool) { return s.timers.Earliest() }
 
-// RealDeadline is part of coord.Machine.
+// RealDeadline implements coord.Machine.
 func (s *Shard) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
 
-// Tick is part of coord.Machine.
+// Tick implements coord.Machine.
 func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
 
-// EndTransaction is part of coord.Machine. Nothing in __transaction_state is transactional.
+// EndTransaction implements coord.Machine. Nothing in __transaction_state is transactional.
 func (s *Shard) EndTransaction(int64, bool) {}
 
-// Replay is part of coord.Machine. Only loads call it: an active shard has already applied its changes when it writes
-// them. A record that can't be read is logged and skipped, so that it doesn't cost the shard's other IDs.
+// Replay implements coord.Machine. It is called only during a load, because an active shard applies changes when it
+// writes them. An unreadable record is logged and skipped, so that the shard's other IDs remain available.
 func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	id, m, err := decodeRecord(key, value)
 	switch {
@@ -111,8 +112,8 @@ func (s *Shard) newTransaction(id string, m image) *transaction {
 	return t
 }
 
-// Loaded is part of coord.Machine. It executes pending decisions (TXN-27) and restarts the timeouts of open
-// transactions, which still count from their start.
+// Loaded implements coord.Machine. It completes prepared transactions (TXN-27) and schedules the timeouts of ongoing
+// ones, which are still measured from their start time.
 func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.transactions) > 0 {
 		s.scheduleCleanup(out)
@@ -128,7 +129,8 @@ func (s *Shard) Loaded(out *coord.Output) {
 	}
 }
 
-// Unloaded is part of coord.Machine. Parked requests get NOT_COORDINATOR, so that their clients look for the new one.
+// Unloaded implements coord.Machine. Delayed requests fail with NOT_COORDINATOR, so that their clients find the new
+// coordinator.
 func (s *Shard) Unloaded(out *coord.Output) {
 	for _, id := range s.ids() {
 		t := s.transactions[id]
@@ -142,20 +144,21 @@ func (s *Shard) Unloaded(out *coord.Output) {
 
 func (s *Shard) ids() []string { return slices.Sorted(maps.Keys(s.transactions)) }
 
-// startTimeout aborts an open transaction when it exceeds its timeout, counted from when its first partition was added
-// (TXN-10).
+// startTimeout schedules the abort of an ongoing transaction for when it exceeds its timeout, measured from when its
+// first partition was added (TXN-10).
 func (s *Shard) startTimeout(out *coord.Output, t *transaction) {
 	left := t.startWall + int64(t.timeoutMillis) - out.Wall
 	s.timers.Set(t.timeout, out.Now+max(left, 0))
 }
 
-// write writes a transaction's next image, which becomes current as soon as it is in the log. then is called right
-// after that; done is called once the image is committed, or has failed. Both may be nil.
+// write writes a transaction's next state, which becomes current as soon as it is appended. then is called right after
+// the append. done is called once the record is committed or the write has failed. Both may be nil.
 func (s *Shard) write(out *coord.Output, t *transaction, next image, then func(out *coord.Output),
 	done func(out *coord.Output, err error)) {
 	next.updateWall = out.Wall
 	t.writing = true
-	// An open transaction must leave space for the record of its end. Otherwise it could be neither committed nor aborted.
+	// An ongoing transaction must leave headroom for its final record. Otherwise it could be neither committed nor
+	// aborted.
 	reserve, applied := 0, false
 	if next.state == Ongoing {
 		reserve = endReserveBytes
@@ -188,9 +191,9 @@ func (s *Shard) write(out *coord.Output, t *transaction, next image, then func(o
 // partition, because of its tagged fields.
 const endReserveBytes = 64
 
-// deferIfWriting delays an operation if an earlier one has requested a write of the transaction's next image, and that
-// isn't in the log yet. again runs the operation after that write; end is called if it can't run. busy returns false,
-// and calls neither, if there is no such write.
+// deferIfWriting defers an operation if an earlier one has a state transition pending that is not appended yet. again
+// is called to rerun the operation after that write, or end if the operation cannot run. If no write is pending, it
+// calls neither and returns false.
 func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !t.writing {
@@ -216,7 +219,7 @@ func (s *Shard) awaitCommitted(out *coord.Output, done func(out *coord.Output, e
 	out.Write(coord.Write{Done: done})
 }
 
-// delay delays a request until the transaction's markers are written, then calls resume. If that takes longer than
+// delay holds a request until the transaction's markers are written, then calls resume. If that takes longer than
 // waitMillis, it calls end with CONCURRENT_TRANSACTIONS.
 func (s *Shard) delay(out *coord.Output, t *transaction, waitMillis int64, resume func(out *coord.Output),
 	end func(out *coord.Output, code int16)) {
@@ -228,7 +231,7 @@ func (s *Shard) delay(out *coord.Output, t *transaction, waitMillis int64, resum
 	s.armRetryTimer(t)
 }
 
-// resume continues all parked requests.
+// resume resumes all delayed requests.
 func (s *Shard) resume(out *coord.Output, t *transaction) {
 	waiting := t.delayed
 	t.delayed = nil
@@ -256,8 +259,8 @@ func (s *Shard) armRetryTimer(t *transaction) {
 	s.timers.SetReal(t.retryTimer, next)
 }
 
-// onRetryTimer fails parked requests that have waited too long, retries a decision that couldn't be executed, and
-// writes what was omitted.
+// onRetryTimer fails delayed requests that have timed out, retries a decision that could not be completed, and flushes
+// unwritten state.
 func (s *Shard) onRetryTimer(out *coord.Output, t *transaction) {
 	waiting := t.delayed
 	t.delayed = nil

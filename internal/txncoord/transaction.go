@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// State is a transaction's state. The numbers are Kafka's.
+// State is a transaction's state. The values match Kafka's.
 type State int8
 
 const (
@@ -33,7 +33,7 @@ func (s State) String() string {
 	return stateNames[s]
 }
 
-// KnownState reports whether name is the name of a state, as Kafka writes it. Case matters.
+// KnownState reports whether name is the name of a state, as spelled by Kafka. The comparison is case-sensitive.
 func KnownState(name string) bool { return slices.Contains(stateNames[:], name) }
 
 const (
@@ -43,68 +43,67 @@ const (
 	epochLimit = math.MaxInt16 - 1
 )
 
-// TopicPartition names a partition.
+// TopicPartition identifies a partition.
 type TopicPartition = storage.TopicPartition
 
-// image is what a record holds about a transactional ID. It is copied, changed and written as a whole.
+// image is the persisted state of a transactional ID. It is copied, modified and written as a whole.
 type image struct {
 	producerID         int64
 	previousProducerID int64
-	// nextProducerID replaces producerID, whose epochs are used up, once the markers are written.
+	// nextProducerID replaces producerID, whose epoch is exhausted, once the markers are written.
 	nextProducerID int64
 	producerEpoch  int16
 	timeoutMillis  int32
 	state          State
-	partitions     []TopicPartition // sorted; replaced as a whole, never changed
-	startWall      int64            // ms since 1970; -1: no transaction yet
-	updateWall     int64            // ms since 1970
-	// version is the protocol (transaction.version) with which the last transaction was ended.
+	partitions     []TopicPartition // sorted; replaced as a whole, never modified
+	startWall      int64            // Unix milliseconds; -1 before the first transaction
+	updateWall     int64            // Unix milliseconds
+	// version is the transaction.version with which the last transaction was ended.
 	version int16
 }
 
 func (m *image) producer() Producer { return Producer{m.producerID, m.producerEpoch} }
 
-// transaction is what a shard holds about a transactional ID.
+// transaction is the in-memory state of a transactional ID.
 type transaction struct {
 	id string
 	image
-	// lastProducerEpoch is the epoch before the last raise. A client that got no response may repeat its request with it.
-	// -1 if no client may. As in Kafka, it isn't in the log.
+	// lastProducerEpoch is the epoch before the last bump, with which a client that got no response may retry its request.
+	// It is -1 if no retry is allowed. As in Kafka, it is not persisted.
 	lastProducerEpoch int16
 
-	// pendingMarkers are the partitions whose markers are still to be written, while a decision is executed.
+	// pendingMarkers holds the partitions whose markers have yet to be written for the current decision.
 	pendingMarkers map[TopicPartition]struct{}
-	// decision is the number of the last decision. It distinguishes reports about its markers from those of earlier
-	// decisions.
+	// decision is the sequence number of the last decision. It distinguishes the results of its marker writes from those
+	// of earlier decisions.
 	decision uint64
 	delayed  []delayedRequest
-	// writing reports that an operation has requested a write of the next image, and that it isn't in the log yet.
+	// writing is set while a state transition has been requested but not yet appended to the log.
 	writing bool
-	// timeout aborts an open transaction. wake fails parked requests that waited too long, and retries a decision at
-	// retryAt.
+	// timeout aborts an ongoing transaction. retryTimer times out delayed requests, and retries a decision at retryAt.
 	timeout, retryTimer *coord.Timer
-	retryAt             int64 // Output.Real at which to carry on the decision; 0: nothing to retry
+	retryAt             int64 // when to retry the decision (Output.Real); 0 if no retry is due
 
-	// lazy reports that markers of the decision may be in their logs without being committed.
+	// lazy is set if markers of the decision may have been appended without being committed.
 	lazy bool
-	// nextTxnPartitions are partitions where the next transaction has begun, as the decision's markers found out.
+	// nextTxnPartitions holds the partitions where a marker write found that the next transaction has already started.
 	nextTxnPartitions []TopicPartition
-	// unwritten is nil if image is in the log.
+	// unwritten is nil if the current state has been written to the log.
 	unwritten *unwritten
 }
 
-// parked is a request that waits for a transaction's markers.
+// delayedRequest is a request that is waiting for a transaction's markers.
 type delayedRequest struct {
 	deadline int64 // Output.Real at which the request times out
 	// resume continues the request once the markers are written.
 	resume func(out *coord.Output)
-	// fail fails the request with an error code instead.
+	// fail is called instead of resume if the request fails.
 	fail func(out *coord.Output, code int16)
 }
 
 func (t *transaction) epochExhausted() bool { return t.producerEpoch >= epochLimit }
 
-// isPrepared reports that the transaction is decided, but not all of its markers are written yet.
+// isPrepared reports whether the transaction is in PrepareCommit or PrepareAbort, waiting for its markers.
 func (t *transaction) isPrepared() bool { return t.state == PrepareCommit || t.state == PrepareAbort }
 
 // successor returns the producer that replaces this one once the markers of a decision are written.
@@ -115,13 +114,13 @@ func (m *image) successor() Producer {
 	return m.producer()
 }
 
-// isSuccessor reports whether p becomes the transaction's producer once its markers are written. In the second
-// protocol, the response to EndTxn already names p.
+// isSuccessor reports whether p becomes the transaction's producer once its markers are written. In transaction version
+// 2, the EndTxn response has already returned p.
 func (t *transaction) isSuccessor(p Producer) bool {
 	return t.isPrepared() && t.version == ProtocolV2 && p == t.successor()
 }
 
-// idle reports that the transactional ID has no open transaction.
+// idle reports whether the transactional ID has no transaction in progress.
 func (t *transaction) idle() bool {
 	return t.state == Empty || t.state == CompleteCommit || t.state == CompleteAbort
 }
@@ -143,7 +142,7 @@ func (m *image) has(p TopicPartition) bool {
 	return ok
 }
 
-// union returns both as one sorted list.
+// union merges two sorted lists of partitions.
 func union(partitions, newPartitions []TopicPartition) []TopicPartition {
 	all := slices.Concat(partitions, newPartitions)
 	slices.SortFunc(all, TopicPartition.Compare)

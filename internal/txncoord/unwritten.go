@@ -6,40 +6,41 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// unwritten is a transaction's state that isn't in the log yet: the last record there is still that of its last
-// decision. The log may do without the decision's completion, and without the next transaction's beginning if all of
-// its partitions had markers of that decision. A coordinator that starts and finds the decision writes these markers
-// again. A partition where the next transaction has begun rejects its marker, and so notifies the coordinator
-// (ErrBegun).
+// unwritten describes transaction state that has not been written to the log yet, so that the last record there is
+// still the last decision. Two records can be omitted: the completion of that decision, and the start of the next
+// transaction, provided that all of its partitions received markers for that decision. After a restart, the coordinator
+// finds the decision and writes its markers again. A partition where the next transaction has started rejects its
+// marker, which tells the coordinator about that transaction (ErrNextTxnStarted).
 //
-// That needs the second protocol, where the next transaction's records have the same epoch as these markers. A client
-// that has added a partition by a request of its own can rely on it without writing there, so that isn't omitted.
+// This requires transaction version 2, in which the next transaction's records have the same epoch as those markers. A
+// partition that the client added with an explicit AddPartitionsToTxn request is always persisted, because the client
+// may rely on it without ever writing to it.
 type unwritten struct {
-	// partitions had markers of the decision.
+	// partitions are the partitions that received markers for the decision.
 	partitions []TopicPartition
-	// writeAt is the Output.Real at which the state is written.
+	// writeAt is the time (Output.Real) at which the state is written.
 	writeAt int64
-	// awaited reports that the shard will be notified when the decision's markers are committed.
+	// awaited is set if the shard will be notified when the decision's markers are committed.
 	awaited bool
 }
 
 // unwrittenMillis is how long a state may stay unwritten.
 const unwrittenMillis = 1000
 
-// canDeferWrite reports whether the records after a transaction's decision may be omitted. Other brokers may be older
-// ones, whose coordinators wouldn't understand what the partitions report.
+// canDeferWrite reports whether the records that follow a transaction's decision may be omitted. That is never the case
+// in a cluster, where an older broker could become the coordinator and would not be able to recover the omitted state.
 func (s *Shard) canDeferWrite(t *transaction) bool {
 	return t.version == ProtocolV2 && t.nextProducerID == noProducerID && s.effects.Standalone()
 }
 
-// deferWrite makes next current without a record. The markers of its decision are in their logs.
+// deferWrite makes next the current state without writing a record. The markers of its decision have been appended.
 func (s *Shard) deferWrite(out *coord.Output, t *transaction, next image) {
 	next.updateWall = out.Wall
 	t.unwritten = &unwritten{partitions: t.partitions, writeAt: out.Real + unwrittenMillis}
 	t.image = next
 }
 
-// coversAll reports whether all partitions had markers of the decision.
+// coversAll reports whether all partitions received markers for the decision.
 func (u *unwritten) coversAll(partitions []TopicPartition) bool {
 	for _, p := range partitions {
 		if _, ok := slices.BinarySearchFunc(u.partitions, p, TopicPartition.Compare); !ok {
@@ -55,9 +56,9 @@ func (s *Shard) hasUnsyncedMarkers(t *transaction) bool {
 	return t.unwritten != nil && !s.effects.MarkersCommitted(t.producerID, t.unwritten.partitions)
 }
 
-// waitForMarkerSync delays an operation that may write a record while the transaction has unsynced markers. again runs
-// the operation after that; end is called if that takes too long. It returns false, and calls neither, if
-// there is nothing to wait for.
+// waitForMarkerSync delays an operation that may write a record while the transaction has unflushed markers. again is
+// called to rerun the operation once they are flushed, or end if that takes too long. If there is nothing to wait for,
+// it calls neither and returns false.
 func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !s.hasUnsyncedMarkers(t) {
@@ -72,8 +73,8 @@ func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, again func(
 	return true
 }
 
-// onMarkersCommitted continues with what waited for a decision's markers to be committed. If they still aren't, it
-// waits again.
+// onMarkersCommitted resumes the operations that waited for a decision's markers to be committed. If the markers still
+// aren't committed, it waits again.
 func (s *Shard) onMarkersCommitted(out *coord.Output, id string, decision uint64) {
 	t := s.transactions[id]
 	if t == nil || t.decision != decision {
@@ -85,7 +86,7 @@ func (s *Shard) onMarkersCommitted(out *coord.Output, id string, decision uint64
 	s.resume(out, t)
 }
 
-// flushUnwritten writes a state that is unwritten.
+// flushUnwritten writes a transaction's unwritten state to the log.
 func (s *Shard) flushUnwritten(out *coord.Output, t *transaction) {
 	if t.unwritten == nil {
 		return
@@ -107,7 +108,7 @@ func (s *Shard) flushUnwritten(out *coord.Output, t *transaction) {
 	})
 }
 
-// Flush writes what is unwritten, unless it would have to wait. It is for a coordinator that ends.
+// Flush writes all unwritten state that can be written without waiting. It is called when the coordinator shuts down.
 func (s *Shard) Flush(out *coord.Output) {
 	for _, id := range s.ids() {
 		t := s.transactions[id]

@@ -2,29 +2,30 @@ package txncoord
 
 import "github.com/kbroker/kbroker/storage"
 
-// maxQueries is how often a coordinator is queried about one append. The first query may wait for the markers of the
-// last transaction, which move the producer's TxnPoint. The second one returns immediately.
+// maxQueries is the maximum number of coordinator queries for one append. The first query may wait for the previous
+// transaction's markers, which change the producer's TxnPoint. The second one returns immediately.
 const maxQueries = 2
 
-// Verification decides when a transaction's coordinator has to be queried before an append, and which point the append
-// gets (KIP-890). ProduceRules and OffsetRules create one for each append. The zero Verification is for appends that
-// need neither.
+// Verification decides when the transaction coordinator must be queried before an append, and which TxnPoint guards the
+// append, like Kafka's VerificationGuard (KIP-890). ProduceRules and OffsetRules create one for each append. The zero
+// value is for appends that need no verification.
 //
-// The shells call Decide. While it returns true, they query the coordinator, and call Decide again after each
-// confirmation. Then they append with Point.
+// The caller calls Decide. As long as it returns true, the caller queries the coordinator and, on success, calls Decide
+// again. It then appends with Point.
 type Verification struct {
 	needed  bool
 	point   storage.TxnPoint
 	queries int
 }
 
-// Decide takes the results of the partition's TxnPoint, and reports whether the coordinator has to be queried.
+// Decide takes the results of the partition's TxnPoint method, and reports whether the coordinator must be queried.
 //
-// If the producer has an open transaction in the partition, only the point matters: if that transaction ends before the
-// append, the record must not open another one. If it has none, a confirmation by the coordinator counts only for a
-// point that was read before the query: a marker that arrived later may have ended this very transaction (TXN-20). So
-// if the point has moved, the coordinator is queried again. After the last query the point stays, and the log rejects
-// the append if the producer has moved once more (storage.ErrTxnMoved).
+// If the producer has an ongoing transaction in the partition, no query is needed. The TxnPoint still guards the
+// append, so that the record cannot start a new transaction if the ongoing one ends first. Otherwise, the coordinator's
+// confirmation is valid only for a TxnPoint that was read before the query, because a marker that arrived later may
+// have ended this very transaction (TXN-20). If the TxnPoint has changed, the coordinator is therefore queried again.
+// After the last query, the TxnPoint is final, and the log rejects the append if the producer's state has changed once
+// more (storage.ErrTxnMoved).
 func (v *Verification) Decide(point storage.TxnPoint, ongoing bool) (ask bool) {
 	if !v.needed || v.queries == maxQueries {
 		return false
@@ -39,7 +40,7 @@ func (v *Verification) Decide(point storage.TxnPoint, ongoing bool) (ask bool) {
 	return true
 }
 
-// Point returns what the append gets as AppendRequest.Verified. It is nil if nothing is verified.
+// Point returns the value for AppendRequest.Verified. It is nil if no verification is needed.
 func (v *Verification) Point() *storage.TxnPoint {
 	if !v.needed {
 		return nil

@@ -18,10 +18,10 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Topics is a modern.Topics that a test changes. The zero value has none.
+// Topics is a modern.Topics that tests can modify. The zero value has no topics.
 type Topics struct {
 	byName  map[string]topic
-	named   map[[16]byte]string // also those that are deleted
+	named   map[[16]byte]string // includes deleted topics
 	changes uint64
 }
 
@@ -30,7 +30,7 @@ type topic struct {
 	partitions int32
 }
 
-// Set creates a topic or gives it more partitions; with 0 partitions it deletes it.
+// Set creates a topic or adds partitions to it. With 0 partitions, it deletes the topic.
 func (t *Topics) Set(name string, partitions int32) {
 	t.changes++
 	if t.byName == nil {
@@ -47,10 +47,10 @@ func (t *Topics) Set(name string, partitions int32) {
 	}
 }
 
-// ID returns the id of a topic.
+// ID returns the ID of a topic.
 func (t *Topics) ID(name string) [16]byte { return t.byName[name].id }
 
-// Name returns the name that an id's topic has, or had.
+// Name returns the name of the topic with this ID, even if it has been deleted.
 func (t *Topics) Name(id [16]byte) string { return t.named[id] }
 
 func (t *Topics) TopicByName(name string) ([16]byte, int32, bool) {
@@ -90,7 +90,7 @@ func (s *Shard[G]) Deadline() (int64, bool)     { return s.timers.Earliest() }
 func (s *Shard[G]) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
 func (s *Shard[G]) Tick(out *coord.Output)      { s.timers.Tick(out) }
 
-// Driver runs the group "g" by hand.
+// Driver runs a single group with the ID "g" under the test's control.
 type Driver[G modern.Group] struct {
 	coordtest.Driver[*Shard[G]]
 	T        *testing.T
@@ -99,7 +99,8 @@ type Driver[G modern.Group] struct {
 	shown    int
 }
 
-// NewDriver returns a driver whose group newGroup makes, and may keep maxBytes of what members send.
+// NewDriver returns a driver for the group that newGroup creates. maxBytes limits the member data that the group
+// retains.
 func NewDriver[G modern.Group](t *testing.T, newGroup func(string, modern.Host) G, maxBytes int) *Driver[G] {
 	static, err := config.NewStatic()
 	if err != nil {
@@ -123,11 +124,11 @@ func (d *Driver[G]) On(op func(g G, out *coord.Output)) {
 	d.Do(func(s *Shard[G], out *coord.Output) { op(s.Group, out) })
 }
 
-// ShowLog has an event for each record that was written since its last call. kinds has their names.
+// ShowLog emits an event for each record written since the last call. kinds maps record types to names.
 func (d *Driver[G]) ShowLog(kinds map[int16]string) {
 	for ; d.shown < len(d.Log); d.shown++ {
 		r := d.Log[d.shown].Record
-		kind, _, subkey, _ := modern.ReadKey(r.Key) // Replay has read it
+		kind, _, subkey, _ := modern.ReadKey(r.Key) // Replay has already validated the key
 		line := strings.TrimSpace(kinds[kind] + " " + subkey)
 		if r.Value == nil {
 			line += " deleted"
@@ -136,8 +137,8 @@ func (d *Driver[G]) ShowLog(kinds map[int16]string) {
 	}
 }
 
-// Rewrite checks that the records that Kafka wrote are written with the same bytes after read has read them. The file
-// has a key and a value in hex in each line, and so many kinds of records.
+// Rewrite checks that records written by Kafka are re-encoded to the same bytes after read has decoded them. Each line
+// of the file has a hex key and value. kinds is the expected number of distinct record types.
 func Rewrite(t *testing.T, file string, kinds int,
 	read func(kind int16, subkey string, value []byte) (schema.Record, error)) {
 	text, err := os.ReadFile(file)

@@ -1,8 +1,7 @@
-// Package acl decides what clients may do, by Kafka's rules (StandardAuthorizer).
+// Package acl authorizes client requests with the same semantics as Kafka's StandardAuthorizer.
 //
-// An Authorizer is a core: it is given every metadata change and decides from an immutable index, which has the entries
-// by resource name. A check takes no lock and allocates nothing, and costs the same for ten entries and for ten
-// thousand.
+// An Authorizer does no I/O. It receives every metadata delta, and evaluates requests against an immutable index of the
+// ACLs by resource name. A check takes no lock, allocates nothing, and costs the same for ten ACLs as for ten thousand.
 package acl
 
 import (
@@ -14,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// Authorizer decides whether a client may perform an operation. Its methods can be called from any goroutine, but
-// Follow only from one at a time.
+// Authorizer decides whether a client may perform an operation. It is safe for concurrent use, except that calls to
+// ApplyDelta must be serialized.
 type Authorizer struct {
 	cfg   Config
 	super principals[bool]
@@ -24,13 +23,13 @@ type Authorizer struct {
 
 // Config holds the broker's authorization settings.
 type Config struct {
-	// SuperUsers may do everything, regardless of the ACLs.
+	// SuperUsers are allowed all operations, regardless of the ACLs.
 	SuperUsers []auth.Principal
-	// OpenWithoutACL allows everybody everything on a resource that no ACL applies to.
+	// OpenWithoutACL is allow.everyone.if.no.acl.found: it allows all operations on a resource that has no ACLs.
 	OpenWithoutACL bool
 }
 
-// New returns an Authorizer that knows no ACLs yet.
+// New returns an Authorizer without ACLs.
 func New(cfg Config) *Authorizer {
 	a := &Authorizer{cfg: cfg}
 	for _, p := range cfg.SuperUsers {
@@ -40,7 +39,7 @@ func New(cfg Config) *Authorizer {
 	return a
 }
 
-// Follow takes over the ACLs that a change of the metadata touches. Checks made after it returns see them.
+// ApplyDelta applies the ACL changes in a metadata delta. They are visible to all checks that start after it returns.
 func (a *Authorizer) Follow(d metadata.Delta, img *metadata.Image) {
 	var changed []metadata.ACLPattern
 	for _, r := range d.Configs {
@@ -53,7 +52,7 @@ func (a *Authorizer) Follow(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// Allowed reports whether a client may do op on a resource.
+// Allowed reports whether a client may perform op on a resource.
 func (a *Authorizer) Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	if a.super.get(s.Principal) {
 		return true
@@ -63,9 +62,9 @@ func (a *Authorizer) Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.AC
 	return !q.denied && (q.allowed || a.cfg.OpenWithoutACL && !q.found)
 }
 
-// AllowedOnAny reports whether a client may do op on at least one resource of a kind, whatever its name. It doesn't
-// matter whether there is such a resource.
+// AllowedOnAny reports whether a client may perform op on at least one resource of a type, like Kafka's
+// authorizeByResourceType. The resource need not exist.
 func (a *Authorizer) AllowedOnAny(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType) bool {
-	// No entry is about the empty name but those for every name.
+	// Only wildcard ACLs match the empty resource name.
 	return a.Allowed(s, op, kind, "") || a.index.Load().allowsAny(newAccessCheck(s, op), kind)
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// operations is a set of Kafka's operations: a bit for each, at its number.
+// operations is a bit set of ACL operations, indexed by Kafka's operation codes.
 type operations uint32
 
-// bit returns the set of one operation, empty for a number that Kafka has no operation for.
+// bit returns the set that contains only op, or the empty set for an unknown operation code.
 func bit(op kmsg.ACLOperation) operations {
 	if op < 0 {
 		return 0
@@ -23,8 +23,8 @@ func bit(op kmsg.ACLOperation) operations {
 	return 1 << op
 }
 
-// covered returns the operations that an entry is about. Only permissions include others: who may read may also
-// describe, but who must not read may still describe.
+// covered returns the operations that an ACL applies to. Only ALLOW entries imply other operations: allowing Read also
+// allows Describe, but denying Read does not deny Describe.
 func covered(e metadata.ACLEntry) operations {
 	op := kmsg.ACLOperation(e.Operation)
 	switch {
@@ -40,16 +40,17 @@ func covered(e metadata.ACLEntry) operations {
 	return bit(op)
 }
 
-// everyone is the principal whose entries are about all clients.
-var everyone = auth.User("*")
+// wildcardPrincipal is User:*, which matches all clients.
+var wildcardPrincipal = auth.User("*")
 
-// entries are all entries for one pattern of names.
+// entries holds all ACL entries of one resource pattern.
 type entries struct {
-	everyone *rules // nil: none
+	wildcard *rules // the wildcard principal's rules; nil if there are none
 	principals[*rules]
 }
 
-// principals is a map by principal. Most are users, which are found faster by their name alone.
+// principals is a map keyed by principal. Principals of type User, the common case, are keyed by name alone, which is
+// faster.
 type principals[V any] struct {
 	users  map[string]V
 	others map[auth.Principal]V
@@ -73,7 +74,7 @@ func (m *principals[V]) set(p auth.Principal, v V) {
 	}
 }
 
-// newEntries returns nil if there are none.
+// newEntries builds the entries of one resource pattern. It returns nil if there are none.
 func newEntries(of iter.Seq[metadata.ACLEntry]) *entries {
 	var e *entries
 	for entry := range of {
@@ -82,14 +83,14 @@ func newEntries(of iter.Seq[metadata.ACLEntry]) *entries {
 		}
 		kind, name, _ := strings.Cut(entry.Principal, ":")
 		p := auth.Principal{Type: kind, Name: name}
-		r := e.everyone
-		if p != everyone {
+		r := e.wildcard
+		if p != wildcardPrincipal {
 			r = e.get(p)
 		}
 		if r == nil {
 			r = &rules{}
-			if p == everyone {
-				e.everyone = r
+			if p == wildcardPrincipal {
+				e.wildcard = r
 			} else {
 				e.set(p, r)
 			}
@@ -99,27 +100,27 @@ func newEntries(of iter.Seq[metadata.ACLEntry]) *entries {
 	return e
 }
 
-// evaluate adds the entries' decisions to the result.
+// evaluate applies the matching entries to a check.
 func (e *entries) evaluate(q *accessCheck) {
 	if e == nil {
 		return
 	}
 	q.found = true
-	if e.everyone != nil {
-		e.everyone.evaluate(q)
+	if e.wildcard != nil {
+		e.wildcard.evaluate(q)
 	}
 	if r := e.get(q.principal); r != nil {
 		r.evaluate(q)
 	}
 }
 
-// rules are what a principal is allowed and denied, depending on the client's address.
+// rules holds the operations that a principal is allowed and denied, by client address.
 type rules struct {
 	anywhere rule
 	ranges   map[netip.Prefix]rule
-	// lengths has the different lengths of ranges. There are at most 33 for IPv4 and 129 for IPv6.
+	// lengths holds the distinct prefix lengths in ranges. There are at most 33 for IPv4 and 129 for IPv6.
 	lengths []rangeLength
-	// ranged has all operations that ranges is about.
+	// ranged is the union of all operations in ranges.
 	ranged operations
 }
 
@@ -137,7 +138,7 @@ func (r *rules) add(e metadata.ACLEntry) {
 	}
 	hosts, ok := hostRange(e.Host)
 	if !ok {
-		return // as in Kafka, names of hosts are accepted but never match
+		return // as in Kafka, host names are accepted but never match
 	}
 	if r.ranges == nil {
 		r.ranges = map[netip.Prefix]rule{}
@@ -149,7 +150,7 @@ func (r *rules) add(e metadata.ACLEntry) {
 	}
 }
 
-// hostRange returns the addresses that an entry is about. A single one is a range, too.
+// hostRange parses an ACL's host as a CIDR range. A single address is a range of one.
 func hostRange(host string) (netip.Prefix, bool) {
 	if strings.Contains(host, "/") {
 		p, err := metadata.ParseHostRange(host)

@@ -9,32 +9,32 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// numKinds is above every type of resource.
+// numKinds is greater than every resource type code.
 const numKinds = int(kmsg.ACLResourceTypeUser) + 1
 
-// index has all ACLs. It is immutable.
+// index holds all ACLs. It is immutable.
 type index struct {
 	kinds [numKinds]kindIndex
 	// onAny caches results of allowsAny.
 	onAny *anyResultCache
 }
 
-// kindIndex has the ACLs for one type of resource.
+// kindIndex holds the ACLs of one resource type.
 type kindIndex struct {
-	// every has the entries for the literal name *, nil if there are none.
-	every *entries
-	// literal has the entries for all other literal names.
+	// wildcard holds the entries for the literal name *, or is nil if there are none.
+	wildcard *entries
+	// literal holds the entries for all other literal names.
 	literal  metadata.ShardMap[string, *entries]
 	prefixes prefixes
 }
 
-// accessCheck is an authorization check.
+// accessCheck is the input and the result of one authorization check.
 type accessCheck struct {
 	principal auth.Principal
 	host      netip.Addr
 	op        operations
 
-	// found reports that there is an entry for the resource, for any principal.
+	// found is set if the resource has an ACL for any principal.
 	found           bool
 	allowed, denied bool
 }
@@ -49,14 +49,14 @@ func (x *index) evaluate(q *accessCheck, kind kmsg.ACLResourceType, name string)
 		return
 	}
 	k := &x.kinds[kind]
-	k.every.evaluate(q)
+	k.wildcard.evaluate(q)
 	if e, ok := k.literal.Get(shardOf(name), name); ok {
 		e.evaluate(q)
 	}
 	k.prefixes.evaluate(q, k.prefixes.longestOf(name))
 }
 
-// with returns the index after the entries for these patterns have changed.
+// with returns a new index in which the entries of the changed patterns are updated from img.
 func (x *index) with(changed []metadata.ACLPattern, img *metadata.Image) *index {
 	next := &index{kinds: x.kinds, onAny: &anyResultCache{}}
 	var literal [numKinds]map[string]*entries
@@ -68,7 +68,7 @@ func (x *index) with(changed []metadata.ACLPattern, img *metadata.Image) *index 
 		case p.PatternType == metadata.ACLPatternPrefixed:
 			of = &prefixed
 		case p.Name == metadata.AnyACLName:
-			next.kinds[p.ResourceType].every = e
+			next.kinds[p.ResourceType].wildcard = e
 			continue
 		}
 		if of[p.ResourceType] == nil {
@@ -97,7 +97,7 @@ func (x *index) with(changed []metadata.ACLPattern, img *metadata.Image) *index 
 	return next
 }
 
-// shardOf chooses a part of a ShardMap from a few of a name's bytes, in a time that doesn't depend on its length.
+// shardOf picks a ShardMap shard from a few bytes of the name, in constant time.
 func shardOf(name string) uint8 {
 	h, step := uint32(len(name)), len(name)/8+1
 	for i := len(name) - 1; i >= 0; i -= step {

@@ -9,13 +9,13 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// maxAnyResults is how many results of allowsAny are cached.
+// maxAnyResults is the maximum number of cached allowsAny results.
 const maxAnyResults = 10_000
 
 // anyResultCache caches results of allowsAny, because computing one scans all entries.
 type anyResultCache struct {
 	mu      sync.Mutex
-	answers map[anyCheck]bool
+	results map[anyCheck]bool
 }
 
 type anyCheck struct {
@@ -25,7 +25,7 @@ type anyCheck struct {
 	kind      kmsg.ACLResourceType
 }
 
-// allowsAny reports whether there is an entry that allows a client op on some names of which no other entry denies all.
+// allowsAny reports whether some ALLOW entry matches the check and is not completely overridden by a DENY entry.
 func (x *index) allowsAny(q accessCheck, kind kmsg.ACLResourceType) bool {
 	if x.onAny == nil || kind < 0 || int(kind) >= numKinds {
 		return false
@@ -34,19 +34,19 @@ func (x *index) allowsAny(q accessCheck, kind kmsg.ACLResourceType) bool {
 	a := x.onAny
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	answer, known := a.answers[key]
+	response, known := a.results[key]
 	if !known {
-		answer = x.kinds[kind].allowsAny(q)
-		if len(a.answers) >= maxAnyResults || a.answers == nil {
-			a.answers = map[anyCheck]bool{}
+		response = x.kinds[kind].allowsAny(q)
+		if len(a.results) >= maxAnyResults || a.results == nil {
+			a.results = map[anyCheck]bool{}
 		}
-		a.answers[key] = answer
+		a.results[key] = response
 	}
-	return answer
+	return response
 }
 
 func (k *kindIndex) allowsAny(q accessCheck) bool {
-	k.every.evaluate(&q)
+	k.wildcard.evaluate(&q)
 	if q.allowed || q.denied {
 		return !q.denied
 	}

@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// prefixes are the entries for names that start with something. They are immutable.
+// prefixes holds the entries of prefixed resource patterns. It is immutable.
 type prefixes struct {
 	list []prefix // sorted by name
-	// heads has the first bytes of each name, so that a search compares few names.
+	// heads holds the first bytes of each name, so that a search needs few string comparisons.
 	heads []uint64
 }
 
 type prefix struct {
 	name    string
 	entries *entries
-	// shorter is the index of the longest other prefix that this one starts with, -1 if there is none.
+	// shorter is the index of the longest other prefix that this one starts with, or -1 if there is none.
 	shorter int
 }
 
-// headOf returns the first eight bytes of a name as a number that sorts like them.
+// headOf returns the first eight bytes of a name as an integer with the same sort order.
 func headOf(name string) uint64 {
 	if len(name) >= 8 {
 		return uint64(name[7]) | uint64(name[6])<<8 | uint64(name[5])<<16 | uint64(name[4])<<24 |
@@ -33,13 +33,13 @@ func headOf(name string) uint64 {
 	return head
 }
 
-// longestOf returns the index of the longest prefix of name, -1 if there is none. All others are found by following
-// shorter.
+// longestOf returns the index of the longest prefix of name, or -1 if there is none. The other matching prefixes are
+// linked through prefix.shorter.
 func (p *prefixes) longestOf(name string) int {
 	if len(p.list) == 0 {
 		return -1
 	}
-	// What lies between name's longest prefix and name in the order starts with that prefix, too.
+	// Every entry that sorts between name's longest prefix and name itself also starts with that prefix.
 	head := headOf(name)
 	low, high := 0, len(p.heads)
 	for low < high {
@@ -64,7 +64,7 @@ func (p *prefixes) evaluate(q *accessCheck, longest int) {
 	}
 }
 
-// with returns the prefixes after some have changed; nil removes one.
+// with returns a copy with the changed prefixes replaced. A nil value removes a prefix.
 func (p *prefixes) with(changed map[string]*entries) prefixes {
 	next := make([]prefix, 0, len(p.list)+len(changed))
 	for _, old := range p.list {
@@ -79,7 +79,7 @@ func (p *prefixes) with(changed map[string]*entries) prefixes {
 	}
 	slices.SortFunc(next, func(a, b prefix) int { return cmp.Compare(a.name, b.name) })
 	heads := make([]uint64, len(next))
-	var open []int // the last prefix and all that it starts with, shortest first
+	var open []int // the last prefix and its own prefixes, shortest first
 	for i := range next {
 		heads[i] = headOf(next[i].name)
 		for len(open) > 0 && !strings.HasPrefix(next[i].name, next[open[len(open)-1]].name) {

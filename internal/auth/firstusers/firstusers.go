@@ -1,9 +1,8 @@
-// Package firstusers stores users that are created before a broker's first start, so that clients can authenticate as
-// soon as it is up. kafka-storage format --add-scram leaves them in the metadata directory, and the next start imports
-// them.
+// Package firstusers stores SCRAM users that are created before a broker's first startup, so that clients can
+// authenticate as soon as it is up. kafka-storage format --add-scram writes them to the metadata directory, and the
+// broker imports them at its next startup.
 //
-// The file fileName is a JSON array of User, with bytes in base64. It has no passwords, only what SCRAM needs to check
-// them.
+// The file is a JSON array of User, with byte slices in base64. It contains SCRAM credentials, but no passwords.
 package firstusers
 
 import (
@@ -39,8 +38,8 @@ type User struct {
 	Iterations int    `json:"iterations"`
 }
 
-// Parse reads a user as kafka-storage --add-scram takes it, such as SCRAM-SHA-512=[name=alice,password=secret] (Kafka's
-// ScramParser). newSalt generates a salt where the text has none. No error has any part of a password.
+// Parse parses the argument of kafka-storage --add-scram, such as SCRAM-SHA-512=[name=alice,password=secret] (Kafka's
+// ScramParser). newSalt generates a salt if the argument has none. Errors never contain any part of a password.
 func Parse(text string, newSalt func() []byte) (User, error) {
 	mechanism, list, _ := strings.Cut(strings.TrimSpace(text), "=")
 	u := User{Mechanism: strings.TrimSpace(mechanism), Iterations: sasl.ScramIterations}
@@ -85,9 +84,9 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	}
 	switch {
 	case u.Name == "":
-		return User{}, errors.New("a user has no name")
+		return User{}, errors.New("the user property name is required")
 	case (password == "") == (salted == ""):
-		return User{}, fmt.Errorf("user %s: give either a password or a saltedpassword", u.Name)
+		return User{}, fmt.Errorf("user %s: specify exactly one of password and saltedpassword", u.Name)
 	case salted != "" && len(u.Salt) == 0:
 		return User{}, fmt.Errorf("user %s: saltedpassword requires salt", u.Name)
 	}
@@ -106,7 +105,8 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	return u, nil
 }
 
-// Save writes the users into a metadata directory, which it creates if necessary. They replace those that are there.
+// Save writes the users into a metadata directory, which it creates if necessary. They replace any users that are
+// already stored there.
 func Save(dir string, users []User) error {
 	content, err := json.Marshal(users)
 	if err != nil {
@@ -122,7 +122,7 @@ func Save(dir string, users []User) error {
 	return os.Rename(name+".new", name)
 }
 
-// Read returns the users that a metadata directory has.
+// Read returns the users stored in a metadata directory.
 func Read(dir string) (users []User, err error) {
 	name := filepath.Join(dir, fileName)
 	info, err := os.Stat(name)
@@ -142,5 +142,5 @@ func Read(dir string) (users []User, err error) {
 	return users, nil
 }
 
-// Remove deletes the users of a metadata directory.
+// Remove deletes the users stored in a metadata directory.
 func Remove(dir string) error { return os.Remove(filepath.Join(dir, fileName)) }

@@ -31,14 +31,14 @@ func TestParse_refuses_what_makes_no_user_and_shows_no_password(t *testing.T) {
 	for text, want := range map[string]string{
 		"PLAIN=[name=a,password=hush]":                            "use SCRAM-SHA-256",
 		"SCRAM-SHA-256=name=a,password=hush":                      "as in SCRAM-SHA-256=[name",
-		"SCRAM-SHA-256=[password=hush]":                           "no name",
-		"SCRAM-SHA-256=[name=a]":                                  "either a password",
+		"SCRAM-SHA-256=[password=hush]":                           "name is required",
+		"SCRAM-SHA-256=[name=a]":                                  "exactly one of password",
 		"SCRAM-SHA-256=[name=a,password=hush,iterations=1]":       "from 4096 to 16384",
 		"SCRAM-SHA-256=[name=a,saltedpassword=aHVzaA==]":          "requires salt",
 		"SCRAM-SHA-256=[name=a,password=hush,salt=!]":             "in base64",
 		"SCRAM-SHA-256=[name=a,password=hush,colour=blue]":        "invalid user property colour",
 		"SCRAM-SHA-256=[name=a,saltedpassword=hush!,salt=c2Fs]":   "invalid password",
-		"SCRAM-SHA-256=[name=a,password=hush,saltedpassword=aHU]": "either a password",
+		"SCRAM-SHA-256=[name=a,password=hush,saltedpassword=aHU]": "exactly one of password",
 	} {
 		if _, err := Parse(text, salt); err == nil || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "hush") {

@@ -20,41 +20,41 @@ import (
 )
 
 const (
-	// maxKeySetBytes limits a provider's response.
+	// maxKeySetBytes limits the size of a JWKS response.
 	maxKeySetBytes = 1 << 20
-	// maxUnknownKeys is how many IDs of unknown keys are remembered.
+	// maxUnknownKeys is the maximum number of unknown key IDs that are remembered.
 	maxUnknownKeys = 1000
-	// refetchBackoff is how long the provider isn't queried again for the same unknown key, as in Kafka.
+	// refetchBackoff is the minimum interval between two fetches for the same unknown key ID, as in Kafka.
 	refetchBackoff = time.Minute
-	// fetchTime limits one request to the provider.
-	fetchTime = 30 * time.Second
-	// fileInterval is how often it is looked whether a file with keys has changed.
+	// fetchTimeout is the timeout of one request to the provider.
+	fetchTimeout = 30 * time.Second
+	// fileInterval is how often a JWKS file is checked for changes.
 	fileInterval = 5 * time.Second
-	// firstFetchTime limits how long an authentication waits for the first keys.
-	firstFetchTime = 5 * time.Second
+	// firstFetchTimeout limits how long an authentication waits for the initial fetch.
+	firstFetchTimeout = 5 * time.Second
 )
 
-// KeysConfig describes where a provider's keys are. See RFC 7517.
+// KeysConfig configures the source of an identity provider's JSON Web Key Set (RFC 7517).
 type KeysConfig struct {
 	// URL starts with https://, http:// or file://.
 	URL string
 	// Refresh is how often the keys are fetched again.
 	Refresh time.Duration
-	// Retry and MaxRetry are the first and the longest backoff before a failed fetch is repeated.
+	// Retry and MaxRetry are the initial and the maximum backoff after a failed fetch.
 	Retry, MaxRetry time.Duration
-	// TLS determines which providers are trusted; nil trusts the system's CAs.
+	// TLS configures HTTPS connections to the provider. If it is nil, the system's CAs are trusted.
 	TLS    *tls.Config
 	Logger *slog.Logger
 }
 
-// Keys are a provider's public keys. Run keeps them up to date; authentications use the current set. Only those right
-// after startup wait, until the first fetch has finished.
+// Keys holds an identity provider's public keys. Run keeps them up to date, and authentications use the current set. An
+// authentication blocks only at startup, until the first fetch has finished.
 type Keys struct {
-	cfg    KeysConfig
-	file   string // empty if the keys are fetched over HTTP
-	client http.Client
-	ask    chan struct{} // holds a value when the keys are to be fetched immediately
-	asked  chan struct{} // closed when the first fetch has ended
+	cfg            KeysConfig
+	file           string // empty if the keys are fetched over HTTP
+	client         http.Client
+	fetchNow       chan struct{} // signaled to trigger an immediate fetch
+	firstFetchDone chan struct{} // closed when the first fetch has finished
 
 	mu      sync.Mutex
 	keys    []jose.JSONWebKey
@@ -63,8 +63,8 @@ type Keys struct {
 
 // NewKeys checks the configuration. If the keys are in a file, it reads them.
 func NewKeys(cfg KeysConfig) (*Keys, error) {
-	k := &Keys{cfg: cfg, client: http.Client{Timeout: fetchTime}, ask: make(chan struct{}, 1),
-		asked: make(chan struct{}), unknown: map[string]time.Time{}}
+	k := &Keys{cfg: cfg, client: http.Client{Timeout: fetchTimeout}, fetchNow: make(chan struct{}, 1),
+		firstFetchDone: make(chan struct{}), unknown: map[string]time.Time{}}
 	if cfg.TLS != nil {
 		k.client.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS,
 			DisableKeepAlives: true}
@@ -72,10 +72,10 @@ func NewKeys(cfg KeysConfig) (*Keys, error) {
 	u, err := url.Parse(cfg.URL)
 	switch {
 	case err != nil:
-		return nil, errors.New("it isn't a URL")
+		return nil, errors.New("the value is not a valid URL")
 	case u.Scheme == "file" && u.Path != "":
 		k.file = filepath.FromSlash(u.Path)
-		close(k.asked)
+		close(k.firstFetchDone)
 		return k, k.fetch(context.Background())
 	case u.Scheme == "https" || u.Scheme == "http":
 		if u.Host != "" {
@@ -91,7 +91,7 @@ func (k *Keys) Run(ctx context.Context) error {
 	failed := false
 	if k.file == "" {
 		failed = !k.refresh(ctx)
-		close(k.asked)
+		close(k.firstFetchDone)
 	}
 	for {
 		wait := k.cfg.Refresh
@@ -110,7 +110,7 @@ func (k *Keys) Run(ctx context.Context) error {
 			if now := k.modified(); k.file != "" && !failed && now.Equal(changed) {
 				continue
 			}
-		case <-k.ask:
+		case <-k.fetchNow:
 			timer.Stop()
 		}
 		changed = k.modified()
@@ -121,7 +121,7 @@ func (k *Keys) Run(ctx context.Context) error {
 	}
 }
 
-// modified returns when the file was changed; zero if there is none.
+// modified returns the file's modification time, or zero if there is no file.
 func (k *Keys) modified() time.Time {
 	if k.file == "" {
 		return time.Time{}
@@ -133,7 +133,7 @@ func (k *Keys) modified() time.Time {
 	return info.ModTime()
 }
 
-// refresh fetches the keys, and reports whether that worked. The old ones stay if it didn't.
+// refresh fetches the keys, and reports whether it succeeded. On failure, the old keys remain in use.
 func (k *Keys) refresh(ctx context.Context) bool {
 	err := k.fetch(ctx)
 	if err != nil && ctx.Err() == nil {
@@ -156,7 +156,7 @@ func (k *Keys) fetch(ctx context.Context) error {
 	var keys []jose.JSONWebKey
 	for _, raw := range set.Keys {
 		var key jose.JSONWebKey
-		// Keys of unknown kinds are omitted (RFC 7517, section 5), as are those that don't check signatures.
+		// Skip keys of unknown types (RFC 7517, section 5) and keys that are not for signature verification.
 		if key.UnmarshalJSON(raw) == nil && key.Valid() && key.IsPublic() && (key.Use == "" || key.Use == "sig") {
 			keys = append(keys, key)
 		}
@@ -190,7 +190,7 @@ func (k *Keys) read(ctx context.Context) ([]byte, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the provider responded %s", resp.Status)
+		return nil, fmt.Errorf("the JWKS endpoint returned %s", resp.Status)
 	}
 	return readKeySet(resp.Body)
 }
@@ -207,8 +207,8 @@ func readKeySet(r io.Reader) ([]byte, error) {
 // authentication may succeed.
 func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 	select {
-	case <-k.asked:
-	case <-time.After(firstFetchTime):
+	case <-k.firstFetchDone:
+	case <-time.After(firstFetchTimeout):
 	}
 	id := ""
 	if len(t.Headers) > 0 {
@@ -229,22 +229,22 @@ func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 		}
 	}
 	if !found {
-		k.miss(id, now)
+		k.onUnknownKey(id, now)
 		return fmt.Errorf("the provider's key set has no key %q", id)
 	}
 	return err
 }
 
-// miss triggers an immediate fetch, unless the same key was missing a short time ago.
-func (k *Keys) miss(id string, now time.Time) {
+// onUnknownKey triggers an immediate fetch, unless one was recently triggered for the same key ID.
+func (k *Keys) onUnknownKey(id string, now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if asked, ok := k.unknown[id]; ok && now.Sub(asked) < refetchBackoff {
+	if requested, ok := k.unknown[id]; ok && now.Sub(requested) < refetchBackoff {
 		return
 	}
 	if len(k.unknown) >= maxUnknownKeys {
-		for other, asked := range k.unknown {
-			if now.Sub(asked) >= refetchBackoff {
+		for other, requested := range k.unknown {
+			if now.Sub(requested) >= refetchBackoff {
 				delete(k.unknown, other)
 			}
 		}
@@ -254,7 +254,7 @@ func (k *Keys) miss(id string, now time.Time) {
 	}
 	k.unknown[id] = now
 	select {
-	case k.ask <- struct{}{}:
+	case k.fetchNow <- struct{}{}:
 	default:
 	}
 }

@@ -1,5 +1,6 @@
-// Package oauth is OAUTHBEARER (RFC 7628): clients authenticate with a token from an identity provider. A Checker
-// decides about tokens: Signed requires a provider's signature, Unsigned, which is for tests, accepts every token.
+// Package oauth implements SASL/OAUTHBEARER (RFC 7628), in which clients authenticate with a token from an identity
+// provider. A Checker validates the tokens: Signed requires the provider's signature, and Unsigned, which is meant for
+// tests, accepts unsecured tokens.
 package oauth
 
 import (
@@ -18,34 +19,34 @@ import (
 // Name is the mechanism's name.
 const Name = "OAUTHBEARER"
 
-// Checker decides about tokens.
+// Checker validates tokens.
 type Checker interface {
-	// Check returns the user whom a token names, and when the token ends. It doesn't wait. The error is for the log; a
-	// *refusal is also sent to the client.
-	Check(token string, now time.Time) (user string, ends time.Time, err error)
+	// Check returns the token's principal name and expiration time. It must not block. Errors are only logged, except that
+	// a *tokenError is also sent to the client.
+	Check(token string, now time.Time) (user string, expiresAt time.Time, err error)
 }
 
-// refusal is a rejection of which a client learns more than that the token isn't valid.
-type refusal struct {
-	// Status is a code of RFC 6750.
+// tokenError is a validation error whose details are sent to the client.
+type tokenError struct {
+	// Status is an error code from RFC 6750.
 	Status string
-	// Scope is what the token has to allow.
+	// Scope is the scope that the token is required to have.
 	Scope string
 }
 
-func (r *refusal) Error() string { return r.Status + ": " + r.Scope }
+func (r *tokenError) Error() string { return r.Status + ": " + r.Scope }
 
 // mechanism is OAUTHBEARER on one listener.
 type mechanism struct{ checker Checker }
 
-// New returns OAUTHBEARER for the tokens that a checker accepts.
+// New returns an OAUTHBEARER mechanism that validates tokens with c.
 func New(c Checker) sasl.Mechanism { return mechanism{c} }
 
 func (mechanism) Name() string { return Name }
 
 func (m mechanism) Begin() sasl.Exchange { return &exchange{checker: m.checker} }
 
-// Run keeps up to date what the checker needs, until ctx is canceled.
+// Run runs the checker's background work, such as refreshing keys, until ctx is canceled.
 func (m mechanism) Run(ctx context.Context) error {
 	if c, ok := m.checker.(interface {
 		Run(ctx context.Context) error
@@ -55,74 +56,75 @@ func (m mechanism) Run(ctx context.Context) error {
 	return nil
 }
 
-// exchange is one authentication. The client is sent the reason for a rejection. The client confirms that it has read
-// it, and only then does the authentication fail.
+// exchange is one authentication. If the token is invalid, the server first sends the reason, and fails the
+// authentication only after the client has acknowledged it.
 type exchange struct {
-	checker Checker
-	refused string // the reason that was sent to the client
+	checker   Checker
+	sentError string // the reason that was sent to the client
 }
 
-// confirmation is how a client confirms a rejection.
-const confirmation = "\x01"
+// errorAck is the message with which a client acknowledges an error response.
+const errorAck = "\x01"
 
 var errResponse = errors.New("malformed OAUTHBEARER initial client response")
 
 func (e *exchange) Next(message []byte, now time.Time) ([]byte, *sasl.Login, error) {
-	if e.refused != "" && string(message) == confirmation {
-		return nil, nil, sasl.Refuse("%s", e.refused)
+	if e.sentError != "" && string(message) == errorAck {
+		return nil, nil, sasl.Refuse("%s", e.sentError)
 	}
-	e.refused = ""
+	e.sentError = ""
 	as, token, ok := parseResponse(string(message))
 	if !ok {
 		return nil, nil, errResponse
 	}
-	user, ends, err := e.checker.Check(token, now)
+	user, expiresAt, err := e.checker.Check(token, now)
 	if err != nil {
-		e.refused = refusalText(err)
-		return []byte(e.refused), nil, nil
+		e.sentError = errorJSON(err)
+		return []byte(e.sentError), nil, nil
 	}
 	if as != "" && as != user {
 		return nil, nil, sasl.Refuse("Authentication failed: Client requested an authorization id (%s) that is different "+
 			"from the token's principal name (%s)", as, user)
 	}
-	return nil, &sasl.Login{Principal: auth.User(user), Ends: ends}, nil
+	return nil, &sasl.Login{Principal: auth.User(user), Ends: expiresAt}, nil
 }
 
-// refusalText is the JSON that the client reads, written as Kafka does.
-func refusalText(err error) string {
-	r := &refusal{Status: "invalid_token"}
+// errorJSON returns the JSON error response for the client, in Kafka's format.
+func errorJSON(err error) string {
+	r := &tokenError{Status: "invalid_token"}
 	errors.As(err, &r)
 	text := `{"status":"` + r.Status + `"`
 	if r.Scope != "" {
-		scope, _ := json.Marshal(r.Scope) // a string can always be written
+		scope, _ := json.Marshal(r.Scope) // marshaling a string cannot fail
 		text += `, "scope":` + string(scope)
 	}
 	return text + "}"
 }
 
-// The client's message: n,a=AUTHORIZATION ID,^A then KEY=VALUE^A for each key, and ^A. The token is the value of auth.
+// The initial client response is n,a=AUTHORIZATION ID,^A followed by KEY=VALUE^A for each key, and a final ^A. The
+// token is the value of the key "auth".
 var (
-	responseForm = sync.OnceValue(func() *regexp.Regexp {
+	responsePattern = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile("^n,(?:a=((?:[\x01-\x2b\x2d-\x3c\x3e-\x7f]|=2C|=3D)+))?,\x01" +
 			"((?:[A-Za-z]+=[\x21-\x7e \t\r\n]+\x01)*)\x01$")
 	})
-	tokenForm = sync.OnceValue(func() *regexp.Regexp {
+	tokenPattern = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^(?i:bearer) +([-_.a-zA-Z0-9]+)$`)
 	})
 	unescape = strings.NewReplacer("=2C", ",", "=3D", "=")
 )
 
 func parseResponse(message string) (as, token string, ok bool) {
-	parts := responseForm().FindStringSubmatch(message)
+	parts := responsePattern().FindStringSubmatch(message)
 	if parts == nil {
 		return "", "", false
 	}
 	for pair := range strings.SplitSeq(strings.TrimSuffix(parts[2], "\x01"), "\x01") {
 		key, value, _ := strings.Cut(pair, "=")
 		if key != "auth" {
-			continue // an extension, which Kafka hands to plug-ins
+			continue // a SASL extension, which Kafka passes to plug-ins
 		}
-		found := tokenForm().FindStringSubmatch(value)
+		found := tokenPattern().FindStringSubmatch(value)
 		if found == nil {
 			return "", "", false
 		}

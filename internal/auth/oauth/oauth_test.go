@@ -99,7 +99,7 @@ func login(c Checker, message []byte) (l *sasl.Login, told string) {
 	e := New(c).Begin()
 	answer, l, err := e.Next(message, now)
 	if err == nil && l == nil {
-		if _, l, err = e.Next([]byte(confirmation), now); err != nil && err.Error() != string(answer) {
+		if _, l, err = e.Next([]byte(errorAck), now); err != nil && err.Error() != string(answer) {
 			return nil, string(answer) + ", then " + err.Error()
 		}
 	}
@@ -173,7 +173,7 @@ func TestKeys_SASL_10_a_key_that_is_new(t *testing.T) {
 		}
 	}
 	select {
-	case <-c.Keys.ask:
+	case <-c.Keys.fetchNow:
 	default:
 		t.Fatal("the keys aren't fetched again")
 	}
@@ -198,7 +198,7 @@ func TestExchange_SASL_10_the_clients_message(t *testing.T) {
 		{"without a token", "n,,\x01\x01", malformed},
 		{"of another scheme", "n,,\x01auth=Basic " + token + "\x01\x01", malformed},
 		{"empty", "", malformed},
-		{"a confirmation of nothing", confirmation, malformed},
+		{"a confirmation of nothing", errorAck, malformed},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			if _, told := login(c, []byte(test.message)); told != test.want {

@@ -13,21 +13,21 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// algorithms are the signatures that a token may have. Those with a shared secret aren't among them, nor is none.
+// algorithms are the accepted signature algorithms. They exclude HMAC and "none".
 var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512,
 	jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
 
-// Signed accepts JSON web tokens that a provider has signed.
+// Signed accepts JSON web tokens signed by an identity provider.
 type Signed struct {
 	Keys *Keys
-	// Audiences are those of which a token must name one; empty for any token.
+	// Audiences lists the expected audiences, of which a token must have at least one. If it is empty, any is accepted.
 	Audiences []string
-	// Issuer is who must have given the token; empty for anyone.
+	// Issuer is the expected issuer. If it is empty, any is accepted.
 	Issuer string
-	// Skew is how far the clocks of the provider and the broker may be apart.
+	// Skew is the allowed clock skew between the provider and the broker.
 	Skew time.Duration
-	// UserClaim and ScopeClaim name the token's claims with the user and the scope. The scope allows nothing, but must be
-	// in order, as in Kafka.
+	// UserClaim and ScopeClaim are the names of the principal and scope claims. As in Kafka, the scope grants no
+	// permissions, but must be well-formed.
 	UserClaim, ScopeClaim string
 }
 
@@ -41,7 +41,7 @@ func (s *Signed) Check(token string, now time.Time) (string, time.Time, error) {
 	if err := s.Keys.verify(t, &c, now); err != nil {
 		return "", time.Time{}, err
 	}
-	ends, err := c.times(now, s.Skew)
+	expiresAt, err := c.checkTimes(now, s.Skew)
 	if err != nil {
 		return "", time.Time{}, err
 	}
@@ -49,17 +49,17 @@ func (s *Signed) Check(token string, now time.Time) (string, time.Time, error) {
 		return "", time.Time{}, errors.New("the token has no issue time (iat)")
 	}
 	if issuer, _ := c["iss"].(string); s.Issuer != "" && issuer != s.Issuer {
-		return "", time.Time{}, fmt.Errorf("the token's issuer is %q", issuer)
+		return "", time.Time{}, fmt.Errorf("the token has the unexpected issuer %q", issuer)
 	}
 	if audiences := c.list("aud"); len(s.Audiences) > 0 &&
 		!slices.ContainsFunc(audiences, func(a string) bool { return slices.Contains(s.Audiences, a) }) {
-		return "", time.Time{}, fmt.Errorf("the token's audience is %q", audiences)
+		return "", time.Time{}, fmt.Errorf("the token has the unexpected audience %q", audiences)
 	}
-	if err := c.scope(s.ScopeClaim); err != nil {
+	if err := c.checkScope(s.ScopeClaim); err != nil {
 		return "", time.Time{}, err
 	}
 	user, err := c.user(s.UserClaim)
-	return user, ends, err
+	return user, expiresAt, err
 }
 
 // Run keeps the provider's keys up to date until ctx is canceled.
@@ -68,7 +68,7 @@ func (s *Signed) Run(ctx context.Context) error { return s.Keys.Run(ctx) }
 // claims are a token's payload. go-jose rejects a token with a duplicate claim.
 type claims map[string]any
 
-// time returns a claim that is a time in seconds.
+// time returns a claim that holds a Unix time in seconds.
 func (c claims) time(name string) (t time.Time, ok bool) {
 	seconds, ok := c[name].(float64)
 	if !ok || math.Abs(seconds) > 1e11 {
@@ -78,23 +78,23 @@ func (c claims) time(name string) (t time.Time, ok bool) {
 	return time.Unix(int64(whole), int64(part*1e9)), true
 }
 
-// times checks the times between which the token is good, and returns its end.
-func (c claims) times(now time.Time, skew time.Duration) (ends time.Time, err error) {
-	ends, ok := c.time("exp")
+// checkTimes checks that the token is currently valid, and returns its expiration time.
+func (c claims) checkTimes(now time.Time, skew time.Duration) (expiresAt time.Time, err error) {
+	expiresAt, ok := c.time("exp")
 	if !ok {
-		return ends, errors.New("the token has no expiration time (exp)")
+		return expiresAt, errors.New("the token has no expiration time (exp)")
 	}
-	if !now.Add(-skew).Before(ends) {
-		return ends, fmt.Errorf("the token expired at %s", ends.UTC().Format(time.RFC3339))
+	if !now.Add(-skew).Before(expiresAt) {
+		return expiresAt, fmt.Errorf("the token expired at %s", expiresAt.UTC().Format(time.RFC3339))
 	}
-	begins, _ := c.time("nbf")
-	if now.Add(skew).Before(begins) {
-		return ends, fmt.Errorf("the token is not valid before %s", begins.UTC().Format(time.RFC3339))
+	notBefore, _ := c.time("nbf")
+	if now.Add(skew).Before(notBefore) {
+		return expiresAt, fmt.Errorf("the token is not valid before %s", notBefore.UTC().Format(time.RFC3339))
 	}
-	if issued, _ := c.time("iat"); ends.Before(issued) || ends.Before(begins) {
-		return ends, errors.New("the token expires before it becomes valid")
+	if issued, _ := c.time("iat"); expiresAt.Before(issued) || expiresAt.Before(notBefore) {
+		return expiresAt, errors.New("the token expires before it becomes valid")
 	}
-	return ends, nil
+	return expiresAt, nil
 }
 
 // list returns a claim that is a string or a list of strings.
@@ -114,8 +114,8 @@ func (c claims) list(name string) []string {
 	return nil
 }
 
-// scope checks that no scope is blank or there twice. A token may have none.
-func (c claims) scope(name string) error {
+// checkScope checks that no scope is blank or duplicated. The scope claim is optional.
+func (c claims) checkScope(name string) error {
 	seen := map[string]bool{"": true}
 	for _, scope := range c.list(name) {
 		if scope = trim(scope); seen[scope] {
@@ -126,7 +126,7 @@ func (c claims) scope(name string) error {
 	return nil
 }
 
-// user returns the claim with the user's name.
+// user returns the principal name from a claim.
 func (c claims) user(name string) (string, error) {
 	user, _ := c[name].(string)
 	if user = trim(user); user == "" {
@@ -135,5 +135,5 @@ func (c claims) user(name string) (string, error) {
 	return user, nil
 }
 
-// trim removes what Java's String.trim does.
+// trim is equivalent to Java's String.trim.
 func trim(s string) string { return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) }

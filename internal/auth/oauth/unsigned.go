@@ -13,18 +13,18 @@ import (
 // Unsigned accepts every token that has no signature, as Kafka does unless a JWKS endpoint is configured. It is for
 // tests: anyone can authenticate as anyone.
 type Unsigned struct {
-	// UserClaim and ScopeClaim name the token's claims with the user and the scope.
+	// UserClaim and ScopeClaim are the names of the principal and scope claims.
 	UserClaim, ScopeClaim string
-	// Scope is what a token has to allow; empty for nothing.
+	// Scope lists the scopes that a token is required to have. It may be empty.
 	Scope []string
-	// Skew is how far the clocks of the client and the broker may be apart.
+	// Skew is the allowed clock skew between the client and the broker.
 	Skew time.Duration
 }
 
 var errNotUnsigned = errors.New("the token is not an unsecured JWT; set sasl.oauthbearer.jwks.endpoint.url to verify " +
 	"signed tokens")
 
-// Check reads the token's claims.
+// Check validates the token's claims.
 func (u *Unsigned) Check(token string, now time.Time) (string, time.Time, error) {
 	parts := strings.Split(token, ".")
 	var header struct {
@@ -35,7 +35,7 @@ func (u *Unsigned) Check(token string, now time.Time) (string, time.Time, error)
 		decode(parts[1], &c) != nil {
 		return "", time.Time{}, errNotUnsigned
 	}
-	ends, err := c.times(now, u.Skew)
+	expiresAt, err := c.checkTimes(now, u.Skew)
 	if err != nil {
 		return "", time.Time{}, err
 	}
@@ -52,10 +52,10 @@ func (u *Unsigned) Check(token string, now time.Time) (string, time.Time, error)
 	}
 	for _, scope := range u.Scope {
 		if !slices.Contains(allowed, scope) {
-			return "", time.Time{}, &refusal{Status: "insufficient_scope", Scope: strings.Join(u.Scope, " ")}
+			return "", time.Time{}, &tokenError{Status: "insufficient_scope", Scope: strings.Join(u.Scope, " ")}
 		}
 	}
-	return user, ends, nil
+	return user, expiresAt, nil
 }
 
 func decode(part string, v any) error {

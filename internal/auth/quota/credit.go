@@ -6,26 +6,27 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// credit is what a client may still change, as Kafka's TokenBucket counts it. It grows by the quota each second, up to
-// what the quota allows in all windows together, with which it begins. It may be overdrawn once.
-type credit struct {
-	left  float64
-	at    time.Duration // as of when
-	known bool          // false: it is full
+// tokenBucket tracks a client's controller mutation quota, like Kafka's TokenBucket. It refills at the quota rate, up
+// to a burst of the quota multiplied by the total length of all windows, and starts full. A single request may overdraw
+// it.
+type tokenBucket struct {
+	tokens      float64
+	refilledAt  time.Duration // time of the last refill
+	initialized bool          // false until first use; the bucket is then full
 }
 
-// refill adds the credit that has accrued since the last call.
-func (c *credit) refill(w rate.Windows, perSecond float64, now time.Duration) {
+// refill adds the tokens that have accrued since the last call.
+func (c *tokenBucket) refill(w rate.Windows, perSecond float64, now time.Duration) {
 	most := w.All().Seconds() * perSecond
-	if !c.known {
-		c.left, c.known = most, true
+	if !c.initialized {
+		c.tokens, c.initialized = most, true
 	} else {
-		c.left = min(most, c.left+perSecond*(now-c.at).Seconds())
+		c.tokens = min(most, c.tokens+perSecond*(now-c.refilledAt).Seconds())
 	}
-	c.at = now
+	c.refilledAt = now
 }
 
-// wait returns when the credit isn't overdrawn any more.
-func (c *credit) wait(perSecond float64) time.Duration {
-	return rate.Seconds(max(0, -c.left/perSecond))
+// wait returns how long it takes until the balance is no longer negative.
+func (c *tokenBucket) wait(perSecond float64) time.Duration {
+	return rate.Seconds(max(0, -c.tokens/perSecond))
 }

@@ -1,15 +1,15 @@
-// Package quota computes how long clients are throttled for their usage: bytes, the broker's time, changes of the
-// cluster's metadata, new connections.
+// Package quota computes the throttle times for client quotas: produce and fetch bandwidth, request time, controller
+// mutations and connection rate.
 //
-// A book is the core: it knows the quotas and what each client has used, and is given the time. Quotas is a book for
-// many goroutines, with a clock. Quotas hold on each broker by itself (QUOTA-12): a client may use as much on the next
-// one.
+// A tracker holds the quotas and each client's usage. It has no clock; the time is passed in. Quotas wraps a tracker
+// with a lock and a clock. As in Kafka, quotas are enforced per broker (QUOTA-12), so a client may use its full quota
+// on every broker.
 //
-// Of the quotas for one kind of use, the most particular one holds (QUOTA-02):
+// For each quota type, the most specific matching entity applies (QUOTA-02), in this order:
 //
-//	user and client ID    user and any client ID    user
-//	any user and client ID    any user and any client ID    any user
-//	client ID    any client ID
+//	user and client ID    user and default client ID    user
+//	default user and client ID    default user and default client ID    default user
+//	client ID    default client ID
 //
-// Where a quota is for a user, all clients of that user share it; "any" means that each one has as much for itself.
+// All clients of a user share that user's quota. A default quota applies to each user or client ID separately.
 package quota

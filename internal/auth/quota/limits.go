@@ -4,19 +4,19 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Kind is what a quota limits.
+// Kind is a quota type.
 type Kind uint8
 
 const (
-	// Produced are the bytes of produce requests.
+	// Produced is producer_byte_rate: the bytes of produce requests.
 	Produced Kind = iota
-	// Fetched are the bytes of responses with records.
+	// Fetched is consumer_byte_rate: the bytes of responses with records.
 	Fetched
-	// Time is the time that requests take, in percent of one thread.
+	// Time is request_percentage: the request processing time, in percent of one thread.
 	Time
-	// Mutations are partitions that are created or deleted.
+	// Mutations is controller_mutation_rate: the partitions that are created or deleted.
 	Mutations
-	// Connections are new connections of an address.
+	// Connections is connection_creation_rate: the new connections from an IP address.
 	Connections
 	kinds
 )
@@ -24,44 +24,45 @@ const (
 var quotaNames = [kinds]string{metadata.ProducerByteRate, metadata.ConsumerByteRate, metadata.RequestPercentage,
 	metadata.ControllerMutationRate, metadata.ConnectionCreationRate}
 
-// Client is whose use is counted.
+// Client identifies the client whose usage is recorded.
 type Client struct {
 	User, ID string
 	// Address applies only to Connections.
 	Address string
 }
 
-// scope is a kind of entity that can have quotas. The smallest one of which a client has a quota holds.
+// scope is a type of quota entity. Scopes are in order of precedence: the first one with a quota for a client applies.
 type scope uint8
 
 const (
 	ofUserAndID scope = iota
-	ofUserAndAnyID
+	ofUserAndDefaultID
 	ofUser
-	ofAnyUserAndID
-	ofAnyUserAndAnyID
-	ofAnyUser
+	ofDefaultUserAndID
+	ofDefaultUserAndDefaultID
+	ofDefaultUser
 	ofID
-	ofAnyID
+	ofDefaultID
 	ofAddress
-	ofAnyAddress
+	ofDefaultAddress
 	scopes
 )
 
-// sharers defines which clients share a quota of each scope: what is true is what they have in common.
-var sharers = [scopes]struct{ user, id, address bool }{
-	ofUserAndID: {user: true, id: true}, ofUserAndAnyID: {user: true, id: true}, ofUser: {user: true},
-	ofAnyUserAndID: {user: true, id: true}, ofAnyUserAndAnyID: {user: true, id: true}, ofAnyUser: {user: true},
-	ofID: {id: true}, ofAnyID: {id: true}, ofAddress: {address: true}, ofAnyAddress: {address: true},
+// sharedBy defines, for each scope, the fields that clients must have in common to share a quota.
+var sharedBy = [scopes]struct{ user, id, address bool }{
+	ofUserAndID: {user: true, id: true}, ofUserAndDefaultID: {user: true, id: true}, ofUser: {user: true},
+	ofDefaultUserAndID: {user: true, id: true}, ofDefaultUserAndDefaultID: {user: true, id: true},
+	ofDefaultUser: {user: true},
+	ofID:          {id: true}, ofDefaultID: {id: true}, ofAddress: {address: true}, ofDefaultAddress: {address: true},
 }
 
-// named defines which names an entity of each scope has.
-var named = [scopes]struct{ user, id, address bool }{
-	ofUserAndID: {user: true, id: true}, ofUserAndAnyID: {user: true}, ofUser: {user: true}, ofAnyUserAndID: {id: true},
-	ofID: {id: true}, ofAddress: {address: true},
+// entityFields defines, for each scope, the fields that identify an entity.
+var entityFields = [scopes]struct{ user, id, address bool }{
+	ofUserAndID: {user: true, id: true}, ofUserAndDefaultID: {user: true}, ofUser: {user: true},
+	ofDefaultUserAndID: {id: true}, ofID: {id: true}, ofAddress: {address: true},
 }
 
-func only(c Client, names struct{ user, id, address bool }) Client {
+func project(c Client, names struct{ user, id, address bool }) Client {
 	if !names.user {
 		c.User = ""
 	}
@@ -74,22 +75,22 @@ func only(c Client, names struct{ user, id, address bool }) Client {
 	return c
 }
 
-// limits are the quotas of one kind.
+// limits holds the configured quotas of one type.
 type limits struct {
 	perSecond [scopes]map[Client]float64
 	entities  int
 }
 
-// find returns the quota that applies to a client, and which clients share it.
-func (l *limits) find(c Client) (perSecond float64, together Client, ok bool) {
+// find returns the quota that applies to a client, and the key under which clients that share it are tracked.
+func (l *limits) find(c Client) (perSecond float64, key Client, ok bool) {
 	for s := range scopes {
 		if of := l.perSecond[s]; len(of) > 0 {
-			if v, found := of[only(c, named[s])]; found {
-				return v, only(c, sharers[s]), true
+			if v, found := of[project(c, entityFields[s])]; found {
+				return v, project(c, sharedBy[s]), true
 			}
 		}
 	}
-	return 0, together, false
+	return 0, key, false
 }
 
 func (l *limits) set(s scope, c Client, perSecond float64, given bool) {
@@ -116,13 +117,13 @@ func scopeOf(e metadata.QuotaEntity) scope {
 	}
 	switch {
 	case e.IP.Given:
-		return pick(e.IP, ofAddress, ofAnyAddress)
+		return pick(e.IP, ofAddress, ofDefaultAddress)
 	case !e.User.Given:
-		return pick(e.ClientID, ofID, ofAnyID)
+		return pick(e.ClientID, ofID, ofDefaultID)
 	case !e.ClientID.Given:
-		return pick(e.User, ofUser, ofAnyUser)
+		return pick(e.User, ofUser, ofDefaultUser)
 	case e.User.Name != "":
-		return pick(e.ClientID, ofUserAndID, ofUserAndAnyID)
+		return pick(e.ClientID, ofUserAndID, ofUserAndDefaultID)
 	}
-	return pick(e.ClientID, ofAnyUserAndID, ofAnyUserAndAnyID)
+	return pick(e.ClientID, ofDefaultUserAndID, ofDefaultUserAndDefaultID)
 }

@@ -9,23 +9,24 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// Quotas is a book for many goroutines. While no quota is set, each call costs one atomic load. A nil *Quotas limits
-// nothing.
+// Quotas enforces client quotas and is safe for concurrent use. While no quota is set, each call costs one atomic load.
+// A nil *Quotas never throttles.
 type Quotas struct {
-	limited atomic.Uint32 // bit n: a quota of Kind n is set
+	limited atomic.Uint32 // bit n is set if a quota of Kind n exists
 	clock   func() time.Time
 	start   time.Time
 
-	mu   sync.Mutex
-	book *book
+	mu      sync.Mutex
+	tracker *tracker
 }
 
-// New returns Quotas that limit nothing yet. Nothing is measured over longer than windows, Mutations mutationWindows.
+// New returns a Quotas without any quotas. mutationWindows are the measurement windows for Mutations, and windows those
+// for all other quota types.
 func New(windows, mutationWindows rate.Windows, clock func() time.Time) *Quotas {
-	return &Quotas{clock: clock, start: clock(), book: NewBook(windows, mutationWindows)}
+	return &Quotas{clock: clock, start: clock(), tracker: newTracker(windows, mutationWindows)}
 }
 
-// Follow takes over quotas that have changed.
+// ApplyDelta applies the quota changes in a metadata delta.
 func (q *Quotas) Follow(d metadata.Delta, img *metadata.Image) {
 	for _, r := range d.Configs {
 		if e, ok := metadata.QuotaEntityOf(r); ok {
@@ -37,17 +38,17 @@ func (q *Quotas) Follow(d metadata.Delta, img *metadata.Image) {
 func (q *Quotas) set(e metadata.QuotaEntity, quotas map[string]float64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.book.Set(e, quotas)
+	q.tracker.Set(e, quotas)
 	bits := uint32(0)
 	for kind := range kinds {
-		if q.book.limited(kind) {
+		if q.tracker.limited(kind) {
 			bits |= 1 << kind
 		}
 	}
 	q.limited.Store(bits)
 }
 
-// Limits reports whether anybody has a quota of one of these kinds.
+// Limits reports whether any quota of one of these types is configured.
 func (q *Quotas) Limits(of ...Kind) bool {
 	if q == nil {
 		return false
@@ -64,41 +65,41 @@ func (q *Quotas) Limits(of ...Kind) bool {
 	return false
 }
 
-// now is called with the mutex held, so that time never runs backwards for the book.
+// now must be called with the mutex held, so that the tracker never sees time go backwards.
 func (q *Quotas) now() time.Duration { return q.clock().Sub(q.start).Truncate(time.Millisecond) }
 
-// Use is book.use.
+// Use records a client's usage and returns its throttle time; see tracker.use.
 func (q *Quotas) Use(kind Kind, c Client, amount float64) time.Duration {
 	if !q.Limits(kind) {
 		return 0
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.book.use(kind, c, amount, q.now())
+	return q.tracker.use(kind, c, amount, q.now())
 }
 
-// Mutate is book.mutate.
+// Mutate records controller mutations unless the quota is exhausted; see tracker.mutate.
 func (q *Quotas) Mutate(c Client, mutations int) time.Duration {
 	if !q.Limits(Mutations) {
 		return 0
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.book.mutate(c, mutations, q.now())
+	return q.tracker.mutate(c, mutations, q.now())
 }
 
-// Most is book.Most.
+// MaxBurst returns the amount that an idle client may use at once; see tracker.MaxBurst.
 func (q *Quotas) Most(kind Kind, c Client) (amount float64, ok bool) {
 	if !q.Limits(kind) {
 		return 0, false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.book.Most(kind, c)
+	return q.tracker.MaxBurst(kind, c)
 }
 
-// Connect counts a new connection of an address. If the address has opened too many, the connection isn't counted, and
-// must be closed after the returned time.
+// Connect records a new connection from an address. If the address has exceeded its quota, the connection isn't
+// recorded, and the caller must close it after the returned delay.
 func (q *Quotas) Connect(address string) time.Duration {
 	if !q.Limits(Connections) {
 		return 0
@@ -106,9 +107,9 @@ func (q *Quotas) Connect(address string) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	c, now := Client{Address: address}, q.now()
-	wait := q.book.use(Connections, c, 1, now)
+	wait := q.tracker.use(Connections, c, 1, now)
 	if wait > 0 {
-		q.book.use(Connections, c, -1, now)
+		q.tracker.use(Connections, c, -1, now)
 	}
 	return wait
 }

@@ -8,43 +8,43 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// maxAccounts is how many clients a book tracks. Clients choose their IDs, so there can be any number. One more evicts
-// the client that has been idle longest, which resets its usage.
+// maxAccounts is the maximum number of clients whose usage is tracked. Clients choose their own IDs, so their number is
+// unbounded. At the limit, the least recently used entry is evicted, which resets that client's usage.
 const maxAccounts = 50_000
 
-// book has the quotas, and what clients have used of them. It isn't safe for concurrent use. Times are since a fixed
-// moment, in whole milliseconds.
-type book struct {
-	// windows measure all but Mutations, which have mutationWindows.
+// tracker holds the quotas and the clients' usage. It is not safe for concurrent use. Times are relative to an
+// arbitrary origin, in whole milliseconds.
+type tracker struct {
+	// mutationWindows applies to Mutations, and windows to all other quota types.
 	windows, mutationWindows rate.Windows
 	limits                   [kinds]limits
 	accounts                 map[accountKey]*account
-	// The accounts in the order of their last use.
+	// first and last are the ends of the LRU list of accounts.
 	first, last *account
-	most        int
+	maxAccounts int
 }
 
 type accountKey struct {
-	kind Kind
-	of   Client
+	kind   Kind
+	client Client
 }
 
-// account is what clients that count together have used.
+// account is the combined usage of the clients that share a quota.
 type account struct {
 	key            accountKey
 	usage          rate.Usage
-	credit         credit // of Mutations
+	bucket         tokenBucket // used only for Mutations
 	earlier, later *account
 }
 
-// NewBook returns a book without quotas.
-func NewBook(windows, mutationWindows rate.Windows) *book {
-	return &book{windows: windows.Normal(), mutationWindows: mutationWindows.Normal(),
-		accounts: map[accountKey]*account{}, most: maxAccounts}
+// newTracker returns a tracker without quotas.
+func newTracker(windows, mutationWindows rate.Windows) *tracker {
+	return &tracker{windows: windows.Normal(), mutationWindows: mutationWindows.Normal(),
+		accounts: map[accountKey]*account{}, maxAccounts: maxAccounts}
 }
 
-// Set replaces an entity's quotas; nil removes them. What was used before still counts.
-func (b *book) Set(e metadata.QuotaEntity, quotas map[string]float64) {
+// Set replaces an entity's quotas; nil removes them. Usage that was already recorded is kept.
+func (b *tracker) Set(e metadata.QuotaEntity, quotas map[string]float64) {
 	c := Client{User: e.User.Name, ID: e.ClientID.Name, Address: e.IP.Name}
 	if a, err := netip.ParseAddr(c.Address); err == nil {
 		c.Address = a.Unmap().String()
@@ -55,21 +55,21 @@ func (b *book) Set(e metadata.QuotaEntity, quotas map[string]float64) {
 	}
 }
 
-// limited reports whether anybody has a quota of a kind.
-func (b *book) limited(kind Kind) bool { return b.limits[kind].entities > 0 }
+// limited reports whether any quota of a type is configured.
+func (b *tracker) limited(kind Kind) bool { return b.limits[kind].entities > 0 }
 
-// use counts what a client has used, and returns its throttle time. A negative amount takes back what wasn't used after
-// all.
-func (b *book) use(kind Kind, c Client, amount float64, now time.Duration) time.Duration {
-	perSecond, together, ok := b.limits[kind].find(c)
+// use records a client's usage, and returns its throttle time. A negative amount reverts usage that was recorded
+// earlier.
+func (b *tracker) use(kind Kind, c Client, amount float64, now time.Duration) time.Duration {
+	perSecond, key, ok := b.limits[kind].find(c)
 	if !ok {
 		return 0
 	}
-	a := b.account(accountKey{kind, together})
+	a := b.account(accountKey{kind, key})
 	if kind == Mutations {
-		a.credit.refill(b.mutationWindows, perSecond, now)
-		a.credit.left -= amount
-		return a.credit.wait(perSecond)
+		a.bucket.refill(b.mutationWindows, perSecond, now)
+		a.bucket.tokens -= amount
+		return a.bucket.wait(perSecond)
 	}
 	a.usage.Add(b.windows, amount, now)
 	wait := a.usage.Wait(b.windows, perSecond, now)
@@ -79,9 +79,9 @@ func (b *book) use(kind Kind, c Client, amount float64, now time.Duration) time.
 	return wait
 }
 
-// mutate counts Mutations that a client requests, however many. If earlier ones have used up its credit, it counts
-// nothing and returns after which time the client may retry.
-func (b *book) mutate(c Client, mutations int, now time.Duration) time.Duration {
+// mutate records a client's controller mutations, even if they exceed the remaining quota. If the quota is already
+// exhausted, it records nothing and returns how long the client must wait before retrying.
+func (b *tracker) mutate(c Client, mutations int, now time.Duration) time.Duration {
 	wait := b.use(Mutations, c, 0, now)
 	if wait == 0 {
 		b.use(Mutations, c, float64(mutations), now)
@@ -89,18 +89,18 @@ func (b *book) mutate(c Client, mutations int, now time.Duration) time.Duration 
 	return wait
 }
 
-// Most returns what a client may use in one burst, after being idle, without being throttled for the rest of the
-// windows. ok is false if it has no quota.
-func (b *book) Most(kind Kind, c Client) (amount float64, ok bool) {
+// MaxBurst returns the amount that an idle client may use at once without being throttled. ok is false if the client
+// has no quota.
+func (b *tracker) MaxBurst(kind Kind, c Client) (amount float64, ok bool) {
 	perSecond, _, ok := b.limits[kind].find(c)
 	return perSecond * float64(b.windows.Number-1) * b.windows.Size.Seconds(), ok
 }
 
-// account returns the account of a key as the one that was used last.
-func (b *book) account(key accountKey) *account {
+// account returns the account for a key, and marks it as the most recently used.
+func (b *tracker) account(key accountKey) *account {
 	a := b.accounts[key]
 	if a == nil {
-		if len(b.accounts) >= b.most {
+		if len(b.accounts) >= b.maxAccounts {
 			delete(b.accounts, b.first.key)
 			b.unlink(b.first)
 		}
@@ -119,7 +119,7 @@ func (b *book) account(key accountKey) *account {
 	return a
 }
 
-func (b *book) unlink(a *account) {
+func (b *tracker) unlink(a *account) {
 	if a.earlier != nil {
 		a.earlier.later = a.later
 	} else {

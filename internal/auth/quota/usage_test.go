@@ -11,9 +11,9 @@ import (
 )
 
 // newBook returns a book with Kafka's default windows.
-func newBook() *book {
+func newBook() *tracker {
 	w := rate.Windows{Number: 11, Size: time.Second}
-	return NewBook(w, w)
+	return newTracker(w, w)
 }
 
 // entity returns an entity; "" leaves a part out, "*" is its default.
@@ -35,7 +35,7 @@ func TestBook_QUOTA_02_the_most_particular_quota_holds(t *testing.T) {
 		b.Set(e, map[string]float64{metadata.ConsumerByteRate: float64(i + 1), metadata.ProducerByteRate: 77})
 	}
 	for i, e := range order {
-		got, ok := b.Most(Fetched, Client{User: "alice", ID: "app"})
+		got, ok := b.MaxBurst(Fetched, Client{User: "alice", ID: "app"})
 		if want := float64(i+1) * 10; !ok || got != want {
 			t.Errorf("without the first %d: %v, want %v", i, got, want)
 		}
@@ -106,7 +106,7 @@ func TestBook_QUOTA_05_clients_get_their_rate_in_the_long_run(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, w := range []rate.Windows{{Number: 11, Size: time.Second}, {Number: 2, Size: 10 * time.Second},
 		{Number: 1, Size: time.Second}, {Number: 100, Size: time.Second}} {
-		b := NewBook(w, w)
+		b := newTracker(w, w)
 		b.Set(entity("*", "", ""), map[string]float64{metadata.ProducerByteRate: perSecond})
 		now, sent := time.Duration(0), 0.0
 		for now < during {
@@ -163,7 +163,7 @@ func TestBook_QUOTA_11_a_change_holds_at_once(t *testing.T) {
 
 func TestBook_remembers_a_bounded_number_of_clients(t *testing.T) {
 	b := newBook()
-	b.most = 10
+	b.maxAccounts = 10
 	b.Set(entity("", "*", ""), map[string]float64{metadata.ProducerByteRate: 1})
 	use := func(id int, bytes float64) time.Duration {
 		return b.use(Produced, Client{ID: fmt.Sprint(id)}, bytes, 0)
@@ -174,14 +174,14 @@ func TestBook_remembers_a_bounded_number_of_clients(t *testing.T) {
 			t.Fatalf("after %d others, the one that is busy was forgotten", id)
 		}
 	}
-	if len(b.accounts) != b.most || use(999, 0) == 0 || use(500, 0) != 0 {
+	if len(b.accounts) != b.maxAccounts || use(999, 0) == 0 || use(500, 0) != 0 {
 		t.Errorf("%d accounts, %v, %v", len(b.accounts), use(999, 0), use(500, 0))
 	}
 	n := 0
 	for a := b.first; a != nil; a = a.later {
 		n++
 	}
-	if n != b.most {
+	if n != b.maxAccounts {
 		t.Errorf("%d in order", n)
 	}
 }

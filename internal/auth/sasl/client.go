@@ -14,14 +14,14 @@ import (
 
 // Password holds a client's credentials for PLAIN or SCRAM.
 type Password struct {
-	// Mechanisms are those to try, in this order. PLAIN sends the password; SCRAM doesn't, and it makes the server prove
-	// that it knows the user.
+	// Mechanisms lists the mechanisms to try, in order. PLAIN sends the password. SCRAM doesn't, and it also authenticates
+	// the server.
 	Mechanisms     []string
 	User, Password string
 }
 
-// ClientPassword reads an entry of a JAAS configuration as Kafka's clients have it. mechanism is the setting
-// sasl.mechanism, which may be empty. Errors name no secrets.
+// ClientPassword reads the credentials from a Kafka client's JAAS entry. mechanism is the value of sasl.mechanism,
+// which may be empty. Errors never contain secrets.
 func ClientPassword(e JAAS, mechanism string) (Password, error) {
 	p := Password{User: e.Options["username"], Password: e.Options["password"]}
 	switch e.Module {
@@ -35,7 +35,7 @@ func ClientPassword(e JAAS, mechanism string) (Password, error) {
 	}
 	if mechanism != "" {
 		if !slices.Contains(p.Mechanisms, mechanism) {
-			return p, fmt.Errorf("its login module doesn't support %s; use %s", mechanism, strings.Join(p.Mechanisms, ", "))
+			return p, fmt.Errorf("the login module doesn't support %s; use %s", mechanism, strings.Join(p.Mechanisms, ", "))
 		}
 		p.Mechanisms = []string{mechanism}
 	}
@@ -48,8 +48,8 @@ func ClientPassword(e JAAS, mechanism string) (Password, error) {
 	return p, nil
 }
 
-// Begin starts an authentication. Each call of next takes the server's response to the last token, nil at first, and
-// returns the next token. It is complete when it returns none.
+// Begin starts an authentication. Each call of next takes the server's response to the previous token (nil on the first
+// call), and returns the next token. The authentication is complete when next returns no token.
 func (p Password) Begin(mechanism string) (next func(response []byte) (token []byte, err error)) {
 	var client franzsasl.Mechanism
 	credentials := franzscram.Auth{User: p.User, Pass: p.Password}

@@ -9,7 +9,7 @@ import (
 	"math/big"
 )
 
-// The names of the mechanisms in which clients prove that they know their password without sending it (RFC 5802).
+// The names of the SCRAM mechanisms (RFC 5802).
 const (
 	ScramSHA256 = "SCRAM-SHA-256"
 	ScramSHA512 = "SCRAM-SHA-512"
@@ -18,8 +18,8 @@ const (
 // ScramIterations is the default iteration count, as with Kafka's tools.
 const ScramIterations = 4096
 
-// Credential is what a server keeps of a password for one of the SCRAM mechanisms. The password can't be read from it,
-// but a server that has it could pass for this one.
+// Credential is a stored SCRAM credential. The password can't be recovered from it, but anyone who has it could
+// impersonate the server.
 type Credential struct {
 	Salt, StoredKey, ServerKey []byte
 	Iterations                 int
@@ -42,7 +42,7 @@ func mac(h func() hash.Hash, key []byte, text string) []byte {
 	return m.Sum(nil)
 }
 
-// NewCredential returns a credential of a password that was salted and hashed already, as clients send new ones.
+// NewCredential derives a credential from a salted password, as sent in AlterUserScramCredentials.
 func NewCredential(mechanism string, saltedPassword, salt []byte, iterations int) Credential {
 	h := hashOf(mechanism)
 	stored := h()
@@ -60,30 +60,30 @@ func PasswordCredential(mechanism, password string, salt []byte) (Credential, er
 	return NewCredential(mechanism, salted, salt, ScramIterations), nil
 }
 
-// SaltedPassword hashes a password as clients do.
+// SaltedPassword computes SCRAM's SaltedPassword, as clients do.
 func SaltedPassword(mechanism, password string, salt []byte, iterations int) ([]byte, error) {
 	h := hashOf(mechanism)
 	return pbkdf2.Key(h, password, salt, iterations, h().Size())
 }
 
-// NewSalt returns a salt that looks like those of Kafka's tools and is always the same for a name and a key: 130 bits
-// in digits and small letters.
+// NewSalt derives a deterministic salt from a key and a user name. It looks like the salts of Kafka's tools: 130 bits,
+// written as digits and lowercase letters.
 func NewSalt(key []byte, name string) []byte {
 	sum := mac(sha256.New, key, name)
-	sum[0] = 2 | sum[0]&1 // as long as most
+	sum[0] = 2 | sum[0]&1 // give it the most common length
 	return []byte(new(big.Int).SetBytes(sum[:17]).Text(36))
 }
 
-// unknown returns the credential that an unknown user seems to have. No password fits.
-func unknown(key []byte, mechanism, name string) Credential {
+// fakeCredential returns the credential that is presented for an unknown user. No password matches it.
+func fakeCredential(key []byte, mechanism, name string) Credential {
 	c := Credential{Salt: NewSalt(key, name), Iterations: ScramIterations}
 	c.StoredKey = mac(hashOf(mechanism), key, "no client key\x00"+name)
 	c.ServerKey = mac(hashOf(mechanism), key, "no server key\x00"+name)
 	return c
 }
 
-// NewSaltKey returns a key for the salts of unknown users. secret is something that clients never learn and can't
-// guess, the same on all brokers of a cluster and after a restart.
+// NewSaltKey derives the key for the fake salts of unknown users. secret must be unknown to clients and unguessable,
+// identical on all brokers of a cluster, and stable across restarts.
 func NewSaltKey(secret string) []byte {
 	return mac(sha256.New, []byte(secret), "salts of unknown users")
 }

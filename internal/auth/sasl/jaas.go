@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// JAAS is an entry of a JAAS configuration, as the setting sasl.jaas.config has it:
+// JAAS is an entry of a JAAS configuration, in the format of sasl.jaas.config:
 //
 //	MODULE required NAME="VALUE" NAME="VALUE";
 type JAAS struct {
@@ -16,7 +16,7 @@ type JAAS struct {
 	Options map[string]string
 }
 
-// Modules of the mechanisms.
+// The login modules of the supported mechanisms.
 const (
 	PlainModule = "org.apache.kafka.common.security.plain.PlainLoginModule"
 	ScramModule = "org.apache.kafka.common.security.scram.ScramLoginModule"
@@ -26,8 +26,8 @@ const (
 // maxJAASEntries limits how many entries ParseJAAS reads.
 const maxJAASEntries = 100
 
-// ParseJAAS reads the entries of a JAAS configuration. It reads quotes, escapes and comments as Kafka does (Java's
-// StreamTokenizer). Errors name no values, since those are secret.
+// ParseJAAS parses the entries of a JAAS configuration. It handles quotes, escapes and comments as Kafka does (with
+// Java's StreamTokenizer). Errors never contain option values, which may be secret.
 func ParseJAAS(text string) ([]JAAS, error) {
 	t := tokenizer{text: text}
 	var entries []JAAS
@@ -35,15 +35,15 @@ func ParseJAAS(text string) ([]JAAS, error) {
 		module := t.next()
 		if module.kind == tokenEnd {
 			if len(entries) == 0 {
-				return nil, errors.New("it is empty")
+				return nil, errors.New("the JAAS configuration is empty")
 			}
 			return entries, nil
 		}
 		if module.kind != tokenWord {
-			return nil, errors.New("it doesn't start with the name of a login module")
+			return nil, errors.New("the JAAS configuration must start with the name of a login module")
 		}
 		if len(entries) == maxJAASEntries {
-			return nil, fmt.Errorf("it has more than %d login modules", maxJAASEntries)
+			return nil, fmt.Errorf("the JAAS configuration has more than %d login modules", maxJAASEntries)
 		}
 		e, err := t.entry(module.text)
 		if err != nil {
@@ -84,17 +84,17 @@ func (t *tokenizer) entry(module string) (JAAS, error) {
 
 // token is a word, a string in quotes, or a single character.
 type token struct {
-	kind rune // tokenWord, tokenNumber, tokenEnd, or the character
+	kind rune // tokenWord, tokenNumber, tokenEnd, or the character itself
 	text string
 }
 
 const (
 	tokenEnd rune = -iota - 1
 	tokenWord
-	tokenNumber // a number without quotes, which Kafka doesn't take for a value
+	tokenNumber // an unquoted number, which Kafka doesn't accept as a value
 )
 
-// tokenizer cuts text into tokens. It works on bytes: all bytes of characters beyond ASCII belong to words.
+// tokenizer splits text into tokens. It works on bytes, and treats all non-ASCII bytes as word characters.
 type tokenizer struct {
 	text string
 	at   int
@@ -110,10 +110,10 @@ func (t *tokenizer) next() token {
 			t.comment()
 		case c == '"' || c == '\'':
 			return token{tokenWord, t.quoted(c)}
-		case digit(c) || c == '.':
-			return token{kind: tokenNumber, text: t.word(func(c byte) bool { return digit(c) || c == '.' })}
-		case letter(c):
-			return token{tokenWord, t.word(func(c byte) bool { return letter(c) || digit(c) || c == '.' })}
+		case isDigit(c) || c == '.':
+			return token{kind: tokenNumber, text: t.word(func(c byte) bool { return isDigit(c) || c == '.' })}
+		case isLetter(c):
+			return token{tokenWord, t.word(func(c byte) bool { return isLetter(c) || isDigit(c) || c == '.' })}
 		default:
 			t.at++
 			return token{kind: rune(c)}
@@ -122,9 +122,9 @@ func (t *tokenizer) next() token {
 	return token{kind: tokenEnd}
 }
 
-func digit(c byte) bool { return c >= '0' && c <= '9' }
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-func letter(c byte) bool {
+func isLetter(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= 0x80 || c == '-' || c == '_' || c == '$' || c == '*'
 }
 
@@ -171,11 +171,11 @@ func (t *tokenizer) quoted(quote byte) string {
 	return b.String()
 }
 
-// escapes are the characters that letters stand for after a backslash.
+// escapes maps the letter after a backslash to the character that it represents.
 var escapes = map[byte]byte{'a': 7, 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t', 'v': '\v'}
 
-// escaped reads what follows a backslash: a letter of escapes, up to three octal digits (0 to 377), or any character,
-// which stands for itself.
+// escaped reads an escape sequence after its backslash: a letter in escapes, up to three octal digits (0 to 377), or
+// any other character, which represents itself.
 func (t *tokenizer) escaped(b *strings.Builder) {
 	octal := func(i int) bool { return i < len(t.text) && t.text[i] >= '0' && t.text[i] <= '7' }
 	c := t.text[t.at]

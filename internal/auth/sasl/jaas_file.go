@@ -9,15 +9,15 @@ import (
 // maxJAASSections limits how many sections ParseJAASFile reads.
 const maxJAASSections = 100
 
-// ParseJAASFile reads a JAAS file, as Java's property java.security.auth.login.config names it:
+// ParseJAASFile parses a JAAS file, as specified by the Java system property java.security.auth.login.config:
 //
 //	SECTION {
 //	  MODULE required NAME="VALUE" NAME="VALUE";
 //	  MODULE required;
 //	};
 //
-// It returns the entries by section. ${NAME} in a value stands for a property of Java, which property returns. Errors
-// name no values, since those are secret.
+// It returns the entries by section. ${NAME} in a value is replaced by the Java system property that the property
+// callback returns. Errors never contain option values, which may be secret.
 func ParseJAASFile(text string, property func(name string) (value string, set bool)) (map[string][]JAAS, error) {
 	t := tokenizer{text: text}
 	sections := map[string][]JAAS{}
@@ -29,7 +29,7 @@ func ParseJAASFile(text string, property func(name string) (value string, set bo
 		case name.kind != tokenWord || t.next().kind != '{':
 			return nil, fmt.Errorf("section %d must start with its name and an opening brace", len(sections)+1)
 		case len(sections) == maxJAASSections:
-			return nil, fmt.Errorf("it has more than %d sections", maxJAASSections)
+			return nil, fmt.Errorf("the JAAS file has more than %d sections", maxJAASSections)
 		}
 		if _, twice := sections[name.text]; twice {
 			return nil, fmt.Errorf("duplicate section %.100s", name.text)
@@ -50,13 +50,13 @@ func (t *tokenizer) section(property func(string) (string, bool)) ([]JAAS, error
 		switch {
 		case module.kind == '}':
 			if t.next().kind != ';' {
-				return nil, errors.New("its closing brace isn't followed by a semicolon")
+				return nil, errors.New("the closing brace isn't followed by a semicolon")
 			}
 			return entries, nil
 		case module.kind != tokenWord:
 			return nil, errors.New("expected a login module or a closing brace")
 		case len(entries) == maxJAASEntries:
-			return nil, fmt.Errorf("it has more than %d login modules", maxJAASEntries)
+			return nil, fmt.Errorf("the section has more than %d login modules", maxJAASEntries)
 		}
 		e, err := t.entry(module.text)
 		if err != nil {
@@ -71,7 +71,7 @@ func (t *tokenizer) section(property func(string) (string, bool)) ([]JAAS, error
 	}
 }
 
-// expand replaces ${NAME} by a property and ${/} by a slash. ${{...}} stays, as in Java.
+// expand replaces ${NAME} with a system property and ${/} with a slash. ${{...}} is left unchanged, as in Java.
 func expand(value string, property func(string) (string, bool)) (string, error) {
 	var b strings.Builder
 	for {

@@ -37,9 +37,9 @@ func TestParseJAAS(t *testing.T) {
 
 func TestParseJAAS_refuses(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                    "it is empty",
-		"// nothing":                          "it is empty",
-		"= required;":                         "doesn't start with the name",
+		"":                                    "is empty",
+		"// nothing":                          "is empty",
+		"= required;":                         "must start with the name",
 		`org.x.Module a="secret";`:            "must be followed by required",
 		`org.x.Module required a="secret"`:    "doesn't end with a semicolon",
 		`org.x.Module required a "secret";`:   "option 1 of the login module has no value",

@@ -14,11 +14,11 @@ const PLAIN = "PLAIN"
 
 // plain is PLAIN with a fixed set of users.
 type plain struct {
-	// users has a hash of each password, so that comparing takes the same time for passwords of any length.
+	// users holds a hash of each password, so that the comparison takes constant time for passwords of any length.
 	users map[string][sha256.Size]byte
 }
 
-// NewPlain returns PLAIN for users with these passwords.
+// NewPlain returns a PLAIN mechanism for the given users and passwords.
 func NewPlain(passwords map[string]string) Mechanism {
 	p := plain{users: make(map[string][sha256.Size]byte, len(passwords))}
 	for user, password := range passwords {
@@ -29,7 +29,7 @@ func NewPlain(passwords map[string]string) Mechanism {
 
 func (p plain) Name() string { return PLAIN }
 
-// Begin returns p, since there is only one token.
+// Begin returns p itself, since a PLAIN exchange has a single token and needs no state.
 func (p plain) Begin() Exchange { return p }
 
 // Next checks [AUTHORIZATION ID] NUL USER NUL PASSWORD.
@@ -57,10 +57,10 @@ func (p plain) Next(token []byte, _ time.Time) ([]byte, *Login, error) {
 	return nil, &Login{Principal: auth.User(user)}, nil
 }
 
-// userOption begins the options of a JAAS entry that have the users of PLAIN: user_NAME="PASSWORD".
+// userOption is the prefix of the JAAS options that define PLAIN users: user_NAME="PASSWORD".
 const userOption = "user_"
 
-// Users returns the users of PLAIN in a JAAS entry, with their passwords.
+// Users returns the PLAIN users of a JAAS entry, with their passwords.
 func (j JAAS) Users() map[string]string {
 	users := map[string]string{}
 	for name, value := range j.Options {

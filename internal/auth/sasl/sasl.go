@@ -1,8 +1,9 @@
-// Package sasl authenticates clients by SASL: an exchange takes the client's tokens, returns challenges, and ends with
-// a Login or an error. It has no I/O and no clock: package wire carries the tokens and hands in the time.
+// Package sasl implements SASL authentication. An Exchange consumes the client's tokens, returns challenges, and ends
+// with a Login or an error. The package has no I/O and no clock: package wire transports the tokens and passes in the
+// time.
 //
-// A Mechanism belongs to one listener, and any number of connections use it concurrently. An Exchange belongs to one
-// connection's reader.
+// A Mechanism belongs to one listener, and is shared by all of its connections. An Exchange is used only by one
+// connection's reader goroutine.
 package sasl
 
 import (
@@ -13,44 +14,44 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// Mechanism is a SASL mechanism, with the users or keys that it knows on one listener.
+// Mechanism is a SASL mechanism, with the users or keys configured for one listener.
 type Mechanism interface {
-	// Name is what clients request, such as SCRAM-SHA-256.
+	// Name returns the mechanism's name, such as SCRAM-SHA-256.
 	Name() string
-	// Begin starts the exchange of one authentication.
+	// Begin starts a new authentication exchange.
 	Begin() Exchange
 }
 
-// Exchange is one authentication.
+// Exchange is the server side of one authentication.
 type Exchange interface {
-	// Next takes the client's next token and returns the response, which may be empty. It must not wait for anything. The
-	// exchange has ended with a Login or an error; without either, the client sends another token. Next keeps nothing of
-	// token.
+	// Next processes the client's next token and returns the response, which may be empty. It must not block or retain
+	// token. The exchange is complete when Next returns a Login or an error; otherwise the client sends another token.
 	//
-	// The client reads the text of a failure. Of any other error it learns only that its credentials aren't valid, so such
-	// errors may name a reason for the log, but no secret.
-	Next(token []byte, now time.Time) (answer []byte, login *Login, err error)
+	// The message of an error created by ClientError is sent to the client. For any other error, the client is only told
+	// that its credentials are invalid. Such errors may therefore contain details for the log, but no secrets.
+	Next(token []byte, now time.Time) (response []byte, login *Login, err error)
 }
 
-// Login is what an exchange has established.
+// Login is the result of a successful authentication.
 type Login struct {
 	Principal auth.Principal
-	// Ends is when the credential ends; zero for never. A time that has passed is no error: the client then has to
-	// reauthenticate before its next request.
+	// ExpiresAt is the expiration time of the credential, or zero if it never expires. A time in the past is not an error:
+	// the client must then reauthenticate before its next request.
 	Ends time.Time
 	// Token is the ID of the delegation token that the client authenticated with, if any.
 	Token string
 }
 
-// failure rejects an authentication with a message that the client may read.
+// failure is an authentication error whose message is sent to the client.
 type failure struct{ Text string }
 
 func (f *failure) Error() string { return f.Text }
 
-// Refuse returns a failure.
+// ClientError returns an authentication error whose message is sent to the client.
 func Refuse(format string, args ...any) error { return &failure{fmt.Sprintf(format, args...)} }
 
-// ClientText returns what a client reads of an error of Next. again marks a reauthentication.
+// ClientText returns the error message to send to the client for an error of Next. again is true for a
+// reauthentication.
 func ClientText(err error, mechanism string, again bool) string {
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f.Text

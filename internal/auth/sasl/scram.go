@@ -18,7 +18,7 @@ import (
 type Credentials interface {
 	// User returns a user's credential for one of the SCRAM mechanisms.
 	User(mechanism, name string) (Credential, bool)
-	// Token returns the credential of a delegation token, and the Login that it allows.
+	// Token returns the credential of a delegation token, and the Login that it grants.
 	Token(mechanism, id string) (Credential, Login, bool)
 	// SaltKey returns the key that derives the salts of unknown users (NewSaltKey).
 	SaltKey() []byte
@@ -30,8 +30,8 @@ type scramMechanism struct {
 	credentials Credentials
 }
 
-// NewScram returns one of the SCRAM mechanisms. Unknown users can't be distinguished from users with another password:
-// they have a salt, too, and fail at the second token.
+// NewScram returns one of the SCRAM mechanisms. An unknown user is indistinguishable from a wrong password: the user
+// gets a fake salt, and fails at the second token.
 func NewScram(name string, c Credentials) Mechanism { return &scramMechanism{name, c} }
 
 func (m *scramMechanism) Name() string { return m.name }
@@ -39,21 +39,21 @@ func (m *scramMechanism) Name() string { return m.name }
 func (m *scramMechanism) Begin() Exchange { return &scramExchange{mechanism: m} }
 
 // scramExchange is a SCRAM authentication: the client sends its name, the server a salt, the client its proof, and the
-// server its own (RFC 5802). There is no channel binding.
+// server its signature (RFC 5802). Channel binding is not supported.
 type scramExchange struct {
 	mechanism *scramMechanism
-	// header begins the client's first message. It holds the authorization ID.
+	// header is the GS2 header of the client-first message. It contains the authorization ID.
 	header, authorizationID string
 	user                    string
 	credential              Credential
 	login                   Login
-	// nonce has random numbers of both sides; empty until the first message.
+	// nonce is the combined client and server nonce. It is empty until the first message.
 	nonce string
-	// clientNonce is the client's part. librdkafka before 2.6.1, and so the kcat of most systems, sends it once more
-	// before the nonce. That is as safe, since the proof covers the whole message.
+	// clientNonce is the client's part of the nonce. librdkafka before 2.6.1, which the kcat of most systems uses,
+	// prepends it to the nonce a second time. Accepting that is safe, since the proof covers the whole message.
 	clientNonce string
-	// greeting has the first message of each side, which both sides sign.
-	greeting string
+	// firstMessages holds the client-first and server-first messages, which both sides sign.
+	firstMessages string
 }
 
 var (
@@ -61,13 +61,14 @@ var (
 	errProof = errors.New("invalid client proof")
 )
 
-// Next handles the first message with the user's name, then the last one with the proof.
+// Next handles the client-first message, which has the user name, and then the client-final message, which has the
+// proof.
 func (e *scramExchange) Next(token []byte, _ time.Time) ([]byte, *Login, error) {
 	if e.nonce == "" {
-		answer, err := e.greet(string(token))
-		return answer, nil, err
+		response, err := e.handleClientFirst(string(token))
+		return response, nil, err
 	}
-	answer, err := e.check(string(token))
+	response, err := e.handleClientFinal(string(token))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -75,11 +76,11 @@ func (e *scramExchange) Next(token []byte, _ time.Time) ([]byte, *Login, error) 
 		return nil, nil, Refuse(
 			"Authentication failed: Client requested an authorization id that is different from username")
 	}
-	return answer, &e.login, nil
+	return response, &e.login, nil
 }
 
-// greet responds to the first message: n,[a=AUTHORIZATION ID],n=USER,r=NONCE[,EXTENSION]...
-func (e *scramExchange) greet(message string) ([]byte, error) {
+// handleClientFirst responds to the client-first message: n,[a=AUTHORIZATION ID],n=USER,r=NONCE[,EXTENSION]...
+func (e *scramExchange) handleClientFirst(message string) ([]byte, error) {
 	parts := strings.Split(message, ",")
 	if len(parts) < 4 || parts[0] != "n" && parts[0] != "y" {
 		return nil, errScram
@@ -91,23 +92,23 @@ func (e *scramExchange) greet(message string) ([]byte, error) {
 		return nil, errScram
 	}
 	var ok1, ok2 bool
-	e.authorizationID, ok1 = plainName(as)
-	e.user, ok2 = plainName(user)
+	e.authorizationID, ok1 = unescapeName(as)
+	e.user, ok2 = unescapeName(user)
 	if !ok1 || !ok2 {
 		return nil, errScram
 	}
-	e.find(slices.ContainsFunc(parts[4:], func(s string) bool { return strings.EqualFold(s, "tokenauth=true") }))
+	e.findCredential(slices.ContainsFunc(parts[4:], func(s string) bool { return strings.EqualFold(s, "tokenauth=true") }))
 	e.header = message[:len(parts[0])+len(parts[1])+2]
 	e.clientNonce, e.nonce = nonce, nonce+rand.Text()
-	answer := fmt.Sprintf("r=%s,s=%s,i=%d", e.nonce, base64.StdEncoding.EncodeToString(e.credential.Salt),
+	response := fmt.Sprintf("r=%s,s=%s,i=%d", e.nonce, base64.StdEncoding.EncodeToString(e.credential.Salt),
 		e.credential.Iterations)
-	e.greeting = message[len(e.header):] + "," + answer
-	return []byte(answer), nil
+	e.firstMessages = message[len(e.header):] + "," + response
+	return []byte(response), nil
 }
 
-// find looks for the credential that the client has to prove. An unknown name has one, too. byToken reports that the
-// client named a delegation token instead of a user (KIP-48).
-func (e *scramExchange) find(byToken bool) {
+// findCredential looks up the user's credential, or a fake one for an unknown user. byToken is true if the name is a
+// delegation token ID instead of a user name (KIP-48).
+func (e *scramExchange) findCredential(byToken bool) {
 	m := e.mechanism
 	var known bool
 	if byToken {
@@ -117,13 +118,13 @@ func (e *scramExchange) find(byToken bool) {
 		e.login = Login{Principal: auth.User(e.user)}
 	}
 	if !known {
-		e.credential = unknown(m.credentials.SaltKey(), m.name, e.user)
+		e.credential = fakeCredential(m.credentials.SaltKey(), m.name, e.user)
 	}
 }
 
-// check responds to the last message, c=HEADER,r=NONCE[,EXTENSION]...,p=PROOF. The proof is the client's key XOR a
-// signature made with the stored key, which is a hash of the client's key.
-func (e *scramExchange) check(message string) ([]byte, error) {
+// handleClientFinal responds to the client-final message: c=HEADER,r=NONCE[,EXTENSION]...,p=PROOF. The proof is the
+// client key XORed with a signature made with the stored key, which is a hash of the client key.
+func (e *scramExchange) handleClientFinal(message string) ([]byte, error) {
 	end := strings.LastIndex(message, ",p=")
 	if end < 0 {
 		return nil, errScram
@@ -134,7 +135,7 @@ func (e *scramExchange) check(message string) ([]byte, error) {
 		parts[1] != "r="+e.nonce && parts[1] != "r="+e.clientNonce+e.nonce {
 		return nil, errScram
 	}
-	h, signed := hashOf(e.mechanism.name), e.greeting+","+message[:end]
+	h, signed := hashOf(e.mechanism.name), e.firstMessages+","+message[:end]
 	signature := mac(h, e.credential.StoredKey, signed)
 	if len(key) != len(signature) {
 		return nil, errProof
@@ -148,13 +149,13 @@ func (e *scramExchange) check(message string) ([]byte, error) {
 	return []byte("v=" + base64.StdEncoding.EncodeToString(mac(h, e.credential.ServerKey, signed))), nil
 }
 
-// plainName returns the name that a message contains with =2C for a comma and =3D for an equals sign.
-func plainName(sent string) (name string, ok bool) {
+// unescapeName decodes a user name from a message, in which =2C represents a comma and =3D an equals sign.
+func unescapeName(sent string) (name string, ok bool) {
 	name = strings.ReplaceAll(strings.ReplaceAll(sent, "=2C", ","), "=3D", "=")
-	return name, sentName(name) == sent
+	return name, escapeName(name) == sent
 }
 
-// sentName returns a name as messages contain it.
-func sentName(name string) string {
+// escapeName encodes a user name for a message.
+func escapeName(name string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(name, "=", "=3D"), ",", "=2C")
 }

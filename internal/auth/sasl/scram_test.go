@@ -102,11 +102,11 @@ func TestScram_DTOK_a_token_is_no_user(t *testing.T) {
 
 func TestScram_unknown_users_have_a_salt_that_stays(t *testing.T) {
 	key := NewSaltKey("x")
-	bob := unknown(key, ScramSHA256, "bob")
-	if again := unknown(NewSaltKey("x"), ScramSHA256, "bob"); string(again.Salt) != string(bob.Salt) {
+	bob := fakeCredential(key, ScramSHA256, "bob")
+	if again := fakeCredential(NewSaltKey("x"), ScramSHA256, "bob"); string(again.Salt) != string(bob.Salt) {
 		t.Error("it has changed")
 	}
-	if string(unknown(key, ScramSHA256, "carol").Salt) == string(bob.Salt) {
+	if string(fakeCredential(key, ScramSHA256, "carol").Salt) == string(bob.Salt) {
 		t.Error("everybody has the same")
 	}
 	if !regexp.MustCompile(`^[0-9a-z]{25,26}$`).Match(bob.Salt) {
@@ -123,8 +123,8 @@ func TestScram_as_in_the_RFC(t *testing.T) {
 	credential, err := PasswordCredential(ScramSHA256, "pencil", salt)
 	testkit.Check(t, err)
 	e := &scramExchange{mechanism: &scramMechanism{name: ScramSHA256}, credential: credential, header: "n,,",
-		nonce:    "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0",
-		greeting: first[3:] + ",r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"}
+		nonce:         "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0",
+		firstMessages: first[3:] + ",r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"}
 	answer, _, err := e.Next([]byte(last), time.Time{})
 	if err != nil || string(answer) != "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=" {
 		t.Errorf("%s, %v", answer, err)

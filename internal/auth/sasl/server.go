@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// Server is the SASL configuration of one listener. Only its counters change.
+// Server is the SASL configuration of one listener. It is immutable apart from its counters.
 type Server struct {
-	// Mechanisms are those that clients may choose.
+	// Mechanisms are the enabled mechanisms.
 	Mechanisms []Mechanism
-	// MaxFrameBytes is the largest frame that a client may send before it has logged in (sasl.server.max.receive.size).
+	// MaxFrameBytes is the largest frame that a client may send before it has authenticated
+	// (sasl.server.max.receive.size).
 	MaxFrameBytes int
-	// FailureDelay is how long a client waits to learn that its authentication has failed
+	// FailureDelay is how long the response to a failed authentication is delayed
 	// (connection.failed.authentication.delay.ms).
 	FailureDelay time.Duration
-	// MaxSession is how long a session is valid, by mechanism (connections.max.reauth.ms). Without an entry it has no end
-	// of its own.
+	// MaxSession is the maximum session lifetime by mechanism (connections.max.reauth.ms). A mechanism without an entry
+	// has no limit.
 	MaxSession map[string]time.Duration
 
 	// Succeeded and Failed count authentications.
@@ -25,7 +26,7 @@ type Server struct {
 	Expired atomic.Uint64
 }
 
-// Names lists the mechanisms, as clients get to know them.
+// Names returns the names of the enabled mechanisms, as advertised to clients.
 func (s *Server) Names() []string {
 	names := make([]string, len(s.Mechanisms))
 	for i, m := range s.Mechanisms {

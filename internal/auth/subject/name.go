@@ -1,7 +1,6 @@
-// Package subject derives principals from TLS clients' certificates, as Kafka's DefaultKafkaPrincipalBuilder does: the
-// certificate's subject in the text form that Java gives it, which then passes the rules of
-// ssl.principal.mapping.rules. Access control lists and super.users have these names, so they must be the same to the
-// last character.
+// Package subject derives principals from TLS client certificates, as Kafka's DefaultKafkaPrincipalBuilder does: it
+// formats the certificate's subject like Java, and applies ssl.principal.mapping.rules to the result. ACLs and
+// super.users refer to these names, so they must match Kafka's exactly.
 package subject
 
 import (
@@ -12,13 +11,13 @@ import (
 	"strings"
 )
 
-// keywords are the attribute types that RFC 2253 has a name for. The others are written as their number.
+// keywords are the attribute types that RFC 2253 has a name for. The others are written as their OID.
 var keywords = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O",
 	"2.5.4.11": "OU", "0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
 }
 
-// textTags are the ASN.1 types that Java takes for text.
+// textTags are the ASN.1 types that Java treats as strings.
 var textTags = []int{asn1.TagUTF8String, asn1.TagPrintableString, asn1.TagT61String, asn1.TagIA5String,
 	asn1.TagGeneralString,
 	asn1.TagBMPString}
@@ -69,7 +68,7 @@ func (a attribute) write(b *strings.Builder) {
 		b.WriteString(hex.EncodeToString(a.Value.FullBytes))
 		return
 	}
-	text := []rune(string(a.Value.Bytes)) // Java, too, reads every kind of text as UTF-8
+	text := []rune(string(a.Value.Bytes)) // like Java, decode all string types as UTF-8
 	first, last := 0, len(text)-1
 	for first <= last && isSpace(text[first]) {
 		first++

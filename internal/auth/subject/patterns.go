@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// checkPattern rejects what both Java and Go's package regexp accept, but with different meanings: clients would get
-// other names than in Kafka. What only Java accepts fails when it is compiled.
+// checkPattern rejects syntax that Java and Go's regexp package both accept but interpret differently, because clients
+// would get different principals than in Kafka. Syntax that only Java accepts fails at compilation.
 func checkPattern(p string) error {
-	class := -1 // where the first member of the open class is
+	class := -1 // index of the first member of the open character class
 	for i := 0; i < len(p); i++ {
 		switch rest := p[i:]; {
 		case strings.HasPrefix(rest, `\Q`):

@@ -8,21 +8,22 @@ import (
 	"strings"
 )
 
-// Rules are those of ssl.principal.mapping.rules (KIP-371): RULE:PATTERN/REPLACEMENT/, with L or U at the end for lower
-// or upper case, and DEFAULT for the name as it is. The first rule that matches the whole name counts. The zero value
-// is DEFAULT.
+// Rules holds the parsed ssl.principal.mapping.rules (KIP-371). A rule is either RULE:PATTERN/REPLACEMENT/, optionally
+// followed by L or U for lower or upper case, or DEFAULT, which leaves the name unchanged. The first rule that matches
+// the entire name applies. The zero value is DEFAULT.
 type Rules struct{ rules []rule }
 
 type rule struct {
 	whole, part *regexp.Regexp // nil for DEFAULT
-	replacement []piece
-	// again reports that the pattern also matches the empty text at the end of a name. Java then replaces that, too.
-	again   bool
-	convert func(string) string
+	replacement []replacementPart
+	// matchesEmptySuffix is set if the pattern also matches the empty string at the end of a name, which Java then
+	// replaces too.
+	matchesEmptySuffix bool
+	convert            func(string) string
 }
 
-// piece is a part of a replacement: text, or what a group of the pattern matched if group isn't negative.
-type piece struct {
+// replacementPart is a part of a replacement: a reference to a capture group, or literal text if group is negative.
+type replacementPart struct {
 	text  string
 	group int
 }
@@ -32,8 +33,8 @@ const (
 	defaultRule = "DEFAULT"
 )
 
-// ParseRules reads ssl.principal.mapping.rules. Patterns are those of Go's package regexp, which has all of Java's but
-// looking ahead and behind, classes within classes, and references to a group within the pattern.
+// ParseRules parses ssl.principal.mapping.rules. Patterns use the syntax of Go's regexp package, which supports Java's
+// syntax except for lookahead, lookbehind, nested character classes and back-references.
 func ParseRules(s string) (Rules, error) {
 	var all Rules
 	for rest := strings.TrimSpace(s); rest != ""; {
@@ -76,7 +77,7 @@ func ParseRules(s string) (Rules, error) {
 	return all, nil
 }
 
-// cutSlash cuts s at its first slash that has no backslash before it.
+// cutSlash splits s at its first unescaped slash.
 func cutSlash(s string) (before, after string, found bool) {
 	for i := 0; i < len(s); i++ {
 		switch s[i] {
@@ -99,23 +100,23 @@ func newRule(pattern, replacement string) (r rule, err error) {
 	if r.whole, err = regexp.Compile(`^(?:` + r.part.String() + `)$`); err != nil {
 		return r, fmt.Errorf("invalid pattern %q: %w", pattern, err)
 	}
-	r.again = !strings.HasPrefix(pattern, "^") && r.part.MatchString("")
+	r.matchesEmptySuffix = !strings.HasPrefix(pattern, "^") && r.part.MatchString("")
 	if r.replacement, err = parseReplacement(replacement, r.part); err != nil {
 		return r, fmt.Errorf("invalid replacement %q: %w", replacement, err)
 	}
 	return r, nil
 }
 
-// parseReplacement reads a replacement as Java does: $1 is the first group, ${name} a named one, and a backslash takes
-// away the meaning of what follows. A number that no group has is text.
-func parseReplacement(s string, pattern *regexp.Regexp) (pieces []piece, err error) {
+// parseReplacement parses a replacement as Java does: $1 is the first group, ${name} is a named group, and a backslash
+// escapes the next character. A reference to a group number that doesn't exist is literal text.
+func parseReplacement(s string, pattern *regexp.Regexp) (pieces []replacementPart, err error) {
 	text := strings.Builder{}
 	add := func(group int) {
 		if text.Len() > 0 {
-			pieces = append(pieces, piece{text.String(), -1})
+			pieces = append(pieces, replacementPart{text.String(), -1})
 			text.Reset()
 		}
-		pieces = append(pieces, piece{"", group})
+		pieces = append(pieces, replacementPart{"", group})
 	}
 	for i := 0; i < len(s); i++ {
 		switch {
@@ -123,7 +124,7 @@ func parseReplacement(s string, pattern *regexp.Regexp) (pieces []piece, err err
 			i++
 			text.WriteByte(s[i])
 		case s[i] == '\\':
-			return nil, errors.New("it ends with a backslash")
+			return nil, errors.New("trailing backslash")
 		case s[i] != '$':
 			text.WriteByte(s[i])
 		case strings.HasPrefix(s[i:], "${"):
@@ -140,7 +141,7 @@ func parseReplacement(s string, pattern *regexp.Regexp) (pieces []piece, err err
 				end++
 			}
 			group, known := -1, false
-			for ; end > i+1 && !known; end-- { // $12 is group 1 and a 2, where there is no group 12
+			for ; end > i+1 && !known; end-- { // without a group 12, $12 is group 1 followed by "2"
 				n, err := strconv.Atoi(s[i+1 : end])
 				known = err == nil && n <= pattern.NumSubexp()
 				if known {
@@ -160,14 +161,14 @@ func parseReplacement(s string, pattern *regexp.Regexp) (pieces []piece, err err
 		}
 	}
 	if text.Len() > 0 {
-		pieces = append(pieces, piece{text.String(), -1})
+		pieces = append(pieces, replacementPart{text.String(), -1})
 	}
 	return pieces, nil
 }
 
 func isDigit(s string, i int) bool { return i < len(s) && '0' <= s[i] && s[i] <= '9' }
 
-// Apply returns the user that a subject stands for; false if no rule matches it.
+// Apply maps a subject to a user name. It returns false if no rule matches.
 func (r Rules) Apply(name string) (string, bool) {
 	if len(r.rules) == 0 {
 		return name, true
@@ -193,7 +194,7 @@ func (r *rule) apply(name string) (string, bool) {
 		b.WriteString(name[done:at[0]])
 		r.replace(&b, name, at)
 		done = at[1]
-		if done == len(name) && at[0] < done && r.again {
+		if done == len(name) && at[0] < done && r.matchesEmptySuffix {
 			r.replace(&b, name, nil)
 		}
 	}
@@ -204,7 +205,7 @@ func (r *rule) apply(name string) (string, bool) {
 	return b.String(), true
 }
 
-// replace writes the replacement for a match, whose groups are at the given places in name.
+// replace writes the replacement for a match, whose groups are at the given offsets in name.
 func (r *rule) replace(b *strings.Builder, name string, at []int) {
 	for _, p := range r.replacement {
 		if p.group < 0 {

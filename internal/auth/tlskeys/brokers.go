@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// Brokers distinguishes the certificates of a cluster's brokers from the others that the same CA has signed.
+// Brokers distinguishes the certificates of a cluster's brokers from other certificates issued by the same CA.
 type Brokers struct {
-	// Names are patterns for brokers' names, in which * stands for any text without a dot. If there are any, only they
-	// apply.
+	// Names are patterns for broker names, in which * matches any text without a dot. If Names is not empty, no other rule
+	// applies.
 	Names []string
-	// Hosts, unless there are none, are all hosts that a broker's certificate may be for.
+	// Hosts, if not empty, lists the hosts for which a broker's certificate may be issued.
 	Hosts []string
 }
 
-// Check returns why a certificate isn't a broker's. own is this broker's certificate. Without Names, it shows what
-// brokers' certificates are like: if it is for a server or for a host, those of clients that aren't are rejected.
+// Check returns an error if peer is not a broker's certificate. If Names is empty, this broker's own certificate serves
+// as the model: if own allows server authentication or has a host name, peer must too.
 func (b Brokers) Check(own, peer *x509.Certificate) error {
 	var problem string
 	switch {
@@ -31,9 +31,9 @@ func (b Brokers) Check(own, peer *x509.Certificate) error {
 	case forServers(own) && !forServers(peer):
 		problem = "is for client authentication only"
 	case len(altHosts(own)) > 0 && len(altHosts(peer)) == 0:
-		problem = "names no host, like a client certificate; use --internal-names to accept it"
+		problem = "has no host name and may be a client certificate; use --internal-names to accept it"
 	case len(b.Hosts) > 0 && !slices.ContainsFunc(b.Hosts, func(host string) bool { return isFor(peer, host) }):
-		problem = "names no host of --join, and clients share the CA; use --internal-names to accept it"
+		problem = "matches no host in --join, and clients use the same CA; use --internal-names to accept it"
 	}
 	if problem != "" {
 		return fmt.Errorf("the certificate of %.200q %s", peer.Subject, problem)
@@ -41,14 +41,14 @@ func (b Brokers) Check(own, peer *x509.Certificate) error {
 	return nil
 }
 
-// CheckOwn returns why other brokers with the same settings would refuse this broker's certificate.
+// CheckOwn returns an error if other brokers with the same settings would reject this broker's certificate.
 func (b Brokers) CheckOwn(own *x509.Certificate) error {
 	if len(b.Names) > 0 {
 		return b.Check(own, own)
 	}
 	if len(b.Hosts) > 0 && !slices.ContainsFunc(b.Hosts, func(host string) bool { return isFor(own, host) }) {
-		return errors.New("clients have certificates from the same CA, and this broker's certificate names no host of " +
-			"--join, so brokers can't be told from clients; set --internal-names")
+		return errors.New("clients have certificates from the same CA, and this broker's certificate matches no host in " +
+			"--join, so brokers can't be distinguished from clients; set --internal-names")
 	}
 	return nil
 }
@@ -58,7 +58,7 @@ func forServers(c *x509.Certificate) bool {
 		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
-// altHosts returns the names and addresses of the hosts that a certificate is for.
+// altHosts returns the DNS names and IP addresses among a certificate's subject alternative names.
 func altHosts(c *x509.Certificate) []string {
 	hosts := slices.Clone(c.DNSNames)
 	for _, ip := range c.IPAddresses {
@@ -67,7 +67,8 @@ func altHosts(c *x509.Certificate) []string {
 	return hosts
 }
 
-// isFor reports whether a certificate is for a host. As in Java, its common name counts if it has no other names.
+// isFor reports whether a certificate is valid for a host. As in Java, the common name is used if there are no subject
+// alternative names.
 func isFor(c *x509.Certificate, host string) bool {
 	return c.VerifyHostname(host) == nil || len(c.DNSNames) == 0 && strings.EqualFold(c.Subject.CommonName, host)
 }
@@ -80,7 +81,8 @@ func hasName(c *x509.Certificate, pattern string) bool {
 	})
 }
 
-// Certificates reads the certificates of a PEM file. setting is the name of what names the file, for errors.
+// Certificates reads the certificates of a PEM file. setting is the config or flag that specifies the file, and is used
+// in errors.
 func Certificates(setting, file string) ([]*x509.Certificate, error) {
 	content, err := readStore(setting, file)
 	if err != nil {
@@ -89,14 +91,14 @@ func Certificates(setting, file string) ([]*x509.Certificate, error) {
 	return pemCertificates(setting, string(content))
 }
 
-// Trusts reports whether the trust store of the settings accepts a certificate, which is followed by those that signed
-// it. Without a store, the system's CAs are used.
+// Trusts reports whether the configured truststore accepts a certificate chain, which starts with the leaf. Without a
+// truststore, the system's CAs are used.
 func Trusts(s Settings, chain []*x509.Certificate) (bool, error) {
 	trusted, err := trustStore(s)
 	if err != nil {
 		return false, err
 	}
-	o := x509.VerifyOptions{Roots: authorities(trusted), Intermediates: x509.NewCertPool(),
+	o := x509.VerifyOptions{Roots: caPool(trusted), Intermediates: x509.NewCertPool(),
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: chain[0].NotBefore}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)

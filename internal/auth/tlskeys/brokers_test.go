@@ -26,10 +26,10 @@ func TestBrokers_tell_brokers_from_clients(t *testing.T) {
 	}{
 		"another server":             {Brokers{}, named("two", server, "two"), ""},
 		"a client":                   {Brokers{}, named("alice", client, "laptop"), "for client authentication only"},
-		"a client with every usage":  {Brokers{}, named("alice", x509.ExtKeyUsageAny), "names no host"},
+		"a client with every usage":  {Brokers{}, named("alice", x509.ExtKeyUsageAny), "has no host name"},
 		"a host of --join":           {hosts, named("two", server, "*.example.com"), ""},
 		"the certificate of all":     {hosts, own, ""},
-		"a service that is a client": {hosts, named("shop", server, "shop.example.com"), "no host of --join"},
+		"a service that is a client": {hosts, named("shop", server, "shop.example.com"), "no host in --join"},
 		"a name":                     {names, named("two", client, "kafka-2.example.com"), ""},
 		"a common name":              {names, named("old", server), ""},
 		"a name below a broker's":    {names, named("x", server, "kafka-2.shop.example.com"), "matches none"},

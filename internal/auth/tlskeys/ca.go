@@ -18,55 +18,55 @@ import (
 	"time"
 )
 
-// Made holds the paths of a certificate that the broker generated.
+// Generated holds the paths of the certificates and the key that the broker generated.
 type Made struct {
-	// Authority is the certificate that clients have to trust.
+	// CAFile is the CA certificate, which clients have to trust.
 	Authority string
-	// Certificate and Key are the server's.
+	// Certificate and Key are the server's certificate and private key.
 	Certificate, Key string
-	// NewAuthority reports that the CA was just created.
+	// NewCA is set if the CA was just created.
 	NewAuthority bool
 }
 
 const (
-	authorityFile    = "tls-authority.pem"
-	authorityKeyFile = "tls-authority-key.pem"
-	certificateFile  = "tls-certificate.pem"
-	keyFile          = "tls-key.pem"
+	caFile          = "tls-authority.pem"
+	caKeyFile       = "tls-authority-key.pem"
+	certificateFile = "tls-certificate.pem"
+	keyFile         = "tls-key.pem"
 
-	authorityLife   = 10 * 365 * 24 * time.Hour
-	certificateLife = 365 * 24 * time.Hour
-	// renewBefore is how long before its end a certificate is replaced.
+	caLifetime          = 10 * 365 * 24 * time.Hour
+	certificateLifetime = 365 * 24 * time.Hour
+	// renewBefore is how long before its expiration a certificate is renewed.
 	renewBefore = 60 * 24 * time.Hour
 )
 
-// AuthorityIn returns the path of the CA certificate that Make has created in a directory.
-func AuthorityIn(dir string) string { return filepath.Join(dir, authorityFile) }
+// CAFileIn returns the path of the CA certificate that Generate has created in a directory.
+func AuthorityIn(dir string) string { return filepath.Join(dir, caFile) }
 
-// Make creates a CA and a certificate for the given host names and addresses in a directory. What is there already
-// stays, unless it ends soon or the names have changed. A CA keeps its key and its name permanently: clients that have
-// its earlier certificate accept what it signs.
+// Generate creates a CA and a server certificate for the given host names and addresses in a directory. Existing files
+// are kept, unless they expire soon or the names have changed. A renewed CA keeps its key and its name, so that clients
+// with the previous CA certificate still accept the certificates that it issues.
 func Make(dir string, names []string, now time.Time) (Made, error) {
 	m := Made{Authority: AuthorityIn(dir), Certificate: filepath.Join(dir, certificateFile),
 		Key: filepath.Join(dir, keyFile)}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return m, err
 	}
-	ca, signer, err := readPair(m.Authority, m.authorityKey())
+	ca, signer, err := readPair(m.Authority, m.caKeyPath())
 	if m.NewAuthority = errors.Is(err, fs.ErrNotExist); m.NewAuthority {
-		ca, signer, err = makeAuthority(m.Authority, m.authorityKey(), now)
-	} else if err == nil && ca.NotAfter.Sub(now) < certificateLife {
-		ca, err = prolong(m.Authority, ca, signer, now)
+		ca, signer, err = generateCA(m.Authority, m.caKeyPath(), now)
+	} else if err == nil && ca.NotAfter.Sub(now) < certificateLifetime {
+		ca, err = renewCA(m.Authority, ca, signer, now)
 	}
 	if err != nil {
 		return m, err
 	}
-	// A certificate that can't be read is generated again: the process may have exited between its two files.
+	// Regenerate an unreadable certificate: the process may have exited between writing its two files.
 	own, _, err := readPair(m.Certificate, m.Key)
 	if err == nil && own.NotAfter.Sub(now) >= renewBefore && own.CheckSignatureFrom(ca) == nil && hasNames(own, names) {
 		return m, nil
 	}
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: "kbroker"}, NotAfter: now.Add(certificateLife),
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "kbroker"}, NotAfter: now.Add(certificateLifetime),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
 	for _, name := range names {
@@ -76,16 +76,16 @@ func Make(dir string, names []string, now time.Time) (Made, error) {
 			template.DNSNames = append(template.DNSNames, name)
 		}
 	}
-	_, _, err = makePair(m.Certificate, m.Key, template, ca, signer, now)
+	_, _, err = generatePair(m.Certificate, m.Key, template, ca, signer, now)
 	return m, err
 }
 
-// Renew is Make for a running broker: the certificate keeps the names that clients may be using.
+// Renew is like Generate, for a running broker. The certificate keeps its existing names, which clients may be using.
 func (m Made) Renew(names []string, now time.Time) error {
-	if _, err := os.Stat(m.Authority); err != nil { // clients wouldn't know a new one
+	if _, err := os.Stat(m.Authority); err != nil { // clients would not trust a new CA
 		return err
 	}
-	if _, err := os.Stat(m.authorityKey()); err != nil {
+	if _, err := os.Stat(m.caKeyPath()); err != nil {
 		return err
 	}
 	if own, err := Certificates("", m.Certificate); err == nil {
@@ -95,10 +95,10 @@ func (m Made) Renew(names []string, now time.Time) error {
 	return err
 }
 
-// prolong writes a new certificate for a CA.
-func prolong(path string, ca *x509.Certificate, signer crypto.Signer, now time.Time) (*x509.Certificate, error) {
+// renewCA writes a new certificate for an existing CA.
+func renewCA(path string, ca *x509.Certificate, signer crypto.Signer, now time.Time) (*x509.Certificate, error) {
 	next := *ca
-	next.SerialNumber, next.NotAfter = nil, now.Add(authorityLife)
+	next.SerialNumber, next.NotAfter = nil, now.Add(caLifetime)
 	der, err := x509.CreateCertificate(rand.Reader, &next, &next, signer.Public(), signer)
 	if err != nil {
 		return nil, err
@@ -109,16 +109,17 @@ func prolong(path string, ca *x509.Certificate, signer crypto.Signer, now time.T
 	return x509.ParseCertificate(der)
 }
 
-func makeAuthority(certificate, key string, now time.Time) (*x509.Certificate, crypto.Signer, error) {
+func generateCA(certificate, key string, now time.Time) (*x509.Certificate, crypto.Signer, error) {
 	host, _ := os.Hostname() // only to distinguish several CAs
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "kbroker authority " + host},
-		NotAfter: now.Add(authorityLife),
+		NotAfter: now.Add(caLifetime),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true}
-	return makePair(certificate, key, template, nil, nil, now)
+	return generatePair(certificate, key, template, nil, nil, now)
 }
 
-// makePair generates a key and its certificate, signed by ca, or by itself if ca is nil, and writes both.
-func makePair(certificate, key string, template, ca *x509.Certificate, signer crypto.Signer, now time.Time) (
+// generatePair generates and writes a key and its certificate. The certificate is signed by ca, or self-signed if ca is
+// nil.
+func generatePair(certificate, key string, template, ca *x509.Certificate, signer crypto.Signer, now time.Time) (
 	*x509.Certificate, crypto.Signer, error) {
 	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -140,7 +141,7 @@ func makePair(certificate, key string, template, ca *x509.Certificate, signer cr
 	if err != nil {
 		return nil, nil, err
 	}
-	// The certificate is written last: without it the next start generates both again.
+	// Write the certificate last: if it is missing, the next startup regenerates both files.
 	if err := replaceFile(key, keyBlock, keyDER, 0o600); err != nil {
 		return nil, nil, err
 	}
@@ -167,7 +168,7 @@ func readPair(certificate, key string) (*x509.Certificate, crypto.Signer, error)
 	}
 	pairs, err := filePair(certificate, key, "")
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s and %s: %w; remove both to have new ones created", certificate, key, err)
+		return nil, nil, fmt.Errorf("%s and %s: %w; delete both files to generate new ones", certificate, key, err)
 	}
 	return pairs[0].Leaf, pairs[0].PrivateKey.(crypto.Signer), nil
 }

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// EndpointIdentification is the setting that reports whether a client compares the server's name with its certificate:
-// https if so, else empty.
+// EndpointIdentification is the config that enables host name verification: "https" enables it, and "" disables it.
 const EndpointIdentification = "ssl.endpoint.identification.algorithm"
 
 // Client returns the TLS configuration of a Kafka client. Its caller sets ServerName for each connection.
@@ -25,22 +24,22 @@ func Client(s Settings) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.RootCAs = authorities(trusted)
+	cfg.RootCAs = caPool(trusted)
 	switch algorithm := s(EndpointIdentification); strings.ToLower(algorithm) {
 	case "https":
 	case "":
-		cfg.InsecureSkipVerify = true // VerifyConnection checks all but the name
-		cfg.VerifyConnection = func(state tls.ConnectionState) error { return verifyNameless(state, cfg.RootCAs) }
+		cfg.InsecureSkipVerify = true // VerifyConnection checks everything but the host name
+		cfg.VerifyConnection = func(state tls.ConnectionState) error { return verifyChainOnly(state, cfg.RootCAs) }
 	default:
-		return nil, wrong(EndpointIdentification, "unknown value %q; it must be https or empty", algorithm)
+		return nil, settingErrorf(EndpointIdentification, "unknown value %q; it must be https or empty", algorithm)
 	}
 	return cfg, nil
 }
 
-// verifyNameless checks that a server's certificate chains to a CA, regardless of its names.
-func verifyNameless(state tls.ConnectionState, roots *x509.CertPool) error {
+// verifyChainOnly checks that a server's certificate chains to a trusted CA, without verifying the host name.
+func verifyChainOnly(state tls.ConnectionState, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 {
-		return errors.New("the server has no certificate")
+		return errors.New("the server presented no certificate")
 	}
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, c := range state.PeerCertificates[1:] {

@@ -26,10 +26,10 @@ const (
 	keyBlock         = "PRIVATE KEY"
 )
 
-// pemBlocks reads PEM text. Like Kafka, it doesn't mind where lines end: in settings they are often all one line, with
-// spaces or a written \n in between.
+// pemBlocks parses PEM text. Like Kafka, it ignores line breaks, because config values often have everything on one
+// line, separated by spaces or a literal \ followed by n.
 func pemBlocks(text string) (blocks []pemBlock, err error) {
-	if decoded, err := saved.Decode([]byte(text)); err == nil { // else no block is found
+	if decoded, err := saved.Decode([]byte(text)); err == nil { // on failure, no block will be found
 		text = decoded
 	}
 	text = strings.NewReplacer(`\r`, "\n", `\n`, "\n").Replace(text)
@@ -57,7 +57,7 @@ func pemBlocks(text string) (blocks []pemBlock, err error) {
 	}
 }
 
-// pemCertificates reads the certificates in a PEM text that setting has or names.
+// pemCertificates parses the certificates in PEM text. setting is the config that the text came from.
 func pemCertificates(setting, text string) (certs []*x509.Certificate, err error) {
 	blocks, err := pemBlocks(text)
 	if err != nil {
@@ -69,17 +69,17 @@ func pemCertificates(setting, text string) (certs []*x509.Certificate, err error
 		}
 		c, err := x509.ParseCertificate(b.der)
 		if err != nil {
-			return nil, wrong(setting, "certificate %d can't be read: %w", len(certs)+1, err)
+			return nil, settingErrorf(setting, "certificate %d can't be read: %w", len(certs)+1, err)
 		}
 		certs = append(certs, c)
 	}
 	if len(certs) == 0 {
-		return nil, wrong(setting, "no certificate found; expected PEM text with CERTIFICATE blocks")
+		return nil, settingErrorf(setting, "no certificate found; expected PEM text with CERTIFICATE blocks")
 	}
 	return certs, nil
 }
 
-// pemPair reads a key and its certificates. keySetting and chainSetting name their settings.
+// pemPair parses a key and its certificate chain. keySetting and chainSetting are the configs that they came from.
 func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]tls.Certificate, error) {
 	certs, err := pemCertificates(chainSetting, chainText)
 	if err != nil {
@@ -96,11 +96,11 @@ func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]t
 			key, err = x509.ParsePKCS8PrivateKey(b.der)
 		case "ENCRYPTED PRIVATE KEY":
 			if password == "" {
-				return nil, wrong(KeyPassword, "it isn't set, but the key of %s is encrypted; set it to the key's password",
+				return nil, settingErrorf(KeyPassword, "not set, but the key in %s is encrypted; set it to the key's password",
 					keySetting)
 			}
 			if key, err = decryptKey(b.der, password); errors.Is(err, errPassword) {
-				return nil, wrong(KeyPassword, "wrong password for the key of %s", keySetting)
+				return nil, settingErrorf(KeyPassword, "wrong password for the key of %s", keySetting)
 			}
 		case "RSA PRIVATE KEY":
 			key, err = x509.ParsePKCS1PrivateKey(b.der)
@@ -110,7 +110,7 @@ func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]t
 			continue
 		}
 		if err != nil {
-			return nil, wrong(keySetting, "the private key can't be read: %w", err)
+			return nil, settingErrorf(keySetting, "the private key can't be read: %w", err)
 		}
 		pair, err := newPair(keySetting, key, certs)
 		if err != nil {
@@ -118,18 +118,18 @@ func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]t
 		}
 		return []tls.Certificate{pair}, nil
 	}
-	return nil, wrong(keySetting, "no private key found; expected PEM text with a PRIVATE KEY block")
+	return nil, settingErrorf(keySetting, "no private key found; expected PEM text with a PRIVATE KEY block")
 }
 
-// newPair joins a key and its certificates: first its own, then the chain of those who signed it.
+// newPair combines a key with its certificate chain, ordered from the leaf to the root.
 func newPair(setting string, key any, certs []*x509.Certificate) (tls.Certificate, error) {
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return tls.Certificate{}, wrong(setting, "a key of type %T can't be used for TLS; use RSA, EC or Ed25519", key)
+		return tls.Certificate{}, settingErrorf(setting, "a key of type %T can't be used for TLS; use RSA, EC or Ed25519", key)
 	}
 	public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	if !ok {
-		return tls.Certificate{}, wrong(setting, "a key of type %T can't be used for TLS; use RSA, EC or Ed25519", key)
+		return tls.Certificate{}, settingErrorf(setting, "a key of type %T can't be used for TLS; use RSA, EC or Ed25519", key)
 	}
 	for _, own := range certs {
 		if !public.Equal(own.PublicKey) {
@@ -141,10 +141,10 @@ func newPair(setting string, key any, certs []*x509.Certificate) (tls.Certificat
 		}
 		return pair, nil
 	}
-	return tls.Certificate{}, wrong(setting, "no certificate matches the private key")
+	return tls.Certificate{}, settingErrorf(setting, "no certificate matches the private key")
 }
 
-// issuerOf finds the certificate that signed c; nil if c is its own issuer or the issuer isn't there.
+// issuerOf returns the certificate that signed c, or nil if c is self-signed or its issuer is not in certs.
 func issuerOf(c *x509.Certificate, certs []*x509.Certificate) *x509.Certificate {
 	if bytes.Equal(c.RawIssuer, c.RawSubject) {
 		return nil

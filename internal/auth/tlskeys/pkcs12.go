@@ -16,19 +16,19 @@ import (
 	"slices"
 )
 
-// The library for PKCS#12 reads a store with one key, or one with only trusted certificates. Java's stores may have any
-// number of both (RFC 7292). This file reads those, after the library has checked the store's password.
+// The PKCS#12 library reads only stores with a single key, or with nothing but trusted certificates. Java keystores may
+// have any number of both (RFC 7292). This file parses those, after the library has verified the store password.
 
-// contents is what a PKCS#12 store has.
+// contents holds the entries of a PKCS#12 store.
 type contents struct {
 	// keys are encrypted PKCS#8 keys.
 	keys  [][]byte
 	certs []*x509.Certificate
-	// trusted are the certificates that Java trusts: those that are marked so, and each key's own.
+	// trusted are the certificates that Java trusts: those marked as trusted, and the leaf certificate of each key.
 	trusted []*x509.Certificate
 }
 
-// The identifiers that stores have.
+// The object identifiers used in stores.
 const (
 	oidData        = "1.2.840.113549.1.7.1"
 	oidKeyBag      = "1.2.840.113549.1.12.10.1.2"
@@ -38,10 +38,10 @@ const (
 	oidPBES2       = "1.2.840.113549.1.5.13"
 )
 
-// maxStoreParts limits the keys of a store, and its encrypted parts: each is decrypted by itself.
+// maxStoreParts limits the number of keys and encrypted parts in a store, each of which is decrypted separately.
 const maxStoreParts = 100
 
-// tagged is a value with its kind, which is how a store wraps everything.
+// tagged is a value with its OID, the wrapper that PKCS#12 uses for all content.
 type tagged struct {
 	Kind       asn1.ObjectIdentifier
 	Value      asn1.RawValue `asn1:"tag:0,explicit"`
@@ -51,7 +51,7 @@ type tagged struct {
 	} `asn1:"set,optional"`
 }
 
-// octets returns the value, which is a string of bytes.
+// octets decodes the value as an OCTET STRING.
 func (t tagged) octets() (content []byte, err error) {
 	_, err = asn1.Unmarshal(t.Value.Bytes, &content)
 	return content, err
@@ -81,12 +81,12 @@ func readPKCS12(content []byte, password string) (c contents, err error) {
 		}
 	}
 	if len(parts) > maxStoreParts || len(c.keys) > maxStoreParts {
-		return c, fmt.Errorf("it has more than %d keys or parts", maxStoreParts)
+		return c, fmt.Errorf("the store has more than %d keys or parts", maxStoreParts)
 	}
 	return c, nil
 }
 
-// taggedList reads a sequence, unless there is an error already.
+// taggedList parses a SEQUENCE of tagged values. If err is not nil, it just returns err.
 func taggedList(der []byte, err error) (list []tagged, _ error) {
 	if err == nil {
 		_, err = asn1.Unmarshal(der, &list)
@@ -141,10 +141,10 @@ func openPart(part tagged, password string) ([]byte, error) {
 	return encryptedKey{encrypted.Info.Algorithm, encrypted.Info.Data}.decrypt(password)
 }
 
-var errOldEncryption = errors.New("it has several kinds of entries and legacy encryption; convert it with keytool " +
+var errOldEncryption = errors.New("the store combines several entry types with legacy encryption; convert it with keytool " +
 	"-importkeystore from Java 17 or later")
 
-// pbes2 decrypts data whose key PBKDF2 derives from a password, with AES (RFC 8018).
+// pbes2 decrypts data that is encrypted with AES under a PBKDF2-derived key (RFC 8018).
 func (e encryptedKey) pbes2(password string) ([]byte, error) {
 	var params struct {
 		Derivation struct {
@@ -183,11 +183,11 @@ func (e encryptedKey) pbes2(password string) ([]byte, error) {
 	return decryptBlocks(block, params.Cipher.IV, e.Data)
 }
 
-// decryptBlocks decrypts chained blocks and removes their padding.
+// decryptBlocks decrypts data in CBC mode and removes the padding.
 func decryptBlocks(block cipher.Block, iv, data []byte) ([]byte, error) {
 	size := block.BlockSize()
 	if len(iv) != size || len(data) == 0 || len(data)%size != 0 {
-		return nil, errors.New("its encrypted data is corrupt")
+		return nil, errors.New("the encrypted data is corrupt")
 	}
 	plain := make([]byte, len(data))
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, data)

@@ -14,10 +14,10 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// errPassword reports that a password doesn't fit.
+// errPassword means that the password is incorrect.
 var errPassword = errors.New("wrong password")
 
-// oidTripleDES is pbeWithSHAAnd3-KeyTripleDES-CBC, the one form of encrypted keys that Kafka on Java 17 reads.
+// oidTripleDES is pbeWithSHAAnd3-KeyTripleDES-CBC, the only key encryption that Kafka supports on Java 17.
 var oidTripleDES = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 1, 3}
 
 type encryptedKey struct {
@@ -33,7 +33,7 @@ func decryptKey(der []byte, password string) (any, error) {
 		return nil, errors.New("not an encrypted PKCS#8 key")
 	}
 	plain, err := e.decrypt(password)
-	if err != nil && !errors.Is(err, errPassword) { // the library knows rarer forms, but not keytool's
+	if err != nil && !errors.Is(err, errPassword) { // the library supports rarer formats, but not keytool's
 		key, _, err := pkcs8.ParsePrivateKey(der, []byte(password))
 		if err != nil && err.Error() == "pkcs8: incorrect password" {
 			return nil, errPassword
@@ -77,11 +77,11 @@ func (e encryptedKey) tripleDES(password string) ([]byte, error) {
 	return decryptBlocks(block, pkcs12Key(password, params.Salt, params.Iterations, 2, des.BlockSize), e.Data)
 }
 
-// maxIterations limits the work that a key file can demand.
+// maxIterations limits the key derivation work that a key file can require.
 const maxIterations = 10_000_000
 
-// pkcs12Key derives a key of at most 40 bytes from a password, as RFC 7292, appendix B.2, has it for SHA-1. purpose is
-// 1 for a key and 2 for an initialization vector.
+// pkcs12Key derives a key of at most 40 bytes from a password, with SHA-1 as specified in RFC 7292, appendix B.2.
+// purpose is 1 for a key and 2 for an initialization vector.
 func pkcs12Key(password string, salt []byte, iterations int, purpose byte, size int) []byte {
 	const blockSize = sha1.BlockSize
 	var text []byte

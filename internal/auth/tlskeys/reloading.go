@@ -21,17 +21,18 @@ const (
 	allowAltNameChanges = "ssl.allow.san.changes"
 )
 
-// Keeper has the TLS configuration of one listener. It replaces it when settings or files change; connections that are
-// open keep theirs. What can't be used is rejected, and changes nothing.
+// Reloader holds the TLS configuration of one listener, and reloads it when configs or files change. Existing
+// connections are unaffected. An invalid configuration is rejected, and the current one stays in use.
 type Keeper struct {
 	current atomic.Pointer[tls.Config]
 
 	mu       sync.Mutex
 	settings Settings
-	files    map[string]os.FileInfo // the files of the current configuration, as they were before they were read
+	files    map[string]os.FileInfo // the configuration's files, as of just before they were read
 }
 
-// NewKeeper reads the keys that the settings name. If they name none, every handshake fails until Replace brings one.
+// NewReloader loads the keys that the settings specify. If there are none, all handshakes fail until Replace provides a
+// key.
 func NewKeeper(s Settings) (*Keeper, error) {
 	k := &Keeper{settings: s, files: stat(s)}
 	cfg, err := Server(s)
@@ -47,13 +48,13 @@ func NewKeeper(s Settings) (*Keeper, error) {
 
 // keyless is the configuration of a listener that has no key yet.
 var keyless = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	return nil, errors.New("the listener has no key")
+	return nil, errors.New("no private key is configured for the listener")
 }}
 
 // Config returns the configuration for new connections.
 func (k *Keeper) Config() *tls.Config { return k.current.Load() }
 
-// Certificate returns the certificate that clients see first; nil if there is no key yet.
+// Certificate returns the certificate that is presented to clients by default; nil if there is no key yet.
 func (k *Keeper) Certificate() *x509.Certificate {
 	if all := k.Config().Certificates; len(all) > 0 {
 		return all[0].Leaf
@@ -61,21 +62,21 @@ func (k *Keeper) Certificate() *x509.Certificate {
 	return nil
 }
 
-// Check returns why Replace would fail with these settings.
+// Check returns the error that Replace would return for these settings, without applying them.
 func (k *Keeper) Check(s Settings) error {
 	_, err := k.next(s)
 	return err
 }
 
-// Replace reads the keys that other settings name, and uses them from now on.
+// Replace loads the keys that the new settings specify, and uses them for new connections.
 func (k *Keeper) Replace(s Settings) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.replace(s, stat(s))
 }
 
-// Refresh reads the files again if one of them has changed, and reports whether that was so. After an error the old
-// keys stay in use, and the next call retries.
+// Refresh reloads the files if any of them has changed, and reports whether one had. After an error, the old keys stay
+// in use, and the next call retries.
 func (k *Keeper) Refresh() (changed bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -96,8 +97,8 @@ func (k *Keeper) replace(s Settings, files map[string]os.FileInfo) error {
 	return nil
 }
 
-// next builds the configuration that replaces the current one. Like Kafka, it rejects a certificate with another
-// identity, because that is more often a mistake than intended.
+// next builds the configuration that replaces the current one. Like Kafka, it rejects a certificate with a different
+// identity, because that is usually a mistake.
 func (k *Keeper) next(s Settings) (*tls.Config, error) {
 	cfg, err := Server(s)
 	if err != nil {
@@ -113,7 +114,7 @@ func (k *Keeper) next(s Settings) (*tls.Config, error) {
 			return nil, err
 		}
 		if is, err := subject.Name(after.RawSubject); err != nil || is != was {
-			return nil, wrong(setFirst(s, KeystoreLocation, KeystoreChain, CertificateFile),
+			return nil, settingErrorf(firstSet(s, KeystoreLocation, KeystoreChain, CertificateFile),
 				"the new certificate is for %q, but the current one is for %q; use the same subject, or set %s=true", is, was,
 				allowNameChanges)
 		}
@@ -122,7 +123,7 @@ func (k *Keeper) next(s Settings) (*tls.Config, error) {
 		names := altNames(after)
 		for _, name := range altNames(before) {
 			if !slices.Contains(names, name) {
-				return nil, wrong(setFirst(s, KeystoreLocation, KeystoreChain, CertificateFile),
+				return nil, settingErrorf(firstSet(s, KeystoreLocation, KeystoreChain, CertificateFile),
 					"the new certificate doesn't cover %s; include all names of the current one, or set %s=true", name,
 					allowAltNameChanges)
 			}
@@ -131,8 +132,8 @@ func (k *Keeper) next(s Settings) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// setFirst returns the first of some settings that is set, or the first of all.
-func setFirst(s Settings, names ...string) string {
+// firstSet returns the name of the first of the settings that is set, or else the first name.
+func firstSet(s Settings, names ...string) string {
 	for _, name := range names {
 		if s(name) != "" {
 			return name
@@ -153,7 +154,7 @@ func altNames(c *x509.Certificate) (names []string) {
 	return names
 }
 
-// stat checks the files that settings name. A missing one has no entry.
+// stat returns the file info of the files that the settings specify. Missing files have no entry.
 func stat(s Settings) map[string]os.FileInfo {
 	files := map[string]os.FileInfo{}
 	for _, name := range []string{KeystoreLocation, TruststoreLocation, CertificateFile, KeyFile} {
@@ -170,18 +171,18 @@ func sameFile(a, b os.FileInfo) bool {
 	return a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && os.SameFile(a, b)
 }
 
-// Warning reports that a certificate has ended or will end soon; "" if it won't.
+// Warning returns a warning if a certificate is not yet valid, has expired or expires soon. Otherwise it returns "".
 func Warning(c *x509.Certificate, now time.Time) string {
 	switch left := c.NotAfter.Sub(now); {
 	case now.Before(c.NotBefore):
-		return fmt.Sprintf("it is not valid before %s", c.NotBefore.UTC().Format(time.DateTime))
+		return fmt.Sprintf("the certificate is not valid before %s", c.NotBefore.UTC().Format(time.DateTime))
 	case left <= 0:
-		return fmt.Sprintf("it expired on %s", c.NotAfter.UTC().Format(time.DateTime))
-	case left < soon:
-		return fmt.Sprintf("it expires on %s", c.NotAfter.UTC().Format(time.DateTime))
+		return fmt.Sprintf("the certificate expired on %s", c.NotAfter.UTC().Format(time.DateTime))
+	case left < expiryWarningPeriod:
+		return fmt.Sprintf("the certificate expires on %s", c.NotAfter.UTC().Format(time.DateTime))
 	}
 	return ""
 }
 
-// soon is how long before its end a certificate is warned of.
-const soon = 14 * 24 * time.Hour
+// expiryWarningPeriod is how long before a certificate's expiration Warning starts to report it.
+const expiryWarningPeriod = 14 * 24 * time.Hour

@@ -99,13 +99,13 @@ func TestMake_keeps_its_certificate_until_it_ends_soon(t *testing.T) {
 		t.Errorf("with another name: authority %v, certificate %v", a == authority, o == own)
 	}
 	_, own = serial(names, now)
-	if a, o := serial(names, now.Add(certificateLife-renewBefore+time.Hour)); a != authority || o == own {
+	if a, o := serial(names, now.Add(certificateLifetime-renewBefore+time.Hour)); a != authority || o == own {
 		t.Errorf("near its end: authority %v, certificate %v", a == authority, o == own)
 	}
-	if a, _ := serial(names, now.Add(authorityLife)); a == authority {
+	if a, _ := serial(names, now.Add(caLifetime)); a == authority {
 		t.Error("an authority that has ended keeps its certificate")
 	}
-	if info, err := os.Stat(filepath.Join(dir, authorityKeyFile)); err != nil || info.Mode().Perm()&0o077 != 0 {
+	if info, err := os.Stat(filepath.Join(dir, caKeyFile)); err != nil || info.Mode().Perm()&0o077 != 0 {
 		t.Errorf("the authority's key: %v, %v", info.Mode(), err)
 	}
 }
@@ -115,7 +115,8 @@ func TestWarning_begins_two_weeks_before_the_end(t *testing.T) {
 	k, err := NewKeeper(s)
 	testkit.Check(t, err)
 	c := k.Certificate()
-	for want, now := range map[string]time.Time{"": c.NotAfter.Add(-soon), "expires": c.NotAfter.Add(-soon + time.Second),
+	for want, now := range map[string]time.Time{"": c.NotAfter.Add(-expiryWarningPeriod),
+		"expires": c.NotAfter.Add(-expiryWarningPeriod + time.Second),
 		"expired": c.NotAfter.Add(time.Second), "not valid before": c.NotBefore.Add(-time.Second)} {
 		if got := Warning(c, now); (want == "") != (got == "") || !strings.Contains(got, want) {
 			t.Errorf("%q, want %q", got, want)

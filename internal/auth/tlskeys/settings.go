@@ -1,13 +1,12 @@
-// Package tlskeys reads TLS keys and certificates from the places that Kafka's settings name: PEM files, PEM text in
-// the settings themselves, PKCS#12 and JKS stores. From them and the other ssl.* settings it builds the configuration
-// of a server.
+// Package tlskeys loads TLS keys and certificates from the sources that Kafka's configs support: PEM files, inline PEM
+// text, and PKCS#12 and JKS stores. It combines them with the other ssl.* configs into a TLS configuration.
 //
-// Every error is one line that starts with the name of the setting at fault (SettingError). No error, and no String
-// method, has a password or a part of a key in it.
+// Every error is a single line that starts with the name of the offending config (SettingError). Errors and String
+// methods never reveal passwords or key material.
 //
-// Left out: settings that name Java classes, providers and algorithms (ssl.provider, ssl.keymanager.algorithm and so
-// on) have no meaning here. The exception is ssl.engine.factory.class, which is rejected, because such a class may
-// check more than this package does.
+// Configs that select Java classes, providers and algorithms (ssl.provider, ssl.keymanager.algorithm and so on) are
+// ignored. The exception is ssl.engine.factory.class, which is rejected, because such a class may perform checks that
+// this package does not.
 package tlskeys
 
 import (
@@ -19,7 +18,7 @@ import (
 	"time"
 )
 
-// Settings returns a setting of a listener by Kafka's name; "" if it isn't set.
+// Settings looks up a listener's config by its Kafka name. It returns "" if the config isn't set.
 type Settings func(name string) string
 
 // The settings that this package reads.
@@ -38,8 +37,8 @@ const (
 	EnabledProtocols   = "ssl.enabled.protocols"
 	CipherSuites       = "ssl.cipher.suites"
 	EngineFactory      = "ssl.engine.factory.class"
-	// CertificateFile and KeyFile are kbroker's own --tls-cert and --tls-key: PEM files that count where a listener has no
-	// key store of Kafka's.
+	// CertificateFile and KeyFile are kbroker's --tls-cert and --tls-key flags. These PEM files are used if a listener has
+	// no Kafka keystore.
 	CertificateFile = "tls-cert"
 	KeyFile         = "tls-key"
 
@@ -51,7 +50,7 @@ const (
 	allowedClientAuthText = "must be none, requested or required"
 )
 
-// SettingError reports which setting is at fault, and why.
+// SettingError is an error caused by the value of a setting.
 type SettingError struct {
 	Setting string
 	Err     error
@@ -62,17 +61,17 @@ func (e *SettingError) Error() string { return e.Setting + ": " + e.Err.Error() 
 // Unwrap returns the cause.
 func (e *SettingError) Unwrap() error { return e.Err }
 
-func wrong(setting, format string, args ...any) error {
+func settingErrorf(setting, format string, args ...any) error {
 	return &SettingError{Setting: setting, Err: fmt.Errorf(format, args...)}
 }
 
-// errNoKey reports that no setting names a key.
-var errNoKey = errors.New("it isn't set, but a server needs a key; set it to a PEM, PKCS12 or JKS file")
+// errNoKey means that no private key is configured.
+var errNoKey = errors.New("not set, but a TLS listener requires a private key; set it to a PEM, PKCS12 or JKS file")
 
 // Server returns the TLS configuration of a listener.
 func Server(s Settings) (*tls.Config, error) {
 	if class := s(EngineFactory); class != "" && class != defaultEngineFactory {
-		return nil, wrong(EngineFactory, "Java classes can't be loaded; leave it empty")
+		return nil, settingErrorf(EngineFactory, "Java classes can't be loaded; leave it empty")
 	}
 	pairs, err := keyStore(s)
 	if err != nil {
@@ -82,12 +81,12 @@ func Server(s Settings) (*tls.Config, error) {
 		return nil, &SettingError{KeystoreLocation, errNoKey}
 	}
 	cfg := &tls.Config{Certificates: pairs, MinVersion: tls.VersionTLS12,
-		// Kafka clients read whole responses, so nothing is gained by starting with small records.
+		// Kafka clients read whole responses, so starting with small TLS records has no benefit.
 		DynamicRecordSizingDisabled: true}
 	if err := protocols(cfg, s); err != nil {
 		return nil, err
 	}
-	trusted, err := trustStore(s) // read even without client authentication: a broken one is reported at startup
+	trusted, err := trustStore(s) // load it even without client authentication, to report errors at startup
 	if err != nil {
 		return nil, err
 	}
@@ -99,16 +98,16 @@ func Server(s Settings) (*tls.Config, error) {
 	case "required":
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	default:
-		return nil, wrong(ClientAuth, "unknown value %q; it %s", auth, allowedClientAuthText)
+		return nil, settingErrorf(ClientAuth, "unknown value %q; it %s", auth, allowedClientAuthText)
 	}
-	cfg.ClientCAs = authorities(trusted)
+	cfg.ClientCAs = caPool(trusted)
 	return cfg, nil
 }
 
-// authorities returns the pool of trusted certificates. Without any it is nil, and the system's CAs apply, as Java's do
-// for Kafka. As in Java, a CA is trusted because it is in the store, also after its own certificate has expired; the
-// certificates that it has signed have to be valid.
-func authorities(trusted []*x509.Certificate) *x509.CertPool {
+// caPool returns the pool of trusted certificates. If there are none, it returns nil, and the system's CAs apply, like
+// the JDK's in Kafka. As in Java, a CA in the truststore remains trusted after its own certificate has expired; only
+// the certificates that it issued have to be valid.
+func caPool(trusted []*x509.Certificate) *x509.CertPool {
 	if len(trusted) == 0 {
 		return nil
 	}
@@ -121,8 +120,8 @@ func authorities(trusted []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// EndedAuthorities names the certificates of the trust store that have ended. Clients in other languages than Java
-// refuse what these have signed.
+// ExpiredCAs returns the subjects of the expired certificates in the truststore. Non-Java clients reject certificates
+// issued by them.
 func EndedAuthorities(s Settings, now time.Time) (subjects []string) {
 	trusted, _ := trustStore(s) // Server reports the error
 	for _, c := range trusted {
@@ -133,7 +132,7 @@ func EndedAuthorities(s Settings, now time.Time) (subjects []string) {
 	return subjects
 }
 
-// keyStore returns the server's keys with their certificates. It checks the settings together as Kafka's
+// keyStore returns the server's keys with their certificates. It validates the combination of settings as Kafka's
 // DefaultSslEngineFactory does.
 func keyStore(s Settings) ([]tls.Certificate, error) {
 	kind, path, password := strings.ToUpper(s(KeystoreType)), s(KeystoreLocation), s(KeystorePassword)
@@ -142,20 +141,20 @@ func keyStore(s Settings) ([]tls.Certificate, error) {
 	case key != "" || chain != "":
 		switch {
 		case kind != typePEM:
-			return nil, wrong(KeystoreType, "it is %s, but must be PEM because the key and its certificates are given inline",
+			return nil, settingErrorf(KeystoreType, "must be PEM, not %s, because the key and its certificates are specified inline",
 				orDefault(kind, typeJKS))
 		case key == "":
-			return nil, wrong(KeystoreKey, "it isn't set, but %s is; set both", KeystoreChain)
+			return nil, settingErrorf(KeystoreKey, "must be set when %s is set", KeystoreChain)
 		case chain == "":
-			return nil, wrong(KeystoreChain, "it isn't set, but %s is; set both", KeystoreKey)
+			return nil, settingErrorf(KeystoreChain, "must be set when %s is set", KeystoreKey)
 		case path != "":
-			return nil, wrong(KeystoreLocation, "it conflicts with %s; set only one of them", KeystoreKey)
+			return nil, settingErrorf(KeystoreLocation, "conflicts with %s; set only one of them", KeystoreKey)
 		case password != "":
 			return nil, pemPassword(KeystorePassword)
 		}
 		return pemPair(KeystoreKey, KeystoreChain, key, chain, s(KeyPassword))
 	case path == "" && password != "":
-		return nil, wrong(KeystorePassword, "it is set, but %s isn't; set both", KeystoreLocation)
+		return nil, settingErrorf(KeystorePassword, "requires %s to be set", KeystoreLocation)
 	case path == "" && s(CertificateFile) != "":
 		return filePair(s(CertificateFile), s(KeyFile), s(KeyPassword))
 	case path == "":
@@ -172,12 +171,12 @@ func keyStore(s Settings) ([]tls.Certificate, error) {
 		return pemPair(KeystoreLocation, KeystoreLocation, string(content), string(content), s(KeyPassword))
 	}
 	if password == "" {
-		return nil, wrong(KeystorePassword, "it isn't set, but %s is; set both", KeystoreLocation)
+		return nil, settingErrorf(KeystorePassword, "must be set when %s is set", KeystoreLocation)
 	}
 	switch kind {
 	case "", typeJKS, typePKCS12:
 	default:
-		return nil, wrong(KeystoreType, "unknown value %q; it %s", kind, allowedStoreTypes)
+		return nil, settingErrorf(KeystoreType, "unknown value %q; it %s", kind, allowedStoreTypes)
 	}
 	return storePairs(content, path, password, orDefault(s(KeyPassword), password))
 }
@@ -195,21 +194,21 @@ func filePair(certificates, key, password string) ([]tls.Certificate, error) {
 	return pemPair(KeyFile, CertificateFile, string(keyText), string(chainText), password)
 }
 
-// pemPassword is Kafka's message for the same case.
+// pemPassword returns the error for a store password on a PEM store, which Kafka rejects too.
 func pemPassword(setting string) error {
-	return wrong(setting, "a PEM store has no password; leave it empty, and use %s for the key's password", KeyPassword)
+	return settingErrorf(setting, "a PEM store has no password; leave it empty, and use %s for the key's password", KeyPassword)
 }
 
-// trustStore returns the certificates that clients' certificates must lead to; none if none are configured.
+// trustStore returns the CA certificates that client certificates must chain to, or nil if none are configured.
 func trustStore(s Settings) ([]*x509.Certificate, error) {
 	kind, path, password := strings.ToUpper(s(TruststoreType)), s(TruststoreLocation), s(TruststorePassword)
 	if text := s(TruststoreCerts); text != "" {
 		switch {
 		case kind != typePEM:
-			return nil, wrong(TruststoreType, "it is %s, but must be PEM because the certificates are given inline",
+			return nil, settingErrorf(TruststoreType, "must be PEM, not %s, because the certificates are specified inline",
 				orDefault(kind, typeJKS))
 		case path != "":
-			return nil, wrong(TruststoreLocation, "it conflicts with %s; set only one of them", TruststoreCerts)
+			return nil, settingErrorf(TruststoreLocation, "conflicts with %s; set only one of them", TruststoreCerts)
 		case password != "":
 			return nil, pemPassword(TruststorePassword)
 		}
@@ -217,7 +216,7 @@ func trustStore(s Settings) ([]*x509.Certificate, error) {
 	}
 	if path == "" {
 		if password != "" {
-			return nil, wrong(TruststorePassword, "it is set, but %s isn't; set both", TruststoreLocation)
+			return nil, settingErrorf(TruststorePassword, "requires %s to be set", TruststoreLocation)
 		}
 		return nil, nil
 	}
@@ -234,7 +233,7 @@ func trustStore(s Settings) ([]*x509.Certificate, error) {
 	case "", typeJKS, typePKCS12:
 		return storeCertificates(content, path, password)
 	}
-	return nil, wrong(TruststoreType, "unknown value %q; it %s", kind, allowedStoreTypes)
+	return nil, settingErrorf(TruststoreType, "unknown value %q; it %s", kind, allowedStoreTypes)
 }
 
 func orDefault(value, fallback string) string {
@@ -244,8 +243,8 @@ func orDefault(value, fallback string) string {
 	return value
 }
 
-// protocols sets the TLS versions and cipher suites. Names that Java knows and this program doesn't are skipped, as
-// Java skips those that its security policy forbids, as long as others are left.
+// protocols sets the TLS versions and cipher suites. Names that Java supports but kbroker doesn't are skipped as long
+// as others remain, just as Java skips those that its security policy forbids.
 func protocols(cfg *tls.Config, s Settings) error {
 	var lowest, highest uint16
 	for _, name := range list(s(EnabledProtocols)) {
@@ -258,7 +257,7 @@ func protocols(cfg *tls.Config, s Settings) error {
 		case "TLSv1", "TLSv1.1", "SSLv3", "SSLv2Hello": // Java 17 rejects them too
 			continue
 		default:
-			return wrong(EnabledProtocols, "unknown value %q; it %s", name, allowedProtocols)
+			return settingErrorf(EnabledProtocols, "unknown value %q; it %s", name, allowedProtocols)
 		}
 		if lowest == 0 || version < lowest {
 			lowest = version
@@ -268,14 +267,15 @@ func protocols(cfg *tls.Config, s Settings) error {
 	if lowest != 0 {
 		cfg.MinVersion, cfg.MaxVersion = lowest, highest
 	} else if s(EnabledProtocols) != "" {
-		return wrong(EnabledProtocols, "%s has no secure version; it %s", s(EnabledProtocols), allowedProtocols)
+		return settingErrorf(EnabledProtocols, "%s includes no secure TLS version; the value %s", s(EnabledProtocols),
+			allowedProtocols)
 	}
 	return suites(cfg, s(CipherSuites))
 }
 
-// errSuites13 explains what this program can't do: Go's TLS 1.3 has always all of its three cipher suites.
+// errSuites13 is returned for a subset of the TLS 1.3 cipher suites, because Go always enables all three.
 var errSuites13 = errors.New(
-	"it lists only some of TLS 1.3's cipher suites; list all three or none, or add TLS 1.2 suites, which are then the " +
+	"a subset of the TLS 1.3 cipher suites is not supported; list all three or none, or add TLS 1.2 suites, which are then the " +
 		"only ones used")
 
 func suites(cfg *tls.Config, setting string) error {
@@ -294,7 +294,7 @@ func suites(cfg *tls.Config, setting string) error {
 		suite := known[name]
 		switch {
 		case suite == nil && !strings.HasPrefix(name, "TLS_") && !strings.HasPrefix(name, "SSL_"):
-			return wrong(CipherSuites, "unknown cipher suite %q; use names such as TLS_AES_256_GCM_SHA384", name)
+			return settingErrorf(CipherSuites, "unknown cipher suite %q; use names such as TLS_AES_256_GCM_SHA384", name)
 		case suite == nil:
 		case suite.SupportedVersions[0] == tls.VersionTLS13:
 			modern[suite.ID] = true
@@ -312,7 +312,8 @@ func suites(cfg *tls.Config, setting string) error {
 	case !older && len(modern) > 0:
 		return &SettingError{Setting: CipherSuites, Err: errSuites13}
 	case !older:
-		return wrong(CipherSuites, "none of them can be used with %s", orDefault(strings.Join(versions(cfg), ", "), "TLS"))
+		return settingErrorf(CipherSuites, "none of the cipher suites can be used with %s",
+			orDefault(strings.Join(versions(cfg), ", "), "TLS"))
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func TestServer_says_which_setting_is_wrong(t *testing.T) {
 		settings      []string
 		setting, says string
 	}{
-		"no key": {nil, KeystoreLocation, "isn't set"},
+		"no key": {nil, KeystoreLocation, "not set"},
 		"not a regular file": {[]string{KeystoreLocation, "testdata/none", KeystorePassword, "x"}, KeystoreLocation,
 			"no such file"},
 		"a folder": {[]string{KeystoreLocation, "testdata", KeystorePassword, "x"}, KeystoreLocation, "not a regular file"},
@@ -104,7 +104,7 @@ func TestServer_says_which_setting_is_wrong(t *testing.T) {
 			"PKCS12 or JKS"},
 		"wrong password": {[]string{KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "x"}, KeystorePassword,
 			"wrong password"},
-		"no password":    {[]string{KeystoreLocation, "testdata/keytool.p12"}, KeystorePassword, "isn't set"},
+		"no password":    {[]string{KeystoreLocation, "testdata/keytool.p12"}, KeystorePassword, "must be set"},
 		"password alone": {[]string{KeystorePassword, "x"}, KeystorePassword, KeystoreLocation},
 		"JKS's password": {[]string{KeystoreLocation, "testdata/keytool.jks", KeystorePassword, "x"}, KeystorePassword,
 			"wrong password"},
@@ -115,7 +115,7 @@ func TestServer_says_which_setting_is_wrong(t *testing.T) {
 		"type":           {append(p12, KeystoreType, "BKS"), KeystoreType, "PKCS12"},
 		"PEM's password": {append(pem, KeystorePassword, "x"), KeystorePassword, KeyPassword},
 		"PEM, no type":   {pem[2:], KeystoreType, "PEM"},
-		"PEM, no chain":  {pem[:4], KeystoreChain, "isn't set"},
+		"PEM, no chain":  {pem[:4], KeystoreChain, "must be set"},
 		"PEM, old key":   {append(pem, KeystoreKey, file(t, "key-old.pem")), KeyPassword, "encrypted"},
 		"PEM, old key's": {append(pem, KeystoreKey, file(t, "key-old.pem"), KeyPassword, "x"), KeyPassword,
 			"wrong password"},

@@ -17,17 +17,17 @@ import (
 
 // Shared is a CA in the form in which a cluster's brokers share it.
 type Shared struct {
-	// Certificate is in PEM.
+	// Certificate is the CA certificate in PEM format.
 	Certificate string
-	// SealedKey is the private key in PKCS#8, encrypted by AES-GCM with a key that HKDF-SHA256 derives from the cluster's
-	// key, behind its nonce, in base64. So a dump of the metadata doesn't show it.
+	// SealedKey is the base64 encoding of a nonce followed by the PKCS#8 private key, encrypted with AES-GCM. The
+	// encryption key is derived from the cluster key with HKDF-SHA256, so a metadata dump doesn't reveal the private key.
 	SealedKey string
 }
 
-// ErrSealed reports that a CA's key was encrypted with another cluster key.
+// ErrSealed means that the CA's key was encrypted with a different cluster key.
 var ErrSealed = errors.New("the private key of the cluster's CA is encrypted with a different cluster key")
 
-// formerPrefix is the file name prefix of a CA that the cluster's has replaced.
+// formerPrefix is the file name prefix of a local CA that was replaced by the cluster's CA.
 const formerPrefix = "former-"
 
 func sealer(clusterKey string) (cipher.AEAD, error) {
@@ -42,13 +42,13 @@ func sealer(clusterKey string) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-func (m Made) authorityKey() string {
-	return filepath.Join(filepath.Dir(m.Authority), authorityKeyFile)
+func (m Made) caKeyPath() string {
+	return filepath.Join(filepath.Dir(m.Authority), caKeyFile)
 }
 
-// Share returns the CA for the other brokers.
+// Share exports the CA for use by the other brokers.
 func (m Made) Share(clusterKey string) (Shared, error) {
-	ca, signer, err := readPair(m.Authority, m.authorityKey())
+	ca, signer, err := readPair(m.Authority, m.caKeyPath())
 	if err != nil {
 		return Shared{}, err
 	}
@@ -64,7 +64,7 @@ func (m Made) Share(clusterKey string) (Shared, error) {
 		SealedKey: base64.StdEncoding.EncodeToString(aead.Seal(nil, nil, der, nil))}, nil
 }
 
-// Has reports whether the shared CA is this one. Renewals don't change a CA's key.
+// Has reports whether the shared CA is this CA. It compares keys, which renewals don't change.
 func (m Made) Has(s Shared) bool {
 	own, err := Certificates("", m.Authority)
 	shared, err2 := pemCertificates("", s.Certificate)
@@ -72,7 +72,7 @@ func (m Made) Has(s Shared) bool {
 }
 
 // Adopt installs the shared CA in the directory, and reports whether it replaced another. Renew then issues a
-// certificate from it. A CA that clients may know is kept under another name.
+// certificate from it. The previous CA, which clients may still trust, is kept under a different file name.
 func (m Made) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 	aead, err := sealer(clusterKey)
 	if err != nil {
@@ -94,8 +94,8 @@ func (m Made) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	// The certificate is removed first and written last: without it, the next start starts over.
-	for _, path := range []string{m.Authority, m.authorityKey()} {
+	// The certificate is removed first and written last, so that after a crash the next startup repeats the process.
+	for _, path := range []string{m.Authority, m.caKeyPath()} {
 		if m.NewAuthority {
 			err = os.Remove(path)
 		} else {
@@ -105,7 +105,7 @@ func (m Made) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 			return false, err
 		}
 	}
-	if err := replaceFile(m.authorityKey(), keyBlock, der, 0o600); err != nil {
+	if err := replaceFile(m.caKeyPath(), keyBlock, der, 0o600); err != nil {
 		return false, err
 	}
 	return true, replaceFile(m.Authority, certificateBlock, pairs[0].Leaf.Raw, 0o644)

@@ -14,40 +14,40 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// maxStore is the size of the largest file with keys or certificates.
+// maxStore is the maximum size of a keystore, truststore or PEM file.
 const maxStore = 16 << 20
 
-// readStore reads the file that a setting names.
+// readStore reads the file that a setting specifies.
 func readStore(setting, path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fileProblem(setting, path, err)
+		return nil, fileError(setting, path, err)
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err != nil {
-		return nil, fileProblem(setting, path, err)
+		return nil, fileError(setting, path, err)
 	} else if !info.Mode().IsRegular() {
-		return nil, wrong(setting, "%s is not a regular file", path)
+		return nil, settingErrorf(setting, "%s is not a regular file", path)
 	}
 	content, err := io.ReadAll(io.LimitReader(f, maxStore+1))
 	if err != nil {
-		return nil, fileProblem(setting, path, err)
+		return nil, fileError(setting, path, err)
 	}
 	if len(content) > maxStore {
-		return nil, wrong(setting, "%s is larger than %d MiB", path, maxStore>>20)
+		return nil, settingErrorf(setting, "%s is larger than %d MiB", path, maxStore>>20)
 	}
 	return content, nil
 }
 
-func fileProblem(setting, path string, err error) error {
+func fileError(setting, path string, err error) error {
 	if p := (*os.PathError)(nil); errors.As(err, &p) {
 		err = p.Err
 	}
-	return wrong(setting, "%s can't be read: %w", path, err)
+	return settingErrorf(setting, "%s can't be read: %w", path, err)
 }
 
-// jksMagic begins a JKS file. Whatever type a setting has, Java reads both kinds of store, and so does this package:
-// keytool has written PKCS#12 for years, while Kafka's default is still called JKS.
+// jksMagic is the start of a JKS file. Like Java, this package reads both store formats regardless of the configured
+// type: keytool has defaulted to PKCS#12 for years, while Kafka's default type is still JKS.
 var jksMagic = []byte{0xfe, 0xed, 0xfe, 0xed}
 
 // storePairs reads the keys of a JKS or PKCS#12 file.
@@ -65,17 +65,17 @@ func storePairs(content []byte, path, password, keyPassword string) (pairs []tls
 		}
 		entry, err := store.GetPrivateKeyEntry(alias, latin1(keyPassword))
 		if err != nil {
-			return nil, wrong(KeyPassword, "wrong password for the key %q of %s", alias, path)
+			return nil, settingErrorf(KeyPassword, "wrong password for the key %q of %s", alias, path)
 		}
 		key, err := x509.ParsePKCS8PrivateKey(entry.PrivateKey)
 		if err != nil {
-			return nil, wrong(KeystoreLocation, "the key %q of %s can't be read: %w", alias, path, err)
+			return nil, settingErrorf(KeystoreLocation, "the key %q of %s can't be read: %w", alias, path, err)
 		}
 		var chain []*x509.Certificate
 		for _, c := range entry.CertificateChain {
 			parsed, err := x509.ParseCertificate(c.Content)
 			if err != nil {
-				return nil, wrong(KeystoreLocation, "a certificate of %q in %s can't be read: %w", alias, path, err)
+				return nil, settingErrorf(KeystoreLocation, "a certificate of %q in %s can't be read: %w", alias, path, err)
 			}
 			chain = append(chain, parsed)
 		}
@@ -86,13 +86,13 @@ func storePairs(content []byte, path, password, keyPassword string) (pairs []tls
 		pairs = append(pairs, pair)
 	}
 	if len(pairs) == 0 {
-		return nil, wrong(KeystoreLocation, "%s has no private key; is it a trust store?", path)
+		return nil, settingErrorf(KeystoreLocation, "%s has no private key; is it a trust store?", path)
 	}
 	return pairs, nil
 }
 
-// pkcs12Pairs reads the keys of a PKCS#12 file. Of several, a client gets the first one that matches the requested name
-// and that it can use, or else the first.
+// pkcs12Pairs reads the keys of a PKCS#12 file. If there are several, a client gets the first one that matches its SNI
+// name and that it supports, or else the first one.
 func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tls.Certificate, err error) {
 	key, own, others, err := pkcs12.DecodeChain(content, password)
 	if err == nil {
@@ -101,17 +101,17 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 	}
 	all, err := mixedStore(content, password, err)
 	if err != nil {
-		return nil, storeProblem(KeystoreLocation, KeystorePassword, path, err)
+		return nil, storeError(KeystoreLocation, KeystorePassword, path, err)
 	}
 	for i, encrypted := range all.keys {
 		key, err := decryptKey(encrypted, keyPassword)
-		if err != nil && keyPassword != password { // keytool gives the keys of such a store the store's password
+		if err != nil && keyPassword != password { // keytool encrypts these keys with the store password
 			key, err = decryptKey(encrypted, password)
 		}
 		if errors.Is(err, errPassword) {
-			return nil, wrong(KeyPassword, "wrong password for key %d of %s", i+1, path)
+			return nil, settingErrorf(KeyPassword, "wrong password for key %d of %s", i+1, path)
 		} else if err != nil {
-			return nil, wrong(KeystoreLocation, "key %d of %s can't be read: %w", i+1, path, oneLine{err})
+			return nil, settingErrorf(KeystoreLocation, "key %d of %s can't be read: %w", i+1, path, oneLine{err})
 		}
 		pair, err := newPair(KeystoreLocation, key, all.certs)
 		if err != nil {
@@ -120,31 +120,31 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 		pairs = append(pairs, pair)
 	}
 	if len(pairs) == 0 {
-		return nil, wrong(KeystoreLocation, "%s has no private key; is it a trust store?", path)
+		return nil, settingErrorf(KeystoreLocation, "%s has no private key; is it a trust store?", path)
 	}
 	return pairs, nil
 }
 
-// mixedStore reads a PKCS#12 file that the library has rejected with an error.
-func mixedStore(content []byte, password string, refusal error) (contents, error) {
-	if errors.Is(refusal, pkcs12.ErrIncorrectPassword) {
-		return contents{}, refusal
+// mixedStore parses a PKCS#12 file that the library has rejected, in case it merely has several entries.
+func mixedStore(content []byte, password string, rejection error) (contents, error) {
+	if errors.Is(rejection, pkcs12.ErrIncorrectPassword) {
+		return contents{}, rejection
 	}
 	all, err := readPKCS12(content, password)
 	if err != nil && !errors.Is(err, errOldEncryption) {
-		err = refusal
+		err = rejection
 	}
 	return all, err
 }
 
 // storeCertificates reads the trusted certificates of a JKS or PKCS#12 file. As in Java, an entry with a private key
-// makes its own certificate trusted, but not those that signed it.
+// makes its leaf certificate trusted, but not the rest of the chain.
 func storeCertificates(content []byte, path, password string) (certs []*x509.Certificate, err error) {
 	if !bytes.HasPrefix(content, jksMagic) {
 		if certs, err = pkcs12.DecodeTrustStore(content, password); err != nil {
 			all, err := mixedStore(content, password, err)
 			if err != nil {
-				return nil, storeProblem(TruststoreLocation, TruststorePassword, path, err)
+				return nil, storeError(TruststoreLocation, TruststorePassword, path, err)
 			}
 			certs = all.trusted
 		}
@@ -164,13 +164,13 @@ func storeCertificates(content []byte, path, password string) (certs []*x509.Cer
 			}
 			c, err := x509.ParseCertificate(der)
 			if err != nil {
-				return nil, wrong(TruststoreLocation, "the certificate %q of %s can't be read: %w", alias, path, err)
+				return nil, settingErrorf(TruststoreLocation, "the certificate %q of %s can't be read: %w", alias, path, err)
 			}
 			certs = append(certs, c)
 		}
 	}
 	if len(certs) == 0 {
-		return nil, wrong(TruststoreLocation, "%s has no trusted certificate", path)
+		return nil, settingErrorf(TruststoreLocation, "%s has no trusted certificate", path)
 	}
 	return certs, nil
 }
@@ -187,12 +187,12 @@ func readJKS(content []byte, location, passwordSetting, path, password string) (
 		err = pkcs12.ErrIncorrectPassword
 	}
 	if err != nil {
-		return store, storeProblem(location, passwordSetting, path, err)
+		return store, storeError(location, passwordSetting, path, err)
 	}
 	return store, nil
 }
 
-// latin1 returns a password as JKS needs it: one byte for each character.
+// latin1 encodes a password as JKS requires, with one byte per character.
 func latin1(password string) []byte {
 	var b []byte
 	for _, r := range password {
@@ -201,15 +201,15 @@ func latin1(password string) []byte {
 	return b
 }
 
-// storeProblem describes what is wrong with a store: its password or its content.
-func storeProblem(location, passwordSetting, path string, err error) error {
+// storeError returns the error for an unreadable store, attributed to either its password or its content.
+func storeError(location, passwordSetting, path string, err error) error {
 	if errors.Is(err, pkcs12.ErrIncorrectPassword) {
-		return wrong(passwordSetting, "wrong password for %s", path)
+		return settingErrorf(passwordSetting, "wrong password for %s", path)
 	}
-	return wrong(location, "%s can't be read as PKCS12 or JKS: %w", path, oneLine{err})
+	return settingErrorf(location, "%s can't be read as PKCS12 or JKS: %w", path, oneLine{err})
 }
 
-// oneLine keeps an error of a library on one line.
+// oneLine formats a library's error as a single line.
 type oneLine struct{ error }
 
 func (e oneLine) Error() string {

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Book has the secrets of all tokens. It follows the cluster's metadata.
+// Index maps the secrets of all delegation tokens to their IDs. It is kept up to date from the cluster metadata.
 type Book struct {
 	key []byte
 
@@ -21,7 +21,7 @@ type Book struct {
 
 type secret [sha512.Size]byte
 
-// NewBook returns a Book for brokers with this delegation.token.secret.key.
+// NewIndex returns an empty Index for the given delegation.token.secret.key.
 func NewBook(key string) *Book { return &Book{key: []byte(key), ids: map[secret]string{}} }
 
 // Secret returns a token's secret.
@@ -31,7 +31,7 @@ func (b *Book) Secret(id string) []byte {
 	return mac.Sum(nil)
 }
 
-// Password returns a token's secret as clients send it, as the password of a SCRAM authentication.
+// Password returns a token's secret in the form that clients use as the SCRAM password.
 func (b *Book) Password(id string) string { return base64.StdEncoding.EncodeToString(b.Secret(id)) }
 
 // Find returns the ID of the token with this secret; ok is false if there is none.
@@ -45,7 +45,7 @@ func (b *Book) Find(token []byte) (id string, ok bool) {
 	return id, ok
 }
 
-// Follow takes a change of the metadata into account.
+// ApplyDelta applies the token changes in a metadata delta.
 func (b *Book) Follow(d metadata.Delta, img *metadata.Image) {
 	for _, r := range d.Configs {
 		id, ok := metadata.TokenID(r)

@@ -9,26 +9,27 @@ import (
 
 const (
 	year = 365 * 24 * time.Hour
-	// maxAhead is how far a clock can be ahead of the machine's, so that no timestamp overflows.
+	// maxAhead is how far a clock may be ahead of the system clock, so that no timestamp overflows.
 	maxAhead = 100 * year
-	// maxElapsed bounds all advances together, also those before a reset: a time.Duration can't hold 300 years.
+	// maxElapsed limits the sum of all advances, including those before a reset, because a time.Duration can't hold 300
+	// years.
 	maxElapsed = 290 * year
 )
 
-// ErrMove is returned for a move that a clock rejects.
+// ErrMove is returned for an invalid advance.
 var ErrMove = errors.New("invalid clock advance")
 
-// Advance moves the clock forward by d, waits for all work that became due on the way, and returns a summary of it. The
-// clock pauses at each deadline, and resumes afterwards unless it is frozen. If ctx is cancelled, the clock stays at
-// the time that it has reached.
+// Advance moves the clock forward by d, waits for all work that this triggers, and returns a summary of it. The clock
+// pauses at each deadline, and resumes afterwards unless it is frozen. If ctx is cancelled, the clock stays at the time
+// that it has reached.
 func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if d < 0 {
 		return Due{}, fmt.Errorf("%w: %v is negative; the clock only moves forward, and a reset returns it to the system "+
 			"time", ErrMove, d)
 	}
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.advanceSem <- struct{}{}:
+		defer func() { <-c.advanceSem }()
 	case <-ctx.Done():
 		return Due{}, ctx.Err()
 	}
@@ -42,7 +43,7 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	c.advancing, c.due = true, Due{}
 	from := c.Elapsed()
 	c.mu.Unlock()
-	err := c.pass(ctx, from+d)
+	err := c.advanceTo(ctx, from+d)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil {
@@ -58,9 +59,9 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	return c.due, err
 }
 
-// pass fires the timers up to target, in the order of their deadlines.
-func (c *Clock) pass(ctx context.Context, target time.Duration) error {
-	planned, fired := -1, false // c.changes when the rounds were planned; whether a timer has fired
+// advanceTo fires the timers up to target, in deadline order.
+func (c *Clock) advanceTo(ctx context.Context, target time.Duration) error {
+	planned, fired := -1, false // the value of c.changes at the last planRounds; whether a timer has fired
 	for {
 		if err := c.holds.settle(ctx); err != nil {
 			return err
@@ -87,7 +88,7 @@ func (c *Clock) dueBy(target time.Duration) (changes int, more bool) {
 	return c.changes, t != nil && t.at <= target
 }
 
-// next takes the next timer up to target, and moves the clock to its deadline.
+// next removes the next timer that is due by target, and moves the clock to its deadline.
 func (c *Clock) next(target time.Duration) (firing, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,13 +96,13 @@ func (c *Clock) next(target time.Duration) (firing, bool) {
 	if t == nil || t.at > target {
 		return firing{}, false
 	}
-	c.take(t)
+	c.remove(t)
 	c.moveTo(t.at)
 	return firing{t, c.Hold()}, true
 }
 
-// planRounds schedules each periodic task for its next round that has work. It is called again after each change, and
-// at the end of an advance.
+// planRounds schedules each periodic task for the next round in which it has work. It is called again after each
+// change, and at the end of an advance.
 func (c *Clock) planRounds(target time.Duration) {
 	type planned struct {
 		t  *Timer
@@ -118,7 +119,7 @@ func (c *Clock) planRounds(target time.Duration) {
 		at := r.t.rounds.next(now, target, func(at time.Duration) int64 { return wall + (at - now).Milliseconds() })
 		c.mu.Lock()
 		if r.t.entry.Queued() && r.t.at == r.at {
-			c.take(r.t)
+			c.remove(r.t)
 			r.t.at = at
 			c.put(r.t)
 		}

@@ -14,12 +14,12 @@ type Clock struct {
 
 	// mu guards the fields below, and writes to shift. No callback runs while it is held.
 	mu sync.Mutex
-	// frozen is true after Freeze. During an advance, the clock is stopped in any case.
+	// frozen is true after Freeze. The clock is also stopped during an advance.
 	frozen bool
-	// advancing is true during an advance; due is what that has triggered so far.
+	// advancing is true during an advance; due counts the events that it has triggered so far.
 	advancing bool
 	due       Due
-	// changes counts the events that may give a periodic task work.
+	// changes counts the events that may create work for a periodic task.
 	changes int
 	timers  timerHeap
 	rounds  timerHeap
@@ -28,12 +28,12 @@ type Clock struct {
 	alarm   *time.Timer
 	alarmAt time.Duration
 
-	// turn is a semaphore that admits one advance at a time.
-	turn  chan struct{}
-	holds holds
+	// advanceSem is a semaphore that admits one advance at a time.
+	advanceSem chan struct{}
+	holds      holds
 }
 
-// shift is how a clock differs from the system clock.
+// shift is a clock's offset from the system clock.
 type shift struct {
 	// wall and elapsed are how far the wall-clock and the monotonic time are ahead.
 	wall, elapsed time.Duration
@@ -41,7 +41,7 @@ type shift struct {
 	stopped time.Time
 }
 
-func (s *shift) machine() time.Time {
+func (s *shift) systemTime() time.Time {
 	if s.stopped.IsZero() {
 		return time.Now()
 	}
@@ -49,7 +49,7 @@ func (s *shift) machine() time.Time {
 }
 
 // New returns a clock that shows the system time. It has no goroutine and need not be closed.
-func New() *Clock { return &Clock{started: time.Now(), turn: make(chan struct{}, 1)} }
+func New() *Clock { return &Clock{started: time.Now(), advanceSem: make(chan struct{}, 1)} }
 
 // Now returns the wall-clock time.
 func (c *Clock) Now() time.Time {
@@ -57,7 +57,7 @@ func (c *Clock) Now() time.Time {
 	if s == nil {
 		return time.Now()
 	}
-	return s.machine().Round(0).Add(s.wall) // Round strips the monotonic reading
+	return s.systemTime().Round(0).Add(s.wall) // Round strips the monotonic reading
 }
 
 // NowMillis returns the wall-clock time in Unix milliseconds.
@@ -74,13 +74,13 @@ func (c *Clock) Elapsed() time.Duration {
 	if s == nil {
 		return time.Since(c.started)
 	}
-	return s.machine().Sub(c.started) + s.elapsed
+	return s.systemTime().Sub(c.started) + s.elapsed
 }
 
 // ElapsedMillis is Elapsed in ms.
 func (c *Clock) ElapsedMillis() int64 { return c.Elapsed().Milliseconds() }
 
-// Freeze stops the clock. Timers then fire only by Advance.
+// Freeze stops the clock. Timers then fire only during Advance.
 func (c *Clock) Freeze() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,7 +98,7 @@ func (c *Clock) Resume() {
 	}
 }
 
-// Reset returns to the system's wall-clock time and restarts the clock. Timers keep their remaining time.
+// Reset sets the clock back to the system time and unfreezes it. Timers keep their remaining time.
 func (c *Clock) Reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,7 +116,7 @@ func (c *Clock) Reset() {
 // State is a snapshot of a clock.
 type State struct {
 	Now time.Time `json:"now" jsonschema:"the broker's current time"`
-	// Ahead is negative after the clock was frozen for a while.
+	// Ahead is the offset from the system clock. It is negative after the clock has been frozen for a while.
 	Ahead  time.Duration `json:"-"`
 	Frozen bool          `json:"frozen" jsonschema:"whether the clock is frozen"`
 }

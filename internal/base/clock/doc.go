@@ -1,8 +1,8 @@
 // Package clock provides the time that users of a broker can observe: group sessions, transactions, retention, expiry
 // and record timestamps. Tests can freeze and advance it. Several brokers may share a clock.
 //
-// Until it is moved, a Clock is the system clock: Now costs one atomic load more than time.Now, and timers are the
-// runtime's. All methods are safe for concurrent use.
+// Until it is advanced or frozen, a Clock behaves like the system clock: Now costs one atomic load more than time.Now,
+// and timers are ordinary runtime timers. All methods are safe for concurrent use.
 //
 // # Advance
 //
@@ -11,12 +11,12 @@
 // everything that became due has completed: a timer's function has returned, and any work that it started elsewhere and
 // marked with Hold is done.
 //
-// A periodic task (Rounds) reports when it has work. An advance skips the rounds without any, so that a week takes
-// milliseconds.
+// A periodic task (Rounds) reports when it has work. An advance skips the rounds in which it has none, so that
+// advancing by a week takes milliseconds.
 //
 // # What uses the system clock
 //
 // Everything that waits for another broker, a client or a disk uses the system clock: Raft, broker sessions,
-// replication, parked requests and retries. A frozen clock therefore blocks nothing, and advancing it closes no
+// replication, delayed requests and retries. A frozen clock therefore blocks nothing, and advancing it closes no
 // connection.
 package clock

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Due counts what an advance has triggered.
+// Due counts the events that an advance has triggered.
 type Due struct {
 	MembersExpired      int `json:"membersExpired" jsonschema:"group members whose session expired"`
 	Rebalances          int `json:"rebalances" jsonschema:"groups that started a rebalance"`
@@ -20,7 +20,7 @@ type Due struct {
 	TokensExpired       int `json:"tokensExpired" jsonschema:"delegation tokens that expired"`
 }
 
-// Note counts an event that the passing of time has triggered. Only an advance reports it.
+// RecordDue counts time-triggered events. They are reported only if they occur during an advance.
 func (c *Clock) Note(d Due) {
 	if d == (Due{}) {
 		return
@@ -45,8 +45,8 @@ func (d *Due) counts() []*int {
 		&d.LogsCompacted, &d.OffsetsExpired, &d.GroupsExpired, &d.ProducersExpired, &d.IDsExpired, &d.TokensExpired}
 }
 
-// words has the singular and the plural description of each count.
-var words = [...][2]string{
+// descriptions holds the singular and plural description of each count.
+var descriptions = [...][2]string{
 	{"member timed out", "members timed out"}, {"rebalance", "rebalances"},
 	{"transaction aborted", "transactions aborted"},
 	{"partition with records available again", "partitions with records available again"},
@@ -55,16 +55,16 @@ var words = [...][2]string{
 	{"transactional id expired", "transactional ids expired"}, {"token expired", "tokens expired"},
 }
 
-// String describes the counts: "1 session ended, 2 transactions aborted".
+// String describes the counts, for example "1 member timed out, 2 transactions aborted".
 func (d Due) String() string {
 	var all []string
 	for i, n := range d.counts() {
 		switch *n {
 		case 0:
 		case 1:
-			all = append(all, "1 "+words[i][0])
+			all = append(all, "1 "+descriptions[i][0])
 		default:
-			all = append(all, fmt.Sprintf("%d %s", *n, words[i][1]))
+			all = append(all, fmt.Sprintf("%d %s", *n, descriptions[i][1]))
 		}
 	}
 	if len(all) == 0 {

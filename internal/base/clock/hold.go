@@ -5,15 +5,15 @@ import (
 	"sync"
 )
 
-// Hold is work that an advance waits for. The zero value is none.
+// Hold represents work that an advance waits for. The zero value holds nothing.
 type Hold struct {
 	of   *holds
 	wave uint64
 }
 
-// Hold marks the start of work that an advance must wait for, because it may result from something that became due: a
-// write until it is committed, or a transaction's markers. Release marks its end. Work that continues elsewhere takes
-// its own Hold before the first one is released.
+// Hold marks the start of work that an advance must wait for, because a timer may have triggered it, such as an
+// uncommitted write or a transaction's markers. Release marks its end. Work that continues elsewhere takes its own Hold
+// before the first one is released.
 func (c *Clock) Hold() Hold { return c.holds.add() }
 
 // Release ends a hold. Call it once.
@@ -23,8 +23,9 @@ func (h Hold) Release() {
 	}
 }
 
-// longestChain is how many holds can follow each other in one piece of work, each taken before the last is released.
-// The longest is a transaction that times out: timer, decision, barrier, markers, their shard, end.
+// longestChain is the maximum number of consecutive holds in one operation, each taken before the previous one is
+// released. The longest chain is a transaction timeout: the timer, the PrepareAbort record, the write barrier, the
+// markers, the markers' coordinator shard, and the CompleteAbort record.
 const longestChain = 8
 
 // holds counts the work that an advance waits for. Clients keep starting new work, so the count may never reach zero.
@@ -34,8 +35,8 @@ type holds struct {
 	wave uint64
 	// open counts the holds of each wave that has any.
 	open map[uint64]int
-	// ended is closed when a wave has completed. It is nil if no advance is waiting.
-	ended chan struct{}
+	// completed is closed when a wave has completed. It is nil if no advance is waiting.
+	completed chan struct{}
 }
 
 func (h *holds) add() Hold {
@@ -56,9 +57,9 @@ func (h *holds) release(wave uint64) {
 		return
 	}
 	delete(h.open, wave)
-	if h.ended != nil {
-		close(h.ended)
-		h.ended = nil
+	if h.completed != nil {
+		close(h.completed)
+		h.completed = nil
 	}
 }
 
@@ -70,7 +71,7 @@ func (h *holds) settle(ctx context.Context) error {
 		h.wave++
 		h.mu.Unlock()
 		for {
-			all, earlier, ended := h.left(last)
+			all, earlier, ended := h.pending(last)
 			if all == 0 {
 				return nil
 			}
@@ -87,8 +88,8 @@ func (h *holds) settle(ctx context.Context) error {
 	return nil
 }
 
-// left counts the waves with open holds, and those of them up to last. ended is closed when that changes.
-func (h *holds) left(last uint64) (all, earlier int, ended <-chan struct{}) {
+// pending returns the number of waves with open holds, in total and up to wave last. ended is closed when that changes.
+func (h *holds) pending(last uint64) (all, earlier int, ended <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for wave := range h.open {
@@ -96,8 +97,8 @@ func (h *holds) left(last uint64) (all, earlier int, ended <-chan struct{}) {
 			earlier++
 		}
 	}
-	if h.ended == nil {
-		h.ended = make(chan struct{})
+	if h.completed == nil {
+		h.completed = make(chan struct{})
 	}
-	return len(h.open), earlier, h.ended
+	return len(h.open), earlier, h.completed
 }

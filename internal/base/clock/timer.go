@@ -31,7 +31,7 @@ func (t *Timer) Stop() bool {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
 	was := t.entry.Queued()
-	t.c.take(t)
+	t.c.remove(t)
 	t.c.arm()
 	return was
 }
@@ -41,7 +41,7 @@ func (t *Timer) Reset(d time.Duration) bool {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
 	was := t.entry.Queued()
-	t.c.take(t)
+	t.c.remove(t)
 	t.c.seq++
 	t.at, t.entry.Order = t.c.Elapsed()+max(d, 0), t.c.seq
 	if t.rounds != nil {
@@ -65,8 +65,8 @@ func (t *Timer) deadline() time.Duration {
 	return t.at
 }
 
-// take removes a timer from its heap, if it is there. The caller holds mu.
-func (c *Clock) take(t *Timer) { t.in.Remove(&t.entry) }
+// remove removes a timer from its heap, if it is there. The caller holds mu.
+func (c *Clock) remove(t *Timer) { t.in.Remove(&t.entry) }
 
 // earliest returns the timer that fires next, or nil. The caller holds mu.
 func (c *Clock) earliest() *Timer {
@@ -97,21 +97,21 @@ func (c *Clock) arm() {
 	c.alarmAt = max(t.at, 1)
 	wait := t.at - c.Elapsed()
 	if c.alarm == nil {
-		c.alarm = time.AfterFunc(wait, c.ring)
+		c.alarm = time.AfterFunc(wait, c.fireDue)
 	} else {
 		c.alarm.Reset(wait)
 	}
 }
 
-// ring fires the timers that are due.
-func (c *Clock) ring() {
+// fireDue fires the timers that are due.
+func (c *Clock) fireDue() {
 	c.mu.Lock()
 	c.alarmAt = 0
 	var due []firing
 	if s := c.shift.Load(); s == nil || s.stopped.IsZero() {
 		now := c.Elapsed()
 		for t := c.earliest(); t != nil && t.at <= now; t = c.earliest() {
-			c.take(t)
+			c.remove(t)
 			due = append(due, firing{t, c.Hold()})
 		}
 	}
@@ -126,7 +126,7 @@ func (c *Clock) ring() {
 	}
 }
 
-// firing is a timer whose function is about to be called. An advance waits for its end.
+// firing is a timer whose function is about to be called. An advance waits for the function to return.
 type firing struct {
 	t    *Timer
 	hold Hold

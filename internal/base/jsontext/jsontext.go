@@ -1,5 +1,5 @@
-// Package jsontext makes JSON searchable by the characters that it stands for. Many encoders escape characters that
-// need no escape: Python all beyond ASCII, Go "<" and "&", PHP "/".
+// Package jsontext normalizes the escapes in JSON so that it can be searched as plain text. Many encoders escape
+// characters unnecessarily: Python escapes all non-ASCII characters, Go escapes "<" and "&", and PHP escapes "/".
 package jsontext
 
 import (
@@ -12,8 +12,8 @@ import (
 
 const escapeLength = len(`\u0000`)
 
-// Unescape replaces the escapes that JSON does not require by their characters, so valid JSON keeps its meaning. It
-// returns text itself if there is no backslash.
+// Unescape replaces unnecessary JSON escapes with the characters that they represent, so valid JSON keeps its meaning.
+// It returns text itself if there is no backslash.
 func Unescape(text []byte) []byte {
 	if bytes.IndexByte(text, '\\') < 0 {
 		return text
@@ -52,7 +52,7 @@ func codeUnit(text []byte) rune {
 	return rune(unit)
 }
 
-// Contains reports whether text contains part, however either of them escapes its characters.
+// Contains reports whether text contains part, regardless of how either is escaped.
 func Contains(text, part []byte) bool {
 	return bytes.Contains(text, part) || bytes.Contains(Unescape(text), Unescape(part))
 }

@@ -1,4 +1,4 @@
-// Package logger provides a logger for each part of the program. Their levels can be changed at run time (KIP-412).
+// Package logger provides a logger for each component. Their levels can be changed at run time (KIP-412).
 //
 // A logger without a level of its own uses the level of root, which always has one. Changed levels last until the
 // process ends. All loggers of a Set write to the same handler. That handler must accept every level that may ever be
@@ -17,7 +17,7 @@ import (
 // Root is the name of the logger whose level applies to all loggers without one of their own.
 const Root = "root"
 
-// Levels that slog doesn't define, at the same distance from their neighbours as slog's own levels.
+// Levels that slog doesn't define, at the same distance from their neighbors as slog's own levels.
 const (
 	LevelTrace = slog.LevelDebug - 4
 	LevelFatal = slog.LevelError + 4
@@ -89,7 +89,7 @@ func New(handler slog.Handler, level slog.Level, names ...string) *Set {
 func (s *Set) Logger(name string) *slog.Logger {
 	e, ok := s.loggers[name]
 	if !ok {
-		panic("logger: there is no logger " + name)
+		panic("logger: unknown logger " + name)
 	}
 	return slog.New(&handler{next: s.handler, level: &e.effective})
 }
@@ -113,7 +113,7 @@ func (s *Set) SetLevel(name string, level slog.Level) {
 	if e, ok := s.loggers[name]; ok {
 		e.own = true
 		e.effective.Set(level)
-		s.follow()
+		s.propagateRoot()
 	}
 }
 
@@ -123,12 +123,12 @@ func (s *Set) Unset(name string) {
 	defer s.mu.Unlock()
 	if e, ok := s.loggers[name]; ok && name != Root {
 		e.own = false
-		s.follow()
+		s.propagateRoot()
 	}
 }
 
-// follow gives root's level to all loggers without one of their own.
-func (s *Set) follow() {
+// propagateRoot applies root's level to all loggers without a level of their own.
+func (s *Set) propagateRoot() {
 	root := s.loggers[Root].effective.Level()
 	for _, e := range s.loggers {
 		if !e.own {

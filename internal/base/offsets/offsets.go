@@ -1,10 +1,11 @@
-// Package offsets has the rules for consumer lag and for resetting offsets. The commands, the console, the control API
-// and the metrics all use them, so they agree. It does no I/O: callers list the offsets and pass them in.
+// Package offsets implements the rules for consumer lag and for resetting offsets. The commands, the console, the
+// control API and the metrics all use them, so that their results are consistent. It does no I/O: callers list the
+// offsets and pass them in.
 package offsets
 
 import "math"
 
-// Range is the offsets that a partition has: from its log start offset up to, but not including, its end offset.
+// Range is a partition's offset range: from its log start offset up to, but not including, its end offset.
 type Range struct{ Start, End int64 }
 
 // Clamp returns the offset in [Start, End] that is closest to offset. A group without a committed offset has -1, which
@@ -15,7 +16,7 @@ func (r Range) Clamp(offset int64) int64 { return min(max(offset, r.Start), r.En
 // and a group without a committed offset (-1) lags by the whole range. The result is never negative.
 func (r Range) Lag(committed int64) int64 { return r.End - r.Clamp(committed) }
 
-// Shift returns the offset that is delta away from offset, limited to the range.
+// Shift returns the offset that is delta away from offset, clamped to the range.
 func (r Range) Shift(offset, delta int64) int64 {
 	if delta > 0 && offset > math.MaxInt64-delta {
 		return r.End

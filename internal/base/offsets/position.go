@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// Position is a position in any partition, as users write it. The zero value is the log start offset.
+// Position is a user-specified position in a partition. The zero value is the log start offset.
 type Position struct {
 	kind positionKind
 	// value is the offset, the negative distance from the end, or the timestamp in milliseconds.
@@ -59,14 +59,14 @@ func ParseRelativePosition(s string, now time.Time) (Position, error) {
 	return Position{}, fmt.Errorf("%w, or a duration before now such as 10m or 7d", err)
 }
 
-// atTime limits t to 1970 or later, because ListOffsets gives negative timestamps special meanings.
+// atTime clamps t to 1970 or later, because ListOffsets gives negative timestamps special meanings.
 func atTime(t time.Time) Position { return Position{atTimestamp, max(0, t.UnixMilli())} }
 
 // Timestamp reports whether the position is a time, and returns it in milliseconds. If it is, the caller must look up
 // the timestamp's offset for Resolve.
 func (p Position) Timestamp() (millis int64, ok bool) { return p.value, p.kind == atTimestamp }
 
-// Resolve returns the position's offset in a partition, limited to its range. timestampOffset is the first offset at or
+// Resolve returns the position's offset in a partition, clamped to its range. timestampOffset is the first offset at or
 // after Timestamp, or -1 if all records are older. Other positions ignore it.
 func (p Position) Resolve(r Range, timestampOffset int64) int64 {
 	switch {

@@ -29,7 +29,8 @@ const (
 	lines
 )
 
-// styleOf chooses by the kind of file. The log of a container is a pipe, and that of a systemd unit a socket.
+// styleOf chooses the style from the output's file type. A container's log is a pipe, and a systemd unit's log is a
+// socket.
 func styleOf(mode fs.FileMode, getenv func(string) string, pid int) style {
 	switch {
 	case mode&fs.ModeCharDevice != 0 && getenv("TERM") != "dumb":
@@ -43,11 +44,11 @@ func styleOf(mode fs.FileMode, getenv func(string) string, pid int) style {
 
 // Meter shows the progress of one operation. It is safe for concurrent use. A nil Meter shows nothing.
 type Meter struct {
-	out    io.Writer
-	style  style
-	label  string
-	amount func(int64) string
-	began  time.Time
+	out       io.Writer
+	style     style
+	label     string
+	amount    func(int64) string
+	startedAt time.Time
 
 	mu          sync.Mutex // guards the fields below, and out
 	done, total int64
@@ -73,7 +74,7 @@ func start(out io.Writer, s style, label string, amount func(int64) string) *Met
 	if s == silent {
 		return nil
 	}
-	m := &Meter{out: out, style: s, label: label, amount: amount, began: time.Now()}
+	m := &Meter{out: out, style: s, label: label, amount: amount, startedAt: time.Now()}
 	first := lineInterval
 	if s == bar {
 		first = barDelay
@@ -84,7 +85,7 @@ func start(out io.Writer, s style, label string, amount func(int64) string) *Met
 	return m
 }
 
-// Add counts work that is done.
+// Add adds n to the completed work.
 func (m *Meter) Add(n int64) { m.change(func() { m.done += n }) }
 
 // Expect sets the amount of remaining work, which may be an estimate.
@@ -102,20 +103,21 @@ func (m *Meter) Close() {
 	})
 }
 
-// Beside returns a writer for whole lines that may go to the same terminal: it removes the bar before each.
+// LineWriter returns a writer for complete lines that may go to the same terminal as the bar. It erases the bar before
+// each write.
 func (m *Meter) Beside(w io.Writer) io.Writer {
 	if m == nil {
 		return w
 	}
-	return beside{m, w}
+	return lineWriter{m, w}
 }
 
-type beside struct {
+type lineWriter struct {
 	m *Meter
 	w io.Writer
 }
 
-func (b beside) Write(p []byte) (n int, err error) {
+func (b lineWriter) Write(p []byte) (n int, err error) {
 	b.m.change(func() {
 		b.m.erase()
 		n, err = b.w.Write(p)
@@ -144,31 +146,31 @@ func (m *Meter) show() {
 	if m.closed {
 		return
 	}
-	share, text := m.state()
+	fraction, text := m.state()
 	if m.style == lines {
 		fmt.Fprintf(m.out, "%s: %s\n", m.label, text)
 		m.timer.Reset(lineInterval)
 		return
 	}
-	line := fmt.Sprintf("%s [%-*s] %s", m.label, barWidth, strings.Repeat("#", int(share*barWidth)), text)
+	line := fmt.Sprintf("%s [%-*s] %s", m.label, barWidth, strings.Repeat("#", int(fraction*barWidth)), text)
 	fmt.Fprintf(m.out, "\r%-*s", m.drawn, line)
 	m.drawn = len(line)
 	m.timer.Reset(barInterval)
 }
 
 // state returns the completed fraction, from 0 to 1, and its description.
-func (m *Meter) state() (share float64, text string) {
+func (m *Meter) state() (fraction float64, text string) {
 	if m.total <= 0 {
 		return 0, m.amount(m.done) + " so far"
 	}
 	total := max(m.total, m.done)
-	share = float64(m.done) / float64(total)
-	text = fmt.Sprintf("%d%%, %s of %s", int(share*100), m.amount(m.done), m.amount(total))
-	if share >= 0.01 && share < 1 {
-		left := time.Duration(float64(time.Since(m.began)) * (1 - share) / share)
+	fraction = float64(m.done) / float64(total)
+	text = fmt.Sprintf("%d%%, %s of %s", int(fraction*100), m.amount(m.done), m.amount(total))
+	if fraction >= 0.01 && fraction < 1 {
+		left := time.Duration(float64(time.Since(m.startedAt)) * (1 - fraction) / fraction)
 		text += fmt.Sprintf(", %s left", left.Round(time.Second))
 	}
-	return share, text
+	return fraction, text
 }
 
 // Count formats a count.

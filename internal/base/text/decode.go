@@ -12,27 +12,27 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// Decode returns the text of a file that was saved by an editor or shell of any system: UTF-8 or UTF-16, with or
-// without a byte-order mark. It leaves bytes that are neither unchanged; CheckUTF8 finds them.
+// Decode decodes a text file saved on any operating system: UTF-8 or UTF-16, with or without a byte-order mark. Bytes
+// that are valid in neither encoding are left unchanged; use CheckUTF8 to detect them.
 func Decode(content []byte) (string, error) {
 	if order, ok := utf16Order(content); ok {
 		decoded, err := unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(content)
 		if err != nil || bytes.ContainsRune(decoded, utf8.RuneError) {
-			return "", errNoText
+			return "", errNotText
 		}
 		content = decoded
 	}
 	if bytes.IndexByte(content, 0) >= 0 {
-		return "", errNoText
+		return "", errNotText
 	}
-	s := strings.TrimPrefix(string(content), mark)
-	return strings.ReplaceAll(s, "\n"+mark, "\n"), nil // each of several joined files has a mark
+	s := strings.TrimPrefix(string(content), bom)
+	return strings.ReplaceAll(s, "\n"+bom, "\n"), nil // concatenated files each have their own BOM
 }
 
-// mark is the byte-order mark in UTF-8.
-const mark = "\ufeff"
+// bom is the UTF-8 byte-order mark.
+const bom = "\ufeff"
 
-var errNoText = errors.New("not a text file. Save it as UTF-8")
+var errNotText = errors.New("not a text file. Save it as UTF-8")
 
 // utf16Order detects UTF-16 by its byte-order mark, or by the zero bytes that make up half of an ASCII text.
 func utf16Order(content []byte) (order unicode.Endianness, ok bool) {
@@ -51,8 +51,8 @@ func utf16Order(content []byte) (order unicode.Endianness, ok bool) {
 	return order, false
 }
 
-// CheckUTF8 returns an error that names the first line that isn't valid UTF-8. There is no way to know which characters
-// its bytes mean.
+// CheckUTF8 returns an error that names the first line that isn't valid UTF-8. The actual encoding cannot be determined
+// reliably.
 func CheckUTF8(s string) error {
 	number := 0
 	for line := range strings.Lines(s) {

@@ -13,7 +13,7 @@ import (
 // Printable makes text from an untrusted source safe to show in one line of a page or terminal. It escapes control
 // characters, which could be terminal commands, and invalid UTF-8, as Go does. Other text stays unchanged.
 func Printable(s string) string {
-	if strings.IndexFunc(s, beyondASCII) < 0 || utf8.ValidString(s) && strings.IndexFunc(s, hidden) < 0 {
+	if strings.IndexFunc(s, isNotPrintableASCII) < 0 || utf8.ValidString(s) && strings.IndexFunc(s, hidden) < 0 {
 		return s
 	}
 	var b strings.Builder
@@ -33,11 +33,11 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// beyondASCII reports whether a character is not a printable ASCII character.
-func beyondASCII(r rune) bool { return r < ' ' || r > '~' }
+// isNotPrintableASCII reports whether r is outside the printable ASCII range.
+func isNotPrintableASCII(r rune) bool { return r < ' ' || r > '~' }
 
-// hidden reports whether a character is invisible, or changes how others are displayed. Joiners are allowed, because
-// words and emoji contain them.
+// hidden reports whether a character is invisible, or changes how others are displayed. Zero-width joiners are allowed,
+// because words and emoji contain them.
 func hidden(r rune) bool {
 	const nonJoiner, joiner = '\u200c', '\u200d'
 	return !unicode.IsGraphic(r) && r != nonJoiner && r != joiner
@@ -46,13 +46,13 @@ func hidden(r rune) bool {
 // PrintableJSON replaces the characters that Printable escapes by JSON escapes. JSON encoders do that only for some
 // control characters.
 func PrintableJSON(document []byte) []byte {
-	strange := func(r rune) bool { return r != '\n' && hidden(r) } // between values, the only white space is line ends
-	if bytes.IndexFunc(document, strange) < 0 {
+	needsEscape := func(r rune) bool { return r != '\n' && hidden(r) } // newlines are the only white space between values
+	if bytes.IndexFunc(document, needsEscape) < 0 {
 		return document
 	}
 	var b []byte
 	for _, r := range string(document) {
-		if !strange(r) {
+		if !needsEscape(r) {
 			b = utf8.AppendRune(b, r)
 			continue
 		}

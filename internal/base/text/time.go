@@ -62,7 +62,8 @@ var timeLayouts = [...]string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-0
 	time.DateOnly}
 
 // ParseTime parses an RFC 3339 timestamp, in which a space may replace the T, and the zone, the seconds or the whole
-// time of day may be omitted. It ignores case. A timestamp without a zone is in loc, and a date is its midnight.
+// time of day may be omitted. It ignores case. A timestamp without a zone is in loc, and a date without a time means
+// midnight.
 func ParseTime(s string, loc *time.Location) (time.Time, error) {
 	normalized := strings.Replace(strings.Join(strings.Fields(strings.ToUpper(s)), " "), " ", "T", 1)
 	for _, layout := range timeLayouts {

@@ -9,19 +9,19 @@ type Entry[T any] struct {
 	At    int64
 	Order uint64
 	Value T
-	// place is its index in the heap plus 1, or 0 if it is in no heap.
-	place int
+	// position is the entry's index in the heap plus 1, or 0 if it is not in a heap.
+	position int
 }
 
 // Queued reports whether the entry is in a heap.
-func (e *Entry[T]) Queued() bool { return e.place > 0 }
+func (e *Entry[T]) Queued() bool { return e.position > 0 }
 
 // Before reports whether e is due before other.
 func (e *Entry[T]) Before(other *Entry[T]) bool {
 	return e.At < other.At || e.At == other.At && e.Order < other.Order
 }
 
-// Heap has entries, the earliest first and the others in no order. It is not safe for concurrent use.
+// Heap is a min-heap of entries, ordered by deadline. It is not safe for concurrent use.
 type Heap[T any] []*Entry[T]
 
 // First returns the entry that is due next; nil if there is none.
@@ -35,7 +35,7 @@ func (h Heap[T]) First() *Entry[T] {
 // Put adds an entry, or reorders it after its deadline has changed.
 func (h *Heap[T]) Put(e *Entry[T]) {
 	if e.Queued() {
-		heap.Fix((*ordered[T])(h), e.place-1)
+		heap.Fix((*ordered[T])(h), e.position-1)
 	} else {
 		heap.Push((*ordered[T])(h), e)
 	}
@@ -46,7 +46,7 @@ func (h *Heap[T]) Remove(e *Entry[T]) bool {
 	if !e.Queued() {
 		return false
 	}
-	heap.Remove((*ordered[T])(h), e.place-1)
+	heap.Remove((*ordered[T])(h), e.position-1)
 	return true
 }
 
@@ -58,19 +58,19 @@ func (h ordered[T]) Less(i, j int) bool { return h[i].Before(h[j]) }
 
 func (h ordered[T]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i+1, j+1
+	h[i].position, h[j].position = i+1, j+1
 }
 
 func (h *ordered[T]) Push(x any) {
 	e := x.(*Entry[T])
 	*h = append(*h, e)
-	e.place = len(*h)
+	e.position = len(*h)
 }
 
 func (h *ordered[T]) Pop() any {
 	last := len(*h) - 1
 	e := (*h)[last]
-	(*h)[last], e.place = nil, 0
+	(*h)[last], e.position = nil, 0
 	*h = (*h)[:last]
 	return e
 }

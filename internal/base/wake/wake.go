@@ -1,4 +1,4 @@
-// Package wake has two ways to notify goroutines of a change, and a cancellable sleep.
+// Package wake provides two ways to notify goroutines of a change, and a cancellable sleep.
 package wake
 
 import (
@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Broadcaster wakes all waiting goroutines when something changed. To miss no change, call Wait first, then look at the
-// state, then wait for the channel.
+// Broadcaster wakes all waiting goroutines when some state changes. To avoid missing a change, call Wait first, then
+// check the state, and then receive from the channel.
 type Broadcaster struct {
 	mu sync.Mutex
 	c  chan struct{}
@@ -32,7 +32,7 @@ func (b *Broadcaster) Broadcast() {
 	b.c = make(chan struct{})
 }
 
-// Signal puts a message into a channel of capacity 1, unless there is one already.
+// Signal sends to a channel of capacity 1 without blocking. It does nothing if the channel is already full.
 func Signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -15,8 +15,8 @@ type Logged struct {
 	Marker     *coord.Marker
 }
 
-// Driver runs a machine as the runtime does, but the test controls time, commits and failures. It collects events until
-// Take is called.
+// Driver runs a state machine as the runtime does, but the test controls time, commits and failures. It collects events
+// until Take is called.
 type Driver[M coord.Machine] struct {
 	Machine M
 	// NewMachine returns an empty machine. Restart needs it.
@@ -31,7 +31,7 @@ type Driver[M coord.Machine] struct {
 	events   []string
 }
 
-// Event records that something happened.
+// Event records an event for the scenario's output.
 func (d *Driver[M]) Event(format string, args ...any) {
 	d.events = append(d.events, fmt.Sprintf(format, args...))
 }
@@ -116,7 +116,7 @@ func (d *Driver[M]) Release() {
 	d.Complete(nil)
 }
 
-// Complete ends the held writes. They fail with err, or are committed if it is nil.
+// Complete completes the held writes: it commits them if err is nil, and otherwise fails them with err.
 func (d *Driver[M]) Complete(err error) {
 	held := d.held
 	d.held = nil
@@ -130,7 +130,7 @@ func (d *Driver[M]) Complete(err error) {
 // FailNext makes the next append fail.
 func (d *Driver[M]) FailNext(err error) { d.failNext = err }
 
-// Tick lets time pass. Timers fire at their own time, and their events record that time.
+// Tick advances the time. Each timer fires at its own deadline, which its events record.
 func (d *Driver[M]) Tick(millis int64) {
 	start := d.Now
 	for {
@@ -168,9 +168,13 @@ func (d *Driver[M]) Restart() {
 	d.Do(func(m M, out *coord.Output) { m.Loaded(out) })
 }
 
-// Control runs the commands that all coordinators' scenarios have, and panics at any other:
+// Control runs the scenario commands that all coordinators share, and panics on any other command:
 //
-//	tick MILLIS     hold (holds commits back)     release     restart (a new coordinator loads the log)     unload
+//	tick MILLIS  advance the time
+//	hold         keep writes uncommitted
+//	release      commit the held writes
+//	restart      load a new coordinator from the log
+//	unload       unload the coordinator
 func (d *Driver[M]) Control(c scenario.Command) {
 	switch c.Verb {
 	case "tick":
@@ -188,7 +192,7 @@ func (d *Driver[M]) Control(c scenario.Command) {
 	}
 }
 
-// Player returns the scenario.Driver that has run execute each command.
+// Player returns a scenario.Driver that passes each command to run.
 func (d *Driver[M]) Player(run func(command string)) scenario.Driver {
 	return func(command string) []string {
 		run(command)

@@ -87,14 +87,14 @@ func (l *Log) SetMaxBatchBytes(n int) {
 	l.maxBytes = n
 }
 
-// EndEpoch ends the log's leader epoch. Nothing can be appended afterwards.
+// EndEpoch simulates a leader change. Nothing can be appended afterwards.
 func (l *Log) EndEpoch(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leads, l.appendErr = err, err
 }
 
-// Leads is part of coord.Log.
+// Leads implements coord.Log.
 func (l *Log) Leads() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,7 +124,7 @@ func (l *Log) Waiters() int {
 	return len(l.waiters)
 }
 
-// Put appends a batch that was there before the coordinator started.
+// Put appends a batch as if it had been written before the coordinator started.
 func (l *Log) Put(b []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -151,7 +151,7 @@ func (l *Log) put(b []byte) {
 	l.next += int64(h.LastOffsetDelta) + 1
 }
 
-// take removes and returns the waiters whose records are committed. mu is held.
+// take removes and returns the waiters whose records are committed. The caller holds mu.
 func (l *Log) take() (woken []*waiter) {
 	held.Check(&l.mu)
 	kept := l.waiters[:0]
@@ -166,24 +166,24 @@ func (l *Log) take() (woken []*waiter) {
 	return woken
 }
 
-// LogStartOffset is part of coord.Log.
+// LogStartOffset implements coord.Log.
 func (l *Log) LogStartOffset() (int64, error) { return 0, nil }
 
-// LogEndOffset is part of coord.Log.
+// LogEndOffset implements coord.Log.
 func (l *Log) LogEndOffset() (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.next, nil
 }
 
-// HighWatermark is part of coord.Log.
+// HighWatermark implements coord.Log.
 func (l *Log) HighWatermark() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.highWatermark
 }
 
-// MaxBatchBytes is part of coord.Log.
+// MaxBatchBytes implements coord.Log.
 func (l *Log) MaxBatchBytes() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,7 +193,7 @@ func (l *Log) MaxBatchBytes() int {
 	return l.maxBytes
 }
 
-// Read is part of coord.Log.
+// Read implements coord.Log.
 func (l *Log) Read(offset int64, maxBytes int) ([]byte, error) {
 	l.mu.Lock()
 	gate := l.readGate
@@ -223,7 +223,7 @@ func (l *Log) Read(offset int64, maxBytes int) ([]byte, error) {
 	return out, nil
 }
 
-// Append is part of coord.Log. Like a real partition, it may call waiters for earlier commits.
+// Append implements coord.Log. Like a real partition, it may call waiters for earlier commits.
 func (l *Log) Append(b coord.Batch) (int64, error) {
 	l.mu.Lock()
 	if l.appendErr != nil {
@@ -251,7 +251,7 @@ func (l *Log) CommitOnAppend() {
 	l.held = false
 }
 
-// AwaitCommitted is part of coord.Log.
+// AwaitCommitted implements coord.Log.
 func (l *Log) AwaitCommitted(offset int64, done func(error)) (bool, func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

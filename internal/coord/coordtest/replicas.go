@@ -17,9 +17,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Replicas are the replicas of some topics on several brokers. They are real partitions with logs in memory, which
-// replicate from their leaders. The test decides who leads (Lead), and when each broker learns of that (Tell). So
-// brokers can have outdated metadata.
+// Replicas simulates the replicas of some topics on several brokers. They are real partitions with in-memory logs,
+// which replicate from their leaders. The test chooses the leaders (SetLeader) and when each broker learns of a change
+// (PublishMetadata), so brokers can have stale metadata.
 type Replicas struct {
 	t     testing.TB
 	topic map[string]*metadata.TopicInfo
@@ -37,7 +37,7 @@ type replicaNode struct {
 	id      int32
 	manager *dirs.Manager
 	parts   map[storage.TopicPartition]*replica.Partition
-	// known holds what this node currently knows about the partitions.
+	// known is this node's current view of the partitions.
 	known       map[storage.TopicPartition]*metadata.PartitionInfo
 	subscribers []func(d metadata.Delta)
 }
@@ -132,7 +132,7 @@ func (r *Replicas) Leader(node int32, tp storage.TopicPartition) (leader int32, 
 	return info.Leader, true
 }
 
-// Subscribe calls follow for each metadata change on a broker. The first call contains everything that the broker has.
+// Subscribe calls follow for each metadata change on a broker. The first call contains the broker's entire metadata.
 func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
 	n := r.nodes[node]
 	var d metadata.Delta
@@ -147,7 +147,8 @@ func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
 }
 
 // SetLeader makes a broker the leader of a partition, or none if node is -1. isr is the new ISR; without it, all
-// replicas are in sync. No broker knows about the change until Tell is called. Lead returns the new leader epoch.
+// replicas are in sync. No broker knows about the change until PublishMetadata is called. It returns the new leader
+// epoch.
 func (r *Replicas) SetLeader(topic string, partition, node int32, isr ...int32) int32 {
 	t := r.topic[topic]
 	old := t.Partitions[partition]
@@ -164,7 +165,7 @@ func (r *Replicas) SetLeader(topic string, partition, node int32, isr ...int32) 
 	return info.LeaderEpoch
 }
 
-// PublishMetadata lets brokers learn the latest decisions. Without arguments, all brokers do.
+// PublishMetadata sends the latest metadata to the given brokers, or to all brokers if there are no arguments.
 func (r *Replicas) PublishMetadata(nodes ...int32) {
 	if len(nodes) == 0 {
 		for _, n := range r.nodes {
@@ -195,10 +196,10 @@ func (r *Replicas) PublishMetadata(nodes ...int32) {
 	r.Wake(0, false)
 }
 
-// Isolate stops all replication to and from a broker, until Mend is called.
+// Isolate stops all replication to and from a broker until Reconnect is called.
 func (r *Replicas) Isolate(node int32) { r.setIsolated(node, true) }
 
-// Reconnect undoes Cut.
+// Reconnect undoes Isolate.
 func (r *Replicas) Reconnect(node int32) { r.setIsolated(node, false) }
 
 func (r *Replicas) setIsolated(node int32, isolated bool) {
@@ -219,12 +220,12 @@ func (r *Replicas) isIsolated(node int32) bool {
 	return r.isolated[node]
 }
 
-// Wake is part of replica.Watcher.
+// Wake implements replica.Watcher.
 func (r *Replicas) Wake(int64, bool) {
 	wake.Signal(r.work)
 }
 
-// replicate copies the records that followers lack, once.
+// replicate runs one round of replication from leaders to followers.
 func (r *Replicas) replicate() {
 	for _, node := range r.nodes {
 		for tp, p := range node.parts {

@@ -8,8 +8,8 @@
 //		c.Tags()
 //	}
 //
-// A record's key starts with its kind, its value with its version. Keys have fixed lengths, values are flexible:
-// compact lengths, and each struct ends with its tagged fields. Numbers are big endian.
+// A record's key starts with its kind, its value with its version. Keys use the non-flexible encoding. Values use the
+// flexible encoding, with compact lengths and tagged fields at the end of each struct. Numbers are big endian.
 //
 // The records of committed offsets, classic groups and transactions have several versions, and kmsg has generated types
 // for them. The Read functions in classic.go decode those.
@@ -28,7 +28,7 @@ var ErrMalformed = errors.New("malformed record")
 // Record lists its fields, in their encoded order.
 type Record interface{ Fields(c *Codec) }
 
-// FieldsFunc is a Record whose fields a function lists.
+// FieldsFunc adapts a function to the Record interface.
 type FieldsFunc func(c *Codec)
 
 // Fields calls f.
@@ -36,13 +36,13 @@ func (f FieldsFunc) Fields(c *Codec) { f(c) }
 
 // Codec reads or writes fields. After the first error it does nothing.
 type Codec struct {
-	b        []byte // what is written so far, or left to read
+	b        []byte // the bytes written so far, or the bytes left to read
 	reading  bool
 	flexible bool
 	err      error
 }
 
-// Key returns a record's key. It is nil if a string is too long for a key; a coordinator doesn't write such a record.
+// Key encodes a record key. It returns nil if a string is too long for a key, and the runtime rejects such a record.
 func Key(kind int16, key Record) []byte {
 	c := Codec{}
 	c.Int16(&kind)
@@ -56,7 +56,7 @@ func Key(kind int16, key Record) []byte {
 // KindOf returns the kind of record that a key belongs to.
 func KindOf(key []byte) (int16, error) {
 	if len(key) < 2 {
-		return 0, fmt.Errorf("%w: a key of %d bytes", ErrMalformed, len(key))
+		return 0, fmt.Errorf("%w: the key has only %d bytes", ErrMalformed, len(key))
 	}
 	return int16(binary.BigEndian.Uint16(key)), nil
 }
@@ -73,7 +73,7 @@ func ReadKey(b []byte, key Record) error {
 	return nil
 }
 
-// Value returns a record's value in version 0, the only one that flexible records need: new fields are tagged.
+// Value encodes a record value in version 0. Flexible records need no other version, because new fields are tagged.
 func Value(value Record) []byte {
 	c := Codec{flexible: true}
 	version := int16(0)
@@ -82,7 +82,7 @@ func Value(value Record) []byte {
 	return c.b
 }
 
-// ReadValue reads a value. It keeps nothing of b.
+// ReadValue decodes a record value. It does not retain b.
 func ReadValue(b []byte, value Record) error {
 	if err := checkVersion(b, 0); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (c *Codec) fixed(n int) []byte {
 	return b
 }
 
-// Int8 is a number of one byte.
+// Int8 reads or writes an INT8.
 func (c *Codec) Int8(v *int8) {
 	if b := c.fixed(1); b == nil {
 		return
@@ -121,7 +121,7 @@ func (c *Codec) Int8(v *int8) {
 	}
 }
 
-// Int16 is a number of two bytes.
+// Int16 reads or writes an INT16.
 func (c *Codec) Int16(v *int16) {
 	if b := c.fixed(2); b == nil {
 		return
@@ -132,14 +132,14 @@ func (c *Codec) Int16(v *int16) {
 	}
 }
 
-// Uint16 is a number of two bytes without a sign.
+// Uint16 reads or writes a UINT16.
 func (c *Codec) Uint16(v *uint16) {
 	n := int16(*v)
 	c.Int16(&n)
 	*v = uint16(n)
 }
 
-// Int32 is a number of four bytes.
+// Int32 reads or writes an INT32.
 func (c *Codec) Int32(v *int32) {
 	if b := c.fixed(4); b == nil {
 		return
@@ -150,7 +150,7 @@ func (c *Codec) Int32(v *int32) {
 	}
 }
 
-// Int64 is a number of eight bytes.
+// Int64 reads or writes an INT64.
 func (c *Codec) Int64(v *int64) {
 	if b := c.fixed(8); b == nil {
 		return
@@ -161,7 +161,7 @@ func (c *Codec) Int64(v *int64) {
 	}
 }
 
-// UUID is an ID of 16 bytes.
+// UUID reads or writes a 16-byte UUID.
 func (c *Codec) UUID(v *[16]byte) {
 	if b := c.fixed(16); b == nil {
 		return
@@ -172,7 +172,7 @@ func (c *Codec) UUID(v *[16]byte) {
 	}
 }
 
-// uvarint is a number of one to five bytes.
+// uvarint reads or writes an unsigned varint of one to five bytes.
 func (c *Codec) uvarint(v uint64) uint64 {
 	switch {
 	case c.err != nil:
@@ -190,8 +190,8 @@ func (c *Codec) uvarint(v uint64) uint64 {
 	return v
 }
 
-// length is the length of a string, of bytes or of an array; -1 stands for null. Every element has at least one byte,
-// so a length beyond what is left is rejected before anything is allocated.
+// length reads or writes the length of a string, byte array or array; -1 means null. Every element takes at least one
+// byte, so a length that exceeds the remaining input is rejected before anything is allocated.
 func (c *Codec) length(n int) int {
 	switch {
 	case c.flexible:
@@ -201,10 +201,10 @@ func (c *Codec) length(n int) int {
 		c.Int16(&short)
 		n = int(short)
 	default:
-		c.err = fmt.Errorf("%w: %d bytes in a key", ErrMalformed, n)
+		c.err = fmt.Errorf("%w: a key field of %d bytes is too long", ErrMalformed, n)
 	}
 	if c.reading && n > len(c.b) {
-		c.err = fmt.Errorf("%w: a length of %d, %d bytes are left", ErrMalformed, n, len(c.b))
+		c.err = fmt.Errorf("%w: length %d exceeds the remaining %d bytes", ErrMalformed, n, len(c.b))
 	}
 	if c.err != nil {
 		return -1
@@ -212,13 +212,13 @@ func (c *Codec) length(n int) int {
 	return n
 }
 
-// String is a string.
+// String reads or writes a string.
 func (c *Codec) String(v *string) {
 	n := c.length(len(*v))
 	switch {
 	case c.err != nil:
 	case n < 0:
-		c.err = fmt.Errorf("%w: a string is null", ErrMalformed)
+		c.err = fmt.Errorf("%w: non-nullable string is null", ErrMalformed)
 	case c.reading:
 		*v = string(c.fixed(n))
 	default:
@@ -226,7 +226,7 @@ func (c *Codec) String(v *string) {
 	}
 }
 
-// NullableString is a string or nil.
+// NullableString reads or writes a nullable string.
 func (c *Codec) NullableString(v **string) {
 	n := -1
 	if *v != nil {
@@ -246,13 +246,13 @@ func (c *Codec) NullableString(v **string) {
 	}
 }
 
-// Bytes is an opaque byte array.
+// Bytes reads or writes a byte array.
 func (c *Codec) Bytes(v *[]byte) {
 	n := c.length(len(*v))
 	switch {
 	case c.err != nil:
 	case n < 0:
-		c.err = fmt.Errorf("%w: a byte array is null", ErrMalformed)
+		c.err = fmt.Errorf("%w: non-nullable byte array is null", ErrMalformed)
 	case c.reading:
 		*v = append([]byte{}, c.fixed(n)...)
 	default:
@@ -260,12 +260,12 @@ func (c *Codec) Bytes(v *[]byte) {
 	}
 }
 
-// Array is a list. item reads or writes one element.
+// Array reads or writes an array, calling item for each element.
 func Array[T any](c *Codec, v *[]T, item func(c *Codec, v *T)) {
 	n := c.length(len(*v))
 	if n < 0 {
 		if c.err == nil {
-			c.err = fmt.Errorf("%w: an array is null", ErrMalformed)
+			c.err = fmt.Errorf("%w: non-nullable array is null", ErrMalformed)
 		}
 		return
 	}
@@ -280,7 +280,7 @@ func Array[T any](c *Codec, v *[]T, item func(c *Codec, v *T)) {
 	}
 }
 
-// NullableArray is a list, or nil.
+// NullableArray reads or writes a nullable array.
 func NullableArray[T any](c *Codec, v *[]T, item func(c *Codec, v *T)) {
 	if *v == nil && !c.reading {
 		c.length(-1)
@@ -294,7 +294,7 @@ func NullableArray[T any](c *Codec, v *[]T, item func(c *Codec, v *T)) {
 	Array(c, v, item)
 }
 
-// Nullable is a struct that may be missing: a byte marks its presence.
+// Nullable reads or writes a nullable struct, which is preceded by a presence byte.
 func Nullable[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 	there := int8(-1)
 	if *v != nil {
@@ -311,7 +311,7 @@ func Nullable[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 	fields(c, *v)
 }
 
-// NullableTag is Nullable for a field that is tagged. Such a field may be written though it is nil.
+// NullableTag is like Nullable, for a tagged field. Such a field may be present in the record even if it is null.
 func NullableTag[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 	there := uint64(0)
 	if *v != nil {
@@ -327,16 +327,16 @@ func NullableTag[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 	fields(c, *v)
 }
 
-// Tag is a field that only some records have.
+// Tag is a tagged field (KIP-482).
 type Tag struct {
 	Number uint32
-	// Present is set if the field differs from its default, so that it is written.
+	// Present is set if the field differs from its default and therefore has to be written.
 	Present bool
 	Field   func(c *Codec)
 }
 
-// Tags ends each struct of a value. Fields that this program doesn't know are skipped. Tags are written in the order of
-// their numbers, which is the order of the arguments.
+// Tags reads or writes the tagged fields at the end of a struct. Unknown tags are skipped. The arguments must be in
+// ascending tag order, which is the order in which they are written.
 func (c *Codec) Tags(tags ...Tag) {
 	if c.reading {
 		c.readTags(tags)
@@ -369,7 +369,7 @@ func (c *Codec) readTags(tags []Tag) {
 	for range c.uvarint(0) {
 		number, size := c.uvarint(0), c.uvarint(0)
 		if c.err == nil && size > uint64(len(c.b)) {
-			c.err = fmt.Errorf("%w: a field of %d bytes, %d are left", ErrMalformed, size, len(c.b))
+			c.err = fmt.Errorf("%w: tagged field size %d exceeds the remaining %d bytes", ErrMalformed, size, len(c.b))
 		}
 		if c.err != nil {
 			return

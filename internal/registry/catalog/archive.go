@@ -11,18 +11,19 @@ import (
 )
 
 const (
-	// archiveSubject starts the name of the subject under which an archived schema is served to those that reference
-	// it. Its own subject is gone, or has another schema under that version.
+	// archiveSubject is the prefix of the subjects under which archived schemas are served when other schemas reference
+	// them. The original subject may no longer exist, or may have a different schema under that version.
 	archiveSubject = "__archived_schema_"
-	// maxArchiveBytes bounds the text of the schemas in an Archive. Beyond it, further IDs are only reserved.
+	// maxArchiveBytes bounds the text of the schemas in an Archive. Beyond this limit, IDs are still reserved, but their
+	// schemas are not kept.
 	maxArchiveBytes = 64 << 20
 )
 
-// Archive holds the IDs of catalogs that a reset has discarded. Clients cache IDs, so a catalog with an Archive keeps
-// serving them, reuses them for the same schemas, and never assigns them to others. An Archive is immutable, and nil is
-// an empty one.
+// Archive holds the schema IDs of catalogs that a test reset has discarded. Clients cache IDs, so a catalog with an
+// Archive keeps serving them, reuses them for the same schemas, and never assigns them to others. An Archive is
+// immutable, and a nil Archive is empty.
 type Archive struct {
-	all       []*archived // the index is in the name of the archive subject
+	all       []*archived // the index is part of the archive subject's name
 	ids       map[contextID]*archived
 	highestID map[string]int32 // by context
 	bytes     int
@@ -45,7 +46,7 @@ type archived struct {
 // UseArchive makes a new catalog honor the IDs in a. It must be called before Apply.
 func (c *Catalog) UseArchive(a *Archive) { c.archive = a }
 
-// With returns an Archive that also has the IDs of c, which win where both have one.
+// With returns a new Archive that also contains the IDs of c. If both have an ID, c takes precedence.
 func (a *Archive) With(c *Catalog) *Archive {
 	next := &Archive{ids: map[contextID]*archived{}, highestID: map[string]int32{}}
 	if a != nil {
@@ -107,7 +108,7 @@ func (s *archived) parseWithReferences() (*schema.Schema, error) {
 	return schema.ParseStored(s.Type, s.Text, refs)
 }
 
-// forClients returns s with references that clients can follow, whatever has become of the subjects.
+// forClients returns s with references that clients can resolve even if the original subjects no longer exist.
 func (s *archived) forClients() Version {
 	v := s.Version
 	v.References = slices.Clone(v.References)
@@ -152,7 +153,7 @@ func (c *Catalog) archivedVersion(name string, number int32) (Version, bool) {
 	return v, true
 }
 
-// archivedID returns the ID that a content had before a reset, or 0. Its references must have kept their IDs, too.
+// archivedID returns the ID that the content had before a reset, or 0. The IDs of its references must be unchanged too.
 func (c *Catalog) archivedID(context string, content *Content) int32 {
 	wanted := content.digestWith(content.Text)
 	found := c.findArchived(func(in string, s *archived) bool {

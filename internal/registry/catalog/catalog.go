@@ -20,7 +20,7 @@ type Catalog struct {
 	referrers    map[key]map[*version]struct{}
 	byGUID       map[GUID][]*entry
 	keyEncodings keyEncodings
-	// defaultLevel applies where no level is set.
+	// defaultLevel is the compatibility level that applies if none is configured.
 	defaultLevel Level
 	// versions counts the versions of all subjects. storedBytes is the size of their records.
 	versions    int
@@ -40,16 +40,16 @@ type context struct {
 	purged map[int32]bool
 }
 
-// entry is an ID with its content.
+// entry is a schema ID with its content.
 type entry struct {
 	context *context
 	id      int32
 	guid    GUID
 	digest  digest
 	Content
-	// uses are the versions that have this ID, oldest first. The entry is removed with the last one.
+	// uses are the versions that have this ID, oldest first. The entry is removed when its last version is removed.
 	uses []*version
-	// canonical is set if this version of kbroker has printed the text.
+	// canonical is set if this kbroker version produced the text, so that it is known to be in canonical form.
 	canonical bool
 	// forms is nil until the text is first compared. It is guarded by parsedSchemas.mu.
 	forms *forms
@@ -57,7 +57,7 @@ type entry struct {
 
 type subject struct {
 	name     string
-	versions []*version // by number; at least one
+	versions []*version // sorted by version number; never empty
 }
 
 type version struct {
@@ -65,13 +65,14 @@ type version struct {
 	*entry
 	number  int32
 	deleted bool
-	size    int32 // of its record
+	size    int32 // size of its record
 	millis  int64
 	// unknownFields is the record's value without the schema text, if it has unknown fields; otherwise nil.
 	unknownFields []byte
 }
 
-// New returns an empty catalog. defaultLevel applies where no level is set; empty means Backward.
+// New returns an empty catalog. defaultLevel is the compatibility level that applies if none is configured; empty means
+// Backward.
 func New(defaultLevel Level) *Catalog {
 	return &Catalog{contexts: map[string]*context{}, subjects: map[string]*subject{},
 		settings: map[string]*storedSettings{}, modes: map[string]Mode{}, referrers: map[key]map[*version]struct{}{},
@@ -224,7 +225,7 @@ func (c *Catalog) remove(v *version) {
 			delete(c.referrers, target)
 		}
 	}
-	if len(c.referrers[v.key()]) > 0 { // only other writers do this; it changes the meaning of the referrers
+	if len(c.referrers[v.key()]) > 0 { // only external writers do this; it changes what the references resolve to
 		c.parsed.clearSchemas()
 	}
 	if e.uses = slices.DeleteFunc(e.uses, func(use *version) bool { return use == v }); len(e.uses) == 0 {
@@ -264,7 +265,7 @@ func (c *Catalog) applyDeleteSubject(name string, r Record) error {
 	return nil
 }
 
-// versionsIn returns the versions of a subject, or of all subjects of a context; "" is the default context.
+// versionsIn returns the versions of a subject, or of all subjects of a context; "" means the default context.
 func (c *Catalog) versionsIn(scope string) (found []*version) {
 	if _, name := Split(scope); name != "" {
 		return slices.Clone(c.subjects[scope].all())

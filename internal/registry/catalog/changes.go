@@ -10,7 +10,7 @@ const (
 	maxStoredBytes = 1 << 30
 )
 
-// Kind is what a Change does.
+// Kind is the type of a Change.
 type Kind string
 
 // The kinds of changes.
@@ -23,11 +23,11 @@ const (
 	SetMode        Kind = "setMode"
 	DeleteMode     Kind = "deleteMode"
 	DeleteContext  Kind = "deleteContext"
-	// Replay rewrites records that the topic had earlier, regardless of the mode.
+	// Replay writes records that the topic contained before a reset, regardless of the mode.
 	Replay Kind = "replay"
 )
 
-// Idempotent reports whether a change is idempotent, so that it can be retried after an uncertain result.
+// Idempotent reports whether a change can be safely retried when its outcome is unknown.
 func (k Kind) Idempotent() bool {
 	return k == Register || k == SetSettings || k == SetMode || k == Replay
 }
@@ -35,23 +35,24 @@ func (k Kind) Idempotent() bool {
 // Change is a client's request to change the registry. Brokers exchange it as JSON.
 type Change struct {
 	Kind Kind `json:"kind"`
-	// Subject is a name that Qualify returned. For settings and modes it may be a context's, or "" for the registry.
+	// Subject is a qualified name (see Qualify). For settings and modes, it may also be a context, or "" for the whole
+	// registry.
 	Subject string `json:"subject,omitempty"`
-	// Draft and Normalize are for Register.
+	// Draft and Normalize are used by Register.
 	Draft     Draft `json:"draft,omitzero"`
 	Normalize bool  `json:"normalize,omitempty"`
 	// MinID is the lowest ID that Register may assign to a new schema.
 	MinID int32 `json:"minId,omitempty"`
-	// Version is for DeleteVersion; Permanent also for DeleteSubject.
+	// Version is used by DeleteVersion. Permanent is used by DeleteVersion and DeleteSubject.
 	Version   int32 `json:"version,omitempty"`
 	Permanent bool  `json:"permanent,omitempty"`
-	// Settings are the fields of a request for SetSettings.
+	// Settings holds the request fields of SetSettings.
 	Settings map[string]json.RawMessage `json:"settings,omitempty"`
-	// Mode is for SetMode. Force lets SetMode start an import over existing subjects, and lets Register skip the
-	// compatibility check.
+	// Mode is used by SetMode. Force allows SetMode to enter IMPORT mode although subjects exist, and makes Register skip
+	// the compatibility check.
 	Mode  Mode `json:"mode,omitempty"`
 	Force bool `json:"force,omitempty"`
-	// Records are for Replay.
+	// Records is used by Replay.
 	Records []Record `json:"records,omitempty"`
 }
 
@@ -63,13 +64,14 @@ type Outcome struct {
 	Deleted []int32 `json:"deleted,omitempty"`
 	// Taken are the request's fields that were applied.
 	Taken map[string]json.RawMessage `json:"taken,omitempty"`
-	// Settings are those that were deleted.
+	// Settings holds the settings that were deleted.
 	Settings *Settings `json:"settings,omitempty"`
-	// Mode is the one that was set or deleted.
+	// Mode is the mode that was set or deleted.
 	Mode Mode `json:"mode,omitempty"`
 }
 
-// Decision holds the records that a Change needs, if any. The Outcome is valid once they are the topic's next records.
+// Decision holds the records that a Change needs, if any. The Outcome is valid once they have been appended directly
+// after the records that the catalog has applied.
 type Decision struct {
 	Records []Record
 	Outcome Outcome
@@ -104,7 +106,7 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 func (c *Catalog) checkCapacity() error {
 	if c.versions+len(c.settings)+len(c.modes) >= maxItems || c.storedBytes >= maxStoredBytes {
 		return Errorf(NotPermitted, "The registry has reached its limit of %d versions and settings or %d MiB of "+
-			"schemas. Delete some permanently", maxItems, maxStoredBytes>>20)
+			"schemas. Permanently delete unused subjects or versions", maxItems, maxStoredBytes>>20)
 	}
 	return nil
 }

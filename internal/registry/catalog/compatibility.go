@@ -10,8 +10,8 @@ import (
 // ByLevel is a version number that selects all versions that the subject's compatibility level checks.
 const ByLevel = 0
 
-// Incompatibilities returns the reasons why a schema cannot follow a version of a subject, if any. number may be Latest
-// or ByLevel.
+// Incompatibilities returns the reasons why a schema is incompatible with a version of a subject, if any. number may be
+// Latest or ByLevel.
 func (c *Catalog) Incompatibilities(name string, number int32, d Draft, normalize bool) ([]string, error) {
 	var earlier []*version
 	if number != ByLevel {
@@ -29,7 +29,7 @@ func (c *Catalog) Incompatibilities(name string, number int32, d Draft, normaliz
 		return nil, err
 	}
 	if n.strictErr != nil {
-		if v, _ := c.findExisting(n, Live); v == nil { // it is parsed, so there is no error
+		if v, _ := c.findExisting(n, Live); v == nil { // cannot fail: the candidate is already parsed
 			return nil, n.strictErr
 		}
 	}

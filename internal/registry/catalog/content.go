@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// Content is what an ID identifies.
+// Content is the schema that an ID identifies, with its references, metadata and rules.
 type Content struct {
 	Type       schema.Type `json:"schemaType,omitempty"`
 	References []Reference `json:"references,omitempty"`
@@ -25,7 +25,7 @@ type Content struct {
 	Text       string      `json:"schema,omitempty"`
 }
 
-// Reference maps a name in a schema's own language to a version of a subject.
+// Reference maps a name used in a schema, such as a Protobuf import, to a version of a subject.
 type Reference struct {
 	Name    string `json:"name"`
 	Subject string `json:"subject"`
@@ -62,7 +62,7 @@ type Version struct {
 	archived *archived
 }
 
-// GUID identifies a content across contexts and registries. It is formatted as a UUID.
+// GUID identifies a schema's Content across contexts and registries. It is formatted as a UUID.
 type GUID [16]byte
 
 func (g GUID) String() string {
@@ -127,7 +127,7 @@ func writePairs(hash io.Writer, pairs Properties) {
 	}
 }
 
-// digest represents a text or a content in comparisons. Unlike a GUID, it is collision-resistant.
+// digest is a hash of a schema's text or Content, used for comparisons. Unlike a GUID, it is collision-resistant.
 type digest [16]byte
 
 func digestOf(parts ...string) digest {
@@ -138,7 +138,7 @@ func digestOf(parts ...string) digest {
 	return digest(h.Sum(nil))
 }
 
-// digestWith returns the content's digest if it had this text.
+// digestWith returns the digest that the content would have with this text.
 func (c *Content) digestWith(text string) digest {
 	var rest []byte
 	if len(c.References) > 0 || c.Metadata != nil || c.RuleSet != nil {

@@ -72,7 +72,7 @@ func mergeMetadata(layers ...*Metadata) *Metadata {
 	return merged
 }
 
-// withoutVersion returns the metadata without a version's number.
+// withoutVersion returns the metadata without the confluent:version property.
 func (m *Metadata) withoutVersion() *Metadata {
 	if m.property(versionProperty) == "" {
 		return m
@@ -88,7 +88,7 @@ func sortedSet(names []string) []string {
 	return slices.Compact(set)
 }
 
-// RuleSet has the rules that clients run on records. The registry only stores them.
+// RuleSet holds the data contract rules that clients apply to records. The registry only stores them.
 type RuleSet struct {
 	Migration []Rule `json:"migrationRules,omitempty"`
 	Domain    []Rule `json:"domainRules,omitempty"`
@@ -118,7 +118,8 @@ func (s *RuleSet) all() []Rule {
 	return slices.Concat(s.Migration, s.Domain, s.Encoding)
 }
 
-// mergeRules merges rule sets: a later rule replaces an earlier one of its name. It returns nil if there are no rules.
+// mergeRules merges rule sets: a later rule replaces an earlier one with the same name. It returns nil if there are no
+// rules.
 func mergeRules(layers ...*RuleSet) *RuleSet {
 	var merged *RuleSet
 	for _, s := range layers {

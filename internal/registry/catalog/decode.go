@@ -14,7 +14,7 @@ import (
 
 var errNotObject = errors.New("not a JSON object")
 
-// decodeKey parses a key. ours reports whether it is known to have the bytes that kbroker would write.
+// decodeKey parses a key. ours is true if the key is known to be encoded exactly as kbroker would encode it.
 func decodeKey(b []byte) (k key, ours bool, err error) {
 	rest, begins := bytes.CutPrefix(b, []byte(`{"keytype":"SCHEMA","subject":"`))
 	rest, ends := bytes.CutSuffix(rest, []byte(`,"magic":1}`))
@@ -66,7 +66,7 @@ func decodeSchema(b []byte) (v schemaValue, unknownFields []byte, err error) {
 			err = nested(&v.RuleSet)
 		case "guid":
 			if json.Unmarshal(raw, &v.guid) != nil {
-				v.guid = GUID{} // it is computed
+				v.guid = GUID{} // it will be computed instead
 			}
 			fallthrough
 		default:

@@ -1,9 +1,9 @@
-// Package catalog is the core of the schema registry: subjects, versions, IDs, compatibility levels and modes. It has
-// no goroutine, clock or I/O.
+// Package catalog is the schema registry's state machine: subjects, versions, IDs, compatibility levels and modes. It
+// has no goroutine, clock or I/O.
 //
 //	Apply     applies the next record of the topic _schemas, from any writer
 //	Decide    returns the records that a Change needs and its result; it changes nothing
-//	others    serve queries
+//	(other methods serve queries)
 //
 // Apply must not run concurrently with any other method. All other methods may run concurrently.
 //
@@ -16,9 +16,9 @@
 //
 // # Records
 //
-// Keys and values are the JSON that Confluent's registry writes (records.go). Keys are compared by meaning. A record
-// that replaces or removes another reuses the bytes of its key, so that compaction pairs them, and preserves unknown
-// fields. Unreadable records and records of unknown types are skipped.
+// Keys and values are the JSON that Confluent's registry writes (records.go). Keys are compared after parsing, not byte
+// by byte. A record that replaces or removes another reuses the bytes of its key, so that log compaction matches them,
+// and preserves unknown fields. Unreadable records and records of unknown types are skipped.
 //
 // One record is specific to kbroker. When the version with a context's highest ID is permanently deleted, compaction
 // would remove every trace of that ID. A DELETE_SUBJECT record for the subject __highest_id, which deletes nothing,

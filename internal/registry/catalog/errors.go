@@ -8,7 +8,7 @@ import (
 // Code is an error_code of the registry's API. Its first three digits are the HTTP status.
 type Code int
 
-// The error codes that clients know.
+// The error codes of Confluent's Schema Registry API.
 const (
 	SubjectNotFound           Code = 40401
 	VersionNotFound           Code = 40402
@@ -20,7 +20,7 @@ const (
 	SubjectLevelNotConfigured Code = 40408
 	SubjectModeNotConfigured  Code = 40409
 	Forbidden                 Code = 40301
-	// Incompatible is 40901 in Confluent's latest releases, but some clients know only 409.
+	// Incompatible is 40901 in Confluent's latest releases, but some clients recognize only 409.
 	Incompatible     Code = 409
 	InvalidSchema    Code = 42201
 	InvalidVersion   Code = 42202

@@ -11,7 +11,7 @@ import (
 // Mode determines which changes are allowed.
 type Mode string
 
-// The modes.
+// The registry modes.
 const (
 	ReadWrite Mode = "READWRITE"
 	ReadOnly  Mode = "READONLY"
@@ -19,7 +19,7 @@ const (
 	ReadOnlyOverride Mode = "READONLY_OVERRIDE"
 	// Import takes IDs and versions from requests and skips compatibility checks.
 	Import Mode = "IMPORT"
-	// Forwarding means that another registry handles changes. Here it behaves like ReadOnly.
+	// Forwarding means that another registry handles changes. In kbroker it behaves like ReadOnly.
 	Forwarding Mode = "FORWARD"
 )
 
@@ -50,7 +50,7 @@ func (c *Catalog) applyMode(k key, r Record) error {
 	return nil
 }
 
-// EffectiveMode returns the mode that applies to a subject, a context, or with "" the whole registry.
+// EffectiveMode returns the mode that applies to a subject, a context, or the whole registry if name is "".
 func (c *Catalog) EffectiveMode(name string) Mode {
 	var nearest Mode
 	for _, scope := range scopes(name) {
@@ -62,7 +62,7 @@ func (c *Catalog) EffectiveMode(name string) Mode {
 	return cmp.Or(nearest, ReadWrite)
 }
 
-// OwnMode returns the mode that is set for a subject or a context. The registry itself always has one.
+// OwnMode returns the mode that is set for a subject or a context. The global mode is always set.
 func (c *Catalog) OwnMode(name string) (Mode, error) {
 	if name != "" && c.modes[name] == "" {
 		return "", Errorf(SubjectModeNotConfigured, "Subject '%s' does not have subject-level mode configured", name)

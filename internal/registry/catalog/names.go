@@ -11,7 +11,7 @@ const (
 	DefaultContext = "."
 	// AllContexts starts a subject prefix that is searched in every context.
 	AllContexts = ":*:"
-	// globalContext holds the level and mode that apply where nothing else is set.
+	// globalContext holds the compatibility level and mode that apply if no other scope sets them.
 	globalContext = ":.__GLOBAL:"
 	// highestIDSubject is the subject of the record that keeps a context's highest ID.
 	highestIDSubject = "__highest_id"
@@ -19,8 +19,8 @@ const (
 	maxSubjectBytes = 4096
 )
 
-// Split divides a name such as :.shop:orders-value into its context and the subject within it. The subject is empty
-// if the name stands for the whole context.
+// Split divides a name such as :.shop:orders-value into its context and the subject within it. The subject is empty if
+// the name refers to the whole context.
 func Split(name string) (context, subject string) {
 	if !strings.HasPrefix(name, ":.") {
 		return DefaultContext, name

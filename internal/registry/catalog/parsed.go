@@ -17,13 +17,13 @@ const (
 	scanBytes = 256 << 10
 )
 
-// forms are the digests of a stored text in canonical form. They are zero if it cannot be parsed.
+// forms holds the digests of a stored schema's canonical forms. They are zero if the schema cannot be parsed.
 type forms struct {
 	canonical digest
-	// identity decides equality within a subject.
+	// identity is the digest that determines equality within a subject.
 	identity digest
-	// normalized is set only for Protobuf that another registry or an older release has printed. Their normal form may
-	// differ from ours.
+	// normalized is set only for Protobuf schemas written by another registry or an older release, whose normalized form
+	// may differ from ours.
 	normalized digest
 }
 
@@ -33,7 +33,7 @@ type parsedSchemas struct {
 	// young and old are the most recently used schemas. When young is full, it becomes old.
 	young, old map[*entry]*schema.Schema
 	youngBytes int
-	// unscanned lists the entries that may be in a non-canonical form, oldest first; places indexes the list.
+	// unscanned lists the entries that may be in a non-canonical form, oldest first; unscannedIndex indexes the list.
 	unscanned      list.List
 	unscannedIndex map[*entry]*list.Element
 	// nonCanonical has the entries whose text is not canonical, keyed by the digest of their canonical form.
@@ -93,7 +93,7 @@ func (p *parsedSchemas) put(e *entry, s *schema.Schema) {
 // parser parses a schema and its references, each of them once.
 type parser struct {
 	catalog *Catalog
-	// seen has nil for the entries that are being parsed.
+	// seen holds the parsed entries. The value is nil while an entry is being parsed.
 	seen map[*entry]*schema.Schema
 }
 
@@ -166,7 +166,7 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.markScanned(e)
-	if e.forms == nil && (err == nil || len(e.References) == 0) { // its references may still arrive
+	if e.forms == nil && (err == nil || len(e.References) == 0) { // missing references may still be registered later
 		e.forms = f
 		if err == nil && f.canonical != e.digest {
 			p.nonCanonical[f.canonical] = append(p.nonCanonical[f.canonical], e)
@@ -175,11 +175,11 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	return f
 }
 
-// entryWith returns the entry of a context that has a content in canonical form, or nil.
+// entryWith returns the entry of a context whose canonical form equals content, or nil.
 //
-// A text that another registry stored may be in a different form, which only parsing reveals. Each call parses the
-// latest scanBytes of the unscanned texts. In a large registry that was just loaded, such a schema may therefore get a
-// second ID under another subject, which is harmless.
+// A schema that another registry stored may not be in canonical form, which only parsing reveals. Each call parses up
+// to scanBytes of the most recent unscanned schemas. In a large registry that was just loaded, such a schema may
+// therefore get a second ID under another subject, which is harmless.
 func (c *Catalog) entryWith(context string, content *Content) *entry {
 	x, wanted, p := c.contexts[context], content.digestWith(content.Text), &c.parsed
 	if x == nil {

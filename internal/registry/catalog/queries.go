@@ -15,7 +15,7 @@ const Latest = -1
 // Filter selects versions by whether they are soft-deleted.
 type Filter int8
 
-// The filters.
+// The version filters.
 const (
 	Live Filter = iota
 	All
@@ -157,7 +157,7 @@ func (c *Catalog) entry(context string, id int32) *entry {
 	return nil
 }
 
-// versionWithID returns a version that has an ID, preferably of the subject in the hint. The hint also selects the ID's
+// versionWithID returns a version that has an ID, preferring the subject given in hint. hint also selects the ID's
 // context; an unqualified subject is searched in all contexts.
 func (c *Catalog) versionWithID(id int32, hint string) (*version, error) {
 	context, bare := Split(hint)

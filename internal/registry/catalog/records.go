@@ -11,9 +11,9 @@ import (
 type Record struct {
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
-	// Millis is its timestamp; 0 in records that are not written yet.
+	// Millis is the record's timestamp, or 0 if it has not been written yet.
 	Millis int64 `json:"-"`
-	// Offset is its offset in the topic; 0 in records that are still to be written.
+	// Offset is the record's offset, or 0 if it has not been written yet.
 	Offset int64 `json:"-"`
 	// OurForm means that the schema is in kbroker's canonical form, so it can be compared without parsing.
 	OurForm bool `json:"ourForm,omitempty"`
@@ -31,7 +31,7 @@ const (
 	contextKey       keyType = "CONTEXT"
 )
 
-// tenant is the only tenant.
+// tenant is the tenant name in CONTEXT records. kbroker has a single tenant.
 const tenant = "default"
 
 // key is a parsed record key. Its fields are in serialization order.
@@ -79,7 +79,7 @@ type deleteSubjectValue struct {
 // fields are the unparsed fields of a JSON object.
 type fields map[string]json.RawMessage
 
-// with returns a copy of the fields in which one is set.
+// with returns a copy of the fields with name set to value.
 func (f fields) with(name string, value any) fields {
 	changed := fields{}
 	maps.Copy(changed, f)
@@ -87,11 +87,11 @@ func (f fields) with(name string, value any) fields {
 	return changed
 }
 
-// keyEncodings remembers the keys that other writers serialized differently, for as long as they have a value. The
-// latest spelling comes last.
+// keyEncodings remembers the bytes of keys that other writers serialized differently than kbroker would, for as long as
+// the keys have a value. The latest encoding comes last.
 type keyEncodings map[key][]string
 
-// maxKeyEncodings is how many spellings of one key are remembered. Redpanda uses a new one for each write.
+// maxKeyEncodings is the number of encodings remembered per key. Redpanda uses a new one for each write.
 const maxKeyEncodings = 256
 
 // observe is called before each record is applied. had reports whether the key currently has a value.
@@ -114,14 +114,14 @@ func (s keyEncodings) observe(k key, r Record, had bool) {
 // put returns the record that gives a key a value.
 func (s keyEncodings) put(k key, value any) Record {
 	for _, encoding := range slices.Backward(s[k]) {
-		if _, pinned := sequenceOf([]byte(encoding)); !pinned { // a pinned key would not count at a new offset
+		if _, pinned := sequenceOf([]byte(encoding)); !pinned { // a key with a seq field is invalid at any other offset
 			return Record{Key: []byte(encoding), Value: compact(value)}
 		}
 	}
 	return Record{Key: k.bytes(), Value: compact(value)}
 }
 
-// remove returns the tombstones that remove a key in all of its spellings.
+// remove returns the tombstones that remove a key in all of its encodings.
 func (s keyEncodings) remove(k key) (tombstones []Record) {
 	for _, encoding := range s[k] {
 		tombstones = append(tombstones, Record{Key: []byte(encoding)})

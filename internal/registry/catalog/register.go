@@ -23,7 +23,8 @@ type candidate struct {
 	// parsed is nil until parse has put Text into canonical form. identity is as in forms.
 	parsed   *schema.Schema
 	identity digest
-	// strictErr is set if only the lenient rules for stored schemas accept it. It is the error for registering it.
+	// strictErr is set if the schema passes only the lenient validation for stored schemas. It is the error to return if
+	// the schema is registered.
 	strictErr error
 }
 
@@ -36,7 +37,7 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 		return nil, err
 	}
 	if latest := c.subjects[name].latest(Live); d.Text == "" && latest != nil && (n.ownMetadata || n.ownRules) {
-		n.Type, n.Text, n.References = latest.Type, latest.Text, latest.References // only the contract changes
+		n.Type, n.Text, n.References = latest.Type, latest.Text, latest.References // only the metadata and rules change
 	}
 	switch n.normalizeEmptyFields(); {
 	case n.Type != schema.Avro && n.Type != schema.Protobuf && n.Type != schema.JSON:
@@ -94,8 +95,8 @@ func (c *Catalog) parse(n *candidate, usable Filter) error {
 	return nil
 }
 
-// parseText falls back to the rules for stored schemas: what a registry accepted years ago must still be found and
-// imported.
+// parseText parses the schema, and falls back to the lenient rules for stored schemas. A schema that an older registry
+// accepted must remain available for lookups and imports.
 func (n *candidate) parseText(refs []schema.Reference) (err error) {
 	n.parsed, err = schema.Parse(n.Type, n.Text, refs)
 	if err == nil || errors.Is(err, schema.ErrTooLarge) {
@@ -153,8 +154,8 @@ func (c *Catalog) findMatching(n *candidate, among Filter, sameSchema func(*vers
 	return nil
 }
 
-// inherit gives a candidate the metadata and rules of the latest version unless it has its own, and those of the
-// settings.
+// inherit copies the latest version's metadata and rules to a candidate that has none of its own, and merges in the
+// defaults and overrides from the settings.
 func (c *Catalog) inherit(n *candidate) {
 	if latest := c.subjects[n.subject].latest(Live); latest != nil {
 		if !n.ownMetadata {
@@ -221,7 +222,7 @@ func (c *Catalog) nextNumber(name string) (int32, error) {
 	return latest.number + 1, nil
 }
 
-// nextVersion decides a registration outside an import. sent is the text in the request.
+// nextVersion computes the Decision for a registration outside IMPORT mode. sent is the schema text in the request.
 func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision, error) {
 	number, err := c.nextNumber(n.subject)
 	if err != nil {
@@ -251,7 +252,7 @@ func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision,
 	return d, nil
 }
 
-// entryFor returns the entry that already has the candidate's content, or a new one with the ID that it is to get.
+// entryFor returns the entry that already has the candidate's content, or a new one with the next available ID.
 func (c *Catalog) entryFor(n *candidate, sent string, minID int32) (*entry, error) {
 	context := contextOf(n.subject)
 	if e := c.entryWith(context, &n.Content); e != nil {
@@ -274,7 +275,7 @@ func (c *Catalog) entryFor(n *candidate, sent string, minID int32) (*entry, erro
 	return e, nil
 }
 
-// decideImport decides a registration that specifies its ID, and optionally its version.
+// decideImport computes the Decision for a registration that specifies its ID, and optionally its version.
 func (c *Catalog) decideImport(n *candidate) (d Decision, err error) {
 	number := int32(n.Version)
 	if number <= 0 {

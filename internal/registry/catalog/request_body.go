@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// ParseRequestBody recognizes a file that holds a request or response of the registry's API, {"schema": "..."}, in
-// place of a schema. Taken as a JSON Schema, such a file would allow anything. The Type is empty if the body has none.
+// ParseRequestBody recognizes a file that holds a request or response of the registry's API, {"schema": "..."}, instead
+// of a schema. Parsed as a JSON Schema, such a file would allow anything. The Type is empty if the body has none.
 func ParseRequestBody(text string) (c Content, ok bool) {
 	var body fields
 	if json.Unmarshal([]byte(text), &body) != nil || body["schema"] == nil {

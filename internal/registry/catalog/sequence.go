@@ -6,11 +6,11 @@ import (
 	"fmt"
 )
 
-// Redpanda's brokers all write to the topic. Each puts the offset that it expects into the field "seq" of the key. A
-// record that ends up at another offset has lost a race and does not count. Tombstones are exempt, because they repeat
-// the key of an earlier record.
+// In Redpanda, every broker writes to the topic, and puts the offset that it expects into the key's "seq" field. A
+// record that ends up at a different offset has lost a write race and is ignored. Tombstones are exempt, because they
+// repeat the key of an earlier record.
 
-// sequenceOf returns the offset that a key claims, if it claims one.
+// sequenceOf returns the "seq" field of a key, if it has one.
 func sequenceOf(key []byte) (offset int64, ok bool) {
 	var k struct {
 		Seq *int64 `json:"seq"`
@@ -29,7 +29,8 @@ func (r Record) checkSequence() error {
 	return nil
 }
 
-// Relocatable returns a record that means the same at any offset. ok is false if r does not count where it is.
+// Relocatable returns an equivalent record that is valid at any offset. ok is false if r is invalid at its current
+// offset.
 func (r Record) Relocatable() (_ Record, ok bool) {
 	if r.checkSequence() != nil {
 		return r, false

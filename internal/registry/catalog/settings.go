@@ -9,10 +9,12 @@ import (
 	"strings"
 )
 
-// Level selects the versions that a new one must be compatible with, and the direction.
+// Level is a compatibility level. It determines which versions a new version is checked against, and in which
+// direction.
 type Level string
 
-// The levels. Backward: the new schema reads old data. Forward: old schemas read new data.
+// The compatibility levels. Backward means that the new schema can read old data, and Forward that old schemas can read
+// new data.
 const (
 	None               Level = "NONE"
 	Backward           Level = "BACKWARD"
@@ -60,7 +62,7 @@ func settable() []string {
 
 type storedSettings struct {
 	Settings
-	fields fields // all fields of the record
+	fields fields // all fields of the record, including unknown ones
 }
 
 func (c *Catalog) applySettings(k key, r Record) error {
@@ -88,8 +90,8 @@ func scopes(name string) [4]string {
 	return [4]string{name, join(contextOf(name), ""), "", globalContext}
 }
 
-// EffectiveSettings returns the settings that apply to a subject, a context, or with "" the whole registry. Each comes
-// from the narrowest scope that sets it.
+// EffectiveSettings returns the settings that apply to a subject, a context, or the whole registry if name is "". Each
+// setting comes from the narrowest scope that sets it.
 func (c *Catalog) EffectiveSettings(name string) Settings {
 	var e Settings
 	if own := c.settings[name]; own != nil {
@@ -114,8 +116,8 @@ func (c *Catalog) EffectiveSettings(name string) Settings {
 	return e
 }
 
-// OwnSettings returns what is set for a subject or a context, with the effective level. The registry itself always has
-// settings.
+// OwnSettings returns the settings configured for a subject or a context, with the effective compatibility level. The
+// global settings always exist.
 func (c *Catalog) OwnSettings(name string) (Settings, error) {
 	own, effective := c.settings[name], c.EffectiveSettings(name)
 	switch {
@@ -137,7 +139,7 @@ func (c *Catalog) Unalias(name string) string {
 	return name
 }
 
-// setSettings changes the settings in a request. null unsets one.
+// setSettings applies the settings in a request. A null value unsets a setting.
 func (c *Catalog) setSettings(name string, request fields) (Decision, error) {
 	if err := cmp.Or(checkScope(name), c.checkWritable(name), c.checkCapacity()); err != nil {
 		return Decision{}, err

@@ -1,6 +1,6 @@
-// Package client adapts franz-go's schema registry client, package sr, for kbroker's commands. It adds what sr leaves
-// to its callers: URLs as people write them, limits on the size and time of responses, failover after server errors,
-// messages for users, and the resolution of references that makes it a serde.Source.
+// Package client adapts franz-go's schema registry client, package sr, for kbroker's commands. It adds lenient URL
+// parsing, response size limits and timeouts, failover after server errors, user-facing error messages, and the
+// reference resolution that serde.Source requires.
 package client
 
 import (
@@ -22,17 +22,17 @@ const (
 	defaultTimeout = 15 * time.Second
 	// maxResponseBytes is enough for the largest schema, or for a million subjects.
 	maxResponseBytes = 64 << 20
-	// maxMessageBytes is how much of a registry's error message is passed on.
+	// maxMessageBytes is the length at which a registry's error message is truncated.
 	maxMessageBytes = 16 << 10
 	maxRedirects    = 5
 )
 
-// Options complement the URL. The zero value is valid.
+// Options holds the connection settings that are not part of the URL. The zero value is valid.
 type Options struct {
-	// User and Password are for basic authentication, unless the URL has its own. Token is a bearer token, which is
-	// used if there is no user.
+	// User and Password are for basic authentication, unless the URL contains credentials. Token is a bearer token, which
+	// is used if there is no user.
 	User, Password, Token string
-	// TLS is for https; nil trusts the system's CAs.
+	// TLS configures https connections. If it is nil, the system's CAs are trusted.
 	TLS *tls.Config
 	// Timeout limits each request.
 	Timeout time.Duration
@@ -59,7 +59,7 @@ func New(urls string, options Options) (*Client, error) {
 		} else if !strings.Contains(one, "://") {
 			one = "http://" + one
 		}
-		u, err := url.Parse(one) // its error would repeat the password
+		u, err := url.Parse(one) // don't return this error: it contains the password
 		if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" ||
 			strings.Contains(one, "#") || strings.Contains(u.Path, "@") {
 			return nil, errors.New("invalid registry URL: it must be http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH], " +
@@ -111,15 +111,16 @@ func (c *Client) URL() string { return strings.Join(c.urls, ",") }
 // Close closes idle connections.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
-// Error is a registry's error response. It is serde.ErrNotFound if the subject, version or schema doesn't exist.
+// Error is a registry's error response. It matches serde.ErrNotFound if the subject, version or schema doesn't exist.
 type Error struct {
-	// Status is HTTP's; Code is the registry's error_code, or 0 if the response was not a registry's.
+	// Status is the HTTP status. Code is the registry's error_code, or 0 if the response did not come from a schema
+	// registry.
 	Status, Code int
 	// Message has no control characters.
 	Message string
 }
 
-// The registry's codes that callers distinguish.
+// The registry error codes that callers check for.
 const (
 	CodeSubjectNotFound = 40401
 	CodeSchemaNotFound  = 40403

@@ -149,7 +149,7 @@ func TestClient_ReportsWhatIsWrongWithAResponse(t *testing.T) {
 		status               int
 		location, body, part string
 	}{
-		{200, "", "<html>", "does not respond like a schema registry"},
+		{200, "", "<html>", "not from a schema registry"},
 		{404, "", "no such page", "a schema registry is at this port and path"},
 		{401, "", "", "requires credentials"},
 		{502, "", "<html>", "returned 502 Bad Gateway"},

@@ -47,7 +47,7 @@ func (c *Client) Newest(ctx context.Context, subject string) (serde.Registered, 
 
 // resolve fetches a registered schema's references, and parses it.
 func (c *Client) resolve(ctx context.Context, v Version) (serde.Registered, error) {
-	r := resolution{client: c, parsed: map[place]*schema.Schema{}}
+	r := resolution{client: c, parsed: map[subjectVersion]*schema.Schema{}}
 	s, err := r.parse(ctx, v.Subject, v.Definition, schema.ParseStored)
 	if err != nil {
 		return serde.Registered{}, err
@@ -57,7 +57,7 @@ func (c *Client) resolve(ctx context.Context, v Version) (serde.Registered, erro
 
 // Parse fetches the references of a schema for this subject, and parses it with all checks. It registers nothing.
 func (c *Client) Parse(ctx context.Context, subject string, d Definition) (*schema.Schema, error) {
-	r := resolution{client: c, parsed: map[place]*schema.Schema{}}
+	r := resolution{client: c, parsed: map[subjectVersion]*schema.Schema{}}
 	return r.parse(ctx, subject, d, schema.Parse)
 }
 
@@ -69,7 +69,7 @@ func contextOf(subject string) string {
 	return ""
 }
 
-type place struct {
+type subjectVersion struct {
 	subject string
 	version int
 }
@@ -77,8 +77,8 @@ type place struct {
 // resolution follows the references of one schema, and fetches each once.
 type resolution struct {
 	client *Client
-	// parsed has nil for a schema whose own references are still being followed.
-	parsed map[place]*schema.Schema
+	// parsed caches the parsed schemas. The value is nil while a schema's own references are being resolved.
+	parsed map[subjectVersion]*schema.Schema
 	bytes  int
 }
 
@@ -87,7 +87,7 @@ type parseFunc func(schema.Type, string, []schema.Reference) (*schema.Schema, er
 func (r *resolution) parse(ctx context.Context, subject string, d Definition, parse parseFunc) (*schema.Schema, error) {
 	refs := make([]schema.Reference, len(d.References))
 	for i, ref := range d.References {
-		at := place{ref.Subject, ref.Version}
+		at := subjectVersion{ref.Subject, ref.Version}
 		if contextOf(at.subject) == "" {
 			at.subject = contextOf(subject) + at.subject
 		}
@@ -99,12 +99,12 @@ func (r *resolution) parse(ctx context.Context, subject string, d Definition, pa
 	}
 	s, err := parse(d.Type, d.Text, refs)
 	if err != nil {
-		return nil, fmt.Errorf("the schema of the subject %.200q is invalid: %w", subject, err)
+		return nil, fmt.Errorf("the schema of subject %.200q is invalid: %w", subject, err)
 	}
 	return s, nil
 }
 
-func (r *resolution) fetch(ctx context.Context, at place) (*schema.Schema, error) {
+func (r *resolution) fetch(ctx context.Context, at subjectVersion) (*schema.Schema, error) {
 	if s, met := r.parsed[at]; met {
 		if s == nil {
 			return nil, fmt.Errorf("the references of version %d of %.200q form a cycle", at.version, at.subject)
@@ -118,7 +118,7 @@ func (r *resolution) fetch(ctx context.Context, at place) (*schema.Schema, error
 	r.parsed[at] = nil
 	v, err := r.client.Version(sr.WithParams(ctx, sr.ShowDeleted), at.subject, at.version)
 	if err != nil {
-		return nil, fmt.Errorf("its reference to version %d of %.200q: %w", at.version, at.subject, err)
+		return nil, fmt.Errorf("resolving the reference to version %d of %.200q: %w", at.version, at.subject, err)
 	}
 	r.bytes += len(v.Text)
 	for _, ref := range v.References {

@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// Latest stands for a subject's latest version.
+// Latest selects a subject's latest version.
 const Latest = -1
 
 // Reference names a schema that another one uses.
@@ -23,7 +23,7 @@ type Reference = sr.SchemaReference
 
 // Definition is a schema as it is sent to a registry.
 type Definition struct {
-	// Type is never empty in what a Client returns. In what it is given, empty means Avro.
+	// Type is always set in results. In requests, empty means Avro.
 	Type       schema.Type        `json:"schemaType,omitempty"`
 	Text       string             `json:"schema"`
 	References []Reference        `json:"references,omitempty"`
@@ -74,13 +74,13 @@ func (c *Client) Version(ctx context.Context, subject string, version int) (Vers
 
 // ByID returns the schema with an ID. subject, which may be empty, selects the context.
 func (c *Client) ByID(ctx context.Context, id int, subject string) (Version, error) {
-	// sr.Client.SchemaByID drops the subject, whose context the references need.
+	// sr.Client.SchemaByID drops the subject, whose context is needed to resolve references.
 	get := func(ctx context.Context, cl *sr.Client) (s sr.SubjectSchema, err error) {
 		err = cl.Do(ctx, http.MethodGet, "/schemas/ids/"+strconv.Itoa(id), nil, &s)
 		return s, err
 	}
 	v, err := c.callForVersion(sr.WithParams(ctx, sr.Subject(subject)), get)
-	// Some registries find an ID only under a subject that has it, and a topic's records may use any.
+	// Some registries find an ID only under a subject that it is registered in, but a topic's records may use any ID.
 	if subject != "" && errors.Is(err, serde.ErrNotFound) && contextOf(subject) == "" {
 		v, err = c.callForVersion(ctx, get)
 	}
@@ -108,14 +108,14 @@ func hasStatus(err error, status int) bool {
 	return ok && rejected.Status == status
 }
 
-// Lookup returns the version of a subject that has this schema, or an error that is serde.ErrNotFound.
+// Lookup returns the version of a subject that has this schema, or an error that matches serde.ErrNotFound.
 func (c *Client) Lookup(ctx context.Context, subject string, d Definition) (Version, error) {
 	return c.callForVersion(ctx, func(ctx context.Context, cl *sr.Client) (sr.SubjectSchema, error) {
 		return cl.LookupSchema(ctx, subject, d.request())
 	})
 }
 
-// RegisterNormalized is Register for the schema's normalized form.
+// RegisterNormalized is like Register, but normalizes the schema.
 func (c *Client) RegisterNormalized(ctx context.Context, subject string, d Definition) (Version, error) {
 	return c.Register(sr.WithParams(ctx, sr.Normalize), subject, d)
 }

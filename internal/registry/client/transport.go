@@ -31,7 +31,8 @@ type redirectError struct{ location string }
 
 func (e *redirectError) Error() string { return "redirect to " + e.location }
 
-// checkRedirect keeps credentials and schemas with the registry that the user named.
+// checkRedirect rejects redirects that would send credentials or schemas to a registry other than the one that the user
+// specified.
 func checkRedirect(next *http.Request, before []*http.Request) error {
 	first := before[0]
 	if len(before) > maxRedirects || next.URL.Host != first.URL.Host || next.URL.Scheme != first.URL.Scheme ||
@@ -41,8 +42,8 @@ func checkRedirect(next *http.Request, before []*http.Request) error {
 	return nil
 }
 
-// call runs request against one URL after the other until one responds without a server error. All requests of this
-// package can be repeated.
+// call tries request against each URL in turn until one responds without a server error. All requests of this package
+// are idempotent.
 func call[T any](ctx context.Context, c *Client, request func(context.Context, *sr.Client) (T, error)) (T, error) {
 	var result T
 	var failures []error
@@ -53,7 +54,7 @@ func call[T any](ctx context.Context, c *Client, request func(context.Context, *
 		if err != nil && attempt.Err() != nil && ctx.Err() == nil {
 			err = fmt.Errorf("the registry at %s did not respond within %v: %w", c.urls[i], c.options.Timeout, attempt.Err())
 		} else {
-			err = explain(c.urls[i], err)
+			err = userError(c.urls[i], err)
 		}
 		cancel()
 		rejected, ok := errors.AsType[*Error](err)
@@ -65,8 +66,8 @@ func call[T any](ctx context.Context, c *Client, request func(context.Context, *
 	return result, errors.Join(failures...)
 }
 
-// explain turns an error of package sr into one that tells a user what to do.
-func explain(base string, err error) error {
+// userError converts an error of package sr to an actionable message for the user.
+func userError(base string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -85,7 +86,7 @@ func explain(base string, err error) error {
 	}
 	if cause := errors.Unwrap(err); cause != nil && !errors.Is(err, io.ErrUnexpectedEOF) &&
 		!errors.Is(err, context.Canceled) {
-		return fmt.Errorf("%s does not respond like a schema registry: %w", base, cause)
+		return fmt.Errorf("%s returned a response that is not from a schema registry: %w", base, cause)
 	}
 	return err
 }

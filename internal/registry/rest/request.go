@@ -18,7 +18,7 @@ type request struct {
 	*Handler
 	http  *http.Request
 	query url.Values
-	// context is the context in the path.
+	// context is the schema context given in the path.
 	context string
 	// arguments are the decoded path segments that match the route's wildcards.
 	arguments []string
@@ -57,7 +57,7 @@ func (q *request) filter() catalog.Filter {
 	return catalog.Live
 }
 
-// listFilter is filter for the routes that support deletedOnly.
+// listFilter is like filter, for the routes that support deletedOnly.
 func (q *request) listFilter() catalog.Filter {
 	if q.flag("deletedOnly") {
 		return catalog.OnlyDeleted
@@ -122,15 +122,15 @@ func (q *request) body(into any) error {
 	if err == nil {
 		err = json.Unmarshal([]byte(document), into)
 	}
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		field := strings.TrimPrefix(strings.TrimPrefix(wrong.Field, "Draft."), "Content.")
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		field := strings.TrimPrefix(strings.TrimPrefix(typeErr.Field, "Draft."), "Content.")
 		switch field {
 		case "":
 			return catalog.Errorf(http.StatusBadRequest, "The request body must be a JSON object, and its numbers must be integers")
 		case "schema":
 			return catalog.Errorf(http.StatusBadRequest, "The field schema must be a string that holds the schema's text")
 		}
-		return catalog.Errorf(http.StatusBadRequest, "Invalid value for field %s: %s", field, wrong.Value)
+		return catalog.Errorf(http.StatusBadRequest, "Invalid value for field %s: %s", field, typeErr.Value)
 	}
 	if err != nil {
 		return catalog.Errorf(http.StatusBadRequest, "Invalid request body: %v", err)

@@ -29,8 +29,8 @@ const (
 	// bodyBudget bounds the total body size of all requests in progress. Each counts as at least minBodyBytes, which
 	// bounds how many schemas are parsed concurrently.
 	bodyBudget, minBodyBytes = 128 << 20, 256 << 10
-	// budgetTime is how long a request waits for its share of the budget.
-	budgetTime = 5 * time.Second
+	// budgetTimeout is how long a request waits for its share of the budget.
+	budgetTimeout = 5 * time.Second
 	// maxRequestID is the longest X-Request-ID that is echoed.
 	maxRequestID = 256
 )
@@ -58,24 +58,24 @@ type Handler struct {
 	routes func() []route
 	bodies *semaphore.Weighted
 
-	mu       sync.Mutex
-	refusals map[catalog.Code]uint64
+	mu          sync.Mutex
+	errorCounts map[catalog.Code]uint64
 }
 
 // New creates a Handler.
 func New(cfg Config) *Handler {
 	return &Handler{cfg: cfg, routes: sync.OnceValue(routes), bodies: semaphore.NewWeighted(bodyBudget),
-		refusals: map[catalog.Code]uint64{}}
+		errorCounts: map[catalog.Code]uint64{}}
 }
 
 // Refusals counts error responses by error code.
 func (h *Handler) Refusals() map[catalog.Code]uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return maps.Clone(h.refusals)
+	return maps.Clone(h.errorCounts)
 }
 
-// Refuse writes the response to a request that fails authentication or authorization.
+// Reject writes the response to a request that fails authentication or authorization.
 func (h *Handler) Refuse(w http.ResponseWriter, status int, reason string) {
 	h.writeResponse(w, versionedType, nil, &catalog.Error{Code: catalog.Code(status), Message: reason})
 }
@@ -94,9 +94,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		id = random.String()
 	}
 	w.Header().Set("X-Request-ID", id)
-	answerType, acceptable := negotiate(r.Header.Values("Accept"))
+	mediaType, acceptable := negotiate(r.Header.Values("Accept"))
 	result, err := h.serve(w.Header(), r, acceptable)
-	h.writeResponse(w, answerType, result, err)
+	h.writeResponse(w, mediaType, result, err)
 }
 
 func (h *Handler) serve(header http.Header, r *http.Request, acceptable bool) (any, error) {
@@ -122,7 +122,7 @@ func (h *Handler) serve(header http.Header, r *http.Request, acceptable bool) (a
 		}
 		defer release()
 	}
-	return found.answer(q)
+	return found.handle(q)
 }
 
 // admitBody checks a body's type and size, and waits until there is memory for it.
@@ -140,7 +140,7 @@ func (h *Handler) admitBody(r *http.Request) (release func(), err error) {
 		weight = maxBodyBytes
 	}
 	if !h.bodies.TryAcquire(weight) {
-		ctx, cancel := context.WithTimeout(r.Context(), budgetTime)
+		ctx, cancel := context.WithTimeout(r.Context(), budgetTimeout)
 		defer cancel()
 		if h.bodies.Acquire(ctx, weight) != nil {
 			return nil, catalog.Errorf(http.StatusServiceUnavailable, "Too many concurrent requests. Try again later")
@@ -157,23 +157,23 @@ func statusError(status int) error {
 	return catalog.Errorf(catalog.Code(status), "HTTP %d %s", status, http.StatusText(status))
 }
 
-func (h *Handler) writeResponse(w http.ResponseWriter, answerType string, result any, err error) {
+func (h *Handler) writeResponse(w http.ResponseWriter, mediaType string, result any, err error) {
 	status := http.StatusOK
 	if err != nil {
-		refusal, ok := errors.AsType[*catalog.Error](err)
+		rejection, ok := errors.AsType[*catalog.Error](err)
 		if !ok {
-			refusal = &catalog.Error{Code: http.StatusInternalServerError, Message: err.Error()}
+			rejection = &catalog.Error{Code: http.StatusInternalServerError, Message: err.Error()}
 		}
 		h.mu.Lock()
-		h.refusals[refusal.Code]++
+		h.errorCounts[rejection.Code]++
 		h.mu.Unlock()
-		status, result = refusal.Code.Status(), refusal
+		status, result = rejection.Code.Status(), rejection
 	}
 	if _, empty := result.(noContent); empty {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	w.Header().Set("Content-Type", answerType)
+	w.Header().Set("Content-Type", mediaType)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

@@ -10,16 +10,16 @@ import (
 // route is a method and a path with their handler.
 type route struct {
 	method string
-	// path has the segments; * matches any.
+	// path holds the path segments; * matches any segment.
 	path   []string
-	answer func(*request) (any, error)
+	handle func(*request) (any, error)
 }
 
 // routes lists the routes. Each also exists below /contexts/{context}.
 func routes() []route {
-	at := func(pattern string, answer func(*request) (any, error)) route {
+	at := func(pattern string, handle func(*request) (any, error)) route {
 		method, path, _ := strings.Cut(pattern, " ")
-		return route{method, strings.FieldsFunc(path, func(r rune) bool { return r == '/' }), answer}
+		return route{method, strings.FieldsFunc(path, func(r rune) bool { return r == '/' }), handle}
 	}
 	always := func(text string) func(*request) (any, error) {
 		return func(*request) (any, error) { return rawBody(text), nil }
@@ -67,7 +67,7 @@ func routes() []route {
 		at("GET /v1/metadata/id", (*request).clusterID),
 		at("GET /v1/metadata/version", (*request).serverVersion),
 		at("GET /v1/metadata/deployment", always(`{"attributes":[]}`)),
-		// There are no associations, so serializers fall back to the default subject.
+		// kbroker has no subject associations, so serializers fall back to the default subject.
 		at("GET /associations/resources/*/*", always(`[]`)),
 	}
 }

@@ -43,7 +43,7 @@ type schemaObject struct {
 
 // findImmutable finds a schema whose text never changes.
 func (q *request) findImmutable(find func(*catalog.Catalog) (catalog.Version, error)) (s schemaObject, err error) {
-	err = q.cfg.Registry.AskImmutable(q.http.Context(), func(c *catalog.Catalog) error {
+	err = q.cfg.Registry.QueryImmutable(q.http.Context(), func(c *catalog.Catalog) error {
 		v, err := find(c)
 		s.Version, err = q.formatted(c, v, err)
 		if q.flag("fetchMaxId") {

@@ -86,8 +86,8 @@ func (q *request) lookUp() (any, error) {
 	})
 }
 
-// registered is the response to a registration.
-type registered struct {
+// registerResponse is the response to a registration.
+type registerResponse struct {
 	ID      int32        `json:"id"`
 	Version int32        `json:"version"`
 	GUID    catalog.GUID `json:"guid"`
@@ -113,7 +113,7 @@ func (q *request) register() (any, error) {
 	} else if v.Type == schema.Protobuf {
 		v.Text = "" // Python's client would cache this text, and its deserializer would treat it as base64
 	}
-	return registered{ID: v.ID, Version: v.Version, GUID: v.GUID, Content: v.Content}, err
+	return registerResponse{ID: v.ID, Version: v.Version, GUID: v.GUID, Content: v.Content}, err
 }
 
 func (q *request) deleteSubject() (any, error) {
@@ -134,8 +134,8 @@ func (q *request) deleteVersion() (any, error) {
 	return o.Deleted[0], nil
 }
 
-// verdict is the response to a compatibility check. Messages is nil unless they are requested.
-type verdict struct {
+// compatibilityResponse is the response to a compatibility check. Messages is nil unless they are requested.
+type compatibilityResponse struct {
 	Compatible bool     `json:"is_compatible"`
 	Messages   []string `json:"messages,omitzero"`
 }
@@ -153,10 +153,10 @@ func (q *request) compatibility() (any, error) {
 		return c.Incompatibilities(c.Unalias(q.subject()), number, draft, q.flag("normalize"))
 	})
 	if !q.flag("verbose") {
-		return verdict{Compatible: len(reasons) == 0}, err
+		return compatibilityResponse{Compatible: len(reasons) == 0}, err
 	}
-	if refusal, ok := errors.AsType[*catalog.Error](err); ok && refusal.Code == catalog.InvalidSchema {
-		reasons, err = []string{refusal.Message}, nil
+	if rejection, ok := errors.AsType[*catalog.Error](err); ok && rejection.Code == catalog.InvalidSchema {
+		reasons, err = []string{rejection.Message}, nil
 	}
-	return verdict{Compatible: len(reasons) == 0, Messages: append([]string{}, reasons...)}, err
+	return compatibilityResponse{Compatible: len(reasons) == 0, Messages: append([]string{}, reasons...)}, err
 }

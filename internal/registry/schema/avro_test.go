@@ -50,21 +50,21 @@ func TestAvro_RejectsInvalidSchemas(t *testing.T) {
 		"{'type':'array'}":                       "needs \"items\"",
 		"{'type':'record','name':'R'}":           "fields",
 		"['int',['null']]":                       "another union",
-		"['int',{'type':'int','a':1}]":           "int twice",
+		"['int',{'type':'int','a':1}]":           "duplicate branch int",
 		"{'type':'fixed','name':'F','size':-1}":  "size",
 		"{'type':'fixed','name':'int','size':1}": "primitive",
 		"{'type':'fixed','name':'F','namespace':'a-b','size':1}":           "is not a valid name",
-		"{'type':'enum','name':'E','symbols':['A','A']}":                   "A twice",
+		"{'type':'enum','name':'E','symbols':['A','A']}":                   "duplicate symbol A",
 		"{'type':'enum','name':'E','symbols':['1']}":                       "is not a valid name",
 		"{'type':'enum','name':'E','symbols':['A'],'default':'B'}":         "not one of its symbols",
-		record("{'name':'a','type':'int'},{'name':'a','type':'int'}"):      "a twice",
+		record("{'name':'a','type':'int'},{'name':'a','type':'int'}"):      "duplicate field a",
 		record("{'name':'é','type':'int'}"):                                "is not a valid name",
 		record("{'name':'a'}"):                                             "needs a \"type\"",
 		record("{'name':'a','type':'int','order':'up'}"):                   "is not a sort order",
 		record("{'name':'a','type':'long','default':1.5}"):                 "does not match",
 		record("{'name':'a','type':'int','default':2147483648}"):           "does not match",
 		record("{'name':'a','type':['int','string'],'default':null}"):      "does not match",
-		record("{'name':'a','type':{'type':'fixed','name':'R','size':1}}"): "defined twice",
+		record("{'name':'a','type':{'type':'fixed','name':'R','size':1}}"): "conflicting definitions",
 	})
 }
 
@@ -92,7 +92,7 @@ func TestAvro_ReferencesStayNamesUnlessResolved(t *testing.T) {
 
 	_, err := schema.Parse(schema.Avro, js(text), []schema.Reference{ref("m.Weight", weight),
 		ref("m.Unit", parse(t, schema.Avro, strings.Replace(unit, "KG", "LB", 1)))})
-	wantError(t, err, "m.Unit is defined twice")
+	wantError(t, err, "m.Unit has two conflicting definitions")
 }
 
 func TestAvro_Compatibility(t *testing.T) {
@@ -225,7 +225,7 @@ func TestAvro_ReadsBlocksThatTellTheirSize(t *testing.T) {
 func TestAvro_ReportsWhereARecordDoesNotMatch(t *testing.T) {
 	for _, c := range []struct{ typ, data, part string }{
 		{record("{'name':'a','type':{'type':'array','items':'string'}}"), "04000a78", "at /a/1: the data is truncated"},
-		{"'int'", "0000", "1 bytes are left"},
+		{"'int'", "0000", "1 trailing bytes"},
 		{"'int'", "8080808010", "too large for an int"},
 		{"'long'", "ffffffffffffffffffff01", "more than 64 bits"},
 		{"'string'", "01", "-1 is not a valid length"},

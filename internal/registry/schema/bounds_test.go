@@ -30,7 +30,7 @@ func TestBounds_HostileSchemasAreRejected(t *testing.T) {
 		{"many long names", schema.Avro,
 			"{'type':'fixed','name':'" + long[:4000] + ".F','size':1,'aliases':[" + repeat(5000, "'a%[1]d'", ",") + "]}",
 			"in total"},
-		{"many parts", schema.JSON, "{'anyOf':[" + strings.Repeat("true,", 200_000) + "{}]}", "parts"},
+		{"many parts", schema.JSON, "{'anyOf':[" + strings.Repeat("true,", 200_000) + "{}]}", "subschemas"},
 		{"many long URIs", schema.JSON, "{'$id':'" + long[:2000] + "','anyOf':[" + strings.Repeat("{'$ref':'#'},",
 			9000) + "{}]}", "its URIs exceed"},
 		{"many tokens", schema.Protobuf, "package a" + strings.Repeat(";", 500_000), "tokens"},
@@ -165,5 +165,5 @@ func TestBounds_HostileProtobufRecordsAreRejected(t *testing.T) {
 
 	impostor := parse(t, schema.Protobuf, "syntax = 'proto3'; package google.protobuf; message Timestamp { string s = 1; }")
 	_, err = impostor.ToJSON(nil, nil, schema.Readable)
-	wantError(t, err, "the Protobuf library failed on it")
+	wantError(t, err, "the Protobuf library failed to process")
 }

@@ -20,9 +20,9 @@ const (
 	Lenient
 )
 
-// Incompatibilities returns why reader cannot read all records of writer, or nothing if it can. Each reason has the
-// form {errorType:'NAME', description:'...'}, with the name that Confluent's registry gives it. Schemas that are too
-// complex to compare are incompatible, with the name TOO_COMPLEX.
+// Incompatibilities returns the reasons why reader cannot read all data written with writer, or nil if it can. Each
+// reason has the form {errorType:'NAME', description:'...'}, with the error type that Confluent's registry uses.
+// Schemas that are too complex to compare are incompatible, with the error type TOO_COMPLEX.
 func Incompatibilities(reader, writer *Schema, p Policy) []string {
 	return compare(reader, writer, p, &verdict.Report{Reader: "reader", Writer: "writer"})
 }

@@ -92,7 +92,7 @@ func TestJSON_ChecksRecords(t *testing.T) {
 		{draft2020 + "'$id':'https://example.invalid/strict','$ref':'tree','$dynamicAnchor':'node','required':['id']," +
 			"'$defs':{'tree':{'$id':'tree','$dynamicAnchor':'node','properties':{'child':{'$dynamicRef':'#node'}}}}",
 			"{'id':1,'child':{'id':2}}", "{'id':1,'child':{}}", `at /child: an object is missing the required property "id"`},
-		{"'uniqueItems':true", "[1,'1']", "[1,1.0]", "at /1: 1.0 is in the array twice"},
+		{"'uniqueItems':true", "[1,'1']", "[1,1.0]", "at /1: 1.0 is a duplicate array item"},
 		{"'items':[true],'additionalItems':false", "[1]", "[1,2]", "at /1: 2 is not allowed"},
 		{"'required':['a']", "{'a':null}", "{}", `is missing the required property "a"`},
 		{"'patternProperties':{'^x':true},'additionalProperties':false", "{'x1':1}", "{'y':1}", `has the property "y"`},

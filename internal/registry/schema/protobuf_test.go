@@ -193,7 +193,7 @@ func TestProtobuf_RejectsInvalidSchemas(t *testing.T) {
 		proto2 + "message M { optional int32 a = 1 [default = 'x']; }":                     "default",
 		"message M { int32 a = 1; }":                                                       "needs optional, required",
 		"syntax = 'proto4';":                                                               "syntax value",
-		"// nothing":                                                                       "declares nothing",
+		"// nothing":                                                                       "no declarations",
 		"nonsense":                                                                         "neither .proto text nor a FileDescriptorProto",
 		proto3 + "message M { M.E e = 1; int32 E = 2; }":                                   "is not a message or enum",
 		proto3 + "message M { XEntry x = 1; message XEntry { option map_entry = true; } }": "does not have the form that map<K, V> generates",

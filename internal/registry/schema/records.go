@@ -8,13 +8,13 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/protobuf"
 )
 
-// Style is a way to write a record as JSON.
+// Style selects the JSON representation of a record.
 type Style uint8
 
 const (
-	// Readable is for people. Avro: times are text, decimals are numbers, and a union's value is unwrapped unless that
-	// is ambiguous. Protobuf: the JSON mapping, with the names of the .proto file, and with the fields that have their
-	// zero value.
+	// Readable is the human-readable style. For Avro, times are strings, decimals are numbers, and a union's value is
+	// unwrapped unless that is ambiguous. For Protobuf, it is the JSON mapping with the field names of the .proto file,
+	// including fields that have their default value.
 	Readable Style = iota
 	// Confluent is what Confluent's console tools print: the JSON encodings of Avro's and Protobuf's specifications.
 	Confluent
@@ -45,8 +45,8 @@ func (s *Schema) ToJSON(data []byte, indexes []int, style Style) ([]byte, error)
 	return s.parsed.(*jsonschema.Schema).ToJSON(data)
 }
 
-// FromJSON is the reverse of ToJSON. In the Readable style, a value is stored so that it is read back as it was typed,
-// or the error names its field. The Confluent style rounds floats as Confluent's tools do.
+// FromJSON is the inverse of ToJSON. In the Readable style, each value must survive a round trip unchanged; otherwise
+// the error names its field. The Confluent style rounds floats as Confluent's tools do.
 func (s *Schema) FromJSON(text []byte, indexes []int, style Style) ([]byte, error) {
 	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
 	switch parsed := s.parsed.(type) {
@@ -71,7 +71,7 @@ func (s *Schema) Name(indexes []int) string {
 }
 
 // Indexes returns the path to the Protobuf message with this name, with or without its package. An empty name means the
-// first message. For the other languages it returns nothing.
+// first message. For the other languages it returns nil.
 func (s *Schema) Indexes(message string) ([]int, error) {
 	if parsed, ok := s.parsed.(*protobuf.Schema); ok {
 		return parsed.Indexes(message)
@@ -79,7 +79,7 @@ func (s *Schema) Indexes(message string) ([]int, error) {
 	return nil, nil
 }
 
-// Validate returns an error unless data, without the ID before it, is a valid record of the schema.
+// Validate returns an error unless data, without the schema ID prefix, is a valid record of the schema.
 func (s *Schema) Validate(data []byte, indexes []int) error {
 	if parsed, ok := s.parsed.(*protobuf.Schema); ok {
 		return parsed.Validate(data, indexes)

@@ -1,4 +1,4 @@
-// Package schema is the registry's view of the three schema languages: Avro, Protobuf and JSON Schema. It parses a
+// Package schema provides a common interface to the three schema languages: Avro, Protobuf and JSON Schema. It parses a
 // schema with its references, prints it as Confluent's registry does, explains why one schema cannot read the records
 // of another, and converts records to JSON and back.
 //
@@ -68,7 +68,8 @@ type Schema struct {
 }
 
 // Parse parses a schema that is being registered. An empty type means Avro. A Protobuf schema is the text of a .proto
-// file, or a FileDescriptorProto in base64. refs are its direct references; theirs are followed.
+// file, or a FileDescriptorProto in base64. refs are its direct references; transitive references are resolved through
+// them.
 func Parse(t Type, text string, refs []Reference) (*Schema, error) { return parse(t, text, refs, true) }
 
 // ParseStored parses a schema that a registry has accepted. It skips the checks that older registries did not perform,
@@ -195,10 +196,11 @@ func (s *Schema) Type() Type { return s.typ }
 // TotalBytes returns the total length of the schema and its references, as a measure of its memory use.
 func (s *Schema) TotalBytes() int { return len(s.Canonical()) + s.referredBytes }
 
-// Canonical returns the form that a registry stores and serves. Parsing it gives the same form again.
+// Canonical returns the form that a registry stores and serves. Canonicalization is idempotent.
 func (s *Schema) Canonical() string { return s.parsed.Canonical() }
 
-// Normalized returns the form for normalize=true. Parsing it gives a schema with this as both of its forms.
+// Normalized returns the form for normalize=true. If it is parsed again, it is both the canonical and the normalized
+// form of the result.
 func (s *Schema) Normalized() string { return s.normalized() }
 
 // Identity returns a text that is equal for schemas that count as the same within a subject. For Avro it ignores the

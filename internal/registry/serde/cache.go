@@ -43,7 +43,7 @@ type lookupResult struct {
 // cache evicts the least recently used entry.
 type cache struct {
 	mu      sync.Mutex
-	answers map[lookup]*list.Element
+	results map[lookup]*list.Element
 	byUse   list.List
 	bytes   int
 }
@@ -64,7 +64,7 @@ func (c *Codec) find(ctx context.Context, key lookup) (Registered, error) {
 		a.err, a.expires = fmt.Errorf("%s: %w", key, a.err), time.Now().Add(failureLifetime)
 	}
 	if a.err == nil || ctx.Err() == nil || errors.Is(a.err, ErrNotFound) {
-		// one caller's cancellation must not fail other callers
+		// Don't cache the result of a canceled lookup: it must not fail other callers.
 		c.cache.put(a)
 	}
 	return a.found, a.err
@@ -73,7 +73,7 @@ func (c *Codec) find(ctx context.Context, key lookup) (Registered, error) {
 func (c *cache) get(key lookup) *lookupResult {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.answers[key]
+	e := c.results[key]
 	if e == nil {
 		return nil
 	}
@@ -88,21 +88,21 @@ func (c *cache) get(key lookup) *lookupResult {
 func (c *cache) put(a *lookupResult) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.answers == nil {
-		c.answers = map[lookup]*list.Element{}
+	if c.results == nil {
+		c.results = map[lookup]*list.Element{}
 	}
-	if old := c.answers[a.key]; old != nil {
+	if old := c.results[a.key]; old != nil {
 		c.remove(old)
 	}
-	c.answers[a.key] = c.byUse.PushFront(a)
+	c.results[a.key] = c.byUse.PushFront(a)
 	c.bytes += a.bytes
-	for len(c.answers) > maxCached || c.bytes > maxCachedBytes && len(c.answers) > 1 {
+	for len(c.results) > maxCached || c.bytes > maxCachedBytes && len(c.results) > 1 {
 		c.remove(c.byUse.Back())
 	}
 }
 
 func (c *cache) remove(e *list.Element) {
 	a := c.byUse.Remove(e).(*lookupResult)
-	delete(c.answers, a.key)
+	delete(c.results, a.key)
 	c.bytes -= a.bytes
 }

@@ -20,13 +20,13 @@ const (
 
 // frame is a key or value, parsed as far as possible without its schema.
 type frame struct {
-	// One of ID and guid is set.
+	// Exactly one of id and guid is set.
 	id   int
 	guid string
-	// rest follows the ID or GUID: a Protobuf message's indexes, then the payload unless apart has it.
+	// rest holds the bytes after the ID or GUID: a Protobuf message's indexes, then the payload unless it is in payload.
 	rest []byte
-	// apart is the payload if a header identifies the schema; otherwise nil.
-	apart []byte
+	// payload is set only if a header identifies the schema.
+	payload []byte
 }
 
 func readFrame(part Part, data []byte, headers []Header) (frame, error) {
@@ -44,9 +44,9 @@ func readFrame(part Part, data []byte, headers []Header) (frame, error) {
 			f, ok = frame{guid: guid, rest: h.Value[1+guidBytes:]}, true
 		}
 		if !ok {
-			return frame{}, fmt.Errorf("its header %s holds neither a schema GUID nor a schema ID", h.Key)
+			return frame{}, fmt.Errorf("header %s contains neither a schema GUID nor a schema ID", h.Key)
 		}
-		f.apart = data
+		f.payload = data
 		return f, nil
 	}
 	if f, ok := readID(data); ok {
@@ -68,17 +68,17 @@ func readID(data []byte) (frame, bool) {
 // content returns the path to the message, if the schema is Protobuf, and the data.
 func (f frame) content(s *schema.Schema) (indexes []int, data []byte, err error) {
 	data = f.rest
-	if s.Type() == schema.Protobuf && (f.apart == nil || len(f.rest) > 0) {
+	if s.Type() == schema.Protobuf && (f.payload == nil || len(f.rest) > 0) {
 		indexes, data, err = readIndexes(f.rest, binary.Varint)
 		if err != nil || s.Name(indexes) == "" {
-			// Old Python clients wrote the path without zigzag.
+			// Old Python clients wrote the message indexes without zigzag encoding.
 			if old, rest, oldErr := readIndexes(f.rest, plainVarint); oldErr == nil && s.Name(old) != "" {
 				indexes, data, err = old, rest, nil
 			}
 		}
 	}
-	if f.apart != nil {
-		data = f.apart
+	if f.payload != nil {
+		data = f.payload
 	}
 	return indexes, data, err
 }
@@ -88,7 +88,7 @@ func plainVarint(data []byte) (int64, int) {
 	return int64(n), size
 }
 
-var errIndexes = errors.New("its Protobuf message indexes are missing or malformed")
+var errIndexes = errors.New("the Protobuf message indexes are missing or malformed")
 
 func readIndexes(data []byte, varint func([]byte) (int64, int)) (indexes []int, rest []byte, err error) {
 	count, size := varint(data)

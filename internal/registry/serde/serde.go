@@ -1,9 +1,10 @@
-// Package serde turns keys and values that Confluent's serializers wrote into JSON, and JSON into such keys and values.
+// Package serde converts keys and values between JSON and the wire format of Confluent's serializers.
 //
-// A key or value is the byte 0, the schema's ID in 4 bytes, big-endian, and the data. For Protobuf the path to the
-// message in its file precedes the data: a count and as many indexes, as zigzag varints, or the single byte 0 for the
-// first message. Alternatively, the value is only the data, and the header __value_schema_id (for a key,
-// __key_schema_id) has the byte 1, the schema's GUID in 16 bytes, and the path.
+// In that format, a key or value consists of the magic byte 0, a 4-byte big-endian schema ID, and the payload. For
+// Protobuf, the payload is preceded by the message indexes, which locate the message in its file: a count followed by
+// that many indexes, all as zigzag varints, or the single byte 0 for the first message. Alternatively, the value holds
+// only the payload, and the header __value_schema_id (__key_schema_id for a key) holds the magic byte 1, the 16-byte
+// schema GUID, and the message indexes.
 package serde
 
 import (
@@ -73,20 +74,21 @@ type Header struct {
 	Value []byte
 }
 
-// Codec decodes and encodes with the schemas of one registry, and is safe for concurrent use. It caches schemas by ID,
-// and restoring a broker's state can change them. Inside a broker, create a Codec for each request, which is cheap.
+// Codec decodes and encodes with the schemas of one registry, and is safe for concurrent use. It caches schemas by ID.
+// Restoring a broker's state can change what an ID means, so code inside a broker should create a Codec per request,
+// which is cheap.
 type Codec struct {
 	source Source
 	style  schema.Style
 	cache  cache
 }
 
-// New returns a Codec that writes JSON in this style. It reads both.
+// New returns a Codec that outputs JSON in the given style. It accepts input in either style.
 func New(source Source, style schema.Style) *Codec { return &Codec{source: source, style: style} }
 
 // Decoded is a key or value as JSON, with its schema.
 type Decoded struct {
-	// JSON is one line.
+	// JSON is the decoded data, on a single line.
 	JSON []byte
 	ID   int
 	GUID string
@@ -95,9 +97,9 @@ type Decoded struct {
 	Name string
 }
 
-// Decode converts the key or value of a record of the topic, which may be empty. The error is ErrNoSchema if the data
-// has no schema ID. Any other error is a reason to show beside the bytes, and comes with as much of Decoded as is
-// known, which includes the JSON of the parts that could be read.
+// Decode converts a record's key or value to JSON. topic may be empty. The error is ErrNoSchema if the data has no
+// schema ID. Any other error is meant to be displayed next to the raw bytes; Decoded is then filled in as far as
+// possible, including the JSON of the parts that could be read.
 func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte, headers []Header) (Decoded, error) {
 	f, err := readFrame(part, data, headers)
 	if err != nil {

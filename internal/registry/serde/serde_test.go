@@ -127,8 +127,8 @@ func TestDecode_GivesAReason(t *testing.T) {
 	for data, want := range map[string]string{
 		"0000000009 00":     "schema 9: not found in the registry",
 		"0000000001 0206":   "it does not match schema 1: at /name: the data is truncated",
-		"0000000002":        "it does not match schema 2: its Protobuf message indexes are missing or malformed",
-		"0000000002 feff07": "it does not match schema 2: its Protobuf message indexes are missing or malformed",
+		"0000000002":        "it does not match schema 2: the Protobuf message indexes are missing or malformed",
+		"0000000002 feff07": "it does not match schema 2: the Protobuf message indexes are missing or malformed",
 		"0000000002 020a":   "it does not match schema 2: the schema has no message at the indexes [5]",
 		"0000000003 7b7d":   "it does not match schema 3: an object is not of type integer",
 	} {
@@ -179,15 +179,15 @@ func TestCache_DropsWhatWasUsedLongestAgo(t *testing.T) {
 		codec.find(t.Context(), lookup{id: 1000 + i})
 		codec.find(t.Context(), lookup{id: 2})
 	}
-	if len(codec.cache.answers) != maxCached || r.asked != 2*maxCached+1 {
-		t.Error(len(codec.cache.answers), r.asked)
+	if len(codec.cache.results) != maxCached || r.asked != 2*maxCached+1 {
+		t.Error(len(codec.cache.results), r.asked)
 	}
 	r.schemas[0], _ = schema.Parse(schema.JSON, `{"title":"`+strings.Repeat("x", 1<<20)+`"}`, nil)
 	for i := range 100 {
 		codec.find(t.Context(), lookup{id: 100_000 + i})
 	}
-	if len(codec.cache.answers) > maxCachedBytes>>20 {
-		t.Error(len(codec.cache.answers))
+	if len(codec.cache.results) > maxCachedBytes>>20 {
+		t.Error(len(codec.cache.results))
 	}
 }
 

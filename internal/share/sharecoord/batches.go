@@ -8,29 +8,28 @@ import (
 	"sort"
 )
 
-// Batch is a range of a partition's records that a share group treats alike.
+// Batch is a state batch: a range of a partition's records that have the same delivery state and delivery count.
 type Batch struct {
-	// First and Last are offsets. Last belongs to the batch.
+	// First and Last are the inclusive offset bounds.
 	First, Last int64
 	// State is 0 for available records, 2 for acknowledged and 4 for archived ones.
 	State int8
-	// Count is how often the records were delivered.
+	// Count is the delivery count.
 	Count int16
 }
 
-// alike compares the states of two batches. The greater one is the later: a record's delivery count never falls, and
-// within a delivery the state only rises.
-func alike(a, b Batch) int {
+// compareState compares the states of two batches. The greater one is the more recent, because a record's delivery
+// count never decreases, and its state only increases within one delivery.
+func compareState(a, b Batch) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), cmp.Compare(a.State, b.State))
 }
 
-// combine adds newer batches to the batches of a share partition, and drops everything below start (-1: nothing). Where
-// batches overlap, the later one counts. The result is in order, without overlaps, and adjacent batches with the same
-// state are one batch (Kafka's PersisterStateBatchCombiner). known must have that form, newer may have any. known's
-// memory is reused.
+// combine merges newer batches into the batches of a share partition, and drops all offsets below start (-1 drops
+// nothing). Where batches overlap, the more recent state wins. The result is sorted and has no overlaps, and adjacent
+// batches with the same state are merged (Kafka's PersisterStateBatchCombiner). known must already have that form, and
+// its memory is reused. newer may be in any order and may overlap.
 //
-// The result doesn't depend on the order in which batches arrive, and adding one twice changes nothing. So a write may
-// be repeated when it is unclear whether it arrived.
+// The operation is commutative and idempotent, so a write can safely be retried if its outcome is unknown.
 func combine(known, newer []Batch, start int64) []Batch {
 	gone := 0
 	for gone < len(known) && known[gone].Last < start {
@@ -51,7 +50,7 @@ func combine(known, newer []Batch, start int64) []Batch {
 	if len(added) == 0 {
 		return known
 	}
-	// Only batches that touch newer ones change.
+	// Only batches that overlap or adjoin the newer ones can change.
 	from := sort.Search(len(known), func(i int) bool { return known[i].Last >= first || known[i].Last == first-1 })
 	to := from + sort.Search(len(known)-from, func(i int) bool {
 		return known[from+i].First > last && known[from+i].First-1 != last
@@ -59,10 +58,10 @@ func combine(known, newer []Batch, start int64) []Batch {
 	return slices.Replace(known, from, to, flatten(append(added, known[from:to]...))...)
 }
 
-// flatten turns overlapping batches into ones in order that don't overlap.
+// flatten converts overlapping batches to sorted, non-overlapping ones.
 func flatten(batches []Batch) (flat []Batch) {
 	slices.SortFunc(batches, func(a, b Batch) int { return cmp.Compare(a.First, b.First) })
-	var open latestFirst // the batches that begin at or before at
+	var open latestFirst // the batches that start at or before the current offset
 	for at := batches[0].First; ; {
 		for len(batches) > 0 && batches[0].First <= at {
 			heap.Push(&open, batches[0])
@@ -83,7 +82,7 @@ func flatten(batches []Batch) (flat []Batch) {
 		if len(batches) > 0 {
 			b.Last = min(b.Last, batches[0].First-1)
 		}
-		if n := len(flat); n > 0 && flat[n-1].Last == b.First-1 && alike(flat[n-1], b) == 0 {
+		if n := len(flat); n > 0 && flat[n-1].Last == b.First-1 && compareState(flat[n-1], b) == 0 {
 			flat[n-1].Last = b.Last
 		} else {
 			flat = append(flat, b)
@@ -95,11 +94,11 @@ func flatten(batches []Batch) (flat []Batch) {
 	}
 }
 
-// latestFirst is a heap whose first batch is the latest.
+// latestFirst is a heap with the most recent state on top.
 type latestFirst []Batch
 
 func (h latestFirst) Len() int           { return len(h) }
-func (h latestFirst) Less(i, j int) bool { return alike(h[i], h[j]) > 0 }
+func (h latestFirst) Less(i, j int) bool { return compareState(h[i], h[j]) > 0 }
 func (h latestFirst) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 func (h *latestFirst) Push(x any)        { *h = append(*h, x.(Batch)) }
 

@@ -22,7 +22,7 @@ func TestCombine(t *testing.T) {
 				b := Batch{First: first, Last: first + rng.Int64N(12) - 1, State: int8(rng.IntN(3) * 2), Count: int16(rng.IntN(3))}
 				newer = append(newer, b)
 				for o := b.First; o <= b.Last; o++ {
-					if old, ok := model[o]; !ok || alike(b, old) > 0 {
+					if old, ok := model[o]; !ok || compareState(b, old) > 0 {
 						model[o] = b
 					}
 				}
@@ -38,7 +38,7 @@ func TestCombine(t *testing.T) {
 					continue
 				}
 				b.First, b.Last = o, o
-				if n := len(want); n > 0 && want[n-1].Last == o-1 && alike(want[n-1], b) == 0 {
+				if n := len(want); n > 0 && want[n-1].Last == o-1 && compareState(want[n-1], b) == 0 {
 					want[n-1].Last = o
 				} else {
 					want = append(want, b)

@@ -6,7 +6,7 @@ import (
 
 // Config holds the coordinator's settings. Each comment names the Kafka property.
 type Config struct {
-	// NumPartitions is share.coordinator.state.topic.num.partitions. It matters only until the topic exists.
+	// NumPartitions is share.coordinator.state.topic.num.partitions. It is used only until the topic exists.
 	NumPartitions int32
 	// UpdatesPerSnapshot is share.coordinator.snapshot.update.records.per.snapshot.
 	UpdatesPerSnapshot int
@@ -20,17 +20,17 @@ type Config struct {
 	Limits Limits
 }
 
-// Limits caps the state that requests can create in a coordinator. Kafka has no such limits. They are far above what
-// share groups need.
+// Limits caps the state that requests can create in a coordinator. Kafka has no such limits. The defaults are far above
+// what share groups need.
 type Limits struct {
-	// PartitionsPerShard is how many share partitions a shard holds.
+	// PartitionsPerShard is the maximum number of share partitions per __share_group_state partition.
 	PartitionsPerShard int
-	// BatchesPerPartition is how many state batches a share partition has. A group has at most 10,000 records of a
-	// partition in flight. A snapshot of so many batches fits into a record of 1 MB.
+	// BatchesPerPartition is the maximum number of state batches in a share partition. A group has at most 10,000
+	// in-flight records per partition, and a snapshot with that many batches fits into a 1 MB record.
 	BatchesPerPartition int
-	// BatchesPerShard is how many state batches all share partitions of a shard have together.
+	// BatchesPerShard is the maximum total number of state batches in a shard.
 	BatchesPerShard int
-	// Queued is how many operations may wait for a shard, or for another broker.
+	// Queued is the maximum number of operations waiting for one shard or one remote broker.
 	Queued int
 }
 

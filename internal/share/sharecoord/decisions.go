@@ -8,18 +8,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// maxCombinedBytes is how many bytes of records concurrent operations may write as one batch.
+// maxCombinedBytes limits the size of a record batch that combines the writes of concurrent operations.
 const maxCombinedBytes = 256 << 10
 
-// Do executes operations in order. As many as possible share a batch of records. Each completes when everything that it
-// saw or wrote is committed.
+// Do executes operations in order, combining as many as possible into one record batch. Each operation completes once
+// all state that it read or wrote is committed.
 func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 	if len(ops) == 0 {
 		return
 	}
 	var records []coord.Record
-	answers := make([]Answer, 0, len(ops))
-	written := map[Key]bool{} // by these operations, but not replayed yet
+	results := make([]Answer, 0, len(ops))
+	written := map[Key]bool{} // keys written by these operations but not replayed yet
 	size := 0
 	for _, op := range ops {
 		if written[op.Key] || size >= maxCombinedBytes {
@@ -34,9 +34,9 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 			records = append(records, *record)
 			written[op.Key] = true
 		}
-		answers = append(answers, a)
+		results = append(results, a)
 	}
-	ops, rest := ops[:len(answers)], ops[len(answers):]
+	ops, rest := ops[:len(results)], ops[len(results):]
 	if len(records) > 0 {
 		s.scheduleMaintenance(out)
 	}
@@ -46,7 +46,7 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 		s.Do(out, rest)
 	}, Done: func(out *coord.Output, err error) {
 		for i, op := range ops {
-			a := answers[i]
+			a := results[i]
 			if err != nil {
 				a = op.Kind.failed(coord.ResponseCode(err))
 			}
@@ -61,13 +61,13 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 // decide returns an operation's result, and the record that it writes, if any.
 func (s *Shard) decide(out *coord.Output, op *Operation) (Answer, *coord.Record) {
 	if op.Key.Partition < 0 {
-		return refusal(kerr.InvalidRequest, "The partition id cannot be a negative number."), nil
+		return errorResult(kerr.InvalidRequest, "The partition id cannot be a negative number."), nil
 	}
-	if a := s.refuse(op); a.Code != 0 {
+	if a := s.validate(op); a.Code != 0 {
 		return a, nil
 	}
 	if partitions, ok := s.topics(op.Key.TopicID); !ok || op.Key.Partition >= partitions {
-		return refusal(kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition.Description), nil
+		return errorResult(kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition.Description), nil
 	}
 	st := s.states[op.Key]
 	switch op.Kind {
@@ -86,40 +86,41 @@ func (s *Shard) decide(out *coord.Output, op *Operation) (Answer, *coord.Record)
 		if st == nil {
 			return Answer{StartOffset: -1, CompleteCount: noCount}, nil
 		}
-		return st.answer(), nil
+		return st.result(), nil
 	}
 }
 
-// refuse rejects operations that the state doesn't allow, in the order of Kafka's checks. Its Code is 0 for others.
-func (s *Shard) refuse(op *Operation) Answer {
+// validate checks an operation against the current state, in the same order as Kafka. The result's Code is 0 if the
+// operation is valid.
+func (s *Shard) validate(op *Operation) Answer {
 	reads := op.Kind == Read || op.Kind == Write
 	sets := op.Kind == Initialize || op.Kind == Write
 	st := s.states[op.Key]
 	switch {
 	case reads && op.LeaderEpoch < 0:
-		return refusal(kerr.InvalidRequest, "The leader epoch cannot be a negative number.")
+		return errorResult(kerr.InvalidRequest, "The leader epoch cannot be a negative number.")
 	case sets && op.StateEpoch < 0:
-		return refusal(kerr.InvalidRequest, "The state epoch cannot be a negative number.")
+		return errorResult(kerr.InvalidRequest, "The state epoch cannot be a negative number.")
 	case op.Kind == Read && st == nil:
-		return refusal(kerr.InvalidRequest, "Read operation on uninitialized share partition not allowed.")
+		return errorResult(kerr.InvalidRequest, "Read operation on uninitialized share partition not allowed.")
 	case op.Kind == Write && st == nil:
-		return refusal(kerr.InvalidRequest, "Write operation on uninitialized share partition not allowed.")
+		return errorResult(kerr.InvalidRequest, "Write operation on uninitialized share partition not allowed.")
 	case reads && op.LeaderEpoch < st.fence:
-		return refusal(kerr.FencedLeaderEpoch, "The leader epoch in the request is older than the epoch on the broker.")
+		return errorResult(kerr.FencedLeaderEpoch, "The leader epoch in the request is older than the epoch on the broker.")
 	case sets && st != nil && op.StateEpoch < st.stateEpoch:
-		return refusal(kerr.FencedStateEpoch, kerr.FencedStateEpoch.Description)
+		return errorResult(kerr.FencedStateEpoch, kerr.FencedStateEpoch.Description)
 	}
 	return Answer{}
 }
 
-func (st *state) answer() Answer {
+func (st *state) result() Answer {
 	return Answer{StateEpoch: st.stateEpoch, LeaderEpoch: st.leaderEpoch, StartOffset: st.startOffset,
 		CompleteCount: st.completeCount}
 }
 
-// used reports whether a partition's leader has read or written the state since it was initialized. Every use raises
-// the group's epoch before its offsets can be set again. So if an Initialize has the epoch of a state in use, it was
-// sent before and has arrived late, and must not undo what was written since. Kafka does undo it.
+// used reports whether a partition leader has read or written the state since it was initialized. Any use bumps the
+// group epoch before the group's offsets can be reset. An Initialize with the same epoch as a used state is therefore a
+// delayed duplicate, and must not undo later writes. Kafka does undo them.
 func (st *state) used() bool {
 	return st.updates > 0 || st.leaderEpoch > 0 || len(st.batches) > 0 || st.completeCount > 0
 }
@@ -135,21 +136,21 @@ func (s *Shard) initialize(out *coord.Output, op *Operation, st *state) (Answer,
 		}
 		next.snapshotEpoch = st.snapshotEpoch + 1
 	} else if len(op.Key.Group) > math.MaxInt16 {
-		return refusal(kerr.InvalidRequest, "The group id is too long."), nil // for a record's key
+		return errorResult(kerr.InvalidRequest, "The group ID is too long."), nil // it must fit in a record key
 	} else if len(s.states) >= s.cfg.Limits.PartitionsPerShard {
-		return refusal(kerr.PolicyViolation, "The share coordinator has too many share partitions."), nil
+		return errorResult(kerr.PolicyViolation, "The share coordinator has too many share partitions."), nil
 	}
 	return Answer{}, new(next.record(op.Key))
 }
 
-// read returns what a new leader needs. From then on, earlier leaders are fenced.
+// read returns the state to a new partition leader, and fences earlier leaders.
 func (s *Shard) read(out *coord.Output, op *Operation, st *state) (Answer, *coord.Record) {
-	a := st.answer()
+	a := st.result()
 	a.Batches = slices.Clone(st.batches)
 	if op.LeaderEpoch == st.fence {
 		return a, nil
 	}
-	return a, new(s.change(out, op.Key, st, update{leaderEpoch: op.LeaderEpoch, startOffset: st.startOffset,
+	return a, new(s.changeRecord(out, op.Key, st, update{leaderEpoch: op.LeaderEpoch, startOffset: st.startOffset,
 		completeCount: st.completeCount}))
 }
 
@@ -157,21 +158,21 @@ func (s *Shard) write(out *coord.Output, op *Operation, st *state) (Answer, *coo
 	limits := &s.cfg.Limits
 	if len(st.batches)+len(op.Batches) > limits.BatchesPerPartition ||
 		s.batches+len(op.Batches) > limits.BatchesPerShard {
-		return refusal(kerr.PolicyViolation, "The share coordinator has too many state batches."), nil
+		return errorResult(kerr.PolicyViolation, "The share coordinator has too many state batches."), nil
 	}
 	u := update{leaderEpoch: st.leaderEpoch, startOffset: max(op.StartOffset, st.startOffset),
 		completeCount: op.CompleteCount, batches: op.Batches}
 	switch {
 	case op.StartOffset == st.startOffset:
 		u.completeCount = max(u.completeCount, st.completeCount)
-	case op.StartOffset < st.startOffset: // a late write
+	case op.StartOffset < st.startOffset: // a stale write
 		u.completeCount = st.completeCount
 	}
-	return Answer{}, new(s.change(out, op.Key, st, u))
+	return Answer{}, new(s.changeRecord(out, op.Key, st, u))
 }
 
-// change returns the record of a change: an update, or a snapshot after so many updates.
-func (s *Shard) change(out *coord.Output, key Key, st *state, u update) coord.Record {
+// changeRecord returns the record for a change: an update, or a snapshot once Config.UpdatesPerSnapshot is reached.
+func (s *Shard) changeRecord(out *coord.Output, key Key, st *state, u update) coord.Record {
 	if st.updates < s.cfg.UpdatesPerSnapshot {
 		u.snapshotEpoch = st.snapshotEpoch
 		u.batches = combine(nil, u.batches, u.startOffset)

@@ -1,30 +1,30 @@
-// Package sharecoord is the share coordinator (KIP-932). It keeps how far share groups are with each partition, in the
-// internal topic __share_group_state. Shard is its core: a coord.Machine that holds the share partitions of one
-// partition of that topic. Service is the shell around it, for the shards that this broker leads. Router finds the
-// coordinator of a share partition, on whichever broker it is.
+// Package sharecoord is the share coordinator (KIP-932). It stores the progress of share groups in each partition, in
+// the internal topic __share_group_state. Shard is its deterministic state machine: a coord.Machine that holds the
+// share partitions of one partition of that topic. Service runs the shards that this broker leads. Router sends
+// operations to the coordinator of a share partition, which may be on any broker.
 //
 // # Callers
 //
-// A share partition is what a share group has of a topic's partition: a start offset, below which everything is
-// finished, and state batches, which hold the delivery states of records from there on. The partition's leader decides
-// about records, and persists its decisions before it responds to consumers. A group's coordinator begins, resets,
-// describes and deletes share partitions.
+// A share partition is a share group's state for one topic partition. It consists of a start offset, below which all
+// records are complete, and state batches, which hold the delivery states of the later records. The partition leader
+// manages the records' states, and persists changes before it responds to consumers. The group coordinator initializes,
+// resets, describes and deletes share partitions.
 //
-// Two epochs fence those who don't know yet that they were replaced. The leader epoch is that of the topic's partition:
-// a new leader reads the state first, and from then on earlier leaders can neither read nor write. The state epoch
-// rises when a group's offsets are reset.
+// Two epochs fence stale writers. The leader epoch is that of the topic partition: a new leader first reads the state,
+// after which earlier leaders can neither read nor write it. The state epoch increases when a group's offsets are
+// reset.
 //
-// # Batches
+// # Batching
 //
-// Operations that arrive while others are written share the next batch of records, and those for another broker the
-// next request. Nothing waits for more to arrive.
+// Operations that arrive during a write share the next record batch, and operations for the same remote broker share
+// the next request. There is no linger time.
 //
 // # The log
 //
-// Records have Kafka's format. A snapshot has the whole state of a share partition. Updates follow it, up to a number
-// (share.coordinator.snapshot.update.records.per.snapshot), then the next snapshot. Updates only have what changed, and
-// applying one twice or late does no harm: see combine.
+// Records use Kafka's format. A snapshot contains the complete state of a share partition. It is followed by up to
+// share.coordinator.snapshot.update.records.per.snapshot updates, and then by the next snapshot. An update contains
+// only the changes, and is safe to apply twice or out of order; see combine.
 //
-// The topic isn't compacted. Records before the oldest live snapshot are deleted periodically. So that a share
-// partition without changes doesn't hold that up, its snapshot is written again.
+// The topic isn't compacted. Instead, records before the oldest live snapshot are pruned periodically. The snapshots of
+// idle share partitions are rewritten so that they don't block pruning.
 package sharecoord

@@ -9,36 +9,36 @@ import (
 )
 
 const (
-	// maxSnapshotsAtOnce is how many snapshots of idle share partitions are written together. It bounds how long
-	// requests wait for that.
+	// maxSnapshotsAtOnce is the maximum number of idle share partitions that are snapshotted in one write. It bounds how
+	// long that write delays requests.
 	maxSnapshotsAtOnce = 2_000
 	// maintenanceIntervalMillis is the time between two such writes.
 	maintenanceIntervalMillis = 1_000
 )
 
-// scheduleMaintenance schedules the log's maintenance for some time after it has grown.
+// scheduleMaintenance schedules a maintenance run after the log has grown.
 func (s *Shard) scheduleMaintenance(out *coord.Output) {
-	if !s.upkeep.Pending() {
-		s.timers.SetReal(s.upkeep, out.Real+s.cfg.PruneMillis)
+	if !s.maintenance.Pending() {
+		s.timers.SetReal(s.maintenance, out.Real+s.cfg.PruneMillis)
 	}
 }
 
-// keepUp keeps the log short. Everything before the oldest snapshot can be deleted. A share partition that is written
-// seldom would hold that up, so its snapshot is written again, unless the log is short anyway.
-func (s *Shard) keepUp(out *coord.Output) {
+// runMaintenance prunes all records before the oldest snapshot. An idle share partition would block pruning, so its
+// snapshot is rewritten, unless the log is short anyway.
+func (s *Shard) runMaintenance(out *coord.Output) {
 	s.removeMissingTopics(out)
 	var records []coord.Record
 	more := false
-	if s.wordy() {
-		records, more = s.idle(out)
+	if s.mostlyObsolete() {
+		records, more = s.coldSnapshots(out)
 	}
 	before := int64(0)
 	out.Write(coord.Write{Records: records, Splits: true, Appended: func(out *coord.Output) {
-		before = s.oldest()
+		before = s.oldestNeededOffset()
 		switch {
 		case more:
-			s.timers.SetReal(s.upkeep, out.Real+maintenanceIntervalMillis)
-		case s.wordy():
+			s.timers.SetReal(s.maintenance, out.Real+maintenanceIntervalMillis)
+		case s.mostlyObsolete():
 			s.scheduleMaintenance(out)
 		}
 	}, Done: func(out *coord.Output, err error) {
@@ -54,10 +54,10 @@ func (s *Shard) keepUp(out *coord.Output) {
 
 // removeMissingTopics removes topics that were deleted while no broker coordinated the shard. It isn't called right
 // after a load: a broker that has just started may not know the latest topics yet. It keeps the state of topics that
-// are expected to be adopted.
+// are about to be imported (kbroker adopt).
 func (s *Shard) removeMissingTopics(out *coord.Output) {
 	gone := map[[16]byte]bool{}
-	for id := range s.ofTopic {
+	for id := range s.countByTopic {
 		if _, ok := s.topics(id); !ok {
 			gone[id] = true
 		}
@@ -69,21 +69,21 @@ func (s *Shard) removeMissingTopics(out *coord.Output) {
 	s.deletedTopics(out, gone)
 }
 
-// oldest returns the offset before which no record is needed.
-func (s *Shard) oldest() int64 {
+// oldestNeededOffset returns the offset below which all records can be pruned.
+func (s *Shard) oldestNeededOffset() int64 {
 	oldest := s.end
 	for _, st := range s.states {
-		oldest = min(oldest, st.at)
+		oldest = min(oldest, st.snapshotOffset)
 	}
 	return oldest
 }
 
-// wordy reports whether more than half of the records since the oldest snapshot are outdated.
-func (s *Shard) wordy() bool { return s.end-s.oldest() > 2*int64(len(s.states)) }
+// mostlyObsolete reports whether more than half of the records since the oldest snapshot are obsolete.
+func (s *Shard) mostlyObsolete() bool { return s.end-s.oldestNeededOffset() > 2*int64(len(s.states)) }
 
-// idle returns new snapshots of share partitions whose last one is old, the oldest first. more reports that there are
-// others.
-func (s *Shard) idle(out *coord.Output) (records []coord.Record, more bool) {
+// coldSnapshots returns new snapshots for the share partitions whose last snapshot is old, oldest first. more is true
+// if further partitions need one.
+func (s *Shard) coldSnapshots(out *coord.Output) (records []coord.Record, more bool) {
 	type idle struct {
 		key Key
 		at  int64
@@ -91,7 +91,7 @@ func (s *Shard) idle(out *coord.Output) (records []coord.Record, more bool) {
 	var found []idle
 	for k, st := range s.states {
 		if out.Wall-st.writtenWall >= s.cfg.ColdSnapshotMillis {
-			found = append(found, idle{k, st.at})
+			found = append(found, idle{k, st.snapshotOffset})
 		}
 	}
 	slices.SortFunc(found, func(a, b idle) int { return cmp.Compare(a.at, b.at) })

@@ -4,15 +4,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Kind is what an operation does with a share partition.
+// Kind is the type of an operation on a share partition.
 type Kind int8
 
 const (
-	// Initialize begins or resets what a group has of a partition.
+	// Initialize creates or resets a share partition.
 	Initialize Kind = iota
-	// Read is what the partition's new leader does first: from then on, earlier leaders can't write.
+	// Read returns the state to a new partition leader, and fences earlier leaders.
 	Read
-	// Write adds to the state.
+	// Write updates the state.
 	Write
 	// Delete deletes the share partition.
 	Delete
@@ -20,53 +20,53 @@ const (
 	Summarize
 )
 
-// Operation is a request about one share partition. Each Kind uses only some of the fields.
+// Operation is a request for one share partition. Each Kind uses only some of the fields.
 type Operation struct {
 	Kind Kind
 	Key  Key
-	// StateEpoch rises with each Initialize. A Write under an earlier one is fenced. Initialize, Write.
+	// StateEpoch increases with each Initialize. A Write with an older epoch is fenced. Used by Initialize and Write.
 	StateEpoch int32
-	// LeaderEpoch is that of the topic's partition. A Read or Write of an earlier leader is fenced.
+	// LeaderEpoch is the leader epoch of the topic partition. A Read or Write with an older epoch is fenced.
 	LeaderEpoch int32
-	// StartOffset is the first record that the group hasn't finished; -1 if that isn't known yet, or doesn't change.
-	// Initialize, Write.
+	// StartOffset is the offset of the first record that the group hasn't completed, or -1 if it is unknown or unchanged.
+	// Used by Initialize and Write.
 	StartOffset int64
-	// CompleteCount is how many records at or after the start offset are finished; -1 if unknown. Write.
+	// CompleteCount is the number of completed records at or after the start offset, or -1 if unknown. Used by Write.
 	CompleteCount int32
-	Batches       []Batch // Write
-	// Done is called exactly once, with no lock held. The response is for everybody to keep.
+	Batches       []Batch // used by Write
+	// Done is called exactly once, with no lock held. The callback may retain the result.
 	Done func(Answer)
 }
 
-// Answer is the outcome of an Operation. The fields after Message are set by Read and Summarize.
+// Result is the outcome of an Operation. The fields after Message are set by Read and Summarize.
 type Answer struct {
-	// Code is a Kafka error code. Message goes with it.
+	// Code is a Kafka error code, and Message the corresponding error message.
 	Code    int16
 	Message string
 
 	StateEpoch, LeaderEpoch int32
 	StartOffset             int64
 	CompleteCount           int32
-	Batches                 []Batch // Read
+	Batches                 []Batch // set by Read
 }
 
-func refusal(e *kerr.Error, message string) Answer { return Answer{Code: e.Code, Message: message} }
+func errorResult(e *kerr.Error, message string) Answer { return Answer{Code: e.Code, Message: message} }
 
-// failed is the response for an operation whose outcome is an error of the coordinator. In Kafka, the name of the
-// operation precedes the error's own text.
+// failed returns the result of an operation that failed with a coordinator error. As in Kafka, the error message is
+// prefixed with a description of the operation.
 func (k Kind) failed(code int16) Answer {
-	var doing string
+	var prefix string
 	switch k {
 	case Initialize:
-		doing = "Unable to initialize share group state: "
+		prefix = "Unable to initialize share group state: "
 	case Read:
-		doing = "Unable to read share group state: "
+		prefix = "Unable to read share group state: "
 	case Write:
-		doing = "Unable to write share group state: "
+		prefix = "Unable to write share group state: "
 	case Delete:
-		doing = "Unable to delete share group state: "
+		prefix = "Unable to delete share group state: "
 	case Summarize:
-		doing = "Unable to read share group state summary: "
+		prefix = "Unable to read share group state summary: "
 	}
-	return Answer{Code: code, Message: doing + kerr.TypedErrorForCode(code).Description}
+	return Answer{Code: code, Message: prefix + kerr.TypedErrorForCode(code).Description}
 }

@@ -5,18 +5,18 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Kinds of records in __share_group_state.
+// The record types in __share_group_state.
 const (
-	// snapshotRecord has all that is known of a share partition. Without a value it is a tombstone for the partition.
+	// snapshotRecord holds the complete state of a share partition. With a null value, it is the partition's tombstone.
 	snapshotRecord int16 = 0
-	// updateRecord has what changed since the snapshot, or an update, before it.
+	// updateRecord holds the changes since the previous snapshot or update.
 	updateRecord int16 = 1
 )
 
 // noCount is the delivery-complete count of a request or record that doesn't have one.
 const noCount = -1
 
-// Key identifies a share partition: what a share group has of a topic's partition.
+// Key identifies a share partition by group, topic ID and partition.
 type Key struct {
 	Group     string
 	TopicID   [16]byte
@@ -42,11 +42,12 @@ func (b *Batch) Fields(c *schema.Codec) {
 // snapshot is Kafka's ShareSnapshotValue.
 type snapshot struct {
 	snapshotEpoch, stateEpoch, leaderEpoch int32
-	// startOffset is the first record that the group hasn't finished; -1 until the group has read from the partition.
+	// startOffset is the offset of the first record that the group hasn't completed; -1 until the group has read from the
+	// partition.
 	startOffset int64
-	// completeCount is how many records at or after the start offset are finished; -1 if unknown.
+	// completeCount is the number of completed records at or after the start offset, or -1 if unknown.
 	completeCount int32
-	// createdWall and writtenWall are in milliseconds since 1970.
+	// createdWall and writtenWall are in Unix milliseconds.
 	createdWall, writtenWall int64
 	batches                  []Batch
 }
@@ -69,8 +70,8 @@ func countTag(count *int32) schema.Tag {
 // update is Kafka's ShareUpdateValue.
 type update struct {
 	snapshotEpoch int32
-	leaderEpoch   int32 // -1: as before
-	startOffset   int64 // -1: as before
+	leaderEpoch   int32 // -1 if unchanged
+	startOffset   int64 // -1 if unchanged
 	completeCount int32
 	batches       []Batch
 }

@@ -5,41 +5,42 @@ import (
 )
 
 const (
-	// writeVersion and summaryVersion are the versions of WriteShareGroupState and ReadShareGroupStateSummary that
-	// brokers send each other. They are the first ones that count finished records.
+	// writeVersion and summaryVersion are the versions of WriteShareGroupState and ReadShareGroupStateSummary that brokers
+	// send each other. They are the first ones with DeliveryCompleteCount.
 	writeVersion, summaryVersion = 1, 1
-	// maxRowsPerRequest is how many share partitions one request may have, maxBatchesPerRequest how many state batches.
-	maxRowsPerRequest, maxBatchesPerRequest = 1_000, 10_000
+	// maxPartitionsPerRequest and maxBatchesPerRequest limit the share partitions and the state batches in one request.
+	maxPartitionsPerRequest, maxBatchesPerRequest = 1_000, 10_000
 )
 
-// row identifies a share partition within a request, which is for one group.
-type row struct {
+// partitionKey identifies a share partition within a request. A request covers only one group.
+type partitionKey struct {
 	topicID   [16]byte
 	partition int32
 }
 
-func (k Key) row() row { return row{k.TopicID, k.Partition} }
+func (k Key) partitionKey() partitionKey { return partitionKey{k.TopicID, k.Partition} }
 
-// together returns how many of the waiting operations can go into one request: those of one kind and group, each for
-// another share partition.
-func together(waiting []*routed) (n int) {
-	seen := map[row]bool{}
+// countForRequest returns how many of the waiting operations can go into one request. They must have the same kind and
+// group, and be for distinct share partitions.
+func countForRequest(waiting []*routed) (n int) {
+	seen := map[partitionKey]bool{}
 	batches := 0
-	for _, x := range waiting[:min(len(waiting), maxRowsPerRequest)] {
+	for _, x := range waiting[:min(len(waiting), maxPartitionsPerRequest)] {
 		batches += len(x.Batches)
-		if n > 0 && (x.Kind != waiting[0].Kind || x.Key.Group != waiting[0].Key.Group || seen[x.Key.row()] ||
+		if n > 0 && (x.Kind != waiting[0].Kind || x.Key.Group != waiting[0].Key.Group || seen[x.Key.partitionKey()] ||
 			batches > maxBatchesPerRequest) {
 			break
 		}
-		seen[x.Key.row()] = true
+		seen[x.Key.partitionKey()] = true
 		n++
 	}
 	return n
 }
 
-// request builds a request from the first n operations. Each has a topic of its own in it, though some may be the same.
-func request(waiting []*routed) (r kmsg.Request, n int) {
-	n = together(waiting)
+// buildRequest builds a request from the first n operations. Each gets its own topic entry, so a topic may appear more
+// than once.
+func buildRequest(waiting []*routed) (r kmsg.Request, n int) {
+	n = countForRequest(waiting)
 	ops, group := waiting[:n], waiting[0].Key.Group
 	switch waiting[0].Kind {
 	case Initialize:
@@ -94,14 +95,14 @@ func request(waiting []*routed) (r kmsg.Request, n int) {
 }
 
 // resultsOf returns the results in a response.
-func resultsOf(resp kmsg.Response) map[row]Answer {
-	answers := map[row]Answer{}
+func resultsOf(resp kmsg.Response) map[partitionKey]Answer {
+	results := map[partitionKey]Answer{}
 	add := func(id [16]byte, partition int32, code int16, message *string, a Answer) {
 		a.Code = code
 		if message != nil {
 			a.Message = *message
 		}
-		answers[row{id, partition}] = a
+		results[partitionKey{id, partition}] = a
 	}
 	switch r := resp.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
@@ -141,5 +142,5 @@ func resultsOf(resp kmsg.Response) map[row]Answer {
 			}
 		}
 	}
-	return answers
+	return results
 }

@@ -6,27 +6,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Requests handles Kafka's requests for the state of share groups with Operations, one for each partition. A request
+// Requests handles Kafka's share group state requests by converting them to one Operation per partition. A request
 // without a group or without partitions gets an empty response, as in Kafka.
 type Requests struct {
 	// Do executes operations and returns a result for each.
 	Do func(ops []*Operation)
 }
 
-// run executes operations, and calls done with their responses.
-func (r Requests) run(ops []*Operation, done func(answers []Answer)) {
+// run executes operations, and calls done with their results.
+func (r Requests) run(ops []*Operation, done func(results []Answer)) {
 	if len(ops) == 0 {
 		done(nil)
 		return
 	}
-	answers := make([]Answer, len(ops))
+	results := make([]Answer, len(ops))
 	var left atomic.Int64
 	left.Store(int64(len(ops)))
 	for i, op := range ops {
 		op.Done = func(a Answer) {
-			answers[i] = a
+			results[i] = a
 			if left.Add(-1) == 0 {
-				done(answers)
+				done(results)
 			}
 		}
 	}
@@ -61,25 +61,25 @@ func operations[T, P any](group string, topics []T, partitions func(*T) ([16]byt
 	return ops
 }
 
-// rows builds a response's topics. topic starts one, row adds the response of one of its partitions. A partition that
-// the request has twice appears once, with the last outcome.
-func rows(ops []*Operation, answers []Answer, topic func(id [16]byte), row func(partition int32, a *Answer)) {
-	last := make(map[Key]int, len(answers))
-	for i := range answers {
+// forEachResult walks the results to build a response. It calls topic at the start of each topic, and row for each of
+// its partitions. A partition that appears twice in the request is reported once, with the last result.
+func forEachResult(ops []*Operation, results []Answer, topic func(id [16]byte), row func(partition int32, a *Answer)) {
+	last := make(map[Key]int, len(results))
+	for i := range results {
 		last[ops[i].Key] = i
 	}
 	var current [16]byte
-	begun := false
-	for i := range answers {
+	started := false
+	for i := range results {
 		key := ops[i].Key
 		if last[key] != i {
 			continue
 		}
-		if !begun || key.TopicID != current {
+		if !started || key.TopicID != current {
 			topic(key.TopicID)
-			current, begun = key.TopicID, true
+			current, started = key.TopicID, true
 		}
-		row(key.Partition, &answers[i])
+		row(key.Partition, &results[i])
 	}
 }
 
@@ -100,9 +100,9 @@ func (r Requests) Initialize(req *kmsg.InitializeShareGroupStateRequest,
 		}, func(op *Operation, p *kmsg.InitializeShareGroupStateRequestTopicPartition) {
 			op.Kind, op.Key.Partition, op.StateEpoch, op.StartOffset = Initialize, p.Partition, p.StateEpoch, p.StartOffset
 		})
-	r.run(ops, func(answers []Answer) {
+	r.run(ops, func(results []Answer) {
 		resp := req.ResponseKind().(*kmsg.InitializeShareGroupStateResponse)
-		rows(ops, answers, func(id [16]byte) {
+		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.InitializeShareGroupStateResponseTopic{TopicID: id})
 		}, func(partition int32, a *Answer) {
 			t := &resp.Topics[len(resp.Topics)-1]
@@ -121,9 +121,9 @@ func (r Requests) Read(req *kmsg.ReadShareGroupStateRequest, done func(*kmsg.Rea
 		}, func(op *Operation, p *kmsg.ReadShareGroupStateRequestTopicPartition) {
 			op.Kind, op.Key.Partition, op.LeaderEpoch = Read, p.Partition, p.LeaderEpoch
 		})
-	r.run(ops, func(answers []Answer) {
+	r.run(ops, func(results []Answer) {
 		resp := req.ResponseKind().(*kmsg.ReadShareGroupStateResponse)
-		rows(ops, answers, func(id [16]byte) {
+		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.ReadShareGroupStateResponseTopic{TopicID: id})
 		}, func(partition int32, a *Answer) {
 			row := kmsg.ReadShareGroupStateResponseTopicPartition{Partition: partition, ErrorCode: a.Code,
@@ -152,9 +152,9 @@ func (r Requests) Write(req *kmsg.WriteShareGroupStateRequest, done func(*kmsg.W
 					Count: b.DeliveryCount})
 			}
 		})
-	r.run(ops, func(answers []Answer) {
+	r.run(ops, func(results []Answer) {
 		resp := req.ResponseKind().(*kmsg.WriteShareGroupStateResponse)
-		rows(ops, answers, func(id [16]byte) {
+		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.WriteShareGroupStateResponseTopic{TopicID: id})
 		}, func(partition int32, a *Answer) {
 			t := &resp.Topics[len(resp.Topics)-1]
@@ -173,9 +173,9 @@ func (r Requests) Delete(req *kmsg.DeleteShareGroupStateRequest, done func(*kmsg
 		}, func(op *Operation, p *kmsg.DeleteShareGroupStateRequestTopicPartition) {
 			op.Kind, op.Key.Partition = Delete, p.Partition
 		})
-	r.run(ops, func(answers []Answer) {
+	r.run(ops, func(results []Answer) {
 		resp := req.ResponseKind().(*kmsg.DeleteShareGroupStateResponse)
-		rows(ops, answers, func(id [16]byte) {
+		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.DeleteShareGroupStateResponseTopic{TopicID: id})
 		}, func(partition int32, a *Answer) {
 			t := &resp.Topics[len(resp.Topics)-1]
@@ -196,9 +196,9 @@ func (r Requests) Summary(req *kmsg.ReadShareGroupStateSummaryRequest,
 		}, func(op *Operation, p *kmsg.ReadShareGroupStateSummaryRequestTopicPartition) {
 			op.Kind, op.Key.Partition = Summarize, p.Partition
 		})
-	r.run(ops, func(answers []Answer) {
+	r.run(ops, func(results []Answer) {
 		resp := req.ResponseKind().(*kmsg.ReadShareGroupStateSummaryResponse)
-		rows(ops, answers, func(id [16]byte) {
+		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.ReadShareGroupStateSummaryResponseTopic{TopicID: id})
 		}, func(partition int32, a *Answer) {
 			row := kmsg.NewReadShareGroupStateSummaryResponseTopicPartition()

@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	// routeTimeoutMillis is how long a Router looks for a coordinator that can respond.
+	// routeTimeoutMillis is how long a Router retries while the coordinator is unavailable.
 	routeTimeoutMillis = 5_000
-	// routeRetryMin is the first wait before a coordinator is retried; each further wait is twice as long.
+	// routeRetryMin is the initial retry backoff, which doubles with each retry.
 	routeRetryMin = 20 * time.Millisecond
-	// routeRetryMax is the longest such wait.
+	// routeRetryMax is the maximum retry backoff.
 	routeRetryMax = 320 * time.Millisecond
-	// maxRouted is how many operations may wait for coordinators.
+	// maxRouted is the maximum number of operations waiting for a coordinator.
 	maxRouted = 100_000
-	// Lanes is how many requests to another broker may be in progress. A request is for one group, and a group always uses
-	// the same lane, so its operations stay in order.
+	// Lanes is the maximum number of in-flight requests per remote broker. A request covers one group, and a group always
+	// uses the same lane, so its operations stay in order.
 	Lanes = 256
 )
 
-// Cluster is what a Router needs to know of the cluster, and do in it.
+// Cluster is the Router's interface to the cluster.
 type Cluster interface {
 	// Leader returns the broker that leads a partition of the state topic, or -1 if it has no leader. ok is false if
 	// the topic doesn't exist.
@@ -35,12 +35,12 @@ type Cluster interface {
 	CreateTopic(done func())
 }
 
-// Router executes operations on every share partition, whichever broker coordinates it. The first operation creates the
+// Router executes operations on any share partition, whichever broker coordinates it. The first operation creates the
 // state topic.
 //
-// While a coordinator moves, the Router retries. After some time it gives up and returns the last response. A Write
-// that is repeated does no harm if the first one arrives, too, even late. An Initialize or Delete would, so these
-// aren't repeated if it is unknown whether they arrived.
+// The Router retries while a coordinator is moving, and returns the last response after a timeout. Retrying a Write is
+// safe even if the original request also arrives, possibly later. That is not true of Initialize and Delete, so they
+// are not retried if their outcome is unknown.
 type Router struct {
 	nodeID  int32
 	local   *Service
@@ -49,31 +49,32 @@ type Router struct {
 
 	waiting atomic.Int64
 	remote  interbroker.Queue[*routed]
-	repeats coord.Alarms
+	retries coord.Alarms
 }
 
-// routed is an operation on its way.
+// routed is an operation in flight.
 type routed struct {
 	Operation
-	done  func(Answer)
-	begun int64         // when it was first sent, in ms on the host's clock
-	wait  time.Duration // how long to wait before the next attempt
+	done      func(Answer)
+	startedAt int64         // when it was first sent, in ms on the host's clock
+	backoff   time.Duration // how long to wait before the next attempt
 }
 
-// NewRouter returns a Router for a broker with its own coordinator. peers must refuse what another broker doesn't
-// serve, as earlier versions don't serve share groups. The zero Host uses the process's own.
+// NewRouter returns a Router for a broker with its own coordinator. peers must reject requests that the remote broker
+// doesn't support, because earlier versions have no share groups. A zero Host uses the system clock and real
+// goroutines.
 func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.Requester, host coord.Host) *Router {
 	r := &Router{nodeID: nodeID, local: local, cluster: cluster, host: host.OrProcess()}
 	r.remote.Peers, r.remote.MaxWaiting = peers, maxRouted
-	r.remote.Request, r.remote.Answered = request, r.handleRemoteResponse
+	r.remote.Request, r.remote.Answered = buildRequest, r.handleRemoteResponse
 	return r
 }
 
-// Do executes operations. Those of one group are executed in the order of the calls, unless one is repeated.
+// Do executes operations. Those of one group are executed in the order of the calls, unless one is retried.
 func (r *Router) Do(ops []*Operation) {
 	all := make([]*routed, len(ops))
 	for i, op := range ops {
-		x := &routed{Operation: *op, done: op.Done, begun: r.host.RealMillis(), wait: routeRetryMin}
+		x := &routed{Operation: *op, done: op.Done, startedAt: r.host.RealMillis(), backoff: routeRetryMin}
 		x.Done = func(a Answer) { r.handleResult(x, a) }
 		all[i] = x
 	}
@@ -125,7 +126,7 @@ func (r *Router) unavailable(x *routed) {
 	r.handleResult(x, x.Kind.failed(kerr.CoordinatorNotAvailable.Code))
 }
 
-// handleResult completes an operation, or retries it later if the coordinator may soon respond differently.
+// handleResult completes an operation, or retries it later if the error is transient.
 func (r *Router) handleResult(x *routed, a Answer) {
 	switch a.Code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code:
@@ -133,13 +134,13 @@ func (r *Router) handleResult(x *routed, a Answer) {
 		r.finish(x, a)
 		return
 	}
-	if r.host.RealMillis()+x.wait.Milliseconds() >= x.begun+routeTimeoutMillis {
+	if r.host.RealMillis()+x.backoff.Milliseconds() >= x.startedAt+routeTimeoutMillis {
 		r.finish(x, a)
 		return
 	}
-	wait := x.wait
-	x.wait = min(2*wait, routeRetryMax)
-	r.repeats.After(r.host, wait, func(closed bool) {
+	wait := x.backoff
+	x.backoff = min(2*wait, routeRetryMax)
+	r.retries.After(r.host, wait, func(closed bool) {
 		if closed {
 			r.finish(x, a)
 			return
@@ -148,12 +149,12 @@ func (r *Router) handleResult(x *routed, a Answer) {
 	})
 }
 
-// handleRemoteResponse passes another broker's response on.
-func (r *Router) handleRemoteResponse(asked []*routed, resp kmsg.Response, err error) {
+// handleRemoteResponse completes the operations of a request to a remote coordinator.
+func (r *Router) handleRemoteResponse(sent []*routed, resp kmsg.Response, err error) {
 	if err == nil {
-		answers := resultsOf(resp)
-		for _, x := range asked {
-			a, ok := answers[x.Key.row()]
+		results := resultsOf(resp)
+		for _, x := range sent {
+			a, ok := results[x.Key.partitionKey()]
 			if !ok {
 				a = x.Kind.failed(kerr.UnknownServerError.Code)
 			}
@@ -163,7 +164,7 @@ func (r *Router) handleRemoteResponse(asked []*routed, resp kmsg.Response, err e
 	}
 	notSent := errors.Is(err, interbroker.ErrNotServed) || errors.Is(err, interbroker.ErrBusy) ||
 		errors.Is(err, interbroker.ErrQueueFull)
-	for _, x := range asked {
+	for _, x := range sent {
 		if !notSent && (x.Kind == Initialize || x.Kind == Delete) {
 			r.finish(x, x.Kind.failed(kerr.CoordinatorNotAvailable.Code))
 		} else {
@@ -172,6 +173,6 @@ func (r *Router) handleRemoteResponse(asked []*routed, resp kmsg.Response, err e
 	}
 }
 
-// Close completes the operations that await a retry. Those in progress are completed by the coordinator, or when the
-// client for other brokers is closed.
-func (r *Router) Close() { r.repeats.Close() }
+// Close completes the operations that are waiting for a retry. In-flight operations are completed by the coordinator,
+// or when the inter-broker client is closed.
+func (r *Router) Close() { r.retries.Close() }

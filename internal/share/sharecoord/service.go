@@ -21,16 +21,16 @@ type Deps struct {
 	// Partitions returns how many partitions the state topic has; 0 if it doesn't exist yet.
 	Partitions func() int32
 	Topics     Topics
-	// Expected may be nil if no topic is expected to be adopted.
+	// Expected may be nil if no topics are about to be imported.
 	Expected Expected
 	// Prune deletes the records of a partition of the state topic before an offset.
 	Prune func(partition int32, before int64)
-	// Host defaults to the process's own.
+	// Host defaults to the system clock and real goroutines.
 	Host coord.Host
 }
 
-// Service is the share coordinator of a broker. It executes operations on the share partitions whose part of the state
-// topic this broker leads; others get NOT_COORDINATOR. All methods are safe for concurrent use.
+// Service is the share coordinator of a broker. It executes operations on the share partitions whose state topic
+// partition this broker leads; other operations fail with NOT_COORDINATOR. All methods are safe for concurrent use.
 type Service struct {
 	cfg     Config
 	deps    Deps
@@ -39,14 +39,14 @@ type Service struct {
 	mu     sync.Mutex
 	closed bool
 	queues map[int32]*shardQueue
-	// drains counts the goroutines that work on queues. None starts after closed is set.
+	// drains tracks the goroutines that drain queues. None starts after closed is set.
 	drains sync.WaitGroup
 }
 
-// shardQueue has the operations that wait for a shard. While some are written, others gather, and share the next batch.
+// shardQueue holds the operations that wait for a shard. Operations that arrive during a write share the next batch.
 type shardQueue struct {
 	waiting []*Operation
-	// busy reports that a goroutine takes operations from the queue until it is empty.
+	// busy is set while a goroutine is draining the queue.
 	busy bool
 }
 
@@ -66,8 +66,8 @@ func New(cfg Config, log *slog.Logger, deps Deps) *Service {
 	return s
 }
 
-// Runtime returns the runtime that holds the shards. Its user loads and unloads them when this broker starts and stops
-// leading their partitions.
+// Runtime returns the runtime that holds the shards. The caller loads and unloads them as this broker gains and loses
+// the leadership of their partitions.
 func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 
 // Close unloads all shards. Later operations get NOT_COORDINATOR.
@@ -79,7 +79,7 @@ func (s *Service) Close() {
 	s.drains.Wait()
 }
 
-// String returns the key as FindCoordinator has it: group, topic ID and partition (Kafka's SharePartitionKey).
+// String returns the key in FindCoordinator's format: group, topic ID and partition (Kafka's SharePartitionKey).
 func (k Key) String() string {
 	return k.Group + ":" + base64.RawURLEncoding.EncodeToString(k.TopicID[:]) + ":" + strconv.Itoa(int(k.Partition))
 }
@@ -126,10 +126,10 @@ func (s *Service) queue(shard int32, ops []*Operation) {
 	if full {
 		fail(ops, kerr.CoordinatorNotAvailable.Code)
 	}
-	if busy || !s.carryOut(shard, q) {
+	if busy || !s.executeQueued(shard, q) {
 		return
 	}
-	// Others have arrived meanwhile. They are left to a goroutine, so that the caller continues.
+	// More operations have arrived. Hand them to a goroutine, so that the caller can return.
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
@@ -137,7 +137,7 @@ func (s *Service) queue(shard int32, ops []*Operation) {
 	}
 	s.mu.Unlock()
 	drain := func() {
-		for s.carryOut(shard, q) {
+		for s.executeQueued(shard, q) {
 		}
 	}
 	if closed {
@@ -150,8 +150,8 @@ func (s *Service) queue(shard int32, ops []*Operation) {
 	})
 }
 
-// carryOut executes the waiting operations. It returns false if no others have arrived meanwhile.
-func (s *Service) carryOut(shard int32, q *shardQueue) (more bool) {
+// executeQueued executes the waiting operations, and reports whether more have arrived in the meantime.
+func (s *Service) executeQueued(shard int32, q *shardQueue) (more bool) {
 	s.mu.Lock()
 	ops := q.waiting
 	q.waiting = nil
@@ -178,7 +178,7 @@ func fail(ops []*Operation, code int16) {
 // DeletedTopics removes the share partitions of deleted topics.
 func (s *Service) DeletedTopics(ids map[[16]byte]bool) {
 	for _, shard := range s.runtime.Partitions() {
-		// A shard that is loading looks for deleted topics later.
+		// A shard that is still loading checks for deleted topics later.
 		_ = s.runtime.DoLoaded(shard, func(m *Shard, out *coord.Output) { m.deletedTopics(out, ids) })
 	}
 }

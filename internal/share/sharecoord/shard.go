@@ -12,11 +12,11 @@ import (
 // Topics returns how many partitions the topic with an ID has; ok is false if there is no such topic.
 type Topics func(id [16]byte) (partitions int32, ok bool)
 
-// Expected returns the IDs of topics that are expected to be adopted (metadata.ExpectedTopic).
+// Expected returns the IDs of topics that are about to be imported (metadata.ExpectedTopic).
 type Expected func() map[[16]byte]bool
 
-// Shard holds the share partitions of one partition of __share_group_state. It is the coordinator's core: what it does
-// depends only on its state and its arguments. It is not safe for concurrent use.
+// Shard holds the share partitions of one partition of __share_group_state. It is a deterministic state machine: its
+// behavior depends only on its state and its arguments. It is not safe for concurrent use.
 type Shard struct {
 	cfg       Config
 	log       *slog.Logger
@@ -26,51 +26,52 @@ type Shard struct {
 	prune     func(before int64)
 
 	states map[Key]*state
-	// ofTopic counts the share partitions of each topic, so that few shards are searched when a topic is deleted.
-	ofTopic map[[16]byte]int
-	// batches is how many state batches all share partitions have together.
+	// countByTopic counts the share partitions of each topic, so that unaffected shards can be skipped when a topic is
+	// deleted.
+	countByTopic map[[16]byte]int
+	// batches is the total number of state batches in the shard.
 	batches int
 	// end is the offset after the last record that was replayed.
-	end    int64
-	timers coord.Timers
-	upkeep *coord.Timer
+	end         int64
+	timers      coord.Timers
+	maintenance *coord.Timer
 }
 
-// state is what is known of a share partition.
+// state is the in-memory state of a share partition.
 type state struct {
 	snapshot
 	// fence is the highest leader epoch that was recorded. It is above leaderEpoch after an Initialize.
 	fence int32
 	// updates is how many updates were written since the last snapshot.
 	updates int
-	// at is the offset of the last snapshot. The share partition needs no earlier records.
-	at int64
+	// snapshotOffset is the offset of the last snapshot. The share partition needs no earlier records.
+	snapshotOffset int64
 }
 
 // newShard returns an empty shard for a partition of __share_group_state. prune is called, with no lock held, when the
-// records below an offset aren't needed any more; everything that replaces them is committed.
+// records below an offset are no longer needed and all records that supersede them are committed.
 func newShard(cfg Config, log *slog.Logger, partition int32, topics Topics, expected Expected,
 	prune func(before int64)) *Shard {
 	s := &Shard{cfg: cfg, log: log, partition: partition, topics: topics, expected: expected, prune: prune,
-		states: map[Key]*state{}, ofTopic: map[[16]byte]int{}}
-	s.upkeep = coord.NewTimer(s.keepUp)
+		states: map[Key]*state{}, countByTopic: map[[16]byte]int{}}
+	s.maintenance = coord.NewTimer(s.runMaintenance)
 	return s
 }
 
-// Deadline is part of coord.Machine.
+// Deadline implements coord.Machine.
 func (s *Shard) Deadline() (int64, bool) { return s.timers.Earliest() }
 
-// RealDeadline is part of coord.Machine.
+// RealDeadline implements coord.Machine.
 func (s *Shard) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
 
-// Tick is part of coord.Machine.
+// Tick implements coord.Machine.
 func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
 
-// EndTransaction is part of coord.Machine. Nothing in __share_group_state is transactional.
+// EndTransaction implements coord.Machine. Nothing in __share_group_state is transactional.
 func (s *Shard) EndTransaction(int64, bool) {}
 
-// Replay is part of coord.Machine. A record that can't be read is logged and skipped, so that it doesn't cost the
-// shard's other share partitions.
+// Replay implements coord.Machine. An unreadable record is logged and skipped, so that the shard's other share
+// partitions remain available.
 func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	s.end = at.Offset + 1
 	if err := s.replay(at.Offset, key, value); err != nil {
@@ -82,7 +83,7 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 func (s *Shard) replay(offset int64, key, value []byte) error {
 	kind, err := schema.KindOf(key)
 	if err != nil || kind != snapshotRecord && kind != updateRecord {
-		return err // later versions of Kafka may write other kinds
+		return err // later Kafka versions may write other record types
 	}
 	var k Key
 	if err := schema.ReadKey(key, &k); err != nil {
@@ -93,9 +94,9 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 		if old := s.states[k]; old != nil {
 			s.batches -= len(old.batches)
 			delete(s.states, k)
-			s.ofTopic[k.TopicID]--
-			if s.ofTopic[k.TopicID] == 0 {
-				delete(s.ofTopic, k.TopicID)
+			s.countByTopic[k.TopicID]--
+			if s.countByTopic[k.TopicID] == 0 {
+				delete(s.countByTopic, k.TopicID)
 			}
 		}
 		return nil
@@ -105,12 +106,12 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 			return err
 		}
 		v.batches = combine(nil, v.batches, v.startOffset)
-		next := &state{snapshot: v, fence: v.leaderEpoch, at: offset}
+		next := &state{snapshot: v, fence: v.leaderEpoch, snapshotOffset: offset}
 		if old := s.states[k]; old != nil {
 			next.fence = max(next.fence, old.fence)
 			s.batches -= len(old.batches)
 		} else {
-			s.ofTopic[k.TopicID]++
+			s.countByTopic[k.TopicID]++
 		}
 		s.batches += len(next.batches)
 		s.states[k] = next
@@ -121,10 +122,10 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 		return err
 	}
 	st := s.states[k]
-	if st == nil { // its snapshot was pruned, so a later record replaces this one
-		st = &state{snapshot: snapshot{snapshotEpoch: v.snapshotEpoch, startOffset: -1}, at: offset}
+	if st == nil { // its snapshot was pruned, so a later snapshot supersedes it
+		st = &state{snapshot: snapshot{snapshotEpoch: v.snapshotEpoch, startOffset: -1}, snapshotOffset: offset}
 		s.states[k] = st
-		s.ofTopic[k.TopicID]++
+		s.countByTopic[k.TopicID]++
 	}
 	s.batches -= len(st.batches)
 	st.apply(&v)
@@ -145,21 +146,21 @@ func (st *state) apply(u *update) {
 	st.updates++
 }
 
-// Loaded is part of coord.Machine.
+// Loaded implements coord.Machine.
 func (s *Shard) Loaded(out *coord.Output) {
 	if s.end > 0 {
 		s.scheduleMaintenance(out)
 	}
 }
 
-// Unloaded is part of coord.Machine.
-func (s *Shard) Unloaded(*coord.Output) { s.states, s.ofTopic, s.batches = nil, nil, 0 }
+// Unloaded implements coord.Machine.
+func (s *Shard) Unloaded(*coord.Output) { s.states, s.countByTopic, s.batches = nil, nil, 0 }
 
 // deletedTopics removes the share partitions of deleted topics.
 func (s *Shard) deletedTopics(out *coord.Output, ids map[[16]byte]bool) {
 	found := false
 	for id := range ids {
-		found = found || s.ofTopic[id] > 0
+		found = found || s.countByTopic[id] > 0
 	}
 	if !found {
 		return

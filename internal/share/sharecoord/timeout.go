@@ -8,27 +8,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// RemotePatience is how long another broker's request waits until its operations are committed. Then those that aren't
-// get COORDINATOR_NOT_AVAILABLE. So one slow partition doesn't hold up the responses for all others, which share a
-// connection.
+// RemoteTimeout is how long a request from another broker waits for its operations to be committed. The remaining
+// operations then fail with COORDINATOR_NOT_AVAILABLE, so that one slow partition doesn't delay the responses for all
+// others on the same connection.
 const RemotePatience = time.Second
 
-// Within returns a function that executes operations with do, and fails those that exceed the timeout. They may still
-// be executed.
-func Within(patience time.Duration, host coord.Host, do func(ops []*Operation)) func(ops []*Operation) {
+// WithTimeout returns a function that executes operations with do, and fails those that exceed the timeout. An
+// operation that has timed out may still take effect.
+func Within(timeout time.Duration, host coord.Host, do func(ops []*Operation)) func(ops []*Operation) {
 	host = host.OrProcess()
 	return func(ops []*Operation) {
 		var mu sync.Mutex
 		var alarm coord.Alarm
-		left, answered := len(ops), make([]bool, len(ops))
+		left, completed := len(ops), make([]bool, len(ops))
 		copies, bounded := make([]Operation, len(ops)), make([]*Operation, len(ops))
 		for i, op := range ops {
 			copies[i], bounded[i] = *op, &copies[i]
 			copies[i].Done = func(a Answer) {
 				mu.Lock()
-				again := answered[i]
+				again := completed[i]
 				if !again {
-					answered[i] = true
+					completed[i] = true
 					left--
 				}
 				if left == 0 && alarm != nil {
@@ -44,7 +44,7 @@ func Within(patience time.Duration, host coord.Host, do func(ops []*Operation)) 
 		mu.Lock()
 		defer mu.Unlock()
 		if left > 0 {
-			alarm = host.AfterReal(patience, func() { fail(bounded, kerr.CoordinatorNotAvailable.Code) })
+			alarm = host.AfterReal(timeout, func() { fail(bounded, kerr.CoordinatorNotAvailable.Code) })
 		}
 	}
 }

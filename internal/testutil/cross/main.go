@@ -1,6 +1,6 @@
-// Command cross type-checks a program and everything that it imports, from source, for other systems. Its arguments are
-// GOOS/GOARCH pairs and then the package. In seconds, it finds the errors that a compiler would report in this module's
-// packages. Building for each system takes minutes.
+// Command cross type-checks a program and everything that it imports, from source, for other platforms. Its arguments
+// are GOOS/GOARCH pairs and then the package. In seconds, it finds the errors that a compiler would report in this
+// module's packages. Building for each platform takes minutes.
 package main
 
 import (
@@ -27,14 +27,14 @@ func main() {
 	}
 	failed := false
 	for _, system := range os.Args[1 : len(os.Args)-1] {
-		began := time.Now()
+		start := time.Now()
 		n, err := check(system, os.Args[len(os.Args)-1])
 		if err != nil {
 			failed = true
 			fmt.Fprintf(os.Stderr, "%s: %v\n", system, err)
 			continue
 		}
-		fmt.Printf("%s: %d packages in %v\n", system, n, time.Since(began).Round(time.Millisecond))
+		fmt.Printf("%s: %d packages in %v\n", system, n, time.Since(start).Round(time.Millisecond))
 	}
 	if failed {
 		os.Exit(1)
@@ -52,11 +52,11 @@ type listed struct {
 	}
 }
 
-// check type-checks a package and its dependencies for a system. It returns how many packages there are.
+// check type-checks a package and its dependencies for a platform. It returns how many packages there are.
 func check(system, name string) (packages int, err error) {
 	goos, goarch, ok := strings.Cut(system, "/")
 	if !ok {
-		return 0, errors.New("it isn't GOOS/GOARCH")
+		return 0, errors.New("expected GOOS/GOARCH")
 	}
 	//nolint:noctx // it ends with this program
 	list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Module", name)
@@ -68,7 +68,7 @@ func check(system, name string) (packages int, err error) {
 	}
 	done := map[string]*types.Package{"unsafe": types.Unsafe}
 	var errs []error
-	for d := json.NewDecoder(bytes.NewReader(out)); ; packages++ { // imported packages come first
+	for d := json.NewDecoder(bytes.NewReader(out)); ; packages++ { // dependencies are listed first
 		var p listed
 		if err := d.Decode(&p); errors.Is(err, io.EOF) {
 			return packages, errors.Join(errs...)
@@ -114,13 +114,13 @@ func (p *listed) check(goarch string, done map[string]*types.Package) (*types.Pa
 			if found := done[path]; found != nil {
 				return found, nil
 			}
-			return nil, fmt.Errorf("%s isn't there", path)
+			return nil, fmt.Errorf("package %s not found", path)
 		}),
 	}
 	if p.Module != nil && p.Module.GoVersion != "" {
 		cfg.GoVersion = "go" + p.Module.GoVersion
 	}
-	checked, _ := cfg.Check(p.ImportPath, files, parsed, nil) // errs has this error, too
+	checked, _ := cfg.Check(p.ImportPath, files, parsed, nil) // errs collects this error too
 	if !ours {
 		return checked, nil
 	}

@@ -1,8 +1,8 @@
-// Package freeport finds free ports for programs that must know their port before they start: brokers of a test that
-// name each other, or a broker that comes back at the same address.
+// Package freeport finds free ports for programs that must know their port before they start, such as test brokers that
+// list each other's addresses, or a broker that restarts on the same address.
 //
-// The ports are below those that systems use for outgoing connections and for port 0. So no other program gets a port
-// before its owner listens on it, or while its owner is stopped.
+// The ports are below the ephemeral port range, so the system never assigns one to another program before its owner
+// listens on it, or while its owner is stopped.
 package freeport
 
 import (
@@ -15,15 +15,15 @@ import (
 	"sync"
 )
 
-// The range of ports. It is above the ports of well-known programs and below those where tests start other servers.
-// Linux assigns ports automatically from 32768, other systems from 49152.
+// The range of ports. It is above the ports of well-known services and below the ports on which tests start other
+// servers. Linux assigns ports automatically from 32768, other systems from 49152.
 const (
 	first = 10240
 	last  = 23999
 )
 
-// blockPorts is how many ports a process reserves at once: it listens on the first one as long as it runs, and hands
-// out the others. So two processes never choose the same port before either listens on it.
+// blockPorts is the number of ports that a process reserves at a time. The process listens on the first port for as
+// long as it runs, and hands out the others, so two processes never choose the same port.
 const blockPorts = 32
 
 // attempts is how many blocks are tried.
@@ -31,14 +31,14 @@ const attempts = 200
 
 var (
 	mu sync.Mutex
-	// left are the ports of this process's last block that weren't handed out yet.
+	// left holds the ports of this process's last block that haven't been handed out yet.
 	left []int
-	// reserved keep this process's blocks.
+	// reserved holds the listeners that reserve this process's blocks.
 	reserved []net.Listener
 )
 
-// Addr returns an address on host with a port that is free for both TCP and UDP, on the other hosts, too. No port is
-// handed out twice, by other processes neither.
+// Addr returns an address on host whose port is free for both TCP and UDP, on host and on the other hosts. No port is
+// handed out twice, even across processes.
 func Addr(ctx context.Context, host string, others ...string) (string, error) {
 	mu.Lock()
 	defer mu.Unlock()
@@ -61,7 +61,7 @@ func Addr(ctx context.Context, host string, others ...string) (string, error) {
 	return "", errors.New("no free port was found")
 }
 
-// reserve takes a block, if the chosen one is free.
+// reserve tries to reserve a block of ports.
 func reserve(ctx context.Context) {
 	block := first + blockPorts*rand.IntN((last-first+1)/blockPorts)
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(block)))

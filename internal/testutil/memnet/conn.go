@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// maxUnread is how many bytes may be on their way in one direction. A writer with more of them waits.
+	// maxUnread is the maximum number of buffered bytes in one direction. A writer blocks when it is reached.
 	maxUnread = 256 << 10
-	// maxKept is the size of the largest buffer that a connection keeps while it is empty.
+	// maxKept is the size of the largest buffer that an idle connection retains.
 	maxKept = 4 << 10
 )
 
@@ -22,7 +22,7 @@ const (
 type conn struct {
 	local, remote net.Addr
 	in, out       *stream
-	lingers       bool // false: Close is a Reset
+	lingers       bool // if false, Close resets the connection
 	mu            sync.Mutex
 }
 
@@ -34,33 +34,33 @@ func pair(dialer, listener netip.AddrPort) (near, far *conn) {
 		&conn{local: b, remote: a, in: there, out: back, lingers: true}
 }
 
-// stream has the bytes on their way in one direction.
+// stream holds the buffered bytes of one direction.
 type stream struct {
 	mu sync.Mutex
-	// moved is signaled when bytes come or go, when the stream ends, and when a deadline passes.
-	moved sync.Cond
-	buf   []byte // buf[read:] are unread
-	read  int
-	// ended says that the writer has closed, left that the reader has, and reset that one of them dropped everything.
-	ended, left, reset bool
-	reader, writer     deadline
+	// changed is signaled when bytes are written or read, when the stream is closed, and when a deadline expires.
+	changed sync.Cond
+	buf     []byte // buf[read:] are unread
+	read    int
+	// writerClosed and readerClosed are set when that side has closed. reset is set if either side reset the connection.
+	writerClosed, readerClosed, reset bool
+	reader, writer                    deadline
 }
 
 func newStream() *stream {
 	s := &stream{}
-	s.moved.L = &s.mu
+	s.changed.L = &s.mu
 	return s
 }
 
-// deadline is the time at which waiting ends.
+// deadline is a read or write deadline.
 type deadline struct {
-	at    time.Time // zero: never
+	at    time.Time // zero means no deadline
 	timer *time.Timer
 }
 
 func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
-// set changes a deadline of the stream and wakes whoever waits.
+// set changes a deadline of the stream and wakes all waiters.
 func (s *stream) set(d *deadline, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,7 +68,7 @@ func (s *stream) set(d *deadline, at time.Time) {
 	if d.timer != nil {
 		d.timer.Stop()
 	}
-	s.moved.Broadcast()
+	s.changed.Broadcast()
 	if at.IsZero() || d.passed() {
 		return
 	}
@@ -79,18 +79,18 @@ func (s *stream) set(d *deadline, at time.Time) {
 	d.timer = time.AfterFunc(time.Until(at), func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.moved.Broadcast()
+		s.changed.Broadcast()
 	})
 }
 
-// Read reads what has arrived, and waits if that is nothing.
+// Read reads buffered data, and blocks if there is none.
 func (c *conn) Read(p []byte) (int, error) {
 	s := c.in
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
 		switch {
-		case s.left:
+		case s.readerClosed:
 			return 0, net.ErrClosed
 		case s.reset:
 			return 0, c.failed("read", syscall.ECONNRESET)
@@ -107,44 +107,44 @@ func (c *conn) Read(p []byte) (int, error) {
 					s.buf = nil
 				}
 			}
-			s.moved.Broadcast()
+			s.changed.Broadcast()
 			return n, nil
-		case s.ended:
+		case s.writerClosed:
 			return 0, io.EOF
 		}
-		s.moved.Wait()
+		s.changed.Wait()
 	}
 }
 
-// Write waits until all bytes are on their way.
+// Write blocks until all bytes are buffered.
 func (c *conn) Write(p []byte) (n int, err error) {
 	s := c.out
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
 		switch {
-		case s.ended:
+		case s.writerClosed:
 			return n, net.ErrClosed
 		case s.reset:
 			return n, c.failed("write", syscall.ECONNRESET)
-		case s.left:
+		case s.readerClosed:
 			return n, c.failed("write", syscall.EPIPE)
 		case s.writer.passed():
 			return n, c.failed("write", os.ErrDeadlineExceeded)
 		case len(p) == 0:
 			return n, nil
 		}
-		if room := maxUnread - (len(s.buf) - s.read); room > 0 {
-			if s.read > 0 && len(s.buf)+min(room, len(p)) > cap(s.buf) {
+		if space := maxUnread - (len(s.buf) - s.read); space > 0 {
+			if s.read > 0 && len(s.buf)+min(space, len(p)) > cap(s.buf) {
 				s.buf, s.read = s.buf[:copy(s.buf, s.buf[s.read:])], 0
 			}
-			sent := min(room, len(p))
+			sent := min(space, len(p))
 			s.buf = append(s.buf, p[:sent]...)
 			n, p = n+sent, p[sent:]
-			s.moved.Broadcast()
+			s.changed.Broadcast()
 			continue
 		}
-		s.moved.Wait()
+		s.changed.Wait()
 	}
 }
 
@@ -155,7 +155,7 @@ func (c *conn) failed(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
 }
 
-// Close ends the connection. The other side still reads what was written.
+// Close closes the connection. The peer can still read the data that was written.
 func (c *conn) Close() error {
 	c.mu.Lock()
 	lingers := c.lingers
@@ -163,17 +163,17 @@ func (c *conn) Close() error {
 	return c.end(!lingers)
 }
 
-// Reset ends the connection and drops what the other side hasn't read.
+// Reset closes the connection and discards the data that the peer hasn't read.
 func (c *conn) Reset() { _ = c.end(true) }
 
 func (c *conn) end(reset bool) error {
 	c.out.mu.Lock()
-	again := c.out.ended
-	c.out.ended = true
+	again := c.out.writerClosed
+	c.out.writerClosed = true
 	c.out.stop(&c.out.writer, reset && !again)
 	c.out.mu.Unlock()
 	c.in.mu.Lock()
-	c.in.left, c.in.buf, c.in.read = true, nil, 0
+	c.in.readerClosed, c.in.buf, c.in.read = true, nil, 0
 	c.in.stop(&c.in.reader, reset && !again)
 	c.in.mu.Unlock()
 	if again {
@@ -182,13 +182,13 @@ func (c *conn) end(reset bool) error {
 	return nil
 }
 
-// stop ends one side's part in a stream. s.mu is held.
+// stop closes one side of a stream. The caller holds s.mu.
 func (s *stream) stop(d *deadline, reset bool) {
 	s.reset = s.reset || reset
 	if d.timer != nil {
 		d.timer.Stop()
 	}
-	s.moved.Broadcast()
+	s.changed.Broadcast()
 }
 
 // SetLinger makes Close reset the connection if seconds is 0, as net.TCPConn.SetLinger does.
@@ -209,13 +209,13 @@ func (c *conn) SetDeadline(t time.Time) error {
 	return c.SetWriteDeadline(t)
 }
 
-// SetReadDeadline ends reads that wait at that time. Zero: they may wait for ever.
+// SetReadDeadline implements net.Conn.
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.in.set(&c.in.reader, t)
 	return nil
 }
 
-// SetWriteDeadline is the same for writes.
+// SetWriteDeadline implements net.Conn.
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.out.set(&c.out.writer, t)
 	return nil

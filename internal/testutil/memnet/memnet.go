@@ -1,8 +1,8 @@
-// Package memnet is a network inside the process. Its listeners and connections behave like TCP's, but need no port and
-// no system call, so they also work in the bubble of a testing/synctest test: a goroutine that waits for one of these
-// connections lets the bubble's time move.
+// Package memnet is an in-process network. Its listeners and connections behave like TCP, but need no ports or system
+// calls. They therefore work inside a testing/synctest bubble, whose fake time advances while goroutines are blocked on
+// them.
 //
-// A connection buffers up to maxUnread bytes in each direction, and holds no buffer while there are none.
+// A connection buffers up to maxUnread bytes in each direction, and releases its buffers while it is idle.
 package memnet
 
 import (
@@ -16,22 +16,21 @@ import (
 )
 
 const (
-	// maxWaiting is how many connections of a listener may wait for Accept. Further ones wait in Dial.
+	// maxWaiting is a listener's accept backlog. Further connections block in Dial.
 	maxWaiting = 128
-	// firstDialerPort and lastDialerPort are the ports that dialers appear to come from.
+	// firstDialerPort and lastDialerPort are the range of source ports.
 	firstDialerPort, lastDialerPort = 32768, 60999
 )
 
-// Network has listeners at addresses of its own. Networks don't see each other, nor the machine's. The zero Network is
-// empty and ready for use.
+// Network is an isolated address space, separate from other Networks and from the host's network. The zero value is
+// empty and ready to use.
 type Network struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*Listener
-	dialers   uint16 // how many ports of dialers are in use, or were, up to a full turn
+	dialers   uint16 // counter for assigning source ports; wraps around
 }
 
-// Listen listens at an address: an IP address with a port that nobody else listens at. Port 0 takes the lowest free
-// one.
+// Listen listens on an IP address and an unused port. Port 0 selects the lowest free port.
 func (n *Network) Listen(address string) (*Listener, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -61,12 +60,12 @@ func (n *Network) Listen(address string) (*Listener, error) {
 	return l, nil
 }
 
-// DialContext connects to the listener at an address. Where there is none, the error is that of a port that refuses
-// connections. It has the signature of net.Dialer.DialContext; the network's name is ignored.
+// DialContext connects to the listener at an address, or fails with "connection refused" if there is none. It has the
+// signature of net.Dialer.DialContext; the network name is ignored.
 func (n *Network) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
-		return nil, fmt.Errorf("memnet: there is nobody at %s: %w", address, err)
+		return nil, fmt.Errorf("memnet: no listener at %s: %w", address, err)
 	}
 	n.mu.Lock()
 	l := n.listeners[at]
@@ -80,8 +79,8 @@ func (n *Network) DialContext(ctx context.Context, _, address string) (net.Conn,
 	select {
 	case l.conns <- far:
 		select {
-		case <-l.closed: // Close may have emptied the queue before this connection got in
-			l.refuseWaiting()
+		case <-l.closed: // Close may have drained the queue before this connection was added
+			l.resetWaiting()
 		default:
 		}
 		return near, nil
@@ -120,7 +119,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close frees the address, and resets the connections that nobody has accepted.
+// Close releases the address, and resets the connections that have not been accepted.
 func (l *Listener) Close() error {
 	err := net.ErrClosed
 	l.once.Do(func() {
@@ -130,11 +129,11 @@ func (l *Listener) Close() error {
 		close(l.closed)
 		err = nil
 	})
-	l.refuseWaiting()
+	l.resetWaiting()
 	return err
 }
 
-func (l *Listener) refuseWaiting() {
+func (l *Listener) resetWaiting() {
 	for {
 		select {
 		case c := <-l.conns:

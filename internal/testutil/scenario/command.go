@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Command is a line of a script: a verb, then words and NAME=VALUE in any order. What isn't a number where one is asked
-// for ends the test.
+// Command is a line of a script: a verb, followed by words and NAME=VALUE pairs in any order. The numeric accessors
+// fail the test if a value is not a number.
 type Command struct {
 	Verb  string
 	Words []string
@@ -16,7 +16,7 @@ type Command struct {
 	t     testing.TB
 }
 
-// Parse splits a line that isn't empty. A name has no colon: TOPIC:PARTITION=OFFSET is a word.
+// Parse splits a non-empty line. A name cannot contain a colon, so TOPIC:PARTITION=OFFSET is parsed as a word.
 func Parse(t testing.TB, line string) Command {
 	words := strings.Fields(line)
 	c := Command{Verb: words[0], Named: map[string]string{}, t: t}
@@ -36,15 +36,15 @@ func (c Command) Has(word string) bool { return slices.Contains(c.Words, word) }
 // Number returns word i as a number.
 func (c Command) Number(i int) int64 { return c.number(c.Words[i]) }
 
-// Text returns a named value.
-func (c Command) Text(name, otherwise string) string {
+// Text returns a named value, or the given default.
+func (c Command) Text(name, fallback string) string {
 	if value, ok := c.Named[name]; ok {
 		return value
 	}
-	return otherwise
+	return fallback
 }
 
-// Optional returns a named value, nil if there is none.
+// Optional returns a named value, or nil if it is absent.
 func (c Command) Optional(name string) *string {
 	if value, ok := c.Named[name]; ok {
 		return &value
@@ -52,12 +52,12 @@ func (c Command) Optional(name string) *string {
 	return nil
 }
 
-// Int returns a named number.
-func (c Command) Int(name string, otherwise int64) int64 {
-	return c.number(c.Text(name, strconv.FormatInt(otherwise, 10)))
+// Int returns a named number, or the given default.
+func (c Command) Int(name string, fallback int64) int64 {
+	return c.number(c.Text(name, strconv.FormatInt(fallback, 10)))
 }
 
-// List returns the parts of a named value with commas.
+// List splits a named value at commas.
 func (c Command) List(name string) []string {
 	if c.Named[name] == "" {
 		return nil

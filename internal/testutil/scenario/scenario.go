@@ -1,11 +1,11 @@
-// Package scenario runs the scripts with which tests drive a core by hand:
+// Package scenario runs scripts that drive a deterministic state machine in tests:
 //
 //	# A comment.
-//	== A title begins a case, which gets a new driver. So does a file.
+//	== A title starts a test case, which gets a new driver, as does each file.
 //	a command
-//	  what it must cause, an event on each line
+//	  the expected events, one per line
 //
-// To add a case, write its commands, let `go test ./PACKAGE -update` fill in the events, and read them.
+// To add a case, write its commands, run `go test ./PACKAGE -update` to fill in the events, and review them.
 package scenario
 
 import (
@@ -18,9 +18,9 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write what the scenarios give into their files")
+var update = flag.Bool("update", false, "rewrite the scenario files with the actual events")
 
-// Driver carries out a command and returns its events.
+// Driver executes a command and returns its events.
 type Driver = func(command string) (events []string)
 
 // Run runs the scripts dir/*.txt.
@@ -77,7 +77,7 @@ func play(script []string, newDriver func() Driver) (lines []string) {
 	return lines
 }
 
-// Events collects what a command causes.
+// Events collects the events of a command.
 type Events []string
 
 // Add adds an event.

@@ -18,8 +18,9 @@ type Certificate struct {
 	Key *ecdsa.PrivateKey
 }
 
-// Certify makes a key, and a certificate for a common name with what else the template has. It is valid for a year up
-// to the template's NotAfter, by default half a year from now. If by is nil, it signs itself and is an authority.
+// Certify generates a key and a certificate with the given common name and the other fields of template. The
+// certificate is valid for one year up to the template's NotAfter, which defaults to six months from now. If by is nil,
+// it is a self-signed CA certificate.
 func Certify(by *Certificate, name string, template x509.Certificate) *Certificate {
 	key := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	if template.NotAfter.IsZero() {
@@ -34,7 +35,7 @@ func Certify(by *Certificate, name string, template x509.Certificate) *Certifica
 	return &Certificate{Must(x509.ParseCertificate(der)), key}
 }
 
-// Authority returns a certificate that signs others.
+// NewCA returns a self-signed CA certificate.
 func Authority(name string) *Certificate { return Certify(nil, name, x509.Certificate{}) }
 
 // PEM returns the certificate, without its key.

@@ -12,7 +12,7 @@ func WriteFile[Content string | []byte](t testing.TB, path string, content Conte
 	Check(t, os.WriteFile(path, []byte(content), 0o600))
 }
 
-// TempFile writes a file into a new folder of the test, and returns its path.
+// TempFile writes a file into a new temporary directory, and returns its path.
 func TempFile[Content string | []byte](t testing.TB, name string, content Content) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)

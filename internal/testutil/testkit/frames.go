@@ -7,14 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Frame returns a request as it goes over a connection, in the version that it has.
+// Frame encodes a request as a length-prefixed frame, in the request's version.
 func Frame(clientID string, r kmsg.Request, correlation int32) []byte {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, r, correlation)
 }
 
-// ReadAnswer reads the next answer on a connection into resp, which has the request's version.
+// ReadResponse reads the next response on a connection into resp, which must have the request's version.
 func ReadAnswer(conn io.Reader, resp kmsg.Response) (correlation int32, err error) {
-	var head [8]byte // the length and the correlation id
+	var head [8]byte // the length and the correlation ID
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return 0, err
 	}
@@ -23,7 +23,7 @@ func ReadAnswer(conn io.Reader, resp kmsg.Response) (correlation int32, err erro
 		return 0, err
 	}
 	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
-		body = body[1:] // no tags
+		body = body[1:] // skip the empty tagged fields
 	}
 	return int32(binary.BigEndian.Uint32(head[4:])), resp.ReadFrom(body)
 }

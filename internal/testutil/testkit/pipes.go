@@ -6,18 +6,18 @@ import (
 	"testing"
 )
 
-// Pipes is a listener whose connections are those of net.Pipe. They work in the bubble of a synctest test, and unlike
-// memnet's they have no buffer: a write waits for the reader.
+// Pipes is a listener whose connections are created by net.Pipe. They work inside a synctest bubble. Unlike those of
+// memnet, they are unbuffered: a write blocks until the peer reads.
 type Pipes struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-// NewPipes returns a listener. In a synctest test it must be made inside the bubble.
+// NewPipes returns a listener. In a synctest test it must be created inside the bubble.
 func NewPipes() *Pipes { return &Pipes{conns: make(chan net.Conn), closed: make(chan struct{})} }
 
-// Dial waits until a connection is accepted, and returns its near end, which is closed when the test ends.
+// Dial waits until a connection is accepted, and returns the client side, which is closed when the test ends.
 func (p *Pipes) Dial(t testing.TB) net.Conn {
 	near, far := net.Pipe()
 	p.conns <- far
@@ -25,7 +25,7 @@ func (p *Pipes) Dial(t testing.TB) net.Conn {
 	return near
 }
 
-// Accept is part of net.Listener.
+// Accept implements net.Listener.
 func (p *Pipes) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
@@ -35,11 +35,11 @@ func (p *Pipes) Accept() (net.Conn, error) {
 	}
 }
 
-// Close is part of net.Listener.
+// Close implements net.Listener.
 func (p *Pipes) Close() error {
 	p.once.Do(func() { close(p.closed) })
 	return nil
 }
 
-// Addr is part of net.Listener.
+// Addr implements net.Listener.
 func (p *Pipes) Addr() net.Addr { return &net.TCPAddr{} }

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// clientTime bounds each thing that a client is told to do here.
-const clientTime = time.Minute
+// clientTimeout is the timeout of each client operation in this file.
+const clientTimeout = time.Minute
 
-// MakeTopic makes a topic. settings are NAME=VALUE.
+// CreateTopic creates a topic. settings are topic configs as NAME=VALUE.
 func MakeTopic(t testing.TB, cl *kgo.Client, name string, partitions int32, replicas int16, settings ...string) {
 	t.Helper()
 	values := map[string]*string{}
@@ -21,30 +21,30 @@ func MakeTopic(t testing.TB, cl *kgo.Client, name string, partitions int32, repl
 		key, value, _ := strings.Cut(s, "=")
 		values[key] = &value
 	}
-	_, err := kadm.NewClient(cl).CreateTopic(Within(t, clientTime), partitions, replicas, values, name)
+	_, err := kadm.NewClient(cl).CreateTopic(Within(t, clientTimeout), partitions, replicas, values, name)
 	Check(t, err)
 }
 
 // Produce writes records, and waits until all are acknowledged.
 func Produce(t testing.TB, cl *kgo.Client, records ...*kgo.Record) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), clientTime) // not Within: tests of leaks call this often
+	ctx, cancel := context.WithTimeout(t.Context(), clientTimeout) // not Within: leak tests call this often
 	defer cancel()
 	Check(t, cl.ProduceSync(ctx, records...).FirstErr())
 }
 
-// Transact is Produce in a transaction of its own.
+// Transact is like Produce, in a transaction of its own.
 func Transact(t testing.TB, cl *kgo.Client, end kgo.TransactionEndTry, records ...*kgo.Record) {
 	t.Helper()
 	Check(t, cl.BeginTransaction())
 	Produce(t, cl, records...)
-	Check(t, cl.EndTransaction(Within(t, clientTime), end))
+	Check(t, cl.EndTransaction(Within(t, clientTimeout), end))
 }
 
-// Poll returns the values of the next n records, and of those that come with them. A fetch that fails ends the test.
+// Poll returns the values of at least the next n records. A fetch error fails the test.
 func Poll(t testing.TB, cl *kgo.Client, n int) (values []string) {
 	t.Helper()
-	for ctx := Within(t, clientTime); len(values) < n; {
+	for ctx := Within(t, clientTimeout); len(values) < n; {
 		fetches := cl.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("after %d of %d records: %v", len(values), n, err)
@@ -58,7 +58,7 @@ func Poll(t testing.TB, cl *kgo.Client, n int) (values []string) {
 func Offsets(t testing.TB, list func(context.Context, ...string) (kadm.ListedOffsets, error),
 	topic string) map[int32]int64 {
 	t.Helper()
-	listed, err := list(Within(t, clientTime), topic)
+	listed, err := list(Within(t, clientTimeout), topic)
 	Check(t, err)
 	return ByPartition(listed)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ProduceRequest returns a request with batches for one partition. Its version counts only on a bare connection: a
-// client sets its own. So it is with the other requests here.
+// ProduceRequest returns a request with batches for one partition. As with the other requests in this file, its version
+// matters only on a raw connection, because a client sets its own.
 func ProduceRequest(topic string, partition int32, acks int16, batches []byte) *kmsg.ProduceRequest {
 	r := kmsg.NewPtrProduceRequest()
 	r.Version, r.Acks, r.TimeoutMillis = 9, acks, 30_000
@@ -16,7 +16,7 @@ func ProduceRequest(topic string, partition int32, acks int16, batches []byte) *
 	return r
 }
 
-// FetchRequest returns a request for all that partition 0 has from an offset on. It has no session, and doesn't wait.
+// FetchRequest returns a sessionless request that reads partition 0 from an offset, without waiting for data.
 func FetchRequest(topic string, offset int64) *kmsg.FetchRequest {
 	r, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	r.Version, p.FetchOffset, p.PartitionMaxBytes = 12, offset, r.MaxBytes
@@ -24,8 +24,8 @@ func FetchRequest(topic string, offset int64) *kmsg.FetchRequest {
 	return r
 }
 
-// ListOffsetsRequest returns a consumer's request for the offset of one partition at a time; -1 is its end, -2 its
-// start.
+// ListOffsetsRequest returns a consumer's request for the offset of a timestamp in one partition. -1 means latest, and
+// -2 earliest.
 func ListOffsetsRequest(topic string, partition int32, timestamp int64) *kmsg.ListOffsetsRequest {
 	r, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
 	r.Version, r.ReplicaID, p.Partition, p.Timestamp = 7, -1, partition, timestamp
@@ -33,7 +33,7 @@ func ListOffsetsRequest(topic string, partition int32, timestamp int64) *kmsg.Li
 	return r
 }
 
-// CommitRequest returns a request that commits the offset of one partition, as no member of the group.
+// CommitRequest returns a request that commits the offset of one partition without group membership.
 func CommitRequest(group, topic string, partition int32, offset int64) *kmsg.OffsetCommitRequest {
 	r, p := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopicPartition()
 	r.Version, r.Group, r.Generation, p.Partition, p.Offset = 8, group, -1, partition, offset
@@ -41,7 +41,7 @@ func CommitRequest(group, topic string, partition int32, offset int64) *kmsg.Off
 	return r
 }
 
-// Exchange sends a request on a bare connection, and reads its answer.
+// Exchange sends a request on a raw connection, and reads the response.
 func Exchange(conn io.ReadWriter, r kmsg.Request) (kmsg.Response, error) {
 	if _, err := conn.Write(Frame("test", r, 1)); err != nil {
 		return nil, err

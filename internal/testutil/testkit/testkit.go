@@ -1,4 +1,4 @@
-// Package testkit has what the tests of many packages need around a running broker: clients, ports, waiting, logs.
+// Package testkit provides helpers for tests that use a running broker: clients, ports, polling and log capture.
 package testkit
 
 import (
@@ -26,14 +26,14 @@ func Must[T any](v T, err error) T {
 	return v
 }
 
-// Failer is what testing.TB and rapid.T have in common.
+// Failer is the subset of methods shared by testing.TB and rapid.T.
 type Failer interface {
 	Helper()
 	Fatal(args ...any)
 	Fatalf(format string, args ...any)
 }
 
-// Check ends the test if there is an error.
+// Check fails the test if err is not nil.
 func Check(t Failer, err error) {
 	if err != nil {
 		t.Helper()
@@ -41,41 +41,41 @@ func Check(t Failer, err error) {
 	}
 }
 
-// Within returns a context that ends after a time, or with the test.
+// Within returns a context that is canceled after d, or when the test ends.
 func Within(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// pause waits between two looks at what a test waits for: the longer it has waited, the longer.
-func pause(began time.Time) {
-	time.Sleep(min(5*time.Millisecond+time.Since(began)/10, 250*time.Millisecond))
+// backoff sleeps between two polls of a condition, for longer the longer the test has been waiting.
+func backoff(start time.Time) {
+	time.Sleep(min(5*time.Millisecond+time.Since(start)/10, 250*time.Millisecond))
 }
 
-// Eventually repeats try until it has no error. It ends the test if that takes longer than patience.
-func Eventually(t testing.TB, patience time.Duration, try func() error) {
+// Eventually retries try until it returns nil. It fails the test if that takes longer than timeout.
+func Eventually(t testing.TB, timeout time.Duration, try func() error) {
 	t.Helper()
-	for began := time.Now(); ; pause(began) {
+	for start := time.Now(); ; backoff(start) {
 		if err := try(); err == nil {
 			return
-		} else if time.Since(began) > patience {
-			t.Fatalf("after %s: %v", patience, err)
+		} else if time.Since(start) > timeout {
+			t.Fatalf("after %s: %v", timeout, err)
 		}
 	}
 }
 
-// Await is Eventually for a condition. what names it for the failure.
-func Await(t testing.TB, patience time.Duration, what string, ok func() bool) {
+// Await is like Eventually, for a boolean condition. what describes the condition in the failure message.
+func Await(t testing.TB, timeout time.Duration, what string, ok func() bool) {
 	t.Helper()
-	for began := time.Now(); !ok(); pause(began) {
-		if time.Since(began) > patience {
-			t.Fatalf("not within %s: %s", patience, what)
+	for start := time.Now(); !ok(); backoff(start) {
+		if time.Since(start) > timeout {
+			t.Fatalf("timed out after %s waiting for: %s", timeout, what)
 		}
 	}
 }
 
-// FreeAddr returns an address on this machine where nothing listens.
+// FreeAddr returns an unused local address.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	addr, err := freeport.Addr(t.Context(), "127.0.0.1")
@@ -83,7 +83,7 @@ func FreeAddr(t testing.TB) string {
 	return addr
 }
 
-// Listen listens at a free address on this machine until the test ends.
+// Listen listens on an unused local address until the test ends.
 func Listen(t testing.TB) net.Listener {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -92,7 +92,7 @@ func Listen(t testing.TB) net.Listener {
 	return l
 }
 
-// HeldAddr returns an address on this machine where something listens until the test ends.
+// HeldAddr returns a local address that stays in use until the test ends.
 func HeldAddr(t testing.TB) string { return Listen(t).Addr().String() }
 
 // Dial returns a connection that is closed when the test ends.
@@ -113,24 +113,24 @@ func Client(t testing.TB, opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-// ClientOf is Client for the brokers at addrs, with commas between them.
+// ClientOf is like Client, for a comma-separated list of bootstrap addresses.
 func ClientOf(t testing.TB, addrs string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	return Client(t, append([]kgo.Opt{kgo.SeedBrokers(strings.Split(addrs, ",")...)}, opts...)...)
 }
 
-// ReadUpTo polls a client that consumes one topic until its partitions have reached their ends. Where transactions
-// write, the client must keep control records. troubles are the errors of fetches on the way.
-func ReadUpTo(t testing.TB, patience time.Duration, cl *kgo.Client, ends map[int32]int64) (records []*kgo.Record,
-	troubles error) {
+// ReadUpTo polls a client that consumes one topic until all partitions have reached their end offsets. If the topic has
+// transactional data, the client must keep control records. fetchErrs are the fetch errors that occurred.
+func ReadUpTo(t testing.TB, timeout time.Duration, cl *kgo.Client, ends map[int32]int64) (records []*kgo.Record,
+	fetchErrs error) {
 	t.Helper()
 	left := maps.Clone(ends)
 	maps.DeleteFunc(left, func(_ int32, end int64) bool { return end == 0 })
-	for ctx := Within(t, patience); len(left) > 0; {
+	for ctx := Within(t, timeout); len(left) > 0; {
 		fetches := cl.PollFetches(ctx)
-		troubles = errors.Join(troubles, fetches.Err())
+		fetchErrs = errors.Join(fetchErrs, fetches.Err())
 		if ctx.Err() != nil {
-			t.Fatalf("after %d records, these partitions aren't at their ends: %v: %v", len(records), left, troubles)
+			t.Fatalf("after %d records, these partitions have not reached their end offsets: %v: %v", len(records), left, fetchErrs)
 		}
 		for r := range fetches.RecordsAll() {
 			records = append(records, r)
@@ -139,7 +139,7 @@ func ReadUpTo(t testing.TB, patience time.Duration, cl *kgo.Client, ends map[int
 			}
 		}
 	}
-	return records, troubles
+	return records, fetchErrs
 }
 
 // ByPartition returns the offsets of one topic.
@@ -149,8 +149,8 @@ func ByPartition(listed kadm.ListedOffsets) map[int32]int64 {
 	return offsets
 }
 
-// HTTP sends a request on a connection of its own, and returns the whole answer. body is JSON, or empty.
-func HTTP(t testing.TB, method, url, body string) (status int, answer string) {
+// HTTP sends a request on a new connection, and returns the status and the response body. body is JSON or empty.
+func HTTP(t testing.TB, method, url, body string) (status int, response string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	Check(t, err)
@@ -163,7 +163,7 @@ func HTTP(t testing.TB, method, url, body string) (status int, answer string) {
 	return resp.StatusCode, string(b)
 }
 
-// Output collects what any goroutine writes, such as a broker's log.
+// Output is a buffer that is safe for concurrent writes, for example of a broker's log.
 type Output struct {
 	mu   sync.Mutex
 	text strings.Builder

@@ -1,5 +1,5 @@
-// Package rate measures how much is used per second as Apache Kafka does, so that clients have to wait as long as
-// there. It has no clock: times are since a fixed moment of the caller's.
+// Package rate measures rates with Apache Kafka's algorithm, so that clients get the same throttle times. It has no
+// clock: the caller passes times relative to an arbitrary origin.
 package rate
 
 import (
@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// Windows say over which time a rate is measured: so many windows of one size.
+// Windows defines the period over which a rate is measured, as a number of equally sized sample windows.
 type Windows struct {
 	Number int           // quota.window.num
 	Size   time.Duration // quota.window.size.seconds
 }
 
-// maxWindows is how many windows a Usage has at most. If the settings want more, they get larger ones.
+// maxWindows is the maximum number of windows. If more are configured, fewer and larger windows are used instead.
 const maxWindows = 60
 
-// Normal returns windows that can be used: zero values become Kafka's defaults, and too many windows fewer and larger
-// ones.
+// Normal returns normalized windows: zero values are replaced by Kafka's defaults, and more than maxWindows by fewer,
+// larger windows.
 func (w Windows) Normal() Windows {
 	if w.Number <= 0 {
 		w.Number = 11
@@ -30,11 +30,12 @@ func (w Windows) Normal() Windows {
 	return w
 }
 
-// All returns how long all windows take together.
+// All returns the total duration of all windows.
 func (w Windows) All() time.Duration { return time.Duration(w.Number) * w.Size }
 
-// Usage is what was used lately, as Kafka's Rate counts it. A window begins with the first use after the last one has
-// ended, and counts until all windows have passed since its last use. The zero Usage is ready to use.
+// Usage tracks recent usage, like Kafka's Rate. A new window starts with the first use after the previous window has
+// ended. A window expires once the total duration of all windows has passed since its last use. The zero value is ready
+// to use.
 type Usage struct {
 	windows []window
 	current int
@@ -45,13 +46,13 @@ type window struct {
 	sum         float64
 }
 
-// Add counts an amount, which may be negative.
+// Add records an amount, which may be negative.
 func (u *Usage) Add(w Windows, amount float64, now time.Duration) {
 	if len(u.windows) == 0 {
 		u.windows = append(u.windows, window{start: now})
 	}
 	if now-u.windows[u.current].start >= w.Size {
-		// One more than the settings say, since the oldest one may count only in part.
+		// Keep one more window than configured, since the oldest one may only partly overlap the period.
 		u.current = (u.current + 1) % (w.Number + 1)
 		if u.current >= len(u.windows) {
 			u.current = len(u.windows)
@@ -64,7 +65,7 @@ func (u *Usage) Add(w Windows, amount float64, now time.Duration) {
 	c.last = now
 }
 
-// Wait returns after which time the average rate is no higher than perSecond, if nothing is used meanwhile.
+// Wait returns how long it takes, without further usage, for the average rate to drop to perSecond.
 func (u *Usage) Wait(w Windows, perSecond float64, now time.Duration) time.Duration {
 	total, since := 0.0, now
 	for i := range u.windows {
@@ -76,8 +77,8 @@ func (u *Usage) Wait(w Windows, perSecond float64, now time.Duration) time.Durat
 		since = min(since, c.start)
 	}
 	elapsed := now - since
-	// Else the rate of a client that has just begun would be far too high. Only the fraction of a window counts in
-	// addition, as in Kafka: so at the end of a window the time seems to go back.
+	// Assume a minimum period, or the rate of a new client would be far too high. As in Kafka, only the fraction of the
+	// current window is added, so the period shrinks at the end of each window.
 	if full := int(elapsed / w.Size); full < w.Number-1 {
 		elapsed += time.Duration(w.Number-1-full) * w.Size
 	}
@@ -85,7 +86,7 @@ func (u *Usage) Wait(w Windows, perSecond float64, now time.Duration) time.Durat
 	return max(0, Seconds(total/perSecond)-elapsed)
 }
 
-// Seconds returns s seconds in whole milliseconds, no more than an answer can say.
+// Seconds converts s seconds to whole milliseconds, capped at the largest throttle time that a response can hold.
 func Seconds(s float64) time.Duration {
 	return time.Duration(math.Round(min(s*1000, math.MaxInt32))) * time.Millisecond
 }

@@ -16,7 +16,7 @@ type Schema struct {
 	canonical string
 }
 
-// Canonical returns the text as Java prints it, with the types of references by name.
+// Canonical returns the schema as the Java library prints it. Referenced types appear by name.
 func (s *Schema) Canonical() string { return s.canonical }
 
 // Name returns the full name of a record, enum or fixed, and otherwise the type, such as "string".
@@ -90,7 +90,7 @@ type node struct {
 	fields   []*field
 	symbols  []string
 	branches []*node
-	// position indexes fields, symbols or, by label, branches.
+	// position maps a field name, symbol or branch label to its index.
 	position map[string]int
 	// element is the type of an array's items or a map's values.
 	element *node
@@ -100,8 +100,8 @@ type node struct {
 	// logical is the logical type, if it is known and valid. precision and scale belong to a decimal.
 	logical          logicalType
 	precision, scale int
-	// looks counts a union's branches by the JSON kind of their values.
-	looks [jsontree.Object + 1]int
+	// jsonKinds counts a union's branches by the JSON kind of their values.
+	jsonKinds [jsontree.Object + 1]int
 }
 
 // label is the type's name in a union in Avro's JSON encoding.
@@ -121,7 +121,7 @@ type field struct {
 	aliases []string
 	// order is empty for ascending.
 	order string
-	// fallback is the default value, or nil.
-	fallback *jsontree.Value
-	source   *jsontree.Value
+	// defaultValue is the field's default, or nil.
+	defaultValue *jsontree.Value
+	source       *jsontree.Value
 }

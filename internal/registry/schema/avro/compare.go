@@ -13,28 +13,29 @@ import (
 // Compare reports why reader cannot read what writer wrote, following the schema resolution in Avro's specification.
 // Names are compared without their namespace, only the reader's aliases apply, and logical types are ignored.
 func Compare(reader, writer *Schema, report *verdict.Report) {
-	c := comparison{report: report, told: map[pair]bool{}, unions: map[*node]*branchIndex{}}
+	c := comparison{report: report, reported: map[pair]bool{}, unions: map[*node]*branchIndex{}}
 	c.reportReasons(reader.root, writer.root, nil)
 }
 
 type pair struct{ reader, writer *node }
 
-// comparison visits a pair of types once for the verdict and, if they are incompatible, again for the reasons.
+// comparison visits each pair of types once to decide compatibility and, if they are incompatible, again to collect the
+// reasons.
 type comparison struct {
-	report *verdict.Report
-	known  verdict.Memo[pair]
-	told   map[pair]bool
-	unions map[*node]*branchIndex
+	report   *verdict.Report
+	known    verdict.Memo[pair]
+	reported map[pair]bool
+	unions   map[*node]*branchIndex
 }
 
-// reads reports whether r can read w.
-func (c *comparison) reads(r, w *node) bool {
+// canRead reports whether r can read w.
+func (c *comparison) canRead(r, w *node) bool {
 	if r.kind.primitive() && w.kind.primitive() {
 		return c.report.Spend(1) && promotes(r.kind, w.kind)
 	}
 	return c.known.Decide(c.report, pair{r, w}, func() bool {
 		ok := true
-		c.applyRules(r, w, nil, func(r, w *node, _ *verdict.Path) { ok = ok && c.reads(r, w) },
+		c.applyRules(r, w, nil, func(r, w *node, _ *verdict.Path) { ok = ok && c.canRead(r, w) },
 			func(func() (string, string, string)) { ok = false })
 		return ok
 	})
@@ -42,11 +43,11 @@ func (c *comparison) reads(r, w *node) bool {
 
 // reportReasons adds the reasons why r cannot read w to the report.
 func (c *comparison) reportReasons(r, w *node, at *verdict.Path) {
-	if c.reads(r, w) || c.told[pair{r, w}] || c.report.Full() || !c.report.Enter() {
+	if c.canRead(r, w) || c.reported[pair{r, w}] || c.report.Full() || !c.report.Enter() {
 		return
 	}
 	defer c.report.Leave()
-	c.told[pair{r, w}] = true
+	c.reported[pair{r, w}] = true
 	c.applyRules(r, w, at, c.reportReasons, func(reason func() (string, string, string)) {
 		if !c.report.Full() {
 			c.report.Add(reason())
@@ -141,7 +142,7 @@ func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *n
 					return "NAME_MISMATCH", fmt.Sprintf("The field '%s' at path '%s' in the %s schema matches several "+
 						"fields of the %s schema through its aliases", f.name, here, reader, writer), f.name
 				})
-			case f.fallback == nil:
+			case f.defaultValue == nil:
 				fails(func() (string, string, string) {
 					return "READER_FIELD_MISSING_DEFAULT_VALUE", fmt.Sprintf("The field '%s' at path '%s' in the %s "+
 						"schema has no default value and is missing in the %s schema", f.name, here, reader, writer), f.name
@@ -210,7 +211,7 @@ func (c *comparison) someBranchReads(union, w *node) bool {
 		}
 		c.unions[union] = index
 	}
-	reads := func(branch *node) bool { return c.reads(branch, w) }
+	reads := func(branch *node) bool { return c.canRead(branch, w) }
 	if i, ok := union.position[w.label()]; ok && reads(union.branches[i]) {
 		return true
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
-// Style is a way to write a record as JSON. In both, bytes are a string with one character for each byte.
+// Style selects the JSON representation of a record. In both styles, bytes are written as a string with one character
+// per byte.
 type Style uint8
 
 const (
@@ -27,11 +28,11 @@ const (
 )
 
 var (
-	errShort   = errors.New("the data is truncated")
-	errNotUTF8 = errors.New("a string is not valid UTF-8")
+	errTruncated = errors.New("the data is truncated")
+	errNotUTF8   = errors.New("a string is not valid UTF-8")
 )
 
-// undecodable stands in the place of the first value that cannot be decoded. Nothing after it can be located.
+// undecodable is the placeholder for the first value that cannot be decoded. The rest of the record is then unreadable.
 const undecodable = `"<undecodable>"`
 
 // errOutputLimit is wrapped by the error for a record whose JSON would be too long.
@@ -43,7 +44,7 @@ func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	d := decoder{data: data, style: style, limit: jsontree.OutputLimit(len(data))}
 	if s.root.kind == kindBytes {
 		d.binary(s.root, data)
-		return d.out, d.flaw
+		return d.out, d.softErr
 	}
 	d.out = make([]byte, 0, 64+2*len(data))
 	err := d.value(s.root, 0)
@@ -51,9 +52,9 @@ func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	case errors.Is(err, errOutputLimit), errors.Is(err, jsontree.ErrTooDeep), err != nil && string(d.out) == undecodable:
 		return nil, err
 	case err == nil && len(d.data) > 0:
-		err = fmt.Errorf("%d bytes are left after the end of the record", len(d.data))
+		err = fmt.Errorf("%d trailing bytes after the end of the record", len(d.data))
 	}
-	return d.out, cmp.Or(err, d.flaw)
+	return d.out, cmp.Or(err, d.softErr)
 }
 
 // pathError is an error with its path in the record.
@@ -88,8 +89,8 @@ type decoder struct {
 	data, out []byte
 	style     Style
 	limit     int
-	// flaw is the first problem after which decoding could continue.
-	flaw error
+	// softErr is the first error that did not stop decoding.
+	softErr error
 }
 
 // value appends valid JSON even if it fails: arrays and objects are closed, and other values replaced by undecodable.
@@ -104,7 +105,7 @@ func (d *decoder) value(n *node, depth int) error {
 
 func (d *decoder) decode(n *node, depth int) error {
 	if len(d.out) > d.limit {
-		return fmt.Errorf("as JSON it is longer than %d bytes, %w", d.limit, errOutputLimit)
+		return fmt.Errorf("the JSON output is longer than %d bytes, %w", d.limit, errOutputLimit)
 	}
 	switch n.kind {
 	case kindNull:
@@ -156,10 +157,10 @@ func (d *decoder) decode(n *node, depth int) error {
 		d.out = append(d.out, '{')
 		for _, f := range n.fields {
 			d.out = jsontree.AppendKey(d.out, f.name)
-			flawless := d.flaw == nil
+			valid := d.softErr == nil
 			err := d.value(f.typ, depth+1)
-			if flawless && d.flaw != nil {
-				d.flaw = prependPath(f.name, d.flaw)
+			if valid && d.softErr != nil {
+				d.softErr = prependPath(f.name, d.softErr)
 			}
 			if err != nil {
 				d.out = append(d.out, '}')
@@ -177,7 +178,7 @@ func (d *decoder) take(n int64) ([]byte, error) {
 		return nil, fmt.Errorf("%d is not a valid length", n)
 	}
 	if n > int64(len(d.data)) {
-		return nil, errShort
+		return nil, errTruncated
 	}
 	b := d.data[:n]
 	d.data = d.data[n:]
@@ -187,7 +188,7 @@ func (d *decoder) take(n int64) ([]byte, error) {
 func (d *decoder) long() (int64, error) {
 	n, size := binary.Varint(d.data)
 	if size == 0 {
-		return 0, errShort
+		return 0, errTruncated
 	}
 	if size < 0 {
 		return 0, errors.New("a number has more than 64 bits")
@@ -208,7 +209,7 @@ func (d *decoder) lengthPrefixed() ([]byte, error) {
 func (d *decoder) string() (string, error) {
 	b, err := d.lengthPrefixed()
 	if err == nil && !utf8.Valid(b) {
-		d.flaw = cmp.Or(d.flaw, errNotUTF8)
+		d.softErr = cmp.Or(d.softErr, errNotUTF8)
 		return strings.ToValidUTF8(string(b), string(utf8.RuneError)), nil
 	}
 	return string(b), err
@@ -267,11 +268,11 @@ func (d *decoder) binary(n *node, data []byte) {
 		if literal, ok := n.formatDecimal(data); ok {
 			d.out = append(d.out, literal...)
 			if digits := len(strings.TrimLeft(strings.Replace(literal, ".", "", 1), "-0")); digits > n.precision {
-				d.flaw = cmp.Or(d.flaw, fmt.Errorf("a decimal has more than the %d digits of its type", n.precision))
+				d.softErr = cmp.Or(d.softErr, fmt.Errorf("a decimal has more than the %d digits of its type", n.precision))
 			}
 			return
 		}
-		d.flaw = cmp.Or(d.flaw, fmt.Errorf("a decimal of %d bytes is not a number, and is shown as bytes", len(data)))
+		d.softErr = cmp.Or(d.softErr, fmt.Errorf("a decimal of %d bytes is not a number, and is shown as bytes", len(data)))
 	}
 	d.out = append(d.out, '"')
 	for _, c := range data {
@@ -296,7 +297,7 @@ func (d *decoder) union(n *node, depth int) error {
 	if branch.kind == kindNull {
 		return d.value(branch, depth)
 	}
-	tagged := d.style == Standard || branch.acceptsJSONKind(jsontree.Object) && n.looks[jsontree.Object] > 1
+	tagged := d.style == Standard || branch.acceptsJSONKind(jsontree.Object) && n.jsonKinds[jsontree.Object] > 1
 	if tagged {
 		d.out = jsontree.AppendKey(append(d.out, '{'), branch.label())
 	}
@@ -319,13 +320,13 @@ func (n *node) isAmbiguous(branch *node, value []byte) bool {
 		return namesBranch
 	case '"':
 		if branch.kind == kindFloat || branch.kind == kindDouble {
-			return n.looks[jsontree.String] > 0 || n.looks[jsontree.Number] > 1
+			return n.jsonKinds[jsontree.String] > 0 || n.jsonKinds[jsontree.Number] > 1
 		}
-		return n.looks[jsontree.String] > 1
+		return n.jsonKinds[jsontree.String] > 1
 	case '[', 't', 'f':
 		return false
 	}
-	return n.looks[jsontree.Number] > 1
+	return n.jsonKinds[jsontree.Number] > 1
 }
 
 // blocks reads an array or a map.

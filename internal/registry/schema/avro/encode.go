@@ -20,7 +20,8 @@ const (
 // nullable.
 //
 // In the Readable style a value is stored exactly or rejected. The Standard style behaves like Java's JSON decoder: it
-// rounds floats, and takes a string for the raw bytes of a decimal or UUID. Both accept each other's unions and times.
+// rounds floats, and interprets a string as the raw bytes of a decimal or UUID. Each style also accepts the other's
+// representation of unions and times.
 func (s *Schema) FromJSON(text []byte, style Style) ([]byte, error) {
 	v, err := jsontree.ParseExact(string(text))
 	if err != nil {
@@ -86,7 +87,7 @@ func (e *encoder) spend(steps, depth int) error {
 		e.fatal = errors.New(`encoding takes too many steps for a record of its size; name union branches, as in ` +
 			`{"string": "a"}, and set the fields that have large defaults`)
 	case len(e.out) > e.limit:
-		e.fatal = fmt.Errorf("with its defaults it is longer than %d bytes, the limit for a record of its size", e.limit)
+		e.fatal = fmt.Errorf("with defaults applied, the record is longer than %d bytes, the limit for a record of its size", e.limit)
 	case depth > jsontree.MaxDepth:
 		e.fatal = jsontree.ErrTooDeep
 	}
@@ -225,7 +226,7 @@ func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
 	return data, nil
 }
 
-// exact reports whether values must be read back as they were typed.
+// exact reports whether values must survive a round trip unchanged.
 func (e *encoder) exact() bool { return e.style == Readable && !e.inDefault }
 
 func (e *encoder) record(n *node, v *jsontree.Value, depth int) error {
@@ -243,10 +244,10 @@ func (e *encoder) record(n *node, v *jsontree.Value, depth int) error {
 		switch given := v.Get(f.name); {
 		case given != nil:
 			err = e.value(f.typ, given, depth)
-		case f.fallback != nil:
+		case f.defaultValue != nil:
 			outer := e.inDefault
 			e.inDefault = true
-			err = e.value(f.typ, f.fallback, depth)
+			err = e.value(f.typ, f.defaultValue, depth)
 			e.inDefault = outer
 		case f.typ.kind == kindUnion && nullable:
 			e.count(null)
@@ -290,11 +291,11 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		e.count(i)
 		return e.value(n.branches[i], v, depth)
 	}
-	// told is the error of the intended branch, if that is unambiguous.
-	var told error
+	// intendedErr is the error of the intended branch, if that is unambiguous.
+	var intendedErr error
 	if len(v.Keys) == 1 && !e.inDefault {
 		if i, ok := n.branchNamed(v.Keys[0], &e.steps); ok {
-			if told = try(i, v.Items[0]); told == nil {
+			if intendedErr = try(i, v.Items[0]); intendedErr == nil {
 				return nil
 			}
 		}
@@ -310,8 +311,8 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		if err == nil || e.fatal != nil {
 			return err
 		}
-		if told == nil && n.looks[v.Kind] == 1 {
-			told = err
+		if intendedErr == nil && n.jsonKinds[v.Kind] == 1 {
+			intendedErr = err
 		}
 	}
 	if _, special := specialFloat(v); special {
@@ -321,8 +322,8 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 			}
 		}
 	}
-	if told != nil {
-		return told
+	if intendedErr != nil {
+		return intendedErr
 	}
 	return typeMismatch{n, v}
 }

@@ -200,9 +200,9 @@ func specialFloat(v *jsontree.Value) (float64, bool) {
 
 // countJSONKinds records in a union which JSON kinds a branch accepts.
 func (n *node) countJSONKinds(branch *node) {
-	for k := range n.looks {
+	for k := range n.jsonKinds {
 		if branch.acceptsJSONKind(jsontree.Kind(k)) {
-			n.looks[k]++
+			n.jsonKinds[k]++
 		}
 	}
 }

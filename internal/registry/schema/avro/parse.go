@@ -29,8 +29,8 @@ func ParseStored(text string, others []*Schema) (*Schema, error) { return parse(
 type parser struct {
 	strict bool
 	types  map[name]*node
-	// defined are the types that the text defines. again are those that it redefines.
-	defined, again []*node
+	// defined are the types that the text defines. redefined are those that it defines more than once.
+	defined, redefined []*node
 	// used are the names that were used before their definition.
 	used []*node
 	// unions are checked when all names are known.
@@ -50,7 +50,7 @@ func parse(text string, others []*Schema, strict bool) (*Schema, error) {
 			if p.types[n.name] == nil {
 				p.types[n.name] = n
 			} else {
-				p.again = append(p.again, n)
+				p.redefined = append(p.redefined, n)
 			}
 		}
 	}
@@ -150,7 +150,7 @@ func (p *parser) count(n name) error {
 	}
 	p.namesBytes += length
 	if p.namesBytes > maxAllNamesBytes {
-		return fmt.Errorf("its full names exceed %d bytes in total", maxAllNamesBytes)
+		return fmt.Errorf("the schema's full names exceed %d bytes in total", maxAllNamesBytes)
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (p *parser) define(k kind, v *jsontree.Value, space string) (*node, error) 
 		p.defined = append(p.defined, n)
 	default:
 		n = new(node)
-		p.again = append(p.again, n)
+		p.redefined = append(p.redefined, n)
 	}
 	*n = node{kind: k, source: v, name: full, fullName: full.String()}
 	aliases, err := aliasesOf(v)
@@ -307,7 +307,7 @@ func (p *parser) fields(n *node) error {
 	}
 	n.position = make(map[string]int, len(list.Items))
 	for i, v := range list.Items {
-		f := &field{source: v, fallback: v.Get("default")}
+		f := &field{source: v, defaultValue: v.Get("default")}
 		var ok bool
 		if f.name, ok = v.GetString("name"); !ok {
 			return fmt.Errorf(`field %d of the record %s needs a "name"`, i+1, n.name)
@@ -316,16 +316,16 @@ func (p *parser) fields(n *node) error {
 			return fmt.Errorf("field %s.%s: %w", n.name, jsontree.Excerpt(f.name), err)
 		}
 		if _, twice := n.position[f.name]; twice {
-			return fmt.Errorf("the record %s has the field %s twice", n.name, f.name)
+			return fmt.Errorf("record %s has a duplicate field %s", n.name, f.name)
 		}
 		var err error
 		if f.typ, err = p.node(v.Get("type"), n.name.space); err != nil {
 			return err
 		}
 		// Java accepts a float's default in quotes, because NaN cannot be written otherwise.
-		if (f.typ.kind == kindFloat || f.typ.kind == kindDouble) && f.fallback.Is(jsontree.String) {
-			if x, err := strconv.ParseFloat(f.fallback.Text, 64); err == nil {
-				f.fallback, _ = jsontree.Parse(jsontree.JavaFloat(x, 64))
+		if (f.typ.kind == kindFloat || f.typ.kind == kindDouble) && f.defaultValue.Is(jsontree.String) {
+			if x, err := strconv.ParseFloat(f.defaultValue.Text, 64); err == nil {
+				f.defaultValue, _ = jsontree.Parse(jsontree.JavaFloat(x, 64))
 			}
 		}
 		n.position[f.name] = i
@@ -366,7 +366,7 @@ func (p *parser) symbols(n *node) error {
 			return fmt.Errorf("enum %s: %w", n.name, err)
 		}
 		if _, twice := n.position[symbol]; twice {
-			return fmt.Errorf("the enum %s has the symbol %s twice", n.name, symbol)
+			return fmt.Errorf("enum %s has a duplicate symbol %s", n.name, symbol)
 		}
 		n.position[symbol] = i
 	}
@@ -412,19 +412,19 @@ func (p *parser) finish() error {
 				return errors.New("a union cannot directly contain another union")
 			}
 			if _, twice := union.position[branch.label()]; twice {
-				return fmt.Errorf("a union has the branch %s twice", branch.label())
+				return fmt.Errorf("a union has a duplicate branch %s", branch.label())
 			}
 			union.position[branch.label()] = i
 			union.countJSONKinds(branch)
 		}
 	}
 	first := map[name]string{}
-	for _, n := range p.again {
+	for _, n := range p.redefined {
 		if first[n.name] == "" {
 			first[n.name] = definition(p.types[n.name])
 		}
 		if definition(n) != first[n.name] {
-			return fmt.Errorf("the type %s is defined twice, in different ways", n.name)
+			return fmt.Errorf("type %s has two conflicting definitions", n.name)
 		}
 	}
 	if !p.strict {
@@ -432,7 +432,7 @@ func (p *parser) finish() error {
 	}
 	for _, n := range p.defined {
 		for _, f := range n.fields {
-			if f.fallback == nil || p.isValidDefault(f.typ, f.fallback, 0) {
+			if f.defaultValue == nil || p.isValidDefault(f.typ, f.defaultValue, 0) {
 				continue
 			}
 			if p.defaultSteps > maxDefaultSteps {
@@ -440,7 +440,7 @@ func (p *parser) finish() error {
 					n.name, f.name, maxDefaultSteps, jsontree.MaxDepth)
 			}
 			return fmt.Errorf("the default of the field %s.%s, %s, does not match its type %s",
-				n.name, f.name, jsontree.Describe(f.fallback), f.typ.describe())
+				n.name, f.name, jsontree.Describe(f.defaultValue), f.typ.describe())
 		}
 	}
 	return nil
@@ -481,7 +481,7 @@ func (p *parser) isValidDefault(n *node, v *jsontree.Value, depth int) bool {
 		return v.Kind == jsontree.Object && !slices.ContainsFunc(n.fields, func(f *field) bool {
 			given := v.Get(f.name)
 			if given == nil {
-				given = f.fallback
+				given = f.defaultValue
 			}
 			return !p.isValidDefault(f.typ, given, depth+1)
 		})

@@ -9,10 +9,11 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
-// maxPrintBytes bounds the output, which spells out full names that the input left to a namespace.
+// maxPrintBytes bounds the output, which can be longer than the input because it expands short names to full names.
 const maxPrintBytes = 64 << 20
 
-// Normalized returns the canonical form with custom attributes and aliases sorted, and 1.0 for a float's default 1.
+// Normalized returns the canonical form with custom attributes and aliases sorted, and with float defaults normalized
+// (1 becomes 1.0).
 func (s *Schema) Normalized() string {
 	text, _ := s.print(printer{sorted: true}) // about as long and as deep as the canonical form, which succeeded
 	return text
@@ -34,7 +35,8 @@ func (s *Schema) Identity() string {
 type printer struct {
 	// resolve also defines the types of references. sorted sorts custom attributes and aliases.
 	resolve, sorted bool
-	// pending are the types that remain to be defined, unless all are. done are those that are defined.
+	// pending are the types that still have to be defined; it is unused if all types are defined. done are those that have
+	// been defined.
 	pending, done map[name]bool
 	out           []byte
 	err           error
@@ -132,12 +134,12 @@ func (p *printer) field(f *field, space string, depth int) {
 	p.out = append(p.out, `,"type":`...)
 	p.node(f.typ, space, depth)
 	p.copyString(f.source, "doc")
-	if f.fallback != nil {
+	if f.defaultValue != nil {
 		form := jsontree.Form{Sorted: p.sorted, Number: javaNumber}
 		if p.sorted && (f.typ.kind == kindFloat || f.typ.kind == kindDouble) {
 			form.Number = javaDouble
 		}
-		p.out = form.Append(append(p.out, `,"default":`...), f.fallback)
+		p.out = form.Append(append(p.out, `,"default":`...), f.defaultValue)
 	}
 	if f.order != "" {
 		p.string("order", f.order)
@@ -160,7 +162,8 @@ func (n name) within(space string) string {
 	return n.String()
 }
 
-// reserves reports whether a key has a meaning in some type. Java drops it where it has none.
+// reserves reports whether a key is a reserved attribute of any type. Java drops such keys from types in which they
+// have no meaning.
 func (n *node) reserves(key string) bool {
 	switch key {
 	case "type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", "items", "values":

@@ -21,8 +21,8 @@ const (
 	maxCheckDepth     = 10 * jsontree.MaxDepth
 )
 
-// ToJSON returns a record's JSON without spaces, and the first rule of the schema that it breaks. Valid JSON is
-// returned even then.
+// ToJSON returns a record as compact JSON, and the first schema violation as an error. Well-formed JSON is returned
+// even if it violates the schema.
 func (s *Schema) ToJSON(text []byte) ([]byte, error) {
 	v, err := jsontree.Parse(string(text))
 	if err != nil {
@@ -31,7 +31,7 @@ func (s *Schema) ToJSON(text []byte) ([]byte, error) {
 	return jsontree.Form{}.Append(make([]byte, 0, len(text)), v), s.check(v, len(text))
 }
 
-// FromJSON returns a record's JSON without spaces if the schema allows it.
+// FromJSON validates a record against the schema and returns it as compact JSON.
 func (s *Schema) FromJSON(text []byte) ([]byte, error) {
 	v, err := jsontree.ParseExact(string(text))
 	if err == nil {
@@ -62,7 +62,7 @@ func (s *Schema) check(v *jsontree.Value, bytes int) error {
 type failure struct {
 	at    *verdict.Path
 	value *jsontree.Value
-	// rule follows the value in a sentence. detail replaces its %s.
+	// rule is the message text that follows the value. detail replaces its %s.
 	rule, detail string
 }
 
@@ -101,7 +101,7 @@ func (c *checker) spend(steps int) bool {
 	return c.steps >= 0
 }
 
-// check returns nil if v matches n, and then adds to seen.
+// check returns nil if v matches n, in which case it adds the evaluated items or properties to seen.
 func (c *checker) check(n *node, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
 	if n == nil {
 		return nil
@@ -263,7 +263,7 @@ func (c *checker) items(a *arrayRules, v *jsontree.Value, at *verdict.Path, seen
 		if a.unique {
 			keys[c.key(item)] = true
 			if len(keys) <= i {
-				return &failure{below(at, v, i), item, "is in the array twice, which violates uniqueItems", ""}
+				return &failure{below(at, v, i), item, "is a duplicate array item, which violates uniqueItems", ""}
 			}
 		}
 	}
@@ -350,13 +350,13 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 		if seen != nil { // every matching branch contributes to what is evaluated
 			enough = len(n.anyOf)
 		}
-		if fitting, meant := c.branches(n.anyOf, enough, v, at, seen); fitting == 0 {
-			return cmp.Or(meant, &failure{at, v, "matches no branch of anyOf", ""})
+		if fitting, intended := c.branches(n.anyOf, enough, v, at, seen); fitting == 0 {
+			return cmp.Or(intended, &failure{at, v, "matches no branch of anyOf", ""})
 		}
 	}
 	if n.oneOf != nil {
-		if fitting, meant := c.branches(n.oneOf, 2, v, at, seen); fitting == 0 {
-			return cmp.Or(meant, &failure{at, v, "matches no branch of oneOf", ""})
+		if fitting, intended := c.branches(n.oneOf, 2, v, at, seen); fitting == 0 {
+			return cmp.Or(intended, &failure{at, v, "matches no branch of oneOf", ""})
 		} else if fitting > 1 {
 			return &failure{at, v, "matches more than one branch of oneOf", ""}
 		}
@@ -373,20 +373,21 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 	return c.check(n.otherwise, v, at, seen)
 }
 
-// branches counts the branches that v matches, up to enough. If only one has v's type, its failure is also returned.
+// branches counts the branches that v matches, and stops once it has found enough. If only one has v's type, its
+// failure is also returned.
 func (c *checker) branches(all []*node, enough int, v *jsontree.Value, at *verdict.Path,
-	seen evaluated) (fitting int, meant *failure) {
+	seen evaluated) (fitting int, intended *failure) {
 	candidates := 0
 	for i := 0; i < len(all) && fitting < enough && c.steps >= 0; i++ {
 		switch f := c.check(all[i], v, at, seen); {
 		case f == nil:
 			fitting++
 		case f.value != v || f.rule != wrongType:
-			candidates, meant = candidates+1, f
+			candidates, intended = candidates+1, f
 		}
 	}
 	if candidates != 1 {
 		return fitting, nil
 	}
-	return fitting, meant
+	return fitting, intended
 }

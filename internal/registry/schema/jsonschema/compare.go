@@ -16,26 +16,27 @@ func Compare(reader, writer *Schema, report *verdict.Report) {
 	(&comparison{report: report}).run(reader, writer)
 }
 
-// CompareLeniently is Compare for records that have only the properties that their schema names.
+// CompareLeniently is like Compare, for records that have only the properties that their schema names.
 func CompareLeniently(reader, writer *Schema, report *verdict.Report) {
 	(&comparison{report: report, lenient: true}).run(reader, writer)
 }
 
 type pair struct{ reader, writer *shape }
 
-// comparison visits a pair of shapes once for the verdict and, if they are incompatible, again for the reasons.
+// comparison visits each pair of shapes once to decide compatibility and, if they are incompatible, again to collect
+// the reasons.
 type comparison struct {
-	report  *verdict.Report
-	lenient bool
-	shapes  shapes
-	known   verdict.Memo[pair]
-	told    map[pair]bool
-	// backtracking is the time that patterns have taken.
+	report   *verdict.Report
+	lenient  bool
+	shapes   shapes
+	known    verdict.Memo[pair]
+	reported map[pair]bool
+	// backtracking is the total time spent in backtracking pattern matches.
 	backtracking time.Duration
 }
 
 func (c *comparison) run(reader, writer *Schema) {
-	c.shapes, c.told = shapes{}, map[pair]bool{}
+	c.shapes, c.reported = shapes{}, map[pair]bool{}
 	c.reportReasons(c.shapes.of(reader.root), c.shapes.of(writer.root), nil)
 }
 
@@ -55,30 +56,30 @@ func (c *comparison) acceptsNode(r, w *node) bool { return c.accepts(c.shapes.of
 
 // reportReasons adds the reasons why r does not accept w to the report.
 func (c *comparison) reportReasons(r, w *shape, at *verdict.Path) {
-	if c.accepts(r, w) || c.told[pair{r, w}] || c.report.Full() || !c.report.Enter() {
+	if c.accepts(r, w) || c.reported[pair{r, w}] || c.report.Full() || !c.report.Enter() {
 		return
 	}
 	defer c.report.Leave()
-	c.told[pair{r, w}] = true
-	j := rulePass{comparison: c, telling: true}
+	c.reported[pair{r, w}] = true
+	j := rulePass{comparison: c, reporting: true}
 	j.rules(r, w, at)
 }
 
 // rulePass is one pass through the rules for one pair.
 type rulePass struct {
 	*comparison
-	// telling is set in the pass that collects reasons.
-	telling bool
-	failed  bool
+	// reporting is set in the pass that collects reasons.
+	reporting bool
+	failed    bool
 }
 
 // done reports whether the remaining rules cannot change the result.
-func (j *rulePass) done() bool { return j.failed && !j.telling || j.telling && j.report.Full() }
+func (j *rulePass) done() bool { return j.failed && !j.reporting || j.reporting && j.report.Full() }
 
 // fail records a violated rule. In its description, %[1]s is the path, %[2]s the reader and %[3]s the writer.
 func (j *rulePass) fail(name string, at *verdict.Path, description string) {
 	j.failed = true
-	if j.telling && !j.report.Full() {
+	if j.reporting && !j.report.Full() {
 		j.report.Add(name, fmt.Sprintf(description, "#"+at.String(), j.report.Reader, j.report.Writer), "")
 	}
 }
@@ -87,7 +88,7 @@ func (j *rulePass) fail(name string, at *verdict.Path, description string) {
 func (j *rulePass) need(r, w *shape, at *verdict.Path) {
 	if !j.done() && !j.accepts(r, w) {
 		j.failed = true
-		if j.telling {
+		if j.reporting {
 			j.reportReasons(r, w, at)
 		}
 	}
@@ -103,19 +104,19 @@ func (j *rulePass) rules(r, w *shape, at *verdict.Path) {
 		j.allOf(r, w, at)
 	case w.kind == shapeAllOf && len(w.parts) > 1 && r.isUnion() && len(r.parts) > 1:
 		j.productToUnion(r, w, at)
-	case w.kind == shapeAllOf && j.acceptsAPart(r, w):
+	case w.kind == shapeAllOf && j.acceptsAnyPart(r, w):
 	case w.isUnion() && len(w.parts) == 1:
-		if only := j.shapes.ofPart(w.parts[0]); !r.isUnion() || !j.aBranchAccepts(r, only) {
+		if only := j.shapes.ofPart(w.parts[0]); !r.isUnion() || !j.anyBranchAccepts(r, only) {
 			j.need(r, only, at)
 		}
 	case r.isUnion() && w.isUnion():
 		j.unions(r, w, at)
 	case r.isUnion():
-		if !j.aBranchAccepts(r, w) {
+		if !j.anyBranchAccepts(r, w) {
 			j.subschemasChanged(r.parts, w, at)
 		}
 	case w.kind == shapeAllOf:
-		if like := j.likeOne(w.parts, r); like >= 0 {
+		if like := j.indexOfAlike(w.parts, r); like >= 0 {
 			j.need(r, j.shapes.ofPart(w.parts[like]), at)
 		} else {
 			j.typeChanged(r, w, at)
@@ -140,15 +141,15 @@ func alike(a, b *shape) bool {
 	return a.kind == b.kind && (a.typ == b.typ || isNumber(a) && isNumber(b))
 }
 
-// likeOne returns the index of the first part that is like s, or -1.
-func (j *rulePass) likeOne(parts []part, s *shape) int {
+// indexOfAlike returns the index of the first part that has the same kind and type as s, or -1.
+func (j *rulePass) indexOfAlike(parts []part, s *shape) int {
 	j.report.Spend(len(parts) / 8)
 	return slices.IndexFunc(parts, func(p part) bool { return alike(j.shapes.ofPart(p), s) })
 }
 
 func (j *rulePass) typeChanged(r, w *shape, at *verdict.Path) {
 	j.failed = true
-	if j.telling {
+	if j.reporting {
 		j.fail("TYPE_CHANGED", at, "A type at path '%[1]s' is different between the %[2]s schema ("+r.String()+
 			") and the %[3]s schema ("+w.String()+")")
 	}
@@ -161,16 +162,16 @@ func (j *rulePass) subschemasChanged(parts []part, w *shape, at *verdict.Path) {
 	if j.done() {
 		return
 	}
-	if like := j.likeOne(parts, w); like >= 0 {
+	if like := j.indexOfAlike(parts, w); like >= 0 {
 		j.need(j.shapes.ofPart(parts[like]), w, at.To(parts[like].path...))
 	}
 }
 
-func (j *rulePass) acceptsAPart(r, w *shape) bool {
+func (j *rulePass) acceptsAnyPart(r, w *shape) bool {
 	return slices.ContainsFunc(w.parts, func(p part) bool { return j.accepts(r, j.shapes.ofPart(p)) })
 }
 
-func (j *rulePass) aBranchAccepts(r, w *shape) bool {
+func (j *rulePass) anyBranchAccepts(r, w *shape) bool {
 	return slices.ContainsFunc(r.parts, func(p part) bool { return j.accepts(j.shapes.ofPart(p), w) })
 }
 
@@ -221,14 +222,14 @@ func (j *rulePass) unions(r, w *shape, at *verdict.Path) {
 	j.report.Spend(len(r.parts) / 8)
 	var left []int
 	for i := range w.parts {
-		if !m.place(i, i+1) {
+		if !m.assign(i, i+1) {
 			j.failed, left = true, append(left, i)
-			if !j.telling || len(left) >= verdict.MaxReasons {
+			if !j.reporting || len(left) >= verdict.MaxReasons {
 				break
 			}
 		}
 	}
-	if !j.telling {
+	if !j.reporting {
 		return
 	}
 	var free []part
@@ -242,8 +243,8 @@ func (j *rulePass) unions(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// matching pairs branches by augmenting paths, in polynomial time. Branches that kept their order are found
-// immediately.
+// matching computes a bipartite matching of branches with augmenting paths, in polynomial time. Branches that kept
+// their order are found immediately.
 type matching struct {
 	*comparison
 	readers, writers []part
@@ -254,8 +255,8 @@ type matching struct {
 	next int
 }
 
-// place finds a reader for a writer: a free one, or else one whose writer can have another.
-func (m *matching) place(writer, round int) bool {
+// assign finds a reader branch for a writer branch: a free one, or else one whose current writer can be reassigned.
+func (m *matching) assign(writer, round int) bool {
 	if !m.report.Enter() {
 		return false
 	}
@@ -268,7 +269,7 @@ func (m *matching) place(writer, round int) bool {
 				continue
 			}
 			m.visited[i] = round
-			if wantFree || m.place(m.partner[i]-1, round) {
+			if wantFree || m.assign(m.partner[i]-1, round) {
 				m.partner[i], m.next = writer+1, i+1
 				return true
 			}

@@ -9,7 +9,7 @@ import (
 // Rules for the content of objects and arrays. A schema's content model describes the properties or items that it does
 // not name: open if they may be anything, closed if there may be none, and otherwise partially open.
 
-// member is "property" or "item", as used in the names of reasons.
+// member is "property" or "item", as used in error type names.
 type member string
 
 const (
@@ -43,7 +43,7 @@ func (j *rulePass) removed(m member, others, w *node, at *verdict.Path) {
 	}
 }
 
-// others checks what the two allow for members that neither names. reason is the prefix of the reasons' names.
+// others compares the schemas for additional properties or items. reason is the prefix of the error type names.
 func (j *rulePass) others(reason string, r, w *node, at *verdict.Path) {
 	switch {
 	case j.acceptsNode(r, w):
@@ -214,7 +214,7 @@ func (j *rulePass) dependencies(r, w *objectRules, at *verdict.Path) {
 		property string
 		isSchema bool
 	}
-	// A property may have several: 2019-09 has new keywords in addition to the old one.
+	// A property may have several dependencies: draft 2019-09 added keywords alongside the old one.
 	written := make(map[key][]dependency, len(w.dependencies))
 	for _, d := range w.dependencies {
 		j.report.Spend(1 + len(d.property)/64)

@@ -2,11 +2,11 @@
 // Confluent's registry does, and checks records against them. It does no I/O: a $ref is found in the schema or its
 // references, never at its URL. A Schema is immutable.
 //
-// A schema that names no draft is of draft 7. "format" is an annotation, not a rule. Comparisons read $dynamicRef and
-// $recursiveRef as $ref. A record is rejected if a pattern cannot be evaluated within its time limit.
+// A schema without $schema is treated as draft 7. "format" is an annotation, not a rule. Comparisons read $dynamicRef
+// and $recursiveRef as $ref. A record is rejected if a pattern cannot be evaluated within its time limit.
 //
-// It uses no library because those that support all drafts compile their meta-schemas at each start of the program, and
-// none bounds the time that a check takes.
+// The package uses no third-party library, because those that support all drafts compile their meta-schemas at program
+// startup, and none of them limits validation time.
 package jsonschema
 
 import (
@@ -28,7 +28,7 @@ type Schema struct {
 	references map[string]*Schema
 }
 
-// Canonical returns the JSON without spaces.
+// Canonical returns the schema as compact JSON.
 func (s *Schema) Canonical() string { return s.canonical }
 
 // Normalized returns the canonical form with the keys of all objects sorted.
@@ -71,7 +71,7 @@ func (t jsonType) String() string {
 // limit is a keyword that bounds a number, or the size of a string, an array or an object.
 type limit struct {
 	keyword string
-	// reason is the prefix of the reasons' names for a limit that is added or narrowed.
+	// reason is the prefix of the error type names for a limit that is added or narrowed.
 	reason           string
 	of               jsonType
 	upper, exclusive bool
@@ -122,11 +122,11 @@ type resource struct {
 // recursiveAnchor is not a valid name for a $dynamicAnchor.
 const recursiveAnchor = "#"
 
-// node is a schema or subschema, in the terms of the latest draft. Nodes form cycles through ref.
+// node is a schema or subschema, normalized to the latest draft. Nodes form cycles through ref.
 type node struct {
 	source *jsontree.Value
 	lexicalContext
-	// never is set for the schema false.
+	// never is set for the boolean schema false.
 	never bool
 	ref   *node
 	// dynamicAnchor is set if the same anchor in an outer resource overrides ref.
@@ -148,7 +148,7 @@ type node struct {
 }
 
 type arrayRules struct {
-	// prefix is for the first items, rest for the others.
+	// prefix applies to the first items, and rest to the remaining ones.
 	prefix                      []*node
 	rest, contains, unevaluated *node
 	minContains, maxContains    jsontree.Decimal

@@ -16,14 +16,14 @@ func Parse(text string, references map[string]*Schema) (*Schema, error) {
 	return parse(text, references, true)
 }
 
-// ParseStored is Parse, but ignores keywords with invalid values. An unresolvable $ref allows anything, because
+// ParseStored is like Parse, but ignores keywords with invalid values. An unresolvable $ref allows anything, because
 // Confluent's registry would have fetched it.
 func ParseStored(text string, references map[string]*Schema) (*Schema, error) {
 	return parse(text, references, false)
 }
 
-// maxParts bounds the number of subschemas.
-const maxParts = 200_000
+// maxSubschemas bounds the number of subschemas.
+const maxSubschemas = 200_000
 
 type parser struct {
 	schema *Schema
@@ -86,8 +86,8 @@ func (p *parser) node(v *jsontree.Value, in lexicalContext, at *verdict.Path) *n
 		return n
 	}
 	n := &node{source: v, lexicalContext: in}
-	if len(p.schema.nodes) >= maxParts {
-		p.fail(at, "it has more than %d parts", maxParts)
+	if len(p.schema.nodes) >= maxSubschemas {
+		p.fail(at, "the schema has more than %d subschemas", maxSubschemas)
 	}
 	if p.err != nil {
 		return n

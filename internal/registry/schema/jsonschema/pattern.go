@@ -144,7 +144,7 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 	case set.size > maxPatternSize:
 		p.fail(at, "its patterns are too large: they compile to more than %d instructions in total", maxPatternSize)
 	case linear:
-		result.linear, _ = regexp.Compile(translated) // it has been parsed
+		result.linear, _ = regexp.Compile(translated) // cannot fail: the pattern has been parsed
 	case p.strict && !hasEscape(text, "pP"): // Java has classes that are unknown here, such as \p{javaLowerCase}
 		if _, err := result.backtracking(); err != nil {
 			p.failIfNew(at, "%q is not a valid regular expression: %s", jsontree.Excerpt(text), jsontree.Excerpt(err.Error()))

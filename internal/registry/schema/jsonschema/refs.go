@@ -57,7 +57,7 @@ func (p *parser) countURI(uri string, at *verdict.Path) string {
 // identifiers records the URIs that a node declares.
 func (k keywords) identifiers() {
 	n, named := k.n, k.schema.named
-	if n.document != k.schema { // a part of a reference that only this schema treats as a schema
+	if n.document != k.schema { // part of a referenced document that only this schema treats as a schema
 		named = map[string]*node{}
 	}
 	keyword := "$id"

@@ -17,7 +17,7 @@ const (
 	shapeAllOf
 	shapeAnyOf
 	shapeOneOf
-	// shapeConditional is if, then and else, whatever they contain.
+	// shapeConditional represents if, then and else, regardless of their contents.
 	shapeConditional
 )
 
@@ -28,7 +28,7 @@ type shape struct {
 	n    *node
 	typ  jsonType
 	enum map[string]bool
-	// parts are those of allOf, anyOf and oneOf.
+	// parts holds the operands of allOf, anyOf and oneOf.
 	parts []part
 }
 
@@ -36,7 +36,7 @@ type shape struct {
 type part struct {
 	n     *node
 	shape *shape
-	// path leads to it from the root.
+	// path is the path from the root to this part.
 	path []string
 }
 
@@ -64,15 +64,15 @@ func (all shapes) of(n *node) *shape {
 	s := all[n]
 	for s == nil { // the parser has broken cycles of $refs
 		aliases = append(aliases, n)
-		switch said := statementsOf(n); {
-		case len(said) == 0:
+		switch constraints := constraintsOf(n); {
+		case len(constraints) == 0:
 			s = &shape{kind: shapeAnything, n: n}
-		case len(said) > 1:
-			s = &shape{kind: shapeAllOf, n: n, parts: said}
-		case said[0].shape != nil:
-			s = said[0].shape
+		case len(constraints) > 1:
+			s = &shape{kind: shapeAllOf, n: n, parts: constraints}
+		case constraints[0].shape != nil:
+			s = constraints[0].shape
 		case n.ref == nil:
-			s = &shape{kind: shapeAllOf, n: n, parts: said}
+			s = &shape{kind: shapeAllOf, n: n, parts: constraints}
 		default:
 			n = n.ref
 			s = all[n]
@@ -84,14 +84,14 @@ func (all shapes) of(n *node) *shape {
 	return s
 }
 
-// statementsOf returns the things that a node says.
-func statementsOf(n *node) (said []part) {
+// constraintsOf returns the separate constraints of a node.
+func constraintsOf(n *node) (constraints []part) {
 	if n == nil {
 		return nil
 	}
 	say := func(s shape) {
 		s.n = n
-		said = append(said, part{shape: &s})
+		constraints = append(constraints, part{shape: &s})
 	}
 	if n.never {
 		say(shape{kind: shapeNothing})
@@ -123,9 +123,9 @@ func statementsOf(n *node) (said []part) {
 		say(shape{kind: shapeOneOf, parts: partsOf("oneOf", n.oneOf)})
 	}
 	if n.ref != nil {
-		said = append(said, part{n: n.ref})
+		constraints = append(constraints, part{n: n.ref})
 	}
-	return append(said, partsOf("allOf", n.allOf)...)
+	return append(constraints, partsOf("allOf", n.allOf)...)
 }
 
 func partsOf(keyword string, nodes []*node) []part {

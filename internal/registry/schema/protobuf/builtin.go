@@ -36,7 +36,7 @@ func builtIn(path string) (protoreflect.FileDescriptor, error) {
 	return first.(protoreflect.FileDescriptor), nil
 }
 
-// builtInText returns what clients' own copies of a file declare, without their comments and options, or "".
+// builtInText returns the declarations of a built-in file as clients ship it, without comments and options, or "".
 func builtInText(path string) string {
 	name, isProto := strings.CutSuffix(path, ".proto")
 	folder, name := name[:max(strings.LastIndexByte(name, '/'), 0)], name[strings.LastIndexByte(name, '/')+1:]

@@ -116,7 +116,8 @@ func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 	return nil
 }
 
-// oneof fails if the writer could set two of the oneof's fields at the same time, since the reader would lose one.
+// oneof reports an incompatibility if the writer could set two of the oneof's fields at the same time, since the reader
+// would lose one.
 func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.MessageDescriptor) {
 	// Count each field that was outside a oneof, and each oneof that fields come from.
 	origins, fromOneof := map[protoreflect.Descriptor]bool{}, false

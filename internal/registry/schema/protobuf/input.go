@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// input prepares typed JSON for protojson. It rejects numbers that protojson would round, and rewrites timestamps in
-// the one syntax that protojson reads. All other mistakes are left for protojson to report.
+// input prepares user-supplied JSON for protojson. It rejects numbers that protojson would round, and rewrites
+// timestamps in the only syntax that protojson reads. All other mistakes are left for protojson to report.
 type input struct {
 	types resolver
 	// changed is set once the tree differs from the text.

@@ -16,7 +16,8 @@ const (
 	maxDeclarations = 200_000
 	// maxRanges bounds the number of ranges and reserved names in a message or enum.
 	maxRanges = 5000
-	// maxTypeSearches bounds a file's types times the uses of types: the runtime scans all types for each use.
+	// maxTypeSearches bounds the product of a file's type count and its type reference count, because the runtime scans
+	// all types for each reference.
 	maxTypeSearches = 1 << 28
 )
 

@@ -19,7 +19,7 @@ const maxNamesKept = 4
 // importer finds the files that a schema imports.
 type importer struct {
 	given map[string]*Schema
-	// strict is unset for schemas that a registry has already accepted.
+	// strict is false for schemas that a registry has already accepted.
 	strict bool
 }
 
@@ -55,7 +55,7 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 	return s, nil
 }
 
-// findImports also drops from the descriptor what is imported twice, or missing.
+// findImports resolves the imports, and removes duplicate and missing ones from the descriptor.
 func (s *Schema) findImports(from importer) (imports []protoreflect.FileDescriptor, err error) {
 	file := s.resolved
 	paths, public := file.Dependency, indexSet(file.PublicDependency)
@@ -109,7 +109,7 @@ func (from importer) find(path string) (protoreflect.FileDescriptor, error) {
 	return builtIn(path)
 }
 
-// fileNamed returns the file under the path that an importer chose.
+// fileNamed returns the file descriptor under the path by which another schema imports it.
 func (s *Schema) fileNamed(path string) (protoreflect.FileDescriptor, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,7 +19,7 @@ type (
 const (
 	messageType = descriptorpb.FieldDescriptorProto_TYPE_MESSAGE
 	enumType    = descriptorpb.FieldDescriptorProto_TYPE_ENUM
-	// noType is for names that are neither.
+	// noType is used for names that are neither messages nor enums.
 	noType fieldType = 0
 )
 
@@ -32,7 +32,7 @@ type names struct {
 	// used are the types of other files that the file uses.
 	used        map[fullName]protoreflect.Descriptor
 	types, uses int64
-	// Unless strict is set, a name that nothing declares stands for a message without known fields.
+	// Unless strict is set, an undeclared name is treated as a message without known fields.
 	strict bool
 	pkg    fullName
 	// err is the first error.
@@ -68,7 +68,7 @@ func resolveNames(file *descriptorpb.FileDescriptorProto,
 		}
 	}
 	if n.types*n.uses > maxTypeSearches {
-		n.fail("it has too many types (%d) for as many uses of types (%d)", n.types, n.uses)
+		n.fail("the schema has too many types (%d) and type references (%d)", n.types, n.uses)
 	}
 	return n.used, n.err
 }

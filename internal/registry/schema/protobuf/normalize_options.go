@@ -29,8 +29,9 @@ func (v value) asList() []option {
 	return []option{{value: v}}
 }
 
-// withKeysOnce joins the values of a key that a message repeats into one list, at the key's first position.
-func withKeysOnce(fields []option) (joined []option) {
+// mergeRepeatedKeys merges the values of each repeated key into one list, at the position of the key's first
+// occurrence.
+func mergeRepeatedKeys(fields []option) (joined []option) {
 	at := make(map[string]int, len(fields))
 	for _, f := range fields {
 		i, repeated := at[f.name]

@@ -86,7 +86,7 @@ type resolver interface {
 	protoregistry.MessageTypeResolver
 }
 
-// interpret sets options by way of the text format, in which (a).b = 1 is [a] { b: 1 }.
+// interpret sets options through the text format, in which (a).b = 1 is [a] { b: 1 }.
 func interpret(options optionsMessage, extension func(name string) string, types resolver) {
 	var left []*descriptorpb.UninterpretedOption
 	for _, o := range options.GetUninterpretedOption() {
@@ -187,7 +187,7 @@ func floatLiteral(f float64, bits int) string {
 
 func quote(s string) string { return `"` + escape(s, true) + `"` }
 
-// escape writes a string as C does. Characters beyond ASCII stay as they are if it is text.
+// escape escapes a string as in C. If isText is set, non-ASCII characters are left unescaped.
 func escape(s string, isText bool) string {
 	var out strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -227,7 +227,7 @@ type option struct {
 	value value
 }
 
-// interpreted returns the options that are set in their fields, by number. A repeated one comes once for each item.
+// interpreted returns the options that are set in their fields, by number. A repeated option appears once per item.
 func interpreted(options optionsMessage) (all []option) {
 	for _, field := range fieldsOf(options.ProtoReflect(), "(%s)") {
 		switch {
@@ -297,7 +297,7 @@ func singleValue(f protoreflect.FieldDescriptor, v protoreflect.Value) value {
 		return value{text: floatLiteral(v.Float(), 64)}
 	case protoreflect.EnumKind:
 		all, name := f.Enum().Values(), ""
-		for i := range all.Len() { // of several aliases, the one that the normalized enum lists first
+		for i := range all.Len() { // among aliases, use the one that the normalized enum lists first
 			if alias := all.Get(i); alias.Number() == v.Enum() && (name == "" || string(alias.Name()) < name) {
 				name = string(alias.Name())
 			}

@@ -24,7 +24,7 @@ type printer struct {
 	// source is set if the descriptor was parsed from text and is unresolved.
 	source    *source
 	normalize bool
-	// written is for normalize.
+	// written holds the option values as written. It is used for normalization.
 	written      writtenValues
 	noExtensions bool
 
@@ -36,7 +36,7 @@ type printer struct {
 // are qualified.
 const maxPrintBytes = 16 << 20
 
-// lines is a text with blocks in braces. It stops growing beyond maxPrintBytes.
+// lines is an output buffer for text with brace-delimited blocks. It stops growing at maxPrintBytes.
 type lines struct {
 	text   []byte
 	indent int
@@ -67,7 +67,7 @@ func (l *lines) paragraph() { l.blank = true }
 // extend continues the last line.
 func (l *lines) extend(s string) { l.text = append(append(l.text[:len(l.text)-1], s...), '\n') }
 
-// block continues the last line with the opening bracket, and ends with the closing one.
+// block appends the opening bracket to the last line, prints the content, and adds the closing bracket.
 func (l *lines) block(opening, closing string, content func()) {
 	l.extend(opening)
 	l.indent, l.fresh = l.indent+1, true
@@ -268,7 +268,7 @@ func (p printer) field(s scope, f *fieldProto) {
 	p.out.extend(";")
 }
 
-// fieldOptions ends with default and json_name, unless the print is normalized.
+// fieldOptions returns a field's options. default and json_name come last, unless the output is normalized.
 func (p printer) fieldOptions(f *fieldProto) []option {
 	all := p.options(f.Options)
 	if f.DefaultValue != nil {

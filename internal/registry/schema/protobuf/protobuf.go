@@ -2,9 +2,9 @@
 // them as Confluent's registry does, and converts messages to JSON and back. It does no I/O, and a Schema is immutable.
 //
 // protocompile parses and validates the text, and Go's Protobuf runtime reads and writes messages. Names are resolved
-// here. protocompile's linker rejects what Confluent's serializers send (map entries written out, options that no
-// import defines), and it and the runtime's package protodesc would each add more than half a millisecond to every
-// start of the program.
+// here. protocompile's linker is not used, because it rejects schemas that Confluent's serializers send (explicit map
+// entry messages, options that no import defines). In addition, the linker and the runtime's protodesc package would
+// each add more than half a millisecond to program startup.
 package protobuf
 
 import (
@@ -47,13 +47,13 @@ type Schema struct {
 }
 
 // Parse parses .proto text, or a FileDescriptorProto in base64. imports has the files that it may import besides the
-// built-in ones, by their paths. Any other import is ignored, which is enough if only options need it.
+// built-in ones, by their paths. Any other import is ignored, which is harmless if it is only needed for options.
 func Parse(text string, imports map[string]*Schema) (*Schema, error) {
 	return parse(text, importer{given: imports, strict: true})
 }
 
-// ParseStored is Parse, but accepts what older registries did not check: types that nothing defines, and declarations
-// that break protoc's rules, such as a field number that is used twice.
+// ParseStored is like Parse, but accepts what older registries did not check: types that nothing defines, and
+// declarations that break protoc's rules, such as a field number that is used twice.
 func ParseStored(text string, imports map[string]*Schema) (*Schema, error) {
 	return parse(text, importer{given: imports})
 }
@@ -75,7 +75,7 @@ func parse(text string, from importer) (s *Schema, err error) {
 		return nil, err
 	}
 	if canonical == "" {
-		return nil, errors.New("it declares nothing")
+		return nil, errors.New("the schema has no declarations")
 	}
 	if canonical != text {
 		if src, err = parseSource(canonical, from.strict); err != nil {
@@ -97,7 +97,7 @@ func parse(text string, from importer) (s *Schema, err error) {
 // name google.protobuf.Timestamp can make them panic.
 func recoverAsError(err *error) {
 	if cause := recover(); cause != nil {
-		*err = fmt.Errorf("the Protobuf library failed on it: %v", cause)
+		*err = fmt.Errorf("the Protobuf library failed to process the schema: %v", cause)
 	}
 }
 
@@ -125,7 +125,7 @@ func textOf(descriptor []byte, from importer) (string, error) {
 	return printer{}.file(s.withAllImports())
 }
 
-// libraryError is an error of the Protobuf runtime, without the prefix that it varies on purpose.
+// libraryError is an error of the Protobuf runtime, without the prefix that the runtime deliberately randomizes.
 type libraryError struct{ error }
 
 func (e libraryError) Unwrap() error { return e.error }

@@ -105,18 +105,18 @@ func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err 
 	if err != nil {
 		return nil, err
 	}
-	// After a flaw, an absent field may be one that could not be read, so it must not be shown as zero.
+	// After an error, an absent field may be one that could not be read, so it must not be shown as zero.
 	format := protojson.MarshalOptions{Resolver: anyResolver{s.types()}, UseProtoNames: names == Written,
-		EmitDefaultValues: in.flaw == nil, AllowPartial: true}
+		EmitDefaultValues: in.softErr == nil, AllowPartial: true}
 	text, err := format.Marshal(m)
-	if err != nil || in.flaw != nil && string(text) == "{}" {
-		return nil, cmp.Or(in.flaw, wrapLibraryError(err))
+	if err != nil || in.softErr != nil && string(text) == "{}" {
+		return nil, cmp.Or(in.softErr, wrapLibraryError(err))
 	}
 	var compact bytes.Buffer // the library adds spaces at random
 	if err := json.Compact(&compact, text); err != nil {
 		return nil, err
 	}
-	return compact.Bytes(), cmp.Or(in.flaw, in.opaque)
+	return compact.Bytes(), cmp.Or(in.softErr, in.unknownTypeErr)
 }
 
 // Validate returns an error unless data is a valid message. An Any may hold a type that the schema does not know.
@@ -126,7 +126,7 @@ func (s *Schema) Validate(data []byte, indexes []int) (err error) {
 	if err != nil {
 		return err
 	}
-	return in.flaw
+	return in.softErr
 }
 
 func (s *Schema) inspect(data []byte, indexes []int) (*inspection, proto.Message, error) {
@@ -149,22 +149,24 @@ func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, err
 	return new(wrapperspb.BytesValue).ProtoReflect().Type(), nil
 }
 
-// inspection prepares a message for printing, which has no limits of its own: an Any is decoded only then, and each
-// empty message brings all its fields. Its errors are those after which nothing can be shown.
+// inspection validates a message and bounds its size before it is printed. Printing has no limits of its own: it
+// decodes each Any, and expands each empty message to all of its fields. The errors that its methods return are fatal:
+// nothing can be shown.
 type inspection struct {
 	types *dynamicpb.Types
-	// bytes is an estimate of what the schema adds to the JSON, by names and zero values.
+	// bytes estimates how much the schema's field names and default values add to the JSON.
 	bytes, limit int
-	// flaw is the first part that is invalid, and opaque the first that is valid but has no known type.
-	flaw, opaque error
+	// softErr describes the first invalid part. unknownTypeErr describes the first part that is valid but has an unknown
+	// type.
+	softErr, unknownTypeErr error
 }
 
 func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byte, depth int) (proto.Message, error) {
 	m := dynamicpb.NewMessage(descriptor)
-	// The check for required fields looks at all fields of each message, so it must wait for the limits.
+	// The check for required fields visits all fields of each message, so it is deferred until the limits are checked.
 	format := proto.UnmarshalOptions{Resolver: in.types, RecursionLimit: maxDepth, AllowPartial: true}
 	if err := format.Unmarshal(data, m); err != nil {
-		in.flaw = cmp.Or(in.flaw, wrapLibraryError(err)) // m has the fields before the error
+		in.softErr = cmp.Or(in.softErr, wrapLibraryError(err)) // m has the fields before the error
 	}
 	return m, in.message(m, depth)
 }
@@ -172,7 +174,7 @@ func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byt
 func (in *inspection) add(bytes int) error {
 	in.bytes += bytes
 	if in.bytes > in.limit {
-		return fmt.Errorf("as JSON it is longer than %d bytes, the limit for a record of its size", in.limit)
+		return fmt.Errorf("the JSON output is longer than %d bytes, the limit for a record of its size", in.limit)
 	}
 	return nil
 }
@@ -193,8 +195,8 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 		if err := in.add(size); err != nil {
 			return err
 		}
-		if f := fields.Get(i); in.flaw == nil && f.Cardinality() == protoreflect.Required && !m.Has(f) {
-			in.flaw = fmt.Errorf("the required field %s is not set", f.FullName())
+		if f := fields.Get(i); in.softErr == nil && f.Cardinality() == protoreflect.Required && !m.Has(f) {
+			in.softErr = fmt.Errorf("the required field %s is not set", f.FullName())
 		}
 	}
 	for unknown := m.GetUnknown(); len(unknown) > 0; {
@@ -202,13 +204,13 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 		if size < 0 {
 			break
 		}
-		if f := fields.ByNumber(number); f != nil && in.flaw == nil {
-			in.flaw = fmt.Errorf("the data of the field %s is not of type %s", f.FullName(), typeName(f))
+		if f := fields.ByNumber(number); f != nil && in.softErr == nil {
+			in.softErr = fmt.Errorf("the data of the field %s is not of type %s", f.FullName(), typeName(f))
 		}
 		unknown = unknown[size:]
 	}
 	if m.Descriptor().IsPlaceholder() {
-		in.opaque = cmp.Or(in.opaque, fmt.Errorf("the type %s is not in the schema or its references, so its fields are "+
+		in.unknownTypeErr = cmp.Or(in.unknownTypeErr, fmt.Errorf("the type %s is not in the schema or its references, so its fields are "+
 			"not shown", m.Descriptor().FullName()))
 	}
 	if m.Descriptor().FullName() == "google.protobuf.Any" {
@@ -216,7 +218,7 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 	}
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		if f.Message() != nil && !f.IsList() && !f.IsMap() && !isPrintable(v.Message()) {
-			in.flaw = cmp.Or(in.flaw, fmt.Errorf("the field %s is out of range for its type", f.FullName()))
+			in.softErr = cmp.Or(in.softErr, fmt.Errorf("the field %s is out of range for its type", f.FullName()))
 			m.Clear(f)
 			return true
 		}
@@ -249,15 +251,15 @@ func (in *inspection) any(m protoreflect.Message, depth int) error {
 	var inner proto.Message = wrapperspb.Bytes(payload)
 	known, err := in.types.FindMessageByURL(url)
 	if err != nil {
-		in.opaque = cmp.Or(in.opaque, fmt.Errorf("an Any holds %.200q, which neither the schema nor its imports declare",
+		in.unknownTypeErr = cmp.Or(in.unknownTypeErr, fmt.Errorf("an Any holds %.200q, which neither the schema nor its imports declare",
 			url))
 	} else if inner, err = in.read(known.Descriptor(), payload, depth+1); err != nil {
 		return err
 	}
-	if in.flaw == nil && in.opaque == nil {
+	if in.softErr == nil && in.unknownTypeErr == nil {
 		return nil
 	}
-	payload, err = proto.MarshalOptions{AllowPartial: true}.Marshal(inner) // as the inspection has changed it
+	payload, err = proto.MarshalOptions{AllowPartial: true}.Marshal(inner) // re-encode it with the inspection's changes
 	if err != nil {
 		return wrapLibraryError(err)
 	}

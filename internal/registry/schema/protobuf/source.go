@@ -19,8 +19,8 @@ const (
 	maxSyntaxDepth = 3 * maxDepth
 	// maxCopiedTokens bounds the options of statements with several extension ranges: each range gets a copy.
 	maxCopiedTokens = 10_000
-	// maxRescannedBytes bounds the reserved names, imports and map entries times the longest line: the parser finds
-	// the column of each.
+	// maxRescannedBytes bounds the number of reserved names, imports and map entries multiplied by the length of the
+	// longest line, because the parser rescans the line to find the column of each.
 	maxRescannedBytes = 1 << 27
 )
 
@@ -45,14 +45,14 @@ func parseSource(text string, strict bool) (*source, error) {
 		return nil, err
 	}
 	result, err := parser.ResultFromAST(tree, strict, reporter.NewHandler(reporter.NewReporter(unlessTolerated, nil)))
-	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // which means that all errors were tolerated
+	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // ErrInvalidSource means that all errors were tolerated
 		return nil, withPosition(err)
 	}
 	file := result.FileDescriptorProto()
 	if err := checkSize(file); err != nil {
 		return nil, err
 	}
-	eachField(file, func(f *descriptorpb.FieldDescriptorProto) { f.JsonName = nil }) // only what was written counts
+	eachField(file, func(f *descriptorpb.FieldDescriptorProto) { f.JsonName = nil }) // keep only explicit ones
 	return &source{file, result}, nil
 }
 
@@ -174,27 +174,27 @@ func labelProblem(f *ast.FieldNode, needsLabel, editions bool) string {
 
 // isMapShorthand reports whether the parser generated the message for a field that is written as map<K, V>.
 func (s *source) isMapShorthand(m *descriptorpb.DescriptorProto) bool {
-	_, made := s.result.MessageNode(m).(*ast.SyntheticMapEntryNode)
-	return made
+	_, created := s.result.MessageNode(m).(*ast.SyntheticMapEntryNode)
+	return created
 }
 
 // putMapEntriesLast gives each nested message the index that it has in the text, by which Java's serializer identifies
 // it.
 func (s *source) putMapEntriesLast() {
 	eachMessage(s.file.MessageType, func(m *descriptorpb.DescriptorProto) {
-		var written, made []*descriptorpb.DescriptorProto
+		var written, created []*descriptorpb.DescriptorProto
 		for _, nested := range m.NestedType {
 			if s.isMapShorthand(nested) {
-				made = append(made, nested)
+				created = append(created, nested)
 			} else {
 				written = append(written, nested)
 			}
 		}
-		m.NestedType = append(written, made...)
+		m.NestedType = append(written, created...)
 	})
 }
 
-// reservedIn returns what follows the word in each statement "reserved" among the declarations of a message or enum.
+// reservedIn returns the arguments of each "reserved" statement in a message or enum.
 func reservedIn(n ast.Node) (statements []string) {
 	composite, ok := n.(ast.CompositeNode)
 	if !ok {
@@ -235,7 +235,7 @@ func (s *source) valueOf(n ast.ValueNode) value {
 		for _, field := range n.Elements {
 			v.items = append(v.items, option{field.Name.Value(), s.valueOf(field.Val)})
 		}
-		v.items = withKeysOnce(v.items)
+		v.items = mergeRepeatedKeys(v.items)
 		return v
 	case *ast.ArrayLiteralNode:
 		v := value{kind: listValue}

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// eachMessage visits all messages, each before those inside it.
+// eachMessage visits all messages, each before its nested messages.
 func eachMessage(messages []*descriptorpb.DescriptorProto, visit func(*descriptorpb.DescriptorProto)) {
 	for _, m := range messages {
 		visit(m)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// maxExponent replaces all larger exponents, so that sums of exponents cannot overflow.
+// maxExponent caps exponents, so that sums of exponents cannot overflow.
 const maxExponent = 1 << 40
 
 // Decimal is a number's exact value: Digits times ten to the power of Exponent. Equal numbers are equal structs, and no

@@ -8,8 +8,9 @@ import (
 // doubleDigits is the number of significant digits that identifies any double. C's printf("%.17g") prints that many.
 const doubleDigits = 17
 
-// CheckFloat returns an error if storing a number as a float of 32 or 64 bits would change it. The literal must be how
-// some reader prints the stored value: in its shortest form, as a double, or with all the digits of a double.
+// CheckFloat returns an error if storing a number as a float of 32 or 64 bits would change it. The literal must equal
+// one of the usual renderings of the stored value: in its shortest form, as a double, or with all the digits of a
+// double.
 func CheckFloat(literal string, bits int) error {
 	name := map[int]string{32: "float", 64: "double"}[bits]
 	f, err := strconv.ParseFloat(literal, bits)

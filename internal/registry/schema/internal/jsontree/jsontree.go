@@ -15,7 +15,7 @@ const (
 	MaxDepth = 1000
 	// MaxNumberLength bounds the length of a number's literal. Arithmetic on longer ones would be slow.
 	MaxNumberLength = 1000
-	// indexedKeys is the number of keys from which an object uses a map for lookups.
+	// indexedKeys is the number of keys at which an object switches to a map for lookups.
 	indexedKeys = 12
 )
 
@@ -113,8 +113,8 @@ func (v *Value) Set(key string, item *Value) {
 // Parse parses one JSON value. For a duplicate key, the last value wins.
 func Parse(text string) (*Value, error) { return parse(text, false) }
 
-// ParseExact is Parse for a record that is to be written. It rejects what Parse would silently change: duplicate keys,
-// and escapes of unpaired surrogates.
+// ParseExact is like Parse, for a record that is about to be written. It rejects input that Parse would silently
+// change: duplicate keys, and escapes of unpaired surrogates.
 func ParseExact(text string) (*Value, error) { return parse(text, true) }
 
 // IsNumber reports whether text is a JSON number and nothing else.

@@ -12,9 +12,9 @@ var typedTime = sync.OnceValue(func() *regexp.Regexp {
 		` ?(?:(Z|UTC|GMT)|([+-]\d\d)(?::?(\d\d))?)?)?$`)
 })
 
-// NormalizeTime rewrites a date, time or timestamp as people and databases write it, such as "2026-03-04 10:11 +01",
-// in the syntax of RFC 3339. It adds no part that is missing other than seconds, and drops no digit. Any other text is
-// returned unchanged.
+// NormalizeTime rewrites a date, time or timestamp in a common informal or SQL format, such as "2026-03-04 10:11 +01",
+// in the syntax of RFC 3339. It adds missing seconds but no other component, and preserves all digits. Any other text
+// is returned unchanged.
 func NormalizeTime(text string) string {
 	m := typedTime().FindStringSubmatch(text)
 	if m == nil || m[2] == "" {

@@ -6,26 +6,26 @@ const stepsPerPair = 4
 type outcome uint8
 
 const (
-	// pending pairs are being compared. relied pairs are pending pairs to which a cycle has led back.
+	// pending pairs are being compared. assumed pairs are pending pairs that a cycle has reached again.
 	pending outcome = iota + 1
-	relied
+	assumed
 	yes
 	no
 )
 
-// Memo caches the verdicts on pairs of types, which may form cycles. The zero value is ready to use.
+// Memo caches the compatibility results of pairs of types, which may form cycles. The zero value is ready to use.
 type Memo[Pair comparable] struct {
 	known map[Pair]outcome
 	// accepted are the compatible pairs, in the order in which they were decided.
 	accepted []Pair
 }
 
-// Decide returns the verdict on a pair, calling compare unless it is cached. A pair that is reached again while it is
-// being compared is assumed to be compatible. If that proves wrong, the conclusions drawn from it are discarded.
+// Decide reports whether a pair is compatible, calling compare unless it is cached. A pair that is reached again while
+// it is being compared is assumed to be compatible. If that proves wrong, the conclusions drawn from it are discarded.
 func (m *Memo[Pair]) Decide(r *Report, pair Pair, compare func() bool) bool {
 	if known := m.known[pair]; known != 0 {
 		if known == pending {
-			m.known[pair] = relied
+			m.known[pair] = assumed
 		}
 		return r.Spend(1) && known != no
 	}
@@ -42,9 +42,9 @@ func (m *Memo[Pair]) Decide(r *Report, pair Pair, compare func() bool) bool {
 		m.known[pair], m.accepted = yes, append(m.accepted, pair)
 		return true
 	}
-	if m.known[pair] == relied {
-		for _, doubtful := range m.accepted[before:] {
-			delete(m.known, doubtful)
+	if m.known[pair] == assumed {
+		for _, uncertain := range m.accepted[before:] {
+			delete(m.known, uncertain)
 		}
 		m.accepted = m.accepted[:before]
 	}

@@ -28,7 +28,7 @@ type Report struct {
 	exhausted bool
 }
 
-// Add adds a reason under the name that Confluent's registry uses for it. info may be empty.
+// Add adds an incompatibility. name is the error type that Confluent's registry uses for it. info may be empty.
 func (r *Report) Add(name, description, info string) {
 	if r.Full() {
 		return
@@ -66,7 +66,8 @@ func (r *Report) Enter() bool {
 // Leave undoes Enter.
 func (r *Report) Leave() { r.depth-- }
 
-// Reasons returns nothing if the schemas are compatible. A comparison that exceeded a limit counts as incompatible.
+// Reasons returns the incompatibilities, or nil if the schemas are compatible. A comparison that exceeded a limit
+// counts as incompatible.
 func (r *Report) Reasons() []string {
 	if !r.exhausted {
 		return r.reasons
