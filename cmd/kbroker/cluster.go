@@ -83,8 +83,8 @@ func (p program) clusterStatusCommand() *cobra.Command {
 }
 
 // askCluster requests the status of a broker's cluster. It also returns the response's JSON.
-func askCluster(ctx context.Context, cfg *config.Config, broker string) (status httpapi.ClusterStatus, raw []byte,
-	err error) {
+func askCluster(ctx context.Context, cfg *config.Config, broker string) (
+	status httpapi.ClusterStatus, raw []byte, err error) {
 	url := broker + "/cluster"
 	code, raw, err := get(ctx, cfg, url, maxStatusBytes)
 	if err != nil {

@@ -14,20 +14,20 @@ import (
 type BatchLimit struct{ bytes atomic.Int32 }
 
 const (
-	// UsualBatch is the default maximum batch size.
-	UsualBatch = 1_000_012
+	// DefaultBatchBytes is the default maximum batch size.
+	DefaultBatchBytes = 1_000_012
 	// The client library rejects a limit outside this range.
 	smallestBatch, largestBatch = 512, 90 << 20
 )
 
 // Option returns the client option that applies the limit.
 func (l *BatchLimit) Option() kgo.Opt {
-	return kgo.ProducerBatchMaxBytesFn(func(string) int32 { return cmp.Or(l.bytes.Load(), UsualBatch) })
+	return kgo.ProducerBatchMaxBytesFn(func(string) int32 { return cmp.Or(l.bytes.Load(), DefaultBatchBytes) })
 }
 
-// Follow sets the limit to a topic's max.message.bytes, but not above the given maximum. It must be called before
+// SetFromTopic sets the limit to a topic's max.message.bytes, but not above the given maximum. It must be called before
 // producing. If the config cannot be read, the limit is unchanged.
-func (l *BatchLimit) Follow(ctx context.Context, admin *kadm.Client, topic string, limit int64) {
+func (l *BatchLimit) SetFromTopic(ctx context.Context, admin *kadm.Client, topic string, limit int64) {
 	found, err := admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {
 		return

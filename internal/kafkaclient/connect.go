@@ -25,11 +25,11 @@ import (
 )
 
 const (
-	// DefaultPatience is how long a tool waits for a broker that is not up yet. Scripts often run a tool while the broker
-	// is still starting. Kafka's tools have the same timeout.
-	DefaultPatience = time.Minute
-	dialBackoff     = 100 * time.Millisecond
-	dialTimeout     = 10 * time.Second
+	// DefaultConnectTimeout is how long a tool waits for a broker that is not up yet. Scripts often run a tool while the
+	// broker is still starting. Kafka's tools have the same timeout.
+	DefaultConnectTimeout = time.Minute
+	dialBackoff           = 100 * time.Millisecond
+	dialTimeout           = 10 * time.Second
 	// noticeDelay is how long a tool waits before it prints that it is waiting for a broker.
 	noticeDelay = 2 * time.Second
 	clientID    = "kbroker-tools"
@@ -45,11 +45,12 @@ type Settings struct {
 	Properties map[string]string
 	// TLS, if not nil, returns the TLS configuration for a host and overrides Properties.
 	TLS func(host string) *tls.Config
-	// Login, if not nil, overrides the credentials in Properties.
-	Login *sasl.Password
-	// Patience is how long to wait for the first response; 0 for DefaultPatience.
+	// Credentials, if not nil, overrides the credentials in Properties.
+	Credentials *sasl.Password
+	// Patience is how long to wait for the first response; 0 for DefaultConnectTimeout.
 	Patience time.Duration
-	// HandshakeTimeout, if longer than Patience, is how long a broker that accepts the connection may take to respond.
+	// HandshakeTimeout, if longer than the connect timeout, is how long a broker that accepts the connection may take to
+	// respond.
 	HandshakeTimeout time.Duration
 	// Waiting, if not nil, is called once with the reason if the first response is delayed.
 	Waiting func(error)
@@ -97,7 +98,7 @@ func (s Settings) access() (d *dialer, mechanisms []franzsasl.Mechanism, err err
 		}
 		d.tls = func(string) *tls.Config { return cfg }
 	}
-	if strings.HasPrefix(protocol, "SASL") || s.Login != nil {
+	if strings.HasPrefix(protocol, "SASL") || s.Credentials != nil {
 		mechanisms, err = s.mechanisms()
 	}
 	return d, mechanisms, err
@@ -175,7 +176,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 
 // await waits until a broker responds. Only a failed connection attempt is retried: other errors are permanent.
 func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) error {
-	timeout := cmp.Or(s.Patience, DefaultPatience)
+	timeout := cmp.Or(s.Patience, DefaultConnectTimeout)
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, s.HandshakeTimeout))
 	defer cancel()
 	start, notified := time.Now(), s.Waiting == nil

@@ -36,9 +36,9 @@ func Input(ctx context.Context, in io.Reader) io.Reader {
 // shutdownGrace is how long a tool may finish its work after it was interrupted.
 const shutdownGrace = 5 * time.Second
 
-// Finishing returns a context that is canceled shutdownGrace after ctx, so that input that was already read can still
-// be produced.
-func Finishing(ctx context.Context) (context.Context, context.CancelFunc) {
+// WithGracePeriod returns a context that is canceled shutdownGrace after ctx, so that input that was already read can
+// still be produced.
+func WithGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() { time.AfterFunc(shutdownGrace, cancel) })
 	return longer, cancel

@@ -49,7 +49,7 @@ func TestInput_passes_on_EOF(t *testing.T) {
 func TestFinishing_is_canceled_after_the_grace_period(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
-		longer, cancel := kafkaclient.Finishing(ctx)
+		longer, cancel := kafkaclient.WithGracePeriod(ctx)
 		defer cancel()
 		interrupt()
 		began := time.Now()

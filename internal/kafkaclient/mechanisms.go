@@ -38,8 +38,8 @@ func environmentCredentials(map[string]string) func(context.Context) (aws.Auth, 
 
 // Password returns the user, password and mechanisms for PLAIN or SCRAM.
 func (s Settings) Password() (p sasl.Password, err error) {
-	if s.Login != nil {
-		return *s.Login, nil
+	if s.Credentials != nil {
+		return *s.Credentials, nil
 	}
 	entries, err := sasl.ParseJAAS(s.Properties[jaasProperty])
 	if err == nil {
@@ -54,7 +54,7 @@ func (s Settings) Password() (p sasl.Password, err error) {
 // mechanisms returns the SASL mechanisms to try, in order.
 func (s Settings) mechanisms() ([]franzsasl.Mechanism, error) {
 	name := strings.ToUpper(s.Property("sasl.mechanism"))
-	if s.Login != nil || name != "OAUTHBEARER" && name != "AWS_MSK_IAM" {
+	if s.Credentials != nil || name != "OAUTHBEARER" && name != "AWS_MSK_IAM" {
 		return s.passwordMechanisms()
 	}
 	var options map[string]string

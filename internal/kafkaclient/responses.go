@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Refused returns the error of a response, with the broker's message if there is one; nil for error code 0.
-func Refused(code int16, message *string) error {
+// ResponseError returns the error of a response, with the broker's message if there is one; nil for error code 0.
+func ResponseError(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err != nil && message != nil && *message != "" {
 		return errors.New(*message)

@@ -219,7 +219,7 @@ func (c *call) addACLs(acls map[resource][]aclEntry) error {
 		return err
 	}
 	for _, a := range response.Results {
-		err = errors.Join(err, kafkaclient.Refused(a.ErrorCode, a.ErrorMessage))
+		err = errors.Join(err, kafkaclient.ResponseError(a.ErrorCode, a.ErrorMessage))
 	}
 	return err
 }
@@ -268,7 +268,7 @@ func (c *call) removeACLs(acls map[resource][]aclEntry) error {
 		return err
 	}
 	for _, a := range response.Results {
-		err = errors.Join(err, kafkaclient.Refused(a.ErrorCode, a.ErrorMessage))
+		err = errors.Join(err, kafkaclient.ResponseError(a.ErrorCode, a.ErrorMessage))
 	}
 	return err
 }
@@ -316,7 +316,7 @@ func (c *call) currentACLs(of map[resource][]aclEntry) (map[resource][]aclEntry,
 		}
 		response, err := request.RequestWith(c.ctx, c.client)
 		if err == nil {
-			err = kafkaclient.Refused(response.ErrorCode, response.ErrorMessage)
+			err = kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage)
 		}
 		if response != nil && response.ErrorCode == kerr.SecurityDisabled.Code {
 			err = fmt.Errorf("org.apache.kafka.common.errors.SecurityDisabledException: %w", err)

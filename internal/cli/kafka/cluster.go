@@ -118,7 +118,7 @@ func (c *call) listEndpoints() error {
 	request.EndpointType, request.IncludeFencedBrokers = 1, c.has("include-fenced-brokers")
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err == nil {
-		err = kafkaclient.Refused(response.ErrorCode, response.ErrorMessage)
+		err = kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage)
 	}
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (c *call) unregister() error {
 	request.BrokerID = int32(id)
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err == nil {
-		err = kafkaclient.Refused(response.ErrorCode, response.ErrorMessage)
+		err = kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage)
 	}
 	if errors.Is(err, kerr.UnsupportedVersion) {
 		c.printf("The target cluster does not support the broker unregistration API.\n")

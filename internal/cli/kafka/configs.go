@@ -332,7 +332,7 @@ func (c *call) describeResource(e entity, kind kmsg.ConfigResourceType, name str
 		return err
 	}
 	result := response.Resources[0]
-	if err := kafkaclient.Refused(result.ErrorCode, result.ErrorMessage); err != nil {
+	if err := kafkaclient.ResponseError(result.ErrorCode, result.ErrorMessage); err != nil {
 		return err
 	}
 	extent := "Dynamic"

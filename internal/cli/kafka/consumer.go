@@ -89,7 +89,7 @@ func (c *call) consume() error {
 		return err
 	}
 	if idle > 0 {
-		c.connectTimeout = min(time.Duration(idle)*time.Millisecond, kafkaclient.DefaultPatience)
+		c.connectTimeout = min(time.Duration(idle)*time.Millisecond, kafkaclient.DefaultConnectTimeout)
 	}
 	if err := c.connect(props, opts...); err != nil {
 		return err

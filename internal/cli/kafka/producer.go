@@ -70,9 +70,9 @@ func (c *call) produce() error {
 	}
 	maximum, err := strconv.ParseInt(props["max.request.size"], 10, 64)
 	if err != nil {
-		maximum = kafkaclient.UsualBatch
+		maximum = kafkaclient.DefaultBatchBytes
 	}
-	limit.Follow(c.ctx, c.admin, c.text("topic"), maximum)
+	limit.SetFromTopic(c.ctx, c.admin, c.text("topic"), maximum)
 	encode, err := c.schemaReader(reader.props)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (c *call) produce() error {
 			}
 		}
 	}
-	ctx, cancel := kafkaclient.Finishing(c.ctx)
+	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
 	defer cancel()
 	prompt := kafkaclient.IsTerminal(c.In)
 	lines := bufio.NewReaderSize(kafkaclient.Input(c.ctx, c.In), lineBuffer)

@@ -70,8 +70,8 @@ func (c *call) measureProducer() error {
 	if err := c.connect(props, append(opts, limit.Option())...); err != nil {
 		return err
 	}
-	limit.Follow(c.ctx, c.admin, c.text("topic"), kafkaclient.UsualBatch)
-	ctx, cancel := kafkaclient.Finishing(c.ctx)
+	limit.SetFromTopic(c.ctx, c.admin, c.text("topic"), kafkaclient.DefaultBatchBytes)
+	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
 	defer cancel()
 	began := time.Now()
 	all, window := &latencies{start: began}, &latencies{start: began}

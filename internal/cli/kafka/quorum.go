@@ -52,7 +52,7 @@ func (c *call) describeQuorum() error {
 	request.Topics = append(request.Topics, topic)
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err == nil {
-		err = kafkaclient.Refused(response.ErrorCode, response.ErrorMessage)
+		err = kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage)
 	}
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (c *call) describeQuorum() error {
 		return errors.New("the broker doesn't describe the quorum")
 	}
 	quorum := response.Topics[0].Partitions[0]
-	if err := kafkaclient.Refused(quorum.ErrorCode, quorum.ErrorMessage); err != nil {
+	if err := kafkaclient.ResponseError(quorum.ErrorCode, quorum.ErrorMessage); err != nil {
 		return err
 	}
 	if c.has("replication") {

@@ -58,7 +58,7 @@ func (c *call) addController() error {
 		if err != nil {
 			return err
 		}
-		if err := kafkaclient.Refused(response.ErrorCode, response.ErrorMessage); err != nil {
+		if err := kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage); err != nil {
 			return err
 		}
 		verb = "Added"
@@ -109,7 +109,7 @@ func (c *call) removeController() error {
 		if err != nil {
 			return err
 		}
-		if err := kafkaclient.Refused(response.ErrorCode, response.ErrorMessage); err != nil {
+		if err := kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage); err != nil {
 			return err
 		}
 		verb = "Removed "

@@ -283,7 +283,7 @@ func (c *call) addPartitions() error {
 		return err
 	}
 	for _, t := range response.Topics {
-		if err := kafkaclient.Refused(t.ErrorCode, t.ErrorMessage); err != nil {
+		if err := kafkaclient.ResponseError(t.ErrorCode, t.ErrorMessage); err != nil {
 			return err
 		}
 	}

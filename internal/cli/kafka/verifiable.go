@@ -91,7 +91,7 @@ func (c *call) produceVerifiably() error {
 	if err := c.connect(props, opts...); err != nil {
 		return err
 	}
-	ctx, cancel := kafkaclient.Finishing(c.ctx)
+	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
 	defer cancel()
 	e, start, rate := &events{c: c}, time.Now(), numbers["throughput"]
 	var sent, acked int64

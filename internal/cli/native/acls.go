@@ -60,7 +60,7 @@ func aclError(code int16, message *string) error {
 	if code == kerr.SecurityDisabled.Code {
 		return errNoAuthorizer
 	}
-	return kafkaclient.Refused(code, message)
+	return kafkaclient.ResponseError(code, message)
 }
 
 // resourceTypes are the short names of resource types.

@@ -129,7 +129,7 @@ func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 			return s, fmt.Errorf("--client-config: %w", err)
 		}
 	}
-	if s.Login, err = a.credentials(); err != nil {
+	if s.Credentials, err = a.credentials(); err != nil {
 		return s, err
 	}
 	// A file that enables TLS also specifies the trust store.
@@ -150,7 +150,7 @@ func (a *connectionFlags) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Clien
 		return nil, fmt.Errorf("%w. Pass the broker's CA with --tls-ca; kbroker generates it as tls-authority.pem in its "+
 			"data directory", err)
 	}
-	if errors.Is(err, kerr.UnsupportedSaslMechanism) && settings.Login != nil {
+	if errors.Is(err, kerr.UnsupportedSaslMechanism) && settings.Credentials != nil {
 		return nil, fmt.Errorf("%w. Try another --mechanism, such as PLAIN", err)
 	}
 	return client, err

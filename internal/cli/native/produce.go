@@ -146,9 +146,9 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 			return fmt.Errorf("value %d: %w", i+1, err)
 		}
 	}
-	limit.Follow(ctx, s.admin, template.Topic, math.MaxInt64)
+	limit.SetFromTopic(ctx, s.admin, template.Topic, math.MaxInt64)
 	read := ctx
-	ctx, cancel := kafkaclient.Finishing(ctx)
+	ctx, cancel := kafkaclient.WithGracePeriod(ctx)
 	defer cancel()
 	var written atomic.Int64
 	var failed atomic.Pointer[error]

@@ -127,7 +127,7 @@ func (r *consumeRun) run(topics []string) (err error) {
 		err = nil // standard output was closed, for example by head
 	}
 	if r.group != "" {
-		ctx, cancel := kafkaclient.Finishing(r.ctx)
+		ctx, cancel := kafkaclient.WithGracePeriod(r.ctx)
 		defer cancel()
 		err = errors.Join(err, r.client.CommitMarkedOffsets(ctx))
 	}

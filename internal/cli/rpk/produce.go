@@ -85,8 +85,8 @@ func (c *call) produce(topic string, p produceRun) error {
 	if err := c.connect(append(opts, limit.Option())...); err != nil {
 		return err
 	}
-	limit.Follow(c.ctx, c.admin, topic, math.MaxInt64)
-	ctx, cancel := kafkaclient.Finishing(c.ctx)
+	limit.SetFromTopic(c.ctx, c.admin, topic, math.MaxInt64)
+	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
 	defer cancel()
 	var failed atomic.Pointer[error]
 	done := func(r *kgo.Record, err error) { // the client never calls it concurrently

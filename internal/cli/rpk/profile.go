@@ -98,7 +98,7 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 		if !slices.Contains([]string{sasl.ScramSHA256, sasl.ScramSHA512, sasl.PLAIN}, mechanism) {
 			return s, fmt.Errorf("sasl.mechanism must be SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN, not %q", mechanism)
 		}
-		s.Login = &sasl.Password{User: v["user"], Password: v["pass"], Mechanisms: []string{mechanism}}
+		s.Credentials = &sasl.Password{User: v["user"], Password: v["pass"], Mechanisms: []string{mechanism}}
 	}
 	cfg, err := tlsConfig(v)
 	if cfg != nil {
