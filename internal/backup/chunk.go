@@ -121,7 +121,7 @@ func (f chunkFiles) checkAll(partitions []*partition) error {
 	for _, p := range partitions {
 		for _, c := range p.Chunks {
 			if !f.has(c) {
-				return fmt.Errorf("%s, with %s of %v, is missing or %w", c.path(), offsets(c.First, c.End), p, errCorrupt)
+				return fmt.Errorf("backup file %s (%s of %v) is missing or %w", c.path(), offsets(c.First, c.End), p, errCorrupt)
 			}
 		}
 	}

@@ -226,6 +226,7 @@ func (pl *planner) finish() (*metadata.Image, error) {
 		return nil, &LossError{Differences: rejected, Summary: "nothing was restored: " + strings.Join(remedies, ". Also, ")}
 	}
 	pl.noteExpiringOffsets()
+	pl.noteTiering()
 	return pl.restoredImage()
 }
 

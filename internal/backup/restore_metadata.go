@@ -13,8 +13,9 @@ import (
 // ignore metadata with earlier ones.
 const epochLeap = 1000
 
-// restoredImage returns the metadata with which the brokers start. It has no address or directory of the former
-// cluster. All replicas are in sync, because each is restored. A cluster elects leaders when its brokers register.
+// restoredImage returns the metadata with which the brokers start. It has no address, directory or remote segment of
+// the former cluster. All replicas are in sync, because each is restored. A cluster elects leaders when its brokers
+// register.
 func (pl *planner) restoredImage() (*metadata.Image, error) {
 	brokers, index := pl.brokers, max(pl.source.Index, 1)
 	var records []metadata.Record
@@ -25,7 +26,7 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 	keepTopic := func(name string) bool { return !pl.plan.omitted[name] }
 	for _, record := range pl.source.Records() {
 		switch old := record.(type) {
-		case metadata.BrokerRecord:
+		case metadata.BrokerRecord, metadata.RemoteLogRecord:
 		case metadata.ConfigRecord:
 			records = append(records, old.ForRestore(keepTopic)...)
 		case metadata.TopicRecord:

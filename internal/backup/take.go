@@ -168,7 +168,7 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 			return m, err
 		}
 		if reclaimed { // what this run has written goes too, so that it doesn't leave the store full
-			return nil, errors.Join(fmt.Errorf("%w. The location needs space for a new backup next to those that are kept",
+			return nil, errors.Join(fmt.Errorf("%w. The location needs space for a new backup in addition to the retained ones",
 				err), t.prune(ctx, pruner{reclaim: true}, result))
 		}
 		if pruneErr := t.prune(ctx, pruner{reclaim: true, inUse: m}, result); pruneErr != nil {

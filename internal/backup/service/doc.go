@@ -18,7 +18,7 @@
 //
 // # Reading
 //
-// Batches are read below the high watermark and validated by the broker that has them. If the leader's copy is corrupt,
+// Batches are read below the high watermark and validated by the broker that has them. If the leader replica is corrupt,
 // the other in-sync replicas are tried. Pausing compaction is best effort as well: each response describes the state
 // of the log's cleaner, and the client decides from that whether its copy is consistent.
 //

@@ -46,7 +46,7 @@ type Extent struct {
 	End   int64 `json:"end"`
 	// Unstable is the distance from the last stable offset to End. Older brokers don't set it.
 	Unstable int64 `json:"unstable,omitempty"`
-	// Bytes is the size of the log.
+	// Bytes is the size of the log, including tiered storage.
 	Bytes int64 `json:"bytes"`
 	// Cleaned is the offset up to which the log is compacted.
 	Cleaned int64 `json:"cleaned,omitempty"`
@@ -107,7 +107,7 @@ type Response struct {
 	Gap bool `json:"gap,omitempty"`
 	// Corrupt describes a defect in the log after the returned batches, if no replica could serve the read.
 	Corrupt string `json:"corrupt,omitempty"`
-	// CorruptReplicas are the brokers whose copy was skipped in favor of a sound one.
+	// CorruptReplicas are the brokers whose replica was skipped in favor of an intact one.
 	CorruptReplicas []int32 `json:"corrupt_replicas,omitempty"`
 	// More means that the batch continues in the next response.
 	More    bool   `json:"more,omitempty"`

@@ -54,13 +54,18 @@ func ReadLog(l *storage.Log, broker int32, r ReadRequest, maxBytes int64) (Respo
 	case resp.CleanerState != cleanerStateOf(l, broker):
 		return resp, fmt.Errorf("%v was compacted during the read", r.PartitionID)
 	}
+	return validated(resp, r), nil
+}
+
+// validated checks a response's batches, and keeps the part of them that it may carry.
+func validated(resp Response, r ReadRequest) Response {
 	scan := ScanBatches(resp.Batches, r.Offset, r.End)
 	resp.Batches, resp.Gap, resp.Corrupt = resp.Batches[:scan.Bytes], scan.Gap, scan.Defect
 	resp.Batches = resp.Batches[min(max(r.Skip, 0), len(resp.Batches)):]
 	if len(resp.Batches) > MaxPartBytes {
 		resp.Batches, resp.More, resp.Corrupt = resp.Batches[:MaxPartBytes], true, ""
 	}
-	return resp, nil
+	return resp
 }
 
 // Scan describes the valid batches at the start of what a read returned.
@@ -102,9 +107,9 @@ func ScanBatches(batches []byte, offset, end int64) Scan {
 	return s
 }
 
-// ReadSoundReplica returns the first sound result of a read from the in-sync replicas, starting with the leader. If all
-// are corrupt, it returns the leader's result.
-func ReadSoundReplica(leader int32, isr []int32, read func(broker int32) (Response, error)) (Response, error) {
+// ReadIntactReplica returns the first intact result of a read from the in-sync replicas, starting with the leader. If
+// all are corrupt, it returns the leader's result.
+func ReadIntactReplica(leader int32, isr []int32, read func(broker int32) (Response, error)) (Response, error) {
 	first, err := read(leader)
 	if err != nil || !first.suspect() {
 		return first, err
@@ -127,7 +132,7 @@ func ReadSoundReplica(leader int32, isr []int32, read func(broker int32) (Respon
 		}
 	}
 	if first.Corrupt != "" && unreachable != nil {
-		return Response{}, fmt.Errorf("the leader's copy is corrupt (%s), and another can't be read: %w", first.Corrupt,
+		return Response{}, fmt.Errorf("the leader replica is corrupt (%s), and no other replica can be read: %w", first.Corrupt,
 			unreachable)
 	}
 	return first, nil

@@ -121,10 +121,10 @@ func TestReadSoundReplica(t *testing.T) {
 		"corrupt corrupt corrupt": "2 []",
 		"gap gap sound":           "3 [2]",
 		"gap gap down":            "2 []",
-		"corrupt corrupt down":    "the leader's copy is corrupt (defect), and another can't be read: down",
+		"corrupt corrupt down":    "the leader replica is corrupt (defect), and no other replica can be read: down",
 		"sound down sound":        "down",
 	} {
-		r, err := ReadSoundReplica(2, []int32{1, 2, 3}, func(broker int32) (Response, error) {
+		r, err := ReadIntactReplica(2, []int32{1, 2, 3}, func(broker int32) (Response, error) {
 			r, up := states[strings.Fields(replicas)[broker-1]]
 			if r.Broker = broker; !up {
 				return r, errors.New("down")

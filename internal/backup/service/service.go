@@ -161,8 +161,10 @@ func (s *Service) extent(id PartitionID) (Extent, error) {
 		return Extent{}, err
 	}
 	start, end, lastStable := p.Offsets()
+	e := ExtentOf(id, l, start, end, lastStable)
+	e.Bytes += remoteOnlyBytes(p.RemoteLog(), l)
 	// The leadership is checked again, because a follower's high watermark may be behind.
-	return ExtentOf(id, l, start, end, lastStable), checkLeader(p)
+	return e, checkLeader(p)
 }
 
 // replica returns this broker's replica of a partition.
@@ -198,7 +200,14 @@ func (s *Service) readLocal(c call) (Response, error) {
 	if _, end, _ := p.Marks(); r.End > end {
 		return Response{}, fmt.Errorf("the high watermark of %v is %d, but was %d", r.PartitionID, end, r.End)
 	}
-	resp, err := ReadLog(l, s.Node.NodeID(), r, readBytes)
+	var resp Response
+	tiered := p.RemoteLog() != nil
+	if !tiered {
+		resp, err = ReadLog(l, s.Node.NodeID(), r, readBytes)
+	}
+	if tiered || p.RemoteLog() != nil { // also if the topic has just been tiered: the local log start offset may have moved
+		resp, err = s.readTiered(p, l, r)
+	}
 	if err == nil && resp.Corrupt != "" && !c.Salvage {
 		err = corruptError(r.PartitionID, resp)
 	}
@@ -230,7 +239,7 @@ func (s *Service) read(ctx context.Context, r ReadRequest) (Response, error) {
 	if p.Leader < 0 {
 		return Response{}, fmt.Errorf("%v has no leader", r.PartitionID)
 	}
-	resp, err := ReadSoundReplica(p.Leader, p.ISR, func(broker int32) (Response, error) {
+	resp, err := ReadIntactReplica(p.Leader, p.ISR, func(broker int32) (Response, error) {
 		return s.send(ctx, broker, call{Read: &r, Follower: broker != p.Leader, Salvage: true})
 	})
 	if err == nil && resp.Corrupt != "" {

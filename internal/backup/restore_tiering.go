@@ -1,0 +1,27 @@
+package backup
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+// noteTiering explains what becomes of tiered topics. A backup has their records, and the restored metadata has neither
+// the lists of remote segments nor the store ID, so the restored cluster never reads or deletes the former one's
+// objects.
+func (pl *planner) noteTiering() {
+	var topics []string
+	for _, p := range pl.plan.partitions {
+		if info := pl.source.Partition(p.Topic, p.Partition); info != nil && info.Remote.Active() {
+			topics = append(topics, p.Topic)
+		}
+	}
+	if len(topics) == 0 {
+		return
+	}
+	pl.note("The broker needs --tiered-storage, because these topics are tiered: %s. All their records are on disk now, "+
+		"and are copied again.", text.Some(slices.Compact(topics), 10))
+	if id := pl.source.RemoteStoreID(); id != "" {
+		pl.note("The directory %s in tiered storage belongs to the former cluster. Delete it once that is gone.", id)
+	}
+}

@@ -1,0 +1,80 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// remoteReadTimeout is how long a read waits for the object store. The download continues, so a retry finds it cached.
+const remoteReadTimeout = callTimeout - 2*time.Second
+
+// readTiered is ReadLog over both tiers.
+func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest) (Response, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), remoteReadTimeout)
+	defer cancel()
+	maxBytes := int64(readBytes)
+	if r.One {
+		maxBytes = 1
+	}
+	resp := Response{CleanerState: cleanerStateOf(l, s.Node.NodeID())} // it may have been compacted before it was tiered
+	result, err := p.ReadWait(ctx, replica.ReadRequest{Offset: r.Offset, MaxBytes: maxBytes, AtLeastOne: true,
+		CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, FromFollower: true})
+	if err == nil {
+		resp.Batches, err = metadata.AppendRecords(nil, result.Records)
+	}
+	resp.Start, _, _ = p.Marks()
+	switch {
+	case r.Offset < resp.Start:
+		resp.Batches = nil
+		return resp, nil
+	case errors.Is(err, replica.ErrRemoteUnavailable) && s.isUnreadable(p, r.Offset):
+		resp.Corrupt = err.Error()
+		return resp, nil
+	case err != nil:
+		return resp, fmt.Errorf("%v: %w", r.PartitionID, err)
+	}
+	resp.Batches = batchesBelow(resp.Batches, r.End)
+	return validated(resp, r), nil
+}
+
+// isUnreadable reports whether the object that a read of an offset needs is missing or corrupt. Other failures of the
+// store are retried.
+func (s *Service) isUnreadable(p *replica.Partition, offset int64) bool {
+	stats, _ := s.Node.RemoteReadStats()
+	needed := p.RemoteLog().From(offset)
+	return len(needed) > 0 &&
+		slices.ContainsFunc(stats.Unreadable, func(u object.Unreadable) bool { return u.Segment == needed[0] })
+}
+
+// batchesBelow omits the batches that start at or after end.
+func batchesBelow(batches []byte, end int64) []byte {
+	size := 0
+	for h := range batch.EachHeader(batches) {
+		if h.BaseOffset >= end {
+			return batches[:size]
+		}
+		size += h.Size()
+	}
+	return batches
+}
+
+// remoteOnlyBytes returns the size of the remote segments that end before the local log.
+func remoteOnlyBytes(remote *metadata.RemoteLog, l *storage.Log) (bytes int64) {
+	if remote == nil {
+		return 0
+	}
+	bytes = remote.Bytes
+	for _, s := range remote.From(l.LogStartOffset()) {
+		bytes -= s.Bytes
+	}
+	return bytes
+}
