@@ -47,7 +47,7 @@ func describeAllACLs() *kmsg.DescribeACLsRequest {
 	return r
 }
 
-// syncACLs creates the source's ACLs here, and deletes those of them that the source no longer has.
+// syncACLs creates the source's ACLs here, and deletes copied ones that the source no longer has.
 func (l *link) syncACLs(ctx context.Context) error {
 	resp, err := describeAllACLs().RequestWith(ctx, l.source)
 	if err != nil {
@@ -99,7 +99,7 @@ type quota struct {
 	Key    string
 }
 
-// syncQuotas sets the source's quotas here, and removes those of them that the source no longer has.
+// syncQuotas sets the source's quotas here, and removes copied ones that the source no longer has.
 func (l *link) syncQuotas(ctx context.Context) error {
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, l.source)
 	if err != nil {

@@ -157,7 +157,7 @@ func (s *Service) modify(ctx context.Context, name string,
 	}
 }
 
-// Update changes a link, which keeps its mirrors. New addresses and credentials are tried first.
+// Update changes a link, which keeps its mirrors. New addresses and credentials are tested first.
 func (s *Service) Update(ctx context.Context, name string, u Update) error {
 	if u == (Update{}) {
 		return invalid("the update changes nothing. Name at least one setting")

@@ -105,7 +105,7 @@ func TestHTTP(t *testing.T) {
 			{`PUT /follow/prod {"from": ["s2"]}`, 400, `the source cannot be used`},
 			{`PUT /follow/prod {"from": ["s1"], "registry": "ftp://x"}`, 400, `must start with http`},
 			{`PUT /follow/prod {"from": ["s1"], "topics": ["*"]}`, 400, `not a regular expression`},
-			{`PUT /follow/prod {"from": ["s1"], "forward": true, "writable": true}`, 400, `exclude each other`},
+			{`PUT /follow/prod {"from": ["s1"], "forward": true, "writable": true}`, 400, `mutually exclusive`},
 			{`PUT /follow/prod {"from": ["s1"], "since": "-1h"}`, 400, `at least 0s`},
 			{`PUT /follow/prod {"from": ["s1"], "interval": "13h"}`, 400, `at most 12h`},
 			{`PUT /follow/prod {"from": ["s1"], "interval": "soon"}`, 400, `interval: `},

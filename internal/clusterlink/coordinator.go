@@ -72,8 +72,8 @@ func (l *link) coordinate(ctx context.Context) {
 	}
 }
 
-// syncAll syncs each part and records its result; a failing part does not stop the others. It returns false if an error
-// may be brief, so that it should run again soon.
+// syncAll syncs each part and records its result; a failing part does not stop the others. It returns false after a
+// possibly transient error, so that it is retried soon.
 func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 	complete = true
 	record := func(part string, differences []string, err error) {

@@ -24,8 +24,8 @@ const (
 	fetchTimeout = time.Minute
 )
 
-// fetcher mirrors the partitions that one broker of the source leads, with one request at a time: a session reads each
-// partition from the offset that was named last, so a second fetch would return the same records.
+// fetcher mirrors the partitions that one broker of the source leads, with one request at a time: a fetch session reads
+// each partition from the last requested offset, so a second fetch would return the same records.
 type fetcher struct {
 	broker  kmsg.Requestor
 	mirrors []*mirror

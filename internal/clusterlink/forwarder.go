@@ -38,7 +38,7 @@ const (
 // order, and gives it the throughput of a direct connection.
 type forwarder struct {
 	link *link
-	// released announces each completed request.
+	// released is signaled after each completed request.
 	released *wake.Broadcaster
 
 	mu     sync.Mutex
@@ -348,7 +348,7 @@ func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPar
 		LogAppendTimeMillis: row.LogAppendTime, LogStartOffset: row.LogStartOffset}, nil
 }
 
-// isLedBy reports whether the metadata name a broker as the leader. If it cannot serve anyway, it has lost its lease.
+// isLedBy reports whether the metadata names a broker as the leader. A leader that cannot serve has lost its lease.
 func (b forwardedBatch) isLedBy(img *metadata.Image, broker int32) bool {
 	p := img.Partition(b.tp.Topic, b.tp.Partition)
 	return p != nil && p.Leader == broker

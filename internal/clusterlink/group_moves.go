@@ -145,7 +145,7 @@ func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
 }
 
 func (l *link) moveViewOf(group string, g *copiedGroup) moveView {
-	// A broker's error code, other than for a missing permission, is brief and says nothing about the group.
+	// A broker's error code, other than for a missing permission, is transient and reveals nothing about the group.
 	_, responded := errors.AsType[*kerr.Error](g.err)
 	return moveView{err: g.err, known: l.isKnown(group) || len(g.source) > 0 || responded && !denied(g.err),
 		finished: g.err != nil && finished(l.Node.Image(), l.Name), behind: g.behind()}

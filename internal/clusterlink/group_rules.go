@@ -51,7 +51,7 @@ type committed struct {
 
 type groupOffsets map[partition]committed
 
-// mirroredRange is what a partition has of the source's records.
+// mirroredRange is the offset range of a partition that is mirrored.
 type mirroredRange struct {
 	// sourceStart is the source's log start offset; start and end are the mirror's.
 	sourceStart, start, end int64
@@ -62,7 +62,7 @@ type mirroredRange struct {
 // baseline is, by topic, the sum of a group's offsets when it moved. Progress at the source raises the sum.
 type baseline map[string]int64
 
-// groupView is what both clusters have of a group.
+// groupView is a group's state in both clusters.
 type groupView struct {
 	source, local groupOffsets
 	// ranges omits the partitions of stopped topics, whose offsets at the source may be those of another topic.
@@ -137,7 +137,7 @@ func (v groupView) status() GroupStatus {
 	case ahead.State != "":
 		return ahead
 	case v.behind():
-		return GroupStatus{State: groupBehind, Detail: "the mirror has not reached its offsets yet"}
+		return GroupStatus{State: groupBehind, Detail: "the mirror has not caught up to the group's committed offsets yet"}
 	}
 	return GroupStatus{State: groupSynced}
 }
@@ -176,7 +176,7 @@ func (v moveView) waitsFor() string {
 	case v.active:
 		return "it still has members at the source"
 	case v.behind:
-		return "the mirror has not reached its offsets yet"
+		return "the mirror has not caught up to the group's committed offsets yet"
 	}
 	return ""
 }

@@ -160,7 +160,7 @@ func (m *mirror) fail(now time.Time, err error) {
 			m.retryAt = now.Add(minBackoff)
 		case errors.Is(err, replica.ErrEpochAhead), kerr.IsRetriable(err):
 			r.staleMetadata = true
-			if m.backoff == maxBackoff { // most of these errors are brief
+			if m.backoff == maxBackoff { // most of these errors are transient
 				r.problem = describe(err)
 			}
 		default:
@@ -349,7 +349,7 @@ func (m *mirror) append(now time.Time, records []byte) error {
 	if len(records) == 0 {
 		return nil
 	}
-	if direct { // before the append, so that whoever sees the records also sees this
+	if direct { // before the append, so that a reader that sees the records also sees this
 		m.updateReport(func(r *report) { r.directWriteAt = now })
 	}
 	err := m.local.AppendCopied(m.at, records)

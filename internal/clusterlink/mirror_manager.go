@@ -34,7 +34,7 @@ type mirrorManager struct {
 	*link
 	active   map[partition]*mirror
 	fetchers map[string]*runningFetcher
-	// problems are this broker's problemNotes and tombstones all tombstonesNotes, as the metadata have them.
+	// problems are this broker's problemNotes and tombstones all tombstonesNotes, as stored in the metadata.
 	problems, tombstones map[string]string
 	// unknownSince has the topics that the source reports as unknown.
 	unknownSince map[string]time.Time

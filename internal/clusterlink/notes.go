@@ -42,7 +42,7 @@ const (
 	groupStateNote = "groupstate/"
 	// joinedNote + GROUP is the group's baseline from when it first had a member here, or "moved" without one.
 	joinedNote = "group/"
-	// committedNote + GROUP is the group's baseline from when a client that is no member first committed here.
+	// committedNote + GROUP is the group's baseline from when a client that is not a member first committed here.
 	committedNote = "committed/"
 	// waitingNote + BROKER/GROUP is why that broker holds the group's first member back.
 	waitingNote = "waiting/"

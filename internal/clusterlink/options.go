@@ -111,7 +111,7 @@ func (u Update) apply(l metadata.Link, now time.Time) (_ metadata.Link, err erro
 	l.Properties = u.properties(l.Properties)
 	switch {
 	case l.Writable && l.Forward:
-		return l, invalid("forward and writable exclude each other: a write either goes to the source or ends mirroring")
+		return l, invalid("forward and writable are mutually exclusive: a write either goes to the source or ends mirroring")
 	case len(l.Topics)+len(l.Exclude) > maxPatterns:
 		return l, invalid("a link can have at most %d topic patterns", maxPatterns)
 	}

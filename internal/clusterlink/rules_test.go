@@ -132,7 +132,7 @@ func TestMirroredSettings(t *testing.T) {
 	} {
 		entries := append(configEntries(kmsg.ConfigSourceDefaultConfig, c.inherited),
 			configEntries(kmsg.ConfigSourceDynamicTopicConfig, c.own)...)
-		if got := fmt.Sprint(mirroredSettings(entries, defaults)); got != c.want {
+		if got := fmt.Sprint(mirroredSettings(entries, defaults, false)); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}

@@ -19,6 +19,7 @@ func (l *link) sourceSettings(ctx context.Context, img *metadata.Image, topics [
 	settings map[string]map[string]string, differences map[string]string) {
 	settings, differences = map[string]map[string]string{}, map[string]string{}
 	defaults := img.Layers(l.Static, l.Node.NodeID(), "")
+	canTier := img.CheckTieringAvailable(metadata.Env{Static: l.Static}) == nil
 	for some := range slices.Chunk(topics, maxTopicsPerRequest) {
 		r := kmsg.NewPtrDescribeConfigsRequest()
 		for _, name := range some {
@@ -34,7 +35,8 @@ func (l *link) sourceSettings(ctx context.Context, img *metadata.Image, topics [
 				differences[t.ResourceName] = describe(err)
 				continue
 			}
-			copied, unsupported := mirroredSettings(t.Configs, defaults)
+			copied, unsupported := mirroredSettings(t.Configs, defaults, canTier)
+			keepDefaultTiering(copied, img.Layers(l.Static, l.Node.NodeID(), t.ResourceName))
 			settings[t.ResourceName] = copied
 			delete(differences, t.ResourceName)
 			if len(unsupported) > 0 {
@@ -55,12 +57,16 @@ const (
 
 // mirroredSettings returns the topic settings that give a mirror the source's effective values: the topic's own, and
 // each inherited one that differs from this cluster's default. unsupported lists the values that cannot be applied.
-func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defaults config.Layers) (
+// The settings of tiered storage are included only if the source's topic is tiered and this cluster canTier.
+func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defaults config.Layers, canTier bool) (
 	settings map[string]string, unsupported []string) {
 	settings = map[string]string{}
 	values, own := map[string]string{}, map[string]bool{}
+	tiered := canTier && slices.ContainsFunc(entries, func(e kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return e.Name == metadata.RemoteStorageEnable && e.Value != nil && strings.EqualFold(*e.Value, "true")
+	})
 	for _, e := range entries {
-		if e.Value != nil && !staysWithSource(e.Name) {
+		if e.Value != nil && (!staysWithSource(e.Name) || tiered && isTieringSetting(e.Name)) {
 			values[e.Name], own[e.Name] = *e.Value, e.Source == kmsg.ConfigSourceDynamicTopicConfig
 		}
 	}
@@ -83,6 +89,26 @@ func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defa
 		}
 	}
 	return settings, unsupported
+}
+
+// isTieringSetting reports whether a topic setting is one of Kafka's for tiered storage.
+func isTieringSetting(name string) bool {
+	_, known := config.Lookup(config.Topic, name)
+	return known && (strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention."))
+}
+
+// keepDefaultTiering keeps a mirror tiered that config.TieredByDefault has made so, unless it has become compacted.
+// mirror has its current settings.
+func keepDefaultTiering(settings map[string]string, mirror config.Layers) {
+	enable, has := mirror.Topic[metadata.RemoteStorageEnable]
+	if !has || !mirror.Bool(config.Broker, config.TieredByDefault) {
+		return
+	}
+	mirror.Topic = settings
+	if _, copied := settings[metadata.RemoteStorageEnable]; !copied &&
+		!slices.Contains(mirror.List(config.Topic, "cleanup.policy"), "compact") {
+		settings[metadata.RemoteStorageEnable] = enable
+	}
 }
 
 // staysWithSource reports whether a setting describes the source's brokers, disks or old message formats.
