@@ -76,7 +76,7 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 	case cfg.InMemory():
 		return usageError{errors.New("data-dir: records cannot be adopted into memory. Pass a directory")}
 	case f.link && f.copy:
-		return usageError{errors.New("--link and --copy exclude each other")}
+		return usageError{errors.New("--link and --copy are mutually exclusive")}
 	case len(f.from) == 0:
 		return usageError{errors.New("--from is missing. Pass a data directory of a stopped Kafka broker")}
 	}

@@ -177,7 +177,7 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 		{"nothing to take", nil, func(o *Options) {
 			o.Topics, o.NoGroups, o.NoTransactions = regexp.MustCompile("^none$"),
 				true, true
-		}, "hold no topic to adopt"},
+		}, "contain no topic to adopt"},
 		{"a damaged log start", func(t *testing.T, fsys vfs.FS) {
 			put(t, fsys, "/kafka/log-start-offset-checkpoint", []byte("0\n7\nx"))
 		}, nil, "malformed checkpoint"},

@@ -21,8 +21,8 @@ const (
 	supportedMagic = 2
 )
 
-// errEndsHere reports that there is no complete batch where one should be.
-var errEndsHere = errors.New("incomplete batch")
+// errIncompleteBatch reports that there is no complete batch where one should be.
+var errIncompleteBatch = errors.New("incomplete batch")
 
 // walkBatches calls fn at each batch of a .log file, in order, without reading its records. If the file ends within a
 // batch or contains something else, walkBatches returns errEndsHere after the batches before that place.
@@ -46,7 +46,7 @@ func walkBatches(fsys vfs.FS, name string, fn func(f vfs.File, at *storage.Batch
 	err = batches.Err()
 	if errors.Is(err, storage.ErrTornBatch) || errors.Is(err, storage.ErrZeroedBatch) ||
 		errors.Is(err, storage.ErrInvalidBatch) {
-		return fmt.Errorf("%w at %d of %s: %w", errEndsHere, batches.Position(), name, err)
+		return fmt.Errorf("%w at %d of %s: %w", errIncompleteBatch, batches.Position(), name, err)
 	}
 	return err
 }
@@ -57,14 +57,14 @@ func eachBatch(fsys vfs.FS, name string, fn func(h batch.Header, b []byte) error
 	return walkBatches(fsys, name, func(f vfs.File, at *storage.Batches) error {
 		h := at.Header()
 		if h.Size() > maxBatchBytes {
-			return fmt.Errorf("%w at %d of %s: it has %d bytes", errEndsHere, at.Position(), name, h.Size())
+			return fmt.Errorf("%w at %d of %s: it has %d bytes", errIncompleteBatch, at.Position(), name, h.Size())
 		}
 		b = slices.Grow(b[:0], h.Size())[:h.Size()]
 		if err := readAt(f, b, at.Position()); err != nil {
 			return err
 		}
 		if !batch.ValidCRC(b) {
-			return fmt.Errorf("%w at %d of %s: checksum mismatch", errEndsHere, at.Position(), name)
+			return fmt.Errorf("%w at %d of %s: checksum mismatch", errIncompleteBatch, at.Position(), name)
 		}
 		return fn(h, b)
 	})
@@ -80,7 +80,7 @@ func eachBatchIn(fsys vfs.FS, dir string, fn func(h batch.Header, b []byte) erro
 		if base, suffix, ok := storage.SplitFileName(e.Name()); !ok || suffix != suffixLog || base < 0 {
 			continue
 		}
-		if err := eachBatch(fsys, dir+"/"+e.Name(), fn); err != nil && !errors.Is(err, errEndsHere) {
+		if err := eachBatch(fsys, dir+"/"+e.Name(), fn); err != nil && !errors.Is(err, errIncompleteBatch) {
 			return err
 		}
 	}
@@ -127,5 +127,5 @@ func checkMagic(fsys vfs.FS, name string, tp storage.TopicPartition) error {
 	return nil
 }
 
-// magicAt is the position of the format's number in a batch of any format.
+// magicAt is the position of the magic byte, which is the same in all batch formats.
 const magicAt = 16

@@ -19,9 +19,9 @@ type TopicSettings struct {
 	Partitions map[string]int32
 }
 
-// These match how Kafka's tools begin their output about a topic. kafka-configs prints the settings in the same line or
-// in the lines below, and puts the name in quotes if it asked ZooKeeper. kafka-topics prints them in the topic's line,
-// and then a line for each partition.
+// These match the first line that Kafka's tools print about a topic. kafka-configs prints the settings in the same line
+// or in the lines below, and puts the name in quotes when it queries ZooKeeper. kafka-topics prints them in the topic's
+// line, and then a line for each partition.
 var (
 	configsOf = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^(?:Dynamic c|All c|C)onfigs for topic:? ?'?([a-zA-Z0-9._-]+)'? are:?\s*(.*)$`)

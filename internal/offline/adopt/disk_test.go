@@ -65,7 +65,7 @@ func TestRun_what_an_interrupted_run_has_copied_needs_no_room_again(t *testing.T
 	if _, err := Run(ctx, first); err == nil {
 		t.Fatal("the first run wasn't interrupted")
 	}
-	second := testOptions(t, disk{fsys, "/ours", spare + need/2}, nil)
+	second := testOptions(t, disk{fsys, "/ours", minFreeBytes + need/2}, nil)
 	if _, err := Run(t.Context(), second); err != nil {
 		t.Error(err)
 	}

@@ -7,18 +7,18 @@
 //	             (__cluster_metadata-0), if one of the directories has it. Otherwise they come from
 //	             partition.metadata, the checkpoints and the caller. A topic with unknown settings gets settings
 //	             that delete nothing.
-//	producer IDs New IDs start above all that the directories contain, with a gap for IDs that left no trace.
-//	offsets      __consumer_offsets is taken like any topic, so groups continue where they were. It keeps its number
+//	producer IDs New IDs start above all that the directories contain, with a gap for IDs that are in no file.
+//	offsets      __consumer_offsets is adopted like any topic, so groups continue where they were. It keeps its number
 //	             of partitions, because that decides which partition a group belongs to. A later run for other topics
 //	             takes the groups' offsets for these topics.
-//	transactions __transaction_state is taken in the same way. Open transactions continue, and end when they time
+//	transactions __transaction_state is adopted in the same way. Open transactions continue, and end when they time
 //	             out.
 //	share groups __share_group_state goes with the offsets. It keeps its number of partitions, too. A later run for other
 //	             topics takes the share groups' state of these topics.
 //
 // # Steps
 //
-// Run first makes a plan and looks for reasons why it can't work. Until then it changes nothing. Then:
+// Run first makes a plan and validates it, without changing anything. Then:
 //
 //  1. It builds each partition in <data directory>/adopting/<name>.partial. Files are copied, or hard linked if nothing
 //     can be written to them any more. It opens the log there, which recovers it if Kafka was killed, and closes it. A
@@ -28,8 +28,8 @@
 //  4. It removes adopting/.
 //
 // Each step is durable before the next one starts. So after a crash, Run can simply be run again. It uses what was
-// already built, unless the source has changed. If step 2 has moved directories and step 3 never ran, a broker sets
-// them aside as strays and doesn't delete them.
+// already built, unless the source has changed. If step 2 has moved directories and step 3 never ran, a broker renames
+// them to -stray and doesn't delete them.
 //
 // # The source is never written to
 //

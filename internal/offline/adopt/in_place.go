@@ -59,7 +59,7 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 		}
 	}
 	for _, dir := range paths {
-		if err := setKafkaAside(o, dir); err != nil {
+		if err := moveKafkaFiles(o, dir); err != nil {
 			return false, fmt.Errorf("%s: moving Kafka's files into %s: %w", dir, KeptDir, err)
 		}
 	}
@@ -78,7 +78,7 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 		return false, err
 	}
 	for _, dir := range paths {
-		if err := renameIfThere(o.FS, dir, adoptingDir, KeptDir); err != nil {
+		if err := renameIfExists(o.FS, dir, adoptingDir, KeptDir); err != nil {
 			return false, err
 		}
 	}
@@ -137,8 +137,8 @@ func checkInPlace(ctx context.Context, o Options, paths []string, theirs []clust
 // will be empty when Run adopts the files.
 func plannedDir(dir string) string { return dir + "/" + adoptingDir + "/planned" }
 
-// setKafkaAside moves dir's files into its subdirectory kafka-data.adopting, unless that is already done.
-func setKafkaAside(o Options, dir string) error {
+// moveKafkaFiles moves dir's files into its subdirectory kafka-data.adopting, unless that is already done.
+func moveKafkaFiles(o Options, dir string) error {
 	for _, name := range []string{adoptingDir, KeptDir} {
 		if there, err := exists(o.FS, dir+"/"+name); err != nil || there {
 			return err
@@ -172,10 +172,10 @@ func setKafkaAside(o Options, dir string) error {
 	if err := errors.Join(o.FS.SyncDir(dir+"/"+movingDir), o.FS.SyncDir(dir)); err != nil {
 		return err
 	}
-	return renameIfThere(o.FS, dir, movingDir, adoptingDir)
+	return renameIfExists(o.FS, dir, movingDir, adoptingDir)
 }
 
-func renameIfThere(fsys vfs.FS, dir, from, to string) error {
+func renameIfExists(fsys vfs.FS, dir, from, to string) error {
 	if there, err := exists(fsys, dir+"/"+from); err != nil || !there {
 		return err
 	}

@@ -120,14 +120,14 @@ func TestInPlace_a_full_disk_is_found_before_anything_is_changed(t *testing.T) {
 	b.stop(true)
 	before := tree(t, fsys, "/")
 	need := sizeOf(t, fsys, "/a", "orders", 8)
-	_, err := InPlace(context.Background(), inPlaceOptions(t, disk{fsys, "/a", spare + need - 1}))
+	_, err := InPlace(context.Background(), inPlaceOptions(t, disk{fsys, "/a", minFreeBytes + need - 1}))
 	if err == nil || !strings.Contains(err.Error(), "would be copied there") {
 		t.Errorf("%v", err)
 	}
 	if !maps.Equal(tree(t, fsys, "/"), before) {
 		t.Error("something was changed")
 	}
-	if _, err := InPlace(context.Background(), inPlaceOptions(t, disk{fsys, "/a", spare + need})); err != nil {
+	if _, err := InPlace(context.Background(), inPlaceOptions(t, disk{fsys, "/a", minFreeBytes + need})); err != nil {
 		t.Errorf("with just enough room: %v", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Topics can be adopted one after the other, while Kafka continues to serve the rest. The groups of those topics then
+// Topics can be adopted in several runs, while Kafka continues to serve the rest. The groups of those topics then
 // commit further offsets, which are missing in the __consumer_offsets that came with the first topics. So each later
 // topic's offsets are adopted together with the topic.
 
@@ -26,8 +26,8 @@ type committedOffset struct {
 	offset int64 // of the record in __consumer_offsets
 }
 
-// offsetReplay finds the committed offsets in a partition of __consumer_offsets, by the keys of their records. Offsets
-// in a transaction count once it is committed.
+// offsetReplay finds the committed offsets in a partition of __consumer_offsets, by the keys of their records.
+// Transactional offsets take effect at the commit marker.
 type offsetReplay struct {
 	wanted    func(topic string) bool
 	committed map[string]committedOffset
@@ -71,10 +71,10 @@ func (r *offsetReplay) end(producerID int64, commit bool) {
 // writeBatchBytes is the approximate size of a batch of records that are written.
 const writeBatchBytes = 256 << 10
 
-// takeLaterOffsets copies committed offsets for newly adopted topics into kbroker's __consumer_offsets, if an earlier
-// run has already adopted that topic. It does so before the new topics are registered, so that an interrupted run does
-// it again.
-func (r *run) takeLaterOffsets(ctx context.Context, node *cluster.Node) error {
+// adoptLaterOffsets copies committed offsets for newly adopted topics into kbroker's __consumer_offsets, if an earlier
+// run has already adopted that topic. It does so before the new topics are registered, so that an interrupted run
+// repeats it.
+func (r *run) adoptLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	fresh := map[string]bool{}
 	for _, t := range r.topics {
 		if !t.registered {
@@ -85,7 +85,7 @@ func (r *run) takeLaterOffsets(ctx context.Context, node *cluster.Node) error {
 		return nil
 	}
 	groups := map[string]bool{}
-	err := r.eachEarlier(metadata.ConsumerOffsetsTopic, func(p *partition) error {
+	err := r.eachAdoptedPartition(metadata.ConsumerOffsetsTopic, func(p *partition) error {
 		replay := offsetReplay{wanted: func(t string) bool { return fresh[t] }, committed: map[string]committedOffset{},
 			pending: map[int64]map[string]committedOffset{}}
 		if err := r.eachSourceBatch(p, replay.batch); err != nil {
@@ -99,7 +99,7 @@ func (r *run) takeLaterOffsets(ctx context.Context, node *cluster.Node) error {
 			}
 			records = append(records, keyValue{[]byte(key), value})
 		}
-		return r.write(ctx, node, p.tp, records)
+		return r.appendRecords(ctx, node, p.tp, records)
 	})
 	if len(groups) > 0 {
 		r.summary.Groups = slices.Sorted(maps.Keys(groups))
@@ -107,9 +107,9 @@ func (r *run) takeLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	return err
 }
 
-// eachEarlier calls f with each partition of an internal topic that an earlier run has adopted and the source still
-// has.
-func (r *run) eachEarlier(topic string, f func(p *partition) error) error {
+// eachAdoptedPartition calls f with each partition of an internal topic that an earlier run has adopted and the source
+// still has.
+func (r *run) eachAdoptedPartition(topic string, f func(p *partition) error) error {
 	for _, t := range r.topics {
 		if t.name != topic || !t.registered {
 			continue
@@ -128,11 +128,11 @@ func (r *run) eachEarlier(topic string, f func(p *partition) error) error {
 
 // eachSourceBatch calls f with the valid batches of a partition in Kafka's directory, in the order of their offsets.
 func (r *run) eachSourceBatch(p *partition, f func(h batch.Header, b []byte) error) error {
-	for _, file := range p.folder.files { // sorted by offset
+	for _, file := range p.sourceFiles.files { // sorted by offset
 		if !strings.HasSuffix(file.as, suffixLog) {
 			continue
 		}
-		if err := eachBatch(r.o.FS, p.sourceDir()+"/"+file.name, f); err != nil && !errors.Is(err, errEndsHere) {
+		if err := eachBatch(r.o.FS, p.sourceDir()+"/"+file.name, f); err != nil && !errors.Is(err, errIncompleteBatch) {
 			return err
 		}
 	}
@@ -142,9 +142,9 @@ func (r *run) eachSourceBatch(p *partition, f func(h batch.Header, b []byte) err
 // keyValue is a record of an internal topic.
 type keyValue struct{ key, value []byte }
 
-// write appends records to a partition of one of kbroker's internal topics and waits until they are durable. The
-// partition has the same number as in Kafka.
-func (r *run) write(ctx context.Context, node *cluster.Node, tp storage.TopicPartition, all []keyValue) error {
+// appendRecords appends records to a partition of one of kbroker's internal topics and waits until they are durable.
+// The partition has the same number as in Kafka.
+func (r *run) appendRecords(ctx context.Context, node *cluster.Node, tp storage.TopicPartition, all []keyValue) error {
 	ours, err := node.Partition(tp.Topic, tp.Partition)
 	if err != nil {
 		return err

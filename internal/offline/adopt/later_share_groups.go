@@ -19,8 +19,8 @@ const (
 	classicGroup  = 2
 	consumerGroup = 3
 	shareGroup    = 11
-	// sharedTopics lists the partitions of which __share_group_state has something for a share group. The group starts the
-	// others from scratch.
+	// sharedTopics lists the partitions that have state in __share_group_state for a share group. The group initializes
+	// the others.
 	sharedTopics = 15
 	streamsGroup = 17
 )
@@ -79,14 +79,14 @@ func (g groupRecords) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// takeLaterShareGroups lets share groups continue where they were with newly adopted topics, if an earlier run has
-// already adopted __consumer_offsets. A group that was created since then is included.
-func (r *run) takeLaterShareGroups(ctx context.Context, node *cluster.Node) error {
-	fresh := r.freshIDs()
+// adoptLaterShareGroups lets share groups resume in newly adopted topics, if an earlier run has already adopted
+// __consumer_offsets. A group that was created since then is included.
+func (r *run) adoptLaterShareGroups(ctx context.Context, node *cluster.Node) error {
+	fresh := r.newTopicIDs()
 	if len(fresh) == 0 {
 		return nil
 	}
-	return r.eachEarlier(metadata.ConsumerOffsetsTopic, func(p *partition) error {
+	return r.eachAdoptedPartition(metadata.ConsumerOffsetsTopic, func(p *partition) error {
 		theirs, ours := groupRecords{}, groupRecords{}
 		if err := r.eachSourceBatch(p, theirs.batch); err != nil {
 			return err
@@ -102,11 +102,12 @@ func (r *run) takeLaterShareGroups(ctx context.Context, node *cluster.Node) erro
 			}
 			records = append(records, more...)
 		}
-		return r.write(ctx, node, p.tp, records)
+		return r.appendRecords(ctx, node, p.tp, records)
 	})
 }
 
-// laterShareGroup returns the records that give a group of ours what theirs has of the fresh topics.
+// laterShareGroup returns the records that copy a share group's state for the newly adopted topics from Kafka to
+// kbroker.
 func laterShareGroup(group string, theirs, ours map[int16][]byte, fresh map[storage.TopicID]bool) ([]keyValue, error) {
 	other := ours[classicGroup] != nil || ours[consumerGroup] != nil || ours[streamsGroup] != nil
 	if theirs[shareGroup] == nil || other {

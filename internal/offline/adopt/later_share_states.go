@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// What a share group has done with a partition is in __share_group_state: a snapshot, then updates, each with the topic
-// ID in its key. Like committed offsets, it is adopted again together with a topic that is adopted later.
+// A share group's progress in a partition is stored in __share_group_state: a snapshot, then updates, each with the
+// topic ID in its key. Like committed offsets, it is adopted again with each topic that is adopted later.
 
 const (
 	shareSnapshot = 0
@@ -35,7 +35,7 @@ func (p *sharePartition) Fields(c *schema.Codec) {
 	c.Int32(&p.partition)
 }
 
-// readSharedTopics adds the IDs of the topics of which a partition of __share_group_state has something.
+// readSharedTopics adds the IDs of the topics that have state in a partition of __share_group_state.
 func readSharedTopics(fsys vfs.FS, dir string, topics map[storage.TopicID]bool) error {
 	replay := shareReplay{wanted: func(storage.TopicID) bool { return true }, live: map[sharePartition][]keyValue{},
 		keysOnly: true}
@@ -50,7 +50,7 @@ func readSharedTopics(fsys vfs.FS, dir string, topics map[storage.TopicID]bool) 
 	return nil
 }
 
-// shareReplay finds the records that count in a partition of __share_group_state: for each share partition the last
+// shareReplay finds the current records in a partition of __share_group_state: for each share partition, the last
 // snapshot and the updates after it.
 type shareReplay struct {
 	wanted func(topic storage.TopicID) bool
@@ -83,15 +83,15 @@ func (r *shareReplay) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// takeLaterShareStates copies what share groups have done with newly adopted topics into kbroker's __share_group_state,
-// if an earlier run has already adopted that topic. It does so before the new topics are registered, so that an
-// interrupted run does it again.
-func (r *run) takeLaterShareStates(ctx context.Context, node *cluster.Node) error {
-	fresh := r.freshIDs()
+// adoptLaterShareStates copies the share groups' state of newly adopted topics into kbroker's __share_group_state, if
+// an earlier run has already adopted that topic. It does so before the new topics are registered, so that an
+// interrupted run repeats it.
+func (r *run) adoptLaterShareStates(ctx context.Context, node *cluster.Node) error {
+	fresh := r.newTopicIDs()
 	if len(fresh) == 0 {
 		return nil
 	}
-	return r.eachEarlier(metadata.ShareGroupStateTopic, func(p *partition) error {
+	return r.eachAdoptedPartition(metadata.ShareGroupStateTopic, func(p *partition) error {
 		replay := shareReplay{wanted: func(id storage.TopicID) bool { return fresh[id] },
 			live: map[sharePartition][]keyValue{}}
 		if err := r.eachSourceBatch(p, replay.batch); err != nil {
@@ -100,12 +100,12 @@ func (r *run) takeLaterShareStates(ctx context.Context, node *cluster.Node) erro
 		all := slices.SortedFunc(maps.Values(replay.live), func(a, b []keyValue) int {
 			return bytes.Compare(a[0].key, b[0].key)
 		})
-		return r.write(ctx, node, p.tp, slices.Concat(all...))
+		return r.appendRecords(ctx, node, p.tp, slices.Concat(all...))
 	})
 }
 
-// freshIDs returns the IDs of the topics that this run adopts.
-func (r *run) freshIDs() map[storage.TopicID]bool {
+// newTopicIDs returns the IDs of the topics that this run adopts.
+func (r *run) newTopicIDs() map[storage.TopicID]bool {
 	fresh := map[storage.TopicID]bool{}
 	for _, t := range r.topics {
 		if !t.registered {

@@ -81,7 +81,7 @@ func readMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
 		if err == nil {
 			return m, nil
 		}
-		if !errors.Is(err, errEndsHere) {
+		if !errors.Is(err, errIncompleteBatch) {
 			return nil, err
 		}
 	}
@@ -109,7 +109,7 @@ func readMetadataFrom(fsys vfs.FS, folder, snapshot string, logs []string) (*kaf
 		}
 		m.epoch = int32(epoch)
 		if !r.footer {
-			return nil, fmt.Errorf("%w: %s/%s has no footer", errEndsHere, folder, snapshot)
+			return nil, fmt.Errorf("%w: %s/%s has no footer", errIncompleteBatch, folder, snapshot)
 		}
 	}
 	r := metadataReplay{m: m}
@@ -134,7 +134,7 @@ func readMetadataFrom(fsys vfs.FS, folder, snapshot string, logs []string) (*kaf
 			next, m.epoch = h.NextOffset(), h.LeaderEpoch
 			return r.batch(h, b, from)
 		})
-		if errors.Is(err, errEndsHere) && i == len(logs)-1 {
+		if errors.Is(err, errIncompleteBatch) && i == len(logs)-1 {
 			break
 		}
 		if err != nil {
@@ -153,7 +153,7 @@ func (m *kafkaMetadata) newer(other *kafkaMetadata) bool {
 // metadataReplay applies the batches of the metadata log.
 type metadataReplay struct {
 	m *kafkaMetadata
-	// pending holds the records of the controller's open transaction (KIP-868). They count once it ends.
+	// pending holds the records of the controller's open transaction (KIP-868). They take effect when it commits.
 	pending []metadataRecord
 	inTxn   bool
 	footer  bool

@@ -108,8 +108,8 @@ func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
 	return f, nil
 }
 
-// leave removes the files that which selects from the list.
-func (f *partitionFiles) leave(which func(sourceFile) bool) {
+// remove drops the files that match a predicate from the list.
+func (f *partitionFiles) remove(which func(sourceFile) bool) {
 	f.files = slices.DeleteFunc(f.files, which)
 	f.bytes = 0
 	for _, s := range f.files {
@@ -140,7 +140,7 @@ func eachHeader(fsys vfs.FS, name string, fn func(batch.Header)) error {
 		fn(h)
 		return nil
 	})
-	if errors.Is(err, errEndsHere) {
+	if errors.Is(err, errIncompleteBatch) {
 		return fmt.Errorf("%s: a compacted segment is incomplete: %w", name, err)
 	}
 	return err

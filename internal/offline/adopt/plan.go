@@ -20,8 +20,8 @@ type topic struct {
 	id         storage.TopicID
 	configs    map[string]string
 	partitions []*partition
-	// unsettled reports that the topic's settings aren't known, so that none of its records may be deleted.
-	unsettled bool
+	// configsUnknown reports that the topic's settings aren't known, so that none of its records may be deleted.
+	configsUnknown bool
 	// tiered reports that the topic has remote.storage.enable=true in Kafka.
 	tiered bool
 	// registered reports that an earlier run has already registered the topic.
@@ -30,10 +30,10 @@ type topic struct {
 
 // partition is a partition to adopt.
 type partition struct {
-	tp     storage.TopicPartition
-	id     storage.TopicID
-	from   *source // nil: no directory has the partition, so it starts empty
-	folder partitionFiles
+	tp          storage.TopicPartition
+	id          storage.TopicID
+	from        *source // nil: no directory has the partition, so it starts empty
+	sourceFiles partitionFiles
 	// dir is kbroker's data directory for the partition.
 	dir string
 	// inPlace reports that an earlier run has already moved the directory to its final place.
@@ -58,9 +58,9 @@ type openTxn struct {
 
 func (p *partition) sourceDir() string { return p.from.dir + "/" + partitionName(p.tp) }
 
-var errNothing = errors.New("from: the directories hold no topic to adopt")
+var errNothing = errors.New("from: the directories contain no topic to adopt")
 
-// makePlan decides what to adopt, and finds every reason why that can't work.
+// makePlan decides what to adopt, and collects all errors that would prevent it.
 func (r *run) makePlan() error {
 	if err := r.chooseTopics(); err != nil {
 		return err
@@ -81,10 +81,10 @@ func (r *run) makePlan() error {
 	if err := r.checkTiered(); err != nil {
 		return err
 	}
-	if err := r.checkOurs(); err != nil {
+	if err := r.checkConflicts(); err != nil {
 		return err
 	}
-	return r.keepLonger()
+	return r.preserveRetention()
 }
 
 // wanted reports whether to adopt a topic.
@@ -159,7 +159,7 @@ func (r *run) chooseTopics() error {
 
 // choosePartitions finds the directory of each partition.
 func (r *run) choosePartitions() error {
-	found := map[string]int32{} // the number of partitions that the directories prove, by topic
+	found := map[string]int32{} // the minimum partition count that the directories imply, by topic
 	for _, s := range r.sources {
 		for tp := range s.partitions {
 			found[tp.Topic] = max(found[tp.Topic], tp.Partition+1)
@@ -244,13 +244,13 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 	return nil
 }
 
-// readPartition reads what files a partition's directory has, and its latest leader epoch.
+// readPartition lists a partition's files, and reads its latest leader epoch.
 func (r *run) readPartition(p *partition) (err error) {
-	if p.folder, err = readPartitionFiles(r.o.FS, p.sourceDir()); err != nil {
+	if p.sourceFiles, err = readPartitionFiles(r.o.FS, p.sourceDir()); err != nil {
 		return fmt.Errorf("%v: %w", p.tp, err)
 	}
-	p.folder.leave(func(f sourceFile) bool { return !p.taken(f) })
-	for _, f := range p.folder.files {
+	p.sourceFiles.remove(func(f sourceFile) bool { return !p.adoptsFile(f) })
+	for _, f := range p.sourceFiles.files {
 		if strings.HasSuffix(f.as, suffixLog) {
 			if err := checkMagic(r.o.FS, p.sourceDir()+"/"+f.name, p.tp); err != nil {
 				return err
@@ -261,8 +261,8 @@ func (r *run) readPartition(p *partition) (err error) {
 	return nil
 }
 
-// checkOurs compares the plan with the contents of kbroker's directories. The error contains every conflict.
-func (r *run) checkOurs() error {
+// checkConflicts compares the plan with the contents of kbroker's directories. The error contains every conflict.
+func (r *run) checkConflicts() error {
 	var err error
 	if r.image, err = quorum.ReadImage(r.o.FS, r.o.MetadataDir, r.o.NodeID); err != nil {
 		return fmt.Errorf("data-dir: %w", err)

@@ -17,13 +17,13 @@ import (
 )
 
 // producerIDGap is the distance between Kafka's producer IDs and the first new one. The gap contains IDs that Kafka has
-// assigned but that have left no trace yet. It also contains IDs that Kafka will still assign, if it continues to serve
+// assigned but that appear in no file yet. It also contains IDs that Kafka will still assign, if it continues to serve
 // other topics that may be adopted later. Two producers must never have the same ID: the records of one would be
 // discarded as duplicates.
 const producerIDGap = 1 << 30
 
-// findProducerIDs finds the largest producer ID in Kafka's directories. Kafka's metadata know all IDs that were ever
-// assigned. Without them, it reads all partitions, also those that aren't adopted.
+// findProducerIDs finds the largest producer ID in Kafka's directories. Kafka's metadata log covers all IDs that were
+// ever assigned. Without it, all partitions are scanned, including those that aren't adopted.
 func (r *run) findProducerIDs(ctx context.Context) error {
 	if r.metadata != nil {
 		r.maxProducerID = r.metadata.nextProducerID - 1
@@ -36,7 +36,7 @@ func (r *run) findProducerIDs(ctx context.Context) error {
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(stagedAtOnce)
+	g.SetLimit(stagingWorkers)
 	for _, s := range r.sources {
 		for _, p := range s.Partitions {
 			g.Go(func() error { return r.producerIDsOf(ctx, s.dir+"/"+partitionName(p.TP), p.TP.Topic, saw) })
@@ -49,8 +49,8 @@ func (r *run) findProducerIDs(ctx context.Context) error {
 	return nil
 }
 
-// producerIDsOf calls saw with the producer IDs in a partition's directory. It skips corrupt files: detecting
-// corruption isn't its task.
+// producerIDsOf calls saw with the producer IDs in a partition's directory. It skips corrupt files, which are detected
+// later.
 func (r *run) producerIDsOf(ctx context.Context, dir, topic string, saw func(int64)) error {
 	entries, err := r.o.FS.ReadDir(dir)
 	if err != nil {
@@ -75,7 +75,7 @@ func (r *run) producerIDsOf(ctx context.Context, dir, topic string, saw func(int
 				return nil
 			})
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errEndsHere) {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errIncompleteBatch) {
 			return err
 		}
 	}

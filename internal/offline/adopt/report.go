@@ -31,7 +31,7 @@ func (r *run) printPlan() {
 	for _, t := range r.topics {
 		bytes := int64(0)
 		for _, p := range t.partitions {
-			bytes += p.folder.bytes
+			bytes += p.sourceFiles.bytes
 		}
 		state := ""
 		for _, key := range slices.Sorted(maps.Keys(t.configs)) {
@@ -46,7 +46,7 @@ func (r *run) printPlan() {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", t.name, storage.FormatID(t.id), len(t.partitions), progress.Bytes(bytes),
 			state)
 	}
-	_ = w.Flush() // as good as the printing itself
+	_ = w.Flush() // write errors are ignored, as in printf
 	r.printUnknownSettings()
 	for _, n := range r.notes {
 		r.printf("note: %s\n", n)
@@ -72,13 +72,13 @@ func (r *run) printSummary() {
 	}
 	if len(r.expected) > 0 {
 		r.printf("note: groups have offsets in %d topics that are not adopted: %s. They are kept for a later run.\n",
-			len(r.expected), named(slices.Sorted(maps.Keys(r.expected))))
+			len(r.expected), joinNames(slices.Sorted(maps.Keys(r.expected))))
 	}
 	r.printf("adopted: %d topics, %d partitions, %s (%s of it linked)\n", r.summary.Topics, r.summary.Partitions,
 		progress.Bytes(r.summary.Bytes), progress.Bytes(r.summary.Linked))
 	r.printf("groups with offsets or members: %d", len(r.summary.Groups))
 	if len(r.summary.Groups) > 0 {
-		r.printf(": %s", named(r.summary.Groups))
+		r.printf(": %s", joinNames(r.summary.Groups))
 	}
 	r.printf("\n")
 }

@@ -21,10 +21,10 @@ var brokerRetention = []string{"log.retention.ms", "log.retention.minutes", "log
 // minutes.
 const retentionSlack = time.Hour
 
-// keepLonger gives topics an unlimited retention if kbroker's default would delete records that Kafka still had when it
-// was stopped. Those records show that Kafka's retention was longer. If the broker's retention is set, there is no need
-// to guess.
-func (r *run) keepLonger() error {
+// preserveRetention gives topics an unlimited retention if kbroker's default would delete records that Kafka still had
+// when it was stopped. Those records show that Kafka's retention was longer. If the broker's retention is set, there is
+// no need to guess.
+func (r *run) preserveRetention() error {
 	if slices.ContainsFunc(brokerRetention, r.o.Static.IsSet) {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (r *run) keepLonger() error {
 			continue
 		}
 		for _, p := range t.partitions {
-			older, err := r.hadOlder(p, time.Duration(retention)*time.Millisecond+retentionSlack)
+			older, err := r.hadOlderSegment(p, time.Duration(retention)*time.Millisecond+retentionSlack)
 			if err != nil {
 				return err
 			}
@@ -65,15 +65,15 @@ func (r *run) keepLonger() error {
 	if len(names) > 0 {
 		r.note(
 			"Kafka kept records longer than this broker would (log.retention.*): %s. They are kept until you set "+
-				"retention.ms. To keep Kafka's value, pass its server.properties with --config", named(names))
+				"retention.ms. To keep Kafka's value, pass its server.properties with --config", joinNames(names))
 	}
 	return nil
 }
 
-// hadOlder reports whether the oldest segment of a partition was already older than age when Kafka was stopped.
-func (r *run) hadOlder(p *partition, age time.Duration) (bool, error) {
-	if p.from == nil || len(p.folder.bases) == 0 || !p.from.Clean &&
-		!p.folder.closedBelow(p.folder.bases[0], p.from.recoveryPoint(p.tp)) {
+// hadOlderSegment reports whether the oldest segment of a partition was already older than age when Kafka was stopped.
+func (r *run) hadOlderSegment(p *partition, age time.Duration) (bool, error) {
+	if p.from == nil || len(p.sourceFiles.bases) == 0 || !p.from.Clean &&
+		!p.sourceFiles.closedBelow(p.sourceFiles.bases[0], p.from.recoveryPoint(p.tp)) {
 		return false, nil // its time index isn't reliable
 	}
 	stopped, err := r.o.FS.Stat(p.from.dir + "/" + dirs.RecoveryPointCheckpoint)
@@ -81,7 +81,7 @@ func (r *run) hadOlder(p *partition, age time.Duration) (bool, error) {
 		return false, nil // the time when Kafka was stopped isn't known
 	}
 	newest, err := lastTimestamp(r.o.FS,
-		p.sourceDir()+"/"+storage.SegmentFileName(p.folder.bases[0], storage.FileTimeIndex))
+		p.sourceDir()+"/"+storage.SegmentFileName(p.sourceFiles.bases[0], storage.FileTimeIndex))
 	return newest > 0 && time.UnixMilli(newest).Add(age).Before(stopped.ModTime()), err
 }
 

@@ -100,8 +100,8 @@ func (r *run) note(format string, args ...any) {
 
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.o.Out, format, args...) }
 
-// Run adopts partitions. If it fails before the first change, the error contains every reason why the plan can't work.
-// After a later error, or a crash, it can be run again and continues.
+// Run adopts partitions. If it fails before the first change, the error contains all problems of the plan. After a
+// later error, or a crash, it can be run again and continues.
 func Run(ctx context.Context, o Options) (Summary, error) {
 	r := &run{o: o}
 	for i, dir := range r.o.DataDirs {
@@ -111,13 +111,13 @@ func Run(ctx context.Context, o Options) (Summary, error) {
 	if err := r.openSources(); err != nil {
 		return Summary{}, err
 	}
-	if err := r.ours(); err != nil {
+	if err := r.checkTargetDirs(); err != nil {
 		return Summary{}, err
 	}
 	if err := r.makePlan(); err != nil {
 		return Summary{}, err
 	}
-	if err := r.place(); err != nil {
+	if err := r.assignDirs(); err != nil {
 		return Summary{}, err
 	}
 	r.printPlan()
@@ -132,8 +132,8 @@ func Run(ctx context.Context, o Options) (Summary, error) {
 	return r.summary, nil
 }
 
-// ours checks that no broker uses kbroker's directories, and that they aren't Kafka's. It changes nothing.
-func (r *run) ours() error {
+// checkTargetDirs checks that no broker uses kbroker's directories, and that they aren't Kafka's. It changes nothing.
+func (r *run) checkTargetDirs() error {
 	theirs, err := cluster.FindKafkaDirs(r.o.FS, r.o.DataDirs, path.Clean(r.o.MetadataDir), r.o.NodeID)
 	if err != nil {
 		return fmt.Errorf("data-dir: %w", err)
@@ -182,7 +182,7 @@ func (r *run) checkDirectoriesMatch() error {
 // applyPlan executes the plan.
 func (r *run) applyPlan(ctx context.Context) (err error) {
 	clusterID := r.o.ClusterID
-	if clusterID == "" && r.image.ClusterID == "" && r.fresh && !r.identified() {
+	if clusterID == "" && r.image.ClusterID == "" && r.fresh && !r.hasClusterID() {
 		clusterID = r.clusterID
 	}
 	r.manager, err = dirs.OpenManager(ctx, dirs.ManagerConfig{
@@ -209,7 +209,7 @@ func (r *run) applyPlan(ctx context.Context) (err error) {
 	if err := r.stageAll(ctx); err != nil {
 		return err
 	}
-	if err := r.manager.TakeIn(r.newcomers()); err != nil {
+	if err := r.manager.TakeIn(r.partitionsToMove()); err != nil {
 		return err
 	}
 	if err := r.register(ctx); err != nil {
@@ -218,8 +218,8 @@ func (r *run) applyPlan(ctx context.Context) (err error) {
 	return r.removeStaging()
 }
 
-// identified reports whether one of kbroker's directories already belongs to a cluster.
-func (r *run) identified() bool {
+// hasClusterID reports whether one of kbroker's directories already belongs to a cluster.
+func (r *run) hasClusterID() bool {
 	for _, dir := range r.o.DataDirs {
 		if id, err := dirs.ReadIdentity(r.o.FS, dir); err == nil && id.ClusterID != "" {
 			return true
@@ -228,8 +228,8 @@ func (r *run) identified() bool {
 	return false
 }
 
-// newcomers lists the partitions that aren't in their final place yet.
-func (r *run) newcomers() []dirs.Newcomer {
+// partitionsToMove lists the partitions that aren't in their final place yet.
+func (r *run) partitionsToMove() []dirs.Newcomer {
 	var list []dirs.Newcomer
 	for _, p := range r.partitions() {
 		if p.from == nil || p.inPlace {
@@ -276,14 +276,14 @@ func (r *run) register(ctx context.Context) error {
 
 func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 	if r.fresh {
-		if err := errors.Join(r.takeDefaults(ctx, node), r.takeSecurity(ctx, node)); err != nil {
+		if err := errors.Join(r.adoptClusterConfigs(ctx, node), r.adoptSecurity(ctx, node)); err != nil {
 			return err
 		}
 	}
-	if err := r.takeLaterOffsets(ctx, node); err != nil {
+	if err := r.adoptLaterOffsets(ctx, node); err != nil {
 		return fmt.Errorf("adopting group offsets: %w", err)
 	}
-	if err := errors.Join(r.takeLaterShareStates(ctx, node), r.takeLaterShareGroups(ctx, node)); err != nil {
+	if err := errors.Join(r.adoptLaterShareStates(ctx, node), r.adoptLaterShareGroups(ctx, node)); err != nil {
 		return fmt.Errorf("adopting share group state: %w", err)
 	}
 	if _, err := node.Do(ctx, r.operation(r.topics)); err != nil {
@@ -301,9 +301,9 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 	return nil
 }
 
-// takeDefaults adopts the Kafka cluster's dynamic settings for all brokers and for groups. It is for new clusters,
-// which have no such settings yet.
-func (r *run) takeDefaults(ctx context.Context, node *cluster.Node) error {
+// adoptClusterConfigs adopts the Kafka cluster's dynamic settings for all brokers and for groups. It is for new
+// clusters, which have no such settings yet.
+func (r *run) adoptClusterConfigs(ctx context.Context, node *cluster.Node) error {
 	if r.metadata == nil {
 		return nil
 	}

@@ -134,8 +134,8 @@ func (r *run) noteSecurity() {
 	}
 }
 
-// takeSecurity adopts ACLs, quotas and SCRAM credentials. Like takeDefaults, it is for new clusters.
-func (r *run) takeSecurity(ctx context.Context, node *cluster.Node) error {
+// adoptSecurity adopts ACLs, quotas and SCRAM credentials. Like takeDefaults, it is for new clusters.
+func (r *run) adoptSecurity(ctx context.Context, node *cluster.Node) error {
 	if r.metadata == nil {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (r *run) takeSecurity(ctx context.Context, node *cluster.Node) error {
 		func(a, b metadata.ACL) int { return cmp.Compare(a.String(), b.String()) })
 	for some := range slices.Chunk(acls, maxPerOperation) {
 		names := func(i int) string { return "the ACL " + some[i].String() }
-		if err := r.doRows(ctx, node, metadata.CreateACLs{ACLs: some}, names); err != nil {
+		if err := r.applyEntries(ctx, node, metadata.CreateACLs{ACLs: some}, names); err != nil {
 			return err
 		}
 	}
@@ -154,15 +154,16 @@ func (r *run) takeSecurity(ctx context.Context, node *cluster.Node) error {
 		for _, key := range some {
 			op.Entities = append(op.Entities, *s.quotas[key])
 		}
-		if err := r.doRows(ctx, node, op, func(i int) string { return "the quota of " + some[i] }); err != nil {
+		if err := r.applyEntries(ctx, node, op, func(i int) string { return "the quota of " + some[i] }); err != nil {
 			return err
 		}
 	}
-	return r.takeScrams(ctx, node)
+	return r.adoptScramCredentials(ctx, node)
 }
 
-// takeScrams adopts the SCRAM credentials, one mechanism after the other, since an operation may name a user only once.
-func (r *run) takeScrams(ctx context.Context, node *cluster.Node) error {
+// adoptScramCredentials adopts the SCRAM credentials, one mechanism at a time, since an operation may name a user only
+// once.
+func (r *run) adoptScramCredentials(ctx context.Context, node *cluster.Node) error {
 	users := slices.SortedFunc(maps.Keys(r.metadata.scrams), func(a, b scramUser) int {
 		return cmp.Or(cmp.Compare(a.mechanism, b.mechanism), cmp.Compare(a.name, b.name))
 	})
@@ -190,8 +191,8 @@ func (r *run) takeScrams(ctx context.Context, node *cluster.Node) error {
 // maxPerOperation is how many ACLs, quotas or credentials are adopted per operation.
 const maxPerOperation = 1000
 
-// doRows does an operation whose result has a rejection, or nil, for each of its rows, and reports the rejected ones.
-func (r *run) doRows(ctx context.Context, node *cluster.Node, op metadata.Operation, name func(row int) string) error {
+// applyEntries applies an operation that returns one error or nil per entry, and reports the rejected entries.
+func (r *run) applyEntries(ctx context.Context, node *cluster.Node, op metadata.Operation, name func(row int) string) error {
 	result, err := node.Do(ctx, op)
 	if err != nil {
 		return fmt.Errorf("adopting %s and others: %w", name(0), err)

@@ -29,7 +29,7 @@ func (r *run) chooseConfigs(t *topic) error {
 			t.configs["min.insync.replicas"] = "1" // there is only one replica
 		}
 	case !known:
-		t.unsettled = true
+		t.configsUnknown = true
 		for key, value := range keepAll {
 			t.configs[key] = value
 		}
@@ -65,7 +65,7 @@ func unsupportedConfig(key, value string) string {
 		return err.Error()
 	}
 	if key == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true") {
-		return "tiered storage is not supported"
+		return "set it again once the broker runs with --tiered-storage"
 	}
 	return ""
 }
@@ -74,14 +74,14 @@ func unsupportedConfig(key, value string) string {
 func (r *run) printUnknownSettings() {
 	var names []string
 	for _, t := range r.topics {
-		if t.unsettled && !t.registered {
+		if t.configsUnknown && !t.registered {
 			names = append(names, t.name)
 		}
 	}
 	if len(names) == 0 {
 		return
 	}
-	r.printf("note: Kafka's settings of %d topics are unknown: %s\n", len(names), named(names))
+	r.printf("note: Kafka's settings of %d topics are unknown: %s\n", len(names), joinNames(names))
 	r.printf(
 		"      None of their records is deleted or compacted until you set retention.ms, retention.bytes and cleanup.policy " +
 			"(kafka-configs --alter).\n")
@@ -91,8 +91,8 @@ func (r *run) printUnknownSettings() {
 			"      kafka-configs --describe --entity-type topics prints.\n")
 }
 
-// named joins names, but only as many as are easy to read.
-func named(names []string) string {
+// joinNames joins at most maxNamed names.
+func joinNames(names []string) string {
 	if len(names) > maxNamed {
 		return strings.Join(names[:maxNamed], ", ") + " ..."
 	}

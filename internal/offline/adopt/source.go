@@ -75,7 +75,7 @@ func (r *run) openSources() error {
 func (r *run) closeSources() {
 	for _, s := range r.sources {
 		if s.lock != nil {
-			_ = s.lock.Close() // the process's end releases the lock anyway
+			_ = s.lock.Close() // exiting releases the lock anyway
 		}
 	}
 }

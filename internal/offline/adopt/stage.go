@@ -21,23 +21,23 @@ import (
 const (
 	// stagingDir is the directory in which partitions are built. It is in the data directory where they will stay.
 	stagingDir = "adopting"
-	// sourceSuffix ends the name of the file that records what a partition was made from.
+	// sourceSuffix is the suffix of the file with the fingerprint of a partition's source.
 	sourceSuffix = ".source"
-	// partialSuffix ends the name of a partition's directory that isn't complete yet.
+	// partialSuffix is the suffix of a partition directory that isn't complete yet.
 	partialSuffix = ".partial"
-	// stagedAtOnce is how many partitions are copied at the same time.
-	stagedAtOnce = 4
+	// stagingWorkers is how many partitions are copied at the same time.
+	stagingWorkers = 4
 	// copyBuffer is the size of the buffer for copying, in bytes.
 	copyBuffer = 1 << 20
-	// maxSourceFile limits the size of the file that records what a partition was made from.
+	// maxSourceFile limits the size of a fingerprint file.
 	maxSourceFile = 4096
-	// spare is how many bytes must stay free on a disk after copying.
-	spare = 64 << 20
+	// minFreeBytes is how many bytes must stay free on a disk after copying.
+	minFreeBytes = 64 << 20
 )
 
 func (p *partition) staged() string { return p.dir + "/" + stagingDir + "/" + partitionName(p.tp) }
 
-// stagedFrom returns the fingerprint of what a partition in a data directory was made from; "" if no run made it.
+// stagedFrom returns the source fingerprint of a staged partition, or "" if no run has staged it.
 func (r *run) stagedFrom(dir string, tp storage.TopicPartition) string {
 	b, err := vfs.ReadFile(r.o.FS, dir+"/"+stagingDir+"/"+partitionName(tp)+sourceSuffix, maxSourceFile)
 	if err != nil {
@@ -46,9 +46,9 @@ func (r *run) stagedFrom(dir string, tp storage.TopicPartition) string {
 	return string(b)
 }
 
-// place assigns each partition to one of kbroker's data directories: the one with the fewest partitions. A partition
-// whose Kafka files are kept in one of them, or that an earlier run has started there, stays there.
-func (r *run) place() error {
+// assignDirs assigns each partition to one of kbroker's data directories: the one with the fewest partitions. A
+// partition whose Kafka files are kept in one of them, or that an earlier run has started there, stays there.
+func (r *run) assignDirs() error {
 	need := make([]int64, len(r.o.DataDirs))
 	for _, p := range r.partitions() {
 		if p.from == nil {
@@ -75,9 +75,9 @@ func (r *run) place() error {
 			continue
 		}
 		r.logs[best]++
-		for _, f := range p.folder.files {
-			if !r.linked(p, f) {
-				need[best] += f.size - r.copied(p, f)
+		for _, f := range p.sourceFiles.files {
+			if !r.isLinked(p, f) {
+				need[best] += f.size - r.copiedBytes(p, f)
 			}
 		}
 	}
@@ -85,7 +85,7 @@ func (r *run) place() error {
 		if need[i] == 0 {
 			continue
 		}
-		if _, free := r.o.FS.Usage(existingParent(r.o.FS, dir)); free >= 0 && free < need[i]+spare {
+		if _, free := r.o.FS.Usage(existingParent(r.o.FS, dir)); free >= 0 && free < need[i]+minFreeBytes {
 			return fmt.Errorf("data-dir: %s has %s free, but %s would be copied there", dir, progress.Bytes(free),
 				progress.Bytes(need[i]))
 		}
@@ -110,8 +110,8 @@ func existingParent(fsys vfs.FS, dir string) string {
 	}
 }
 
-// copied returns how much of a file an interrupted run has copied. These bytes are used again, or removed first.
-func (r *run) copied(p *partition, f sourceFile) int64 {
+// copiedBytes returns how much of a file an interrupted run has copied. These bytes are used again, or removed first.
+func (r *run) copiedBytes(p *partition, f sourceFile) int64 {
 	for _, folder := range []string{p.staged(), p.staged() + partialSuffix} {
 		if info, err := r.o.FS.Stat(folder + "/" + f.as); err == nil {
 			return min(info.Size(), f.size)
@@ -120,33 +120,33 @@ func (r *run) copied(p *partition, f sourceFile) int64 {
 	return 0
 }
 
-// linked reports whether a file is hard linked. That is the case for segments that can't change any more.
-func (r *run) linked(p *partition, f sourceFile) bool {
+// isLinked reports whether a file is hard linked. That is the case for segments that can't change any more.
+func (r *run) isLinked(p *partition, f sourceFile) bool {
 	if !r.o.Link || !strings.HasSuffix(f.as, suffixLog) {
 		return false
 	}
-	return p.folder.closedBelow(f.base, p.from.recoveryPoint(p.tp))
+	return p.sourceFiles.closedBelow(f.base, p.from.recoveryPoint(p.tp))
 }
 
-// taken reports whether a file is adopted at all. Indexes of segments that must be recovered aren't: they are rebuilt,
-// and after a crash Kafka's are 10 MB of zeros.
-func (p *partition) taken(f sourceFile) bool {
+// adoptsFile reports whether a file is adopted at all. Indexes of segments that must be recovered aren't: they are
+// rebuilt, and after a crash Kafka's are 10 MB of zeros.
+func (p *partition) adoptsFile(f sourceFile) bool {
 	if p.from.Clean || !strings.HasSuffix(f.as, ".index") && !strings.HasSuffix(f.as, ".timeindex") {
 		return true
 	}
-	return p.folder.closedBelow(f.base, p.from.recoveryPoint(p.tp))
+	return p.sourceFiles.closedBelow(f.base, p.from.recoveryPoint(p.tp))
 }
 
 // stageAll builds all partitions and reads the state of their logs.
 func (r *run) stageAll(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(stagedAtOnce)
+	g.SetLimit(stagingWorkers)
 	var mu sync.Mutex // guards the summary and the output
 	all := r.partitions()
 	done, bytes := 0, int64(0)
 	for _, p := range all {
 		if p.from != nil {
-			bytes += p.folder.bytes
+			bytes += p.sourceFiles.bytes
 		}
 	}
 	r.o.Meter.Expect(bytes)
@@ -165,14 +165,14 @@ func (r *run) stageAll(ctx context.Context) error {
 			defer mu.Unlock()
 			done++
 			r.summary.Partitions++
-			for _, f := range p.folder.files {
+			for _, f := range p.sourceFiles.files {
 				r.summary.Bytes += f.size
-				if r.linked(p, f) {
+				if r.isLinked(p, f) {
 					r.summary.Linked += f.size
 				}
 			}
 			r.printf("%d/%d %v: offsets %d to %d, %s\n", done, len(all), p.tp, p.log.start, p.log.end,
-				progress.Bytes(p.folder.bytes))
+				progress.Bytes(p.sourceFiles.bytes))
 			return nil
 		})
 	}
@@ -199,7 +199,7 @@ func (r *run) stageAll(ctx context.Context) error {
 			if p.from == nil {
 				continue
 			}
-			if err := read(r.o.FS, p.where()); err != nil {
+			if err := read(r.o.FS, p.targetDir()); err != nil {
 				return fmt.Errorf("%v: %w", p.tp, err)
 			}
 		}
@@ -209,8 +209,8 @@ func (r *run) stageAll(ctx context.Context) error {
 	return nil
 }
 
-// where returns the partition's directory in kbroker's data directory.
-func (p *partition) where() string {
+// targetDir returns the partition's directory in kbroker's data directory.
+func (p *partition) targetDir() string {
 	if p.inPlace {
 		return p.dir + "/" + partitionName(p.tp)
 	}
@@ -220,7 +220,7 @@ func (p *partition) where() string {
 // stage builds a partition's directory, unless an earlier run has done so, and reads the state of its log.
 func (r *run) stage(ctx context.Context, p *partition) error {
 	fsys := r.o.FS
-	made := r.stagedFrom(p.dir, p.tp) == p.folder.fingerprint
+	made := r.stagedFrom(p.dir, p.tp) == p.sourceFiles.fingerprint
 	if p.inPlace && !made {
 		// The source has changed since an earlier run moved the partition to its place.
 		if err := r.manager.Delete(p.tp); err != nil {
@@ -229,13 +229,13 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 		p.inPlace = false
 	}
 	if made {
-		there, err := exists(fsys, p.where())
+		there, err := exists(fsys, p.targetDir())
 		if err != nil {
 			return err
 		}
 		if there {
-			r.o.Meter.Add(p.folder.bytes)
-			return r.open(p, p.where(),
+			r.o.Meter.Add(p.sourceFiles.bytes)
+			return r.open(p, p.targetDir(),
 				storage.OpenOptions{CleanShutdown: true, RecoveryPoint: -1, LogStart: p.from.LogStarts[p.tp], Gaps: true})
 		}
 	}
@@ -248,11 +248,11 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	if err := fsys.MkdirAll(partial); err != nil {
 		return err
 	}
-	for _, f := range p.folder.files {
+	for _, f := range p.sourceFiles.files {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := r.take(p, f, partial); err != nil {
+		if err := r.copyOrLink(p, f, partial); err != nil {
 			return err
 		}
 		r.o.Meter.Add(f.size)
@@ -272,11 +272,11 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 				"Pass --accept-loss to adopt the valid part, or omit the topic with --topic",
 			storage.ErrCorruptMessage, point, p.log.end)
 	}
-	if now, err := readPartitionFiles(fsys, p.sourceDir()); err != nil || now.fingerprint != p.folder.fingerprint {
+	if now, err := readPartitionFiles(fsys, p.sourceDir()); err != nil || now.fingerprint != p.sourceFiles.fingerprint {
 		return errors.Join(errors.New("the source changed while it was being copied"), err)
 	}
 	if err := vfs.ReplaceFile(fsys, p.dir+"/"+stagingDir, partitionName(p.tp)+sourceSuffix,
-		[]byte(p.folder.fingerprint)); err != nil {
+		[]byte(p.sourceFiles.fingerprint)); err != nil {
 		return err
 	}
 	if err := fsys.Rename(partial, p.staged()); err != nil {
@@ -303,10 +303,10 @@ func (r *run) open(p *partition, dir string, o storage.OpenOptions) error {
 	return l.Close(o.NowMillis)
 }
 
-// take copies or hard links a file.
-func (r *run) take(p *partition, f sourceFile, to string) error {
+// copyOrLink copies or hard links a file.
+func (r *run) copyOrLink(p *partition, f sourceFile, to string) error {
 	from := p.sourceDir() + "/" + f.name
-	if r.linked(p, f) {
+	if r.isLinked(p, f) {
 		err := vfs.Link(r.o.FS, from, to+"/"+f.as)
 		if err == nil {
 			return nil

@@ -19,16 +19,16 @@ var errTiered = errors.New("some records are only in tiered storage, which adopt
 func (r *run) checkTiered() error {
 	var remote []string
 	for _, t := range r.topics {
-		if !t.tiered && (!t.unsettled || !r.clusterIsTiered()) {
+		if !t.tiered && (!t.configsUnknown || !r.clusterIsTiered()) {
 			continue
 		}
 		for _, p := range t.partitions {
-			if p.from == nil || len(p.folder.bases) == 0 {
+			if p.from == nil || len(p.sourceFiles.bases) == 0 {
 				continue
 			}
 			// Kafka trims the leader epoch checkpoint to the log start offset, which includes remote segments.
 			start := max(p.from.LogStarts[p.tp], firstEpochOffset(r.o.FS, p.sourceDir()))
-			if local := p.folder.bases[0]; start < local {
+			if local := p.sourceFiles.bases[0]; start < local {
 				remote = append(remote, fmt.Sprintf("%v offsets %d to %d", p.tp, start, local-1))
 			}
 		}
@@ -37,7 +37,7 @@ func (r *run) checkTiered() error {
 	case len(remote) == 0:
 	case !r.o.AcceptLoss:
 		return fmt.Errorf("%w: %s. Start Kafka and migrate with 'kbroker follow', which also copies remote records, "+
-			"or pass --accept-loss to leave them behind", errTiered, named(remote))
+			"or pass --accept-loss to leave them behind", errTiered, joinNames(remote))
 	default:
 		for _, offsets := range remote {
 			r.note("%s are only in tiered storage and are left behind", offsets)
