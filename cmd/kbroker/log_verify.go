@@ -2,7 +2,9 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -11,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/offline/inspect"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -18,18 +22,26 @@ import (
 func (p program) logVerifyCommand() *cobra.Command {
 	o := inspect.VerifyOptions{Records: true}
 	var asJSON, quick, quiet bool
+	var tiered string
+	var s3 objectstore.S3Options
 	cmd := &cobra.Command{
 		Use: "verify DIR", Short: "Check a data directory for corruption", Args: onePath,
 		Long: "Check the batches, records, offsets, epochs, indexes, transactions, snapshots and checkpoints of a data " +
 			"directory or a partition directory for corruption and inconsistencies. Nothing is modified: recovery is " +
-			"simulated in memory, to report what the next startup would truncate.\\n\\nEach finding has a severity:\\n  damage  " +
-			"records are lost or unreadable, or would be after a restart\\n  mend    repairable: the file is rebuilt at the " +
-			"next startup or read\\n  note    no action is needed\\n\\nThe exit code is 1 if there are findings other than " +
+			"simulated in memory, to report what the next startup would truncate.\n\nEach finding has a severity:\n  damage  " +
+			"records are lost or unreadable, or would be after a restart\n  mend    repairable: the file is rebuilt at the " +
+			"next startup or read\n  note    no action is needed\n\nThe exit code is 1 if there are findings other than " +
 			"notes, and 0 otherwise.",
 		Example: "  kbroker log verify kbroker-data\n  kbroker log verify --quick --json kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkLimits(o.Limits); err != nil {
 				return err
+			}
+			if cmd.Flags().Changed("tiered-storage") {
+				var err error
+				if o.Store, err = openExistingStore(cmd.Context(), tiered, s3); err != nil {
+					return fmt.Errorf("--tiered-storage: %w", err)
+				}
 			}
 			o.Records, o.Now = !quick, time.Now()
 			meter := progress.Start(p.errOut, "verify", progress.Bytes)
@@ -60,8 +72,25 @@ func (p program) logVerifyCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&asJSON, "json", false, "Print one JSON object per line.")
 	cmd.Flags().BoolVar(&quick, "quick", false, "Check batches and their checksums, but not their records.")
 	cmd.Flags().BoolVar(&quiet, "quiet", false, "Don't print notes.")
+	cmd.Flags().StringVar(&tiered, "tiered-storage", "", "Also download and check the partitions' objects in this "+
+		"`LOCATION` of tiered storage: s3://BUCKET/PATH or a directory.")
+	addS3AddressingFlag(cmd.Flags(), &s3)
 	addLimits(cmd, &o.Limits)
 	return cmd
+}
+
+// openExistingStore is openStore for a directory that has to exist: in another one, every object would count as lost.
+func openExistingStore(ctx context.Context, location string, s3 objectstore.S3Options) (objectstore.Store, error) {
+	if !objectstore.IsS3URL(location) {
+		dir, err := config.Path(location)
+		if err == nil {
+			_, err = os.Stat(dir)
+		}
+		if err != nil {
+			return nil, usageError{err}
+		}
+	}
+	return openStore(ctx, location, s3)
 }
 
 // logBytes returns the size of the .log files in a directory and its subdirectories, ignoring errors.

@@ -61,6 +61,9 @@ type Report struct {
 	Bytes              int64
 	Running            bool // a broker was using the directory
 	Clean              bool // the last broker had closed the directory cleanly
+	// RemoteSegments were checked in tiered storage, and RemoteBytes are those of the intact ones. RemoteUnchecked
+	// counts the segments there that weren't checked.
+	RemoteSegments, RemoteBytes, RemoteUnchecked int64
 }
 
 // Wrong reports whether there is a finding that is more serious than a note.
@@ -79,6 +82,12 @@ func (r *Report) Write(w io.Writer, json bool) error {
 		0).
 		add("records", r.Records, 0).add("bytes", r.Bytes, 0).add("damage", r.Damage, 0).add("mend", r.Mend, 0).add("note",
 		r.Note, 0)
+	if r.RemoteSegments > 0 {
+		it.add("remote_segments", r.RemoteSegments, 0).add("remote_bytes", r.RemoteBytes, 0)
+	}
+	if r.RemoteUnchecked > 0 {
+		it.add("remote_unchecked", r.RemoteUnchecked, 0)
+	}
 	it.add("running", r.Running, 0).add("clean", r.Clean, 0)
 	return p.print(it)
 }

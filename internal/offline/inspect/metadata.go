@@ -49,6 +49,13 @@ func metadataRecord(r metadata.Record) object {
 		return o
 	case metadata.FeatureRecord:
 		return object{{"record", "feature"}, {"feature", r.Name}, {"level", r.Level}}
+	case metadata.RemoteLogRecord:
+		added := []object{}
+		for _, s := range r.Added {
+			added = append(added, object{{"base_offset", s.Base}, {"end_offset", s.End}, {"bytes", s.Bytes}})
+		}
+		return object{{"record", "remote-log"}, {"topic_id", id(r.TopicID)}, {"partition", r.Partition},
+			{"version", r.Version}, {"log_start_offset", r.Start}, {"end_offset", r.End}, {"added", added}}
 	}
 	return object{{"record", fmt.Sprintf("%T", r)}}
 }

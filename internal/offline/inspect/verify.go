@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	tierobject "github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -28,6 +29,8 @@ type VerifyOptions struct {
 	Now time.Time
 	// Records also reads the records in each batch, not only the checksums.
 	Records bool
+	// Store is the broker's tiered storage. If it is nil, remote segments aren't checked.
+	Store tierobject.Store
 }
 
 // Verify checks a data directory, or the directory of one partition. It checks everything that recovery would check,

@@ -62,7 +62,7 @@ func (v *verifier) partition(f folder) error {
 	}
 	for _, step := range []func() error{
 		func() error { return p.list(entries) }, p.identity, p.readEpochs, p.readSegments, p.checkEnds, p.checkSnapshots,
-		p.tryStart,
+		p.tryStart, p.checkRemote,
 	} {
 		if err := v.ctx.Err(); err != nil {
 			return err

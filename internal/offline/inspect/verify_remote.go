@@ -1,0 +1,56 @@
+package inspect
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	tierobject "github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+// checkRemote verifies the part of a partition that is in tiered storage, or reports that it wasn't verified.
+func (p *partition) checkRemote() error {
+	img := p.dir0().image
+	if img == nil {
+		return nil
+	}
+	info := img.Partition(p.tp.Topic, p.tp.Partition)
+	if info == nil || info.Remote.Empty() {
+		return nil
+	}
+	remote := info.Remote
+	if p.o.Store == nil {
+		p.report.RemoteUnchecked += int64(len(remote.Segments))
+		return p.tell("", Note, "remote-unchecked", -1, remote.Start, "offsets %d to %d are in %s in tiered storage. Pass "+
+			"--tiered-storage to check them", remote.Start, remote.End-1, text.Counted(len(remote.Segments), "segment"))
+	}
+	for _, s := range remote.Segments {
+		key := s.Key(img.RemoteStoreID(), img.Topic(p.tp.Topic).ID, p.tp.Partition)
+		if err := p.checkRemoteSegment(key, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *partition) checkRemoteSegment(key string, s metadata.RemoteSegment) error {
+	f := Finding{Severity: Damage, Partition: p.name, File: key, Position: -1, Offset: s.Base}
+	p.report.RemoteSegments++
+	switch err := tierobject.Verify(p.ctx, p.o.Store, key, s); {
+	case err == nil:
+		p.report.RemoteBytes += s.Bytes
+		return nil
+	case errors.Is(err, objectstore.ErrNotFound):
+		f.Code, f.Message = "remote-missing", fmt.Sprintf("the object with offsets %d to %d is missing", s.Base, s.End-1)
+		if p.report.Running {
+			f.Message += ", unless the running broker has just deleted these records"
+		}
+	case errors.Is(err, tierobject.ErrCorrupt):
+		f.Code, f.Message = "remote-corrupt", fmt.Sprintf("offsets %d to %d: %v", s.Base, s.End-1, err)
+	default:
+		return fmt.Errorf("tiered storage can't be checked: %w", err)
+	}
+	return p.found(f)
+}
